@@ -13,7 +13,7 @@ import type { GreetingAnswer, OverruleAnswer, RestoreAnswer, RestoreProgress, Up
 import type { RevokeAnswer, RevokedAnswer } from "./revocation.ts";
 import type { OfferAnswer, PartAnswer, UpgradeAnswer, UpgradeBegun } from "./upgrade.ts";
 import type { LeaseAnswer, UpgradeClusterAnswer } from "./upgrade-cluster.ts";
-import type * as wire from "./wire.ts";
+import type * as requestContext from "./wire.ts";
 
 /** A JSON object whose structure is defined by an external standard, such as JSON Schema or OpenAPI. */
 export type Standard = { readonly [key: string]: unknown };
@@ -21,65 +21,65 @@ export type Standard = { readonly [key: string]: unknown };
 export type Done = { readonly [key: string]: unknown };
 
 export interface ResponsesByOperation {
-  enroll: { 200: wire.EnrollAnswer };
+  enroll: { 200: requestContext.EnrollAnswer };
   getOpenApi: { 200: Standard };
 
-  getHealth: { 200: wire.HealthAnswer };
-  getNode: { 200: wire.NodeAnswer };
+  getHealth: { 200: requestContext.HealthAnswer };
+  getNode: { 200: requestContext.NodeAnswer };
   getMetrics: { text: string };
-  getTime: { 200: wire.TimeAnswer };
-  setTime: { 200: wire.TimeAnswer };
+  getTime: { 200: requestContext.TimeAnswer };
+  setTime: { 200: requestContext.TimeAnswer };
 
-  getConfig: { 200: wire.ConfigAnswer };
-  getPreviousConfig: { 200: wire.PreviousAnswer };
-  getConfigStatus: { 200: wire.ConfigStatusAnswer };
+  getConfig: { 200: requestContext.ConfigAnswer };
+  getPreviousConfig: { 200: requestContext.PreviousAnswer };
+  getConfigStatus: { 200: requestContext.ConfigStatusAnswer };
   getConfigSchema: { 200: Standard };
-  applyConfig: { 200: wire.ApplyAnswer };
-  adoptBaseline: { 200: wire.AdoptAnswer };
-  tryRegistryLogin: { 200: wire.LoginAnswer };
+  applyConfig: { 200: requestContext.ApplyAnswer };
+  adoptBaseline: { 200: requestContext.AdoptAnswer };
+  tryRegistryLogin: { 200: requestContext.LoginAnswer };
 
-  listOperations: { 200: wire.OperationsAnswer };
-  getOperation: { 200: wire.OperationAnswer; lines: Operation | wire.StreamMark };
-  confirmOperation: { 200: wire.ResumeAnswer };
-  cancelOperation: { 200: wire.ResumeAnswer };
-  retryOperation: { 200: wire.RetryAnswer };
+  listOperations: { 200: requestContext.OperationsAnswer };
+  getOperation: { 200: requestContext.OperationAnswer; lines: Operation | requestContext.StreamMark };
+  confirmOperation: { 200: requestContext.ResumeAnswer };
+  cancelOperation: { 200: requestContext.ResumeAnswer };
+  retryOperation: { 200: requestContext.RetryAnswer };
 
-  listEvents: { lines: wire.EventsLine | wire.StreamMark };
-  listAudit: { lines: wire.AuditLine | wire.StreamMark };
-  listLogs: { lines: wire.LogLine | wire.StreamMark };
+  listEvents: { lines: requestContext.EventsLine | requestContext.StreamMark };
+  listAudit: { lines: requestContext.AuditLine | requestContext.StreamMark };
+  listLogs: { lines: requestContext.LogLine | requestContext.StreamMark };
   getSupport: { bytes: string };
-  listServices: { 200: wire.ServicesAnswer };
+  listServices: { 200: requestContext.ServicesAnswer };
   /** The response is an empty object if systemd cannot be queried after the restart. */
-  restartService: { 200: Partial<wire.ServiceAnswer> };
+  restartService: { 200: Partial<requestContext.ServiceAnswer> };
 
-  getCaNonce: { 200: wire.CaNonceAnswer };
-  rotateCa: { 200: wire.ApplyAnswer };
+  getCaNonce: { 200: requestContext.CaNonceAnswer };
+  rotateCa: { 200: requestContext.ApplyAnswer };
   revokeCertificates: { 200: RevokeAnswer };
   listRevoked: { 200: RevokedAnswer };
-  getKubeconfig: { 200: wire.KubeconfigAnswer };
-  createJoinToken: { 200: wire.JoinTokenAnswer };
+  getKubeconfig: { 200: requestContext.KubeconfigAnswer };
+  createJoinToken: { 200: requestContext.JoinTokenAnswer };
 
-  reboot: { 202: wire.RebootAnswer };
-  shutdown: { 202: wire.ShutdownAnswer };
-  recordMove: { 202: wire.RebootAnswer };
-  reset: { 200: wire.ResetAnswer; 202: wire.ResetAnswer };
-  cordon: { 200: wire.CordonAnswer };
-  drain: { 202: wire.DrainAnswer };
-  freeMember: { 200: wire.FreeMemberAnswer };
-  removeNode: { 200: wire.RemoveNodeAnswer };
-  announce: { 200: wire.AnnounceAnswer };
-  handOver: { 200: wire.HandoverAnswer; 202: wire.HandoverAnswer };
-  removeAddon: { 200: wire.RemoveAddonAnswer; 202: wire.RemoveAddonAnswer };
+  reboot: { 202: requestContext.RebootAnswer };
+  shutdown: { 202: requestContext.ShutdownAnswer };
+  recordMove: { 202: requestContext.RebootAnswer };
+  reset: { 200: requestContext.ResetAnswer; 202: requestContext.ResetAnswer };
+  cordon: { 200: requestContext.CordonAnswer };
+  drain: { 202: requestContext.DrainAnswer };
+  freeMember: { 200: requestContext.FreeMemberAnswer };
+  removeNode: { 200: requestContext.RemoveNodeAnswer };
+  announce: { 200: requestContext.AnnounceAnswer };
+  handOver: { 200: requestContext.HandoverAnswer; 202: requestContext.HandoverAnswer };
+  removeAddon: { 200: requestContext.RemoveAddonAnswer; 202: requestContext.RemoveAddonAnswer };
 
-  listInstallOffers: { 200: wire.InstallOffersAnswer };
-  install: { 200: wire.InstallAnswer };
-  listDisks: { 200: wire.DisksAnswer };
-  replaceDisk: { 200: wire.ReplaceAnswer; 202: wire.ReplaceAnswer };
-  addStorage: { 200: wire.AddStorageAnswer; 202: wire.AddStorageAnswer };
-  listStoppedArrays: { 200: wire.StoppedArraysAnswer };
-  startArray: { 200: wire.ArrayStartAnswer };
-  createRecoveryKey: { 200: wire.RecoveryAnswer };
-  unlockVolume: { 200: wire.UnlockAnswer };
+  listInstallOffers: { 200: requestContext.InstallOffersAnswer };
+  install: { 200: requestContext.InstallAnswer };
+  listDisks: { 200: requestContext.DisksAnswer };
+  replaceDisk: { 200: requestContext.ReplaceAnswer; 202: requestContext.ReplaceAnswer };
+  addStorage: { 200: requestContext.AddStorageAnswer; 202: requestContext.AddStorageAnswer };
+  listStoppedArrays: { 200: requestContext.StoppedArraysAnswer };
+  startArray: { 200: requestContext.ArrayStartAnswer };
+  createRecoveryKey: { 200: requestContext.RecoveryAnswer };
+  unlockVolume: { 200: requestContext.UnlockAnswer };
 
   getUpgrade: { 200: UpgradeAnswer };
   offerUpgrade: { 200: OfferAnswer };

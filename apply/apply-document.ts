@@ -27,7 +27,7 @@ import {
   restoreUndoSnapshotWithRetry,
   takeUndoSnapshot,
 } from "./undo/undo.ts";
-import type { UnrecordedChange, UndoRecord } from "./undo/model.ts";
+import type { ChangeAwaitingBaseline, UndoRecord } from "./undo/model.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 import { stackNamesOf, APPLY_STEPS } from "./steps.ts";
 import { applyPartFiles, prepareRenderedFiles } from "../provision/parts/change.ts";
@@ -50,7 +50,7 @@ export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "te
   /** Returns the summary of the render inputs that is stored in the baseline. */
   readonly inputsWith: (
     secrets: ReadonlyMap<string, Secret>,
-  ) => Pick<UnrecordedChange, "inputHash" | "secretFingerprints" | "moved">;
+  ) => Pick<ChangeAwaitingBaseline, "inputHash" | "secretFingerprints" | "moved">;
   /** How long k0s may take to respond before the files are rolled back. */
   readonly timeoutMs?: number;
 }
@@ -61,7 +61,7 @@ export interface ApplyPorts {
   readonly report: (message: string) => void;
   readonly onStep: (step: Pick<OperationStep, "id" | "title">, state: OperationStep["state"]) => void;
   /** Stores the document and the new baseline. Both are durable when this returns. */
-  readonly record: (change: UnrecordedChange) => Result<void, AppError>;
+  readonly record: (change: ChangeAwaitingBaseline) => Result<void, AppError>;
   /**
    * Runs between writing and restarting, to wait until the other controllers have written their files. An error rolls
    * the change back.
@@ -75,14 +75,14 @@ export interface ApplyPorts {
   /** Waits after the restart until this controller has rejoined the cluster. */
   readonly settle?: () => Promise<Result<void, AppError>>;
   /** Updates the etcd peer URL after a controller's address change has been recorded. */
-  readonly tellEtcd?: () => Promise<Result<void, AppError>>;
+  readonly updateEtcdPeer?: () => Promise<Result<void, AppError>>;
   /**
    * Set when another controller is the leader. Only the leader applies manifests and knows which objects the cluster
    * rejects.
    */
   readonly isFollower?: true;
   /** Waits for an operator to confirm the change before it is recorded. An error rolls the change back. */
-  readonly confirm?: (change: UnrecordedChange, record: UndoRecord) => Promise<Result<void, AppError>>;
+  readonly confirm?: (change: ChangeAwaitingBaseline, record: UndoRecord) => Promise<Result<void, AppError>>;
 }
 
 /** The state in which an apply left the node. */
@@ -145,7 +145,7 @@ export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promi
   const charts = await chartsToAwait(ports, plan.charts, chartsBefore?.ok === true ? chartsBefore.value : new Map());
   const done = await restartUnits(input, ports, snapshot.value);
   if (!done.ok) return rollBack(ports, input, before, done.error);
-  const change: UnrecordedChange = {
+  const change: ChangeAwaitingBaseline = {
     text: input.text,
     rendered: digestsAfter(input.rendered, changes.value),
     ...input.inputsWith(secrets.value),
@@ -162,7 +162,7 @@ async function chartsToAwait(
   { host, isLast }: ApplyPorts,
   names: readonly string[],
   beforeWrite: ReadonlyMap<string, ChartState>,
-): Promise<UnrecordedChange["charts"]> {
+): Promise<ChangeAwaitingBaseline["charts"]> {
   if (names.length === 0 || isLast?.() === false) return { names: [], before: [] };
   if (isLast === undefined) return { names, before: [...beforeWrite] };
   // The other controllers have restarted in the meantime, and one of them may already be the leader and run the new
@@ -180,7 +180,7 @@ export async function concludeApply(
   input: Pick<ApplyInput, "timeoutMs">,
   ports: ApplyPorts,
   before: PreApplyState,
-  change: UnrecordedChange,
+  change: ChangeAwaitingBaseline,
 ): Promise<ApplyDocumentResult> {
   const { record } = before;
   const { confirm } = ports;
@@ -193,8 +193,8 @@ export async function concludeApply(
   const finished = await finishApply(change.text, ports, record);
   // The change is recorded and can no longer be rolled back. The next start finishes any remaining cleanup.
   if (!finished.ok) ports.report(`the change was recorded, but cleanup failed: ${finished.error.message}`);
-  if (change.moved?.hasPeerAddress === true && ports.tellEtcd !== undefined) {
-    const etcdResult = await runStep(ports, APPLY_STEPS.etcd, ports.tellEtcd);
+  if (change.moved?.hasPeerAddress === true && ports.updateEtcdPeer !== undefined) {
+    const etcdResult = await runStep(ports, APPLY_STEPS.etcd, ports.updateEtcdPeer);
     const hint =
       "the node retries automatically and reports the result in an event; do not join a controller until it succeeds";
     if (!etcdResult.ok) return { status: "etcd-untold", error: { ...etcdResult.error, hint } };

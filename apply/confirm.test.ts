@@ -56,9 +56,9 @@ class ConfirmationWindow {
   tell(
     id: string,
     word: "confirm" | "take-back" = "confirm",
-    teller = newConnection as { connection: number; isOfNewCa: boolean },
+    decidedBy = newConnection as { connection: number; isOfNewCa: boolean },
   ) {
-    return confirmOrCancelApply(this.one.dependencies, id, { word, teller });
+    return confirmOrCancelApply(this.one.dependencies, id, { word, decidedBy });
   }
 
   async pass(): Promise<void> {

@@ -73,10 +73,10 @@ export function parseAwaitingConfirmation(
  * socket and other exempt clients do not prove that the new limits work.
  */
 export function checkConfirmerNetworkAccess(
-  { isInReach }: ApplyDecisionSender,
+  { isAddressAllowed }: ApplyDecisionSender,
   { files }: Pick<UndoRecord, "files">,
 ): AppError | undefined {
-  if (isInReach === true || !files.some(({ path, after }) => path === API_ACCESS_FILE && after !== undefined))
+  if (isAddressAllowed === true || !files.some(({ path, after }) => path === API_ACCESS_FILE && after !== undefined))
     return undefined;
   return appError(
     "not-in-reach",

@@ -41,7 +41,7 @@ function describePeers(running: Document, proposal: Document): readonly string[]
 
 export const describeLockoutRisks = (parts: readonly NodeConfigPart[]): readonly string[] =>
   parts
-    .filter(({ mayCutOff }) => mayCutOff)
+    .filter(({ canDisconnectNode }) => canDisconnectNode)
     .map(
       ({ name }) =>
         `changing the ${name} may make the node unreachable; the change rolls back unless confirmed (--confirm-within)`,

@@ -19,7 +19,7 @@ export interface ApplyDecisionSender {
   /** True if the client's certificate is from the new CA that this change introduces. */
   readonly isOfNewCa: boolean;
   /** True if the request arrived at an `api.listen` address and came from an `api.allowFrom` address. */
-  readonly isInReach?: boolean;
+  readonly isAddressAllowed?: boolean;
   /** True in a coordinated apply if every other controller already runs the document. */
   readonly isLast?: boolean;
 }

@@ -30,7 +30,7 @@ function nodeWith(fields: string, addresses: RecordedAddresses = { nodeIp: "192.
   const tell = (outcome: ApplyOutcome, word: "confirm" | "take-back") => {
     expect(outcome).toMatchObject({ answer: { status: "awaiting-confirmation" } });
     const id = outcome.kind === "answer" ? (outcome.answer.operation ?? "") : "";
-    return confirmOrCancelApply(dependencies, id, { word, teller: { connection: 2, isOfNewCa: false } });
+    return confirmOrCancelApply(dependencies, id, { word, decidedBy: { connection: 2, isOfNewCa: false } });
   };
   return { service, fake, network: fakeNetwork(fake), post, tell };
 }

@@ -31,7 +31,7 @@ import {
 } from "./service/model.ts";
 import { listApplySteps } from "./steps.ts";
 import { setUndoRecordConfirmation, readUndoRecords } from "./undo/undo.ts";
-import type { UnconfirmedChange, UnrecordedChange, PendingOperatorCa, UndoRecord } from "./undo/model.ts";
+import type { UnconfirmedChange, ChangeAwaitingBaseline, PendingOperatorCa, UndoRecord } from "./undo/model.ts";
 import { runApplyUntilWaiting } from "./waiting.ts";
 import { runStateTransaction } from "./transaction.ts";
 
@@ -126,7 +126,7 @@ function createApplyPorts(
 ): ApplyPorts {
   const { host, paths, state } = dependencies;
   const record: ApplyPorts["record"] = (change) => recordBaseline(dependencies, author, change);
-  return { host, paths, report, onStep, record, tellEtcd: () => updateEtcdPeerUrl(host, state) };
+  return { host, paths, report, onStep, record, updateEtcdPeer: () => updateEtcdPeerUrl(host, state) };
 }
 
 /**
@@ -229,7 +229,7 @@ function summarizeRenderInputs(
   { host, state }: ApplyDependencies,
   { baseline, proposal, plan: { move } }: PlannedApply,
   secrets: ReadonlyMap<string, Secret>,
-): Pick<UnrecordedChange, "inputHash" | "secretFingerprints" | "moved"> {
+): Pick<ChangeAwaitingBaseline, "inputHash" | "secretFingerprints" | "moved"> {
   const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
   // Secrets that the apply neither reads nor writes keep their recorded fingerprints: overlay keys, and files that an
   // older release rendered.
@@ -246,7 +246,7 @@ function summarizeRenderInputs(
 function recordBaseline(
   { host, state }: ApplyDependencies,
   { requester, newCa }: Pick<PlannedApply, "requester" | "newCa">,
-  { text, rendered, inputHash: hash, secretFingerprints: fingerprints, moved }: UnrecordedChange,
+  { text, rendered, inputHash: hash, secretFingerprints: fingerprints, moved }: ChangeAwaitingBaseline,
 ): Result<void, AppError> {
   const atMs = host.clock.nowMs();
   return runStateTransaction(state, () => {

@@ -69,7 +69,7 @@ export function findPlanRefusal({ diff, files }: ApplyPlan, context: RefusalCont
     );
   }
   const isGuarded = diff.result === "guarded";
-  const mayLockOut = isGuarded || listPartsForFiles(files).some((part) => part.mayCutOff);
+  const mayLockOut = isGuarded || listPartsForFiles(files).some((part) => part.canDisconnectNode);
   if (!mayLockOut || isDryRun || confirmWithinMs !== undefined) return undefined;
   const guarded = diff.fields.filter((field) => !isGuarded || field.class === "guarded");
   const error = `changing ${guarded.map(({ path }) => path).join(", ")} could lock you out, so the change must be confirmed or it rolls back: set a time limit with --confirm-within 2m (confirmWithin, ${CONFIRM_WITHIN_RANGE.words}); nothing was changed`;

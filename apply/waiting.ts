@@ -44,10 +44,10 @@ export function runApplyUntilWaiting(
 export async function confirmOrCancelApply(
   { state }: Pick<ApplyDependencies, "state">,
   operation: string,
-  { word, teller }: { readonly word: ApplyDecision; readonly teller: ApplyDecisionSender },
+  { word, decidedBy }: { readonly word: ApplyDecision; readonly decidedBy: ApplyDecisionSender },
 ): Promise<ApplyOutcome> {
   const apply = waiting.get(state);
-  const delivered = apply?.run.id === operation ? apply.hold.tell(word, teller) : undefined;
+  const delivered = apply?.run.id === operation ? apply.hold.tell(word, decidedBy) : undefined;
   if (delivered?.ok === false && delivered.error.code !== NOT_WAITING_CODE) {
     const { code, message, hint } = delivered.error;
     return applyRefusal(409, code, hint === undefined ? message : `${message}; ${hint}`, { operation });
@@ -94,5 +94,8 @@ export async function confirmOnNewCaConnection(
 ): Promise<void> {
   const apply = waiting.get(dependencies.state);
   if (apply?.hold.current()?.isByConnection !== true) return;
-  await confirmOrCancelApply(dependencies, apply.run.id, { word: "confirm", teller: { connection, isOfNewCa: true } });
+  await confirmOrCancelApply(dependencies, apply.run.id, {
+    word: "confirm",
+    decidedBy: { connection, isOfNewCa: true },
+  });
 }

@@ -1,6 +1,6 @@
 /** The maximum number of findings to report. A user who fixes the first hundred will validate again anyway. */
 import type { Finding } from "../lib/core/finding.ts";
-import { decodeMessages } from "./messages/decode.ts";
+import { yamlErrorMessages } from "./messages/decode.ts";
 
 export const MAX_REPORTED_FINDINGS = 100;
 
@@ -23,7 +23,7 @@ export function limitFindings(all: readonly Finding[]): LimitedFindings {
   const warnings = all.filter(({ severity }) => severity === "warning");
   const shown = new Set([...errors, ...warnings].slice(0, MAX_REPORTED_FINDINGS));
   const omitted = all.length - MAX_REPORTED_FINDINGS;
-  const { code, message, hint } = decodeMessages.moreProblems(omitted);
+  const { code, message, hint } = yamlErrorMessages.moreProblems(omitted);
   const severity = errors.length > MAX_REPORTED_FINDINGS ? "error" : "warning";
   // The summary points at the first omitted finding, so that the user knows where to continue.
   const { line, column } = all.find((finding) => !shown.has(finding)) ?? {};

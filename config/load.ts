@@ -5,7 +5,7 @@ import type { Document } from "./document.ts";
 import { collectSecretValues, maskKnownSecrets } from "./known-secrets.ts";
 import { reinterpretFreeFormMaps } from "./free-form-maps.ts";
 import { FINDING_CODES } from "./messages/codes.ts";
-import { decodeMessages } from "./messages/decode.ts";
+import { yamlErrorMessages } from "./messages/decode.ts";
 import { hasCommentBelow, addPasteArtifactHints } from "./paste-artifacts.ts";
 import { formatDocumentPath, getValueAtPath, type DocumentPath } from "./path.ts";
 import { VALIDATION_RULES } from "./rules/all.ts";
@@ -92,7 +92,7 @@ const findEmptyKeyProblems = (root: unknown, { nowMs }: ParseDocumentOptions): r
   Number.isNaN(nowMs)
     ? []
     : findKeysWithoutValue(documentSchema, root).map(({ path, name, is }) => ({
-        ...decodeMessages.valueless(name, is),
+        ...yamlErrorMessages.valueless(name, is),
         path,
       }));
 

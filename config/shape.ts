@@ -2,7 +2,7 @@
 import type * as z from "zod";
 import type { ValidationProblem } from "./messages/codes.ts";
 import { quoteUserText } from "./messages/codes.ts";
-import { decodeMessages } from "./messages/decode.ts";
+import { yamlErrorMessages } from "./messages/decode.ts";
 import { valueTypeHints, valueTypeNames } from "./messages/kinds.ts";
 import { findClosestWord } from "./names.ts";
 import { formatDocumentPath, getValueAtPath, isSecretPath, type DocumentPath } from "./path.ts";
@@ -53,7 +53,7 @@ function convertIssue(context: Context, issue: z.core.$ZodIssue, base: DocumentP
     return [{ ...(found ?? { code: "value", message: issue.message }), path }];
   }
   const name = path.at(-1);
-  if (value === undefined && typeof name === "string") return [{ ...decodeMessages.missing(name), path }];
+  if (value === undefined && typeof name === "string") return [{ ...yamlErrorMessages.missing(name), path }];
   return [{ ...describeWrongType(context, path, value), path }];
 }
 
@@ -85,7 +85,7 @@ function unknownKey(context: Context, path: DocumentPath, key: string): Validati
       : isK0sKey
         ? valueTypeHints.ofK0s(key)
         : undefined;
-  return decodeMessages.unknownKey(
+  return yamlErrorMessages.unknownKey(
     isKeySafeToPrint(key, known) ? key : undefined,
     hint === undefined ? findClosestWord(key, known) : undefined,
     known,
@@ -124,20 +124,20 @@ function describeWrongType(context: Context, path: DocumentPath, value: unknown)
   if (shape.kind === "enum") {
     const isRightType = typeof value === typeof shape.values[0];
     if (isRightType && typeof value === "string" && !isSecret) {
-      return decodeMessages.notOneOf(
+      return yamlErrorMessages.notOneOf(
         shape.values,
         quoteUserText(value),
         findClosestWord(value, shape.values.map(String)),
       );
     }
-    if (isRightType) return decodeMessages.notOneOf(shape.values, got, undefined);
+    if (isRightType) return yamlErrorMessages.notOneOf(shape.values, got, undefined);
     const isNumber = typeof shape.values[0] === "number";
     const expected = isNumber ? valueTypeNames.oneOfNumbers(shape.values) : valueTypeNames.oneOfTexts(shape.values);
     const doQuotesHelp = shape.values.some((word) => word === place?.source);
     const hint = isNumber ? numberHint(value, place) : doQuotesHelp ? valueTypeHints.quote : undefined;
-    return decodeMessages.wrongType(expected, got, hint);
+    return yamlErrorMessages.wrongType(expected, got, hint);
   }
-  return decodeMessages.wrongType(expectedTypeName(shape), got, hintFor(shape, value, place, isSecret));
+  return yamlErrorMessages.wrongType(expectedTypeName(shape), got, hintFor(shape, value, place, isSecret));
 }
 
 function expectedTypeName(shape: SchemaShape): string {
@@ -239,5 +239,5 @@ function checkNumberForms(
   if (typeof value !== "number" || (shape.kind !== "number" && shape.kind !== "enum")) return [];
   const source = context.places.get(formatDocumentPath(path))?.source;
   if (source === undefined || source === String(value) || !Number.isFinite(value)) return [];
-  return [{ ...decodeMessages.numberForm(source, value), path }];
+  return [{ ...yamlErrorMessages.numberForm(source, value), path }];
 }

@@ -4,7 +4,7 @@ import { loadNodeZlib } from "../lib/core/builtin.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { parseIp } from "./ip.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
-import { ruleMessages } from "./messages/rules.ts";
+import { crossFieldValidationMessages } from "./messages/rules.ts";
 import { getValueAtPath } from "./path.ts";
 
 export interface JoinToken {
@@ -91,7 +91,9 @@ export function checkTokenServerMatchesEndpoint(
   endpoint: string | undefined,
 ): ValidationProblem | undefined {
   const host = new URL(server).hostname;
-  return endpoint === undefined || isSameHost(host, endpoint) ? undefined : ruleMessages.tokenServer(host, endpoint);
+  return endpoint === undefined || isSameHost(host, endpoint)
+    ? undefined
+    : crossFieldValidationMessages.tokenServer(host, endpoint);
 }
 
 /** Compares hostnames as text and IP addresses by value, so that `fd00::1` equals `[fd00:0::1]`. */

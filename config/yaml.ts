@@ -6,7 +6,7 @@ import { isAlias, isMap, isPair, isScalar, isSeq, LineCounter } from "yaml";
 import type { Alias, Document as YamlDocument, Node, Pair, YAMLMap } from "yaml";
 import { composeYaml, MAX_YAML_DEPTH } from "./compose.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
-import { decodeMessages } from "./messages/decode.ts";
+import { yamlErrorMessages } from "./messages/decode.ts";
 import { valueTypeNames } from "./messages/kinds.ts";
 import { isMisspelling, findClosestWord } from "./names.ts";
 import { formatDocumentPath, type DocumentPath } from "./path.ts";
@@ -72,7 +72,7 @@ export function decodeYamlDocument(source: string | Uint8Array, rootKeys: readon
   try {
     return { ...empty, ...decodeText(readText(source, lines), rootKeys, decoder, positionOf) };
   } catch (error) {
-    const fatalError = error instanceof RangeError ? new FatalDecodeError(decodeMessages.tooDeep()) : error;
+    const fatalError = error instanceof RangeError ? new FatalDecodeError(yamlErrorMessages.tooDeep()) : error;
     if (!(fatalError instanceof FatalDecodeError)) throw error;
     const offset = fatalError.offset === undefined ? {} : { offset: fatalError.offset };
     return { ...empty, problems: [...decoder.problems, { ...fatalError.problem, path: [], ...offset }] };
@@ -81,26 +81,26 @@ export function decodeYamlDocument(source: string | Uint8Array, rootKeys: readon
 
 function readText(source: string | Uint8Array, lines: LineCounter): string {
   const size = typeof source === "string" ? Buffer.byteLength(source) : source.byteLength;
-  if (size > MAX_BYTES) throw new FatalDecodeError(decodeMessages.tooLarge());
+  if (size > MAX_BYTES) throw new FatalDecodeError(yamlErrorMessages.tooLarge());
   let text: string;
   try {
     text = typeof source === "string" ? source : new TextDecoder("utf-8", { fatal: true }).decode(source);
   } catch {
-    throw new FatalDecodeError(decodeMessages.notUtf8());
+    throw new FatalDecodeError(yamlErrorMessages.notUtf8());
   }
-  if (text.includes("\ufffd\ufffd")) throw new FatalDecodeError(decodeMessages.notUtf8());
+  if (text.includes("\ufffd\ufffd")) throw new FatalDecodeError(yamlErrorMessages.notUtf8());
   const plain = text.replace(/^\ufeff/, "").replace(/\r\n?/g, "\n");
   const nul = plain.indexOf("\0");
   // Many NUL bytes indicate UTF-16, which has one next to every ASCII character.
   if (nul >= 0 && plain.split("\0", 1001).length > Math.min(1000, plain.length / 4))
-    throw new FatalDecodeError(decodeMessages.notUtf8());
+    throw new FatalDecodeError(yamlErrorMessages.notUtf8());
   const loneSurrogateAt = plain.isWellFormed() ? -1 : plain.search(LONE_SURROGATE);
   if (nul < 0 && loneSurrogateAt < 0) return plain;
   lines.addNewLine(0);
   for (let at = plain.indexOf("\n"); at >= 0; at = plain.indexOf("\n", at + 1)) lines.addNewLine(at + 1);
   throw nul < 0
-    ? new FatalDecodeError(decodeMessages.halfCharacter(), loneSurrogateAt)
-    : new FatalDecodeError(decodeMessages.nul(), nul);
+    ? new FatalDecodeError(yamlErrorMessages.halfCharacter(), loneSurrogateAt)
+    : new FatalDecodeError(yamlErrorMessages.nul(), nul);
 }
 
 /** A lone surrogate can only arrive in a JSON request, and cannot be stored in a UTF-8 file. */
@@ -122,11 +122,12 @@ function decodeText(
   if (composed.kind !== "composed") {
     const isDeep = composed.kind === "too-deep";
     throw new FatalDecodeError(
-      isDeep ? decodeMessages.tooDeep() : decodeMessages.syntax("OPEN_BRACKET"),
+      isDeep ? yamlErrorMessages.tooDeep() : yamlErrorMessages.syntax("OPEN_BRACKET"),
       composed.offset,
     );
   }
-  if (composed.directiveAt !== undefined) throw new FatalDecodeError(decodeMessages.directive(), composed.directiveAt);
+  if (composed.directiveAt !== undefined)
+    throw new FatalDecodeError(yamlErrorMessages.directive(), composed.directiveAt);
   const { documents } = composed;
   const seen = new Set<number>();
   for (const { code, pos, message } of documents.flatMap((document) => document.errors)) {
@@ -136,17 +137,19 @@ function decodeText(
     const hasTab = code === "TAB_AS_INDENT" || /^[ ]*\t/.test(text.split("\n", line)[line - 1] ?? "");
     // The library uses BAD_INDENT for both open brackets and misaligned keys. Its message tells them apart, but is
     // never shown.
-    const problem = decodeMessages.syntax(code === "BAD_INDENT" && message.startsWith("Flow ") ? "OPEN_BRACKET" : code);
-    decoder.problems.push({ ...(hasTab ? decodeMessages.tab() : problem), path: [], offset: pos[0] });
+    const problem = yamlErrorMessages.syntax(
+      code === "BAD_INDENT" && message.startsWith("Flow ") ? "OPEN_BRACKET" : code,
+    );
+    decoder.problems.push({ ...(hasTab ? yamlErrorMessages.tab() : problem), path: [], offset: pos[0] });
   }
   if (seen.size > 0) return { problems: decoder.problems };
   const [document, ...others] = documents;
   const extra = others.find((other) => !isNullNode(other.contents));
   if (extra !== undefined) {
-    decoder.problems.push({ ...decodeMessages.secondDocument(), path: [], offset: startOffset(extra.contents) });
+    decoder.problems.push({ ...yamlErrorMessages.secondDocument(), path: [], offset: startOffset(extra.contents) });
   }
   if (document === undefined || isNullNode(document.contents))
-    throw new FatalDecodeError(decodeMessages.emptyDocument());
+    throw new FatalDecodeError(yamlErrorMessages.emptyDocument());
   return decodeDocument(document as YamlDocument.Parsed, rootKeys, decoder, positionOf);
 }
 
@@ -157,7 +160,7 @@ function decodeDocument(
   positionOf: (offset: number) => TextPosition,
 ): Pick<DecodedYaml, "problems" | "root"> {
   const top = document.contents;
-  if (!isMap(top)) throw new FatalDecodeError(decodeMessages.notAMap(kindOf(top)), startOffset(top));
+  if (!isMap(top)) throw new FatalDecodeError(yamlErrorMessages.notAMap(kindOf(top)), startOffset(top));
   const aliases = resolveAliases(document);
   const keys = top.items.map((pair) => (isScalar(pair.key) ? pair.key.value : undefined)).filter(isText);
   const corium = top.items.filter((pair) => isScalar(pair.key) && pair.key.value === "corium");
@@ -165,14 +168,14 @@ function decodeDocument(
   const [block, duplicate] = corium;
   if (duplicate !== undefined) {
     const line = positionOf(startOffset(block?.key)).line;
-    decoder.problems.push({ ...decodeMessages.coriumTwice(line), path: [], offset: startOffset(duplicate.key) });
+    decoder.problems.push({ ...yamlErrorMessages.coriumTwice(line), path: [], offset: startOffset(duplicate.key) });
   }
   if (block === undefined) {
     if (!keys.some((key) => rootKeys.includes(key))) {
       const known = ["corium", ...rootKeys];
       const key = keys.find((candidate) => isMisspelling(candidate, known));
       throw new FatalDecodeError(
-        decodeMessages.noConfiguration(key, key === undefined ? undefined : findClosestWord(key, known)),
+        yamlErrorMessages.noConfiguration(key, key === undefined ? undefined : findClosestWord(key, known)),
         startOffset(top),
       );
     }
@@ -180,7 +183,7 @@ function decodeDocument(
   }
   reportForeignKeys(decoder, top);
   const value = resolveAlias(context, block.value as Node | null, startOffset(block.key));
-  if (!isMap(value)) throw new FatalDecodeError(decodeMessages.coriumNotAMap(kindOf(value)), startOffset(block.key));
+  if (!isMap(value)) throw new FatalDecodeError(yamlErrorMessages.coriumNotAMap(kindOf(value)), startOffset(block.key));
   const offset = isAlias(block.value) ? startOffset(block.value) : undefined;
   return { problems: decoder.problems, root: readMap(context, value, [], offset, 0) };
 }
@@ -196,7 +199,7 @@ function reportForeignKeys(decoder: Decoder, top: YAMLMap): void {
     .filter(({ value }) => isText(value) && value !== "corium" && !value.startsWith("x-"));
   const names = [...new Set(foreign.map(({ value }) => String(value)))];
   if (names.length > 0)
-    decoder.problems.push({ ...decodeMessages.foreignKeys(names), path: [], offset: startOffset(foreign[0]) });
+    decoder.problems.push({ ...yamlErrorMessages.foreignKeys(names), path: [], offset: startOffset(foreign[0]) });
 }
 
 /** Maps every alias to its node in one pass, because `Alias.resolve` searches the whole document on each call. */
@@ -228,7 +231,8 @@ interface Context extends Decoder {
 function resolveAlias(context: Context, node: Node | null, offset: number): Node | null {
   if (!isAlias(node)) return node;
   const target = context.aliases.get(node);
-  if (target === undefined) throw new FatalDecodeError(decodeMessages.aliasWithoutAnchor(), node.range?.[0] ?? offset);
+  if (target === undefined)
+    throw new FatalDecodeError(yamlErrorMessages.aliasWithoutAnchor(), node.range?.[0] ?? offset);
   return target;
 }
 
@@ -244,11 +248,11 @@ function readValue(
   aliasAt: number | undefined,
   depth: number,
 ): unknown {
-  if (depth > MAX_YAML_DEPTH) throw new FatalDecodeError(decodeMessages.tooDeep(), aliasAt ?? startOffset(rawNode));
+  if (depth > MAX_YAML_DEPTH) throw new FatalDecodeError(yamlErrorMessages.tooDeep(), aliasAt ?? startOffset(rawNode));
   const node = resolveAlias(context, rawNode, key ?? 0);
   const at = aliasAt ?? (isAlias(rawNode) ? startOffset(rawNode) : undefined);
   if (at !== undefined && ++context.aliased.count > MAX_ALIASED_VALUES)
-    throw new FatalDecodeError(decodeMessages.aliasBomb(), at);
+    throw new FatalDecodeError(yamlErrorMessages.aliasBomb(), at);
   const value = at ?? (node === null ? (key ?? 0) : startOffset(node));
   const isPlain = isScalar(node) && node.type === "PLAIN" && node.tag === undefined;
   const source = isScalar(node) && typeof node.source === "string" ? { source: node.source, isPlain } : {};
@@ -256,11 +260,11 @@ function readValue(
   context.places.set(formatDocumentPath(path), { value, ...(key === undefined ? {} : { key }), ...source, ...comment });
   if (node === null) return null;
   if ((isScalar(node) || isMap(node) || isSeq(node)) && !isCoreTag(node.tag)) {
-    context.problems.push({ ...decodeMessages.tag(), path });
+    context.problems.push({ ...yamlErrorMessages.tag(), path });
   }
   if (isScalar(node)) {
     if (isText(node.value) && !node.value.isWellFormed())
-      context.problems.push({ ...decodeMessages.halfCharacter("value"), path });
+      context.problems.push({ ...yamlErrorMessages.halfCharacter("value"), path });
     return node.value;
   }
   if (isSeq(node)) return node.items.map((item, index) => readItem(context, item, [...path, index], at, depth));
@@ -283,7 +287,7 @@ function readMap(
 ): Record<string, unknown> {
   const entries = new Map<string, unknown>();
   if (isTemplate(map)) {
-    context.problems.push({ ...decodeMessages.template(), path });
+    context.problems.push({ ...yamlErrorMessages.template(), path });
     return {};
   }
   for (const pair of map.items as Pair<Node, Node | null>[]) {
@@ -292,17 +296,17 @@ function readMap(
     const key = isScalar(keyNode) ? keyNode.value : undefined;
     if (typeof key !== "string") {
       const written = isScalar(keyNode) ? (keyNode.source ?? "null") : "?";
-      context.problems.push({ ...decodeMessages.nonStringKey(), path: [...path, written], offset });
+      context.problems.push({ ...yamlErrorMessages.nonStringKey(), path: [...path, written], offset });
       continue;
     }
     if (key.length > MAX_KEY_LENGTH) {
-      context.problems.push({ ...decodeMessages.syntax("KEY_OVER_1024_CHARS"), path: [], offset });
+      context.problems.push({ ...yamlErrorMessages.syntax("KEY_OVER_1024_CHARS"), path: [], offset });
       continue;
     }
     const here = [...path, key];
     if (entries.has(key)) {
       const first = context.places.get(formatDocumentPath(here))?.key ?? 0;
-      const problem = decodeMessages.duplicateKey(context.positionOf(first).line);
+      const problem = yamlErrorMessages.duplicateKey(context.positionOf(first).line);
       context.problems.push({ ...problem, path: here, offset });
       continue;
     }

@@ -172,7 +172,7 @@ async function build(): Promise<void> {
     logBuildProgress("corium: compiling");
     compileBinary(join(repository, "main.ts"), binary, version);
   }
-  const base = buildDebianBase(cache, { hasStandIn: k0s.name === "sim", epoch });
+  const base = buildDebianBase(cache, { hasSimulator: k0s.name === "sim", epoch });
   const boot = buildBootFiles(base, { repository, cache, work, epoch });
   checkLock(join(boot.folder, "packages"), { isRelease, isUpdate: values["update-lock"] });
   const rootfs = buildRootfs(base, boot, { repository, cache });

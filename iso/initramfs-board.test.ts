@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { realHost } from "../lib/host/real.ts";
 import { nodePaths } from "../lib/core/paths.ts";
-import { readMachineChange, recordMoveToNewMachine } from "../supervisor/node/machine-change.ts";
+import { readDiskMoveMarker, recordMoveToNewMachine } from "../supervisor/node/machine-change.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "board-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -50,7 +50,7 @@ function disk(files: readonly string[] = ["bootstrapped", `etc/${NETDEV}`]) {
 test("blocks a cloned disk on every boot, and starts it again in its original machine", async () => {
   const { boot, root, paths, hasId } = disk();
   expect([boot([A]), boot([B]), boot([B])]).toEqual([false, true, true]);
-  expect(await readMachineChange(realHost(), paths)).toEqual({ recorded: A, found: B });
+  expect(await readDiskMoveMarker(realHost(), paths)).toEqual({ recorded: A, found: B });
   expect(readFileSync(`${root}/run/${NETDEV}.d/50-board.conf`, "utf8")).toStartWith("[Match]\n");
   expect([boot([A]), hasId()]).toEqual([false, true]);
 });

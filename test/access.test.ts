@@ -36,7 +36,7 @@ async function startClaimedNode(stateDir?: string): Promise<ClaimedNode> {
   const operator = fakeHost({ nowMs: Date.now() });
   const cctl = (line: string): Promise<CctlResult> => runCctl(operator, line.split(" "));
   await cctl("pki init");
-  const proof = `--code ${daemon.enrolment().code} --fingerprint ${daemon.fingerprint}`;
+  const proof = `--code ${daemon.enrollment().code} --fingerprint ${daemon.fingerprint}`;
   expect((await cctl(`enroll 127.0.0.1:${daemon.port} ${proof} --name node1`)).status).toBe(0);
   return { daemon, operator, cctl };
 }

@@ -16,7 +16,7 @@ import { explainAllFields, type FieldDocumentation } from "../config/explain.ts"
 import { FINDING_CODES } from "../config/messages/codes.ts";
 import { PLANNING_FINDING_CODES } from "../provision/machine/finding-codes.ts";
 import { UNSUPPORTED_STORAGE_SECTIONS } from "../provision/storage/plan.ts";
-import { FIELD_CLASS_DESCRIPTIONS, formatFieldType } from "../supervisor/offline/explain-text.ts";
+import { FIELD_CHANGE_EFFECT_DESCRIPTIONS, formatFieldType } from "../supervisor/offline/explain-text.ts";
 import { buildExampleTableRows } from "./support/examples.ts";
 import { sampleProblems } from "./support/message-samples.ts";
 
@@ -48,7 +48,7 @@ function documentPage(): string {
     ];
     return parts.join("\n\n");
   });
-  const classes = Object.entries(FIELD_CLASS_DESCRIPTIONS).map(([name, meaning]) => [`\`${name}\``, meaning]);
+  const classes = Object.entries(FIELD_CHANGE_EFFECT_DESCRIPTIONS).map(([name, meaning]) => [`\`${name}\``, meaning]);
   return `# Document reference
 
 This page lists every field, with an example of each block. \`corium explain FIELD\` prints the same in a terminal, and

@@ -58,12 +58,12 @@ describe("its lifecycle", () => {
 
   test("keeps its claim code and fingerprint after a kill and restart", async () => {
     const first = await start();
-    const { code, fingerprint } = first.enrolment();
+    const { code, fingerprint } = first.enrollment();
     expect(fingerprint).toBe(first.fingerprint);
     await stop(first, "SIGKILL");
     const second = await start(first.stateDir);
     expect(second.fingerprint).toBe(first.fingerprint);
-    expect(second.enrolment().code).toBe(code ?? "");
+    expect(second.enrollment().code).toBe(code ?? "");
     await stop(second);
   });
 
@@ -113,8 +113,8 @@ describe("API settings in the document", () => {
 
   test("insecure: no code is shown", async () => {
     const daemon = await start(withDocument("role: single\napi: {enabled: true, insecure: true}\n"));
-    while (daemon.enrolment().code !== undefined) await Bun.sleep(20);
-    expect(daemon.enrolment().fingerprint).toBe(daemon.fingerprint);
+    while (daemon.enrollment().code !== undefined) await Bun.sleep(20);
+    expect(daemon.enrollment().fingerprint).toBe(daemon.fingerprint);
     await stop(daemon);
   });
 });

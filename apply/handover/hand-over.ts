@@ -23,7 +23,12 @@ import {
 import { findMissingMount, NOT_MOUNTED_CODE } from "../undo/undo.ts";
 import { runStateTransaction } from "../transaction.ts";
 import { baselineAfterHandover } from "./baseline.ts";
-import { type HandoverDependencies, type HandoverPlan, readRecordedNode, findStackLocation } from "./inspect.ts";
+import {
+  type HandoverDependencies,
+  type HandoverPlan,
+  readRecordedNode,
+  readStackDirectoryMoveState,
+} from "./inspect.ts";
 import { handedOverStackDirectory, stackDirectory } from "./model.ts";
 
 const UNIT = "k0scontroller";
@@ -157,7 +162,7 @@ async function rollBackHandover(
 ): Promise<Result<"was-out" | "was-in", AppError>> {
   const { host } = handover;
   const { report } = handover.run;
-  const location = await findStackLocation(host, plan.from, plan.to);
+  const location = await readStackDirectoryMoveState(host, plan.from, plan.to);
   if (!location.ok) return location;
   if (location.value === "out") {
     report("rolling back: restoring the stack's manifests");
@@ -193,7 +198,7 @@ export async function recoverHandover(dependencies: HandoverDependencies): Promi
       },
     );
   }
-  const location = await findStackLocation(host, from, to);
+  const location = await readStackDirectoryMoveState(host, from, to);
   if (!location.ok) return location;
   const wasMoved = location.value === "out";
   const recorded = wasMoved ? recordHandover(dependencies, { stack, to }) : ok(undefined);

@@ -167,7 +167,7 @@ export async function planHandover(
     }
   }
   const [from, to] = [stackDirectory(wish.stack), handedOverStackDirectory(wish.stack)];
-  const location = await findStackLocation(host, from, to);
+  const location = await readStackDirectoryMoveState(host, from, to);
   if (!location.ok) return refused(503, location.error.code, location.error.message);
   if (location.value === "both") {
     const error = `cannot move the files of stack ${wish.stack} to ${to}: the path already exists; move it away`;
@@ -180,13 +180,13 @@ export async function planHandover(
 /**
  * Where a stack's directory exists: "in" k0s's manifests directory, moved "out" of it, in both places or in neither.
  */
-export type StackLocation = "in" | "out" | "both" | "neither";
+export type StackDirectoryMoveState = "in" | "out" | "both" | "neither";
 
-export async function findStackLocation(
+export async function readStackDirectoryMoveState(
   host: Host,
   from: string,
   to: string,
-): Promise<Result<StackLocation, AppError>> {
+): Promise<Result<StackDirectoryMoveState, AppError>> {
   const inside = await host.files.stat(from);
   if (!inside.ok) return inside;
   const outside = await host.files.stat(to);

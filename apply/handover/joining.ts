@@ -6,7 +6,7 @@ import { ok } from "../../lib/core/result.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NodeStepDependencies } from "../../provision/first-boot/steps.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import { findStackLocation } from "./inspect.ts";
+import { readStackDirectoryMoveState } from "./inspect.ts";
 import { handedOverStackDirectory, stackDirectory } from "./model.ts";
 
 export function createJoinHandoverPorts(
@@ -24,7 +24,7 @@ export function createJoinHandoverPorts(
       const stack = handover.done()?.stack;
       if (stack === undefined) return ok(undefined);
       const [from, to] = [stackDirectory(stack), handedOverStackDirectory(stack)];
-      const location = await findStackLocation(host, from, to);
+      const location = await readStackDirectoryMoveState(host, from, to);
       if (!location.ok) return location;
       if (location.value === "out" || location.value === "neither") return ok(undefined);
       // An earlier attempt at this first boot may have moved its own copy there.

@@ -63,7 +63,7 @@ export async function prepareAddressMove(
 
 type MoveCheckResult = Promise<Result<never, AppError> | undefined>;
 
-export const failWithOtherControllers = (what: string): Result<never, AppError> =>
+export const multiControllerMoveFailure = (what: string): Result<never, AppError> =>
   fail(CANNOT_MOVE_CODE, `${what}, and the other controllers would keep using its old address`, {
     hint: MOVE_BY_REJOIN_HINT,
   });
@@ -78,12 +78,12 @@ async function checkEtcdAllowsMove(host: Host, document: Document, { isHeld }: A
   if (!members.ok) {
     if (isHeld)
       return joinsExistingCluster(document)
-        ? failWithOtherControllers("this controller joined an existing cluster")
+        ? multiControllerMoveFailure("this controller joined an existing cluster")
         : undefined;
     return fail("etcd", "failed to check whether the cluster has other controllers", { cause: members.error });
   }
   if (members.value.length > 1) {
-    return failWithOtherControllers(
+    return multiControllerMoveFailure(
       `this node is one of several controllers (${members.value.map(({ name }) => name).join(", ")})`,
     );
   }

@@ -13,8 +13,8 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { isSameAddress } from "../../provision/machine/addresses.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { canHaveMultipleControllers } from "../cluster-content.ts";
-import type { UnrecordedChange } from "../undo/model.ts";
-import { failWithOtherControllers } from "./check.ts";
+import type { ChangeAwaitingBaseline } from "../undo/model.ts";
+import { multiControllerMoveFailure } from "./check.ts";
 
 const NEW_ADDRESS_TIMEOUT_MS = 5 * 60_000;
 
@@ -30,7 +30,7 @@ export async function waitForNewNodeAddress(
   if (canHaveMultipleControllers(document)) {
     const own = await readOwnEtcdMember(host);
     if (!own.ok) return own;
-    if (own.value.count > 1) return failWithOtherControllers(`etcd has ${own.value.count} members`);
+    if (own.value.count > 1) return multiControllerMoveFailure(`etcd has ${own.value.count} members`);
   }
   if (document.role === "controller") return ok(undefined);
   return waitForCondition(context, {
@@ -52,7 +52,7 @@ export async function waitForNewNodeAddress(
 export function recordAddressMove(
   { meta, events }: Pick<NodeStateStore, "meta" | "events">,
   before: RecordedAddresses,
-  { addresses: { nodeIp, peerAddress }, hasPeerAddress }: NonNullable<UnrecordedChange["moved"]>,
+  { addresses: { nodeIp, peerAddress }, hasPeerAddress }: NonNullable<ChangeAwaitingBaseline["moved"]>,
   atMs: number,
 ): void {
   if (hasPeerAddress && peerAddress !== undefined) meta.set("peer-address-due", peerAddress);

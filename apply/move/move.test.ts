@@ -46,7 +46,7 @@ function createMovableNode(
   const tell = (outcome: ApplyOutcome, word: "confirm" | "take-back" = "confirm") => {
     expect(outcome).toMatchObject({ answer: { status: "awaiting-confirmation" } });
     const id = outcome.kind === "answer" ? (outcome.answer.operation ?? "") : "";
-    return confirmOrCancelApply(dependencies, id, { word, teller: { connection: 2, isOfNewCa: false } });
+    return confirmOrCancelApply(dependencies, id, { word, decidedBy: { connection: 2, isOfNewCa: false } });
   };
   const restartDaemon = () => resumeConfirmationWaits((dependencies = { ...service.reopen(), holdFor }));
   const etc = () => fake.paths("/etc").map((path) => [path, fake.text(path)] as const);

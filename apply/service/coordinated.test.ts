@@ -15,7 +15,7 @@ const BEFORE = "role: controller\nnode: {name: n1}\ncluster: {name: shop, endpoi
 const ADDON = `${BEFORE}addons:\n  - {name: ingress, chart: "oci://r.example.com/ingress"}\n`;
 const TIMER = `${BEFORE}upgrades: {automatic: download}\n`;
 const requester = { kind: "local" } as const;
-const teller = { connection: 1, isOfNewCa: false } as const;
+const decidedBy = { connection: 1, isOfNewCa: false } as const;
 afterEach(cleanUpApplyTestNodes);
 
 function createThreeControllerCluster(k0s: FakeK0s = fakeK0s({ slowness: 0 })): { one: ApplyTestNode; k0s: FakeK0s } {
@@ -94,12 +94,12 @@ describe("a coordinated apply", () => {
     // Another apply is refused in the meantime.
     expect(await post(one, TIMER)).toMatchObject({ status: 409, body: { reason: "busy", operation: id } });
 
-    const done = await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller });
+    const done = await confirmOrCancelApply(one.dependencies, id, { word: "confirm", decidedBy });
     expect(done).toMatchObject({ answer: { status: "reconciled", controlPlane: { leader: "n3" } } });
     expect(restarts(one)).toBe(1);
     expect(one.state().baseline.get()?.document.text).toBe(ADDON);
     expect(one.state().operations.get(id)?.phase).toBe("succeeded");
-    expect(await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller })).toMatchObject({
+    expect(await confirmOrCancelApply(one.dependencies, id, { word: "confirm", decidedBy })).toMatchObject({
       status: 409,
       body: { reason: "not-waiting" },
     });
@@ -114,7 +114,7 @@ describe("a coordinated apply", () => {
     const content = "{apiVersion: v1, kind: Namespace, metadata: {name: a}}";
     const document = `${BEFORE}manifests: [{name: site, files: [{name: a.yaml, content: "${content}"}]}]\n`;
     const id = operationOf(await post(one, document, { isCoordinated: true }));
-    expect(await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller })).toMatchObject({
+    expect(await confirmOrCancelApply(one.dependencies, id, { word: "confirm", decidedBy })).toMatchObject({
       answer: { status: "reconciled" },
     });
     const { steps = [] } = one.state().operations.get(id) ?? {};
@@ -125,7 +125,7 @@ describe("a coordinated apply", () => {
     const { one } = createThreeControllerCluster();
     const before = one.fake.text("/etc/k0s/k0s.yaml");
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
-    expect(await confirmOrCancelApply(one.dependencies, id, { word: "take-back", teller })).toMatchObject({
+    expect(await confirmOrCancelApply(one.dependencies, id, { word: "take-back", decidedBy })).toMatchObject({
       body: { reason: "taken-back" },
     });
     expect(one.fake.text("/etc/k0s/k0s.yaml")).toBe(before ?? "");
@@ -137,7 +137,7 @@ describe("a coordinated apply", () => {
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
     const unit = one.fake.unitTable.get("k0scontroller.service");
     if (unit !== undefined) unit.mainPid = 77;
-    await confirmOrCancelApply(one.dependencies, id, { word: "take-back", teller });
+    await confirmOrCancelApply(one.dependencies, id, { word: "take-back", decidedBy });
     expect([hasNewAddon(one), restarts(one)]).toEqual([false, 1]);
   });
 
@@ -155,7 +155,7 @@ describe("a coordinated apply", () => {
   test("rolls back and reports it if k0s does not come back", async () => {
     const { one } = createThreeControllerCluster(fakeK0s({ slowness: 0, poison: "ingress" }));
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
-    expect(await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller })).toMatchObject({
+    expect(await confirmOrCancelApply(one.dependencies, id, { word: "confirm", decidedBy })).toMatchObject({
       status: 409,
       body: { reason: "rolled-back" },
     });
@@ -166,7 +166,7 @@ describe("a coordinated apply", () => {
     const { one, k0s } = createThreeControllerCluster();
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
     k0s.controlPlane = { members: ["n2", "n3"] };
-    const done = await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller });
+    const done = await confirmOrCancelApply(one.dependencies, id, { word: "confirm", decidedBy });
     expect(done).toMatchObject({ status: 409, body: { error: expect.stringContaining("missing: n1") } });
     expect(hasNewAddon(one)).toBe(false);
   });
@@ -178,7 +178,7 @@ describe("a coordinated apply", () => {
       await post(one, ADDON, { isCoordinated: true })
         .then(async (written) => {
           const id = operationOf(written);
-          if (id !== "") await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller });
+          if (id !== "") await confirmOrCancelApply(one.dependencies, id, { word: "confirm", decidedBy });
           hasCompleted = true;
         })
         .catch((error: unknown) => {
@@ -208,11 +208,11 @@ test("a coordinated apply drops an add-on once the controller's own API shows it
   k0s.uninstalled.add("ingress");
   const written = await post(one, BEFORE, { isCoordinated: true });
   expect(written).toMatchObject({ answer: { status: "written" } });
-  expect(await confirmOrCancelApply(one.dependencies, operationOf(written), { word: "confirm", teller })).toMatchObject(
-    {
-      kind: "answer",
-    },
-  );
+  expect(
+    await confirmOrCancelApply(one.dependencies, operationOf(written), { word: "confirm", decidedBy }),
+  ).toMatchObject({
+    kind: "answer",
+  });
   expect(hasNewAddon(one)).toBe(false);
 });
 
@@ -226,7 +226,10 @@ describe("an add-on that Helm cannot install", () => {
   ])("fails the apply of the last controller only (last: %p)", async (isLast, outcome) => {
     const { one } = createThreeControllerCluster(k0sWithFailingChart());
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
-    const done = await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller: { ...teller, isLast } });
+    const done = await confirmOrCancelApply(one.dependencies, id, {
+      word: "confirm",
+      decidedBy: { ...decidedBy, isLast },
+    });
     expect(done).toMatchObject(outcome);
     expect(one.state().baseline.get()?.document.text).toBe(ADDON);
   });
@@ -242,7 +245,7 @@ describe("an add-on that Helm cannot install", () => {
 test("the last controller waits until Helm has installed the add-on", async () => {
   const { one } = createThreeControllerCluster();
   const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
-  await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller: { ...teller, isLast: true } });
+  await confirmOrCancelApply(one.dependencies, id, { word: "confirm", decidedBy: { ...decidedBy, isLast: true } });
   const { phase, steps = [] } = one.state().operations.get(id) ?? {};
   expect([phase, steps.at(-1)]).toMatchObject(["succeeded", { id: "apply:charts", state: "done" }]);
 });

@@ -23,9 +23,16 @@ async function createFlakyNode(dropAfterLines: number, onDrop: () => void = () =
   const stream: NodeClient["stream"] = async (path, onLine) => {
     const gone = new AbortController();
     const unread = () => Promise.reject(new Error("no body"));
-    const wire = { caller, recheck: () => caller, address: "", connection: 1, readBody: unread, readBytes: unread };
+    const requestContext = {
+      caller,
+      recheck: () => caller,
+      address: "",
+      connection: 1,
+      readBody: unread,
+      readBytes: unread,
+    };
     const { body } = await createApi(api.services).fetch(new Request(`http://node${path}`), {
-      ...wire,
+      ...requestContext,
       signal: () => gone.signal,
     });
     let count = 0;

@@ -154,7 +154,7 @@ export async function confirmAndChangeEachNode(
  * Returns an error that lists the unreachable nodes, if any. A command calls this last, after changing all reachable
  * nodes.
  */
-export function failIfNodesUnreachable(
+export function checkAllNodesWereReached(
   { away }: Pick<NodeQueryResults<unknown>, "away">,
   consequence: string,
 ): Result<void, AppError> {

@@ -22,7 +22,7 @@ import {
   type NodeChange,
   resolveTargetNodes,
   fetchRunningDocument,
-  failIfNodesUnreachable,
+  checkAllNodesWereReached,
 } from "../cluster/each-node.ts";
 import { openCctlStore, type CctlStore } from "../store/store.ts";
 
@@ -102,7 +102,7 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
   const pinned = changed.ok ? await copyPinsToNewStore(context, newCa.value, nodes.value) : changed;
   if (!pinned.ok) return pinned;
   if (!isText) printRotated(context, args.positionals.length === 1, changes, responses);
-  const allReached = failIfNodesUnreachable(queried.value, "still using the old CA, so keep the old CA's directory");
+  const allReached = checkAllNodesWereReached(queried.value, "still using the old CA, so keep the old CA's directory");
   if (!allReached.ok) return allReached;
   if (isText) context.io.out(`Next: ${["cctl --dir", directory, "status", ...args.positionals].join(" ")}\n`);
   return ok(exitStatus.done);

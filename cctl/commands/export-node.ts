@@ -13,7 +13,7 @@ import { connectTimeoutMs } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readOwnCertificateEntry } from "../store/revocation-ledger.ts";
-import { queryEachNode, resolveTargetNodes, failIfNodesUnreachable } from "../cluster/each-node.ts";
+import { queryEachNode, resolveTargetNodes, checkAllNodesWereReached } from "../cluster/each-node.ts";
 import type { CctlStore } from "../store/store.ts";
 
 export const pkiExportCommand: CctlCommand = {
@@ -63,7 +63,7 @@ async function exportNodes(context: CctlContext, args: ParsedArguments): Promise
     const yaml = stringify(prometheus, { lineWidth: 0 });
     io.out(escapeControlChars(`${files}\n# curl\n${curl.join("\n")}\n\n# Prometheus\n${yaml}`, "line-feeds"));
   } else printJsonOrYaml(context, { nodes: exported.map((node, at) => ({ ...node, curl: curl[at] })), prometheus });
-  const allReached = failIfNodesUnreachable(queried.value, "not exported");
+  const allReached = checkAllNodesWereReached(queried.value, "not exported");
   return allReached.ok ? ok(exitStatus.done) : allReached;
 }
 

@@ -68,14 +68,14 @@ export function createUiBackend(context: CctlContext, fleet: NodeStatusCache): U
       : fail("not-authorised", "this action requires a certificate with the admin role");
   const write = <T>(address: string, handler: (visit: NodeCallContext) => AsyncResult<T>): AsyncResult<T> =>
     asAdmin(address, (found) => {
-      fleet.stir(address);
-      return handler(found).finally(() => fleet.stir(address));
+      fleet.markActive(address);
+      return handler(found).finally(() => fleet.markActive(address));
     });
   const calls: {
     [Name in keyof UiCalls]: (body: unknown, abortSignal: AbortSignal) => AsyncResult<UiCalls[Name]["gets"]>;
   } = {
     overview: withValidatedBody({ isUrgent: z.boolean() }, async ({ isUrgent }) => {
-      const seen = await fleet.glance(isUrgent);
+      const seen = await fleet.readStatuses(isUrgent);
       return seen.ok ? ok(buildOverview(seen.value, await readRole(), fleet.warning())) : seen;
     }),
     view: withValidatedBody({ node, view: z.enum(NODE_VIEW_NAMES) }, (request, abortSignal) =>

@@ -73,7 +73,7 @@ test("counts the remaining time by the node's clock, and requires the name to co
   node.machine.clock.nowMs = () => Date.now() + 5 * 3_600_000;
   const { waits = "" } = await apply((await plan(changed, "1h")).id);
   const { running, faults } = await session.row("n1", (row) => row.running?.leftMs !== undefined);
-  expect([running, faults]).toMatchObject([{ id: waits, canKeep: true, canTakeBack: true }, []]);
+  expect([running, faults]).toMatchObject([{ id: waits, canKeep: true, canRollBack: true }, []]);
   expect(Math.round((running?.leftMs ?? 0) / 3_600_000)).toBe(1);
   expect((await session.overview()).verdict.word).toBe("Warning: n1 has a change awaiting confirmation.");
   await expect(plan(base)).rejects.toThrow("is awaiting confirmation");
@@ -104,7 +104,7 @@ test("offers no changes to a role below admin, and sends none to the node", asyn
   await site.cctl("pki", "issue", "--to", dir, "--name", "bob", "--role", "readonly");
   const bob = await openUiSession(await site.ui(["--no-open", "--dir", dir]));
   const row = await bob.row("n1");
-  expect(row).toMatchObject({ canChange: false, running: { canKeep: false, canTakeBack: false } });
+  expect(row).toMatchObject({ canChange: false, running: { canKeep: false, canRollBack: false } });
   const audited = node.state.audit.last().length;
   const request = { node: node.address, operation: row.running?.id ?? "" };
   await expect(bob.call("undo", request)).rejects.toThrow(

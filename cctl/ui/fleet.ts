@@ -24,11 +24,11 @@ export interface NodeStatusCache {
    * Returns the cached statuses immediately and starts any polls that are due. `isUrgent` means that the user requested
    * a refresh.
    */
-  readonly glance: (isUrgent: boolean) => Promise<Result<readonly CachedNodeStatus[], AppError>>;
+  readonly readStatuses: (isUrgent: boolean) => Promise<Result<readonly CachedNodeStatus[], AppError>>;
   /** Returns the cached statuses without polling any node. */
   readonly known: () => Promise<Result<readonly CachedNodeStatus[], AppError>>;
   /** Marks a node as being changed or just changed, so that it is polled again soon. */
-  readonly stir: (address: string) => void;
+  readonly markActive: (address: string) => void;
   /** Returns the latest warning that cctl would have printed on a terminal. */
   readonly warning: () => string | undefined;
 }
@@ -88,7 +88,7 @@ export async function createNodeStatusCache(
   if (!first.ok) return first;
   if (first.value.length === 0) return err(NO_KNOWN_NODES_ERROR);
   return ok({
-    async glance(isUrgent) {
+    async readStatuses(isUrgent) {
       const all = await members();
       if (!all.ok) return all;
       for (const { address } of all.value) void pollIfDue(address, isUrgent);
@@ -98,7 +98,7 @@ export async function createNodeStatusCache(
       const all = await members();
       return all.ok ? ok(all.value.map(toCachedNode)) : all;
     },
-    stir: (address) => void (entryOf(address).isStirred = true),
+    markActive: (address) => void (entryOf(address).isStirred = true),
     warning: () => warning,
   });
 }

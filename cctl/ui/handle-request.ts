@@ -18,7 +18,7 @@ const MAX_UNREAD_BYTES = 8 * 1024 * 1024;
 
 export interface UiServerContext {
   readonly guards: UiAccessGuards;
-  readonly desk: UiBackend;
+  readonly backend: UiBackend;
   /** Called after a one-time login token has been used. */
   readonly onAdmitted: () => Promise<unknown>;
 }
@@ -28,7 +28,7 @@ export async function handleUiRequest(
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
-  const { guards, desk } = server;
+  const { guards, backend } = server;
   const { headers, method, url = "" } = request;
   const refuse = (status: number, problem: string): void =>
     sendJsonResponse(response, status, { problem } satisfies UiErrorBody);
@@ -52,8 +52,8 @@ export async function handleUiRequest(
   }
   const disconnected = new AbortController();
   response.on("close", () => disconnected.abort());
-  if (url === "/feed") return feed(desk, body, response, disconnected.signal);
-  const result = await desk.call(url.replace(/^\/call\//, ""), body, disconnected.signal);
+  if (url === "/feed") return feed(backend, body, response, disconnected.signal);
+  const result = await backend.call(url.replace(/^\/call\//, ""), body, disconnected.signal);
   if (result.ok) return sendJsonResponse(response, 200, result.value);
   sendJsonResponse(response, HTTP_STATUS_BY_ERROR.get(result.error.code) ?? 409, problemOf(result.error));
 }
@@ -65,7 +65,7 @@ const HTTP_STATUS_BY_ERROR = new Map([
 ]);
 
 async function feed(
-  desk: UiBackend,
+  backend: UiBackend,
   request: unknown,
   response: ServerResponse,
   disconnected: AbortSignal,
@@ -75,7 +75,7 @@ async function feed(
     if (response.writableLength > MAX_UNREAD_BYTES) response.destroy();
     else if (!disconnected.aborted) response.write(`${JSON.stringify(line)}\n`);
   };
-  const result = await desk.feed(request, write, disconnected);
+  const result = await backend.feed(request, write, disconnected);
   if (!result.ok) write(problemOf(result.error));
   response.end();
 }

@@ -32,7 +32,7 @@ export interface RunningOperationInfo {
   /** The time until the node rolls the change back. */
   readonly leftMs?: number;
   readonly canKeep: boolean;
-  readonly canTakeBack: boolean;
+  readonly canRollBack: boolean;
 }
 
 export interface OverviewNodeRow {

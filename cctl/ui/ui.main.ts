@@ -32,7 +32,11 @@ export async function serveUi(
   const guards = createUiAccessGuards(port.value, context.random);
   const file = resolve(context.store.dir, `ui-${port.value}.html`);
   const writeLink = () => files.write(file, linkPage(guards.link()), { mode: 0o600 });
-  const serverContext: UiServerContext = { guards, desk: createUiBackend(context, fleet.value), onAdmitted: writeLink };
+  const serverContext: UiServerContext = {
+    guards,
+    backend: createUiBackend(context, fleet.value),
+    onAdmitted: writeLink,
+  };
   server.on("request", (request, response) => {
     handleUiRequest(serverContext, request, response).catch((thrown: unknown) => {
       if (response.headersSent) response.destroy();

@@ -9,7 +9,7 @@ const emptyValueHint = "set a value (check for an unset template variable), or r
  * Messages about YAML syntax and value types. The YAML parser's own messages are never shown, because they can quote
  * secrets.
  */
-export const decodeMessages = {
+export const yamlErrorMessages = {
   /** `code` is the system's error code, such as ENOENT or EISDIR. */
   unreadable: (code: string): ValidationProblem => {
     if (code === "ENOENT") return problem("unreadable", "file not found", "check the path");

@@ -1,7 +1,7 @@
 import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
 /** Messages about invalid host settings: kernel modules, the kubelet, logs and SSH keys. */
-export const hostMessages = {
+export const hostValidationMessages = {
   moduleName: (text: string): ValidationProblem =>
     problem(
       "value",

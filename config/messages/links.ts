@@ -1,7 +1,7 @@
 import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
 /** Messages about invalid `links`, `dns` and `time` settings. */
-export const linkMessages = {
+export const networkValidationMessages = {
   address: (text: string): ValidationProblem =>
     problem("value", `${quoteUserText(text)} is not a valid host IP address`, "e.g. 192.0.2.1 or 2001:db8::1"),
   ownAddress: (text: string): ValidationProblem =>

@@ -4,7 +4,7 @@ import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
  * Messages about invalid trust, proxy and registry settings. They never quote a URL, because it might contain a
  * password.
  */
-export const outboundMessages = {
+export const outboundValidationMessages = {
   privateKey: (): ValidationProblem =>
     problem(
       "compromised",

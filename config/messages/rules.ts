@@ -2,7 +2,7 @@ import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 import { valueTypeHints } from "./kinds.ts";
 
 /** The names that messages use for IP address ranges. */
-export const ipRangeNames = {
+export const ipRangeLabelsForMessages = {
   link: "the link's subnet",
   podCIDR: "the pod range",
   serviceCIDR: "the service range",
@@ -12,7 +12,7 @@ export const ipRangeNames = {
 };
 
 /** Messages for validation rules that involve more than one field. */
-export const ruleMessages = {
+export const crossFieldValidationMessages = {
   roleMissing: (): ValidationProblem =>
     problem(
       "missing",

@@ -3,7 +3,7 @@ import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 const DUAL_STACK = "configure dual stack with k0s.patch (spec.network.dualStack)";
 
 /** Messages about a single invalid value. Messages for fields that may hold a secret never quote the value. */
-export const valueMessages = {
+export const invalidValueMessages = {
   empty: (): ValidationProblem => problem("value", "the value is empty", "set a value, or remove the field"),
   range: (min: number, max: number, got: number): ValidationProblem =>
     problem("value", `expected ${min} to ${max}, got ${got}`, "use an integer in that range"),

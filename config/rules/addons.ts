@@ -1,5 +1,5 @@
-import { ruleMessages } from "../messages/rules.ts";
-import { valueMessages } from "../messages/values.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import type { DocumentPath } from "../path.ts";
 import { isStringInYaml11 } from "../yaml11.ts";
 import { checkFreeFormMap } from "./free.ts";
@@ -7,12 +7,13 @@ import { definedEntriesWithIndex, checkUniqueNames, type RuleContext } from "./r
 
 export function checkAddons(context: RuleContext): void {
   const { addons = [], role } = context.draft;
-  if (role === "worker" && addons.length > 0) context.report(["addons"], ruleMessages.notOnWorker("addons"));
+  if (role === "worker" && addons.length > 0)
+    context.report(["addons"], crossFieldValidationMessages.notOnWorker("addons"));
   checkUniqueNames(context, ["addons"], addons, "add-ons");
   for (const [index, { name, namespace, values }] of definedEntriesWithIndex(addons)) {
     for (const [key, text] of Object.entries({ name, namespace })) {
       if (text === undefined || isStringInYaml11(text) || context.isRunning) continue;
-      context.report(["addons", index, key], ruleMessages.notReadAsText(text));
+      context.report(["addons", index, key], crossFieldValidationMessages.notReadAsText(text));
     }
     checkQuotedBooleans(context, ["addons", index, "values"], values, 0);
     checkFreeFormMap(context, ["addons", index, "values"], values);
@@ -30,14 +31,14 @@ export function checkRepositories(context: RuleContext): void {
     const { name, url } = repository;
     const known = urls.get(name);
     if (known !== undefined && url !== undefined && known !== url) {
-      context.report(["addons", index, "repository", "url"], ruleMessages.repositoryTwice(name));
+      context.report(["addons", index, "repository", "url"], crossFieldValidationMessages.repositoryTwice(name));
     }
     if (known === undefined) urls.set(name, url);
   }
   for (const [index, { chart }] of definedEntriesWithIndex(addons)) {
     const repository = chart?.startsWith("oci://") === false ? chart.split("/")[0] : undefined;
     if (repository !== undefined && !urls.has(repository) && isComplete) {
-      context.report(["addons", index, "chart"], ruleMessages.undeclaredRepository(repository));
+      context.report(["addons", index, "chart"], crossFieldValidationMessages.undeclaredRepository(repository));
     }
   }
 }
@@ -48,7 +49,7 @@ const TEXT_MAPS = /(?:annotations|labels|selector|env|args|data)$/i;
 /** Warns about quoted booleans, because a chart's `if` treats `enabled: "false"` as true, which is rarely intended. */
 function checkQuotedBooleans(context: RuleContext, path: DocumentPath, value: unknown, depth: number): void {
   if (depth > 30) return;
-  if (value === "true" || value === "false") context.report(path, valueMessages.quotedBoolean(value));
+  if (value === "true" || value === "false") context.report(path, invalidValueMessages.quotedBoolean(value));
   if (typeof value !== "object" || value === null) return;
   for (const [key, item] of Object.entries(value)) {
     if (TEXT_MAPS.test(key) || key.includes("/")) continue;

@@ -1,5 +1,5 @@
 import { hasPrivateKey, parsePemCertificates } from "../certificate.ts";
-import { ruleMessages } from "../messages/rules.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import type { DocumentPath } from "../path.ts";
 import { checkMutuallyExclusive, checkSecretSource, checkSecretNotBlank, type RuleContext } from "./rule.ts";
 
@@ -15,17 +15,21 @@ export function checkApi(context: RuleContext): void {
   const authorities = ["operatorCA", "operatorCAFrom"].filter((field) => context.given(["api", field]));
   if (api.enabled === false) {
     const later = (field: string): DocumentPath => context.later(["api", "enabled"], ["api", field]);
-    for (const field of authorities) context.report(later(field), ruleMessages.apiOffWith(field));
-    if (api.insecure === true) context.report(later("insecure"), ruleMessages.insecureOutside());
-    if (api.awaitConfig === true) context.report(later("awaitConfig"), ruleMessages.apiOffWith("awaitConfig"));
+    for (const field of authorities) context.report(later(field), crossFieldValidationMessages.apiOffWith(field));
+    if (api.insecure === true) context.report(later("insecure"), crossFieldValidationMessages.insecureOutside());
+    if (api.awaitConfig === true)
+      context.report(later("awaitConfig"), crossFieldValidationMessages.apiOffWith("awaitConfig"));
     return;
   }
   if (api.insecure !== true) return;
   const [authority] = authorities;
   if (authority !== undefined) {
-    context.report(context.later(["api", "insecure"], ["api", authority]), ruleMessages.insecureWithCa());
+    context.report(
+      context.later(["api", "insecure"], ["api", authority]),
+      crossFieldValidationMessages.insecureWithCa(),
+    );
   } else if (api.enabled !== true) {
-    context.report(["api", "insecure"], ruleMessages.insecureOutside());
+    context.report(["api", "insecure"], crossFieldValidationMessages.insecureOutside());
   }
 }
 
@@ -35,17 +39,17 @@ function checkOperatorCa(context: RuleContext, pem: string): void {
   const date = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
   const { nowMs } = context;
   if (hasPrivateKey(pem)) {
-    context.report(path, ruleMessages.caPrivateKey());
+    context.report(path, crossFieldValidationMessages.caPrivateKey());
     return;
   }
   const certificates = parsePemCertificates(pem);
   const [certificate] = certificates;
-  if (certificates.length !== 1) context.report(path, ruleMessages.caCount(certificates.length));
-  else if (certificate === undefined) context.report(path, ruleMessages.caBroken());
-  else if (!certificate.isCa) context.report(path, ruleMessages.caNotCa());
-  else if (!certificate.canSign) context.report(path, ruleMessages.caNoCertSign());
+  if (certificates.length !== 1) context.report(path, crossFieldValidationMessages.caCount(certificates.length));
+  else if (certificate === undefined) context.report(path, crossFieldValidationMessages.caBroken());
+  else if (!certificate.isCa) context.report(path, crossFieldValidationMessages.caNotCa());
+  else if (!certificate.canSign) context.report(path, crossFieldValidationMessages.caNoCertSign());
   else if (certificate.validToMs < nowMs)
-    context.report(path, ruleMessages.caExpired(date(certificate.validToMs), date(nowMs)));
+    context.report(path, crossFieldValidationMessages.caExpired(date(certificate.validToMs), date(nowMs)));
   else if (certificate.validFromMs > nowMs)
-    context.report(path, ruleMessages.caNotYet(date(certificate.validFromMs), date(nowMs)));
+    context.report(path, crossFieldValidationMessages.caNotYet(date(certificate.validFromMs), date(nowMs)));
 }

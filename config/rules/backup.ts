@@ -1,5 +1,5 @@
 import { MAX_AGE_RECIPIENTS } from "../age-key.ts";
-import { ruleMessages } from "../messages/rules.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { MAX_BACKUP_SENDERS } from "../schema/backup-store.ts";
 import {
   checkMutuallyExclusive,
@@ -18,24 +18,24 @@ export function checkBackup(context: RuleContext): void {
   if (backup.enabled !== true) {
     for (const field of FIELDS.filter((name) => context.given(["backup", name]))) {
       if (field === "schedule" && backup.schedule === "daily") continue;
-      context.report(["backup", field], ruleMessages.notEnabled("backup", field));
+      context.report(["backup", field], crossFieldValidationMessages.notEnabled("backup", field));
     }
     return;
   }
-  if (role === "worker") return context.report(["backup"], ruleMessages.notOnWorker("backup"));
+  if (role === "worker") return context.report(["backup"], crossFieldValidationMessages.notOnWorker("backup"));
   const count = backup.recipients?.length ?? 0;
   // This is only a warning, because documents written before backups were implemented have no recipients and must stay
   // valid.
   if (count === 0 && context.isSound(["backup", "recipients"])) {
-    context.report(["backup", "enabled"], ruleMessages.noRecipients());
+    context.report(["backup", "enabled"], crossFieldValidationMessages.noRecipients());
   }
   if (count > MAX_AGE_RECIPIENTS)
-    context.report(["backup", "recipients"], ruleMessages.manyRecipients(count, MAX_AGE_RECIPIENTS));
+    context.report(["backup", "recipients"], crossFieldValidationMessages.manyRecipients(count, MAX_AGE_RECIPIENTS));
   if (backup.s3 === undefined) return;
   checkSecretSource(context, [...S3, "secretAccessKeyFrom"], backup.s3.secretAccessKeyFrom);
   const secret = ["secretAccessKey", "secretAccessKeyFrom"] as const;
   if (checkMutuallyExclusive(context, S3, ...secret) && !secret.some((field) => context.given([...S3, field]))) {
-    context.report([...S3, secret[0]], ruleMessages.secretMissing(...secret));
+    context.report([...S3, secret[0]], crossFieldValidationMessages.secretMissing(...secret));
   }
 }
 
@@ -43,14 +43,15 @@ export function checkBackupStore(context: RuleContext): void {
   const path = ["backupStore", "senders"];
   const senders = context.draft.backupStore?.senders ?? [];
   if (senders.length > MAX_BACKUP_SENDERS)
-    context.report(path, ruleMessages.manySenders(senders.length, MAX_BACKUP_SENDERS));
+    context.report(path, crossFieldValidationMessages.manySenders(senders.length, MAX_BACKUP_SENDERS));
   if (senders.length > 0 && context.draft.api?.enabled === false)
-    context.report(path, ruleMessages.sendersWithoutApi());
+    context.report(path, crossFieldValidationMessages.sendersWithoutApi());
   checkUniqueNames(context, path, senders, "senders");
   const seen = new Set<string>();
   for (const [index, { fingerprint }] of definedEntriesWithIndex(senders)) {
     if (fingerprint === undefined) continue;
-    if (seen.has(fingerprint)) context.report([...path, index, "fingerprint"], ruleMessages.duplicateSender());
+    if (seen.has(fingerprint))
+      context.report([...path, index, "fingerprint"], crossFieldValidationMessages.duplicateSender());
     seen.add(fingerprint);
   }
 }

@@ -1,6 +1,6 @@
 import { deviceComparisonKey, formatDeviceRef, isUnstableDeviceName, parseSize } from "../device.ts";
 import type { DeviceRef } from "../document.ts";
-import { ruleMessages } from "../messages/rules.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { hasTemplatePlaceholder } from "../paste-artifacts.ts";
 import { formatDocumentPath, type DocumentPath } from "../path.ts";
 import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
@@ -19,7 +19,8 @@ export function checkDiskClaims(context: RuleContext): void {
   const claims = collectClaims(context);
   for (const claim of [...claims].sort((a, b) => (context.later(a.path, b.path) === a.path ? 1 : -1))) {
     if (typeof claim.device === "string") {
-      if (isUnstableDeviceName(claim.device)) context.report(claim.path, ruleMessages.unstableDevice(claim.device));
+      if (isUnstableDeviceName(claim.device))
+        context.report(claim.path, crossFieldValidationMessages.unstableDevice(claim.device));
     } else {
       checkSizes(context, claim);
       checkTypeMatchesBus(context, claim);
@@ -31,7 +32,7 @@ export function checkDiskClaims(context: RuleContext): void {
     else
       context.report(
         claim.path,
-        ruleMessages.claimedTwice(formatDeviceRef(claim.device), formatDocumentPath(first.path)),
+        crossFieldValidationMessages.claimedTwice(formatDeviceRef(claim.device), formatDocumentPath(first.path)),
       );
   }
 }
@@ -41,7 +42,7 @@ function checkSizes(context: RuleContext, { path, device }: DiskClaim): void {
   const [min, max] = [parseSize(device.minSize), parseSize(device.maxSize)];
   if (min === undefined || max === undefined || min <= max) return;
   const at = context.later([...path, "minSize"], [...path, "maxSize"]);
-  context.report(at, ruleMessages.sizesCross(device.minSize, device.maxSize));
+  context.report(at, crossFieldValidationMessages.sizesCross(device.minSize, device.maxSize));
 }
 
 /** The disk inventory reports type nvme exactly when the bus is nvme, so the two must agree. */
@@ -49,14 +50,14 @@ function checkTypeMatchesBus(context: RuleContext, { path, device }: DiskClaim):
   if (typeof device === "string" || device.bus === undefined || device.type === undefined) return;
   if ((device.bus === "nvme") === (device.type === "nvme")) return;
   const at = context.later([...path, "bus"], [...path, "type"]);
-  context.report(at, ruleMessages.kindOnBus(device.type, device.bus));
+  context.report(at, crossFieldValidationMessages.kindOnBus(device.type, device.bus));
 }
 
 /** Warns about an unrendered template in a selector. If it is quoted, YAML accepts it as an ordinary string. */
 function checkTemplates(context: RuleContext, { path, device }: DiskClaim): void {
   for (const [key, value] of Object.entries(device)) {
     if (typeof value === "string" && hasTemplatePlaceholder(value))
-      context.report([...path, key], ruleMessages.diskTemplate(value));
+      context.report([...path, key], crossFieldValidationMessages.diskTemplate(value));
   }
 }
 

@@ -1,5 +1,5 @@
-import { decodeMessages } from "../messages/decode.ts";
-import { valueMessages } from "../messages/values.ts";
+import { yamlErrorMessages } from "../messages/decode.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import type { DocumentPath } from "../path.ts";
 import type { RuleContext } from "./rule.ts";
 
@@ -10,13 +10,13 @@ import type { RuleContext } from "./rule.ts";
  */
 export function checkFreeFormMap(context: RuleContext, path: DocumentPath, value: unknown): void {
   if (typeof value === "number" && Number.isInteger(value) && !Number.isSafeInteger(value)) {
-    context.report(path, valueMessages.inexact());
+    context.report(path, invalidValueMessages.inexact());
   }
-  if (typeof value === "number" && !Number.isFinite(value)) context.report(path, valueMessages.notFinite());
+  if (typeof value === "number" && !Number.isFinite(value)) context.report(path, invalidValueMessages.notFinite());
   if (typeof value !== "object" || value === null) return;
   for (const [key, item] of Object.entries(value)) {
     const at = [...path, Array.isArray(value) ? Number(key) : key];
-    if (key === "<<") context.report(at, decodeMessages.unknownKey(key, undefined, [], undefined));
+    if (key === "<<") context.report(at, yamlErrorMessages.unknownKey(key, undefined, [], undefined));
     else checkFreeFormMap(context, at, item);
   }
 }

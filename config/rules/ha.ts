@@ -1,5 +1,5 @@
 import { parseCidr, parseIp } from "../ip.ts";
-import { ruleMessages } from "../messages/rules.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { checkMutuallyExclusive, checkSecretSource, definedEntriesWithIndex, type RuleContext } from "./rule.ts";
 
 const FIELDS = ["virtualIP", "interface", "virtualRouterID", "unicastPeers", "authPass", "authPassFrom"];
@@ -12,16 +12,18 @@ export function checkHa(context: RuleContext): void {
   if (!context.isSound(["ha", "enabled"])) return;
   if (ha.enabled !== true) {
     for (const field of FIELDS.filter((name) => context.given(["ha", name]))) {
-      context.report(["ha", field], ruleMessages.notEnabled("ha", field));
+      context.report(["ha", field], crossFieldValidationMessages.notEnabled("ha", field));
     }
     return;
   }
-  if (role === "single" || role === "worker") context.report(["ha", "enabled"], ruleMessages.haRole(role));
+  if (role === "single" || role === "worker")
+    context.report(["ha", "enabled"], crossFieldValidationMessages.haRole(role));
   checkRequiredFields(context);
   checkNotNetworkOrBroadcast(context);
   checkEndpoint(context);
   checkPeers(context);
-  if (/^[#!]/.test(ha.authPass ?? "")) context.report(["ha", "authPass"], ruleMessages.passwordComment());
+  if (/^[#!]/.test(ha.authPass ?? ""))
+    context.report(["ha", "authPass"], crossFieldValidationMessages.passwordComment());
 }
 
 /**
@@ -34,20 +36,20 @@ function checkPeers(context: RuleContext): void {
     const ip = parseIp(text);
     if (ip === undefined || virtual === undefined || virtualIP === undefined) continue;
     const at = context.later(["ha", "virtualIP"], ["ha", "unicastPeers", index]);
-    if (ip.family !== virtual.family) context.report(at, ruleMessages.peerFamily(text, virtualIP));
-    else if (ip.value === virtual.value) context.report(at, ruleMessages.peerIsVirtual(text));
+    if (ip.family !== virtual.family) context.report(at, crossFieldValidationMessages.peerFamily(text, virtualIP));
+    else if (ip.value === virtual.value) context.report(at, crossFieldValidationMessages.peerIsVirtual(text));
   }
 }
 
 function checkRequiredFields(context: RuleContext): void {
   const isGiven = (field: string): boolean => context.given(["ha", field]);
   if (!context.given(["cluster", "endpoint"]) && context.isSound(["cluster"])) {
-    context.report(["cluster", "endpoint"], ruleMessages.haEndpointMissing());
+    context.report(["cluster", "endpoint"], crossFieldValidationMessages.haEndpointMissing());
   }
-  if (!isGiven("virtualIP")) context.report(["ha", "virtualIP"], ruleMessages.haAddressMissing());
+  if (!isGiven("virtualIP")) context.report(["ha", "virtualIP"], crossFieldValidationMessages.haAddressMissing());
   const isOneAtMost = checkMutuallyExclusive(context, ["ha"], "authPass", "authPassFrom");
   if (isOneAtMost && !isGiven("authPass") && !isGiven("authPassFrom")) {
-    context.report(["ha", "authPass"], ruleMessages.secretMissing("authPass", "authPassFrom"));
+    context.report(["ha", "authPass"], crossFieldValidationMessages.secretMissing("authPass", "authPassFrom"));
   }
 }
 
@@ -62,7 +64,7 @@ function checkNotNetworkOrBroadcast(context: RuleContext): void {
   const { ip, prefix, first, last } = cidr;
   if (prefix >= (ip.family === 4 ? 31 : 127)) return;
   if (ip.value === first || (ip.family === 4 && ip.value === last)) {
-    context.report(["ha", "virtualIP"], ruleMessages.haBoundary(virtualIP));
+    context.report(["ha", "virtualIP"], crossFieldValidationMessages.haBoundary(virtualIP));
   }
 }
 
@@ -77,6 +79,6 @@ function checkEndpoint(context: RuleContext): void {
   const ip = endpoint === undefined ? undefined : parseIp(endpoint);
   if (endpoint === undefined || virtualIP === undefined || ip === undefined || address === undefined) return;
   if (ip.family !== address.family || ip.value !== address.value) {
-    context.report(["cluster", "endpoint"], ruleMessages.haEndpoint(endpoint, virtualIP));
+    context.report(["cluster", "endpoint"], crossFieldValidationMessages.haEndpoint(endpoint, virtualIP));
   }
 }

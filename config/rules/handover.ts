@@ -1,4 +1,4 @@
-import { ruleMessages } from "../messages/rules.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import type { RuleContext } from "./rule.ts";
 
 /** Validates `network.handover`, which hands a custom CNI over to GitOps. */
@@ -8,21 +8,21 @@ export function checkHandover(context: RuleContext): void {
   if (handover === undefined) return;
   const path = ["network", "handover"];
   if (context.isSound(["network", "cni"]) && network?.cni !== "custom") {
-    context.report(path, ruleMessages.handoverCni());
+    context.report(path, crossFieldValidationMessages.handoverCni());
     return;
   }
   const { mode } = handover;
   const isGiven = (field: string): boolean => context.given([...path, field]);
   if (mode !== undefined && mode !== "disabled" && !isGiven("stack")) {
-    context.report([...path, "stack"], ruleMessages.handoverNeeds(mode, "stack"));
+    context.report([...path, "stack"], crossFieldValidationMessages.handoverNeeds(mode, "stack"));
   }
   if (mode === "automatic" && !isGiven("application")) {
-    context.report([...path, "application"], ruleMessages.handoverNeeds(mode, "application"));
+    context.report([...path, "application"], crossFieldValidationMessages.handoverNeeds(mode, "application"));
   }
   const { stack } = handover;
   const names = (manifests ?? []).map((entry) => entry?.name);
   if (stack === undefined || names.includes(stack) || names.includes(undefined)) return;
   if (context.isSound(["manifests"]) || names.length > 0) {
-    context.report([...path, "stack"], ruleMessages.handoverStack(stack));
+    context.report([...path, "stack"], crossFieldValidationMessages.handoverStack(stack));
   }
 }

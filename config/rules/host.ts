@@ -1,6 +1,6 @@
-import { hostMessages } from "../messages/host.ts";
-import { ruleMessages } from "../messages/rules.ts";
-import { valueMessages } from "../messages/values.ts";
+import { hostValidationMessages } from "../messages/host.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import { getValueAtPath } from "../path.ts";
 import { normalizeKernelModuleName } from "../schema/host.ts";
 import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
@@ -15,7 +15,7 @@ const KUBELET_PROFILE_KEYS = { maxPods: "maxPods", reserved: "systemReserved", e
 export function checkHostSettings(context: RuleContext): void {
   for (const [index, name] of definedEntriesWithIndex(context.draft.node?.modules)) {
     if (K0S_KERNEL_MODULES.includes(normalizeKernelModuleName(name)))
-      context.report(["node", "modules", index], hostMessages.moduleLoaded(name));
+      context.report(["node", "modules", index], hostValidationMessages.moduleLoaded(name));
   }
   checkKubelet(context);
   checkApiAccessLists(context);
@@ -26,7 +26,7 @@ function checkKubelet(context: RuleContext): void {
   const path = ["node", "kubelet"];
   if (!context.given(path)) return;
   if (context.draft.role === "controller") {
-    context.report(path, hostMessages.noKubelet());
+    context.report(path, hostValidationMessages.noKubelet());
     return;
   }
   const at = ["k0s", "patch", "spec", "workerProfiles"];
@@ -35,7 +35,7 @@ function checkKubelet(context: RuleContext): void {
   for (const [field, key] of Object.entries(KUBELET_PROFILE_KEYS)) {
     const value = [...at, index, "values", key];
     if (context.given([...path, field]) && context.given(value))
-      context.report(value, hostMessages.profileOverruled(key, `node.kubelet.${field}`));
+      context.report(value, hostValidationMessages.profileOverruled(key, `node.kubelet.${field}`));
   }
 }
 
@@ -43,9 +43,9 @@ function checkApiAccessLists(context: RuleContext): void {
   const { api } = context.draft;
   for (const field of ["listen", "allowFrom"] as const) {
     const path = ["api", field];
-    if (api?.[field]?.length === 0 && context.isSound(path)) context.report(path, hostMessages.emptyList());
+    if (api?.[field]?.length === 0 && context.isSound(path)) context.report(path, hostValidationMessages.emptyList());
     if (api?.enabled === false && context.given(path))
-      context.report(context.later(["api", "enabled"], path), ruleMessages.apiOffWith(field));
+      context.report(context.later(["api", "enabled"], path), crossFieldValidationMessages.apiOffWith(field));
   }
 }
 
@@ -57,10 +57,10 @@ const isNumber = (word: string): boolean => /^-?(?:0x[\da-f]+|\d+)$/i.test(word)
  */
 function checkSysctls(context: RuleContext): void {
   const path = ["node", "sysctls"];
-  if (context.given([...path, "__proto__"])) context.report([...path, "__proto__"], valueMessages.sysctlName());
+  if (context.given([...path, "__proto__"])) context.report([...path, "__proto__"], invalidValueMessages.sysctlName());
   for (const [name, value] of Object.entries(context.draft.node?.sysctls ?? {})) {
     const [first = "", ...rest] = String(value).split(/ +/);
     if (isNumber(first) && !rest.every(isNumber))
-      context.report([...path, name], hostMessages.sysctlNumbers(String(value)));
+      context.report([...path, name], hostValidationMessages.sysctlNumbers(String(value)));
   }
 }

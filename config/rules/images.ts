@@ -1,4 +1,4 @@
-import { ruleMessages } from "../messages/rules.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { getValueAtPath } from "../path.ts";
 import { checkMutuallyExclusive, definedEntriesWithIndex, type RuleContext, checkUniqueNames } from "./rule.ts";
 
@@ -10,7 +10,7 @@ export function checkImages(context: RuleContext): void {
   checkUniqueNames(context, ["images"], images, "bundles");
   for (const [index] of definedEntriesWithIndex(images))
     checkMutuallyExclusive(context, ["images", index], "seed", "url");
-  if (role === "controller") context.report(["images"], ruleMessages.imagesWithoutPods());
+  if (role === "controller") context.report(["images"], crossFieldValidationMessages.imagesWithoutPods());
   if (getValueAtPath(k0s?.patch, PULL_POLICY) === "Always")
-    context.report(["k0s", "patch", ...PULL_POLICY], ruleMessages.imagesPulledAlways());
+    context.report(["k0s", "patch", ...PULL_POLICY], crossFieldValidationMessages.imagesPulledAlways());
 }

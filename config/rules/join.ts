@@ -1,5 +1,5 @@
-import { decodeMessages } from "../messages/decode.ts";
-import { ruleMessages } from "../messages/rules.ts";
+import { yamlErrorMessages } from "../messages/decode.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { decodeJoinToken, TOKEN_WITHOUT_CA_REASON, checkTokenServerMatchesEndpoint } from "../token.ts";
 import { parsePemCertificates } from "../certificate.ts";
 import { checkMutuallyExclusive, checkSecretSource, type RuleContext } from "./rule.ts";
@@ -10,9 +10,10 @@ export function checkJoin(context: RuleContext): void {
   const hasSource = context.given(["join", "tokenFrom"]);
   checkSecretSource(context, ["join", "tokenFrom"], join?.tokenFrom);
   checkMutuallyExclusive(context, ["join"], "token", "tokenFrom");
-  if (role === "single" && (hasToken || hasSource)) context.report(["join"], ruleMessages.singleJoins());
+  if (role === "single" && (hasToken || hasSource))
+    context.report(["join"], crossFieldValidationMessages.singleJoins());
   if (role === "worker" && !hasToken && !hasSource && context.isSound(["join"])) {
-    context.report(["join", "token"], ruleMessages.tokenMissing());
+    context.report(["join", "token"], crossFieldValidationMessages.tokenMissing());
   }
   if (!hasToken && !hasSource) checkJoinWithoutToken(context);
   if (join?.token !== undefined) checkToken(context, join.token);
@@ -31,10 +32,10 @@ function checkJoinWithoutToken(context: RuleContext): void {
     context.given(path) ||
     (isBlank && context.hasCommentBelow(path)) ||
     /\btoken(?:From)?\s*:/.test(context.commentAt(path));
-  if (!intendsToJoin && isBlank) context.report(path, decodeMessages.valueless("join", "told"));
+  if (!intendsToJoin && isBlank) context.report(path, yamlErrorMessages.valueless("join", "told"));
   if (!intendsToJoin || !context.isSound(path)) return;
   const field = ["token", "tokenFrom"].find((name) => context.isNull([...path, name]));
-  context.report(field === undefined ? path : [...path, field], ruleMessages.joinWithoutToken());
+  context.report(field === undefined ? path : [...path, field], crossFieldValidationMessages.joinWithoutToken());
 }
 
 /**
@@ -45,21 +46,21 @@ function checkToken(context: RuleContext, text: string): void {
   const path = ["join", "token"];
   const token = decodeJoinToken(text);
   if ("why" in token) {
-    context.report(path, ruleMessages.tokenForm(token.why));
+    context.report(path, crossFieldValidationMessages.tokenForm(token.why));
     return;
   }
   const { role } = context.draft;
   const expectedRole =
     role === undefined || role === "single" ? undefined : role === "worker" ? "worker" : "controller";
   if (role !== undefined && expectedRole !== undefined && token.role !== expectedRole) {
-    context.report(path, ruleMessages.tokenRole(token.role, role));
+    context.report(path, crossFieldValidationMessages.tokenRole(token.role, role));
   }
   const elsewhere = checkTokenServerMatchesEndpoint(token, context.draft.cluster?.endpoint);
   if (elsewhere !== undefined) context.report(path, elsewhere);
   const [ca] = token.certificateAuthority === undefined ? [] : parsePemCertificates(token.certificateAuthority);
-  if (ca === undefined) context.report(path, ruleMessages.tokenForm(TOKEN_WITHOUT_CA_REASON));
+  if (ca === undefined) context.report(path, crossFieldValidationMessages.tokenForm(TOKEN_WITHOUT_CA_REASON));
   else if (ca.validToMs < context.nowMs) {
     const [until = "", now = ""] = [ca.validToMs, context.nowMs].map((ms) => new Date(ms).toISOString().slice(0, 10));
-    context.report(path, ruleMessages.tokenExpired(until, now));
+    context.report(path, crossFieldValidationMessages.tokenExpired(until, now));
   }
 }

@@ -1,4 +1,4 @@
-import { ruleMessages } from "../messages/rules.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { checkFreeFormMap } from "./free.ts";
 import type { RuleContext } from "./rule.ts";
 
@@ -20,7 +20,7 @@ export function checkK0sPatch(context: RuleContext): void {
   const patch = context.draft.k0s?.patch;
   const path = ["k0s", "patch"];
   if (context.draft.role === "worker" && Object.keys(patch ?? {}).length > 0 && !isOnlyDualStack(patch)) {
-    context.report(path, ruleMessages.patchOnWorker());
+    context.report(path, crossFieldValidationMessages.patchOnWorker());
   }
   checkFreeFormMap(context, path, patch);
 }

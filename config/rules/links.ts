@@ -1,5 +1,5 @@
 import { cidrContains, isLinkLocal, isUsableHostInSubnet, parseCidr, parseIp } from "../ip.ts";
-import { linkMessages } from "../messages/links.ts";
+import { networkValidationMessages } from "../messages/links.ts";
 import { formatDocumentPath, type DocumentPath } from "../path.ts";
 import { ETHERNET_MTU, normalizeInterfaceMatch, normalizeNetworkCidr, DEFAULT_ROUTE_METRIC } from "../schema/links.ts";
 import type { DocumentDraft } from "../schema/root.ts";
@@ -15,13 +15,14 @@ export function checkLinks(context: RuleContext): void {
   );
   for (const [at, link] of links) {
     checkKind(context, at);
-    if (link.bond?.members?.length === 0) context.report([...at, "bond", "members"], linkMessages.membersMissing());
+    if (link.bond?.members?.length === 0)
+      context.report([...at, "bond", "members"], networkValidationMessages.membersMissing());
     checkParent(context, at, link);
     checkRouters(context, at, link);
     const hasIpv6 =
       link.dhcp6 === true || definedEntriesWithIndex(link.addresses).some(([, text]) => text.includes(":"));
     if (hasIpv6 && link.mtu !== undefined && link.mtu < 1280)
-      context.report([...at, "mtu"], linkMessages.ipv6Mtu(link.mtu));
+      context.report([...at, "mtu"], networkValidationMessages.ipv6Mtu(link.mtu));
   }
   if (links.length === 0) return;
   checkDns(
@@ -46,14 +47,14 @@ export function checkLinks(context: RuleContext): void {
   const virtual = parseCidr(context.draft.ha?.virtualIP ?? "")?.ip.value;
   for (const [path, text] of addresses) {
     if (virtual !== undefined && parseCidr(text)?.ip.value === virtual)
-      context.report(path, linkMessages.virtual(text));
+      context.report(path, networkValidationMessages.virtual(text));
   }
   const haInterface = context.draft.ha?.interface;
   if (
     haInterface !== undefined &&
     members.some(([, member]) => normalizeInterfaceMatch(member) === normalizeInterfaceMatch(haInterface))
   ) {
-    context.report(["ha", "interface"], linkMessages.haMember(haInterface));
+    context.report(["ha", "interface"], networkValidationMessages.haMember(haInterface));
   }
 }
 
@@ -63,7 +64,8 @@ function checkDns(context: RuleContext, links: readonly LinkDraft[]): void {
   const usesDhcp = links.some(({ dhcp4, dhcp6 }) => dhcp4 === true || dhcp6 === true);
   const hasServer = (context.draft.dns?.servers ?? []).length > 0;
   const isReadable = context.isSound(["links"]) && context.isSound(["dns"]);
-  if (isReadable && hasFixedAddress && !usesDhcp && !hasServer) context.report(["links"], linkMessages.noDns());
+  if (isReadable && hasFixedAddress && !usesDhcp && !hasServer)
+    context.report(["links"], networkValidationMessages.noDns());
 }
 
 /** Returns each value with its path, for a field that holds either one string or a list of strings. */
@@ -96,17 +98,17 @@ function checkNoDuplicates(
   for (const [path, text] of all) {
     const first = seen.get(keyOf(text));
     if (first === undefined) seen.set(keyOf(text), path);
-    else context.report(path, linkMessages.twice(text, formatDocumentPath(first)));
+    else context.report(path, networkValidationMessages.twice(text, formatDocumentPath(first)));
   }
 }
 
 function checkKind(context: RuleContext, at: DocumentPath): void {
   const [kind, other] = ["match", "bond", "vlan"].filter((field) => context.given([...at, field]));
   const hasName = context.given([...at, "name"]);
-  if (kind === undefined) context.report([...at, "match"], linkMessages.kindMissing());
+  if (kind === undefined) context.report([...at, "match"], networkValidationMessages.kindMissing());
   else if (other !== undefined) checkMutuallyExclusive(context, at, kind, other);
-  else if (kind === "match" && hasName) context.report([...at, "name"], linkMessages.cardName());
-  else if (kind !== "match" && !hasName) context.report([...at, "name"], linkMessages.nameMissing());
+  else if (kind === "match" && hasName) context.report([...at, "name"], networkValidationMessages.cardName());
+  else if (kind !== "match" && !hasName) context.report([...at, "name"], networkValidationMessages.nameMissing());
 }
 
 function checkParent(context: RuleContext, at: DocumentPath, { vlan, mtu }: LinkDraft): void {
@@ -119,9 +121,10 @@ function checkParent(context: RuleContext, at: DocumentPath, { vlan, mtu }: Link
     ) ?? [];
   if (parent !== undefined) {
     const maxMtu = parent.mtu ?? ETHERNET_MTU;
-    if (mtu !== undefined && mtu > maxMtu) context.report([...at, "mtu"], linkMessages.parentMtu(mtu, maxMtu));
+    if (mtu !== undefined && mtu > maxMtu)
+      context.report([...at, "mtu"], networkValidationMessages.parentMtu(mtu, maxMtu));
   } else if (links.every(([index]) => ["match", "name"].every((field) => context.isSound(["links", index, field])))) {
-    context.report([...at, "vlan", "link"], linkMessages.parent(vlan.link));
+    context.report([...at, "vlan", "link"], networkValidationMessages.parent(vlan.link));
   }
 }
 
@@ -131,7 +134,7 @@ function checkRouters(context: RuleContext, at: DocumentPath, link: LinkDraft): 
     if (to === undefined || via === undefined) continue;
     const path = [...at, "routes", index, "via"];
     if (to.includes(":") === via.includes(":")) routers.push([path, via]);
-    else context.report(path, linkMessages.routeFamily(to, via));
+    else context.report(path, networkValidationMessages.routeFamily(to, via));
   }
   if (!context.isSound([...at, "addresses"])) return;
   const own = definedEntriesWithIndex(link.addresses).flatMap(([, text]) => parseCidr(text) ?? []);
@@ -145,7 +148,8 @@ function checkRouters(context: RuleContext, at: DocumentPath, link: LinkDraft): 
         ? isUsableHostInSubnet(cidr, ip)
         : cidrContains(cidr, ip) || (cidr.ip.family === 6 && isLinkLocal(ip)),
     );
-    if (!isOnLink || own.some((cidr) => cidr.ip.value === ip.value)) context.report(path, linkMessages.offLink(text));
+    if (!isOnLink || own.some((cidr) => cidr.ip.value === ip.value))
+      context.report(path, networkValidationMessages.offLink(text));
   }
 }
 
@@ -155,7 +159,8 @@ function checkRouters(context: RuleContext, at: DocumentPath, link: LinkDraft): 
 function collectDefaultRoutes(context: RuleContext, gateways: readonly ValueAtPath[]): readonly ValueAtPath[] {
   return [...Map.groupBy(gateways, ([, text]) => (text.includes(":") ? 6 : 4))].map(([family, [first, ...more]]) => {
     const at = first?.[0] ?? [];
-    for (const [path] of more) context.report(path, linkMessages.secondGateway(family, formatDocumentPath(at)));
+    for (const [path] of more)
+      context.report(path, networkValidationMessages.secondGateway(family, formatDocumentPath(at)));
     return [at, routeName(family === 6 ? "::/0" : "0.0.0.0/0", DEFAULT_ROUTE_METRIC)];
   });
 }

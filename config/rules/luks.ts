@@ -1,5 +1,5 @@
 import { parseRaidArrayName } from "../device.ts";
-import { ruleMessages } from "../messages/rules.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import type { DocumentPath } from "../path.ts";
 import {
   checkMutuallyExclusive,
@@ -22,10 +22,11 @@ export function checkLuks(context: RuleContext): void {
     if (name === undefined) continue;
     // A volume may be placed on a declared RAID array that has no filesystem of its own.
     const [at, array] = arrays.get(name) ?? [];
-    if (array === undefined && isKnown) context.report([...path, "device"], ruleMessages.luksUndeclared(name));
+    if (array === undefined && isKnown)
+      context.report([...path, "device"], crossFieldValidationMessages.luksUndeclared(name));
     if (at === undefined || array?.filesystem === "none") continue;
     if (context.isSound(["raid", at, "filesystem"])) {
-      context.report([...path, "device"], ruleMessages.luksFilesystem(name));
+      context.report([...path, "device"], crossFieldValidationMessages.luksFilesystem(name));
     }
   }
 }
@@ -35,8 +36,8 @@ function checkPassphrase(context: RuleContext, path: DocumentPath, unlock: strin
   if (!checkMutuallyExclusive(context, path, "passphrase", "passphraseFrom")) return;
   if (!context.isSound([...path, "unlock"])) return;
   if (unlock !== "passphrase") {
-    for (const field of fields) context.report([...path, field], ruleMessages.passphraseWithTpm());
+    for (const field of fields) context.report([...path, field], crossFieldValidationMessages.passphraseWithTpm());
   } else if (fields.length === 0) {
-    context.report([...path, "passphrase"], ruleMessages.secretMissing("passphrase", "passphraseFrom"));
+    context.report([...path, "passphrase"], crossFieldValidationMessages.secretMissing("passphrase", "passphraseFrom"));
   }
 }

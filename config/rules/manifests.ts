@@ -1,20 +1,20 @@
 import { parseManifest } from "../manifest.ts";
 import { isNamespacedKind } from "../namespaced.ts";
 import { quoteUserText } from "../messages/codes.ts";
-import { decodeMessages } from "../messages/decode.ts";
-import { ruleMessages } from "../messages/rules.ts";
+import { yamlErrorMessages } from "../messages/decode.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { getValueAtPath, type DocumentPath } from "../path.ts";
 import { definedEntriesWithIndex, checkUniqueNames, type RuleContext } from "./rule.ts";
 
 export function checkManifests(context: RuleContext): void {
   const stacks = context.draft.manifests ?? [];
   if (context.draft.role === "worker" && stacks.length > 0) {
-    context.report(["manifests"], ruleMessages.notOnWorker("manifests"));
+    context.report(["manifests"], crossFieldValidationMessages.notOnWorker("manifests"));
   }
   checkUniqueNames(context, ["manifests"], stacks, "stacks");
   for (const [index, { files }] of definedEntriesWithIndex(stacks)) {
     const path = ["manifests", index, "files"];
-    if (files?.length === 0) context.report(path, ruleMessages.noFiles());
+    if (files?.length === 0) context.report(path, crossFieldValidationMessages.noFiles());
     checkUniqueNames(context, path, files, "files");
     for (const [at, { content }] of definedEntriesWithIndex(files)) {
       if (content !== undefined) checkContent(context, [...path, at, "content"], content);
@@ -28,19 +28,22 @@ export function checkManifests(context: RuleContext): void {
  */
 function checkContent(context: RuleContext, path: DocumentPath, content: string): void {
   const manifest = parseManifest(content);
-  if (manifest.kind === "broken") return context.report(path, ruleMessages.manifestBroken(manifest.line));
-  if (manifest.kind === "too-deep") return context.report(path, decodeMessages.tooDeep("value"));
+  if (manifest.kind === "broken")
+    return context.report(path, crossFieldValidationMessages.manifestBroken(manifest.line));
+  if (manifest.kind === "too-deep") return context.report(path, yamlErrorMessages.tooDeep("value"));
   for (const [index, object] of manifest.objects.entries()) {
     const missing = (["apiVersion", "kind"] as const).find((field) => object !== null && !hasText(object, field));
-    if (missing !== undefined) return context.report(path, ruleMessages.manifestNoObject(index + 1, missing));
+    if (missing !== undefined)
+      return context.report(path, crossFieldValidationMessages.manifestNoObject(index + 1, missing));
   }
-  if (manifest.objects.every((object) => object === null)) context.report(path, ruleMessages.manifestEmpty());
+  if (manifest.objects.every((object) => object === null))
+    context.report(path, crossFieldValidationMessages.manifestEmpty());
   // A node that already runs this document must keep working, even though k0s has never been able to create such
   // objects.
   if (context.isRunning) return;
   for (const [index, object] of manifest.objects.entries()) {
     for (const name of findObjectsWithoutNamespace(object)) {
-      context.report(path, ruleMessages.manifestNoNamespace(name, manifest.lines[index] ?? 1));
+      context.report(path, crossFieldValidationMessages.manifestNoNamespace(name, manifest.lines[index] ?? 1));
     }
   }
 }

@@ -1,7 +1,7 @@
-import { ruleMessages } from "../messages/rules.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { formatDocumentPath, type DocumentPath } from "../path.ts";
 import { valueTypeNames } from "../messages/kinds.ts";
-import { decodeMessages } from "../messages/decode.ts";
+import { yamlErrorMessages } from "../messages/decode.ts";
 import { findMountPointProblem } from "../schema/storage.ts";
 import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
 
@@ -15,7 +15,7 @@ export function checkMountPoints(context: RuleContext): void {
     ).flatMap(([index, entry]) => {
       const path: DocumentPath = [kind, index, "mountPoint"];
       if (entry.filesystem === "none" && context.given(path))
-        context.report(path, ruleMessages.mountWithoutFilesystem());
+        context.report(path, crossFieldValidationMessages.mountWithoutFilesystem());
       return entry.mountPoint === undefined ? [] : [{ path, mountPoint: entry.mountPoint }];
     }),
   );
@@ -24,7 +24,8 @@ export function checkMountPoints(context: RuleContext): void {
   for (const { path, mountPoint } of all.sort((a, b) => (context.later(a.path, b.path) === a.path ? 1 : -1))) {
     const first = seen.get(mountPoint);
     if (first === undefined) seen.set(mountPoint, path);
-    else context.report(path, ruleMessages.mountTwice(mountPoint, formatDocumentPath(first.slice(0, -1))));
+    else
+      context.report(path, crossFieldValidationMessages.mountTwice(mountPoint, formatDocumentPath(first.slice(0, -1))));
   }
 }
 
@@ -56,7 +57,7 @@ function propertyMounts(
     const found =
       typeof value === "string"
         ? findMountPointProblem(value)
-        : decodeMessages.wrongType(valueTypeNames.text, valueTypeNames.some(typeof value));
+        : yamlErrorMessages.wrongType(valueTypeNames.text, valueTypeNames.some(typeof value));
     if (found !== undefined) context.report(at, found);
     return found === undefined && typeof value === "string" ? [{ path: at, mountPoint: value }] : [];
   });

@@ -1,5 +1,5 @@
-import { valueMessages } from "../messages/values.ts";
-import { ruleMessages } from "../messages/rules.ts";
+import { invalidValueMessages } from "../messages/values.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { isForbiddenNodeLabel, isKubernetesQualifiedName } from "../names.ts";
 import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
 
@@ -9,10 +9,10 @@ const AMBIGUOUS = /^(?:y|n|yes|no|on|off|\d{4}-\d\d?-\d\d?|\d[\d_]*_[\d_]*|0b[01
 export function checkNodeLabels(context: RuleContext): void {
   for (const [key, value] of Object.entries(context.draft.node?.labels ?? {})) {
     const path = ["node", "labels", key];
-    if (!isKubernetesQualifiedName(key)) context.report(path, valueMessages.labelKey(key));
-    else if (isForbiddenNodeLabel(key)) context.report(path, valueMessages.kubeletLabel(key));
+    if (!isKubernetesQualifiedName(key)) context.report(path, invalidValueMessages.labelKey(key));
+    else if (isForbiddenNodeLabel(key)) context.report(path, invalidValueMessages.kubeletLabel(key));
     if (value !== undefined && AMBIGUOUS.test(value) && context.isPlain(path)) {
-      context.report(path, valueMessages.ambiguous(value));
+      context.report(path, invalidValueMessages.ambiguous(value));
     }
   }
 }
@@ -22,11 +22,12 @@ export function checkNodeTaints(context: RuleContext): void {
   for (const [index, { key, value, effect }] of definedEntriesWithIndex(context.draft.node?.taints)) {
     const path = ["node", "taints", index, "value"];
     if (value !== undefined && AMBIGUOUS.test(value) && context.isPlain(path)) {
-      context.report(path, valueMessages.ambiguous(value));
+      context.report(path, invalidValueMessages.ambiguous(value));
     }
     if (key === undefined || effect === undefined) continue;
     const id = `${key}:${effect}`;
-    if (seen.has(id)) context.report(["node", "taints", index], ruleMessages.duplicateTaint(key, effect));
+    if (seen.has(id))
+      context.report(["node", "taints", index], crossFieldValidationMessages.duplicateTaint(key, effect));
     seen.add(id);
   }
 }

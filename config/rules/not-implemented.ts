@@ -1,4 +1,4 @@
-import { ruleMessages } from "../messages/rules.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { getValueAtPath, type DocumentPath } from "../path.ts";
 import { getFieldMeta } from "../schema/meta.ts";
 import { documentSchema } from "../schema/root.ts";
@@ -21,7 +21,7 @@ export function checkUnimplementedFields(
     const path = [...parentPath, key];
     if (isOff(getValueAtPath(context.draft, path))) continue;
     const { notYet } = getFieldMeta(field);
-    if (notYet !== undefined) context.report(path, ruleMessages.notYet(notYet));
+    if (notYet !== undefined) context.report(path, crossFieldValidationMessages.notYet(notYet));
     checkUnimplementedFields(context, getSchemaShape(field), path);
   }
 }

@@ -1,5 +1,5 @@
-import { outboundMessages } from "../messages/outbound.ts";
-import { ruleMessages } from "../messages/rules.ts";
+import { outboundValidationMessages } from "../messages/outbound.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import type { DocumentPath } from "../path.ts";
 import { checkMutuallyExclusive, checkSecretSource, definedEntriesWithIndex, type RuleContext } from "./rule.ts";
 
@@ -7,7 +7,7 @@ export function checkProxy(context: RuleContext): void {
   const { proxy } = context.draft;
   if (proxy === undefined) return;
   if (!context.given(["proxy", "http"]) && !context.given(["proxy", "https"])) {
-    context.report(["proxy", "https"], outboundMessages.proxyMissing());
+    context.report(["proxy", "https"], outboundValidationMessages.proxyMissing());
   }
   checkLogin(context, ["proxy"]);
 }
@@ -23,12 +23,12 @@ export function checkRegistries(context: RuleContext): void {
     for (const [at, mirror] of definedEntriesWithIndex(registry.mirrors)) {
       const { protocol, host } = new URL(mirror);
       if (protocol === "http:" && withUser.has(host)) {
-        context.report([...path, "mirrors", at], outboundMessages.plainMirror(host));
+        context.report([...path, "mirrors", at], outboundValidationMessages.plainMirror(host));
       }
     }
     const host = registry.host?.toLowerCase();
     if (host === undefined) continue;
-    if (seen.has(host)) context.report([...path, "host"], outboundMessages.duplicateHost(host));
+    if (seen.has(host)) context.report([...path, "host"], outboundValidationMessages.duplicateHost(host));
     seen.add(host);
   }
 }
@@ -39,6 +39,7 @@ function checkLogin(context: RuleContext, block: DocumentPath): void {
   checkMutuallyExclusive(context, block, ...fields);
   const hasPassword = fields.some((field) => context.given([...block, field]));
   const hasUser = context.given([...block, "user"]);
-  if (hasUser && !hasPassword) context.report([...block, "password"], ruleMessages.secretMissing(...fields));
-  if (hasPassword && !hasUser) context.report([...block, "user"], outboundMessages.userMissing());
+  if (hasUser && !hasPassword)
+    context.report([...block, "password"], crossFieldValidationMessages.secretMissing(...fields));
+  if (hasPassword && !hasUser) context.report([...block, "user"], outboundValidationMessages.userMissing());
 }

@@ -1,6 +1,6 @@
 import { NETWORK_DEFAULTS } from "../schema/cluster.ts";
 import { cidrContains, isLinkLocal, cidrsOverlap, parseCidr, type Cidr } from "../ip.ts";
-import { ipRangeNames, ruleMessages } from "../messages/rules.ts";
+import { ipRangeLabelsForMessages, crossFieldValidationMessages } from "../messages/rules.ts";
 import type { DocumentPath } from "../path.ts";
 import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
 
@@ -36,14 +36,14 @@ export function checkVirtualIp(context: RuleContext): void {
   const path = ["ha", "virtualIP"];
   for (const range of clusterRanges(context).filter(({ cidr }) => cidrContains(cidr, address.ip))) {
     const isRangeLater = context.later(range.path, path) === range.path;
-    const problem = ruleMessages.addressInRange(virtual, range.name, range.text);
+    const problem = crossFieldValidationMessages.addressInRange(virtual, range.name, range.text);
     context.report(isRangeLater ? range.path : path, problem);
   }
   for (const { path: overlayPath, cidr, text, overlay } of overlays(context)) {
     if (cidr.ip.family !== address.ip.family || cidr.ip.value !== address.ip.value) continue;
     context.report(
       context.later(overlayPath, path),
-      ruleMessages.overlayIsVirtual(text.split("/")[0] ?? text, overlay),
+      crossFieldValidationMessages.overlayIsVirtual(text.split("/")[0] ?? text, overlay),
     );
   }
 }
@@ -54,7 +54,7 @@ function clusterRanges(context: RuleContext): readonly NamedRange[] {
     if (!context.isSound(path)) return [];
     const text = context.draft.network?.[field] ?? NETWORK_DEFAULTS[field];
     const cidr = parseCidr(text);
-    return cidr === undefined ? [] : [{ path, name: ipRangeNames[field], text, cidr }];
+    return cidr === undefined ? [] : [{ path, name: ipRangeLabelsForMessages[field], text, cidr }];
   });
 }
 
@@ -67,7 +67,9 @@ function overlays(context: RuleContext): readonly (NamedRange & { readonly overl
         : definedEntriesWithIndex(address).map(([at, text]) => [[...base, at], text] as const);
     return list.flatMap(([path, text]) => {
       const cidr = parseCidr(text);
-      return cidr === undefined ? [] : [{ path, name: ipRangeNames.overlay(name), overlay: name, text, cidr }];
+      return cidr === undefined
+        ? []
+        : [{ path, name: ipRangeLabelsForMessages.overlay(name), overlay: name, text, cidr }];
     });
   });
 }
@@ -77,12 +79,14 @@ function linkRanges(context: RuleContext): readonly NamedRange[] {
     definedEntriesWithIndex(addresses).flatMap(([at, text]) => {
       const cidr = parseCidr(text);
       const path = ["links", index, "addresses", at];
-      return cidr === undefined || isLinkLocal(cidr.ip) ? [] : [{ path, name: ipRangeNames.link, text, cidr }];
+      return cidr === undefined || isLinkLocal(cidr.ip)
+        ? []
+        : [{ path, name: ipRangeLabelsForMessages.link, text, cidr }];
     }),
   );
 }
 
 function reportOverlap(context: RuleContext, a: NamedRange, b: NamedRange): void {
   const [first, second] = context.later(a.path, b.path) === b.path ? [a, b] : [b, a];
-  context.report(second.path, ruleMessages.overlap(second.name, second.text, first.name, first.text));
+  context.report(second.path, crossFieldValidationMessages.overlap(second.name, second.text, first.name, first.text));
 }

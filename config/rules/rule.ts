@@ -1,6 +1,6 @@
 import type { ValidationProblem } from "../messages/codes.ts";
-import { decodeMessages } from "../messages/decode.ts";
-import { ruleMessages } from "../messages/rules.ts";
+import { yamlErrorMessages } from "../messages/decode.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import type { DocumentPath } from "../path.ts";
 import type { DocumentDraft } from "../schema/root.ts";
 
@@ -55,7 +55,8 @@ export function checkUniqueNames(
   const seen = new Set<string>();
   for (const [index, { name }] of definedEntriesWithIndex(list)) {
     if (name === undefined) continue;
-    if (seen.has(name)) context.report([...path, index, "name"], ruleMessages.duplicateName(kind, name));
+    if (seen.has(name))
+      context.report([...path, index, "name"], crossFieldValidationMessages.duplicateName(kind, name));
     seen.add(name);
   }
 }
@@ -72,12 +73,15 @@ export function checkSecretSource(context: RuleContext, path: DocumentPath, sour
   const hasUrl = context.given([...path, "url"]);
   const hasFile = context.given([...path, "file"]);
   if (hasUrl && hasFile) {
-    context.report(context.later([...path, "url"], [...path, "file"]), ruleMessages.exclusive("url", "file"));
+    context.report(
+      context.later([...path, "url"], [...path, "file"]),
+      crossFieldValidationMessages.exclusive("url", "file"),
+    );
   } else if (!hasUrl && !hasFile) {
-    context.report([...path, "url"], ruleMessages.sourceMissing());
+    context.report([...path, "url"], crossFieldValidationMessages.sourceMissing());
   }
   if (source.authFile !== undefined && !hasUrl)
-    context.report([...path, "authFile"], ruleMessages.authFileWithoutUrl());
+    context.report([...path, "authFile"], crossFieldValidationMessages.authFileWithoutUrl());
 }
 
 /** Reports the later of two mutually exclusive fields if both are set. Returns true if there is no conflict. */
@@ -92,7 +96,7 @@ export function checkMutuallyExclusive(
     [...block, second],
   ];
   if (!context.given(a) || !context.given(b)) return true;
-  context.report(context.later(a, b), ruleMessages.exclusive(first, second));
+  context.report(context.later(a, b), crossFieldValidationMessages.exclusive(first, second));
   return false;
 }
 
@@ -100,6 +104,6 @@ export function checkMutuallyExclusive(
 export function checkSecretNotBlank(context: RuleContext, block: DocumentPath, fields: readonly string[]): void {
   if (context.isRunning || fields.some((field) => context.given([...block, field]))) return;
   for (const field of fields.filter((name) => context.isBlank([...block, name]))) {
-    context.report([...block, field], decodeMessages.valueless(field, "refused"));
+    context.report([...block, field], yamlErrorMessages.valueless(field, "refused"));
   }
 }

@@ -1,4 +1,4 @@
-import { ruleMessages } from "../messages/rules.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import type { RuleContext } from "./rule.ts";
 
 /** Allows sqlite only where the cluster will never have more than one controller. */
@@ -7,9 +7,9 @@ export function checkDatastoreType(context: RuleContext): void {
   if (storage?.type !== "sqlite") return;
   const path = ["storage", "type"];
   const joins = Object.keys(context.draft.join ?? {}).length > 0;
-  if (role === "controller") context.report(path, ruleMessages.sqliteController());
-  else if (role === "controller+worker" && joins) context.report(path, ruleMessages.sqliteJoin());
+  if (role === "controller") context.report(path, crossFieldValidationMessages.sqliteController());
+  else if (role === "controller+worker" && joins) context.report(path, crossFieldValidationMessages.sqliteJoin());
   // If the role already rules out HA, that error is enough and no storage conflict is reported.
   else if (ha?.enabled === true && role !== "single" && role !== "worker")
-    context.report(path, ruleMessages.sqliteHa());
+    context.report(path, crossFieldValidationMessages.sqliteHa());
 }

@@ -1,6 +1,6 @@
 import { NETWORK_DEFAULTS } from "../schema/cluster.ts";
 import { cidrContains, cidrsOverlap, parseCidr, parseIp, type Cidr, type IpAddress } from "../ip.ts";
-import { ipRangeNames, ruleMessages } from "../messages/rules.ts";
+import { ipRangeLabelsForMessages, crossFieldValidationMessages } from "../messages/rules.ts";
 import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
 
 interface ExcludedAddress {
@@ -23,11 +23,14 @@ export function checkTunnelRoutes(context: RuleContext): void {
         const range = parseCidr(text);
         if (range === undefined) continue;
         for (const { what } of outside.filter(({ ip }) => cidrContains(range, ip))) {
-          context.report(path, ruleMessages.inTunnel(text, what));
+          context.report(path, crossFieldValidationMessages.inTunnel(text, what));
         }
         if (services === undefined || !cidrsOverlap(range, services)) continue;
-        const createProblem = range.prefix < services.prefix ? ruleMessages.nodeRefuses : ruleMessages.inTunnel;
-        context.report(path, createProblem(text, ipRangeNames.serviceCIDR));
+        const createProblem =
+          range.prefix < services.prefix
+            ? crossFieldValidationMessages.nodeRefuses
+            : crossFieldValidationMessages.inTunnel;
+        context.report(path, createProblem(text, ipRangeLabelsForMessages.serviceCIDR));
       }
     }
   }
@@ -38,7 +41,7 @@ function endpoints({ draft }: RuleContext): readonly ExcludedAddress[] {
     definedEntriesWithIndex(peers).flatMap(([, { endpoint }]) => {
       const host = endpoint?.replace(/:\d+$/, "").replace(/^\[|\]$/g, "") ?? "";
       const ip = parseIp(host);
-      return ip === undefined ? [] : [{ what: ipRangeNames.endpoint(host), ip }];
+      return ip === undefined ? [] : [{ what: ipRangeLabelsForMessages.endpoint(host), ip }];
     }),
   );
 }
@@ -46,7 +49,7 @@ function endpoints({ draft }: RuleContext): readonly ExcludedAddress[] {
 function virtualIp({ draft }: RuleContext): readonly ExcludedAddress[] {
   const text = draft.ha?.virtualIP;
   const ip = text === undefined ? undefined : parseCidr(text)?.ip;
-  return text === undefined || ip === undefined ? [] : [{ what: ipRangeNames.virtualIP(text), ip }];
+  return text === undefined || ip === undefined ? [] : [{ what: ipRangeLabelsForMessages.virtualIP(text), ip }];
 }
 
 function serviceRange(context: RuleContext): Cidr | undefined {

@@ -1,4 +1,4 @@
-import { ruleMessages } from "../messages/rules.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { DEFAULT_UPGRADE_SCHEDULE } from "../schema/upgrades.ts";
 import type { RuleContext } from "./rule.ts";
 
@@ -9,14 +9,17 @@ export function checkUpgrades(context: RuleContext): void {
   const isExternal = mode === "external";
   if (automatic === "none" && !isExternal) {
     if (context.given(["upgrades", "schedule"]) && schedule !== DEFAULT_UPGRADE_SCHEDULE) {
-      context.report(["upgrades", "schedule"], ruleMessages.scheduleWithoutMode());
+      context.report(["upgrades", "schedule"], crossFieldValidationMessages.scheduleWithoutMode());
     }
     return;
   }
   if (!context.given(["upgrades", "source"])) {
-    context.report(["upgrades", isExternal ? "mode" : "automatic"], ruleMessages.upgradesWithoutSource());
+    context.report(
+      ["upgrades", isExternal ? "mode" : "automatic"],
+      crossFieldValidationMessages.upgradesWithoutSource(),
+    );
   }
   if (isExternal && automatic !== "none") {
-    context.report(["upgrades", "automatic"], ruleMessages.automaticWhileExternal(automatic));
+    context.report(["upgrades", "automatic"], crossFieldValidationMessages.automaticWhileExternal(automatic));
   }
 }

@@ -1,7 +1,7 @@
 import { loadNodeCrypto } from "../../lib/core/builtin.ts";
 import { cidrKey, isLinkLocal, clearCidrHostBits, parseCidr } from "../ip.ts";
-import { ruleMessages } from "../messages/rules.ts";
-import { valueMessages } from "../messages/values.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import type { DocumentPath } from "../path.ts";
 import type { DeepPartial, DocumentInput } from "../schema/root.ts";
 import {
@@ -25,7 +25,8 @@ export function checkWireguard(context: RuleContext): void {
     checkKeySource(context, path, overlay);
     checkAddresses(context, path, overlay);
     if (overlay.nodeAddress === true) {
-      if (first !== undefined) context.report([...path, "nodeAddress"], ruleMessages.secondNodeAddress(first.name));
+      if (first !== undefined)
+        context.report([...path, "nodeAddress"], crossFieldValidationMessages.secondNodeAddress(first.name));
       first ??= overlay;
       checkNodeAddress(context, path, overlay);
     }
@@ -36,7 +37,8 @@ export function checkWireguard(context: RuleContext): void {
 
 /** Refuses an all-digit name, because networkd reads it as an interface index and does not create the interface. */
 function checkName(context: RuleContext, path: DocumentPath, { name = "" }: Interface): void {
-  if (/^\d+$/.test(name) && !context.isRunning) context.report([...path, "name"], valueMessages.interfaceName(name));
+  if (/^\d+$/.test(name) && !context.isRunning)
+    context.report([...path, "name"], invalidValueMessages.interfaceName(name));
 }
 
 function checkNodeAddress(context: RuleContext, path: DocumentPath, { address }: Interface): void {
@@ -50,7 +52,7 @@ function checkNodeAddress(context: RuleContext, path: DocumentPath, { address }:
     return cidr !== undefined && isLinkLocal(cidr.ip);
   };
   if (first !== undefined && list.every(isLocal))
-    context.report([...path, "nodeAddress"], ruleMessages.nodeAddressLinkLocal(first));
+    context.report([...path, "nodeAddress"], crossFieldValidationMessages.nodeAddressLinkLocal(first));
 }
 
 /**
@@ -63,7 +65,8 @@ function checkUnique(context: RuleContext): void {
   for (const [index, { name, listenPort, address }] of definedEntriesWithIndex(context.draft.wireguard)) {
     if (listenPort !== undefined && listenPort !== 0) {
       const path = ["wireguard", index, "listenPort"];
-      if (ports.has(listenPort)) context.report(path, ruleMessages.portTwice(listenPort, ports.get(listenPort)));
+      if (ports.has(listenPort))
+        context.report(path, crossFieldValidationMessages.portTwice(listenPort, ports.get(listenPort)));
       else ports.set(listenPort, name);
     }
     const list = typeof address === "string" ? [address] : address;
@@ -72,7 +75,7 @@ function checkUnique(context: RuleContext): void {
       const key = `${ip?.family}:${ip?.value}`;
       const path = ["wireguard", index, "address", ...(typeof address === "string" ? [] : [at])];
       if (ip !== undefined && addresses.has(key)) {
-        context.report(path, ruleMessages.addressTwice(text, addresses.get(key)));
+        context.report(path, crossFieldValidationMessages.addressTwice(text, addresses.get(key)));
       } else addresses.set(key, name);
     }
   }
@@ -95,27 +98,29 @@ function checkKeySource(context: RuleContext, path: DocumentPath, overlay: Inter
   const fields = ["privateKey", "privateKeyFrom", "generateKey"].filter((field) =>
     field === "generateKey" && overlay.generateKey === false ? false : context.given([...path, field]),
   );
-  if (fields.length === 0) context.report([...path, "privateKey"], ruleMessages.keyMissing());
+  if (fields.length === 0) context.report([...path, "privateKey"], crossFieldValidationMessages.keyMissing());
   const [first, ...others] = fields;
   if (first === undefined) return;
   let kept = first;
   for (const field of others) {
     const later = context.later([...path, kept], [...path, field]);
-    context.report(later, ruleMessages.exclusive(kept, field));
+    context.report(later, crossFieldValidationMessages.exclusive(kept, field));
     if (later.at(-1) === kept) kept = field;
   }
 }
 
 function checkAddresses(context: RuleContext, path: DocumentPath, { address, mtu, peers }: Interface): void {
   const list = typeof address === "string" ? [address] : (address ?? []);
-  if (Array.isArray(address) && address.length === 0) context.report([...path, "address"], valueMessages.empty());
+  if (Array.isArray(address) && address.length === 0)
+    context.report([...path, "address"], invalidValueMessages.empty());
   // With an MTU below 1280 the kernel disables IPv6 on the link, which breaks both its addresses and the routes to
   // peers.
   const ranges = definedEntriesWithIndex(peers).flatMap(([, { allowedIPs }]) =>
     definedEntriesWithIndex(allowedIPs).map(([, range]) => range),
   );
   const hasIpv6 = [...list, ...ranges].some((text) => text !== undefined && parseCidr(text)?.ip.family === 6);
-  if (hasIpv6 && mtu !== undefined && mtu < 1280) context.report([...path, "mtu"], ruleMessages.mtuIpv6(mtu));
+  if (hasIpv6 && mtu !== undefined && mtu < 1280)
+    context.report([...path, "mtu"], crossFieldValidationMessages.mtuIpv6(mtu));
 }
 
 function checkPeers(context: RuleContext, path: DocumentPath, { privateKey, peers }: Interface): void {
@@ -128,11 +133,13 @@ function checkPeers(context: RuleContext, path: DocumentPath, { privateKey, peer
     checkMutuallyExclusive(context, peerPath, "presharedKey", "presharedKeyFrom");
     checkSecretNotBlank(context, peerPath, ["presharedKey", "presharedKeyFrom"]);
     if (peer.publicKey !== undefined) {
-      if (peer.publicKey === ownPublicKey) context.report([...peerPath, "publicKey"], ruleMessages.ownKey());
-      if (keys.has(peer.publicKey)) context.report([...peerPath, "publicKey"], ruleMessages.duplicateKeyOf("peer"));
+      if (peer.publicKey === ownPublicKey)
+        context.report([...peerPath, "publicKey"], crossFieldValidationMessages.ownKey());
+      if (keys.has(peer.publicKey))
+        context.report([...peerPath, "publicKey"], crossFieldValidationMessages.duplicateKeyOf("peer"));
       keys.add(peer.publicKey);
     }
-    if (peer.allowedIPs?.length === 0) context.report([...peerPath, "allowedIPs"], valueMessages.empty());
+    if (peer.allowedIPs?.length === 0) context.report([...peerPath, "allowedIPs"], invalidValueMessages.empty());
     checkRanges(context, [...peerPath, "allowedIPs"], index, peer.allowedIPs, ranges);
   }
 }
@@ -147,10 +154,12 @@ function checkRanges(
   for (const [index, text] of definedEntriesWithIndex(allowed)) {
     const cidr = parseCidr(text);
     if (cidr === undefined) continue;
-    if (cidr.hasHostBits) context.report([...path, index], valueMessages.maskedRange(text, clearCidrHostBits(text)));
+    if (cidr.hasHostBits)
+      context.report([...path, index], invalidValueMessages.maskedRange(text, clearCidrHostBits(text)));
     const owner = ranges.get(cidrKey(cidr));
     if (owner === undefined) ranges.set(cidrKey(cidr), peer);
-    else if (owner === peer) context.report([...path, index], ruleMessages.rangeRepeated(clearCidrHostBits(text)));
-    else context.report([...path, index], ruleMessages.rangeTwice(clearCidrHostBits(text), owner));
+    else if (owner === peer)
+      context.report([...path, index], crossFieldValidationMessages.rangeRepeated(clearCidrHostBits(text)));
+    else context.report([...path, index], crossFieldValidationMessages.rangeTwice(clearCidrHostBits(text), owner));
   }
 }

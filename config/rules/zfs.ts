@@ -1,7 +1,7 @@
-import { ruleMessages } from "../messages/rules.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { valueTypeNames } from "../messages/kinds.ts";
-import { decodeMessages } from "../messages/decode.ts";
-import { valueMessages } from "../messages/values.ts";
+import { yamlErrorMessages } from "../messages/decode.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import type { DocumentPath } from "../path.ts";
 import { definedEntriesWithIndex, checkUniqueNames, type RuleContext } from "./rule.ts";
 
@@ -12,11 +12,14 @@ export function checkZfs(context: RuleContext): void {
   checkUniqueNames(context, ["zfs"], zfs, "pools");
   for (const [index, { vdevs, datasets }] of definedEntriesWithIndex(zfs)) {
     const path: DocumentPath = ["zfs", index, "vdevs"];
-    if (vdevs?.length === 0) context.report(path, ruleMessages.noVdevs());
+    if (vdevs?.length === 0) context.report(path, crossFieldValidationMessages.noVdevs());
     for (const [at, { type = "stripe", devices }] of definedEntriesWithIndex(vdevs)) {
       if (devices === undefined || !context.isSound([...path, at, "type"])) continue;
       if (devices.length >= MIN_DEVICES[type]) continue;
-      context.report([...path, at, "devices"], ruleMessages.fewInVdev(type, MIN_DEVICES[type], devices.length));
+      context.report(
+        [...path, at, "devices"],
+        crossFieldValidationMessages.fewInVdev(type, MIN_DEVICES[type], devices.length),
+      );
     }
     checkDatasets(context, ["zfs", index, "datasets"], datasets);
   }
@@ -34,11 +37,11 @@ function checkDatasets(context: RuleContext, path: DocumentPath, datasets: reado
   for (const [index, dataset] of definedEntriesWithIndex(datasets)) {
     const at = [...path, index, "name"];
     const name = (dataset as Readonly<Record<string, unknown>>)["name"];
-    if (name === undefined || name === null) context.report(at, decodeMessages.missing("name"));
+    if (name === undefined || name === null) context.report(at, yamlErrorMessages.missing("name"));
     else if (typeof name !== "string") {
-      context.report(at, decodeMessages.wrongType(valueTypeNames.text, valueTypeNames.some(typeof name)));
-    } else if (!isDatasetName(name)) context.report(at, valueMessages.datasetName(name));
-    else if (seen.has(name)) context.report(at, ruleMessages.duplicateName("datasets", name));
+      context.report(at, yamlErrorMessages.wrongType(valueTypeNames.text, valueTypeNames.some(typeof name)));
+    } else if (!isDatasetName(name)) context.report(at, invalidValueMessages.datasetName(name));
+    else if (seen.has(name)) context.report(at, crossFieldValidationMessages.duplicateName("datasets", name));
     else seen.add(name);
   }
 }

@@ -1,7 +1,7 @@
 import * as z from "zod";
 import { parseNodeAddress } from "../../lib/core/node-address.ts";
 import { EXAMPLE_AGE_RECIPIENT, isAgeRecipient, MAX_AGE_RECIPIENTS, AGE_RECIPIENT_PATTERN } from "../age-key.ts";
-import { valueMessages } from "../messages/values.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import {
   absolutePathSchema,
   nonEmptyStringSchema,
@@ -17,8 +17,8 @@ import {
 
 const recipient = checkedStringSchema(
   (value) => {
-    if (/AGE-SECRET-KEY-/i.test(value)) return valueMessages.privateAgeKey();
-    return isAgeRecipient(value) ? undefined : valueMessages.recipient();
+    if (/AGE-SECRET-KEY-/i.test(value)) return invalidValueMessages.privateAgeKey();
+    return isAgeRecipient(value) ? undefined : invalidValueMessages.recipient();
   },
   { pattern: AGE_RECIPIENT_PATTERN },
 );
@@ -39,7 +39,7 @@ const s3 = z
       description: "Region used to sign requests. Default: us-east-1.",
       examples: ["eu-central-1"],
     }),
-    bucket: checkedStringSchema((value) => (BUCKET.test(value) ? undefined : valueMessages.bucket(value)), {
+    bucket: checkedStringSchema((value) => (BUCKET.test(value) ? undefined : invalidValueMessages.bucket(value)), {
       pattern: BUCKET.source,
     }).meta({
       class: "host",
@@ -47,9 +47,12 @@ const s3 = z
       rule: "letters, digits, dots, hyphens and underscores",
       examples: ["shop-backups"],
     }),
-    folder: checkedStringSchema((value) => (FOLDER.test(value) ? undefined : valueMessages.bucketFolder(value)), {
-      pattern: FOLDER.source,
-    })
+    folder: checkedStringSchema(
+      (value) => (FOLDER.test(value) ? undefined : invalidValueMessages.bucketFolder(value)),
+      {
+        pattern: FOLDER.source,
+      },
+    )
       .optional()
       .meta({
         class: "host",
@@ -95,7 +98,9 @@ function isNodeAddress(value: string): boolean {
 
 const receiver = z
   .strictObject({
-    address: checkedStringSchema((value) => (isNodeAddress(value) ? undefined : valueMessages.nodeAddress())).meta({
+    address: checkedStringSchema((value) =>
+      isNodeAddress(value) ? undefined : invalidValueMessages.nodeAddress(),
+    ).meta({
       class: "host",
       description: "API address of the receiving node.",
       rule: "host, host:port or [IPv6]:port; the default port is 7443",

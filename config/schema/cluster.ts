@@ -1,7 +1,7 @@
 import * as z from "zod";
 import { clearCidrHostBits, parseCidr } from "../ip.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
-import { valueMessages } from "../messages/values.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import {
   absentIfEmpty,
   nonEmptyStringSchema,
@@ -53,9 +53,9 @@ export const clusterSchema = z
 
 function rangeProblem(value: string): ValidationProblem | undefined {
   const cidr = parseCidr(value);
-  if (cidr === undefined) return valueMessages.range4(value);
-  if (cidr.ip.family === 6) return valueMessages.ipv6Range(value);
-  return cidr.hasHostBits ? valueMessages.hostBits(value, clearCidrHostBits(value)) : undefined;
+  if (cidr === undefined) return invalidValueMessages.range4(value);
+  if (cidr.ip.family === 6) return invalidValueMessages.ipv6Range(value);
+  return cidr.hasHostBits ? invalidValueMessages.hostBits(value, clearCidrHostBits(value)) : undefined;
 }
 
 const RANGE_FORM = { pattern: "^[0-9.]+/[0-9]{1,2}$" };
@@ -65,7 +65,7 @@ const range = checkedStringSchema(rangeProblem, RANGE_FORM);
 /** kube-apiserver requires a service range of at least 8 addresses. */
 const serviceRange = checkedStringSchema((value) => {
   const found = rangeProblem(value);
-  return found === undefined && (parseCidr(value)?.prefix ?? 0) > 29 ? valueMessages.fewServices(value) : found;
+  return found === undefined && (parseCidr(value)?.prefix ?? 0) > 29 ? invalidValueMessages.fewServices(value) : found;
 }, RANGE_FORM);
 
 const RANGE_RULE =

@@ -5,7 +5,7 @@ import { cronToCalendar, looksLikeCron } from "../cron.ts";
 import { parseDuration } from "../duration.ts";
 import { parseIp } from "../ip.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
-import { valueMessages } from "../messages/values.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import { isDnsName, isDnsLabel } from "../names.ts";
 import { isNormalizedPath } from "../device.ts";
 import type { FieldClass } from "./meta.ts";
@@ -36,7 +36,7 @@ export function checkedStringSchema(
   form: StringConstraints = {},
 ): z.ZodString {
   return STRING.superRefine((value, context) => {
-    const found = value.trim() === "" ? valueMessages.empty() : check(value);
+    const found = value.trim() === "" ? invalidValueMessages.empty() : check(value);
     if (found !== undefined) context.addIssue(toZodIssue(found));
   }).register(z.globalRegistry, { pattern: "\\S", ...form });
 }
@@ -46,7 +46,7 @@ export const nonEmptyStringSchema = checkedStringSchema(() => undefined);
 export function integerRangeSchema(min: number, max: number): z.ZodInt {
   return INT.superRefine((value, context) => {
     if (value >= min && value <= max) return;
-    const found = valueMessages.range(min, max, value);
+    const found = invalidValueMessages.range(min, max, value);
     context.addIssue(toZodIssue(found));
   }).register(z.globalRegistry, { minimum: min, maximum: max });
 }
@@ -59,7 +59,7 @@ export const boundedListSchema = <T extends z.ZodType>(maxItems: number, item: T
     .array(item)
     .superRefine(({ length }, context) => {
       if (length <= maxItems) return;
-      const found = valueMessages.tooMany(maxItems, length);
+      const found = invalidValueMessages.tooMany(maxItems, length);
       context.addIssue(toZodIssue(found));
     })
     .register(z.globalRegistry, { maxItems });
@@ -74,7 +74,7 @@ export const createSetNormalizer =
     list.length === 0 ? undefined : [...new Set(list.map(normalize))].toSorted();
 
 export const dnsLabelSchema = checkedStringSchema(
-  (value) => (isDnsLabel(value) ? undefined : valueMessages.label(value)),
+  (value) => (isDnsLabel(value) ? undefined : invalidValueMessages.label(value)),
   {
     pattern: "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$",
     maxLength: 63,
@@ -82,14 +82,14 @@ export const dnsLabelSchema = checkedStringSchema(
 );
 
 export const hostnameOrIpSchema = checkedStringSchema(
-  (value) => (parseIp(value) !== undefined || isDnsName(value) ? undefined : valueMessages.host(value)),
+  (value) => (parseIp(value) !== undefined || isDnsName(value) ? undefined : invalidValueMessages.host(value)),
   { pattern: "^[A-Za-z0-9:][A-Za-z0-9.:-]*$", maxLength: 253 },
 );
 
 export const FINGERPRINT_EXAMPLE = "SHA256:mVq0c3J1Zk8yTn5uR7dXw4LhB9sEaP6oGtYiKf2zQjU";
 /** The schema for the certificate fingerprint that identifies a node. */
 export const fingerprintSchema = checkedStringSchema(
-  (value) => (isFingerprint(value) ? undefined : valueMessages.fingerprint()),
+  (value) => (isFingerprint(value) ? undefined : invalidValueMessages.fingerprint()),
   {
     pattern: FINGERPRINT_PATTERN.source,
   },
@@ -98,17 +98,17 @@ export const fingerprintSchema = checkedStringSchema(
 export const onCalendarSchema = checkedStringSchema((value) => {
   const why = findCalendarProblem(value);
   if (why === undefined) return undefined;
-  return looksLikeCron(value) ? valueMessages.cron(cronToCalendar(value)) : valueMessages.calendar(why);
+  return looksLikeCron(value) ? invalidValueMessages.cron(cronToCalendar(value)) : invalidValueMessages.calendar(why);
 });
 
 export const httpsUrlSchema = checkedStringSchema(
-  (value) => (isUrl(value, ["https:"]) ? undefined : valueMessages.httpsUrl()),
+  (value) => (isUrl(value, ["https:"]) ? undefined : invalidValueMessages.httpsUrl()),
   {
     pattern: "^[Hh][Tt][Tt][Pp][Ss]:\\S+$",
   },
 );
 export const httpOrHttpsUrlSchema = checkedStringSchema(
-  (value) => (isUrl(value, ["https:", "http:"]) ? undefined : valueMessages.webUrl()),
+  (value) => (isUrl(value, ["https:", "http:"]) ? undefined : invalidValueMessages.webUrl()),
   {
     pattern: "^[Hh][Tt][Tt][Pp][Ss]?:\\S+$",
   },
@@ -134,7 +134,7 @@ export const isSimpleHttpUrl = (value: string): boolean =>
 export const normalizeUrl = (url?: string): string | undefined => url && new URL(url).href.replace(/\/$/, "");
 
 export const absolutePathSchema = checkedStringSchema(
-  (value) => (isNormalizedPath(value) ? undefined : valueMessages.absolutePath()),
+  (value) => (isNormalizedPath(value) ? undefined : invalidValueMessages.absolutePath()),
   {
     pattern: "^/.*[^/]$",
   },
@@ -171,8 +171,8 @@ export const secretSourceSchema = (what: string, fieldClass?: FieldClass) =>
       waitFor: checkedStringSchema(
         (value) => {
           const milliseconds = parseDuration(value);
-          if (milliseconds === undefined) return valueMessages.duration();
-          return milliseconds > 0 && milliseconds <= 3_600_000 ? undefined : valueMessages.waitRange();
+          if (milliseconds === undefined) return invalidValueMessages.duration();
+          return milliseconds > 0 && milliseconds <= 3_600_000 ? undefined : invalidValueMessages.waitRange();
         },
         { pattern: "^([0-9]+h)?([0-9]+m)?([0-9]+s)?$" },
       )

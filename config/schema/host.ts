@@ -10,8 +10,8 @@ import {
   parseIp,
   normalizeIp,
 } from "../ip.ts";
-import { hostMessages } from "../messages/host.ts";
-import { valueMessages } from "../messages/values.ts";
+import { hostValidationMessages } from "../messages/host.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import { formatMebibytes, parseMebibytes } from "../size.ts";
 import { isSshPublicKey, normalizeSshKeyLine } from "../ssh-key.ts";
 import {
@@ -31,7 +31,7 @@ function size(minMiB: number, maxMiB: number) {
   const range = `${formatMebibytes(minMiB)} to ${formatMebibytes(maxMiB)}`;
   return checkedStringSchema((value) => {
     const count = parseMebibytes(value) ?? 0;
-    return count >= minMiB && count <= maxMiB ? undefined : hostMessages.size(value, range);
+    return count >= minMiB && count <= maxMiB ? undefined : hostValidationMessages.size(value, range);
   })
     .optional()
     .meta({
@@ -45,7 +45,9 @@ export const normalizeKernelModuleName = (written: string): string => written.re
 
 export const kernelModulesSchema = boundedListSchema(
   MAX_LIST_ENTRIES,
-  checkedStringSchema((value) => (/^[A-Za-z0-9][\w-]{0,54}$/.test(value) ? undefined : hostMessages.moduleName(value))),
+  checkedStringSchema((value) =>
+    /^[A-Za-z0-9][\w-]{0,54}$/.test(value) ? undefined : hostValidationMessages.moduleName(value),
+  ),
 )
   .optional()
   .meta({
@@ -67,7 +69,7 @@ function parseMillicores(written: string | number): number {
 const cpu = z
   .union([z.string(), z.number()])
   .superRefine((value, context) => {
-    if (parseMillicores(value) === 0) context.addIssue(toZodIssue(hostMessages.cpu(String(value))));
+    if (parseMillicores(value) === 0) context.addIssue(toZodIssue(hostValidationMessages.cpu(String(value))));
   })
   .optional()
   .meta({
@@ -112,7 +114,7 @@ export const kubeletSchema = z
           examples: ["500Mi"],
         }),
         disk: checkedStringSchema((value) =>
-          /^(?:[1-9]|[1-4]\d|50)%$/.test(value) ? undefined : hostMessages.percent(value),
+          /^(?:[1-9]|[1-4]\d|50)%$/.test(value) ? undefined : hostValidationMessages.percent(value),
         )
           .optional()
           .meta({
@@ -150,7 +152,7 @@ export const logsSchema = z
       description: `Maximum space that the journal may use on the data partition. Default: ${DEFAULT_JOURNAL_SIZE}.`,
       examples: ["1Gi"],
     }),
-    upload: checkedStringSchema((value) => (isCollector(value) ? undefined : hostMessages.collector()))
+    upload: checkedStringSchema((value) => (isCollector(value) ? undefined : hostValidationMessages.collector()))
       .optional()
       .meta({
         class: "host",
@@ -165,8 +167,8 @@ export const logsSchema = z
   .meta({ description: "Settings for the node's systemd journal.", examples: [{ maxSize: "1Gi" }] });
 
 const sshKey = checkedStringSchema((value) => {
-  if (hasPrivateKey(value)) return hostMessages.privateSshKey();
-  return isSshPublicKey(normalizeSshKeyLine(value)) ? undefined : hostMessages.sshKey();
+  if (hasPrivateKey(value)) return hostValidationMessages.privateSshKey();
+  return isSshPublicKey(normalizeSshKeyLine(value)) ? undefined : hostValidationMessages.sshKey();
 });
 
 export const sshAccessSchema = z
@@ -196,7 +198,7 @@ export const apiListenSchema = boundedListSchema(
     const ip = parseIp(value);
     return ip !== undefined && isAssignableAddress(ip) && !isLinkLocal(ip)
       ? undefined
-      : hostMessages.listenAddress(value);
+      : hostValidationMessages.listenAddress(value);
   }),
 )
   .optional()
@@ -214,9 +216,9 @@ export const apiAllowFromSchema = boundedListSchema(
   MAX_LIST_ENTRIES,
   checkedStringSchema((value) => {
     const cidr = parseCidr(value);
-    if (cidr?.hasHostBits === true) return valueMessages.hostBits(value, clearCidrHostBits(value));
+    if (cidr?.hasHostBits === true) return invalidValueMessages.hostBits(value, clearCidrHostBits(value));
     const ip = cidr?.ip ?? parseIp(value);
-    return ip === undefined || isIpv4Mapped(ip) ? hostMessages.caller(value) : undefined;
+    return ip === undefined || isIpv4Mapped(ip) ? hostValidationMessages.caller(value) : undefined;
   }),
 )
   .optional()

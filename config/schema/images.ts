@@ -1,5 +1,5 @@
 import * as z from "zod";
-import { valueMessages } from "../messages/values.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import {
   absentIfEmpty,
   boundedListSchema,
@@ -20,7 +20,7 @@ const bundle = z.strictObject({
     rule: "up to 63 characters of a-z, 0-9 and hyphens; must be unique",
     examples: ["k0s"],
   }),
-  sha256: checkedStringSchema((value) => (SHA256.test(value) ? undefined : valueMessages.sha256()), {
+  sha256: checkedStringSchema((value) => (SHA256.test(value) ? undefined : invalidValueMessages.sha256()), {
     pattern: SHA256.source,
   }).meta({
     normal: (value?: string) => value?.toLowerCase(),
@@ -28,7 +28,7 @@ const bundle = z.strictObject({
     rule: "64 hexadecimal digits, as printed by sha256sum",
     examples: [SHA256_EXAMPLE],
   }),
-  seed: checkedStringSchema((value) => (FILE_NAME.test(value) ? undefined : valueMessages.seedFile(value)), {
+  seed: checkedStringSchema((value) => (FILE_NAME.test(value) ? undefined : invalidValueMessages.seedFile(value)), {
     pattern: FILE_NAME.source,
   })
     .optional()

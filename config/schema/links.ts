@@ -7,8 +7,8 @@ import {
   parseIp,
   normalizeIp,
 } from "../ip.ts";
-import { linkMessages } from "../messages/links.ts";
-import { valueMessages } from "../messages/values.ts";
+import { networkValidationMessages } from "../messages/links.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import { isDnsName, isSafeInterfaceName, isLinkName, isMacAddress } from "../names.ts";
 import {
   boundedListSchema,
@@ -29,7 +29,7 @@ export const ETHERNET_MTU = 1500;
 export const normalizeInterfaceMatch = (match: string): string => (isMacAddress(match) ? match.toLowerCase() : match);
 
 const interfaceMatch = checkedStringSchema(
-  (value) => (isLinkName(value) || isMacAddress(value) ? undefined : valueMessages.linkName(value)),
+  (value) => (isLinkName(value) || isMacAddress(value) ? undefined : invalidValueMessages.linkName(value)),
   {
     pattern: "^[A-Za-z0-9][A-Za-z0-9._:@-]*$",
     maxLength: 17,
@@ -38,7 +38,7 @@ const interfaceMatch = checkedStringSchema(
 
 const address = checkedStringSchema((value) => {
   const ip = parseIp(value);
-  return ip !== undefined && isAssignableAddress(ip) ? undefined : linkMessages.address(value);
+  return ip !== undefined && isAssignableAddress(ip) ? undefined : networkValidationMessages.address(value);
 });
 
 function isValidStaticAddress(value: string): boolean {
@@ -87,7 +87,7 @@ export const normalizeNetworkCidr = (cidr: string): string => normalizeIp(clearC
 
 const route = z.strictObject({
   to: checkedStringSchema(
-    (value) => (parseCidr(value) === undefined ? valueMessages.ipWithPrefix(value) : undefined),
+    (value) => (parseCidr(value) === undefined ? invalidValueMessages.ipWithPrefix(value) : undefined),
     CIDR_CONSTRAINTS,
   ).meta({
     normal: normalizeNetworkCidr,
@@ -124,7 +124,7 @@ const link = z.strictObject({
     rule: "the interface's name or its own MAC address; set exactly one of match, bond and vlan",
     examples: ["eno1", "52:54:00:12:34:56"],
   }),
-  name: checkedStringSchema((value) => (isNewName(value) ? undefined : linkMessages.name(value)), {
+  name: checkedStringSchema((value) => (isNewName(value) ? undefined : networkValidationMessages.name(value)), {
     pattern: "^[a-z][a-z0-9.-]*$",
     maxLength: 15,
   })
@@ -144,7 +144,7 @@ const link = z.strictObject({
   addresses: boundedListSchema(
     16,
     checkedStringSchema(
-      (value) => (isValidStaticAddress(value) ? undefined : linkMessages.ownAddress(value)),
+      (value) => (isValidStaticAddress(value) ? undefined : networkValidationMessages.ownAddress(value)),
       CIDR_CONSTRAINTS,
     ),
   )
@@ -224,7 +224,7 @@ export const dnsSchema = z
       }),
     search: boundedListSchema(
       6,
-      checkedStringSchema((value) => (isDnsName(value) ? undefined : linkMessages.domain(value))),
+      checkedStringSchema((value) => (isDnsName(value) ? undefined : networkValidationMessages.domain(value))),
     )
       .default([])
       .meta({

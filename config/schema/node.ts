@@ -1,5 +1,5 @@
 import * as z from "zod";
-import { valueMessages } from "../messages/values.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import { isKubernetesLabelValue, isKubernetesQualifiedName } from "../names.ts";
 import { dnsLabelSchema, checkedStringSchema } from "./fields.ts";
 import { kubeletSchema, kernelModulesSchema } from "./host.ts";
@@ -9,7 +9,7 @@ const labelValue = z
   .string()
   .superRefine((value, context) => {
     if (isKubernetesLabelValue(value)) return;
-    const found = valueMessages.labelValue(value);
+    const found = invalidValueMessages.labelValue(value);
     context.addIssue({ code: "custom", message: found.message, params: { problem: found } });
   })
   .meta({ pattern: "^([A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?)?$", maxLength: 63 });
@@ -36,7 +36,7 @@ export const nodeSchema = z
       .array(
         z.strictObject({
           key: checkedStringSchema((value) =>
-            isKubernetesQualifiedName(value) ? undefined : valueMessages.labelKey(value),
+            isKubernetesQualifiedName(value) ? undefined : invalidValueMessages.labelKey(value),
           ).meta({
             description: "Key of the taint.",
             rule: "[prefix/]name; each combination of key and effect must be unique",

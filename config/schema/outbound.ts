@@ -3,8 +3,8 @@ import * as z from "zod";
 import { canonicalCertificates, hasPrivateKey, parsePemCertificates } from "../certificate.ts";
 import { clearCidrHostBits, parseCidr, parseIp, normalizeIp } from "../ip.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
-import { outboundMessages } from "../messages/outbound.ts";
-import { ruleMessages } from "../messages/rules.ts";
+import { outboundValidationMessages } from "../messages/outbound.ts";
+import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { isDnsName } from "../names.ts";
 import {
   absentIfEmpty,
@@ -37,11 +37,11 @@ VwZmMh5m9eyL
 `;
 
 const certificates = checkedStringSchema((pem) => {
-  if (hasPrivateKey(pem)) return outboundMessages.privateKey();
+  if (hasPrivateKey(pem)) return outboundValidationMessages.privateKey();
   const found = parsePemCertificates(pem);
-  if (found.length === 0) return outboundMessages.noCertificate();
+  if (found.length === 0) return outboundValidationMessages.noCertificate();
   const areAllComplete = found.length === pem.split("-----BEGIN CERTIFICATE-----").length - 1;
-  return areAllComplete && !found.includes(undefined) ? undefined : ruleMessages.caBroken();
+  return areAllComplete && !found.includes(undefined) ? undefined : crossFieldValidationMessages.caBroken();
 });
 
 export const trustSchema = z
@@ -67,14 +67,14 @@ export const trustSchema = z
 const url = (isValid: (value: string) => boolean, createProblem: () => ValidationProblem) =>
   checkedStringSchema(
     (value) => {
-      if (value.includes("@")) return outboundMessages.passwordInUrl();
+      if (value.includes("@")) return outboundValidationMessages.passwordInUrl();
       return isValid(value) ? undefined : createProblem();
     },
     { pattern: "^[Hh][Tt][Tt][Pp][Ss]?:\\S+$" },
   );
 
 const proxyUrl = (scheme: string) =>
-  url((value) => isSimpleHttpUrl(value) && new URL(value).pathname === "/", outboundMessages.proxyUrl)
+  url((value) => isSimpleHttpUrl(value) && new URL(value).pathname === "/", outboundValidationMessages.proxyUrl)
     .optional()
     .meta({
       class: "safe",
@@ -100,7 +100,9 @@ const normalizeMirror = (written: string): string | undefined =>
  * The user must not contain a colon, because Basic authentication splits user and password at the first one (RFC 7617).
  */
 const login = (where: string) => ({
-  user: checkedStringSchema((value) => (/^[^:\p{Cc}]{1,255}$/u.test(value) ? undefined : outboundMessages.user()))
+  user: checkedStringSchema((value) =>
+    /^[^:\p{Cc}]{1,255}$/u.test(value) ? undefined : outboundValidationMessages.user(),
+  )
     .optional()
     .meta({
       class: "safe",
@@ -109,7 +111,7 @@ const login = (where: string) => ({
       examples: ["harbour"],
     }),
   password: checkedStringSchema((value) =>
-    value.length <= MAX_PASSWORD_LENGTH ? undefined : outboundMessages.longPassword(MAX_PASSWORD_LENGTH),
+    value.length <= MAX_PASSWORD_LENGTH ? undefined : outboundValidationMessages.longPassword(MAX_PASSWORD_LENGTH),
   )
     .optional()
     .meta({
@@ -128,7 +130,7 @@ export const proxySchema = z
     https: proxyUrl("https"),
     exceptions: boundedListSchema(
       MAX_LIST_ENTRIES,
-      checkedStringSchema((value) => (isException(value) ? undefined : outboundMessages.exception(value))),
+      checkedStringSchema((value) => (isException(value) ? undefined : outboundValidationMessages.exception(value))),
     )
       .optional()
       .meta({
@@ -169,16 +171,16 @@ function isRegistryHost(value: string): boolean {
 }
 
 const registry = z.strictObject({
-  host: checkedStringSchema((value) => (isRegistryHost(value) ? undefined : outboundMessages.registryHost(value))).meta(
-    {
-      class: "safe",
-      normal: (value: string) => value.toLowerCase(),
-      description: "Registry host, as it appears in image names.",
-      rule: "a host name or IPv4 address with an optional port; must be unique",
-      examples: ["docker.io", "registry.example.net:5000"],
-    },
-  ),
-  mirrors: boundedListSchema(MAX_MIRRORS, url(isSimpleHttpUrl, outboundMessages.mirrorUrl))
+  host: checkedStringSchema((value) =>
+    isRegistryHost(value) ? undefined : outboundValidationMessages.registryHost(value),
+  ).meta({
+    class: "safe",
+    normal: (value: string) => value.toLowerCase(),
+    description: "Registry host, as it appears in image names.",
+    rule: "a host name or IPv4 address with an optional port; must be unique",
+    examples: ["docker.io", "registry.example.net:5000"],
+  }),
+  mirrors: boundedListSchema(MAX_MIRRORS, url(isSimpleHttpUrl, outboundValidationMessages.mirrorUrl))
     .optional()
     .meta({
       class: "safe",

@@ -1,6 +1,6 @@
 import * as z from "zod";
 import { isUnicastAddress, parseCidr, parseIp } from "../ip.ts";
-import { valueMessages } from "../messages/values.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import { isLinkName, isMacAddress } from "../names.ts";
 import {
   absentIfEmpty,
@@ -14,8 +14,8 @@ import { apiAllowFromSchema, apiListenSchema } from "./host.ts";
 
 const peerAddress = checkedStringSchema((value) => {
   const ip = parseIp(value);
-  if (ip === undefined) return valueMessages.ip(value);
-  return isUnicastAddress(ip) ? undefined : valueMessages.noHostAddress(value);
+  if (ip === undefined) return invalidValueMessages.ip(value);
+  return isUnicastAddress(ip) ? undefined : invalidValueMessages.noHostAddress(value);
 });
 
 /** The VRRP router ID that k0s uses if none is configured. */
@@ -34,8 +34,8 @@ export const haSchema = z
       }),
     virtualIP: checkedStringSchema((value) => {
       const cidr = parseCidr(value);
-      if (cidr === undefined) return valueMessages.ipWithPrefix(value);
-      return isUnicastAddress(cidr.ip) && cidr.prefix > 0 ? undefined : valueMessages.noHostAddress(value);
+      if (cidr === undefined) return invalidValueMessages.ipWithPrefix(value);
+      return isUnicastAddress(cidr.ip) && cidr.prefix > 0 ? undefined : invalidValueMessages.noHostAddress(value);
     }, CIDR_CONSTRAINTS)
       .optional()
       .meta({
@@ -45,7 +45,7 @@ export const haSchema = z
         examples: ["192.0.2.100/24"],
       }),
     interface: checkedStringSchema(
-      (value) => (isLinkName(value) || isMacAddress(value) ? undefined : valueMessages.linkName(value)),
+      (value) => (isLinkName(value) || isMacAddress(value) ? undefined : invalidValueMessages.linkName(value)),
       {
         pattern: "^[A-Za-z0-9][A-Za-z0-9._:@-]*$",
         maxLength: 17,
@@ -78,7 +78,7 @@ export const haSchema = z
         examples: [["192.0.2.12", "192.0.2.13"]],
       }),
     authPass: checkedStringSchema(
-      (value) => (/^[\x21-\x7e]{1,8}$/.test(value) ? undefined : valueMessages.password8()),
+      (value) => (/^[\x21-\x7e]{1,8}$/.test(value) ? undefined : invalidValueMessages.password8()),
       {
         pattern: "^[!-~]+$",
         maxLength: 8,

@@ -7,31 +7,34 @@ import {
   type DevicePathProblem,
 } from "../device.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
-import { valueMessages } from "../messages/values.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import { RESERVED_STATE_NAMES } from "../../lib/core/paths.ts";
 import { isStorageName } from "../names.ts";
 import type { EmptyValuePolicy } from "./meta.ts";
 import { nonEmptyStringSchema, freeFormMapSchema, secretSourceSchema, checkedStringSchema } from "./fields.ts";
 
 const DEVICE_PATH_MESSAGES: Readonly<Record<DevicePathProblem, (path: string) => ValidationProblem>> = {
-  "not-dev": valueMessages.deviceNotDev,
-  "not-normal": valueMessages.deviceNotNormal,
-  glob: valueMessages.deviceGlob,
-  "no-disk": valueMessages.deviceNoDisk,
-  partition: valueMessages.devicePartition,
-  array: valueMessages.deviceArray,
+  "not-dev": invalidValueMessages.deviceNotDev,
+  "not-normal": invalidValueMessages.deviceNotNormal,
+  glob: invalidValueMessages.deviceGlob,
+  "no-disk": invalidValueMessages.deviceNoDisk,
+  partition: invalidValueMessages.devicePartition,
+  array: invalidValueMessages.deviceArray,
 };
 
-const size = checkedStringSchema((value) => (parseSize(value) === undefined ? valueMessages.size(value) : undefined), {
-  pattern: "^[0-9]+([.][0-9]+)? ?[kKMGT]i?B$",
-});
+const size = checkedStringSchema(
+  (value) => (parseSize(value) === undefined ? invalidValueMessages.size(value) : undefined),
+  {
+    pattern: "^[0-9]+([.][0-9]+)? ?[kKMGT]i?B$",
+  },
+);
 
 const SIZE_RULE = "a number with a unit (kB, MB, GB, TB, KiB, MiB, GiB or TiB), or a size as shown by `cctl disks`";
 
 /** A disk's serial number, WWN and model are single lines of text, as reported by udev and lsblk. */
 // oxlint-disable-next-line no-control-regex -- exactly those are refused
 const identity = checkedStringSchema((value) =>
-  /[\u0000-\u001f\u007f]/.test(value) ? valueMessages.notOneLine() : undefined,
+  /[\u0000-\u001f\u007f]/.test(value) ? invalidValueMessages.notOneLine() : undefined,
 );
 
 /** An empty selector field is an error, because without it the selector could match another disk that holds data. */
@@ -70,7 +73,7 @@ const selector = z
   })
   .superRefine((value, context) => {
     if (Object.values(value).some((field) => field !== undefined)) return;
-    const found = valueMessages.emptySelector();
+    const found = invalidValueMessages.emptySelector();
     context.addIssue({ code: "custom", message: found.message, params: { problem: found } });
   });
 
@@ -108,7 +111,7 @@ const deviceOrArray = z.union([diskOrArrayPath, selector]);
 const NAME_FORM = { pattern: "^[A-Za-z0-9][A-Za-z0-9_-]*$", maxLength: 32 };
 
 const name = checkedStringSchema(
-  (value) => (isStorageName(value) ? undefined : valueMessages.storageName(value)),
+  (value) => (isStorageName(value) ? undefined : invalidValueMessages.storageName(value)),
   NAME_FORM,
 ).meta({
   class: "immutable",
@@ -142,13 +145,13 @@ function fitsUnitName(path: string): boolean {
 }
 
 export function findMountPointProblem(value: string): ValidationProblem | undefined {
-  if (!isNormalizedPath(value) && value !== "/") return valueMessages.mountPath(value);
-  if (!/^\/(?:var|srv|mnt|opt)\/./.test(value)) return valueMessages.mountPlace(value);
+  if (!isNormalizedPath(value) && value !== "/") return invalidValueMessages.mountPath(value);
+  if (!/^\/(?:var|srv|mnt|opt)\/./.test(value)) return invalidValueMessages.mountPlace(value);
   // systemd strips a trailing space from a setting but not from the unit name, and refuses a mount unit if the two
   // differ.
-  if (value.endsWith(" ")) return valueMessages.mountBlank(value);
-  if (!fitsUnitName(value)) return valueMessages.mountLength();
-  return isReservedPath(value) ? valueMessages.mountKept(value) : undefined;
+  if (value.endsWith(" ")) return invalidValueMessages.mountBlank(value);
+  if (!fitsUnitName(value)) return invalidValueMessages.mountLength();
+  return isReservedPath(value) ? invalidValueMessages.mountKept(value) : undefined;
 }
 
 const mountPoint = checkedStringSchema(findMountPointProblem, { pattern: "^/(var|srv|mnt|opt)/.*[^/ ]$" })
@@ -250,8 +253,8 @@ export const luksSchema = z
   });
 
 const poolName = checkedStringSchema((value) => {
-  if (/^(?:mirror|raidz|draid|spare|log)/.test(value)) return valueMessages.poolName(value);
-  return isStorageName(value) ? undefined : valueMessages.storageName(value);
+  if (/^(?:mirror|raidz|draid|spare|log)/.test(value)) return invalidValueMessages.poolName(value);
+  return isStorageName(value) ? undefined : invalidValueMessages.storageName(value);
 }, NAME_FORM).meta({
   class: "immutable",
   description: "Name of the pool.",

@@ -1,6 +1,6 @@
 import * as z from "zod";
 import type { ValidationProblem } from "../messages/codes.ts";
-import { valueMessages } from "../messages/values.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 
 /** Matches sysctl names as in sysctl.d(5), without globs. A slash stands for a dot in an interface name. */
 const NAME = /^(?:abi|debug|dev|fs|kernel|net|sunrpc|user|vm)\.[\w-]+(?:[./][\w-]+)*$/;
@@ -28,12 +28,12 @@ export const sysctlWithCounterpart = (name: string): readonly string[] =>
   COUNTERPART_PAIRS.find((pair) => pair.includes(name)) ?? [name];
 
 function findSysctlProblem(name: string, value: string, all: object): ValidationProblem | undefined {
-  if (name.length > 200 || !NAME.test(name)) return valueMessages.sysctlName();
-  if (MANAGED_SYSCTLS.test(name)) return valueMessages.sysctlTaken(name);
-  if (IRREVERSIBLE_SETTINGS.test(`${name}=${value}`)) return valueMessages.sysctlOneWay(name);
+  if (name.length > 200 || !NAME.test(name)) return invalidValueMessages.sysctlName();
+  if (MANAGED_SYSCTLS.test(name)) return invalidValueMessages.sysctlTaken(name);
+  if (IRREVERSIBLE_SETTINGS.test(`${name}=${value}`)) return invalidValueMessages.sysctlOneWay(name);
   const [first = name] = sysctlWithCounterpart(name);
-  if (first !== name && Object.hasOwn(all, first)) return valueMessages.sysctlTwin(first);
-  return /^[ -~]{1,1024}$/.test(value) && value.trim() === value ? undefined : valueMessages.sysctlValue();
+  if (first !== name && Object.hasOwn(all, first)) return invalidValueMessages.sysctlTwin(first);
+  return /^[ -~]{1,1024}$/.test(value) && value.trim() === value ? undefined : invalidValueMessages.sysctlValue();
 }
 
 export const sysctlsSchema = z

@@ -1,11 +1,11 @@
 import * as z from "zod";
 import { clearCidrHostBits, parseCidr, parseIp } from "../ip.ts";
-import { valueMessages } from "../messages/values.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import { isDnsName, isSafeInterfaceName } from "../names.ts";
 import { CIDR_CONSTRAINTS, secretSourceSchema, checkedStringSchema, integerRangeSchema } from "./fields.ts";
 
 const address = checkedStringSchema(
-  (value) => (parseCidr(value) === undefined ? valueMessages.ipWithPrefix(value) : undefined),
+  (value) => (parseCidr(value) === undefined ? invalidValueMessages.ipWithPrefix(value) : undefined),
   CIDR_CONSTRAINTS,
 );
 
@@ -16,7 +16,7 @@ export function isWireguardKey(value: string): boolean {
 }
 
 const key = (what: string): z.ZodString =>
-  checkedStringSchema((value) => (isWireguardKey(value) ? undefined : valueMessages.key32(what)), {
+  checkedStringSchema((value) => (isWireguardKey(value) ? undefined : invalidValueMessages.key32(what)), {
     pattern: "^[A-Za-z0-9+/]{43}=$",
   });
 
@@ -39,7 +39,7 @@ export const wireguardSchema = z
   .array(
     z.strictObject({
       name: checkedStringSchema(
-        (value) => (isSafeInterfaceName(value) ? undefined : valueMessages.interfaceName(value)),
+        (value) => (isSafeInterfaceName(value) ? undefined : invalidValueMessages.interfaceName(value)),
         {
           pattern: "^(?!\\d+$)[a-z0-9][a-z0-9-]*$",
           maxLength: 15,
@@ -110,9 +110,12 @@ export const wireguardSchema = z
               rule: `${KEY_RULE}; must be unique`,
               examples: [KEY_EXAMPLE],
             }),
-            endpoint: checkedStringSchema((value) => (isEndpoint(value) ? undefined : valueMessages.endpoint(value)), {
-              pattern: ":[1-9][0-9]{0,4}$",
-            })
+            endpoint: checkedStringSchema(
+              (value) => (isEndpoint(value) ? undefined : invalidValueMessages.endpoint(value)),
+              {
+                pattern: ":[1-9][0-9]{0,4}$",
+              },
+            )
               .optional()
               .meta({
                 valueless: "told",

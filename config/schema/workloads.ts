@@ -1,5 +1,5 @@
 import * as z from "zod";
-import { valueMessages } from "../messages/values.ts";
+import { invalidValueMessages } from "../messages/values.ts";
 import { isDnsLabel, isHelmReleaseName, RESERVED_K0S_STACK_NAMES } from "../names.ts";
 import {
   nonEmptyStringSchema,
@@ -16,7 +16,9 @@ const OCI_CHART =
 const chart = checkedStringSchema(
   (value) => {
     if (OCI_CHART.test(value) || /^[A-Za-z0-9][A-Za-z0-9._-]*\/[A-Za-z0-9][^\s/:@?#]*$/.test(value)) return undefined;
-    return /^[a-z]+:\/\/.*@(?!sha256:)/i.test(value) ? valueMessages.chartWithUser() : valueMessages.chart(value);
+    return /^[a-z]+:\/\/.*@(?!sha256:)/i.test(value)
+      ? invalidValueMessages.chartWithUser()
+      : invalidValueMessages.chart(value);
   },
   { pattern: "^(oci://[^/\\s]+/)?[A-Za-z0-9]\\S*$" },
 );
@@ -24,10 +26,13 @@ const chart = checkedStringSchema(
 export const addonsSchema = z
   .array(
     z.strictObject({
-      name: checkedStringSchema((value) => (isHelmReleaseName(value) ? undefined : valueMessages.releaseName(value)), {
-        pattern: "^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$",
-        maxLength: 53,
-      }).meta({
+      name: checkedStringSchema(
+        (value) => (isHelmReleaseName(value) ? undefined : invalidValueMessages.releaseName(value)),
+        {
+          pattern: "^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$",
+          maxLength: 53,
+        },
+      ).meta({
         class: "immutable",
         description: "Name of the Helm release.",
         rule: "up to 53 characters of a-z, 0-9, hyphens and dots; must be unique",
@@ -55,7 +60,8 @@ export const addonsSchema = z
       repository: z
         .strictObject({
           name: checkedStringSchema(
-            (value) => (/^[A-Za-z0-9][A-Za-z0-9._-]*$/.test(value) ? undefined : valueMessages.repositoryName(value)),
+            (value) =>
+              /^[A-Za-z0-9][A-Za-z0-9._-]*$/.test(value) ? undefined : invalidValueMessages.repositoryName(value),
             { pattern: "^[A-Za-z0-9][A-Za-z0-9._-]*$" },
           ).meta({
             class: "safe",
@@ -106,8 +112,8 @@ export const addonsSchema = z
 
 const stackName = checkedStringSchema(
   (value) => {
-    if (RESERVED_K0S_STACK_NAMES.includes(value)) return valueMessages.k0sStack(value);
-    return isDnsLabel(value) ? undefined : valueMessages.label(value);
+    if (RESERVED_K0S_STACK_NAMES.includes(value)) return invalidValueMessages.k0sStack(value);
+    return isDnsLabel(value) ? undefined : invalidValueMessages.label(value);
   },
   { pattern: "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$", maxLength: 63 },
 );
@@ -116,7 +122,7 @@ const fileName = checkedStringSchema(
   (value) =>
     /^[A-Za-z0-9][A-Za-z0-9._-]*\.yaml$/.test(value) && value.length <= 200
       ? undefined
-      : valueMessages.manifestFileName(value),
+      : invalidValueMessages.manifestFileName(value),
   { pattern: "^[A-Za-z0-9][A-Za-z0-9._-]*[.]yaml$", maxLength: 200 },
 );
 
@@ -191,7 +197,7 @@ export const kubernetesSchema = z
       (value) =>
         /^v(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)\+k0s\.(0|[1-9]\d*)$/.test(value)
           ? undefined
-          : valueMessages.kubernetesVersion(value),
+          : invalidValueMessages.kubernetesVersion(value),
       { pattern: "^v[0-9]+[.][0-9]+[.][0-9]+[+]k0s[.][0-9]+$" },
     )
       .optional()

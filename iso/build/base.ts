@@ -22,9 +22,9 @@ export interface DebianBase {
 
 export function buildDebianBase(
   cache: string,
-  options: { readonly hasStandIn: boolean; readonly epoch: number },
+  options: { readonly hasSimulator: boolean; readonly epoch: number },
 ): DebianBase {
-  const packages = [...IMAGE_PACKAGES, ...BUILD_PACKAGES, ...(options.hasStandIn ? SIMULATOR_PACKAGES : [])];
+  const packages = [...IMAGE_PACKAGES, ...BUILD_PACKAGES, ...(options.hasSimulator ? SIMULATOR_PACKAGES : [])];
   const key = computeCacheKey({
     SUITE: DEBIAN_SUITE,
     COMPONENTS: DEBIAN_COMPONENTS,

@@ -4,7 +4,7 @@ import { type AppError, fail } from "../core/app-error.ts";
 import { ok, type Result } from "../core/result.ts";
 import { type InstalledRelease, k0sMinorOf, k0sMinorDistance } from "./model.ts";
 
-export interface UpgradeConsent {
+export interface UpgradeOverrideFlags {
   readonly kubernetes?: boolean | undefined;
   readonly retryFailed?: boolean | undefined;
   readonly allowDowngrade?: boolean | undefined;
@@ -16,7 +16,7 @@ export interface UpgradeCandidate {
   /** The newest k0s version that has written this node's datastore. Absent on a worker. */
   readonly datastoreK0s?: string | undefined;
   readonly failed: readonly { readonly digest: string; readonly reason: string }[];
-  readonly consent: UpgradeConsent;
+  readonly consent: UpgradeOverrideFlags;
 }
 
 /**

@@ -17,7 +17,7 @@ export interface Paths {
   readonly runDir: string;
   readonly socket: string;
   /** The file that holds the claim code for this boot, with mode 0600. */
-  readonly enrolment: string;
+  readonly enrollment: string;
   /** The file in which the initramfs writes the BootFacts. */
   readonly bootFacts: string;
   /**
@@ -67,7 +67,7 @@ export function nodePaths(stateDir = "/var/lib/corium", runDir = "/run/corium"):
     tmpDir: `${stateDir}/tmp`,
     runDir,
     socket: `${runDir}/api.sock`,
-    enrolment: `${runDir}/enrolment.json`,
+    enrollment: `${runDir}/enrolment.json`,
     bootFacts: `${runDir}/boot.json`,
     resetIntent: `${stateDir}/reset.json`,
     resetErasing: `${stateDir}/reset-erasing`,

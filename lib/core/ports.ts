@@ -260,4 +260,4 @@ export interface Host {
  * Calls `onChange` soon after any of the paths, or one of their parent directories, is written, replaced, removed or
  * created. Spurious calls are possible. The paths must be absolute but do not have to exist.
  */
-export type WatchPaths = (paths: readonly string[], onChange: () => void) => { close(): void };
+export type WatchFileChanges = (paths: readonly string[], onChange: () => void) => { close(): void };

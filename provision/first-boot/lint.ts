@@ -10,7 +10,7 @@ import type { VrrpAdvertisement } from "../../k0s/vip/parse.ts";
 import type { NetworkLink, MachineFacts } from "../machine/facts.ts";
 import type { PlanningFindingCode } from "../machine/finding-codes.ts";
 import { k0sSupportsRegistries } from "../outbound/render-registries.ts";
-import type { ResolvedHostName } from "../machine/secrets.ts";
+import type { DnsLookupResult } from "../machine/secrets.ts";
 import {
   getSubnetBounds,
   getIpFamily,
@@ -33,12 +33,12 @@ export interface NetworkProbeResults {
    */
   readonly heard?: readonly Pick<VrrpAdvertisement, "from" | "virtualRouterId">[];
   /** The resolved addresses of overlay peers that are given by host name. */
-  readonly overlayEndpoints?: readonly ResolvedHostName[];
+  readonly overlayEndpoints?: readonly DnsLookupResult[];
   /**
    * The resolved host names of secret servers. They are resolved only if the document has an overlay that may route to
    * them.
    */
-  readonly secretServers?: readonly ResolvedHostName[];
+  readonly secretServers?: readonly DnsLookupResult[];
   /** The endpoints, such as `10.0.0.9:6443`, where an API server already responds. */
   readonly answering: readonly string[];
   /** The resolved addresses of cluster.endpoint. The field is absent if the endpoint is an IP address. */

@@ -10,7 +10,7 @@ import { splitEndpoint } from "../../wireguard/endpoints.ts";
 import { findOwnAddressOnLink, getVirtualIp, findVrrpLink } from "../machine/addresses.ts";
 import type { NetworkState } from "../machine/facts.ts";
 import type { NetworkProbeResults } from "./lint.ts";
-import type { ResolvedHostName } from "../machine/secrets.ts";
+import type { DnsLookupResult } from "../machine/secrets.ts";
 
 /**
  * Probes the network, which takes a few seconds at most. It looks for an existing cluster only if `isCreatingCluster`
@@ -80,7 +80,7 @@ const secretServerNames = (document: Document): readonly string[] =>
  * Resolves the host names among `hosts`. A name that does not resolve is not an error, because an overlay comes up
  * without it.
  */
-async function resolveNames(host: Host, hosts: readonly string[]): Promise<readonly ResolvedHostName[]> {
+async function resolveNames(host: Host, hosts: readonly string[]): Promise<readonly DnsLookupResult[]> {
   const names = new Set(hosts.filter(isHostName));
   return Promise.all([...names].map(async (name) => ({ name, addresses: await resolveName(host, name, 5_000) })));
 }

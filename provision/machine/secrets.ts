@@ -51,7 +51,7 @@ export function classifySecretHttpError(error: AppError, source: string, isClock
 }
 
 /** A host name with the addresses it resolves to. */
-export interface ResolvedHostName {
+export interface DnsLookupResult {
   readonly name: string;
   readonly addresses: readonly string[];
 }
@@ -61,7 +61,7 @@ export interface ResolvedHostName {
  * after the overlay is up. A host name counts only if all its addresses are in the overlay; one that does not resolve
  * counts as outside.
  */
-export function isBehindOverlay(url: string, document: Document, names: readonly ResolvedHostName[] = []): boolean {
+export function isBehindOverlay(url: string, document: Document, names: readonly DnsLookupResult[] = []): boolean {
   const host = (URL.parse(url)?.hostname ?? "").replace(/^\[|\]$/g, "");
   const isAddress = /^[0-9.]+$/.test(host) || host.includes(":");
   const addresses = isAddress ? [host] : (names.find(({ name }) => name === host)?.addresses ?? []);

@@ -218,7 +218,7 @@ test("restores the files on undo, keeps them across a reboot and a re-render wit
   expect([loginOf(fake), fake.text(TRUSTED_CERTIFICATES_FILE)]).toEqual(["me:new", undefined]);
   await confirmOrCancelApply(dependencies, operation, {
     word: "take-back",
-    teller: { connection: 1, isOfNewCa: false },
+    decidedBy: { connection: 1, isOfNewCa: false },
   });
   await fake.files.remove(SOURCE);
   fake.boot();

@@ -19,7 +19,7 @@ import { addressWaitHooks } from "./set-address-waits.ts";
 import { hostnameHooks } from "./set-hostname.ts";
 import { timerHooks } from "./set-timers.ts";
 import { type NodeConfigPart, findPartForPath, NODE_CONFIG_PARTS, listPartsForFiles } from "./table.ts";
-import { wireguardPeersNotice } from "../../wireguard/sync-peers.ts";
+import { wireguardPeerHooks } from "../../wireguard/sync-peers.ts";
 import { sysctlHooks } from "./set-sysctls.ts";
 import { fillK0sSecrets } from "../../k0s/fill.ts";
 import { validateK0sConfig } from "../../k0s/run-steps.ts";
@@ -39,7 +39,7 @@ const HOOKS: Readonly<Record<NodeConfigPart["notice"], FileChangeHooks | undefin
   logs: loggingHooks,
   modules: kernelModuleHooks,
   ssh: sshHooks,
-  peers: wireguardPeersNotice,
+  peers: wireguardPeerHooks,
   registries: registryHooks,
   // The restart is a separate step in an apply's plan and undo record, because controllers restart one at a time.
   "restart-k0s": undefined,

@@ -81,7 +81,7 @@ function createRunningNode(blocks = "") {
   const service = createApplyTestNode(single(blocks), undefined, { isInMemory: true });
   const dependencies = { ...service.dependencies, holdFor: () => new Promise<void>(() => {}) };
   setUpMachine(service.fake);
-  const apply = async (next: string, word: "confirm" | "take-back" = "confirm", isInReach = true) => {
+  const apply = async (next: string, word: "confirm" | "take-back" = "confirm", isAddressAllowed = true) => {
     const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
     const response = await handleApplyRequest(dependencies, {
       ...request,
@@ -89,8 +89,8 @@ function createRunningNode(blocks = "") {
       text: single(next),
     });
     if (response.kind === "refused") return response;
-    const teller = { connection: 1, isOfNewCa: false, isInReach };
-    return confirmOrCancelApply(dependencies, response.answer.operation ?? "", { word, teller });
+    const decidedBy = { connection: 1, isOfNewCa: false, isAddressAllowed };
+    return confirmOrCancelApply(dependencies, response.answer.operation ?? "", { word, decidedBy });
   };
   return { ...service, apply, pidOf: (unit: string) => service.fake.unitTable.get(unit)?.mainPid ?? 0 };
 }

@@ -50,7 +50,7 @@ function createRunningNode() {
     if (response.kind === "refused") return response;
     return confirmOrCancelApply(dependencies, response.answer.operation ?? "", {
       word,
-      teller: { connection: 1, isOfNewCa: false },
+      decidedBy: { connection: 1, isOfNewCa: false },
     });
   };
   const reboot = (): void => {

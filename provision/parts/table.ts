@@ -86,14 +86,14 @@ export interface NodeConfigPart {
     | "sysctls"
     | "timers";
   /** True if a change could cut the node off, so that on a running node it must be confirmed. */
-  readonly mayCutOff: boolean;
+  readonly canDisconnectNode: boolean;
   /** True if the part's files under /etc survive a reboot. */
   readonly isKept: boolean;
   /** True if a release that renders the part differently rewrites it. Otherwise the difference stays pending. */
   readonly isRerendered: boolean;
 }
 
-const PART_DEFAULTS = { notice: "nobody", mayCutOff: false, isKept: true, isRerendered: true } as const;
+const PART_DEFAULTS = { notice: "nobody", canDisconnectNode: false, isKept: true, isRerendered: true } as const;
 
 export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
   {
@@ -102,7 +102,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
     render: ({ document }) => renderLinkFiles(document),
     places: [`${NETWORKD_DIRECTORY}/${LINK_FILE_PREFIX}*`],
     notice: "links",
-    mayCutOff: true,
+    canDisconnectNode: true,
     isRerendered: false,
   },
   {
@@ -150,7 +150,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
       `${SYSTEMD_UNIT_DIRECTORY}/k0s*.d/50-corium-overlay-*`,
     ],
     notice: "peers",
-    mayCutOff: true,
+    canDisconnectNode: true,
     isRerendered: false,
   },
   {
@@ -166,7 +166,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
     render: ({ document }) => renderSysctls(document),
     places: ["/etc/sysctl.d/*-corium.conf"],
     notice: "sysctls",
-    mayCutOff: true,
+    canDisconnectNode: true,
   },
   {
     ...PART_DEFAULTS,
@@ -212,7 +212,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
     shown: () => ({ title: "restrict access to the API" }),
     render: ({ document }) => renderApiAccess(document),
     places: [API_ACCESS_FILE],
-    mayCutOff: true,
+    canDisconnectNode: true,
   },
   {
     ...PART_DEFAULTS,

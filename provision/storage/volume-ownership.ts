@@ -50,7 +50,7 @@ export interface LuksVolumeLocation {
   /**
    * Returns true if every signature has this UUID or none yet, which is what an interrupted format by this node leaves.
    */
-  readonly mayBeHalf: (uuid: string) => boolean;
+  readonly mayBeHalfFormatted: (uuid: string) => boolean;
   readonly contentUuid?: string;
   /**
    * The time when the array was created. It is absent for a disk, for an array that has yet to be created, or if it is
@@ -76,7 +76,7 @@ export function describeDiskAsLuksLocation(disk: Disk): LuksVolumeLocation {
     disk,
     isMadeAnew: false,
     ...(hasOnlyHeaders && uuids.size === 1 && only !== undefined ? { headerUuid: only } : {}),
-    mayBeHalf: (uuid) =>
+    mayBeHalfFormatted: (uuid) =>
       disk.partitions.length === 0 &&
       disk.signatures.every((each) => isHeader(each) && (each.uuid === undefined || each.uuid === uuid)),
   };
@@ -95,7 +95,7 @@ export function describeArrayAsLuksLocation({ name, disks, found, madeAtMs }: Pl
     ...(madeAtMs === undefined ? {} : { madeAtMs }),
     ...(uuid === undefined ? {} : { contentUuid: uuid }),
     ...(uuid !== undefined && found?.filesystemType === LUKS_SIGNATURE_TYPE ? { headerUuid: uuid } : {}),
-    mayBeHalf: () => true,
+    mayBeHalfFormatted: () => true,
   };
 }
 
@@ -131,7 +131,7 @@ export function determineLuksVolumeOwnership(
   // Recreating an array also destroys the volume on it.
   const mayDestroy = mayDestroyOwnData({ wipe: spec.wipe || isArrayRecreated(location, records) }, format, records);
   const chosenFilesystem = filesystemCreation === undefined ? {} : { filesystemUuid: filesystemCreation.uuid };
-  if (format?.isOpen === true && location.mayBeHalf(format.uuid))
+  if (format?.isOpen === true && location.mayBeHalfFormatted(format.uuid))
     return { ...foreign([]), isOurs: true, uuid: format.uuid, ...chosenFilesystem };
 
   const record = owned.find(

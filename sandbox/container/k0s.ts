@@ -18,17 +18,17 @@ export interface TestK0sOptions {
 
 const fromEnvironment = (name: string): string | undefined => process.env[name] || undefined;
 
-/** Chooses the k0s for container tests. If it falls back to the simulator, it reports the reason through `say`. */
-export function chooseTestK0s(choice: TestK0sOptions = {}, say: (text: string) => void = () => undefined): TestK0s {
+/** Chooses the k0s for container tests. If it falls back to the simulator, it reports the reason through `emit`. */
+export function chooseTestK0s(choice: TestK0sOptions = {}, emit: (text: string) => void = () => undefined): TestK0s {
   const images = choice.images ?? fromEnvironment("CORIUM_K0S_IMAGES");
   if (images !== undefined && !existsSync(images)) throw new Error(`image bundle ${images} not found`);
   let given = choice.k0s ?? fromEnvironment("CORIUM_K0S");
   if (given === undefined && !existsSync("/sys/fs/cgroup/cgroup.controllers")) {
-    say("the released k0s needs a host with cgroup v2, and this one has cgroup v1");
+    emit("the released k0s needs a host with cgroup v2, and this one has cgroup v1");
     given = "sim";
   }
   // Containers reserve no memory, so none is required.
-  const chosen = chooseK0s({ given, memoryMiB: Number.POSITIVE_INFINITY }, say);
+  const chosen = chooseK0s({ given, memoryMiB: Number.POSITIVE_INFINITY }, emit);
   const isReal = chosen.program !== undefined;
   return { ...chosen, isReal, ...(isReal && images !== undefined && { images: resolve(images) }) };
 }

@@ -36,8 +36,8 @@ const SIMULATOR: ChosenK0s = {
   name: "a k0s SIMULATOR for tests, which is not Kubernetes and runs no workloads",
 };
 
-/** Chooses the k0s to run. If it falls back to the simulator, it reports the reason through `say`. */
-export function chooseK0s(options: ChooseK0sOptions, say: (text: string) => void): ChosenK0s {
+/** Chooses the k0s to run. If it falls back to the simulator, it reports the reason through `emit`. */
+export function chooseK0s(options: ChooseK0sOptions, emit: (text: string) => void): ChosenK0s {
   const { given, memoryMiB, limitSeconds = DOWNLOAD_TIMEOUT_SECONDS } = options;
   if (given === "sim") return SIMULATOR;
   const isLowOnMemory = memoryMiB < REAL_K0S_MEMORY_MIB;
@@ -47,7 +47,7 @@ export function chooseK0s(options: ChooseK0sOptions, say: (text: string) => void
     return chooseK0sFile(resolve(given));
   }
   if (isLowOnMemory) {
-    say(memory);
+    emit(memory);
     return SIMULATOR;
   }
   try {
@@ -63,7 +63,7 @@ export function chooseK0s(options: ChooseK0sOptions, say: (text: string) => void
   } catch (error) {
     if (!(error instanceof BuildError)) throw error;
     const [why] = error.message.split("\n");
-    say(`failed to download k0s (${why}); pass --k0s PATH to use a local file`);
+    emit(`failed to download k0s (${why}); pass --k0s PATH to use a local file`);
     return SIMULATOR;
   }
 }

@@ -59,7 +59,7 @@ describe("status screen", () => {
   });
 
   test("shows the claim code, the fingerprint and the enroll command on an unclaimed node", () => {
-    const lines = renderStatusLines(view({ enrolment: { code: "ABCD-1234", fingerprint } }));
+    const lines = renderStatusLines(view({ enrollment: { code: "ABCD-1234", fingerprint } }));
     expect(lines).toContain("claim code: ABCD-1234");
     expect(lines).toContain(`fingerprint: ${fingerprint}`);
     expect(lines).toContain(`claim with: cctl enroll 192.168.1.10 --code ABCD-1234 --fingerprint ${fingerprint}`);
@@ -73,19 +73,19 @@ describe("status screen", () => {
       message: "waiting to be claimed",
       looked: searchResults,
     } as const;
-    const screen = renderStatusScreen(view({ enrolment: { code: "ABCD-1234", fingerprint }, bootstrap }));
+    const screen = renderStatusScreen(view({ enrollment: { code: "ABCD-1234", fingerprint }, bootstrap }));
     const code = screen.indexOf("claim code: ABCD-1234");
     expect(code).toBeGreaterThan(0);
     expect(searchResults.map((line) => screen.indexOf(`no document: ${line}`) > code)).toEqual([true, true]);
   });
 
   test("hides the claim code of a claimed node even if the enrollment file still exists", () => {
-    const text = renderStatusLines(view({ enrolment: { code: "ABCD-1234", fingerprint }, node: node() })).join("\n");
+    const text = renderStatusLines(view({ enrollment: { code: "ABCD-1234", fingerprint }, node: node() })).join("\n");
     expect(text).not.toContain("ABCD-1234");
   });
 
   test("warns when a node can be claimed, or was claimed, without a code", () => {
-    expect(renderStatusLines(view({ enrolment: { fingerprint } })).join("\n")).toContain("claim code: NOT REQUIRED");
+    expect(renderStatusLines(view({ enrollment: { fingerprint } })).join("\n")).toContain("claim code: NOT REQUIRED");
     const taken = renderStatusLines(view({ node: node({ management: { claimedBy: "x", unauthenticated: true } }) }));
     expect(taken.join("\n")).toContain("claimed by: the first client to connect, without a code");
   });

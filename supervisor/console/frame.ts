@@ -5,7 +5,7 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
 import { WRONG_CLOCK_MESSAGE_PREFIX } from "../../provision/first-boot/clock.ts";
-import { formatMachineChangeHold, MACHINE_CHANGE_HINT } from "../node/machine-change-hold.ts";
+import { formatMovedDiskBlockReason, MOVED_OR_CLONED_DISK_HINT } from "../node/machine-change-hold.ts";
 import type { ConsoleView } from "./model.ts";
 import { formatWarningLine } from "../node/bootstrap-status.ts";
 import { formatReleaseLines } from "../status/upgrade-lines.ts";
@@ -42,7 +42,7 @@ export function renderStatusLines(view: ConsoleView): readonly string[] {
     ...renderIdentity(view),
     ...(view.otherBoard === undefined
       ? []
-      : [`board: ${formatMachineChangeHold(view.otherBoard)}`, `go on: ${MACHINE_CHANGE_HINT}`]),
+      : [`board: ${formatMovedDiskBlockReason(view.otherBoard)}`, `go on: ${MOVED_OR_CLONED_DISK_HINT}`]),
     ...renderCheck(view.node, "stood down"),
     ...renderWork(view),
     ...renderClaim(view),
@@ -165,12 +165,12 @@ function renderReleases(node: NodeAnswer | undefined): string[] {
     : lines.map(([label, text]) => `${label} release: ${text}`.slice(0, 2 * TERMINAL_COLUMNS));
 }
 
-function renderClaim({ enrolment, node, addresses }: ConsoleView): string[] {
+function renderClaim({ enrollment, node, addresses }: ConsoleView): string[] {
   if (node?.management.unauthenticated === true) {
     return ["claimed by: the first client to connect, without a code (api.insecure)"];
   }
-  if (node?.management.claimedBy !== undefined || enrolment === undefined) return [];
-  const { code, fingerprint } = enrolment;
+  if (node?.management.claimedBy !== undefined || enrollment === undefined) return [];
+  const { code, fingerprint } = enrollment;
   const address = addresses[0]?.address.split("/")[0];
   const host = address?.includes(":") === true ? `[${address}]` : address;
   return [

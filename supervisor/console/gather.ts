@@ -10,7 +10,7 @@ import type { DialogueResponse } from "./dialogue.ts";
 import type { ConsoleView, EnrollmentDetails } from "./model.ts";
 import type { ConsoleApiRequest } from "./request.ts";
 import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
-import { readMachineChange } from "../node/machine-change.ts";
+import { readDiskMoveMarker } from "../node/machine-change.ts";
 import { bootstrapStatusPath, parseBootstrapStatus } from "../node/bootstrap-status.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
@@ -152,15 +152,15 @@ export async function collectConsoleView({
   events: readEvents,
   version,
 }: ConsoleViewSources): Promise<ConsoleView> {
-  const [response, events, addresses, enrolment, bootstrap, boot, hostname, otherBoard] = await Promise.all([
+  const [response, events, addresses, enrollment, bootstrap, boot, hostname, otherBoard] = await Promise.all([
     get("/v1/node"),
     readEvents(),
     readAddresses(),
-    readJson<EnrollmentDetails>(host, paths.enrolment),
+    readJson<EnrollmentDetails>(host, paths.enrollment),
     host.files.readText(bootstrapStatusPath(paths.runDir), { maxBytes: 65_536 }),
     readJson<BootFacts>(host, paths.bootFacts, "mode"),
     host.files.readText("/proc/sys/kernel/hostname"),
-    readMachineChange(host, paths),
+    readDiskMoveMarker(host, paths),
   ]);
   const node =
     "text" in response
@@ -173,7 +173,7 @@ export async function collectConsoleView({
     addresses,
     ...(node === undefined ? {} : { node }),
     ...("problem" in response ? { apiProblem: response.problem } : {}),
-    ...(enrolment === undefined ? {} : { enrolment }),
+    ...(enrollment === undefined ? {} : { enrollment }),
     ...(status === undefined ? {} : { bootstrap: status }),
     ...(boot === undefined ? {} : { boot }),
     ...(otherBoard === undefined ? {} : { otherBoard }),

@@ -2,7 +2,7 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { EventRecord } from "../../state/model.ts";
-import type { MachineChange } from "../node/machine-change-hold.ts";
+import type { DiskMoveBetweenMachines } from "../node/machine-change-hold.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 
 export interface ConsoleView {
@@ -13,10 +13,10 @@ export interface ConsoleView {
   /** The node's status. It is undefined while the API is unreachable, and `apiProblem` then gives the reason. */
   readonly node?: NodeAnswer;
   readonly apiProblem?: string;
-  readonly enrolment?: EnrollmentDetails;
+  readonly enrollment?: EnrollmentDetails;
   readonly bootstrap?: BootstrapStatus;
   readonly boot?: BootFacts;
-  readonly otherBoard?: MachineChange;
+  readonly otherBoard?: DiskMoveBetweenMachines;
   /** Recent events, oldest first. */
   readonly events: readonly EventRecord[];
 }

@@ -97,7 +97,7 @@ export const bootstrapCommand: Command = async (argv, io) => {
   }
   const state = openState(paths);
   if (!state.ok) {
-    reporter.say({ state: "failed", error: formatError(state.error).split("\n") });
+    reporter.emit({ state: "failed", error: formatError(state.error).split("\n") });
     await reporter.flush();
     return 1;
   }

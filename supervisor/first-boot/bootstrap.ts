@@ -89,7 +89,7 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
   if (!marker.ok) return bootstrapFailure(marker.error);
   if (marker.value !== null) {
     closeFinishedBootstrapOperation(services);
-    reporter.say({ state: "done" });
+    reporter.emit({ state: "done" });
     return { ok: true };
   }
   await completeInterruptedInstall(services);
@@ -100,7 +100,7 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
   // Check the hold again, because verifying the network takes minutes if a link is down and a document may have arrived
   // in that time.
   if (await isAwaitingDocumentAfterReset(services)) {
-    reporter.say({ state: "idle", message: RESET_HOLD_MESSAGE });
+    reporter.emit({ state: "idle", message: RESET_HOLD_MESSAGE });
     return { ok: true };
   }
   const dropped = await removeUnverifiedLinks(createBootstrapNetworkPorts(services));
@@ -109,7 +109,7 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
   if (!first.ok) return bootstrapFailure(first.error);
   if (first.value.document === undefined) {
     const { looked } = first.value;
-    reporter.say({ state: "idle", message: "waiting to be claimed and given a document", looked });
+    reporter.emit({ state: "idle", message: "waiting to be claimed and given a document", looked });
     return { ok: true };
   }
   const passed = await waitUntilProvisioningAllowed(services, first.value);
@@ -120,7 +120,7 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
   if (!provisioned.ok) return bootstrapFailure(provisioned.error, run.value);
   run.value.succeed(IN_SERVICE_EVENT);
   await warnAboutMissingRecoveryKeys(host, state, createEncryptedVolumeService(host, state));
-  reporter.say({ state: "done" });
+  reporter.emit({ state: "done" });
   return { ok: true };
 }
 
@@ -148,7 +148,7 @@ async function provision(
   run: OperationHandle,
 ): Promise<Result<void, AppError>> {
   const { host, state, reporter } = services;
-  reporter.say({ state: "running", message: "inspecting the machine" });
+  reporter.emit({ state: "running", message: "inspecting the machine" });
   const hasBackup = await checkStagedBackupAvailable(services);
   if (!hasBackup.ok) return hasBackup;
   const secrets = listSecretFields(document);

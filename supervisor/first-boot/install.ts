@@ -38,7 +38,7 @@ export async function installFromLive(services: BootstrapServices): Promise<Boot
   if (!obtained.ok) return bootstrapFailure(obtained.error);
   if (obtained.value.document === undefined) {
     const { looked } = obtained.value;
-    reporter.say({
+    reporter.emit({
       state: "idle",
       message: "waiting to be claimed and given a document with an install section",
       looked,
@@ -47,7 +47,7 @@ export async function installFromLive(services: BootstrapServices): Promise<Boot
   }
   if (obtained.value.document.install === undefined) {
     const message = `the document from ${obtained.value.found.origin} has no install section, and a live system cannot run as a node`;
-    reporter.say({ state: "idle", message });
+    reporter.emit({ state: "idle", message });
     return { ok: true };
   }
   const run = await startOrResumeBootstrapOperation(services, "install");
@@ -55,7 +55,7 @@ export async function installFromLive(services: BootstrapServices): Promise<Boot
   const installed = await install(services, obtained.value, run.value);
   if (!installed.ok) return bootstrapFailure(installed.error, run.value);
   run.value.succeed();
-  reporter.say({ state: "done", message: "installed; rebooting from the disk" });
+  reporter.emit({ state: "done", message: "installed; rebooting from the disk" });
   await reporter.flush();
   await services.host.exec({ argv: ["systemctl", "--no-block", "reboot"] });
   return { ok: true };
@@ -67,7 +67,7 @@ async function install(
   run: OperationHandle,
 ): Promise<Result<void, AppError>> {
   const { host, state, reporter, paths } = services;
-  reporter.say({ state: "running", message: "inspecting the machine" });
+  reporter.emit({ state: "running", message: "inspecting the machine" });
   await unmountInstallLeftovers(host);
   const kept = await persistSiteCa(services);
   if (!kept.ok) return kept;
@@ -78,7 +78,7 @@ async function install(
   if (hasErrors(plan.findings)) return { ok: false, error: planFindingsToError(plan.findings) };
   const images = plan.steps.find((step) => step.kind === "install:images");
   if (images !== undefined) {
-    reporter.say({ state: "running", message: "checking the image bundles" });
+    reporter.emit({ state: "running", message: "checking the image bundles" });
     const checked = await verifySeedBundles(host, images, services.boot);
     if (!checked.ok) return checked;
   }

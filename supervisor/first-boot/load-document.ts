@@ -64,7 +64,7 @@ export async function findAndValidateDocument(
       return taken.ok ? validateFoundDocument(services, source) : taken;
     }
     if (!source.retryable) return err(source.error);
-    reporter.say({ state: "waiting", message: `waiting for the document: ${formatErrorChain(source.error)}` });
+    reporter.emit({ state: "waiting", message: `waiting for the document: ${formatErrorChain(source.error)}` });
     await host.clock.sleep(retryMs, signal);
     if (signal?.aborted === true) return fail("stopped", "stopped while waiting for the document");
   }
@@ -122,7 +122,7 @@ export async function waitUntilProvisioningAllowed(
     const blocker = findProvisioningBlocker(services, current) ?? (await findTimeSyncBlocker(services, current));
     if (blocker === undefined) return hasWaited ? reloadDocument(services, current) : ok(current);
     hasWaited = true;
-    reporter.say({ state: "waiting", message: blocker });
+    reporter.emit({ state: "waiting", message: blocker });
     await host.clock.sleep(pollMs, signal);
     if (signal?.aborted === true) return fail("stopped", "stopped while waiting for a claim or a document");
     const currentText = await readConfigText();
@@ -170,7 +170,7 @@ export const createBootstrapNetworkPorts = ({
 }: BootstrapServices): FirstBootNetworkDependencies => ({
   host,
   paths,
-  report: (message) => reporter.say({ state: "running", message }),
+  report: (message) => reporter.emit({ state: "running", message }),
   warn: (message) => {
     reporter.warn(message);
     state.events.add({ atMs: host.clock.nowMs(), kind: "bootstrap", severity: "warning", message });
@@ -209,7 +209,7 @@ async function claimByDocument(services: BootstrapServices, document: Document):
   let pem = document.api?.operatorCA;
   const source = document.api?.operatorCAFrom;
   if (pem === undefined && source !== undefined) {
-    const report = (message: string): void => reporter.say({ state: "waiting", message });
+    const report = (message: string): void => reporter.emit({ state: "waiting", message });
     const field = { path: "api.operatorCAFrom", source };
     const resolved = await resolveSecrets(host, [field], {
       report,

@@ -32,11 +32,11 @@ function createSite(document: string) {
   /** Returns services that call `act` whenever first boot reports that it is waiting. */
   const whenWaiting = (act: (message: string) => void) => {
     const bootServices = createFakeBootstrapServices(node);
-    const say: typeof bootServices.reporter.say = (status) => {
-      bootServices.reporter.say(status);
+    const emit: typeof bootServices.reporter.emit = (status) => {
+      bootServices.reporter.emit(status);
       if (status.state === "waiting") act(status.message ?? "");
     };
-    return { ...bootServices, reporter: { ...bootServices.reporter, say } };
+    return { ...bootServices, reporter: { ...bootServices.reporter, emit } };
   };
   return { of: node, network, outcome, whenWaiting };
 }

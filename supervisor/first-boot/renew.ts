@@ -9,7 +9,7 @@ import { bootstrapFailure, type BootstrapOutcome } from "./run-operation.ts";
 /** Reboots only if the renewal wrote something, so a machine that boots the same media again does not loop. */
 export async function renewFromLive(services: BootstrapServices, name: string): Promise<BootstrapOutcome> {
   const { host, reporter, version } = services;
-  const report = (message: string): void => reporter.say({ state: "running", message });
+  const report = (message: string): void => reporter.emit({ state: "running", message });
   report("looking for the installation to renew");
   const medium = await readRenewalMedium(services);
   if (!medium.ok) return bootstrapFailure(medium.error);
@@ -27,13 +27,13 @@ export async function renewFromLive(services: BootstrapServices, name: string): 
   if (!renewed.ok) return bootstrapFailure(renewed.error);
   const { node, isChanged } = renewed.value;
   if (!isChanged) {
-    reporter.say({
+    reporter.emit({
       state: "idle",
       message: `${node} already has this build of ${version}; boot the machine from its disk`,
     });
     return { ok: true };
   }
-  reporter.say({ state: "done", message: `renewed ${node} to ${version}; rebooting` });
+  reporter.emit({ state: "done", message: `renewed ${node} to ${version}; rebooting` });
   await reporter.flush();
   await host.exec({ argv: ["systemctl", "--no-block", "reboot"] });
   return { ok: true };

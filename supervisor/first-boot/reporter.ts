@@ -8,7 +8,7 @@ import { bootstrapStatusPath, serializeBootstrapStatus, formatWarningLine } from
 
 export interface BootstrapReporter {
   /** Replaces the current status. Earlier warnings are kept. */
-  say(status: Omit<BootstrapStatus, "kind" | "warnings">): void;
+  emit(status: Omit<BootstrapStatus, "kind" | "warnings">): void;
   warn(message: string): void;
   /** Waits until all queued status writes have finished. */
   flush(): Promise<void>;
@@ -34,7 +34,7 @@ export function createBootstrapReporter(
       .catch(() => undefined);
   };
   return {
-    say(next) {
+    emit(next) {
       const line = next.error?.join("\n") ?? next.message;
       if (line !== undefined && line !== status.message) log(line);
       for (const location of next.looked ?? []) log(`no document: ${location}`);

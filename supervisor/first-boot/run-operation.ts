@@ -53,7 +53,7 @@ export async function startOrResumeBootstrapOperation(
         ? beginOperation(services, kind, { kind: "document" })
         : ok(takeOverOperation(services, interrupted.id));
     if (run.ok) return run;
-    reporter.say({ state: "waiting", message: `waiting for operation ${run.error.id} (${run.error.kind}) to finish` });
+    reporter.emit({ state: "waiting", message: `waiting for operation ${run.error.id} (${run.error.kind}) to finish` });
     await host.clock.sleep(pollMs, signal);
     if (signal?.aborted === true) return fail("stopped", "stopped while waiting for another operation");
   }
@@ -104,7 +104,7 @@ export async function runBootstrapSteps<S extends StepBase>(
     onMessage: (message) => {
       run.report(message);
       const step = current === undefined ? {} : { step: { id: current.id, title: current.title } };
-      if (message !== undefined) reporter.say({ state: "running", ...step, message });
+      if (message !== undefined) reporter.emit({ state: "running", ...step, message });
     },
   });
 }
@@ -122,7 +122,7 @@ function failOperation(services: BootstrapServices, run: OperationHandle | undef
   const [first = error.message] = text.split("\n");
   if (run !== undefined && state.operations.running()?.id === run.id) run.fail(text);
   state.events.add({ atMs, kind: "bootstrap-failed", severity: "error", message: first });
-  reporter.say({ state: "failed", error: text.split("\n") });
+  reporter.emit({ state: "failed", error: text.split("\n") });
 }
 
 function listErrorCodes(error: AppError): readonly string[] {

@@ -156,8 +156,8 @@ async function readRenderedSecrets(ports: SecretMaskerDependencies): Promise<rea
 
 /** Reads the claim code and the secrets on the kernel command line. */
 async function readBootSecrets(ports: SecretMaskerDependencies, isWary: boolean): Promise<readonly string[]> {
-  const enrolment = (parseJson(await readTextOrEmpty(ports, ports.paths.enrolment)) ?? {}) as Record<string, unknown>;
-  const codes = [enrolment["code"], enrolment["hiddenCode"]]
+  const enrollment = (parseJson(await readTextOrEmpty(ports, ports.paths.enrollment)) ?? {}) as Record<string, unknown>;
+  const codes = [enrollment["code"], enrollment["hiddenCode"]]
     .filter((code) => typeof code === "string")
     .map((code) => code.replace("-", ""))
     .flatMap((code) => [code, `${code.slice(0, 4)}-${code.slice(4)}`]);

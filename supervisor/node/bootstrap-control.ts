@@ -23,7 +23,7 @@ export interface BootstrapControl {
   /** Works like `state`, but first waits for a newly started bootstrap to write its first status. */
   settled(): Promise<BootstrapStatus["state"]>;
   read(): Promise<BootstrapStatus | undefined>;
-  poke(): Promise<Result<void, AppError>>;
+  startUnlessRunning(): Promise<Result<void, AppError>>;
 }
 
 export function createBootstrapControl(host: Host, paths: Paths): BootstrapControl {
@@ -84,7 +84,7 @@ export function createBootstrapControl(host: Host, paths: Paths): BootstrapContr
       await pollUntil(host.clock, { timeoutMs: FIRST_STATUS_TIMEOUT_MS, intervalMs: POLL_MS }, isSettled);
       return state();
     },
-    async poke() {
+    async startUnlessRunning() {
       if (!(await isActivating())) return restart();
       void restartIfInputMissed();
       return ok(undefined);

@@ -70,7 +70,7 @@ function createBuffered(state: NodeStateStore): BufferedFixture {
   const said: string[] = [];
   const clock = { sleep: () => next.promise };
   return {
-    state: createWriteBufferedState(state, { clock, say: (line) => void said.push(line) }),
+    state: createWriteBufferedState(state, { clock, emit: (line) => void said.push(line) }),
     said,
     async tick() {
       next.resolve();
@@ -110,7 +110,10 @@ function node(): Node {
         ...(needsConfirmation ? { confirmWithinMs: 60_000 } : {}),
       }),
     confirm: (operation) =>
-      confirmOrCancelApply(dependencies, operation, { word: "confirm", teller: { connection: 2, isOfNewCa: false } }),
+      confirmOrCancelApply(dependencies, operation, {
+        word: "confirm",
+        decidedBy: { connection: 2, isOfNewCa: false },
+      }),
   };
 }
 

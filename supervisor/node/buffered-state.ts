@@ -28,10 +28,10 @@ interface PendingWrite {
 
 interface BufferPorts {
   readonly clock: Pick<Clock, "sleep">;
-  readonly say: (line: string) => void;
+  readonly emit: (line: string) => void;
 }
 
-export function createWriteBufferedState(state: NodeStateStore, { clock, say }: BufferPorts): NodeStateStore {
+export function createWriteBufferedState(state: NodeStateStore, { clock, emit }: BufferPorts): NodeStateStore {
   const pending: PendingWrite[] = [];
   const closing = new AbortController();
   let isInTransaction = false;
@@ -44,7 +44,7 @@ export function createWriteBufferedState(state: NodeStateStore, { clock, say }: 
         next.work();
       } catch (thrown) {
         if (isSqliteError(thrown)) return false;
-        say(`dropped a buffered write to the state database: ${String(thrown)}`);
+        emit(`dropped a buffered write to the state database: ${String(thrown)}`);
       }
       pending.shift();
     }
@@ -55,7 +55,7 @@ export function createWriteBufferedState(state: NodeStateStore, { clock, say }: 
     while (!closing.signal.aborted) {
       await clock.sleep(RETRY_MS, closing.signal);
       if (closing.signal.aborted || !flush()) continue;
-      say("the state database is writable again");
+      emit("the state database is writable again");
       return;
     }
   }
@@ -68,7 +68,7 @@ export function createWriteBufferedState(state: NodeStateStore, { clock, say }: 
         return work();
       } catch (thrown) {
         if (!isSqliteError(thrown)) throw thrown;
-        say(
+        emit(
           `cannot write to the state database (${thrown.code}): events and progress are buffered until it is writable`,
         );
         void retry();

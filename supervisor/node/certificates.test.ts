@@ -45,7 +45,7 @@ async function createNode(nowMs: number) {
   const state = createInMemoryState();
   state.claim.record({ operatorCA: authority.certificate, fingerprint: "SHA256:x", atMs: 1, by: "enroll" });
   host.setNow(nowMs);
-  return { host, state, read: () => readCertificateExpiries(host, paths, state), say: () => undefined };
+  return { host, state, read: () => readCertificateExpiries(host, paths, state), emit: () => undefined };
 }
 
 const daysBefore = (days: number): number => CREATED_MS + YEAR_MS - days * DAY_MS + 1000;

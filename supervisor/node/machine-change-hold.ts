@@ -2,24 +2,24 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 
 /** The system UUIDs of the machine that the disk last ran in and the machine it runs in now. */
-export interface MachineChange {
+export interface DiskMoveBetweenMachines {
   readonly recorded: string;
   readonly found: string;
 }
 
-export const formatMachineChangeHold = ({ recorded, found }: MachineChange): string =>
+export const formatMovedDiskBlockReason = ({ recorded, found }: DiskMoveBetweenMachines): string =>
   `k0s and the overlay are blocked: this disk last ran in machine ${recorded} and is now in machine ${found}`;
 
-export const MACHINE_CHANGE_HINT =
+export const MOVED_OR_CLONED_DISK_HINT =
   "if the node was moved here and runs nowhere else, run `cctl confirm-move NODE`; if this is a clone, run `cctl reset NODE --clone` to make it a new node; or press b on the console for either";
 
-export const machineChangeError = (change: MachineChange): AppError => ({
+export const movedOrClonedDiskError = (change: DiskMoveBetweenMachines): AppError => ({
   code: "other-board",
-  message: formatMachineChangeHold(change),
-  hint: MACHINE_CHANGE_HINT,
+  message: formatMovedDiskBlockReason(change),
+  hint: MOVED_OR_CLONED_DISK_HINT,
 });
 
-export const NO_MACHINE_CHANGE_ERROR: AppError = {
+export const DISK_NOT_MOVED_ERROR: AppError = {
   code: "same-board",
   message: "this node is not blocked by a move to another machine; nothing was changed",
   hint: "a clone has the same name and fingerprint as the original: use the address shown on the clone's console",

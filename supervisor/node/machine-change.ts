@@ -7,7 +7,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { NO_MACHINE_CHANGE_ERROR, type MachineChange } from "./machine-change-hold.ts";
+import { DISK_NOT_MOVED_ERROR, type DiskMoveBetweenMachines } from "./machine-change-hold.ts";
 import { isResetInProgress } from "./reset-files.ts";
 
 type Files = Pick<Host, "files">;
@@ -18,7 +18,7 @@ const UNKNOWN = "unknown";
  * Returns undefined if the node is not on hold. As for the systemd units, only the existence of the file matters, not
  * its content.
  */
-export async function readMachineChange({ files }: Files, paths: Paths): Promise<MachineChange | undefined> {
+export async function readDiskMoveMarker({ files }: Files, paths: Paths): Promise<DiskMoveBetweenMachines | undefined> {
   const stat = await files.stat(paths.otherBoard);
   if (!stat.ok || stat.value === null) return undefined;
   const text = await files.readText(paths.otherBoard, { maxBytes: 4096 });
@@ -29,9 +29,12 @@ export async function readMachineChange({ files }: Files, paths: Paths): Promise
 /**
  * Records the move in one atomic write. The next boot adds the serial numbers, and the hold stays in place until then.
  */
-export async function recordMoveToNewMachine(host: Files, paths: Paths): Promise<Result<MachineChange, AppError>> {
-  const change = await readMachineChange(host, paths);
-  if (change === undefined) return { ok: false, error: NO_MACHINE_CHANGE_ERROR };
+export async function recordMoveToNewMachine(
+  host: Files,
+  paths: Paths,
+): Promise<Result<DiskMoveBetweenMachines, AppError>> {
+  const change = await readDiskMoveMarker(host, paths);
+  if (change === undefined) return { ok: false, error: DISK_NOT_MOVED_ERROR };
   if (await isResetInProgress(host, paths))
     return fail("resetting", "a reset of this machine is in progress", {
       hint: "wait for the reset to finish; it resumes after a reboot",

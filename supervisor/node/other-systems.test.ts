@@ -27,7 +27,7 @@ async function reportedMessages(
     state,
     boot,
     inventory: async () => ok({ disks, arrays: [], unknown: [] }),
-    say: () => undefined,
+    emit: () => undefined,
     signal: new AbortController().signal,
   };
   await warnAboutOtherInstallations(ports);

@@ -17,7 +17,7 @@ export interface OtherInstallationCheckPorts {
   readonly state: Pick<NodeStateStore, "events" | "meta" | "bootId">;
   readonly boot: BootFacts;
   readonly inventory: () => Promise<Result<DiskInventory, AppError>>;
-  readonly say: (line: string) => void;
+  readonly emit: (line: string) => void;
   readonly signal: AbortSignal;
 }
 
@@ -26,13 +26,13 @@ const SCAN_DELAY_MS = 30_000;
 const REPORTED_BOOT_KEY = "said-other-systems";
 
 export async function warnAboutOtherInstallations(ports: OtherInstallationCheckPorts): Promise<void> {
-  const { host, state, boot, say, signal } = ports;
+  const { host, state, boot, emit, signal } = ports;
   if (boot.mode !== "disk" || state.meta.get(REPORTED_BOOT_KEY) === state.bootId) return;
   await host.clock.sleep(SCAN_DELAY_MS, signal);
   if (signal.aborted) return;
   const inventory = await ports.inventory();
   if (signal.aborted) return;
-  if (!inventory.ok) return say(formatError(inventory.error));
+  if (!inventory.ok) return emit(formatError(inventory.error));
   state.meta.set(REPORTED_BOOT_KEY, state.bootId);
   for (const disk of inventory.value.disks.filter((each) => !each.isSystemDisk)) {
     const message = describeOtherInstallation(disk, boot);

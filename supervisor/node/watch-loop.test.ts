@@ -6,7 +6,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { createDaemonWatches } from "../watches/all.ts";
-import { createWatchMemory, createWatcher } from "./watch-loop.ts";
+import { createWatcherStateStore, createWatcher } from "./watch-loop.ts";
 
 test("logs and retries a poll that throws, and does not lose a wake-up during a poll", async () => {
   const logged: string[] = [];
@@ -17,7 +17,7 @@ test("logs and retries a poll that throws, and does not lose a wake-up during a 
     throw new Error("no answer");
   };
   const loop = createWatcher(
-    { host: fakeHost(), say: (line) => logged.push(line) },
+    { host: fakeHost(), emit: (line) => logged.push(line) },
     { look, pollMs: undefined, failure: "blind" },
   );
   await loop.watch(controller.signal);
@@ -29,7 +29,7 @@ test.each(['["a', "null", "{}", "7"])(
   async (text) => {
     const [host, memoryPath] = [fakeHost(), "/run/corium/some.json"];
     host.put(memoryPath, text);
-    const memory = createWatchMemory<string[]>({ host, memoryPath }, []);
+    const memory = createWatcherStateStore<string[]>({ host, memoryPath }, []);
     await memory.load();
     await memory.save();
     expect([memory.value, host.text(memoryPath)]).toEqual([[], text]);
@@ -61,7 +61,7 @@ test.each([
     state: createInMemoryState(),
     paths: nodePaths(),
     version: "1",
-    say: (line) => logged.push(line),
+    emit: (line) => logged.push(line),
     parse: () => ({ findings: [] }),
     inventory: async () => fail("unused", "no disks"),
     identities: async () => new Map(),

@@ -11,16 +11,16 @@ import { parseJson } from "../../lib/core/json.ts";
 import { waitForAbort } from "./aborted.ts";
 
 /** The dependencies of a watch. `Reads` names the state repositories it needs in addition to the event log. */
-export interface WatchPorts<Reads extends keyof NodeStateStore = never> {
+export interface WatcherDependencies<Reads extends keyof NodeStateStore = never> {
   readonly host: Host;
   readonly state: Pick<NodeStateStore, "events" | Reads>;
   /** The file under /run in which the watch remembers what it has reported. */
   readonly memoryPath: string;
-  readonly say: (line: string) => void;
+  readonly emit: (line: string) => void;
 }
 
 export function emitWatchEvents(
-  { host, state }: Pick<WatchPorts, "host" | "state">,
+  { host, state }: Pick<WatcherDependencies, "host" | "state">,
   ...events: readonly NewEvent[]
 ): void {
   const atMs = host.clock.nowMs();
@@ -28,7 +28,7 @@ export function emitWatchEvents(
 }
 
 /** Stores what a watch has seen and reported during this boot, so that a restarted daemon does not report it again. */
-export interface WatchMemory<T> {
+export interface WatcherStateStore<T> {
   value: T;
   /** Loads the stored value. A missing or damaged file counts as empty, so everything is reported once more. */
   load(): Promise<void>;
@@ -36,10 +36,10 @@ export interface WatchMemory<T> {
   save(): Promise<Result<void, AppError>>;
 }
 
-export function createWatchMemory<T>(
-  { host, memoryPath }: Pick<WatchPorts, "host" | "memoryPath">,
+export function createWatcherStateStore<T>(
+  { host, memoryPath }: Pick<WatcherDependencies, "host" | "memoryPath">,
   empty: T,
-): WatchMemory<T> {
+): WatcherStateStore<T> {
   let saved = JSON.stringify(empty);
   return {
     value: empty,
@@ -66,7 +66,7 @@ function parseWithSameShape<T>(empty: T, text: string): T {
 interface WatchOptions {
   readonly look: () => Promise<void>;
   /** State that is loaded before the first poll and saved after each one. */
-  readonly memory?: WatchMemory<unknown>;
+  readonly memory?: WatcherStateStore<unknown>;
   /** The pause after each poll. If undefined, the watch sleeps until it is woken. */
   readonly pollMs: number | (() => number) | undefined;
   /** An additional pause after each poll, which `wake` does not shorten. */
@@ -89,7 +89,7 @@ export interface Watcher {
 }
 
 export function createWatcher(
-  { host, say }: { readonly host: Pick<Host, "clock">; readonly say: WatchPorts["say"] },
+  { host, emit }: { readonly host: Pick<Host, "clock">; readonly emit: WatcherDependencies["emit"] },
   { look, memory, pollMs, settleMs, bootMs, failure, isSlow }: WatchOptions,
 ): Watcher {
   let pause = new AbortController();
@@ -102,7 +102,7 @@ export function createWatcher(
 
   async function watch(signal: AbortSignal): Promise<void> {
     const logFailure = (thrown: unknown): void => {
-      if (!(isSlow && signal.aborted)) say(`${failure}: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
+      if (!(isSlow && signal.aborted)) emit(`${failure}: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
     };
     let abandonPoll: (() => void) | undefined;
     if (isSlow) signal.addEventListener("abort", () => abandonPoll?.(), { once: true });

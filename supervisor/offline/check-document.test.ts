@@ -36,7 +36,7 @@ describe("a k0s version that is not in the release's lock file", () => {
   const warningsOnNode = (origin: string): readonly string[] => {
     const warnings: string[] = [];
     const reporter = {
-      say: () => {},
+      emit: () => {},
       warn: (message: string) => warnings.push(message),
       flush: () => Promise.resolve(),
     };

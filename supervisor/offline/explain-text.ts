@@ -13,7 +13,7 @@ export const formatFieldType = ({ kind }: FieldDocumentation): string =>
     .replaceAll(/\btext\b/g, "string");
 
 /** Describes, for each field class, what `cctl apply` does when such a field changes on a node in service. */
-export const FIELD_CLASS_DESCRIPTIONS: Readonly<Record<FieldClass, string>> = {
+export const FIELD_CHANGE_EFFECT_DESCRIPTIONS: Readonly<Record<FieldClass, string>> = {
   safe: "changes are applied",
   host: "changes are applied and affect only this machine",
   guarded: "changes are applied, then rolled back unless confirmed in time",
@@ -29,7 +29,8 @@ export function formatFieldExplanation(field: FieldDocumentation): string {
   if (field.default !== undefined) rows.push(["default", JSON.stringify(field.default)]);
   if (field.rule !== undefined) rows.push(["rule", field.rule]);
   if (field.isSecret) rows.push(["secret", "never shown in errors, logs, status or rendered files"]);
-  if (field.class !== undefined) rows.push(["in service", `${field.class}: ${FIELD_CLASS_DESCRIPTIONS[field.class]}`]);
+  if (field.class !== undefined)
+    rows.push(["in service", `${field.class}: ${FIELD_CHANGE_EFFECT_DESCRIPTIONS[field.class]}`]);
   rows.push(["since", field.since]);
   const lines = [field.pattern, ...wrap(field.description, 2), "", ...formatTable(rows)];
   lines.push("", ...formatExamples(field));

@@ -4,7 +4,7 @@ import type { Command, CommandIo } from "../../lib/core/command.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { ParsedDocument } from "../../config/load.ts";
 import { MAX_REPORTED_FINDINGS } from "../../config/limit-findings.ts";
-import { decodeMessages } from "../../config/messages/decode.ts";
+import { yamlErrorMessages } from "../../config/messages/decode.ts";
 import { formatFinding, escapeControlCharacters } from "../../lib/core/finding.ts";
 import { checkDocumentOffline } from "./check-document.ts";
 import { type OfflineCommandSpec, parseOfflineArguments, formatAsJsonOrYaml } from "./offline-arguments.ts";
@@ -89,7 +89,10 @@ export async function loadAndCheckDocument(
     content = file === "-" ? await io.readStdin() : await readFileCapped(file);
   } catch (error) {
     const code = error instanceof Error && "code" in error ? String(error.code) : "unreadable";
-    return { findings: [{ severity: "error", path: "", ...decodeMessages.unreadable(code), file: name }], omitted: 0 };
+    return {
+      findings: [{ severity: "error", path: "", ...yamlErrorMessages.unreadable(code), file: name }],
+      omitted: 0,
+    };
   }
   return check(content, { file: name, nowMs: Date.now() });
 }

@@ -165,7 +165,7 @@ function setUp(): Fixture {
     parse: (text, nowMs) => parseDocument(text, { nowMs }),
     inventory: async () => ok(inventoryOf(kernel)),
     identities: async () => new Map([...kernel.disks].map(([name, { serial }]) => [name, identity(serial)])),
-    say: () => {},
+    emit: () => {},
   };
   return { host, kernel, state, replacing };
 }

@@ -36,7 +36,7 @@ import {
   takeOverOperation,
 } from "../../state/runner.ts";
 import { isArrayStopped, addManualStartInfo } from "../node/array-stopped.ts";
-import { hasRaidAssemblyFinished, toWantedArray } from "../node/array-stopped.ts";
+import { hasRaidAssemblyFinished, toExpectedArray } from "../node/array-stopped.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
 
 export interface DiskReplacePorts {
@@ -50,7 +50,7 @@ export interface DiskReplacePorts {
    * The installation ID if the system disk is mirrored. Its disks are replaced like those of an array named "system".
    */
   readonly mirrored?: string;
-  readonly say: (line: string) => void;
+  readonly emit: (line: string) => void;
 }
 
 const START_POLL_MS = 5_000;
@@ -86,7 +86,7 @@ export async function inspectAndPlanDiskReplacement(
   if (document === undefined) return fail("baseline-unreadable", "the node's stored document can no longer be parsed");
   const arrays = await readArrayReports(
     host,
-    owned.filter(({ kind }) => kind === "raid").map(toWantedArray),
+    owned.filter(({ kind }) => kind === "raid").map(toExpectedArray),
     await ports.identities(),
   );
   return ok(planArrayDiskReplacement({ ...common, document, arrays }));
@@ -183,7 +183,7 @@ async function executeReplacement(
     recordOutcome(ports, run, replacement, result);
   } catch (thrown) {
     // The database is unavailable or was closed by a stopping daemon. The next daemon resumes the operation.
-    ports.say(`disk replacement: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
+    ports.emit(`disk replacement: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
   }
 }
 

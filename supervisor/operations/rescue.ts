@@ -18,7 +18,7 @@ import type { unlockLuksVolume } from "../../luks/volumes.ts";
 import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
 import { getDiskInstallState } from "../../provision/install/ownership.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import { readMachineChange } from "../node/machine-change.ts";
+import { readDiskMoveMarker } from "../node/machine-change.ts";
 import { markResetErasing, writeResetIntent } from "../node/reset-files.ts";
 import type { EncryptedVolumeService } from "../node/volumes.ts";
 
@@ -235,7 +235,7 @@ export function createRescueService(input: RescuePorts): RescueService {
     });
     const marked = written.ok ? await markResetErasing(host, statePaths) : written;
     if (!marked.ok) return marked;
-    if ((await readMachineChange(host, paths)) !== undefined)
+    if ((await readDiskMoveMarker(host, paths)) !== undefined)
       return ok([
         "this disk came from another machine: it is reset as a clone, and the original keeps its cluster membership",
       ]);

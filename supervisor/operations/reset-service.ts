@@ -9,8 +9,8 @@ import { formatOperationBusyMessage, type Requester } from "../../state/model.ts
 import type { NodeStateStore } from "../../state/open.ts";
 import { describeRequester } from "../../state/requester.ts";
 import { beginOperation, listInterruptedOperations, getOperationHandle } from "../../state/runner.ts";
-import { machineChangeError, NO_MACHINE_CHANGE_ERROR } from "../node/machine-change-hold.ts";
-import { readMachineChange } from "../node/machine-change.ts";
+import { movedOrClonedDiskError, DISK_NOT_MOVED_ERROR } from "../node/machine-change-hold.ts";
+import { readDiskMoveMarker } from "../node/machine-change.ts";
 import { isResetErasing, removeResetFiles, RESET_UNIT, writeResetIntent } from "../node/reset-files.ts";
 import type { PlannedReset, ResetInspectionPorts } from "./reset-plan.ts";
 import { readClusterMembershipForReset, inspectAndPlanReset } from "./reset-plan.ts";
@@ -50,9 +50,9 @@ export function createResetService(input: ResetServiceInput): ResetService {
   return {
     async plan(request) {
       const isClone = request.isClone === true;
-      const machineChange = await readMachineChange(host, paths);
-      if (machineChange !== undefined && !isClone) return err(machineChangeError(machineChange));
-      if (machineChange === undefined && isClone) return err(NO_MACHINE_CHANGE_ERROR);
+      const machineChange = await readDiskMoveMarker(host, paths);
+      if (machineChange !== undefined && !isClone) return err(movedOrClonedDiskError(machineChange));
+      if (machineChange === undefined && isClone) return err(DISK_NOT_MOVED_ERROR);
       const erasing = await isResetErasing(host, paths);
       if (!erasing.ok) return erasing;
       // A half-erased node is no longer a member of any cluster, so the only option is to continue.

@@ -31,7 +31,7 @@ export const resetCommand: Command = async (argv, io) => {
     version,
     readInventory: () => readDiskInventory(host, boot),
     openErasable: () => openErasableState(paths),
-    say: (line) => io.err(`corium reset: ${line}\n`),
+    emit: (line) => io.err(`corium reset: ${line}\n`),
     signal: io.signal,
   });
 };

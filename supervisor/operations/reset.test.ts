@@ -99,7 +99,7 @@ async function setUpReset(node: Node = {}, intentOverrides: Partial<ResetIntent>
       version: "1",
       readInventory: async () => ok({ ...getRecordedInventory("blank-pair"), unknown: node.unknown ?? [] }),
       openErasable: () => ({ ...records, close: () => undefined }),
-      say: (line) => void said.push(line),
+      emit: (line) => void said.push(line),
     });
   const programs = (): readonly string[] =>
     host.calls.filter((call) => call.startsWith("exec ")).map((call) => call.slice("exec ".length));

@@ -20,7 +20,7 @@ import { checkMayLeaveCluster } from "../../provision/reset/check-leave.ts";
 import type { ErasableState } from "../../state/erase.ts";
 import { isOperationFinished } from "../../state/model.ts";
 import { beginOperation, type OperationHandle, takeOverOperation } from "../../state/runner.ts";
-import { readMachineChange } from "../node/machine-change.ts";
+import { readDiskMoveMarker } from "../node/machine-change.ts";
 import {
   isResetErasing,
   markResetErasing,
@@ -36,7 +36,7 @@ export interface ResetExecutionPorts extends Pick<ResetInspectionPorts, "host" |
   readonly version: string;
   readonly openErasable: () => ErasableState;
   /** Writes a line to the journal and the console. */
-  readonly say: (line: string) => void;
+  readonly emit: (line: string) => void;
   readonly signal?: AbortSignal;
 }
 
@@ -53,16 +53,16 @@ const POLL_MS = 10_000;
 
 /** Executes the requested reset and returns the process exit code, which is 0 if no reset was requested. */
 export async function executeReset(ports: ResetExecutionPorts): Promise<number> {
-  const { host, paths, say } = ports;
+  const { host, paths, emit } = ports;
   const read = await readResetIntent(host, paths);
   if (!read.ok) {
-    say(formatError(read.error));
+    emit(formatError(read.error));
     return 1;
   }
   if (read.value === undefined) return 0;
   // A disk in a different machine is always reset as a clone, even if the reset was requested at the rescue menu or on
   // the original before its disk was copied.
-  const isHeld = (await readMachineChange(host, paths)) !== undefined;
+  const isHeld = (await readDiskMoveMarker(host, paths)) !== undefined;
   const intent: ResetIntent = isHeld ? { ...read.value, isClone: true } : read.value;
   const records = ports.openErasable();
   try {
@@ -86,7 +86,7 @@ class Reset {
   }
 
   async carryOut(): Promise<number> {
-    const { host, paths, say } = this.#with;
+    const { host, paths, emit } = this.#with;
     const erasing = await isResetErasing(host, paths);
     if (!erasing.ok) return this.#fail(erasing.error);
     if (!erasing.value) {
@@ -99,7 +99,7 @@ class Reset {
     if (!erased.ok) return this.#tryAfterRestart(erased.error);
     const removed = await removeResetFiles(host, paths);
     if (!removed.ok) return this.#tryAfterRestart(removed.error);
-    say("reset complete; the node reboots unclaimed and then waits to be claimed with a document");
+    emit("reset complete; the node reboots unclaimed and then waits to be claimed with a document");
     return this.#reboot();
   }
 
@@ -198,7 +198,7 @@ class Reset {
     steps: readonly S[],
     executors: StepExecutorsByKind<S>,
   ): Promise<Result<void, AppError>> {
-    const { host, readInventory, say, signal } = this.#with;
+    const { host, readInventory, emit, signal } = this.#with;
     const { state } = this.#records;
     const emptyJournal: IntentJournal = { intents: () => [], open: () => undefined, close: () => undefined };
     return executeSteps(steps, executors, {
@@ -208,7 +208,7 @@ class Reset {
       inventory: readInventory,
       ...(signal === undefined ? {} : { signal }),
       onStep: ({ id, title }, stepState) => {
-        if (stepState === "running") say(title);
+        if (stepState === "running") emit(title);
         this.#run?.onStep({ id, title }, stepState);
       },
       onMessage: (message) => this.#run?.report(message),
@@ -244,11 +244,11 @@ class Reset {
   }
 
   async #fail(error: AppError): Promise<number> {
-    const { host, say } = this.#with;
+    const { host, emit } = this.#with;
     const { state } = this.#records;
     const failureReason = formatError(error);
     const atMs = host.clock.nowMs();
-    say(failureReason);
+    emit(failureReason);
     this.#run?.fail(failureReason);
     const [message = ""] = failureReason.split("\n");
     state?.events.add({ atMs, kind: "reset-failed", severity: "error", message });
@@ -260,7 +260,7 @@ class Reset {
   async #reboot(): Promise<number> {
     const result = await this.#with.host.exec({ argv: ["systemctl", "--no-block", "reboot"], timeoutMs: 30_000 });
     if (result.exitCode === 0) return 0;
-    this.#with.say("systemctl failed to reboot the machine: reboot it manually");
+    this.#with.emit("systemctl failed to reboot the machine: reboot it manually");
     return 1;
   }
 
@@ -277,8 +277,8 @@ class Reset {
   }
 
   #warn(message: string): void {
-    const { host, say } = this.#with;
-    say(message);
+    const { host, emit } = this.#with;
+    emit(message);
     const atMs = host.clock.nowMs();
     this.#records.state?.events.add({ atMs, kind: "reset", severity: "warning", message });
   }

@@ -64,7 +64,7 @@ test("holds k0s and waits for the data disk before rolling back an apply that a 
       state,
       version: "1",
       parse: (text, nowMs) => parseDocument(text, { nowMs }),
-      say: (line) => logged.push(line),
+      emit: (line) => logged.push(line),
     };
     const stopping = new AbortController();
     const { waiting } = await recoverInterruptedChanges(ports, stopping.signal);

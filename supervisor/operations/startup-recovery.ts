@@ -28,7 +28,7 @@ export interface StartupRecoveryPorts extends ApplyDependencies {
   readonly paths: ApplyDependencies["paths"] & Pick<Paths, "runDir" | "config" | "resetIntent" | "resetErasing">;
   /** Absent when not running on a node. */
   readonly boot?: BootFacts | undefined;
-  readonly say: (line: string) => void;
+  readonly emit: (line: string) => void;
 }
 
 /**
@@ -71,13 +71,13 @@ function needsTrialRollback(ports: StartupRecoveryPorts): boolean {
   return trial !== undefined && needsFilesRolledBack(trial);
 }
 
-async function holdK0s({ host, paths, say }: StartupRecoveryPorts, reason: string): Promise<void> {
+async function holdK0s({ host, paths, emit }: StartupRecoveryPorts, reason: string): Promise<void> {
   const held = await host.files.write(k0sHoldFilePath(paths.runDir), `${reason}\n`, { mode: 0o644 });
-  if (!held.ok) say(formatError(held.error));
+  if (!held.ok) emit(formatError(held.error));
 }
 
 /** Removes the k0s hold and starts k0s, even if an earlier daemon process set the hold. */
-async function releaseK0s({ host, paths, say }: StartupRecoveryPorts): Promise<Result<void, AppError>> {
+async function releaseK0s({ host, paths, emit }: StartupRecoveryPorts): Promise<Result<void, AppError>> {
   const held = await host.files.stat(k0sHoldFilePath(paths.runDir));
   if (!held.ok) return held;
   if (held.value === null) return ok(undefined);
@@ -85,7 +85,7 @@ async function releaseK0s({ host, paths, say }: StartupRecoveryPorts): Promise<R
   if (!released.ok) return released;
   for (const unit of K0S_UNITS) {
     const started = await host.systemd.start(unit, { noBlock: true });
-    if (!started.ok && started.error.code !== "unit-not-found") say(formatError(started.error));
+    if (!started.ok && started.error.code !== "unit-not-found") emit(formatError(started.error));
   }
   return released;
 }
@@ -110,7 +110,7 @@ async function recover(ports: StartupRecoveryPorts): Promise<Result<void, AppErr
  * Makes one recovery attempt. Operations stay open while it waits, so nothing else can start on a half-changed node.
  */
 async function attemptRecovery(ports: StartupRecoveryPorts): Promise<"over" | "waits"> {
-  const { host, state, boot, say } = ports;
+  const { host, state, boot, emit } = ports;
   const recovered = state.baseline.get() === undefined ? ok(undefined) : await recover(ports);
   if (!recovered.ok) {
     const isUnmounted = recovered.error.code === NOT_MOUNTED_CODE;
@@ -122,29 +122,29 @@ async function attemptRecovery(ports: StartupRecoveryPorts): Promise<"over" | "w
       await (isUnmounted || needsTrialRollback(ports) ? holdK0s(ports, recovered.error.message) : releaseK0s(ports));
       return "waits";
     }
-    say(formatError(recovered.error));
+    emit(formatError(recovered.error));
   }
   if (recovered.ok) await resumeConfirmationWaits(ports);
   finishInterruptedOperations(state, host.clock.nowMs(), { isResetting: await isResetInProgress(host, ports.paths) });
   await recordUnrecordedConfigFile(ports);
   // Repair the import order now, because k0s imports the image bundles as soon as it starts.
   const ordered = await repairBundleImportOrder(host);
-  if (!ordered.ok) say(formatError(ordered.error));
+  if (!ordered.ok) emit(formatError(ordered.error));
   const mayStart = boot === undefined ? ok(undefined) : await checkK0sNotOlderThanDatastore({ ...ports, boot });
   if (mayStart.ok) return (await releaseK0s(ports)).ok ? "over" : "waits";
   await holdK0s(ports, [mayStart.error.message, mayStart.error.hint].filter(Boolean).join("; "));
   const message = formatError(mayStart.error);
   state.events.add({ atMs: host.clock.nowMs(), kind: "k0s-held", severity: "error", message });
-  say(message);
+  emit(message);
   return "over";
 }
 
-function reportWaiting({ host, state, say }: StartupRecoveryPorts, message: string): void {
+function reportWaiting({ host, state, emit }: StartupRecoveryPorts, message: string): void {
   const atMs = host.clock.nowMs();
   for (const { id, mayWait, message: before } of listInterruptedOperations(state)) {
     if (mayWait !== true || before === message) continue;
     getOperationHandle({ host, state }, id).report(message);
     state.events.add({ atMs, kind: "apply-waits", severity: "warning", message });
-    say(message);
+    emit(message);
   }
 }

@@ -12,18 +12,18 @@ import { readRestoreRecord } from "../../state/restored.ts";
 import { type RestorePeerChecker, createRestorePeerChecker } from "./peer-check.ts";
 import { type FencePorts, formatFenceReason, unfenceController, readFenceOrder } from "./fence.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
-import { type Watcher, createWatcher, type WatchPorts } from "../node/watch-loop.ts";
+import { type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
 /** This interval is usually shorter than the time k0s needs from its start to a quorum. */
 const POLL_MS = 5_000;
 
-export interface FenceWatchPorts extends FencePorts, Pick<WatchPorts, "say"> {
+export interface FenceWatchPorts extends FencePorts, Pick<WatcherDependencies, "emit"> {
   readonly document: () => Document | undefined;
 }
 
 export interface FenceWatcher extends Watcher, Pick<RestorePeerChecker, "answer"> {
   readonly overrule: (who: string) => Promise<Result<void, AppError>>;
-  readonly troubles: () => readonly HealthProblem[];
+  readonly healthProblems: () => readonly HealthProblem[];
 }
 
 export function createFenceWatcher(ports: FenceWatchPorts): FenceWatcher {
@@ -72,7 +72,7 @@ export function createFenceWatcher(ports: FenceWatchPorts): FenceWatcher {
   });
   return {
     ...loop,
-    troubles: () =>
+    healthProblems: () =>
       fenceReason === undefined ? [] : [{ name: "stood down", message: `${fenceReason}: ${formatRecoveryHint()}` }],
     async answer(request) {
       const response = await answer(request);

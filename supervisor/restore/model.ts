@@ -29,7 +29,7 @@ export interface RestorePorts {
 
 export interface RestoreService extends RestorePorts {
   readonly upload: RestoreUploadReceiver;
-  readonly say: (line: string) => void;
+  readonly emit: (line: string) => void;
 }
 
 /** A validated restore that is ready to execute. */

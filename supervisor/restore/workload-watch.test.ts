@@ -84,7 +84,7 @@ function setUpRestoredCluster(notRunning: readonly string[] = []) {
   const watch = createRestoredWorkloadWatcher({
     host,
     state,
-    say: () => {},
+    emit: () => {},
     node: () => ({ name: "n1" }),
     isBalancerDown: async () => balancer.isDown,
   });
@@ -98,7 +98,7 @@ function setUpRestoredCluster(notRunning: readonly string[] = []) {
 
 test("keeps the node degraded until the workloads have run for ten seconds, and ignores later failures", async () => {
   const { lists, watch, after, events } = setUpRestoredCluster();
-  expect(watch.troubles()).toMatchObject([{ name: "restore" }]);
+  expect(watch.healthProblems()).toMatchObject([{ name: "restore" }]);
   expect([(await after(0)).state, (await after(9)).state, (await after(1)).state]).toEqual([
     "waiting",
     "waiting",
@@ -106,7 +106,7 @@ test("keeps the node degraded until the workloads have run for ten seconds, and 
   ]);
   lists["pods"] = [];
   await after(3600);
-  expect([watch.troubles(), events()]).toEqual([[], ["restore-finished"]]);
+  expect([watch.healthProblems(), events()]).toEqual([[], ["restore-finished"]]);
 });
 
 test("reports a worker that is Ready only in the backup as missing, and suggests commands after ten minutes", async () => {
@@ -120,10 +120,10 @@ test("reports a worker that is Ready only in the backup as missing, and suggests
     ],
   });
   for (const seconds of [1, 60]) expect((await after(seconds)).state).toBe("overdue");
-  expect(watch.troubles()[0]?.message).toContain("cctl restart 192.0.2.21 k0sworker");
+  expect(watch.healthProblems()[0]?.message).toContain("cctl restart 192.0.2.21 k0sworker");
   lists["leases"] = [lease("n1"), lease("w1")];
   for (const seconds of [0, 10]) await after(seconds);
-  expect([watch.troubles(), events()]).toEqual([[], ["restore-overdue", "restore-finished"]]);
+  expect([watch.healthProblems(), events()]).toEqual([[], ["restore-overdue", "restore-finished"]]);
 });
 
 test.each([

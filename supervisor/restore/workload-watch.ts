@@ -13,9 +13,9 @@ import {
   RESTORE_WORKLOAD_TIMEOUT_MS,
 } from "./progress.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
-import { emitWatchEvents, type Watcher, createWatcher, type WatchPorts } from "../node/watch-loop.ts";
+import { emitWatchEvents, type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
-export interface RestoredWorkloadWatchPorts extends Omit<WatchPorts<"meta" | "baseline">, "memoryPath"> {
+export interface RestoredWorkloadWatchPorts extends Omit<WatcherDependencies<"meta" | "baseline">, "memoryPath"> {
   /** Returns this node's Node, or undefined on a controller that runs no pods. */
   readonly node: () => { readonly name: string } | undefined;
   /** Polls this node's load balancer immediately and returns true if it reaches no controller. */
@@ -42,7 +42,7 @@ function formatProgress({ state, missing, hints }: RestoreProgress): string {
 
 export function createRestoredWorkloadWatcher(
   ports: RestoredWorkloadWatchPorts,
-): Watcher & { readonly troubles: () => readonly HealthProblem[] } {
+): Watcher & { readonly healthProblems: () => readonly HealthProblem[] } {
   const { host, state } = ports;
   let runningSinceMs: number | undefined;
 
@@ -93,7 +93,7 @@ export function createRestoredWorkloadWatcher(
     readAwaitedRestoreWorkload(state.meta)?.state === "waiting";
 
   return {
-    troubles() {
+    healthProblems() {
       const progress = readRestoreProgress(state.meta);
       return ["none", "finished"].includes(progress.state)
         ? []

@@ -29,7 +29,7 @@ export async function acceptFirstBootDocument(
   const written = await host.files.write(paths.config, text, { mode: 0o600 });
   if (!written.ok) return problem(503, formatErrorForResponse(written.error), { reason: "not-written" });
   state.documents.add({ text, atMs: host.clock.nowMs(), requester, origin });
-  const started = await bootstrap.poke();
+  const started = await bootstrap.startUnlessRunning();
   if (started.ok) return undefined;
   return problem(
     503,

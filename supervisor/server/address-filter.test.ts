@@ -18,15 +18,15 @@ import { refuseIfCallerLockedOut, withAddressFilter } from "./address-filter.ts"
 import { toResponse } from "./response.ts";
 
 const fake = fakeHost();
-const echo: RequestHandler = (_, { isInReach }) =>
-  toResponse(jsonResponse(200, isInReach === true ? "in reach" : "excepted"));
+const echo: RequestHandler = (_, { isAddressAllowed }) =>
+  toResponse(jsonResponse(200, isAddressAllowed === true ? "in reach" : "excepted"));
 const ports = {
-  readNow: (path: string) => fake.text(path) ?? "",
+  readFileNow: (path: string) => fake.text(path) ?? "",
   ownAddresses: () => ["127.0.0.1", "127.0.0.2", "127.0.0.3"],
 };
 const handle = withAddressFilter(echo, { ...ports, wasReKeyed: false });
 const server = await createLegacyServerCertificate({ hostname: "n1", nowMs: Date.now(), random: realRandom });
-const listener = await listenOnTls({ ...server, port: 0, door: () => ({ kind: "unclaimed" }), handle });
+const listener = await listenOnTls({ ...server, port: 0, authenticate: () => ({ kind: "unclaimed" }), handle });
 afterAll(() => listener.close());
 
 async function request(from: string, at: string, path = "/v1/node"): Promise<string> {
@@ -58,8 +58,8 @@ test.each([
 test("admits other nodes without an allowFrom entry", async () => {
   fake.put(API_ACCESS_FILE, LISTEN_AND_ALLOW);
   expect(await request("127.0.2.5", "127.0.0.3", RESTORE_PEER_CHECK_PATH)).toContain("excepted");
-  const wire = { address: "2001:db8::9", caller: { kind: "sender" } as Caller } as RequestContext;
-  expect((await handle(new Request("http://node/v1/backup-store"), wire)).status).toBe(200);
+  const requestContext = { address: "2001:db8::9", caller: { kind: "sender" } as Caller } as RequestContext;
+  expect((await handle(new Request("http://node/v1/backup-store"), requestContext)).status).toBe(200);
 });
 
 test("suspends the address limits after re-keying until they admit an operator", async () => {

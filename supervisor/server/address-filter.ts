@@ -31,7 +31,7 @@ const addressRefused = (message: string): Response => toResponse(problem(403, me
 
 export interface AddressFilterPorts {
   /** Returns the file's current text: empty if it does not exist, undefined if it cannot be read. */
-  readonly readNow: (path: string) => string | undefined;
+  readonly readFileNow: (path: string) => string | undefined;
   readonly ownAddresses: () => readonly string[];
   /**
    * Access was reset at the console. The filter is then suspended until an operator connects from an address that it
@@ -61,18 +61,18 @@ function parseRules(text: string) {
 /** Applies the filter to the TLS port. The local socket is always served. */
 export function withAddressFilter(
   handle: RequestHandler,
-  { readNow, ownAddresses, wasReKeyed }: AddressFilterPorts,
+  { readFileNow, ownAddresses, wasReKeyed }: AddressFilterPorts,
 ): RequestHandler {
   let isSuspended = wasReKeyed;
   const lastRules = createLastValueCache<ReturnType<typeof parseRules>>();
   return (request, context) => {
-    const text = readNow(API_ACCESS_FILE);
+    const text = readFileNow(API_ACCESS_FILE);
     if (text === undefined) return toResponse(problem(503, `failed to read ${API_ACCESS_FILE}; try again`));
     const { isListed, judge } = lastRules(text, () => parseRules(text));
     const { isRightCaller, isRightAddress } = judge(context);
     if (isRightCaller && isRightAddress) {
       if (context.caller.kind === "operator") isSuspended = false;
-      return handle(request, { ...context, isInReach: true });
+      return handle(request, { ...context, isAddressAllowed: true });
     }
     // Other nodes authenticate with their own keys, and the address of a restored controller is not known in advance.
     const isNode = context.caller.kind === "sender" || pathOf(request) === RESTORE_PEER_CHECK_PATH;

@@ -25,7 +25,7 @@ export function createApi(services: ApiServices): Hono<ApiEnv> {
     await next();
     c.res.headers.set("corium-version", services.version);
     // A refused or failed request may still have changed something, so the cached status is dropped for those too.
-    if (c.req.method !== "GET" && c.req.method !== "HEAD") services.status.outdate();
+    if (c.req.method !== "GET" && c.req.method !== "HEAD") services.status.invalidate();
   });
   app.use(authenticate(services));
 
@@ -64,7 +64,7 @@ function runSenderRoute(services: ApiServices, route: BackupSenderRoute): Handle
   return async (c) => {
     const header = (name: string): string | undefined => c.req.header(name);
     const { sender } = c.var;
-    return respond(c, await route.run({ services, params: c.req.param(), header, wire: c.env, sender }));
+    return respond(c, await route.run({ services, params: c.req.param(), header, requestContext: c.env, sender }));
   };
 }
 
@@ -80,7 +80,7 @@ function runRoute(services: ApiServices, route: Route): Handler<ApiEnv> {
       body: c.var.body,
       requester,
       role,
-      wire: c.env,
+      requestContext: c.env,
       note: (outcome) => c.set("auditOutcome", outcome),
       isStillAllowed: () => hasRole(c.env.recheck(), route.role),
     });

@@ -30,7 +30,7 @@ export interface RequestContext {
   /** The node's address that the client connected to. It is absent on the local socket. */
   readonly calledAt?: string | undefined;
   /** The request satisfies `api.listen` and `api.allowFrom` without relying on one of their exceptions. */
-  readonly isInReach?: true;
+  readonly isAddressAllowed?: true;
   /** The connection's sequence number. Later connections have higher numbers. */
   readonly connection: number;
   readonly readBody: (limitBytes: number) => Promise<Result<string, BodyReadError>>;

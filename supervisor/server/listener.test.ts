@@ -33,7 +33,7 @@ let cancelled = 0;
 let waiting = 0;
 const disk = { isFree: Promise.withResolvers<void>(), takenBytes: 0 };
 
-const handle: RequestHandler = async (request, wire) => {
+const handle: RequestHandler = async (request, requestContext) => {
   const { pathname } = new URL(request.url);
   if (pathname === "/stream") {
     const pull = (controller: ReadableStreamDefaultController): void => controller.enqueue(new Uint8Array(65_536));
@@ -43,18 +43,25 @@ const handle: RequestHandler = async (request, wire) => {
   if (pathname === "/quiet") return new Response(new ReadableStream());
   if (pathname === "/wait") {
     waiting += 1;
-    await new Promise<void>((resolve) => wire.signal().addEventListener("abort", () => resolve()));
+    await new Promise<void>((resolve) => requestContext.signal().addEventListener("abort", () => resolve()));
     waiting -= 1;
   }
   if (pathname === "/slow-disk") {
-    await wire.readBytes(Infinity, async ({ length }) => {
+    await requestContext.readBytes(Infinity, async ({ length }) => {
       await disk.isFree.promise;
       disk.takenBytes += length;
       return true;
     });
   }
-  const body = request.method === "POST" ? await wire.readBody(1_000) : undefined;
-  return toResponse(jsonResponse(200, { path: pathname, caller: wire.caller.kind, body, connection: wire.connection }));
+  const body = request.method === "POST" ? await requestContext.readBody(1_000) : undefined;
+  return toResponse(
+    jsonResponse(200, {
+      path: pathname,
+      caller: requestContext.caller.kind,
+      body,
+      connection: requestContext.connection,
+    }),
+  );
 };
 
 beforeAll(async () => {
@@ -71,7 +78,7 @@ beforeAll(async () => {
     address: "127.0.0.1",
     certificate: server.certificate,
     privateKey: server.privateKey,
-    door: createAuthenticator(state, realClock),
+    authenticate: createAuthenticator(state, realClock),
     handle,
     limits: {
       headMs: HEAD_MS,
@@ -320,13 +327,13 @@ test("numbers connections in order across both listeners, and keeps the number f
   const local = await listenOnSocket({ path, handle, connections });
   const server = await createLegacyServerCertificate({ hostname: "n1", nowMs: Date.now(), random: realRandom });
   const { certificate, privateKey } = server;
-  const door = createAuthenticator(state, realClock);
+  const authenticate = createAuthenticator(state, realClock);
   const remote = await listenOnTls({
     port: 0,
     address: "127.0.0.1",
     certificate,
     privateKey,
-    door,
+    authenticate,
     handle,
     connections,
   });

@@ -63,7 +63,7 @@ export interface TlsListenerOptions {
   readonly address?: string;
   readonly certificate: string;
   readonly privateKey: string;
-  readonly door: Authenticator;
+  readonly authenticate: Authenticator;
   readonly handle: RequestHandler;
   readonly limits?: Partial<ListenerLimits>;
   readonly connections?: ConnectionRegistry;
@@ -163,7 +163,7 @@ export function listenOnTls(options: TlsListenerOptions): Promise<Listener> {
       address: connection.address,
       calledAt: connection.calledAt,
       connection: connection.number,
-      recheck: () => options.door(connection),
+      recheck: () => options.authenticate(connection),
       limits,
       handle(request, context) {
         if (context.caller.kind === "operator") connection.isAuthenticated = true;
@@ -229,7 +229,7 @@ export function listenOnTls(options: TlsListenerOptions): Promise<Listener> {
       bytesAtQuiet: socket.bytesRead,
       headSince: undefined,
     };
-    connection.isAuthenticated = options.door(connection).kind === "operator";
+    connection.isAuthenticated = options.authenticate(connection).kind === "operator";
     const capacity = connection.isAuthenticated ? limits.connections : limits.connections - limits.keptForAuthenticated;
     if (connections.size >= capacity && !evictIdleConnection(connection.isAuthenticated)) {
       socket.destroy();

@@ -3,7 +3,7 @@ import type { Context, MiddlewareHandler } from "hono";
 
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
 import type { Requester } from "../../state/model.ts";
-import { machineChangeError } from "../node/machine-change-hold.ts";
+import { movedOrClonedDiskError } from "../node/machine-change-hold.ts";
 import { readJsonBody, validateBody } from "./body.ts";
 import { checkDryRun, type DryRunRoute, refuseDryRunInBody } from "./dry-run.ts";
 import type { RequestContext } from "./http-server.ts";
@@ -54,7 +54,7 @@ export function requireAvailable(services: ApiServices, route: Route | BackupSen
     if (otherBoard !== undefined && !isRouteAllowedOnOtherMachine(route)) {
       return respond(
         c,
-        problem(409, formatErrorForResponse(machineChangeError(otherBoard)), { reason: "other-board" }),
+        problem(409, formatErrorForResponse(movedOrClonedDiskError(otherBoard)), { reason: "other-board" }),
       );
     }
     return next();

@@ -46,7 +46,7 @@ export function ndjsonResponse<T>(
     if (hasMarks) yield markLine("heartbeat");
     let markedAtMs = clock.monotonicMs();
     for await (const { lines, after, isLast } of polls) {
-      if (context.wire.signal().aborted || !context.isStillAllowed()) return;
+      if (context.requestContext.signal().aborted || !context.isStillAllowed()) return;
       for (let at = 0; at < lines.length; at += LINES_PER_CHUNK) yield lines.slice(at, at + LINES_PER_CHUNK);
       if (hasMarks && (isLast === true || clock.monotonicMs() - markedAtMs >= HEARTBEAT_MS)) {
         markedAtMs = clock.monotonicMs();

@@ -35,7 +35,7 @@ async function watch(text?: string, prepare?: (state: NodeStateStore) => void): 
     return findNodeDocument({ host: fake, paths: services.paths, state });
   };
   const mode = await readApiMode(fake, await findOwn(), { isClaimed: isAwaitingClaimAfterReKey(state) });
-  const ended = watchOwnDocument({ services, state, mode, findOwn, say: () => {}, signal: stopping.signal });
+  const ended = watchOwnDocument({ services, state, mode, findOwn, emit: () => {}, signal: stopping.signal });
   return { api, ended, looks: () => looks, stop: () => stopping.abort() };
 }
 

@@ -21,7 +21,7 @@ interface OwnDocumentWatch {
   readonly state: NodeStateStore;
   readonly mode: ApiMode | undefined;
   readonly findOwn: ApiServices["config"]["findOwn"];
-  readonly say: (text: string) => void;
+  readonly emit: (text: string) => void;
   readonly signal: AbortSignal;
 }
 
@@ -35,10 +35,10 @@ export async function watchOwnDocument({
   state,
   mode,
   findOwn,
-  say,
+  emit,
   signal,
 }: OwnDocumentWatch): Promise<boolean> {
-  const { host, enrolment } = services;
+  const { host, enrollment } = services;
   let next = mode;
   const readDocument = createCurrentDocumentReader(state);
   /** The apply that disabled the API must have finished first. */
@@ -50,14 +50,14 @@ export async function watchOwnDocument({
   let lastText = await readLocalDocument(services);
   let isSettled = mode !== undefined && mode.problem === undefined;
   let floorAtMs = host.clock.monotonicMs();
-  let isClaimable = enrolment !== undefined;
+  let isClaimable = enrollment !== undefined;
   for (let waitedMs = 0; !signal.aborted;) {
     if (isClaimable) {
       if (next?.isEnabled === false) return true;
       if (next?.claim !== undefined) claimByDocument(state, next.claim, host.clock.nowMs());
-      if (next !== undefined) await enrolment?.setInsecure(next.isInsecure);
+      if (next !== undefined) await enrollment?.setInsecure(next.isInsecure);
       const problem = next?.problem === undefined ? "" : formatError(next.problem);
-      if (problem !== "" && problem !== lastProblem) say(problem);
+      if (problem !== "" && problem !== lastProblem) emit(problem);
       lastProblem = problem;
       next = undefined;
     }
@@ -66,7 +66,7 @@ export async function watchOwnDocument({
       // Only a synchronized time is recorded. A clock that is wrong by itself must not make every certificate look
       // expired.
       if (services.stateProblem === undefined && (await isClockSynced(host)))
-        raiseTimeFloor(state, host.clock.nowMs(), say);
+        raiseTimeFloor(state, host.clock.nowMs(), emit);
     }
     await host.clock.sleep(isClaimable || state.operations.running() !== undefined ? POLL_MS : IDLE_POLL_MS, signal);
     waitedMs += POLL_MS;
@@ -77,7 +77,7 @@ export async function watchOwnDocument({
     // Once the node is claimed, even by bootstrap, the claim code is removed from the consoles.
     const isMember = state.baseline.get() !== undefined && !isAwaitingClaimAfterReKey(state);
     if (isClaimable && (state.claim.get() !== undefined || isMember)) {
-      await enrolment?.close();
+      await enrollment?.close();
       isClaimable = false;
     }
     if (isClaimable && waitedMs >= DOCUMENT_RECHECK_MS && !signal.aborted) {
@@ -94,12 +94,12 @@ export async function watchOwnDocument({
 }
 
 /** If the disk is full, the time floor stays unchanged until the next hourly attempt. */
-function raiseTimeFloor({ meta }: NodeStateStore, toMs: number, say: OwnDocumentWatch["say"]): void {
+function raiseTimeFloor({ meta }: NodeStateStore, toMs: number, emit: OwnDocumentWatch["emit"]): void {
   try {
     meta.raiseTimeFloor(toMs);
   } catch (thrown) {
     if (!isSqliteError(thrown)) throw thrown;
-    say(`failed to record the current time (${thrown.code})`);
+    emit(`failed to record the current time (${thrown.code})`);
   }
 }
 

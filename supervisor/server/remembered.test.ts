@@ -154,7 +154,7 @@ test("status, health and config immediately show what another process has record
 test("invalidates the cached status when an operation ends, even if a full disk prevents recording it", async () => {
   const [ours] = twoConnections();
   const full = { ...ours, operations: { ...ours.operations, end: throwsSqliteError("SQLITE_FULL") } };
-  const state = createWriteBufferedState(full, { clock: { sleep: () => new Promise(() => {}) }, say: () => {} });
+  const state = createWriteBufferedState(full, { clock: { sleep: () => new Promise(() => {}) }, emit: () => {} });
   const { get } = await node(state);
   const id = begin(state);
   expect((await get("/v1/node")).json).toHaveProperty("operation");

@@ -22,7 +22,7 @@ export interface RouteContext<B = unknown> {
   readonly body: B;
   readonly requester: Requester;
   readonly role: OperatorRole;
-  readonly wire: RequestContext;
+  readonly requestContext: RequestContext;
   /** Sets the outcome that the audit log records on success, instead of `done`. It must not contain a secret. */
   readonly note: (outcome: string) => void;
   /** Checks whether the caller is still authorized. Long-lived streams call it. */
@@ -69,7 +69,7 @@ interface RouteOf<I extends OperationId, B = unknown> extends RouteDefinition<I>
 
 export type Route = { [I in OperationId]: RouteOf<I> }[OperationId];
 
-export interface BackupSenderContext extends Pick<RouteContext, "services" | "params" | "header" | "wire"> {
+export interface BackupSenderContext extends Pick<RouteContext, "services" | "params" | "header" | "requestContext"> {
   /** The sending node's name in `backupStore.senders`. */
   readonly sender: string;
 }

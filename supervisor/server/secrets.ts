@@ -55,7 +55,7 @@ export async function storeSecretsWithoutDocument(
   const stored = await storeSecrets(host, secrets);
   if (!stored.ok) return storeFailed(stored.error);
   if (state.baseline.get() !== undefined) return { ...answer, status: "reconciled" };
-  const started = await bootstrap.poke();
+  const started = await bootstrap.startUnlessRunning();
   if (started.ok) return { ...answer, status: "applied" };
   return problem(
     503,

@@ -34,7 +34,7 @@ import type { NodeStateStore } from "../../state/open.ts";
 import { createInMemoryState, openState, openStateWithoutBaseline } from "../../state/open.ts";
 import { finishInterruptedOperations, withOperationEndListener } from "../../state/runner.ts";
 import { removeStaleStagingFiles } from "../backup/staging-cleanup.ts";
-import { readMachineChange } from "../node/machine-change.ts";
+import { readDiskMoveMarker } from "../node/machine-change.ts";
 import { postponeInterruptedChangeRecovery, recoverInterruptedChanges } from "../operations/startup-recovery.ts";
 import { createBootstrapControl } from "../node/bootstrap-control.ts";
 import { createStatusCollectors } from "../status/collectors.ts";
@@ -99,7 +99,7 @@ export const serveCommand: Command = async (argv, io) => {
 
 async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const { paths } = options;
-  const say = (text: string): void => io.err(`corium serve: ${text}\n`);
+  const emit = (text: string): void => io.err(`corium serve: ${text}\n`);
   const notify = createSystemdNotify(io.env["NOTIFY_SOCKET"]);
   const boot = await tryReadBootFacts(realHost(), paths);
   const isKeptEtc = options.isNode && boot?.mode !== "live";
@@ -107,12 +107,12 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const host: Host = { ...real, exec: withGcAfterLargeOutput(real.exec) };
 
   const opened = openState(paths);
-  if (!opened.ok) say(formatError(opened.error));
+  if (!opened.ok) emit(formatError(opened.error));
   let wakeWatches: (() => void) | undefined;
   const incomplete = opened.ok ? undefined : openStateWithoutBaseline(paths);
   const steady = createWriteBufferedState(opened.ok ? opened.value : (incomplete ?? createInMemoryState()), {
     clock: host.clock,
-    say,
+    emit,
   });
   const state = withOperationEndListener(steady, () => wakeWatches?.());
   const stateProblem = opened.ok ? undefined : opened.error;
@@ -124,19 +124,19 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   if (options.isNode) {
     // The unit is ordered before bootstrap.
     const finished = await finishPendingSecretChange(host);
-    if (!finished.ok) say(formatError(finished.error));
-    for (const failure of await removeStaleStagingFiles({ host, state })) say(formatError(failure));
+    if (!finished.ok) emit(formatError(finished.error));
+    for (const failure of await removeStaleStagingFiles({ host, state })) emit(formatError(failure));
     await removeOrphanedRestoreUploads(host, paths);
   }
   const shutdown = new AbortController();
   const stopSignal = AbortSignal.any([io.signal, shutdown.signal]);
   const adopted = new AbortController();
   let recovering: Promise<void> | undefined;
-  const otherBoard = await readMachineChange(host, paths);
+  const otherBoard = await readDiskMoveMarker(host, paths);
   if (otherBoard !== undefined) await postponeInterruptedChangeRecovery(gate);
   else if (stateProblem === undefined) {
     // The unit starts before k0s, so files that an apply left half written are rolled back before anything reads them.
-    recovering = (await recoverInterruptedChanges({ ...gate, boot, say }, stopSignal)).waiting;
+    recovering = (await recoverInterruptedChanges({ ...gate, boot, emit }, stopSignal)).waiting;
     // When the daemon does not run on a node, these files belong to the host.
     if (options.isNode && boot?.mode === "disk" && recovering === undefined) {
       await rerenderIfNeeded(gate);
@@ -161,7 +161,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     undefined,
   );
   if (mode?.isEnabled === false) {
-    say("the document disables the API; exiting");
+    emit("the document disables the API; exiting");
     // Nothing else would release k0s after the recovery.
     if (recovering !== undefined) await feedWatchdogUntil(recovering, notify);
     state.close();
@@ -171,12 +171,12 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const { hostname } = await readMachineInfo(host);
   const identity = await loadOrCreateServerIdentity(host, paths, hostname === "" ? "corium" : hostname);
   if (!identity.ok) {
-    say(formatError(identity.error));
+    emit(formatError(identity.error));
     return 1;
   }
-  const enrolment = await openEnrollmentIfClaimable(host, paths, state, stateProblem, identity.value.fingerprint);
-  if (enrolment !== undefined && "code" in enrolment) {
-    say(formatError(enrolment));
+  const enrollment = await openEnrollmentIfClaimable(host, paths, state, stateProblem, identity.value.fingerprint);
+  if (enrollment !== undefined && "code" in enrollment) {
+    emit(formatError(enrollment));
     return 1;
   }
 
@@ -186,14 +186,14 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const identities = createDiskIdentityReader(host);
   const watches = createDaemonWatches({
     ...gate,
-    say,
+    emit,
     inventory: inventoryOf,
     identities,
     ...(boot?.isMirrored === true ? { mirrored: boot.installation ?? "" } : {}),
     config: {
       watchPaths: (watched, wake) =>
         watchPaths(watched, () => {
-          status.outdate();
+          status.invalidate();
           wake();
         }),
       read: (): Promise<ConfigStatus> => status.config(),
@@ -214,7 +214,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     lost: watches.membership.lost,
     addons: watches.addons.addons,
     etcd: watches.etcd.health,
-    troubles: watches.troubles,
+    healthProblems: watches.healthProblems,
     collectors: createStatusCollectors(host, state, {
       hardware: createHardwareReader(host.clock),
       volumes,
@@ -227,7 +227,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     ...(stateProblem === undefined ? {} : { stateProblem }),
   });
   wakeWatches = () => {
-    status.outdate();
+    status.invalidate();
     watches.wake();
   };
   const redacted = createLastValueCache<string>();
@@ -238,7 +238,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     state,
     bootstrap,
     ...(stateProblem === undefined ? {} : { stateProblem }),
-    ...(enrolment === undefined ? {} : { enrolment }),
+    ...(enrollment === undefined ? {} : { enrollment }),
     config: {
       parse: (text, nowMs = host.clock.nowMs()) => parse(text, nowMs),
       findOwn,
@@ -273,7 +273,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     disks: watches.arrays.disks,
     ...(isKeptEtc ? { diskAdditions: watches.arrays.additions } : {}),
     arrayStarts: watches.arrays.starts,
-    halfMembers: watches.halfMembers,
+    unfinishedJoins: watches.unfinishedJoins,
     ...(isKeptEtc && stateProblem === undefined && otherBoard === undefined ? { standDown: watches.standDown } : {}),
     ...(isAdoptable ? { adopt: adoptThenRestart(gate, () => adopted.abort()) } : {}),
     ...(boot?.mode === "live"
@@ -282,7 +282,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
           reset: createResetService({ host, paths, state, version, readInventory: inventoryOf }),
           restore: {
             ...gate,
-            say,
+            emit,
             readInventory: inventoryOf,
             freeBytes: (path) => host.large.freeBytes(path),
             upload: createRestoreUploadReceiver(host),
@@ -292,7 +292,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const handle = createApi(services).fetch;
   const created = await host.files.mkdir(paths.runDir, { mode: 0o755 });
   if (!created.ok) {
-    say(formatError(created.error));
+    emit(formatError(created.error));
     return 1;
   }
   const listeners = await startListeners(
@@ -300,14 +300,14 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     {
       certificate: identity.value.certificate,
       privateKey: identity.value.privateKey,
-      door: createAuthenticator(state, host.clock, () => pendingOperatorCaOf(state)),
+      authenticate: createAuthenticator(state, host.clock, () => pendingOperatorCaOf(state)),
       handle,
       connections,
     },
     { wasReKeyed: isAwaitingClaimAfterReKey(state) },
   );
   if (!listeners.ok) {
-    say(formatError(listeners.error));
+    emit(formatError(listeners.error));
     return 1;
   }
   const { remote, local } = listeners.value;
@@ -315,10 +315,10 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   // Loading the library now spares the first caller the wait.
   setTimeout(loadX509, 0);
   if (stateProblem === undefined) {
-    warnAboutMissingRecoveryKeys(host, state, volumes).catch((thrown: unknown) => say(String(thrown)));
+    warnAboutMissingRecoveryKeys(host, state, volumes).catch((thrown: unknown) => emit(String(thrown)));
   }
   // Callers that passed port 0 read the port from this line.
-  say(`listening on port ${remote.port}, fingerprint ${identity.value.fingerprint}`);
+  emit(`listening on port ${remote.port}, fingerprint ${identity.value.fingerprint}`);
 
   const watchdog = setInterval(() => {
     // The watchdog is fed even when the database is lost. A restart would not repair it and would take the API down.
@@ -331,11 +331,11 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   };
   const watching = watches.watch(conditions, stopSignal);
   if (conditions.isNode && conditions.hasState && boot !== undefined) {
-    const others = { host, state, boot, inventory: inventoryOf, say, signal: shutdown.signal };
-    warnAboutOtherInstallations(others).catch((thrown: unknown) => say(String(thrown)));
+    const others = { host, state, boot, inventory: inventoryOf, emit, signal: shutdown.signal };
+    warnAboutOtherInstallations(others).catch((thrown: unknown) => emit(String(thrown)));
   }
   const signal = AbortSignal.any([io.signal, adopted.signal]);
-  const isDisabled = await watchOwnDocument({ services, state, mode, findOwn, say, signal });
+  const isDisabled = await watchOwnDocument({ services, state, mode, findOwn, emit, signal });
   clearInterval(watchdog);
   notify("STOPPING=1");
   shutdown.abort();
@@ -379,11 +379,11 @@ async function openEnrollmentIfClaimable(
     state.claim.get() === undefined &&
     (state.baseline.get() === undefined || isAwaitingClaimAfterReKey(state));
   if (!isClaimable) {
-    await host.files.remove(paths.enrolment);
+    await host.files.remove(paths.enrollment);
     return undefined;
   }
-  const enrolment = await openEnrollment(host, paths.enrolment, serverFingerprint);
-  return enrolment.ok ? enrolment.value : enrolment.error;
+  const enrollment = await openEnrollment(host, paths.enrollment, serverFingerprint);
+  return enrollment.ok ? enrollment.value : enrollment.error;
 }
 
 /**

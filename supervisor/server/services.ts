@@ -14,7 +14,7 @@ import type { NodeStateStore } from "../../state/open.ts";
 import type { BackupPorts } from "../backup/model.ts";
 import type { Installer } from "../first-boot/installer.ts";
 import type { RaidArrayService } from "../watches/array-service.ts";
-import type { MachineChange } from "../node/machine-change-hold.ts";
+import type { DiskMoveBetweenMachines } from "../node/machine-change-hold.ts";
 import type { UnfinishedJoinWatcher } from "../watches/unfinished-join-watch.ts";
 import type { FenceWatcher } from "../restore/fence-watch.ts";
 import type { ResetService } from "../operations/reset-service.ts";
@@ -36,9 +36,9 @@ export interface ApiServices {
    * Set when the system disk is in another machine and may be a clone. Changes that could reach the cluster are then
    * refused.
    */
-  readonly otherBoard?: MachineChange | undefined;
+  readonly otherBoard?: DiskMoveBetweenMachines | undefined;
   /** Present while the node is unclaimed and can be claimed. */
-  readonly enrolment?: Enrollment;
+  readonly enrollment?: Enrollment;
   readonly config: ConfigService;
   readonly bootstrap: BootstrapControl;
   readonly status: StatusService;
@@ -60,7 +60,7 @@ export interface ApiServices {
   /** Present only on a node. Elsewhere the units and directories belong to the host. */
   readonly backups?: BackupPorts;
   /** Removes the etcd members that were left by interrupted joins of other controllers. */
-  readonly halfMembers: Pick<UnfinishedJoinWatcher, "free">;
+  readonly unfinishedJoins: Pick<UnfinishedJoinWatcher, "free">;
   /** Present only on a node in service that has lost its baseline, the record of what it runs. */
   readonly adopt?: (request: AdoptRequest) => Promise<AdoptOutcome>;
   /** Absent on the live system, which stores nothing. */
@@ -97,17 +97,17 @@ export interface BootstrapControl {
   /** Like `state`, but gives a bootstrap that has just started time to report whether it is waiting. */
   settled(): Promise<"idle" | "waiting" | "running" | "failed" | "done">;
   /** Starts bootstrap again unless it is running, after a claim, a new document or a retry. */
-  poke(): Promise<Result<void, AppError>>;
+  startUnlessRunning(): Promise<Result<void, AppError>>;
 }
 
 export interface StatusService {
   /** With `isJudged`, inspects the machine and includes the verdict over all checks. */
   health(isJudged?: boolean): Promise<HealthAnswer>;
   node(maxAgeMs?: number): Promise<NodeAnswer>;
-  /** Returns a cached status that is at most a second old, and newer than the last database write or `outdate` call. */
+  /** Returns a cached status that is at most a second old, and newer than the last database write or `invalidate` call. */
   recent(): Promise<NodeAnswer>;
   /** Drops the cached status, because something may have changed. */
-  outdate(): void;
+  invalidate(): void;
   disks(): Promise<Result<readonly DiskAnswer[], AppError>>;
   config(): Promise<ConfigStatusAnswer>;
 }
@@ -122,7 +122,7 @@ export interface ApplyService {
   /** Confirms or rolls back an apply that awaits confirmation. */
   resume(
     operation: string,
-    told: { readonly word: ApplyDecision; readonly teller: ApplyDecisionSender },
+    told: { readonly word: ApplyDecision; readonly decidedBy: ApplyDecisionSender },
   ): Promise<ApplyOutcome>;
 }
 

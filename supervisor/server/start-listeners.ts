@@ -24,7 +24,7 @@ export async function startListeners(
     const handle = withAddressFilter(tls.handle, {
       ...reach,
       ownAddresses: listOwnAddresses,
-      readNow: readSmallFileSync,
+      readFileNow: readSmallFileSync,
     });
     remote = await listenOnTls({ ...tls, handle, port, ...(address === undefined ? {} : { address }) });
     return ok({

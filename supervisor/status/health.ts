@@ -1,7 +1,11 @@
 /** Derives a health check for each part of the node, and an overall verdict, from facts that are already collected. */
 import type { NodeAnswer } from "../../api/wire.ts";
 import { formatArrayStartHint } from "../../raid/start.ts";
-import { formatMachineChangeHold, type MachineChange, MACHINE_CHANGE_HINT } from "../node/machine-change-hold.ts";
+import {
+  formatMovedDiskBlockReason,
+  type DiskMoveBetweenMachines,
+  MOVED_OR_CLONED_DISK_HINT,
+} from "../node/machine-change-hold.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { formatMemberCount } from "../../raid/report.ts";
 import { ETCD_QUORUM_CHECK_NAME } from "./etcd-health.ts";
@@ -11,7 +15,7 @@ type Check = NodeAnswer["health"]["checks"][number];
 
 export interface NodeHealthInputs {
   readonly problems: readonly string[];
-  readonly otherBoard?: MachineChange | undefined;
+  readonly otherBoard?: DiskMoveBetweenMachines | undefined;
   readonly isInService: boolean;
   readonly bootstrap: BootstrapStatus["state"];
   readonly kubernetes: NodeAnswer["kubernetes"];
@@ -30,7 +34,7 @@ export interface NodeHealthInputs {
   /** One message for each expired certificate. */
   readonly ended: readonly string[];
   /** Problems reported by the cluster watches. */
-  readonly troubles: readonly HealthProblem[];
+  readonly healthProblems: readonly HealthProblem[];
 }
 
 /** An array in one of these states is healthy or doing routine maintenance. */
@@ -49,7 +53,7 @@ export function evaluateHealthChecks(inputs: NodeHealthInputs): readonly Check[]
     checks.push({
       name: "board",
       ok: false,
-      message: `${formatMachineChangeHold(inputs.otherBoard)}; ${MACHINE_CHANGE_HINT}`,
+      message: `${formatMovedDiskBlockReason(inputs.otherBoard)}; ${MOVED_OR_CLONED_DISK_HINT}`,
     });
   }
   // The hints for a node in service would mislead while it is held back: a clone must not be given the original's
@@ -111,7 +115,7 @@ export function evaluateHealthChecks(inputs: NodeHealthInputs): readonly Check[]
   }
   if (inputs.lost !== undefined) checks.push({ name: "cluster", ok: false, message: inputs.lost });
   if (inputs.ended.length > 0) checks.push({ name: "certificates", ok: false, message: inputs.ended.join("; ") });
-  for (const { name, message } of inputs.troubles) checks.push({ name, ok: false, message });
+  for (const { name, message } of inputs.healthProblems) checks.push({ name, ok: false, message });
   for (const { name, state } of inputs.volumes) {
     const isOpen = state === "open";
     const message =

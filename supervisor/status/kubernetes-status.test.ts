@@ -28,7 +28,7 @@ function failedChecks(kubernetes: K0sStanding | undefined): readonly (string | u
     ha: undefined,
     addons: [],
     lost: undefined,
-    troubles: [],
+    healthProblems: [],
   } as const;
   return evaluateHealthChecks({ ...nothing, ...rest, kubernetes })
     .filter(({ ok }) => !ok)

@@ -339,13 +339,13 @@ describe("bootstrap control", () => {
 
   test("restarts bootstrap unless it is running", async () => {
     const active = control({ units: { "corium-bootstrap.service": { activeState: "active" } } });
-    await active.control.poke();
+    await active.control.startUnlessRunning();
     expect(active.host.calls.filter((call) => /stop|start /.test(call))).toEqual([
       "systemd.stop corium-bootstrap.service",
       "systemd.start corium-bootstrap.service",
     ]);
     const running = control({ units: activating });
-    await running.control.poke();
+    await running.control.startUnlessRunning();
     expect(running.host.calls.filter((call) => /stop|start /.test(call))).toEqual([]);
   });
 
@@ -361,13 +361,13 @@ describe("bootstrap control", () => {
     };
     const failed = createBootstrapControl({ ...host, systemd: { ...host.systemd, start } }, statusTestPaths);
     expect(await failed.state()).toBe("failed");
-    await failed.poke();
+    await failed.startUnlessRunning();
     expect(await failed.state()).toBe("running");
   });
 
   test.each(["idle", "failed"])("restarts a bootstrap that ended %s just as the document arrived", async (end) => {
     const { host, control: late } = control({ units: activating, files: statusFile(end) });
-    await late.poke();
+    await late.startUnlessRunning();
     expect(host.calls.filter((call) => call.startsWith("systemd.start"))).toEqual([]);
     const unit = host.unitTable.get("corium-bootstrap.service");
     if (unit !== undefined) unit.activeState = "active";

@@ -34,7 +34,7 @@ test("reports the overlay against the pending document while an apply awaits con
     await status.node();
     await confirmOrCancelApply(dependencies, outcome.answer.operation ?? "", {
       word,
-      teller: { connection: 1, isOfNewCa: false },
+      decidedBy: { connection: 1, isOfNewCa: false },
     });
     await status.node();
   }

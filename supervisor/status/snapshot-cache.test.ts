@@ -23,7 +23,7 @@ test("twenty concurrent callers share one snapshot, and none is taken without a 
   await end();
   expect(new Set(await Promise.all(requests))).toEqual(new Set([1]));
   world.atMs += 60_000;
-  shared.outdate();
+  shared.invalidate();
   await end();
   expect(looks).toHaveLength(1);
 });
@@ -42,7 +42,7 @@ test("counts a snapshot's age from its start, however long it took", async () =>
 test.each(["recorded", "told"])("takes a new snapshot if a change is %s while one is in progress", async (how) => {
   const { world, looks, shared, end } = createFixture();
   const before = shared.recent();
-  if (how === "told") shared.outdate();
+  if (how === "told") shared.invalidate();
   else world.revision += 1;
   const after = [shared.recent(), shared.recent()];
   expect(looks).toHaveLength(1);
@@ -55,7 +55,7 @@ test("gives a console a new snapshot after an invalidation", async () => {
   const { shared, ask } = createFixture();
   const screen = () => shared.within(3_000);
   expect([await ask(screen), await ask(screen)]).toEqual([1, 1]);
-  shared.outdate();
+  shared.invalidate();
   expect(await ask(screen)).toBe(2);
 });
 

@@ -20,7 +20,7 @@ export interface SnapshotCache<T> {
    */
   readonly within: (maxAgeMs: number) => Promise<T>;
   /** Invalidates the current snapshot after a change that it may not include. */
-  readonly outdate: () => void;
+  readonly invalidate: () => void;
 }
 
 interface Snapshot<T> {
@@ -74,7 +74,7 @@ export function createSnapshotCache<T>(
           clock.monotonicMs() - snapshot.beganMs < RECENT_SNAPSHOT_MAX_AGE_MS && snapshot.revision === revision(),
       ),
     within: (maxAgeMs) => reuseIf(({ endedMs }) => endedMs === undefined || clock.monotonicMs() - endedMs < maxAgeMs),
-    outdate() {
+    invalidate() {
       if (latest !== undefined) latest.isOutdated = true;
     },
   };

@@ -10,7 +10,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { Document } from "../../config/document.ts";
 import type { Baseline, Operation } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import type { MachineChange } from "../node/machine-change-hold.ts";
+import type { DiskMoveBetweenMachines } from "../node/machine-change-hold.ts";
 import type { BootstrapControl } from "../node/bootstrap-control.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { toCertificateStatus, readCertificateExpiries, formatCertificateExpiries } from "../node/certificates.ts";
@@ -64,7 +64,7 @@ export interface NodeStatusDependencies {
   readonly state: NodeStateStore;
   readonly stateProblem?: AppError;
   readonly boot?: BootFacts;
-  readonly otherBoard?: MachineChange | undefined;
+  readonly otherBoard?: DiskMoveBetweenMachines | undefined;
   readonly version: string;
   readonly bootstrap: BootstrapControl;
   readonly collectors: StatusCollectors;
@@ -76,7 +76,7 @@ export interface NodeStatusDependencies {
   /** Returns the etcd members from the etcd watch. */
   readonly etcd?: () => NodeAnswer["etcd"];
   /** Returns the other cluster problems that watches have detected. */
-  readonly troubles?: () => readonly HealthProblem[];
+  readonly healthProblems?: () => readonly HealthProblem[];
 }
 
 export interface NodeStatusService {
@@ -86,10 +86,10 @@ export interface NodeStatusService {
   node(maxAgeMs?: number): Promise<NodeAnswer>;
   /**
    * Returns a status that is at most a second old, and newer than the last database write and the last call of
-   * `outdate`.
+   * `invalidate`.
    */
   readonly recent: () => Promise<NodeAnswer>;
-  readonly outdate: () => void;
+  readonly invalidate: () => void;
   config(): Promise<ConfigStatus>;
 }
 
@@ -200,8 +200,8 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       ha,
       addons,
       lost: formatMembershipLoss(input.lost?.() ?? {}),
-      troubles: [
-        ...(input.troubles?.() ?? []),
+      healthProblems: [
+        ...(input.healthProblems?.() ?? []),
         ...findFailingDisks(care?.disks ?? []),
         ...(backup?.problem === undefined ? [] : [{ name: "backup", message: backup.problem }]),
         ...detectClockSetBack(nowMs, state.meta.timeFloorMs()),
@@ -301,7 +301,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     },
     node,
     recent: snapshots.recent,
-    outdate: snapshots.outdate,
+    invalidate: snapshots.invalidate,
   };
 }
 

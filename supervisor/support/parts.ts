@@ -58,7 +58,7 @@ const partsFromTable = <T>(
 ): SupportArchivePart[] => Object.entries(table).map(([name, row]) => part(name, row));
 
 /** Returns the support archive parts that need no database: kernel files, journals and tool output. */
-export function machineSupportParts(
+export function machineSupportArchiveParts(
   { host, paths }: SupportArchiveDependencies,
   isController: boolean,
 ): readonly SupportArchivePart[] {
@@ -81,7 +81,7 @@ export function machineSupportParts(
   ];
 }
 
-export function databaseSupportParts({
+export function databaseSupportArchiveParts({
   host,
   state,
   paths,
@@ -106,7 +106,10 @@ const isPrivate = (path: string): boolean =>
  * Returns the rendered files as they are on the node, including manual changes. Keys, the join token and manifests are
  * never included.
  */
-export function renderedFileSupportParts({ host, state }: SupportArchiveDependencies): readonly SupportArchivePart[] {
+export function renderedFileSupportArchiveParts({
+  host,
+  state,
+}: SupportArchiveDependencies): readonly SupportArchivePart[] {
   const baseline = state.baseline.get();
   if (baseline === undefined) return [];
   const read = async (path: string): Promise<SupportPartContent> => {

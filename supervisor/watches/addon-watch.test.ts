@@ -26,7 +26,7 @@ async function createWatchedNode(charts: readonly ChartConfig[]) {
     state,
     isController: () => true,
     memoryPath: "/run/corium/addons.json",
-    say: (line) => {
+    emit: (line) => {
       throw new Error(line);
     },
   });
@@ -96,7 +96,7 @@ describe("the state of add-ons", () => {
       state: node.state,
       isController: () => true,
       memoryPath: "/run/corium/addons.json",
-      say: () => undefined,
+      emit: () => undefined,
     });
     const stop = new AbortController();
     const watching = again.watch(stop.signal);

@@ -8,14 +8,14 @@ import { type ChartState, isChartDeletionStuck } from "../../k0s/charts/parse.ts
 import { isBlockedByHelmOperation } from "../../k0s/charts/pending.ts";
 import { type AddonReport, buildAddonReports } from "../../k0s/charts/report.ts";
 import {
-  createWatchMemory,
+  createWatcherStateStore,
   emitWatchEvents,
   type Watcher,
   createWatcher,
-  type WatchPorts,
+  type WatcherDependencies,
 } from "../node/watch-loop.ts";
 
-export interface AddonWatchDependencies extends WatchPorts<"operations"> {
+export interface AddonWatchDependencies extends WatcherDependencies<"operations"> {
   /** Returns true if the node is in service and has a control plane to query. */
   readonly isController: () => boolean;
 }
@@ -40,10 +40,10 @@ function withoutProblem(report: AddonReport): AddonReport {
 }
 
 export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher {
-  const { host, state, isController, say } = watch;
+  const { host, state, isController, emit } = watch;
   let reports: readonly AddonReport[] | undefined;
   /** Holds the names of the add-ons whose problem has been reported. */
-  const memory = createWatchMemory<readonly string[]>(watch, []);
+  const memory = createWatcherStateStore<readonly string[]>(watch, []);
   /**
    * The add-ons that failed at the last poll. One failure is not reported, because a retry may succeed a second later.
    */
@@ -95,10 +95,10 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
           "info",
           `unblocked the removal of add-on ${name}, which was stuck in k0s because the add-on was never installed`,
         );
-      else say(gone.error.message);
+      else emit(gone.error.message);
     } else if (isBlockedByHelmOperation(chart)) {
       const freed = await clearAbandonedHelmOperation(host, name, chart);
-      if (!freed.ok) say(freed.error.message);
+      if (!freed.ok) emit(freed.error.message);
       else if (freed.value) emitEvent("info", `the upgrade of add-on ${name} was interrupted and is being retried`);
     }
   };

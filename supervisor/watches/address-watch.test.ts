@@ -23,7 +23,7 @@ async function runTimeline(plan: readonly (readonly [seconds: number, ...address
     recorded: () => recorded,
     isChanging: () => false,
     memoryPath: "/run/corium/addresses.json",
-    say: () => {},
+    emit: () => {},
   };
   await createAddressWatcher(watch).watch(ending.signal);
   return { said: state.events.last().map(({ kind, message }) => `${kind}: ${message}`), calls: host.calls };

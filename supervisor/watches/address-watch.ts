@@ -5,14 +5,14 @@
 import { isAddressAssignedHere } from "../../k0s/vip/probe.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import {
-  createWatchMemory,
+  createWatcherStateStore,
   emitWatchEvents,
   type Watcher,
   createWatcher,
-  type WatchPorts,
+  type WatcherDependencies,
 } from "../node/watch-loop.ts";
 
-export interface AddressWatchDependencies extends WatchPorts {
+export interface AddressWatchDependencies extends WatcherDependencies {
   /** Returns the recorded addresses. There are none before the node is in service. */
   readonly recorded: () => RecordedAddresses;
   /** Returns true during an apply. The apply may move the node, so the recorded addresses may be out of date. */
@@ -24,7 +24,7 @@ const POLL_MS = 15_000;
 const BOOT_GRACE_MS = 60_000;
 
 export function createAddressWatcher(watch: AddressWatchDependencies): Watcher {
-  const memory = createWatchMemory<readonly string[]>(watch, []);
+  const memory = createWatcherStateStore<readonly string[]>(watch, []);
   let before: readonly string[] = [];
   async function poll(): Promise<void> {
     if (watch.isChanging()) return;

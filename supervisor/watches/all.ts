@@ -43,8 +43,8 @@ type DaemonDependencies = CniHandoverWatchDependencies &
 const CONFIG_POLL_MS = 300_000;
 
 export function createDaemonWatches(daemon: DaemonDependencies) {
-  const { host, state, paths, say, mirrored } = daemon;
-  const ports = (file: string) => ({ host, state, say, memoryPath: `${paths.runDir}/${file}` });
+  const { host, state, paths, emit, mirrored } = daemon;
+  const ports = (file: string) => ({ host, state, emit, memoryPath: `${paths.runDir}/${file}` });
   const readKnown = createCurrentDocumentReader(state);
   const document = () => readKnown()?.document;
   /** Returns undefined until the node is in service, because there is no cluster to watch before that. */
@@ -77,37 +77,38 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       recorded: () => state.baseline.get()?.addresses ?? {},
       isChanging: () => state.operations.running()?.kind === "apply",
     }),
-    move: createEtcdPeerAddressWatcher({ host, state, say }),
+    move: createEtcdPeerAddressWatcher({ host, state, emit }),
     certificates: createCertificateWatcher({
       host,
       state,
-      say,
+      emit,
       read: () => readCertificateExpiries(host, paths, state),
     }),
     handover: createCniHandoverWatcher(daemon),
-    imageOrder: createImageBundleOrderWatcher({ host, say }),
+    imageOrder: createImageBundleOrderWatcher({ host, emit }),
     membership: createMembershipWatcher({ ...ports("membership.json"), node }),
     addons: createAddonWatcher({ ...ports("addons.json"), isController }),
-    halfMembers: createUnfinishedJoinWatcher({ ...ports("half-members.json"), isAsked: mayHavePeers }),
+    unfinishedJoins: createUnfinishedJoinWatcher({ ...ports("half-members.json"), isAsked: mayHavePeers }),
     etcd: createEtcdWatcher({ ...ports("etcd.json"), hasEtcd: mayHavePeers }),
     former: createStaleControllerWatcher({ ...ports("former.json"), paths }),
-    peers: createControllerAddressWatcher({ host, paths, say, document: inServiceDocument }),
-    standDown: createFenceWatcher({ host, paths, state, say, document: inServiceDocument }),
+    peers: createControllerAddressWatcher({ host, paths, emit, document: inServiceDocument }),
+    standDown: createFenceWatcher({ host, paths, state, emit, document: inServiceDocument }),
     turns: createUpgradeRequestWatcher({
       host,
-      say,
+      emit,
       mayHaveWorkers: () => isController() && inServiceDocument()?.role !== "single",
     }),
     balancer: createMissingBalancerWatcher({ ...ports("balancer.json"), node }),
     balancerReach,
-    restore: createRestoredWorkloadWatcher({ host, state, say, node, isBalancerDown: balancerReach.isDown }),
+    restore: createRestoredWorkloadWatcher({ host, state, emit, node, isBalancerDown: balancerReach.isDown }),
     manifests: createManifestWatcher({ ...ports("manifests.json"), stateDir: paths.stateDir, stacks }),
   };
 
   return {
     ...ownMachineWatches,
     arrays,
-    troubles: () => Object.values(ownMachineWatches).flatMap((each) => ("troubles" in each ? each.troubles() : [])),
+    healthProblems: () =>
+      Object.values(ownMachineWatches).flatMap((each) => ("healthProblems" in each ? each.healthProblems() : [])),
     /** Wakes the watches that an operation may have affected. Call it when an operation ends. */
     wake: (): void =>
       [config, ownMachineWatches.addons, ownMachineWatches.etcd, ownMachineWatches.restore].forEach((each) =>
@@ -130,7 +131,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
 
 function startMirrorWatch(daemon: DaemonDependencies, installation: string, signal: AbortSignal): void {
   void createSystemMirrorWatcher({
-    say: daemon.say,
+    emit: daemon.emit,
     host: daemon.host,
     installation,
     tell: (severity, message) =>

@@ -38,7 +38,7 @@ export interface RaidArrayService {
 export function createRaidArrayService(
   dependencies: DiskReplacePorts & DiskAddPorts & ArrayWatchDependencies,
 ): RaidArrayService {
-  const { host, say } = dependencies;
+  const { host, emit } = dependencies;
   return {
     disks: {
       plan: (request) => inspectAndPlanDiskReplacement(dependencies, request),
@@ -51,11 +51,11 @@ export function createRaidArrayService(
     starts: createArrayStartService(dependencies),
     async watch(signal) {
       void resumeDiskReplacement(dependencies, signal).catch((thrown: unknown) =>
-        say(`disk replacement: ${String(thrown)}`),
+        emit(`disk replacement: ${String(thrown)}`),
       );
-      void resumeDiskAddition(dependencies, signal).catch((thrown: unknown) => say(`disk add: ${String(thrown)}`));
+      void resumeDiskAddition(dependencies, signal).catch((thrown: unknown) => emit(`disk add: ${String(thrown)}`));
       const restored = await disableDirtyDegradedStart(host);
-      if (!restored.ok) say(restored.error.message);
+      if (!restored.ok) emit(restored.error.message);
       await createArrayWatcher(dependencies).watch(signal);
     },
   };

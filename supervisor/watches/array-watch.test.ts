@@ -6,7 +6,7 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { readArrayChangeFingerprint } from "../../raid/maintain.ts";
 import type { ArrayWatchState } from "../../raid/watch.ts";
 import { createArrayWatcher, inspectAndRepairArrays } from "./array-watch.ts";
-import { createWatchMemory } from "../node/watch-loop.ts";
+import { createWatcherStateStore } from "../node/watch-loop.ts";
 
 const uuid = "557c5b94:881be2de:bc5f369b:49d8761f";
 const owned: OwnedStorage = {
@@ -82,9 +82,9 @@ function createWatchedNode() {
     state,
     memoryPath: "/run/corium/arrays.json",
     identities: async () => new Map([...kernel.disks].map(([name, serial]) => [name, { serial, sizeBytes: 1 }])),
-    say: () => {},
+    emit: () => {},
   };
-  const memory = createWatchMemory<ArrayWatchState | undefined>(watch, undefined);
+  const memory = createWatcherStateStore<ArrayWatchState | undefined>(watch, undefined);
   const see = async (change: () => void = () => {}): Promise<readonly string[]> => {
     change();
     show();

@@ -14,16 +14,16 @@ import { addManualStartInfo } from "../node/array-stopped.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
 import { listActiveOwnedStorage } from "../node/storage-in-use.ts";
 import {
-  type WatchMemory,
-  createWatchMemory,
+  type WatcherStateStore,
+  createWatcherStateStore,
   emitWatchEvents,
   type Watcher,
   createWatcher,
-  type WatchPorts,
+  type WatcherDependencies,
 } from "../node/watch-loop.ts";
-import { hasRaidAssemblyFinished, toWantedArray } from "../node/array-stopped.ts";
+import { hasRaidAssemblyFinished, toExpectedArray } from "../node/array-stopped.ts";
 
-export interface ArrayWatchDependencies extends WatchPorts<"owned" | "meta" | "operations" | "replacements"> {
+export interface ArrayWatchDependencies extends WatcherDependencies<"owned" | "meta" | "operations" | "replacements"> {
   readonly identities: DiskIdentityReader;
 }
 
@@ -32,7 +32,7 @@ const FULL_INSPECTION_INTERVAL_MS = 60_000;
 
 export function createArrayWatcher(watch: ArrayWatchDependencies): Watcher {
   const { host } = watch;
-  const memory = createWatchMemory<ArrayWatchState | undefined>(watch, undefined);
+  const memory = createWatcherStateStore<ArrayWatchState | undefined>(watch, undefined);
   let seen: string | undefined;
   let inspectedAtMs = 0;
   async function inspectIfChanged(): Promise<void> {
@@ -60,13 +60,13 @@ export function createArrayWatcher(watch: ArrayWatchDependencies): Watcher {
 export async function inspectAndRepairArrays(
   watch: ArrayWatchDependencies,
   arrays: readonly OwnedStorage[],
-  memory: WatchMemory<ArrayWatchState | undefined>,
+  memory: WatcherStateStore<ArrayWatchState | undefined>,
 ): Promise<void> {
   const { host, state } = watch;
   const isFirst = memory.value === undefined;
   const leaving = state.replacements.open()?.old;
   const wanted = arrays
-    .map(toWantedArray)
+    .map(toExpectedArray)
     .map((array) => (leaving === undefined ? array : withoutDisk(array, leaving)));
   const identities = await watch.identities();
   const found = await inspectArrays(host, wanted, identities);
@@ -90,7 +90,7 @@ export async function inspectAndRepairArrays(
 async function runAction(watch: ArrayWatchDependencies, action: ArrayAction): Promise<void> {
   const result = await executeArrayAction(watch.host, action);
   if (result.ok) return;
-  watch.say(formatError(result.error));
+  watch.emit(formatError(result.error));
   if (action.kind !== "re-add") return;
   emitWatchEvents(watch, {
     kind: "array-member-refused",

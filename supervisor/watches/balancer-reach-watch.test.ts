@@ -39,7 +39,7 @@ function worker() {
     state,
     node: () => ({ unit: "k0sworker" }),
     memoryPath: "/run/corium/b.json",
-    say: () => {},
+    emit: () => {},
   });
   const after = async (seconds: number): Promise<void> => {
     await host.clock.sleep(seconds * 1000);
@@ -54,9 +54,9 @@ test("reports a balancer that reaches no controller for a minute, once, and its 
   await after(0);
   cluster.answering = [];
   for (const seconds of [0, 50]) await after(seconds);
-  expect([watch.troubles(), events()]).toEqual([[], []]);
+  expect([watch.healthProblems(), events()]).toEqual([[], []]);
   for (const seconds of [10, 10]) await after(seconds);
-  expect(watch.troubles()).toEqual([
+  expect(watch.healthProblems()).toEqual([
     {
       name: "load balancer",
       message: expect.stringContaining("cannot reach any controller at 10.77.0.22:6443, 10.77.0.23:6443"),
@@ -64,7 +64,7 @@ test("reports a balancer that reaches no controller for a minute, once, and its 
   ]);
   cluster.answering = [BALANCER];
   await after(5);
-  expect([watch.troubles(), events(), restarts()]).toEqual([[], ["error", "info"], 0]);
+  expect([watch.healthProblems(), events(), restarts()]).toEqual([[], ["error", "info"], 0]);
 });
 
 test("restarts k0s once, when the cluster publishes a new controller that responds", async () => {

@@ -9,20 +9,20 @@ import { k0sServiceName } from "../../k0s/service/control.ts";
 import { isEndpointResponding } from "../../provision/first-boot/probe-network.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
-  createWatchMemory,
+  createWatcherStateStore,
   emitWatchEvents,
   type Watcher,
   createWatcher,
-  type WatchPorts,
+  type WatcherDependencies,
 } from "../node/watch-loop.ts";
 
-export interface BalancerReachabilityDependencies extends WatchPorts<"baseline" | "operations"> {
+export interface BalancerReachabilityDependencies extends WatcherDependencies<"baseline" | "operations"> {
   /** Returns undefined unless the node is in service with a kubelet. */
   readonly node: () => { readonly unit: K0sUnit } | undefined;
 }
 
 export interface BalancerReachabilityWatcher extends Watcher {
-  readonly troubles: () => readonly HealthProblem[];
+  readonly healthProblems: () => readonly HealthProblem[];
   /** Probes the balancer now, and wakes the watch if that fails. */
   readonly isDown: () => Promise<boolean>;
 }
@@ -43,7 +43,7 @@ export function createBalancerReachabilityWatcher(
   watch: BalancerReachabilityDependencies,
 ): BalancerReachabilityWatcher {
   const { host, state } = watch;
-  const memory = createWatchMemory<Memory>(watch, {});
+  const memory = createWatcherStateStore<Memory>(watch, {});
   let failingSinceMs: number | undefined;
 
   async function restartIfStranded(unit: K0sUnit, targets: readonly string[]): Promise<void> {
@@ -58,7 +58,7 @@ export function createBalancerReachabilityWatcher(
     const message = `restarting ${unit}: the node-local load balancer knows only ${targets.join(", ")}, but the controllers are now at ${restartedFor}`;
     emitWatchEvents(watch, { kind: "balancer", severity: "warning", message });
     const restarted = await host.systemd.restart(k0sServiceName(unit));
-    if (!restarted.ok) watch.say(`failed to restart ${unit}: ${restarted.error.message}`);
+    if (!restarted.ok) watch.emit(`failed to restart ${unit}: ${restarted.error.message}`);
   }
 
   async function poll(): Promise<void> {
@@ -99,7 +99,7 @@ export function createBalancerReachabilityWatcher(
   });
   return {
     ...loop,
-    troubles: () =>
+    healthProblems: () =>
       memory.value.message === undefined ? [] : [{ name: "load balancer", message: memory.value.message }],
     async isDown() {
       const isDown = (await probeNodeBalancer(host))?.ok === false;

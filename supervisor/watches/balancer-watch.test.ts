@@ -39,18 +39,18 @@ async function runWatch(
     state,
     node: () => ({ unit }),
     memoryPath: "/run/corium/balancer.json",
-    say: (line) => {
+    emit: (line) => {
       throw new Error(line);
     },
   });
   await watcher.watch(ending.signal);
-  return { troubles: watcher.troubles(), events: state.events.last().map(({ message }) => message) };
+  return { healthProblems: watcher.healthProblems(), events: state.events.last().map(({ message }) => message) };
 }
 
 test("reports once that a running k0s lacks the load balancer that the cluster has since enabled", async () => {
   const machine = createNode();
   const before = await runWatch(machine, [[300, () => undefined]]);
-  expect(before).toEqual({ troubles: [], events: [] });
+  expect(before).toEqual({ healthProblems: [], events: [] });
   expect(machine.cluster.asked[0]).toBe(
     "https://192.0.2.9:6443/api/v1/namespaces/kube-system/configmaps/worker-config-default-1.36",
   );
@@ -58,10 +58,10 @@ test("reports once that a running k0s lacks the load balancer that the cluster h
   const after = await runWatch(machine, [[300, () => undefined]]);
   expect(after.events).toHaveLength(1);
   expect(after.events[0]).toContain("`cctl restart NODE k0sworker`");
-  expect(after.troubles).toEqual([{ name: "load balancer", message: after.events[0] ?? "" }]);
+  expect(after.healthProblems).toEqual([{ name: "load balancer", message: after.events[0] ?? "" }]);
   // A restarted daemon does not report it again, and a restarted k0s has a balancer.
   const restarted = await runWatch(machine, [[90, () => machine.host.put(BALANCER_KUBECONFIG, "")], [300, () => undefined]]); // prettier-ignore
-  expect(restarted).toEqual({ troubles: [], events: [] });
+  expect(restarted).toEqual({ healthProblems: [], events: [] });
 });
 
 test("advises restarting controllers one at a time, and ignores a node that is just starting", async () => {
@@ -73,7 +73,7 @@ test("advises restarting controllers one at a time, and ignores a node that is j
   const starting = createNode();
   starting.cluster.isBalanced = true;
   const result = await runWatch(starting, [[30, () => starting.host.put(BALANCER_KUBECONFIG, "")], [300, () => undefined]]); // prettier-ignore
-  expect(result).toEqual({ troubles: [], events: [] });
+  expect(result).toEqual({ healthProblems: [], events: [] });
 });
 
 test("reports nothing for a failed request, an unexpected response or a node without a kubelet", async () => {
@@ -84,10 +84,10 @@ test("reports nothing for a failed request, an unexpected response or a node wit
   ] as const) {
     const machine = createNode();
     machine.host.setHttp(async ({ url }) => ok({ url, status, body: new TextEncoder().encode(body) }));
-    expect(await runWatch(machine, [[300, () => undefined]])).toEqual({ troubles: [], events: [] });
+    expect(await runWatch(machine, [[300, () => undefined]])).toEqual({ healthProblems: [], events: [] });
   }
   const without = createNode();
   without.host.drop("/var/lib/k0s/kubelet.conf");
-  expect(await runWatch(without, [[300, () => undefined]])).toEqual({ troubles: [], events: [] });
+  expect(await runWatch(without, [[300, () => undefined]])).toEqual({ healthProblems: [], events: [] });
   expect(without.cluster.asked).toEqual([]);
 });

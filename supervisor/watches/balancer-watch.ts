@@ -7,20 +7,20 @@ import { isNodeBalancerMissing } from "../../k0s/balancer.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
-  createWatchMemory,
+  createWatcherStateStore,
   emitWatchEvents,
   type Watcher,
   createWatcher,
-  type WatchPorts,
+  type WatcherDependencies,
 } from "../node/watch-loop.ts";
 
-export interface MissingBalancerWatchDependencies extends WatchPorts<"baseline"> {
+export interface MissingBalancerWatchDependencies extends WatcherDependencies<"baseline"> {
   /** Returns undefined unless the node is in service with a kubelet. */
   readonly node: () => { readonly unit: K0sUnit } | undefined;
 }
 
 export interface MissingBalancerWatcher extends Watcher {
-  readonly troubles: () => readonly HealthProblem[];
+  readonly healthProblems: () => readonly HealthProblem[];
 }
 
 const POLL_MS = 60_000;
@@ -33,7 +33,7 @@ function describeMissingBalancer(unit: K0sUnit): string {
 export function createMissingBalancerWatcher(watch: MissingBalancerWatchDependencies): MissingBalancerWatcher {
   const { host, state, node } = watch;
   /** Holds the unit that needs a restart, once two consecutive polls agree. */
-  const memory = createWatchMemory<{ readonly unit?: K0sUnit }>(watch, {});
+  const memory = createWatcherStateStore<{ readonly unit?: K0sUnit }>(watch, {});
   let wasMissing: boolean | undefined;
 
   async function poll(): Promise<void> {
@@ -53,7 +53,7 @@ export function createMissingBalancerWatcher(watch: MissingBalancerWatchDependen
   }
 
   return {
-    troubles: () =>
+    healthProblems: () =>
       memory.value.unit === undefined
         ? []
         : [{ name: "load balancer", message: describeMissingBalancer(memory.value.unit) }],

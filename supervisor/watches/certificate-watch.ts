@@ -1,9 +1,9 @@
 /** Emits one event each at 60, 30 and 7 days before a certificate expires, and one on expiry. */
 import type { NewEvent } from "../../state/model.ts";
 import { type CertificateExpiry, DAY_MS, formatCertificateExpiries } from "../node/certificates.ts";
-import { emitWatchEvents, type Watcher, createWatcher, type WatchPorts } from "../node/watch-loop.ts";
+import { emitWatchEvents, type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
-export interface CertificateWatchDependencies extends Omit<WatchPorts<"meta">, "memoryPath"> {
+export interface CertificateWatchDependencies extends Omit<WatcherDependencies<"meta">, "memoryPath"> {
   readonly read: () => Promise<readonly CertificateExpiry[]>;
 }
 

@@ -17,7 +17,7 @@ import { type Watcher, createWatcher } from "../node/watch-loop.ts";
 const POLL_MS = 30_000;
 
 export interface CniHandoverWatchDependencies extends HandoverDependencies {
-  readonly say: (line: string) => void;
+  readonly emit: (line: string) => void;
 }
 
 /**

@@ -42,7 +42,7 @@ function createFixture() {
       memoryPath: `${paths.runDir}/config-state.json`,
       keptConfig: `${paths.keptEtc}/corium/config.yaml`,
       document: () => document,
-      say: () => undefined,
+      emit: () => undefined,
       read: async () => {
         looks += 1;
         await before();
@@ -75,7 +75,7 @@ function createFixture() {
       touch();
       await settle();
     },
-    say: (now: readonly ConfigReason[]) => {
+    emit: (now: readonly ConfigReason[]) => {
       reasons = now;
     },
     told: () => state.events.last().map(({ kind, message }: EventRecord) => `${kind}: ${message}`),
@@ -146,7 +146,7 @@ test("checks nothing until a file changes, and writes only its memory file", asy
   const { stop } = fixture.begin();
   await settle();
   const looks = fixture.looks();
-  fixture.say([file("/etc/hosts")]);
+  fixture.emit([file("/etc/hosts")]);
   await settle();
   expect(fixture.looks()).toBe(looks);
   await fixture.change([file("/etc/hosts")]);
@@ -163,7 +163,7 @@ test("ignores a difference that is gone at the second check", async () => {
   const sleep = clock.sleep.bind(clock);
   Object.assign(clock, {
     sleep: async (ms: number, signal?: AbortSignal) => {
-      if (ms === 2_000) fixture.say([]);
+      if (ms === 2_000) fixture.emit([]);
       await sleep(ms, signal);
     },
   });

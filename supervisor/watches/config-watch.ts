@@ -7,19 +7,19 @@ import { listFileBackedSecrets } from "../../apply/pending.ts";
 import type { Document } from "../../config/document.ts";
 import { listSecretFields } from "../../config/secrets.ts";
 import type { Paths } from "../../lib/core/paths.ts";
-import type { WatchPaths } from "../../lib/core/ports.ts";
+import type { WatchFileChanges } from "../../lib/core/ports.ts";
 import { type ConfigStatus, CONFIG_WRITING_OPERATIONS } from "../status/config-status.ts";
 import {
-  createWatchMemory,
+  createWatcherStateStore,
   emitWatchEvents,
   type Watcher,
   createWatcher,
-  type WatchPorts,
+  type WatcherDependencies,
 } from "../node/watch-loop.ts";
 
-export interface ConfigWatchDependencies extends WatchPorts<"baseline" | "operations"> {
+export interface ConfigWatchDependencies extends WatcherDependencies<"baseline" | "operations"> {
   readonly paths: Pick<Paths, "config" | "marker">;
-  readonly watchPaths: WatchPaths;
+  readonly watchPaths: WatchFileChanges;
   readonly read: () => Promise<ConfigStatus>;
   /** Returns the document that the node runs. */
   readonly document: () => Document | undefined;
@@ -42,9 +42,9 @@ const MAX_EVENTS_PER_CHECK = 5;
 const MAX_DOCUMENT_BYTES = 2 * 1024 * 1024;
 
 export function createConfigWatcher(watch: ConfigWatchDependencies): Watcher {
-  const memory = createWatchMemory<readonly string[]>(watch, []);
+  const memory = createWatcherStateStore<readonly string[]>(watch, []);
   /** The watch on the files whose changes trigger a check. It is undefined after the watcher has stopped. */
-  let fileWatch: { readonly key: string; readonly files: ReturnType<WatchPaths> } | undefined;
+  let fileWatch: { readonly key: string; readonly files: ReturnType<WatchFileChanges> } | undefined;
 
   function updateFileWatch(): void {
     const inputs = inputPaths(watch);
@@ -66,7 +66,7 @@ export function createConfigWatcher(watch: ConfigWatchDependencies): Watcher {
     reportChanges(watch, reasons.length === 0 ? "in-sync" : reasons.filter(isNew));
     memory.value = keys;
     const saved = await memory.save();
-    if (!saved.ok) watch.say(saved.error.message);
+    if (!saved.ok) watch.emit(saved.error.message);
   }
 
   const loop: Watcher = createWatcher(watch, {
@@ -93,14 +93,14 @@ export function createConfigWatcher(watch: ConfigWatchDependencies): Watcher {
  * Persists a manual edit of the config file so that it survives a reboot. /etc is volatile except for what Corium
  * saves.
  */
-async function persistManualEdit({ host, paths, state, keptConfig, say }: ConfigWatchDependencies): Promise<void> {
+async function persistManualEdit({ host, paths, state, keptConfig, emit }: ConfigWatchDependencies): Promise<void> {
   if (keptConfig === undefined || isWriting(state)) return;
   const limit = { maxBytes: MAX_DOCUMENT_BYTES };
   const [edited, kept] = [await host.files.readText(paths.config, limit), await host.files.readText(keptConfig, limit)];
   // A deleted config file is restored unchanged at the next boot.
   if (!edited.ok || (kept.ok && kept.value === edited.value)) return;
   const written = await host.files.write(keptConfig, edited.value, { mode: 0o600 });
-  if (!written.ok) say(`failed to persist the manual edit of ${paths.config}: ${written.error.message}`);
+  if (!written.ok) emit(`failed to persist the manual edit of ${paths.config}: ${written.error.message}`);
 }
 
 /**

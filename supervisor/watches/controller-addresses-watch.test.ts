@@ -12,7 +12,7 @@ test("k0s is started for the first list of controllers, and afterwards only when
   servePeerPort(host, () => members);
   const paths = nodePaths();
   const { document } = parseDocument("role: controller\n", { nowMs: ALREADY_APPLIED_TIME });
-  const watch = createControllerAddressWatcher({ host, paths, say: () => {}, document: () => document });
+  const watch = createControllerAddressWatcher({ host, paths, emit: () => {}, document: () => document });
   for (let round = 0; round < 3; round++) await watch.round();
   expect(host.calls.filter((call) => call.includes("member-list"))).toHaveLength(1);
   members.set("n3", "https://192.0.2.3:2380");

@@ -11,13 +11,13 @@ import { formatError } from "../../lib/core/app-error.ts";
 import { getVirtualIp } from "../../provision/machine/addresses.ts";
 import type { DatastoreSwapPorts } from "../restore/datastore/swap.ts";
 import { peerControllersFilePath } from "../restore/fence.ts";
-import { type Watcher, createWatcher, type WatchPorts } from "../node/watch-loop.ts";
+import { type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
 const POLL_MS = 120_000;
 /** The poll interval until etcd has responded once. */
 const FIRST_POLL_MS = 20_000;
 
-export interface ControllerAddressWatchDependencies extends DatastoreSwapPorts, Pick<WatchPorts, "say"> {
+export interface ControllerAddressWatchDependencies extends DatastoreSwapPorts, Pick<WatcherDependencies, "emit"> {
   /** Returns the document once the node is in service. */
   readonly document: () => Document | undefined;
 }

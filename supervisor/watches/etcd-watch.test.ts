@@ -39,7 +39,7 @@ function controller() {
     state,
     hasEtcd: () => true,
     memoryPath: "/run/corium/etcd.json",
-    say: () => {},
+    emit: () => {},
   });
   return {
     cluster,
@@ -51,7 +51,8 @@ function controller() {
         await host.clock.sleep(10_000);
       }
     },
-    status: () => createTestStatusService(state, { host, etcd: watch.health, troubles: watch.troubles }).node(),
+    status: () =>
+      createTestStatusService(state, { host, etcd: watch.health, healthProblems: watch.healthProblems }).node(),
     events: () => state.events.last().map(({ severity, message }) => `${severity}: ${message}`),
   };
 }

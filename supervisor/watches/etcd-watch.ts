@@ -7,14 +7,14 @@ import { type EtcdPeerProbe, probeEtcdPeers, readOwnEtcdPeerAddress } from "../.
 import { describeDownEtcdMember, describeEtcdQuorum, ETCD_QUORUM_CHECK_NAME } from "../status/etcd-health.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
-  createWatchMemory,
+  createWatcherStateStore,
   emitWatchEvents,
   type Watcher,
   createWatcher,
-  type WatchPorts,
+  type WatcherDependencies,
 } from "../node/watch-loop.ts";
 
-export interface EtcdWatchDependencies extends WatchPorts<"operations"> {
+export interface EtcdWatchDependencies extends WatcherDependencies<"operations"> {
   /** Returns whether this is a controller in service that keeps its cluster in etcd. */
   readonly hasEtcd: () => boolean;
 }
@@ -22,7 +22,7 @@ export interface EtcdWatchDependencies extends WatchPorts<"operations"> {
 export interface EtcdWatcher extends Watcher {
   /** Returns undefined while this node's own member does not respond. */
   readonly health: () => EtcdAnswer | undefined;
-  readonly troubles: () => readonly HealthProblem[];
+  readonly healthProblems: () => readonly HealthProblem[];
 }
 
 interface Memory {
@@ -43,7 +43,7 @@ const OWN_LOST_AFTER_MS = 120_000;
 export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
   const { host, state } = watch;
   const { clock } = host;
-  const memory = createWatchMemory<Memory>(watch, {});
+  const memory = createWatcherStateStore<Memory>(watch, {});
   /** Maps each unresponsive peer address to the monotonic time of its first consecutive failure. */
   let silentSinceMs = new Map<string, number>();
   let ownSilentSinceMs: number | undefined;
@@ -115,7 +115,7 @@ export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
 
   const health = (): EtcdAnswer | undefined => (ownSilentSinceMs === undefined ? memory.value.etcd : undefined);
 
-  function troubles(): readonly HealthProblem[] {
+  function healthProblems(): readonly HealthProblem[] {
     const [etcd, { ownFailure }] = [health(), memory.value];
     if (ownFailure !== undefined) return [{ name: ETCD_QUORUM_CHECK_NAME, message: ownFailure }];
     if (etcd === undefined) return [];
@@ -131,7 +131,7 @@ export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
   const pollMs = (): number => (silentSinceMs.size > 0 || ownSilentSinceMs !== undefined ? RECHECK_MS : POLL_MS);
   return {
     health,
-    troubles,
+    healthProblems,
     ...createWatcher(watch, { look: poll, memory, pollMs, isSlow: true, failure: "failed to watch etcd" }),
   };
 }

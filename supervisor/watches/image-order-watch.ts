@@ -4,14 +4,14 @@
  */
 import { formatError } from "../../lib/core/app-error.ts";
 import { repairBundleImportOrder } from "../../provision/images/order.ts";
-import { type Watcher, type WatchPorts, createWatcher } from "../node/watch-loop.ts";
+import { type Watcher, type WatcherDependencies, createWatcher } from "../node/watch-loop.ts";
 
 const POLL_MS = 300_000;
 
-export function createImageBundleOrderWatcher(ports: Pick<WatchPorts, "host" | "say">): Watcher {
+export function createImageBundleOrderWatcher(ports: Pick<WatcherDependencies, "host" | "emit">): Watcher {
   async function poll(): Promise<void> {
     const repaired = await repairBundleImportOrder(ports.host);
-    if (!repaired.ok) ports.say(formatError(repaired.error));
+    if (!repaired.ok) ports.emit(formatError(repaired.error));
   }
   return createWatcher(ports, {
     look: poll,

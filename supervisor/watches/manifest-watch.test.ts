@@ -29,7 +29,7 @@ async function runWatch(
   names: readonly string[] = ["site"],
 ) {
   const ending = new AbortController();
-  const say = (line: string): void => {
+  const emit = (line: string): void => {
     throw new Error(line);
   };
   const timed = withTimeline(host, [...plan, [plan.at(-1)?.[0] ?? 0, () => ending.abort()]]);
@@ -39,7 +39,7 @@ async function runWatch(
     stateDir: "/var/lib/corium",
     stacks: () => names,
     memoryPath: "/run/corium/manifests.json",
-    say,
+    emit,
   });
   await watcher.watch(ending.signal);
   return { watcher, told: state.events.last().map(({ severity, message }) => `${severity}: ${message}`) };
@@ -54,7 +54,9 @@ test("makes k0s retry a manifest once its missing kind exists", async () => {
   expect(told).toEqual([
     expect.stringContaining("error: k0s failed to apply objects in manifest stack site: Widget/shop/w"),
   ]);
-  expect(watcher.troubles()).toEqual([{ name: "manifests site", message: told[0]?.replace("error: ", "") ?? "" }]);
+  expect(watcher.healthProblems()).toEqual([
+    { name: "manifests site", message: told[0]?.replace("error: ", "") ?? "" },
+  ]);
   // There is no further attempt while nothing changes.
   expect(node.stacks.tries()).toBe(10);
 
@@ -63,7 +65,7 @@ test("makes k0s retry a manifest once its missing kind exists", async () => {
   const later = await runWatch(node, [[3 * MINUTE, () => undefined]]);
   expect([...node.stacks.there.keys()]).toEqual(["Widget/shop/w"]);
   expect(later.told).toEqual([expect.stringContaining("info: k0s has now applied manifest stack site")]);
-  expect(later.watcher.troubles()).toEqual([]);
+  expect(later.watcher.healthProblems()).toEqual([]);
   expect(node.host.text(`${STACK_DIRECTORY}/a.yaml`)).toBe(POOL);
 });
 
@@ -83,9 +85,9 @@ test("retries a manifest rejected by a webhook with backoff, and reports it once
 test("clears the problem of a stack that has been handed over", async () => {
   const node = controller(POOL);
   node.stacks.unknownKinds.add(WIDGET);
-  expect((await runWatch(node, [[5 * MINUTE, () => undefined]])).watcher.troubles()).toHaveLength(1);
+  expect((await runWatch(node, [[5 * MINUTE, () => undefined]])).watcher.healthProblems()).toHaveLength(1);
   const later = await runWatch(node, [[5 * MINUTE, () => undefined]], createInMemoryState(), []);
-  expect(later.watcher.troubles()).toEqual([]);
+  expect(later.watcher.healthProblems()).toEqual([]);
 });
 
 test("does not report a manifest that k0s applies on one of its own retries", async () => {
@@ -95,7 +97,7 @@ test("does not report a manifest that k0s applies on one of its own retries", as
     [MINUTE / 2, () => node.stacks.refused.clear()],
     [10 * MINUTE, () => undefined],
   ]);
-  expect([told, watcher.troubles()]).toEqual([[], []]);
+  expect([told, watcher.healthProblems()]).toEqual([[], []]);
 });
 
 test("keeps the directory of a rolled-back stack until its objects are gone, so that k0s deletes them", async () => {

@@ -21,14 +21,14 @@ import { findClusterObjects } from "../../k0s/objects/query.ts";
 import { findLiveObject, parseUnknownKinds } from "../../k0s/objects/batch.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
-  createWatchMemory,
+  createWatcherStateStore,
   emitWatchEvents,
   type Watcher,
   createWatcher,
-  type WatchPorts,
+  type WatcherDependencies,
 } from "../node/watch-loop.ts";
 
-export interface ManifestWatchDependencies extends WatchPorts<"operations"> {
+export interface ManifestWatchDependencies extends WatcherDependencies<"operations"> {
   readonly stateDir: string;
   /** Returns the names of the manifest stacks, if this is a controller in service. */
   readonly stacks: () => readonly string[];
@@ -48,12 +48,12 @@ const POLL_MS = 30_000;
 const LEASE_MS = 60_000;
 
 export interface ManifestWatcher extends Watcher {
-  readonly troubles: () => readonly HealthProblem[];
+  readonly healthProblems: () => readonly HealthProblem[];
 }
 
 export function createManifestWatcher(watch: ManifestWatchDependencies): ManifestWatcher {
-  const { host, state, stateDir, stacks, say } = watch;
-  const memory = createWatchMemory<Memory>(watch, { afterMs: 0, standings: {} });
+  const { host, state, stateDir, stacks, emit } = watch;
+  const memory = createWatcherStateStore<Memory>(watch, { afterMs: 0, standings: {} });
   const leaving = new Map<string, number>();
 
   async function poll(): Promise<void> {
@@ -116,12 +116,12 @@ export function createManifestWatcher(watch: ManifestWatchDependencies): Manifes
       : isStackRetryDue(refused, nowMs);
     if (!shouldRetry) return { ...refused, message };
     const retried = await triggerStackRetry(host, name);
-    if (!retried.ok) say(`failed to make k0s retry manifest stack ${name}: ${retried.error.message}`);
+    if (!retried.ok) emit(`failed to make k0s retry manifest stack ${name}: ${retried.error.message}`);
     return { ...refused, message, tries: refused.tries + 1, triedMs: host.clock.nowMs() };
   }
 
   return {
-    troubles: () =>
+    healthProblems: () =>
       Object.entries(memory.value.standings).flatMap(([name, { message }]) =>
         message === undefined || !stacks().includes(name) ? [] : [{ name: `manifests ${name}`, message }],
       ),

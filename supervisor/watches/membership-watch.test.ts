@@ -144,7 +144,7 @@ async function runWatch(
     state,
     node: () => ({ name: "w1", unit }),
     memoryPath: "/run/corium/membership.json",
-    say: (line) => {
+    emit: (line) => {
       throw new Error(line);
     },
   });

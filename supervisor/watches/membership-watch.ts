@@ -11,15 +11,15 @@ import {
   readNodeRegistrationStage,
 } from "../node/first-start.ts";
 import {
-  createWatchMemory,
+  createWatcherStateStore,
   emitWatchEvents,
   type Watcher,
   createWatcher,
-  type WatchPorts,
+  type WatcherDependencies,
 } from "../node/watch-loop.ts";
 import { type MembershipLoss, MEMBERSHIP_LOSS_MESSAGES } from "../status/membership-status.ts";
 
-export interface MembershipWatchDependencies extends WatchPorts<"meta" | "bootId"> {
+export interface MembershipWatchDependencies extends WatcherDependencies<"meta" | "bootId"> {
   /** Returns the node's Kubernetes name and k0s unit, or undefined unless it is in service with a kubelet. */
   readonly node: () => ReturnType<typeof findKubeletIdentity>;
 }
@@ -43,7 +43,7 @@ function recoveryHint(membership: Exclude<ClusterMembership, "known">, unit: str
 
 export function createMembershipWatcher(watch: MembershipWatchDependencies): MembershipWatcher {
   const { host, state } = watch;
-  const memory = createWatchMemory<MembershipLoss>(watch, {});
+  const memory = createWatcherStateStore<MembershipLoss>(watch, {});
   let before: ClusterMembership | undefined;
 
   const poll = async (): Promise<void> => {

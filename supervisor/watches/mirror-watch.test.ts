@@ -282,7 +282,7 @@ test("keeps watching the mirror after a check throws", async () => {
     host: machine().host,
     installation: MIRROR_INSTALLATION_ID,
     tell: () => undefined,
-    say: (line) => (logged.push(line) === 2 ? ending.abort() : undefined),
+    emit: (line) => (logged.push(line) === 2 ? ending.abort() : undefined),
     isReplaced: () => {
       throw new Error("database is locked");
     },

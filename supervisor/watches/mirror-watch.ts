@@ -14,7 +14,7 @@ import { fail, formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import { type Watcher, createWatcher, type WatchPorts } from "../node/watch-loop.ts";
+import { type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
 export interface SystemMirrorWatchDependencies {
   readonly host: Pick<Host, "exec" | "files" | "clock">;
@@ -31,7 +31,9 @@ const POLL_MS = 10_000;
  */
 const MAX_UNREADABLE_CHECKS = 3;
 
-export const createSystemMirrorWatcher = (watch: SystemMirrorWatchDependencies & Pick<WatchPorts, "say">): Watcher =>
+export const createSystemMirrorWatcher = (
+  watch: SystemMirrorWatchDependencies & Pick<WatcherDependencies, "emit">,
+): Watcher =>
   createWatcher(watch, {
     look: createSystemMirrorReconciler(watch),
     pollMs: POLL_MS,

@@ -1,10 +1,12 @@
 /** Updates this controller's peer address in etcd after a move whose operation failed to do so or was interrupted. */
 import { updateEtcdPeerUrl } from "../../apply/move/complete.ts";
-import { emitWatchEvents, type Watcher, createWatcher, type WatchPorts } from "../node/watch-loop.ts";
+import { emitWatchEvents, type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
 const POLL_MS = 30_000;
 
-export function createEtcdPeerAddressWatcher(watch: Omit<WatchPorts<"meta" | "operations">, "memoryPath">): Watcher {
+export function createEtcdPeerAddressWatcher(
+  watch: Omit<WatcherDependencies<"meta" | "operations">, "memoryPath">,
+): Watcher {
   const { host, state } = watch;
   async function poll(): Promise<void> {
     const address = state.meta.get("peer-address-due");

@@ -48,7 +48,7 @@ test("follows a hub that changes its address, polling twice a minute", async () 
     state,
     overlays: () => [wg0],
     memoryPath: "/run/corium/overlays.json",
-    say: (line) => {
+    emit: (line) => {
       throw new Error(line);
     },
   });
@@ -69,7 +69,7 @@ test("does not repeat events after a daemon restart", async () => {
     const ending = new AbortController();
     const timed = withTimeline(host, [[90, () => ending.abort()]]);
     const memoryPath = "/run/corium/overlays.json";
-    await createOverlayWatcher({ host: timed, state, overlays: () => [wg0], memoryPath, say: () => {} }).watch(
+    await createOverlayWatcher({ host: timed, state, overlays: () => [wg0], memoryPath, emit: () => {} }).watch(
       ending.signal,
     );
   };
@@ -80,7 +80,7 @@ test("does not repeat events after a daemon restart", async () => {
 
 test("runs no program if the document has no overlay", async () => {
   const { host } = machine();
-  const options = { host, state: createInMemoryState(), overlays: () => [], memoryPath: "/run/x", say: () => {} };
+  const options = { host, state: createInMemoryState(), overlays: () => [], memoryPath: "/run/x", emit: () => {} };
   await createOverlayWatcher(options).round();
   expect(host.calls).toEqual([]);
 });
@@ -95,7 +95,7 @@ test("does not revert a new endpoint that awaits confirmation", async () => {
     state,
     overlays: () => [wg0],
     memoryPath: "/run/corium/overlays.json",
-    say: () => {},
+    emit: () => {},
   }).round();
   expect(kernel.endpoint).toBe("198.51.100.1:51820");
 });

@@ -7,15 +7,15 @@ import type { OverlayWatchState, WatchedOverlay } from "../../wireguard/watch.ts
 import { updateOverlayWatch, withProbeResult } from "../../wireguard/watch.ts";
 import { runPeerProbe, readWireguardInterfaces, refreshPeerEndpoints } from "../../wireguard/probe-peers.ts";
 import {
-  createWatchMemory,
+  createWatcherStateStore,
   emitWatchEvents,
   type Watcher,
   createWatcher,
-  type WatchPorts,
+  type WatcherDependencies,
 } from "../node/watch-loop.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
-export interface OverlayWatchDependencies extends WatchPorts {
+export interface OverlayWatchDependencies extends WatcherDependencies {
   readonly state: Pick<NodeStateStore, "events" | "operations">;
   /** Returns the overlays that the document currently declares. */
   readonly overlays: () => readonly WatchedOverlay[];
@@ -30,7 +30,7 @@ export interface OverlayWatcher extends Watcher {
 
 export function createOverlayWatcher(watch: OverlayWatchDependencies): OverlayWatcher {
   const { host, overlays } = watch;
-  const memory = createWatchMemory<OverlayWatchState>(watch, []);
+  const memory = createWatcherStateStore<OverlayWatchState>(watch, []);
 
   const poll = async (): Promise<void> => {
     const specs = overlays();

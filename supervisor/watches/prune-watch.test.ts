@@ -12,7 +12,7 @@ test("prunes old operations, except one that an undo record references, and none
     const started = state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
     return started.ok ? state.operations.end(started.value.id, { phase: "failed" }, 1).id : "";
   });
-  const { round } = createDatabasePruneWatcher({ host, state, paths, say: () => undefined });
+  const { round } = createDatabasePruneWatcher({ host, state, paths, emit: () => undefined });
   const kept = async (record: string): Promise<readonly boolean[]> => {
     host.put(undoRecordPath(paths.stateDir, referenced), record);
     await round();

@@ -1,7 +1,7 @@
 /** Prunes old events, audit entries and operations to their limits (state/prune.ts). */
 import { readUndoRecords } from "../../apply/undo/undo.ts";
 import type { Paths } from "../../lib/core/paths.ts";
-import { type Watcher, type WatchPorts, createWatcher } from "../node/watch-loop.ts";
+import { type Watcher, type WatcherDependencies, createWatcher } from "../node/watch-loop.ts";
 
 const POLL_MS = 3_600_000;
 /** The poll interval while there is more to remove. */
@@ -10,7 +10,7 @@ const BACKLOG_POLL_MS = 1_000;
 const BOOT_DELAY_MS = 600_000;
 
 export function createDatabasePruneWatcher(
-  ports: Omit<WatchPorts<"prune">, "memoryPath"> & { readonly paths: Paths },
+  ports: Omit<WatcherDependencies<"prune">, "memoryPath"> & { readonly paths: Paths },
 ): Watcher {
   const { host, state, paths } = ports;
   let removed = 0;

@@ -13,11 +13,11 @@ import { readRestoreRecord, writeRestoreRecord, type RestoreRecord } from "../..
 import { readFenceOrder } from "../restore/fence.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
-  createWatchMemory,
+  createWatcherStateStore,
   emitWatchEvents,
   type Watcher,
   createWatcher,
-  type WatchPorts,
+  type WatcherDependencies,
 } from "../node/watch-loop.ts";
 
 type StaleControllers = RestoreRecord["former"];
@@ -36,10 +36,10 @@ const describeStaleController = ({ name, address }: StaleControllers[number]): s
   `${name} (${address}) is still running with the cluster's data from before the restore and may form a second cluster: reset it with \`cctl reset ${address} --destroy-cluster\`, or power it off`;
 
 export function createStaleControllerWatcher(
-  watch: WatchPorts<"meta" | "operations"> & Pick<DatastoreSwapPorts, "paths">,
-): Watcher & { readonly troubles: () => readonly HealthProblem[] } {
+  watch: WatcherDependencies<"meta" | "operations"> & Pick<DatastoreSwapPorts, "paths">,
+): Watcher & { readonly healthProblems: () => readonly HealthProblem[] } {
   const { host, state } = watch;
-  const memory = createWatchMemory<StaleControllers>(watch, []);
+  const memory = createWatcherStateStore<StaleControllers>(watch, []);
 
   /** Only a server with this cluster's keys counts, because the address may now belong to another machine. */
   async function findRespondingWithOurKeys({ datastore, former }: RestoreRecord): Promise<StaleControllers> {
@@ -98,7 +98,7 @@ export function createStaleControllerWatcher(
   }
 
   return {
-    troubles: () =>
+    healthProblems: () =>
       memory.value.map((controller) => ({ name: "former controller", message: describeStaleController(controller) })),
     ...createWatcher(watch, {
       look: poll,

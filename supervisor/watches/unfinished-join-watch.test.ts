@@ -32,12 +32,12 @@ function cluster() {
 async function runWatch({ host }: ReturnType<typeof cluster>, plan: Timeline, isAsked = true) {
   const state = createInMemoryState();
   const ending = new AbortController();
-  const say = (line: string): void => {
+  const emit = (line: string): void => {
     throw new Error(line);
   };
   const timed = withTimeline(host, [...plan, [plan.at(-1)?.[0] ?? 0, () => ending.abort()]]);
   const memoryPath = "/run/corium/half-members.json";
-  const halves = createUnfinishedJoinWatcher({ host: timed, state, isAsked: () => isAsked, memoryPath, say });
+  const halves = createUnfinishedJoinWatcher({ host: timed, state, isAsked: () => isAsked, memoryPath, emit });
   await halves.watch(ending.signal);
   return { halves, state };
 }
@@ -53,13 +53,13 @@ test("reports an interrupted join in an event and the status, and removes it on 
   expect(events.map(({ kind, severity }) => `${severity} ${kind}`)).toEqual(["error half-member"]);
   expect(events[0]?.message).toContain("192.0.2.3");
   expect(events[0]?.message).toContain("cctl remove-unfinished-member");
-  expect(halves.troubles()).toEqual([{ name: "etcd", message: events[0]?.message ?? "" }]);
+  expect(halves.healthProblems()).toEqual([{ name: "etcd", message: events[0]?.message ?? "" }]);
 
   // A restarted daemon does not report it again.
   expect((await runWatch(etcd, [[10 * MINUTE, () => undefined]])).state.events.last()).toEqual([]);
   expect(await halves.free()).toEqual({ ok: true, value: ["192.0.2.3"] });
   expect(etcd.left).toEqual([` ${JOINING_PEER_URL}`]);
-  expect(halves.troubles()).toEqual([]);
+  expect(halves.healthProblems()).toEqual([]);
 });
 
 test("neither reports nor removes a controller that joins normally", async () => {
@@ -107,9 +107,9 @@ test("k0s is started only while etcd's peer port lists a member without a name",
   await runWatch(etcd, [[10 * MINUTE, () => undefined]]);
   expect(runs()).toBe(0);
   etcd.members.set("", JOINING_PEER_URL);
-  expect((await runWatch(etcd, [[10 * MINUTE, () => undefined]])).halves.troubles()).toHaveLength(1);
+  expect((await runWatch(etcd, [[10 * MINUTE, () => undefined]])).halves.healthProblems()).toHaveLength(1);
   etcd.members.delete("");
-  expect((await runWatch(etcd, [[10 * MINUTE, () => undefined]])).halves.troubles()).toEqual([]);
+  expect((await runWatch(etcd, [[10 * MINUTE, () => undefined]])).halves.healthProblems()).toEqual([]);
 });
 
 test("a normal join that one poll happened to see does not fail the check before the next poll", async () => {
@@ -119,11 +119,11 @@ test("a normal join that one poll happened to see does not fail the check before
     state: createInMemoryState(),
     isAsked: () => true,
     memoryPath: "/run/h",
-    say: () => {},
+    emit: () => {},
   });
   members.set("", JOINING_PEER_URL);
   await halves.round();
   members.delete("");
   await host.clock.sleep(90_000);
-  expect(halves.troubles()).toEqual([]);
+  expect(halves.healthProblems()).toEqual([]);
 });

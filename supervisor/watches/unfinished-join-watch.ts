@@ -9,14 +9,14 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
-  createWatchMemory,
+  createWatcherStateStore,
   emitWatchEvents,
   type Watcher,
   createWatcher,
-  type WatchPorts,
+  type WatcherDependencies,
 } from "../node/watch-loop.ts";
 
-export interface UnfinishedJoinWatchDependencies extends WatchPorts {
+export interface UnfinishedJoinWatchDependencies extends WatcherDependencies {
   /** Returns true if this is a controller in service whose cluster uses etcd. */
   readonly isAsked: () => boolean;
 }
@@ -25,7 +25,7 @@ export interface UnfinishedJoinWatchDependencies extends WatchPorts {
 type Memory = Readonly<Record<string, { readonly sinceMs: number; readonly isTold?: true }>>;
 
 export interface UnfinishedJoinWatcher extends Watcher {
-  readonly troubles: () => readonly HealthProblem[];
+  readonly healthProblems: () => readonly HealthProblem[];
   /**
    * Removes the unfinished members and returns their addresses. Never removes a working member or one that may still be
    * joining.
@@ -42,7 +42,7 @@ const describeUnfinishedJoin = (address: string): string =>
 
 export function createUnfinishedJoinWatcher(watch: UnfinishedJoinWatchDependencies): UnfinishedJoinWatcher {
   const { host, isAsked } = watch;
-  const memory = createWatchMemory<Memory>(watch, {});
+  const memory = createWatcherStateStore<Memory>(watch, {});
   const isOverdue = ({ sinceMs }: Memory[string]): boolean => host.clock.monotonicMs() - sinceMs >= JOIN_GRACE_MS;
 
   async function refreshUnfinished(): Promise<Result<readonly string[], AppError>> {
@@ -70,7 +70,7 @@ export function createUnfinishedJoinWatcher(watch: UnfinishedJoinWatchDependenci
   }
 
   return {
-    troubles: () =>
+    healthProblems: () =>
       Object.entries(memory.value).flatMap(([address, known]) =>
         known.isTold === true ? [{ name: "etcd", message: describeUnfinishedJoin(address) }] : [],
       ),

@@ -50,12 +50,12 @@ function machine() {
 async function runWatch(host: ReturnType<typeof fakeHost>, plan: Timeline) {
   const state = createInMemoryState();
   const ending = new AbortController();
-  const say = (line: string): void => {
+  const emit = (line: string): void => {
     throw new Error(line);
   };
   const timed = withTimeline(host, [...plan, [plan.at(-1)?.[0] ?? 0, () => ending.abort()]]);
   const memoryPath = "/run/corium/vip.json";
-  const watcher = createVipWatcher({ host: timed, state, document: () => document, memoryPath, say });
+  const watcher = createVipWatcher({ host: timed, state, document: () => document, memoryPath, emit });
   await watcher.watch(ending.signal);
   return { watcher, kinds: state.events.last().map(({ kind }) => kind) };
 }

@@ -10,14 +10,14 @@ import type { Host } from "../../lib/core/ports.ts";
 import { findOwnAddressOnLink, getVirtualIp, findVrrpLink } from "../../provision/machine/addresses.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import {
-  createWatchMemory,
+  createWatcherStateStore,
   emitWatchEvents,
   type Watcher,
   createWatcher,
-  type WatchPorts,
+  type WatcherDependencies,
 } from "../node/watch-loop.ts";
 
-export interface VipWatchDependencies extends WatchPorts {
+export interface VipWatchDependencies extends WatcherDependencies {
   /** Returns the document once the node is in service. Before that it cannot hold the address, though others may. */
   readonly document: () => Document | undefined;
 }
@@ -30,7 +30,7 @@ export interface VipWatcher extends Watcher {
 
 export function createVipWatcher(watch: VipWatchDependencies): VipWatcher {
   const { host, document: read } = watch;
-  const memory = createWatchMemory<VipWatchState>(watch, {});
+  const memory = createWatcherStateStore<VipWatchState>(watch, {});
   let probedAtMs = Number.NEGATIVE_INFINITY;
 
   const applyDecision = (decided: VipWatchUpdate): void => {

@@ -19,7 +19,7 @@ export const statusBenchmark: Benchmark = {
       const address = `127.0.0.1:${daemon.port}`;
       const env = { HOME: program.folder, KUBECONFIG: join(program.folder, "kubeconfig") };
       const cctl = [program.corium, "cctl"];
-      const claim = ["--code", daemon.enrolment().code ?? "", "--fingerprint", daemon.fingerprint, "--name", "n1"];
+      const claim = ["--code", daemon.enrollment().code ?? "", "--fingerprint", daemon.fingerprint, "--name", "n1"];
       for (const argv of [
         ["pki", "init"],
         ["enroll", address, ...claim],

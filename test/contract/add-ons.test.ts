@@ -140,7 +140,7 @@ testNeeding(NEEDS, "an add-on that never installed can be deleted and then remov
     state: node.state,
     isController: () => true,
     memoryPath: "/run/corium/addons.json",
-    say: (line) => {
+    emit: (line) => {
       throw new Error(line);
     },
   });

@@ -54,7 +54,7 @@ const portsOf = ({ host, state }: ContractMachine) => ({
   host,
   state,
   paths: nodePaths(),
-  say: () => {},
+  emit: () => {},
   document: () => createCurrentDocumentReader(state)()?.document,
 });
 
@@ -70,7 +70,7 @@ async function serve(machine: ContractMachine): Promise<FenceWatcher> {
       ...identity.value,
       address,
       port: API_PORT,
-      door: createAuthenticator(state, host.clock),
+      authenticate: createAuthenticator(state, host.clock),
       handle,
     }),
   );
@@ -176,15 +176,15 @@ testNeeding(
     expect(readdirSync(d.k0s.directory)).not.toContain("tmp");
 
     const watch = createStaleControllerWatcher({ ...portsOf(d), memoryPath: "/run/corium/former.json" });
-    const troubles = async () => watch.round().then(() => watch.troubles().map(({ message }) => message));
-    expect(await troubles()).toEqual([]);
+    const healthProblems = async () => watch.round().then(() => watch.healthProblems().map(({ message }) => message));
+    expect(await healthProblems()).toEqual([]);
     await b.switchOn();
-    await until("the one that was switched on is told", async () => (await troubles()).length > 0);
-    expect(await troubles()).toEqual([expect.stringContaining(`cctl reset ${b.address} --destroy-cluster`)]);
+    await until("the one that was switched on is told", async () => (await healthProblems()).length > 0);
+    expect(await healthProblems()).toEqual([expect.stringContaining(`cctl reset ${b.address} --destroy-cluster`)]);
     expect(d.state.events.last().filter(({ kind }) => kind === "former-controller")).toHaveLength(1);
 
     const joined = [await resetAndRejoin(b, "c2", d), await resetAndRejoin(c, "c3", d)];
-    expect([await d.members(), await troubles()]).toEqual([["c2", "c3", "c4"], []]);
+    expect([await d.members(), await healthProblems()]).toEqual([["c2", "c3", "c4"], []]);
     await d.switchOff();
     for (const each of joined) {
       await waitForApi(each);
@@ -245,7 +245,7 @@ testNeeding(
     await rejoined.switchOff();
     await rejoined.switchOn();
     await waitForApi(rejoined);
-    expect([await listTestNamespaces(rejoined), joined.troubles()]).toEqual([["made-before"], []]);
+    expect([await listTestNamespaces(rejoined), joined.healthProblems()]).toEqual([["made-before"], []]);
   },
   280_000,
 );

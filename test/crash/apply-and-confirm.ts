@@ -16,7 +16,7 @@ export async function applyAndConfirm(
   const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false, confirmWithinMs: 60_000 } as const;
   try {
     await handleApplyRequest(dependencies, { ...request, ...change });
-    const confirmation = { word: "confirm", teller: { connection: 2, isOfNewCa: false } } as const;
+    const confirmation = { word: "confirm", decidedBy: { connection: 2, isOfNewCa: false } } as const;
     await confirmOrCancelApply(dependencies, service.state().operations.running()?.id ?? "", confirmation);
     return true;
   } catch (thrown) {

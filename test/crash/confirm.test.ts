@@ -19,7 +19,7 @@ import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "
 
 const TIMEOUT_MS = 250_000;
 const requester = { kind: "local" } as const;
-const teller = { connection: 2, isOfNewCa: true } as const;
+const decidedBy = { connection: 2, isOfNewCa: true } as const;
 
 const ca = async (name: string): Promise<string> =>
   (await createOperatorCa({ commonName: name, nowMs: Date.UTC(2026, 0, 1), random: realRandom })).certificate;
@@ -62,7 +62,7 @@ class Fixture {
   }
 
   async tell(id: string, word: "confirm" | "take-back"): Promise<void> {
-    const outcome = await confirmOrCancelApply(this.dependencies, id, { word, teller });
+    const outcome = await confirmOrCancelApply(this.dependencies, id, { word, decidedBy });
     this.isKept ||= outcome.kind === "answer";
   }
 

@@ -35,7 +35,7 @@ test.each(["before", "after"] as const)(
       expect(await recoverInterruptedApplies(service.reopen("the-next-boot"))).toMatchObject({ ok: true });
       network.boot();
       const state = service.state();
-      await createEtcdPeerAddressWatcher({ host: fake, state, say: () => {} }).round();
+      await createEtcdPeerAddressWatcher({ host: fake, state, emit: () => {} }).round();
       const recorded = state.baseline.get()?.addresses.nodeIp;
       const texts = [
         ...fake.paths("/etc").map((path) => fake.text(path)),

@@ -322,7 +322,7 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
       readInventory: () => readDiskInventory(host, { mode: "disk" }),
       // A crash does not close the database here, because it is in memory and its transactions are atomic.
       openErasable: () => ({ ...records, close: () => undefined }),
-      say: () => undefined,
+      emit: () => undefined,
     });
   }
 

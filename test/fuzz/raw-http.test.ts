@@ -26,7 +26,7 @@ beforeAll(async () => {
     address: "127.0.0.1",
     certificate: server.certificate,
     privateKey: server.privateKey,
-    door: createAuthenticator(services.state, services.host.clock),
+    authenticate: createAuthenticator(services.state, services.host.clock),
     handle: createApi(services).fetch,
   });
 });

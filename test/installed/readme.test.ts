@@ -48,7 +48,7 @@ testNeeding(
     const daemon = await program.start();
     const answers = [
       [/\[y\/N\] $/, "yes\r"],
-      [/code[^\n]*: $/i, `${daemon.enrolment().code}\r`],
+      [/code[^\n]*: $/i, `${daemon.enrollment().code}\r`],
     ] as const;
     const shown = new Map<string | undefined, string>();
     for (const line of lines.slice(first)) {

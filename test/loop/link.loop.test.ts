@@ -197,8 +197,8 @@ describe("real keepalived, on a link that lets multicast pass and on one that fi
       ha: { enabled: true, virtualIP: `${vip}/24`, interface: "eth0", authPass: "abc", unicastPeers: [] },
     });
     const state = createInMemoryState();
-    const say = (line: string): void => void process.stderr.write(`${line}\n`);
-    const watcher = createVipWatcher({ host, state, document: () => document, memoryPath: "/run/none", say });
+    const emit = (line: string): void => void process.stderr.write(`${line}\n`);
+    const watcher = createVipWatcher({ host, state, document: () => document, memoryPath: "/run/none", emit });
     const over = watcher.watch(signal);
     return { over, told: () => watcher.memory().told, kinds: () => state.events.last().map(({ kind }) => kind) };
   }

@@ -107,11 +107,11 @@ function node(endpoint: string) {
     peers: [{ publicKey: theirPublic, endpoint, allowedIPs: ["10.9.0.2/32"] }],
   };
   const state = createInMemoryState();
-  const say = (line: string): void => {
+  const emit = (line: string): void => {
     throw new Error(line);
   };
   const memoryPath = join(directory, "memory.json");
-  const watcher = createOverlayWatcher({ host, state, overlays: () => [overlay], memoryPath, say });
+  const watcher = createOverlayWatcher({ host, state, overlays: () => [overlay], memoryPath, emit });
   const poll = async (): Promise<PeerReport | undefined> => {
     await watcher.round();
     return (await readOverlayReports(host, [overlay], watcher.memory()))[0]?.peers[0];

@@ -91,7 +91,7 @@ async function apply(...peers: readonly object[]): Promise<void> {
   expect(await post(...peers)).toMatchObject({ answer: { status: "awaiting-confirmation", restarted: [] } });
 }
 async function confirm(): Promise<void> {
-  const confirmation = { word: "confirm", teller: { connection: 2, isOfNewCa: false } } as const;
+  const confirmation = { word: "confirm", decidedBy: { connection: 2, isOfNewCa: false } } as const;
   const outcome = await confirmOrCancelApply(
     dependencies,
     service.state().operations.running()?.id ?? "",

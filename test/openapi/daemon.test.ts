@@ -32,7 +32,9 @@ beforeAll(async () => {
   const unclaimed = await program.start();
   const { port, fingerprint, stateDir } = unclaimed;
   await cctl("pki init");
-  await cctl(`enroll 127.0.0.1:${port} --code ${unclaimed.enrolment().code} --fingerprint ${fingerprint} --name node1`);
+  await cctl(
+    `enroll 127.0.0.1:${port} --code ${unclaimed.enrollment().code} --fingerprint ${fingerprint} --name node1`,
+  );
   await program.stop(unclaimed);
   writeBootstrappedState(stateDir, "role: single\n");
   daemon = await program.start(stateDir);

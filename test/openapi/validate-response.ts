@@ -106,8 +106,8 @@ export function findOpenApiViolations(
  */
 export const recordOpenApiViolations =
   (handle: RequestHandler, violations: string[]): RequestHandler =>
-  async (request, wire) => {
-    const response = await handle(request, wire);
+  async (request, requestContext) => {
+    const response = await handle(request, requestContext);
     const { status, headers } = response;
     const text = headers.get("content-type") === "application/json" ? await response.clone().text() : "";
     violations.push(...findOpenApiViolations(request.method, new URL(request.url).pathname, { status, headers, text }));

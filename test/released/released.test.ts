@@ -33,7 +33,7 @@ async function start({ gate }: ReleasedNode): Promise<unknown> {
   const recoveryDependencies = {
     ...gate,
     paths: gate.paths as Parameters<typeof recoverInterruptedChanges>[0]["paths"],
-    say: () => undefined,
+    emit: () => undefined,
   };
   await recoverInterruptedChanges(recoveryDependencies, new AbortController().signal);
   return rerenderIfNeeded(gate);

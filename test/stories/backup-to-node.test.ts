@@ -222,7 +222,7 @@ test("an older receiver's limit is reported, though it refuses while the backup 
     ...keys,
     port: 0,
     address: "127.0.0.1",
-    door: () => createLocalCaller("local"),
+    authenticate: () => createLocalCaller("local"),
     handle: () => toResponse(problem(413, error, { reason: "backup-too-large" })),
   });
   try {

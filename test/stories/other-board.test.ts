@@ -19,7 +19,7 @@ import { realHost } from "../../lib/host/real.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
-import { readMachineChange } from "../../supervisor/node/machine-change.ts";
+import { readDiskMoveMarker } from "../../supervisor/node/machine-change.ts";
 import { createLiveStateCopier } from "../../supervisor/first-boot/carry-over.ts";
 import { postponeInterruptedChangeRecovery } from "../../supervisor/operations/startup-recovery.ts";
 import { createResetService } from "../../supervisor/operations/reset-service.ts";
@@ -43,7 +43,7 @@ async function createHeldNode(isHeld = true) {
   const abandoned = () => [records.operations.running()].filter((each) => each !== undefined);
   const state = { ...records, operations: { ...records.operations, abandoned } };
   markBootstrapped(state);
-  const otherBoard = await readMachineChange(host, statusTestPaths);
+  const otherBoard = await readDiskMoveMarker(host, statusTestPaths);
   const reset = createResetService({
     host,
     paths: statusTestPaths,

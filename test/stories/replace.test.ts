@@ -56,7 +56,7 @@ beforeEach(async () => {
   });
   const { services, state } = await site.claim("n4");
   Object.assign(services.bootstrap, {
-    poke: async () => {
+    startUnlessRunning: async () => {
       const started = state.operations.begin({
         kind: "bootstrap",
         requester: { kind: "local" },

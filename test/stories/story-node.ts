@@ -89,12 +89,12 @@ export async function startStoryNode(collectorOverrides: Partial<StatusCollector
   const server = await createLegacyServerCertificate({ hostname: "corium", nowMs: Date.now(), random: realRandom });
   const fingerprint = fingerprintOfPem(server.certificate) ?? "";
   machine.put(`${paths.apiDir}/server.pem`, server.privateKey + server.certificate, { mode: 0o600 });
-  const enrolment = await openEnrollment(machine, paths.enrolment, fingerprint);
-  if (!enrolment.ok) throw new Error(enrolment.error.message);
+  const enrollment = await openEnrollment(machine, paths.enrollment, fingerprint);
+  if (!enrollment.ok) throw new Error(enrollment.error.message);
   const parse = (text: string): ReturnType<ApiServices["config"]["parse"]> =>
     parseDocument(text, { nowMs: machine.clock.nowMs() });
   const code = (): string => {
-    const stored = JSON.parse(machine.text(paths.enrolment) ?? "{}") as { readonly code?: string };
+    const stored = JSON.parse(machine.text(paths.enrollment) ?? "{}") as { readonly code?: string };
     return stored.code ?? "";
   };
 
@@ -103,7 +103,7 @@ export async function startStoryNode(collectorOverrides: Partial<StatusCollector
     state: stage,
     settled: stage,
     read: async () => undefined,
-    poke: async () => ok(undefined),
+    startUnlessRunning: async () => ok(undefined),
   };
   const collectors: StatusCollectors = {
     arrays: async () => [],
@@ -135,7 +135,7 @@ export async function startStoryNode(collectorOverrides: Partial<StatusCollector
     paths,
     version,
     state,
-    enrolment: enrolment.value,
+    enrollment: enrollment.value,
     config: { parse, findOwn: async () => ({ kind: "none" }), redact: () => "(redacted)" },
     bootstrap,
     status: { ...status, disks: async () => ok([]) },
@@ -148,7 +148,7 @@ export async function startStoryNode(collectorOverrides: Partial<StatusCollector
     connections,
     volumes: createEncryptedVolumeService(machine, state),
     arrayStarts: { stopped: async () => ok([]), start: () => Promise.reject(new Error("not in a story")) },
-    halfMembers: { free: async () => ok([]) },
+    unfinishedJoins: { free: async () => ok([]) },
     reset: createResetService({
       host: machine,
       paths,
@@ -167,7 +167,7 @@ export async function startStoryNode(collectorOverrides: Partial<StatusCollector
     address: "127.0.0.1",
     certificate: server.certificate,
     privateKey: server.privateKey,
-    door: createAuthenticator(state, machine.clock, () => pendingOperatorCaOf(state)),
+    authenticate: createAuthenticator(state, machine.clock, () => pendingOperatorCaOf(state)),
     connections,
     handle: recordOpenApiViolations(createApi(services).fetch, breaches),
   });
@@ -182,7 +182,7 @@ export async function startStoryNode(collectorOverrides: Partial<StatusCollector
     activeState: "inactive",
     onStart: () => {
       const openReal = () => openErasableState(real);
-      const common = { paths, version, readInventory, openErasable: openReal, say: () => undefined };
+      const common = { paths, version, readInventory, openErasable: openReal, emit: () => undefined };
       resetting = executeReset({ ...common, host: { ...machine, clock } });
       return ok(undefined);
     },

@@ -16,7 +16,7 @@ export interface TestDaemon {
   readonly fingerprint: string;
   readonly said: () => string;
   get(path: string): Promise<{ readonly status: number; readonly body: Readonly<Record<string, unknown>> }>;
-  enrolment(): { readonly code?: string; readonly fingerprint?: string };
+  enrollment(): { readonly code?: string; readonly fingerprint?: string };
 }
 
 export interface DaemonHarness {
@@ -79,7 +79,7 @@ export function createDaemonHarness(): DaemonHarness {
           const response = await fetch(`http://localhost${path}`, { unix: join(stateDir, "run/api.sock") });
           return { status: response.status, body: (await response.json()) as Record<string, unknown> };
         },
-        enrolment: () =>
+        enrollment: () =>
           JSON.parse(readFileSync(join(stateDir, "run/enrolment.json"), "utf8")) as Record<string, string>,
       };
     },

@@ -24,7 +24,7 @@ export function createDiskAddTestNode(
     paths: nodePaths(),
     version: "1",
     parse: (source, nowMs) => parseDocument(source, { nowMs }),
-    say: () => undefined,
+    emit: () => undefined,
   };
 }
 

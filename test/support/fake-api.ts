@@ -26,7 +26,7 @@ import { fakeHost } from "./fake-host.ts";
 export interface FakeApi {
   readonly state: NodeStateStore;
   readonly fake: FakeHost;
-  readonly enrolment: Enrollment;
+  readonly enrollment: Enrollment;
   readonly services: ApiServices;
   readonly pokes: { count: number };
   /** The document that the node's own sources provide. */
@@ -67,7 +67,7 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
   const fake = fakeHost(options);
   const paths = nodePaths();
   const state = options.state ?? createInMemoryState();
-  const opened = await openEnrollment(fake, paths.enrolment, "SHA256:server");
+  const opened = await openEnrollment(fake, paths.enrollment, "SHA256:server");
   if (!opened.ok) throw new Error(opened.error.message);
   const pokes = { count: 0 };
   const services: ApiServices = {
@@ -75,7 +75,7 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
     paths,
     version: "1.2.3",
     state,
-    enrolment: opened.value,
+    enrollment: opened.value,
     config: {
       parse: (text, nowMs = fake.clock.nowMs()) => parseDocument(text, { nowMs }),
       findOwn: async () => api.own,
@@ -84,7 +84,7 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
     bootstrap: {
       state: async () => api.bootstrap,
       settled: async () => api.bootstrap,
-      poke: async () => {
+      startUnlessRunning: async () => {
         pokes.count += 1;
         return ok(undefined);
       },
@@ -93,7 +93,7 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
       health: async () => ({ status: "ok", version: "1.2.3" }),
       node: () => Promise.reject(new Error("not in this test")),
       recent: () => Promise.reject(new Error("not in this test")),
-      outdate: () => undefined,
+      invalidate: () => undefined,
       disks: async () => err({ code: "lsblk", message: "lsblk can't be run" }),
       config: async () => ({ state: "unconfigured", reasons: [] }),
     },
@@ -115,7 +115,7 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
       stopped: async () => ok([]),
       start: async () => err({ code: "not-stopped", message: "this node has no arrays" }),
     },
-    halfMembers: { free: async () => ok([]) },
+    unfinishedJoins: { free: async () => ok([]) },
     disks: {
       plan: async () => err({ code: "no-baseline", message: "this node has no arrays" }),
       begin: () => ({ kind: "busy", operation: "none", message: "operation none (apply) is running; wait for it" }),
@@ -126,7 +126,7 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
   const api: FakeApi = {
     state,
     fake,
-    enrolment: opened.value,
+    enrollment: opened.value,
     services,
     pokes,
     own: { kind: "none" },

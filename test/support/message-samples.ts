@@ -2,15 +2,15 @@
  * Sample arguments for every message in the catalog, used by the reference docs and the wording tests. A message
  * without a sample does not compile.
  */
-import { calendarMessages } from "../../config/messages/calendar.ts";
+import { calendarValidationMessages } from "../../config/messages/calendar.ts";
 import type { ValidationProblem } from "../../config/messages/codes.ts";
-import { decodeMessages } from "../../config/messages/decode.ts";
-import { hostMessages } from "../../config/messages/host.ts";
+import { yamlErrorMessages } from "../../config/messages/decode.ts";
+import { hostValidationMessages } from "../../config/messages/host.ts";
 import { valueTypeHints, valueTypeNames } from "../../config/messages/kinds.ts";
-import { linkMessages } from "../../config/messages/links.ts";
-import { outboundMessages } from "../../config/messages/outbound.ts";
-import { ipRangeNames, ruleMessages } from "../../config/messages/rules.ts";
-import { valueMessages } from "../../config/messages/values.ts";
+import { networkValidationMessages } from "../../config/messages/links.ts";
+import { outboundValidationMessages } from "../../config/messages/outbound.ts";
+import { ipRangeLabelsForMessages, crossFieldValidationMessages } from "../../config/messages/rules.ts";
+import { invalidValueMessages } from "../../config/messages/values.ts";
 
 type Catalogue = Readonly<Record<string, (...args: never[]) => ValidationProblem>>;
 /** A message has several samples if its wording depends on its arguments. */
@@ -18,7 +18,7 @@ type Samples<T extends Catalogue> = { readonly [K in keyof T]: readonly Paramete
 
 const KEY_FIELDS = ["name", "endpoint", "subjectAltNames"];
 
-const decodeSamples: Samples<typeof decodeMessages> = {
+const decodeSamples: Samples<typeof yamlErrorMessages> = {
   unreadable: [["ENOENT"], ["EACCES"]],
   tooLarge: [[]],
   notUtf8: [[]],
@@ -68,7 +68,7 @@ const decodeSamples: Samples<typeof decodeMessages> = {
   numberForm: [["012", 12]],
 };
 
-const valueSamples: Samples<typeof valueMessages> = {
+const valueSamples: Samples<typeof invalidValueMessages> = {
   empty: [[]],
   range: [[1, 255, 300]],
   tooMany: [[3, 4]],
@@ -93,7 +93,7 @@ const valueSamples: Samples<typeof valueMessages> = {
   maskedRange: [["10.9.0.7/24", "10.9.0.0/24"]],
   endpoint: [["https://hub.example.net"], ["hub"]],
   key32: [["the public key"]],
-  calendar: [[calendarMessages.month("13")]],
+  calendar: [[calendarValidationMessages.month("13")]],
   cron: [["Sun 04:00"], [undefined]],
   duration: [[]],
   waitRange: [[]],
@@ -140,7 +140,7 @@ const valueSamples: Samples<typeof valueMessages> = {
   quotedBoolean: [["false"]],
 };
 
-const ruleSamples: Samples<typeof ruleMessages> = {
+const ruleSamples: Samples<typeof crossFieldValidationMessages> = {
   roleMissing: [[]],
   tokenMissing: [[]],
   joinWithoutToken: [[]],
@@ -173,8 +173,10 @@ const ruleSamples: Samples<typeof ruleMessages> = {
   overlayIsVirtual: [["192.0.2.9", "wg0"]],
   passwordComment: [[]],
   notYet: [["this release has no ZFS, and its nodes refuse pools"]],
-  overlap: [[ipRangeNames.overlay("wg0"), "10.244.0.1/24", ipRangeNames.podCIDR, "10.244.0.0/16"]],
-  addressInRange: [["10.244.0.9/24", ipRangeNames.podCIDR, "10.244.0.0/16"]],
+  overlap: [
+    [ipRangeLabelsForMessages.overlay("wg0"), "10.244.0.1/24", ipRangeLabelsForMessages.podCIDR, "10.244.0.0/16"],
+  ],
+  addressInRange: [["10.244.0.9/24", ipRangeLabelsForMessages.podCIDR, "10.244.0.0/16"]],
   duplicateName: [["arrays", "data"]],
   duplicateTaint: [["dedicated", "NoSchedule"]],
   duplicateKeyOf: [["peer"]],
@@ -209,8 +211,8 @@ const ruleSamples: Samples<typeof ruleMessages> = {
   addressTwice: [["10.9.0.1/24", "wg0"]],
   ownKey: [[]],
   mtuIpv6: [[1000]],
-  inTunnel: [["192.0.2.0/24", ipRangeNames.endpoint("192.0.2.10")]],
-  nodeRefuses: [["10.0.0.0/8", ipRangeNames.serviceCIDR]],
+  inTunnel: [["192.0.2.0/24", ipRangeLabelsForMessages.endpoint("192.0.2.10")]],
+  nodeRefuses: [["10.0.0.0/8", ipRangeLabelsForMessages.serviceCIDR]],
   rangeTwice: [["10.9.0.0/24", 0]],
   rangeRepeated: [["10.9.0.2/32"]],
   manifestBroken: [[7]],
@@ -235,7 +237,7 @@ const ruleSamples: Samples<typeof ruleMessages> = {
   unlistedVersion: [["v1.20.1+k0s.0"]],
 };
 
-const linkSamples: Samples<typeof linkMessages> = {
+const linkSamples: Samples<typeof networkValidationMessages> = {
   address: [["224.0.0.1"]],
   ownAddress: [["192.0.2.0/24"]],
   name: [["Bond 0"]],
@@ -256,7 +258,7 @@ const linkSamples: Samples<typeof linkMessages> = {
   virtual: [["192.0.2.100/24"]],
 };
 
-const outboundSamples: Samples<typeof outboundMessages> = {
+const outboundSamples: Samples<typeof outboundValidationMessages> = {
   privateKey: [[]],
   noCertificate: [[]],
   passwordInUrl: [[]],
@@ -272,7 +274,7 @@ const outboundSamples: Samples<typeof outboundMessages> = {
   longPassword: [[8192]],
 };
 
-const hostSamples: Samples<typeof hostMessages> = {
+const hostSamples: Samples<typeof hostValidationMessages> = {
   moduleName: [["nbd.ko"]],
   moduleLoaded: [["overlay"]],
   size: [["1G", "64Mi to 4Gi"]],
@@ -296,10 +298,10 @@ const callAll = <T extends Catalogue>(catalogue: T, samples: Samples<T>): readon
 
 /** A sample of every problem that a document can have, in catalog order. */
 export const sampleProblems: readonly ValidationProblem[] = [
-  ...callAll(decodeMessages, decodeSamples),
-  ...callAll(valueMessages, valueSamples),
-  ...callAll(ruleMessages, ruleSamples),
-  ...callAll(linkMessages, linkSamples),
-  ...callAll(outboundMessages, outboundSamples),
-  ...callAll(hostMessages, hostSamples),
+  ...callAll(yamlErrorMessages, decodeSamples),
+  ...callAll(invalidValueMessages, valueSamples),
+  ...callAll(crossFieldValidationMessages, ruleSamples),
+  ...callAll(networkValidationMessages, linkSamples),
+  ...callAll(outboundValidationMessages, outboundSamples),
+  ...callAll(hostValidationMessages, hostSamples),
 ];

@@ -133,7 +133,7 @@ export const createTestRestoreService = (
   readInventory: async () => ok({ disks: [], arrays: [], unknown: [] }),
   freeBytes: async () => ok(2 ** 30),
   upload: createRestoreUploadReceiver(host),
-  say: (line) => {
+  emit: (line) => {
     throw new Error(line);
   },
   ...more,

@@ -306,7 +306,7 @@ export class TwoSlotMachine {
     const start = async (): Promise<void> => {
       this.#owner += 1;
       const { waiting } = await recoverInterruptedChanges(
-        { ...this.ports(), say: () => {} },
+        { ...this.ports(), emit: () => {} },
         new AbortController().signal,
       );
       if (waiting === undefined) await rerenderIfNeeded(this.ports());

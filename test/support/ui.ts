@@ -37,8 +37,8 @@ export async function createUiTestSite(clock: Clock = realClock) {
   function start(argv: readonly string[], env: Readonly<Record<string, string>> = {}) {
     const stopping = new AbortController();
     let said = "";
-    const say = (text: string): void => void (said += text);
-    const io = { out: say, err: say, readStdin: async () => "", isTerminal: false, columns: 80 };
+    const emit = (text: string): void => void (said += text);
+    const io = { out: emit, err: emit, readStdin: async () => "", isTerminal: false, columns: 80 };
     const machine = { files: realFiles(), largeFiles: realLargeFiles, clock, random: realRandom };
     const ended = runCctlOnMachine(
       argv,

@@ -90,7 +90,7 @@ async function byFile(
   if (entry.ok) return ok([entry.value]);
   return fail("certificate", `cannot revoke ${file}`, {
     cause: entry.error,
-    hint: "pass the client.crt file from the certificate holder's cctl directory (default: ~/.corium)",
+    hint: "pass the client.crt file from the certificate holder's client directory (default: ~/.corium)",
   });
 }
 

@@ -39,7 +39,7 @@ export function buildCertificateReport(
 }
 
 export const INCOMPLETE_LEDGER_NOTE =
-  "certificates issued by an older release or from another cctl directory are not listed";
+  "certificates issued by an older release or from another client directory are not listed";
 
 const day = (time: string | undefined): string => time?.slice(0, 10) ?? "?";
 

@@ -18,7 +18,7 @@ import {
   confirmAndChangeEachNode,
   resolveTargetNodes,
   fetchRunningDocument,
-  failIfNodesUnreachable,
+  checkAllNodesWereReached,
 } from "../../cluster/each-node.ts";
 import { formatApplyPlan } from "../../output/plan.ts";
 import {
@@ -217,7 +217,7 @@ async function changeKeys(
     }));
     printJsonOrYaml(context, rows);
   }
-  const all = failIfNodesUnreachable(queried.value, "not changed");
+  const all = checkAllNodesWereReached(queried.value, "not changed");
   return all.ok ? ok(exitStatus.done) : all;
 }
 

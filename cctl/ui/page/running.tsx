@@ -60,7 +60,7 @@ function OperationBanner({
     tell(await action());
     setBusy(false);
   };
-  const rollbackButton = running.canTakeBack && (
+  const rollbackButton = running.canRollBack && (
     <button type="button" aria-disabled={isBusy} onClick={() => void runAction(() => callUiServer("undo", request))}>
       Roll back
     </button>

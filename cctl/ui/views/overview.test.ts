@@ -98,13 +98,13 @@ test("offers no Keep button for a change that this certificate cannot confirm", 
   expect(running({ leftMs: 60_000, needsNewCa: true })).toMatchObject({ leftMs: 59_000, canKeep: false });
   expect(running()).toMatchObject({
     canKeep: false,
-    canTakeBack: true,
+    canRollBack: true,
   });
 });
 
 test("keeps counting down while a change makes the node unreachable, and reports the rollback", () => {
   const cutOff = { ...watching({}, { leftMs: 60_000, needsNewCa: false }), status: fail("unreachable", "silent") };
-  expect(rowOf(cutOff)?.running).toMatchObject({ leftMs: 59_000, canKeep: false, canTakeBack: false });
+  expect(rowOf(cutOff)?.running).toMatchObject({ leftMs: 59_000, canKeep: false, canRollBack: false });
   expect(faultsOf(watching({ phase: "rolled-back", failureReason: "the change was not confirmed in time" }))).toEqual([
     [
       "apply rolled-back",

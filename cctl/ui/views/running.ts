@@ -17,13 +17,13 @@ export function describeRunningOperation(
   // A pending operation without a deadline is part of a multi-controller apply, where the cctl that started it decides
   // when k0s restarts.
   if (waiting === undefined)
-    return { id, text: withStaleNote(doing), canKeep: false, canTakeBack: isPending && canChange };
+    return { id, text: withStaleNote(doing), canKeep: false, canRollBack: isPending && canChange };
   const caNote = waiting.needsNewCa ? " with a certificate from the new CA" : "";
   return {
     id,
     text: withStaleNote(`a change was applied and is awaiting confirmation${caNote}`),
     leftMs: Math.max(0, waiting.leftMs - (atMs + ageMs - readAtMs)),
     canKeep: canChange && !waiting.needsNewCa,
-    canTakeBack: canChange,
+    canRollBack: canChange,
   };
 }

@@ -9,7 +9,7 @@ import type { Baseline, Requester } from "../../../state/model.ts";
 
 export interface DiskAddPorts extends ApplyDependencies {
   readonly inventory: () => Promise<Result<DiskInventory, AppError>>;
-  readonly say: (line: string) => void;
+  readonly emit: (line: string) => void;
 }
 
 export interface DiskAddRequest {

@@ -39,10 +39,13 @@ export const BACKUP_SENDER_ROUTES: readonly BackupSenderRoute[] = [
     role: "sender",
     summary: "Store a backup for the calling node",
     bytes: "a backup of at most 5 GiB, with Content-Length",
-    run: senderHandler(async (visit, name, { header, wire }) => {
+    run: senderHandler(async (visit, name, { header, requestContext }) => {
       const sizeBytes = Number(header("content-length"));
       if (!(sizeBytes > 0)) return fail("body", "the Content-Length header must give the size of the backup");
-      const kept = await receiveBackupFromSender(visit, name, { sizeBytes, chunks: readBackup(wire, sizeBytes) });
+      const kept = await receiveBackupFromSender(visit, name, {
+        sizeBytes,
+        chunks: readBackup(requestContext, sizeBytes),
+      });
       return kept.ok ? ok(jsonResponse(200, { name, sizeBytes })) : kept;
     }),
   },
@@ -53,8 +56,8 @@ export const BACKUP_SENDER_ROUTES: readonly BackupSenderRoute[] = [
     role: "sender",
     summary: "Download a backup stored for the calling node",
     refuses: { 404: "backup not found" },
-    run: senderHandler(async (visit, name, { wire }) => {
-      const bytes = await streamBackupToSender(visit, name, wire.signal());
+    run: senderHandler(async (visit, name, { requestContext }) => {
+      const bytes = await streamBackupToSender(visit, name, requestContext.signal());
       return bytes.ok ? ok(streamedFileResponse(bytes.value)) : bytes;
     }),
   },
@@ -110,11 +113,11 @@ function senderHandler<A extends SuccessResponse<unknown, unknown>>(
 }
 
 /** Yields the request's body no faster than it is consumed, and fails unless all of it came from a sender that is still allowed. */
-async function* readBackup(wire: RequestContext, sizeBytes: number): ByteStream {
+async function* readBackup(requestContext: RequestContext, sizeBytes: number): ByteStream {
   let arrival = Promise.withResolvers<Uint8Array | undefined>();
   let demand = Promise.withResolvers<boolean>();
   let receivedBytes = 0;
-  const reading = wire
+  const reading = requestContext
     .readBytes(sizeBytes, (chunk) => {
       arrival.resolve(chunk);
       return demand.promise;
@@ -134,7 +137,7 @@ async function* readBackup(wire: RequestContext, sizeBytes: number): ByteStream 
   if (!(await reading).ok || receivedBytes < sizeBytes) {
     throw new StreamError(appError("body", "the backup upload is incomplete"));
   }
-  if (wire.recheck().kind !== "sender") {
+  if (requestContext.recheck().kind !== "sender") {
     throw new StreamError(
       appError("not-a-sender", "the sending node was removed from backupStore.senders during the upload"),
     );

@@ -15,7 +15,7 @@ import type { Baseline, StoredDocument } from "../../../state/model.ts";
 import type { NodeStateStore } from "../../../state/open.ts";
 import { describeRequester } from "../../../state/requester.ts";
 import type { ApplyAnswer, ConfigAnswer, ConfigReason, ConfigStatusAnswer, PreviousAnswer } from "../../../api/wire.ts";
-import { serializeChange } from "../one-at-a-time.ts";
+import { runChangeExclusively } from "../one-at-a-time.ts";
 import { acceptFirstBootDocument } from "../accept-document.ts";
 import { addAuditRowBatched } from "../audit-batch.ts";
 import { matchesIfNoneMatch, jsonWithEtag, parseEntityTags } from "../etag.ts";
@@ -288,7 +288,7 @@ async function handleApplyConfig(context: RouteContext<ApplyConfigRequest>): Pro
   if (refusedSecrets !== undefined) return refusedSecrets;
   if (!isDryRun && Object.keys(secrets).length > 0) context.note(`secrets: ${Object.keys(secrets).join(", ")}`);
   if (isOnlySecrets(body)) {
-    const result = await serializeChange(services, () => storeSecretsWithoutDocument(services, secrets, isDryRun));
+    const result = await runChangeExclusively(services, () => storeSecretsWithoutDocument(services, secrets, isDryRun));
     return result instanceof Problem ? result : jsonResponse(200, result);
   }
   const text = resolveDocumentText(context);
@@ -315,7 +315,7 @@ async function handleApplyConfig(context: RouteContext<ApplyConfigRequest>): Pro
         reason: "no-baseline",
       });
     }
-    return serializeChange(
+    return runChangeExclusively(
       services,
       async () => checkPreconditions(context) ?? (await acceptBeforeBootstrap(context, text.value, isDryRun)),
     );
@@ -392,7 +392,7 @@ async function acceptBeforeBootstrap(
 ): Promise<RouteResult<"applyConfig">> {
   const { services, requester } = context;
   const { findings, document } = services.config.parse(text);
-  const lockOut = refuseIfCallerLockedOut(document, context.wire);
+  const lockOut = refuseIfCallerLockedOut(document, context.requestContext);
   if (lockOut !== undefined) return lockOut;
   const consequence =
     document?.role === undefined

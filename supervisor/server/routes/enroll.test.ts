@@ -315,7 +315,7 @@ describe("a power loss at any host call", () => {
 
 test("in insecure mode, needs and shows no code, and records the claim as insecure", async () => {
   const api = await fakeApi();
-  await api.enrolment.setInsecure(true);
+  await api.enrollment.setInsecure(true);
   expect(readFakeClaimCode(api.fake)).toBe("");
   expect((await enroll(api, { operatorCA })).status).toBe(200);
   expect(api.state.claim.get()?.by).toBe("insecure");

@@ -20,7 +20,7 @@ import { setClockFromEnrollingClient, CLIENT_TIME_HEADER } from "../clock.ts";
 import type { EnrollAnswer } from "../../../api/wire.ts";
 import type { Enrollment } from "../enrollment.ts";
 import type { RequestContext } from "../http-server.ts";
-import { serializeChange } from "../one-at-a-time.ts";
+import { runChangeExclusively } from "../one-at-a-time.ts";
 import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut } from "../address-filter.ts";
 import { refuseInvalidSecrets, requestSecretsSchema } from "../secrets.ts";
@@ -56,34 +56,34 @@ const wrongCodeCounts = new WeakMap<ApiServices, number>();
 export async function handleEnroll(
   services: ApiServices,
   request: HonoRequest,
-  wire: RequestContext,
+  requestContext: RequestContext,
 ): Promise<RouteResult<"enroll">> {
-  const { state, enrolment } = services;
+  const { state, enrollment } = services;
   if (services.stateProblem !== undefined) {
     return problem(503, formatErrorForResponse(services.stateProblem), { reason: services.stateProblem.code });
   }
   const refusal = refuseIfClaimed(state);
   if (refusal !== undefined) return refusal;
-  if (enrolment === undefined)
+  if (enrollment === undefined)
     return problem(409, "this node is not accepting claims right now", { reason: "not-claimable" });
 
-  const rawBody = await readJsonBody(request, wire, MAX_DOCUMENT_BODY_BYTES);
+  const rawBody = await readJsonBody(request, requestContext, MAX_DOCUMENT_BODY_BYTES);
   if (!rawBody.ok) return rawBody.error;
-  const refused = await checkCode(services, enrolment, rawBody.value, wire);
+  const refused = await checkCode(services, enrollment, rawBody.value, requestContext);
   if (refused !== undefined) return refused;
   const checked = validateBody(enrollSchema, rawBody.value);
   if (!checked.ok) return checked.error;
   const body = checked.value as EnrollRequest;
   // Check again under the lock: another claim may have won, and the loser's document must not be written.
-  return serializeChange(services, async () => {
+  return runChangeExclusively(services, async () => {
     const lateRefusal = refuseIfClaimed(state);
     if (lateRefusal !== undefined) return lateRefusal;
     // Set the clock first, because the validity of the CA and the document depends on it.
     const time = request.header(CLIENT_TIME_HEADER);
     if (time !== undefined && !hasReliedOnClock(state)) {
-      await setClockFromEnrollingClient(services, time, `the client claiming the node from ${wire.address}`);
+      await setClockFromEnrollingClient(services, time, `the client claiming the node from ${requestContext.address}`);
     }
-    return claimNode(services, enrolment, body, wire);
+    return claimNode(services, enrollment, body, requestContext);
   });
 }
 
@@ -103,18 +103,18 @@ function refuseIfClaimed(state: ApiServices["state"]): Problem | undefined {
 /** Checks the claim code. This must happen before anything else in the body is validated. */
 async function checkCode(
   services: ApiServices,
-  enrolment: Enrollment,
+  enrollment: Enrollment,
   body: unknown,
-  wire: RequestContext,
+  requestContext: RequestContext,
 ): Promise<Problem | undefined> {
-  if (enrolment.isInsecure()) return undefined;
+  if (enrollment.isInsecure()) return undefined;
   const parsed = codeSchema.safeParse(body);
   const code = (parsed.success ? parsed.data.code : undefined) ?? "";
   // A missing code is not counted as a guess, or a script that omits it would use up the attempts of someone who has
   // it.
   if (code.trim() === "")
     return problem(401, "the claim code is missing; it is shown on the node's console", { reason: "no-code" });
-  const attempt = await enrolment.attempt(code);
+  const attempt = await enrollment.attempt(code);
   if (attempt.kind === "right") return undefined;
   if (attempt.kind === "throttled") {
     const seconds = Math.ceil(attempt.waitMs / 1000);
@@ -127,7 +127,7 @@ async function checkCode(
   }
   const count = (wrongCodeCounts.get(services) ?? 0) + 1;
   wrongCodeCounts.set(services, count);
-  if (count <= AUDITED_WRONG_CODES) auditEnrollment(services, anonymousRequester(wire), 401, "wrong-code");
+  if (count <= AUDITED_WRONG_CODES) auditEnrollment(services, anonymousRequester(requestContext), 401, "wrong-code");
   return problem(401, "the claim code is wrong; the correct code is shown on the node's console", {
     reason: "wrong-code",
   });
@@ -149,9 +149,9 @@ const hasReliedOnClock = (state: ApiServices["state"]): boolean =>
 
 async function claimNode(
   services: ApiServices,
-  enrolment: Enrollment,
+  enrollment: Enrollment,
   body: EnrollRequest,
-  wire: RequestContext,
+  requestContext: RequestContext,
 ): Promise<RouteResult<"enroll">> {
   const { state, host } = services;
   const nowMs = host.clock.nowMs();
@@ -190,11 +190,17 @@ async function claimNode(
   if (ownDocumentRefusal !== undefined) return ownDocumentRefusal;
   const sentDocument = checkSentDocument(services, body, authority.value);
   if (!sentDocument.ok) return sentDocument.error;
-  const lockOut = refuseIfCallerLockedOut(sentDocument.value, wire);
+  const lockOut = refuseIfCallerLockedOut(sentDocument.value, requestContext);
   if (lockOut !== undefined) return lockOut;
 
   const { pem, fingerprint } = authority.value;
-  const requester: Requester = { kind: "operator", name: "", role: "admin", fingerprint, address: wire.address };
+  const requester: Requester = {
+    kind: "operator",
+    name: "",
+    role: "admin",
+    fingerprint,
+    address: requestContext.address,
+  };
   // Store the secrets before the document, so that whoever reads the document finds them.
   const stored = await storeSecrets(host, body.secrets ?? {});
   if (!stored.ok) return problem(503, formatErrorForResponse(stored.error), { reason: "not-written" });
@@ -202,7 +208,7 @@ async function claimNode(
     const written = await host.files.write(services.paths.config, body.document, { mode: 0o600 });
     if (!written.ok) return problem(503, formatErrorForResponse(written.error), { reason: "not-written" });
   }
-  const isInsecure = enrolment.isInsecure();
+  const isInsecure = enrollment.isInsecure();
   const recorded = state.transaction(() => {
     const claimed = state.claim.record({
       operatorCA: pem,
@@ -220,15 +226,15 @@ async function claimNode(
       atMs: nowMs,
       kind: "claimed",
       severity: isInsecure ? "warning" : "info",
-      message: `claimed by ${fingerprint} from ${wire.address}${isInsecure ? ", without a claim code" : ""}`,
+      message: `claimed by ${fingerprint} from ${requestContext.address}${isInsecure ? ", without a claim code" : ""}`,
     });
     return claimed;
   });
   if (!recorded.ok) return ALREADY_CLAIMED_PROBLEM;
   auditEnrollment(services, requester, 200, isInsecure ? "claimed-insecurely" : "claimed");
   // The claim holds even if these steps fail: the code is useless now, and bootstrap checks again at every boot.
-  await enrolment.close();
-  if (!isReclaimed) await services.bootstrap.poke();
+  await enrollment.close();
+  if (!isReclaimed) await services.bootstrap.startUnlessRunning();
   const operation = state.operations.running()?.id;
   const response: EnrollAnswer = {
     enrolled: true,
@@ -286,12 +292,12 @@ function checkSentDocument(
   );
 }
 
-const anonymousRequester = (wire: RequestContext): Requester => ({
+const anonymousRequester = (requestContext: RequestContext): Requester => ({
   kind: "operator",
   name: "",
   role: "readonly",
   fingerprint: "",
-  address: wire.address,
+  address: requestContext.address,
 });
 
 function auditEnrollment(services: ApiServices, requester: Requester, status: number, outcome: string): void {

@@ -103,7 +103,7 @@ function streamRecords<T extends EventRecord | AuditRecord>(
 
 /** Filters by time row by row, because timestamps are out of order after the clock has been set back. */
 async function* readPages<T extends EventRecord | AuditRecord>(
-  { services, wire }: RouteContext,
+  { services, requestContext }: RouteContext,
   log: RecordLog<T>,
   { after, fromMs = 0, limit = Infinity, isFollowing }: RecordQuery,
   first: readonly T[],
@@ -116,7 +116,7 @@ async function* readPages<T extends EventRecord | AuditRecord>(
     seq = (remaining === 0 ? found : page).at(-1)?.seq ?? seq;
     const isCaughtUp = after === undefined || page.length < PAGE_SIZE;
     yield { lines: found, after: String(seq), isLast: remaining === 0 || (isCaughtUp && !isFollowing) };
-    await services.host.clock.sleep(page.length < PAGE_SIZE ? POLL_MS : 0, wire.signal());
-    if (wire.signal().aborted) return;
+    await services.host.clock.sleep(page.length < PAGE_SIZE ? POLL_MS : 0, requestContext.signal());
+    if (requestContext.signal().aborted) return;
   }
 }

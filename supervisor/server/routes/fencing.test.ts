@@ -64,7 +64,13 @@ function createNetwork() {
     const state = createInMemoryState();
     recordBaseline(state, text, { hostname: `c${index}` });
     state.meta.set("in-service-at-ms", String(sinceMs));
-    const ports = { host, state, paths, say: () => {}, document: () => createCurrentDocumentReader(state)()?.document };
+    const ports = {
+      host,
+      state,
+      paths,
+      emit: () => {},
+      document: () => createCurrentDocumentReader(state)()?.document,
+    };
     const watch = createFenceWatcher(ports);
     const api = await fakeApi({ host, state, standDown: watch });
     on.set(addressOf(index), api);
@@ -118,7 +124,7 @@ describe("a stale controller", () => {
       `exec ip address flush to ${VIP}`,
       "systemd.restart corium-pods.service",
     ]);
-    expect(stale.watch.troubles()[0]?.message).toMatch(
+    expect(stale.watch.healthProblems()[0]?.message).toMatch(
       /restored on c4 .*`cctl reset NODE --destroy-cluster`.*`cctl unfence NODE`/,
     );
     expect(stale.state.events.last().map(({ kind }) => kind)).toEqual(["stood-down"]);
@@ -144,7 +150,7 @@ describe("a stale controller", () => {
     expect([await overrule("operator"), stale.isHeld(), await overrule("admin")]).toEqual([403, true, 202]);
     await stale.boot();
     for (const each of [restored, stale]) await each.watch.round();
-    expect([stale.isHeld(), restored.isHeld(), stale.watch.troubles()]).toEqual([false, false, []]);
+    expect([stale.isHeld(), restored.isHeld(), stale.watch.healthProblems()]).toEqual([false, false, []]);
     expect(stale.host.unitTable.get(UNIT)?.activeState).toBe("active");
   });
 

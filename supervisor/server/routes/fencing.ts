@@ -31,9 +31,9 @@ export const UNFENCE_CONTROLLER_ROUTES: readonly Route[] = [
 export async function handlePeerGreeting(
   { standDown }: ApiServices,
   request: HonoRequest,
-  wire: RequestContext,
+  requestContext: RequestContext,
 ): Promise<RouteResult<"greet">> {
-  const body = await readJsonBody(request, wire, MAX_PEER_MESSAGE_BYTES);
+  const body = await readJsonBody(request, requestContext, MAX_PEER_MESSAGE_BYTES);
   if (!body.ok) return body.error;
   const reply = await standDown?.answer(body.value);
   return reply === undefined ? problem(401, "not authorized", { reason: "not-greeted" }) : jsonResponse(200, reply);

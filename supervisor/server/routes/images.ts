@@ -20,7 +20,7 @@ import { advanceBundlePush, type ImageBundlePush, writeBundleChunk } from "../..
 import { listImageBundles } from "../../../provision/images/store.ts";
 import { readBodyInBatches } from "../body.ts";
 import { readRunningDocument } from "../controller.ts";
-import { serializeChange } from "../one-at-a-time.ts";
+import { runChangeExclusively } from "../one-at-a-time.ts";
 import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import { type Route, type RouteContext, MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
@@ -110,7 +110,7 @@ export const IMAGE_BUNDLE_ROUTES: readonly Route[] = [
  * lock, so that a write cannot change a file that was already verified.
  */
 async function receiveBundle(
-  { services, params, wire, note }: RouteContext,
+  { services, params, requestContext, note }: RouteContext,
   { sha256, sizeBytes, offset }: z.output<typeof offerSchema> & { readonly offset?: number },
 ): Promise<RouteResult<"uploadImages">> {
   const { host, state } = services;
@@ -124,13 +124,17 @@ async function receiveBundle(
     sizeBytes,
     isInService: state.baseline.get() !== undefined,
   };
-  const advance = () => serializeChange(services, () => advanceBundlePush(host, bundle));
+  const advance = () => runChangeExclusively(services, () => advanceBundlePush(host, bundle));
   let progress = await advance();
   if (offset !== undefined && progress.ok && progress.value.state === "partial") {
-    const read = await readBodyInBatches(wire, { offset, limitBytes: sizeBytes - offset }, async (at, bytes) => {
-      const written = await serializeChange(services, () => writeBundleChunk(host, bundle, at, bytes));
-      return written.ok ? undefined : toConflict(written.error);
-    });
+    const read = await readBodyInBatches(
+      requestContext,
+      { offset, limitBytes: sizeBytes - offset },
+      async (at, bytes) => {
+        const written = await runChangeExclusively(services, () => writeBundleChunk(host, bundle, at, bytes));
+        return written.ok ? undefined : toConflict(written.error);
+      },
+    );
     if (!read.ok) return read.error;
     progress = await advance();
   }
@@ -161,7 +165,7 @@ async function handleRemoveBundle({ services, params: { name } }: RouteContext):
     const removed = await services.host.files.remove(path);
     if (!removed.ok) return toConflict(removed.error);
   }
-  const unlinked = await serializeChange(services, () => removeDanglingBundleLinks(services.host));
+  const unlinked = await runChangeExclusively(services, () => removeDanglingBundleLinks(services.host));
   return unlinked.ok ? bundleListResponse(unwanted) : toConflict(unlinked.error);
 }
 

@@ -87,7 +87,7 @@ const maskers = new WeakMap<ApiServices, () => Promise<SecretMask>>();
 
 /** Validates everything before sending the 200, because after that an error can only break the stream. */
 async function handleListLogs(context: RouteContext): Promise<RouteResult<"listLogs">> {
-  const { services, query, wire } = context;
+  const { services, query, requestContext } = context;
   const start = parseStart(context);
   if (!start.ok) return start.error;
   const matches = await parseFilter(query);
@@ -97,7 +97,7 @@ async function handleListLogs(context: RouteContext): Promise<RouteResult<"listL
   const mask = maskers.getOrInsertComputed(services, () => createNodeSecretMasker(services));
   const isFollowing = isQueryFlagSet(query.get("follow"));
   const pages = searchJournal(
-    { host: services.host, mask, signal: wire.signal() },
+    { host: services.host, mask, signal: requestContext.signal() },
     { ...start.value, source: source.value, matches: matches.value, isFollowing },
   );
   const first = await pages.next();

@@ -7,7 +7,7 @@ import { recordBaseline } from "../../../test/support/in-service.ts";
 const PATH = "/v1/lifecycle/free-member";
 
 test("removes the etcd member of an interrupted join, and audits its address", async () => {
-  const api = await fakeApi({ halfMembers: { free: async () => ok(["192.0.2.3"]) } });
+  const api = await fakeApi({ unfinishedJoins: { free: async () => ok(["192.0.2.3"]) } });
   expect((await api.call("POST", PATH)).json["reason"]).toBe("not-in-service");
   recordBaseline(api.state, "role: controller\n");
   expect((await api.call("POST", PATH, { as: operatorCaller("readonly") })).status).toBe(403);
@@ -21,7 +21,7 @@ test("returns 409 while a member may still be joining, and 503 when etcd does no
     ["joining", 409],
     ["etcd", 503],
   ] as const) {
-    const api = await fakeApi({ halfMembers: { free: async () => fail(code, "not now") } });
+    const api = await fakeApi({ unfinishedJoins: { free: async () => fail(code, "not now") } });
     recordBaseline(api.state, "role: controller\n");
     expect((await api.call("POST", PATH)).status).toBe(status);
   }

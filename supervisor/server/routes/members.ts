@@ -23,7 +23,7 @@ export const FREE_ETCD_MEMBER_ROUTES: readonly Route[] = [
 async function handleFreeMember({ services, note }: RouteContext): Promise<RouteResult<"freeMember">> {
   const controller = requireController(services);
   if (!controller.ok) return controller.error;
-  const freed = await services.halfMembers.free();
+  const freed = await services.unfinishedJoins.free();
   if (!freed.ok) {
     return problem(freed.error.code === "joining" ? 409 : 503, formatErrorForResponse(freed.error), {
       reason: freed.error.code,

@@ -122,10 +122,13 @@ function handleListOperations(context: RouteContext): RouteResult<"listOperation
   } satisfies OperationsAnswer);
 }
 
-async function* followOperation({ services, wire }: RouteContext, id: string): AsyncGenerator<LogBatch<Operation>> {
+async function* followOperation(
+  { services, requestContext }: RouteContext,
+  id: string,
+): AsyncGenerator<LogBatch<Operation>> {
   const { operations } = services.state;
   let sentRevision: number | undefined;
-  while (!wire.signal().aborted) {
+  while (!requestContext.signal().aborted) {
     const revision = operations.revision(id);
     const changed = revision === sentRevision ? [] : [operations.get(id)];
     sentRevision = revision;
@@ -134,7 +137,7 @@ async function* followOperation({ services, wire }: RouteContext, id: string): A
       lines,
       isLast: changed.some((operation) => operation === undefined || isOperationFinished(operation.phase)),
     };
-    await services.host.clock.sleep(POLL_MS, wire.signal());
+    await services.host.clock.sleep(POLL_MS, requestContext.signal());
   }
 }
 
@@ -142,13 +145,18 @@ async function handleConfirmOrCancel(
   context: RouteContext,
   word: ApplyDecision,
 ): Promise<RouteResult<"confirmOperation">> {
-  const { services, params, wire } = context;
+  const { services, params, requestContext } = context;
   const operation = services.state.operations.get(params["id"] ?? "");
   if (operation === undefined) return unknownOperationProblem(context);
-  const isOfNewCa = wire.caller.kind === "operator" && wire.caller.isOfNewCa === true;
+  const isOfNewCa = requestContext.caller.kind === "operator" && requestContext.caller.isOfNewCa === true;
   const isLast = isQueryFlagSet(context.query.get("last"));
-  const teller = { connection: wire.connection, isOfNewCa, isInReach: wire.isInReach === true, isLast };
-  const outcome = await services.apply.resume(operation.id, { word, teller });
+  const decidedBy = {
+    connection: requestContext.connection,
+    isOfNewCa,
+    isAddressAllowed: requestContext.isAddressAllowed === true,
+    isLast,
+  };
+  const outcome = await services.apply.resume(operation.id, { word, decidedBy });
   if (outcome.kind === "answer") return jsonResponse(200, outcome.answer);
   if (outcome.body.reason === CANCELLED_BY_OPERATOR_CODE)
     return jsonResponse(200, { cancelled: operation.id } satisfies CancelAnswer);
@@ -181,7 +189,7 @@ async function handleRetry(context: RouteContext): Promise<RouteResult<"retryOpe
       by: describeRequester(context.requester),
     });
   }
-  const poked = await services.bootstrap.poke();
+  const poked = await services.bootstrap.startUnlessRunning();
   return poked.ok
     ? jsonResponse(200, { retried: operation.id })
     : problem(503, formatErrorForResponse(poked.error), { reason: "bootstrap" });

@@ -16,7 +16,7 @@ import { describeRestore } from "../../restore/plan.ts";
 import { readRestoreProgress } from "../../restore/progress.ts";
 import { acceptFirstBootDocument } from "../accept-document.ts";
 import { bodyErrorResponse } from "../body.ts";
-import { serializeChange } from "../one-at-a-time.ts";
+import { runChangeExclusively } from "../one-at-a-time.ts";
 import { jsonResponse, problem, type Problem } from "../problem.ts";
 import { refuseIfCallerLockedOut } from "../address-filter.ts";
 import type { RouteResult } from "../reply.ts";
@@ -77,7 +77,7 @@ export const RESTORE_ROUTES: readonly Route[] = [
     ],
     schema: restoreSchema,
     limitBytes: MAX_DOCUMENT_BODY_BYTES,
-    run: (context) => serializeChange(context.services, () => handleRestore(context)),
+    run: (context) => runChangeExclusively(context.services, () => handleRestore(context)),
   }),
 ];
 
@@ -87,12 +87,16 @@ const liveSystemProblem = (): Problem =>
 const toProblemResponse = (error: AppError): Problem =>
   problem(error.code.startsWith("backup-") ? 400 : 409, formatError(error), { reason: error.code });
 
-async function handleUploadRestore({ services, query, wire }: RouteContext): Promise<RouteResult<"uploadRestore">> {
+async function handleUploadRestore({
+  services,
+  query,
+  requestContext,
+}: RouteContext): Promise<RouteResult<"uploadRestore">> {
   if (services.restore === undefined) return liveSystemProblem();
   const offset = query.get("offset") ?? "";
   if (!/^\d{1,10}$/.test(offset)) return problem(400, "offset must be a number of bytes", { reason: "invalid-query" });
   const chunks: Uint8Array[] = [];
-  const read = await wire.readBytes(MAX_CHUNK_BYTES, async (chunk) => chunks.push(chunk) > 0);
+  const read = await requestContext.readBytes(MAX_CHUNK_BYTES, async (chunk) => chunks.push(chunk) > 0);
   if (!read.ok) return bodyErrorResponse(read.error, MAX_CHUNK_BYTES);
   const added = await services.restore.upload.add(Number(offset), Buffer.concat(chunks));
   return added.ok
@@ -106,7 +110,7 @@ async function handleRestore({
   isDryRun,
   requester,
   note,
-  wire,
+  requestContext,
 }: RouteContext<RestoreRequestBody>): Promise<RouteResult<"restore">> {
   const ports = services.restore;
   if (ports === undefined) return liveSystemProblem();
@@ -118,7 +122,7 @@ async function handleRestore({
   if (description.onto === "first-boot") {
     const lockOut = refuseIfCallerLockedOut(
       planned.value.document,
-      wire,
+      requestContext,
       "pass a document that includes it with --config",
     );
     if (lockOut !== undefined) return lockOut;
@@ -142,7 +146,7 @@ async function handleRestore({
   }
   const started = startInServiceRestore(ports, planned.value, requester);
   if (started.kind === "busy") return problem(409, started.message, { reason: "busy", operation: started.operation });
-  started.ended.catch((thrown: unknown) => ports.say(`the restore was interrupted: ${String(thrown)}`));
+  started.ended.catch((thrown: unknown) => ports.emit(`the restore was interrupted: ${String(thrown)}`));
   return jsonResponse(202, { ...restoring, operation: started.operation } satisfies RestoreAnswer);
 }
 

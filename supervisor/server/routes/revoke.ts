@@ -65,7 +65,7 @@ export const CERTIFICATE_REVOCATION_ROUTES: readonly Route[] = [
 function handleRevoke({
   services,
   body,
-  wire,
+  requestContext,
   note,
   isStillAllowed,
 }: RouteContext<RevokeRequest>): RouteResult<"revokeCertificates"> {
@@ -83,7 +83,7 @@ function handleRevoke({
     .filter(({ identity }) =>
       toRevoke.some(({ issuer, serial }) => issuer === identity.issuer && serial === identity.serial),
     );
-  if (affectedConnections.some(({ number }) => number === wire.connection)) {
+  if (affectedConnections.some(({ number }) => number === requestContext.connection)) {
     const error =
       "cannot revoke the certificate used for this request, so nothing was revoked; use another admin certificate";
     return problem(409, error, { reason: "own-certificate" });

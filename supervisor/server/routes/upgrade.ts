@@ -184,17 +184,21 @@ async function handleUploadUpgrade(
   context: RouteContext,
   requestOptions: UpgradeRequestOptions,
 ): Promise<RouteResult<"uploadUpgrade">> {
-  const { query, wire } = context;
+  const { query, requestContext } = context;
   const offsetParam = query.get("offset");
   if (offsetParam !== null && !/^\d{1,15}$/.test(offsetParam)) {
     return problem(400, "offset must be a number of bytes, 0 or more", { reason: "invalid-query" });
   }
   const isWhole = offsetParam === null;
   const limitBytes = isWhole ? MAX_BUNDLE_BYTES : LARGEST_PART_BYTES;
-  const reached = await readBodyInBatches(wire, { offset: Number(offsetParam), limitBytes }, async (offset, bytes) => {
-    const received = await upgrades.receive(offset, bytes, isWhole);
-    return received.ok ? undefined : toConflict(received.error);
-  });
+  const reached = await readBodyInBatches(
+    requestContext,
+    { offset: Number(offsetParam), limitBytes },
+    async (offset, bytes) => {
+      const received = await upgrades.receive(offset, bytes, isWhole);
+      return received.ok ? undefined : toConflict(received.error);
+    },
+  );
   if (!reached.ok) return reached.error;
   if (!isWhole) return jsonResponse(200, { reached: reached.value });
   const consents: StageUpgradeBody = Object.fromEntries(

@@ -30,16 +30,16 @@ export const autoUpgradeCommand: Command = async (argv, io) => {
     );
     return 2;
   }
-  const say = (text: string): void => io.err(`corium auto-upgrade: ${text}\n`);
-  const result = await runSubcommand(verb, io.signal, say);
-  if (!result.ok) say(formatError(result.error));
+  const emit = (text: string): void => io.err(`corium auto-upgrade: ${text}\n`);
+  const result = await runSubcommand(verb, io.signal, emit);
+  if (!result.ok) emit(formatError(result.error));
   return result.ok ? 0 : 1;
 };
 
 async function runSubcommand(
   verb: (typeof VERBS)[number],
   signal: AbortSignal,
-  say: (text: string) => void,
+  emit: (text: string) => void,
 ): Promise<Result<void, AppError>> {
   const paths = nodePaths();
   const host = realHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
@@ -59,7 +59,7 @@ async function runSubcommand(
     await runAutoUpgrade({ ...ports, running: booted.value.release, upgrades });
     // Log the postponement too, because the journal is the only place to read it if the API is disabled.
     const { postponed } = readAutoUpgradeRecord(ports.state);
-    if (postponed !== undefined) say(`postponed: ${postponed.message}`);
+    if (postponed !== undefined) emit(`postponed: ${postponed.message}`);
     return ok(undefined);
   } finally {
     opened.value.close();

@@ -3,7 +3,7 @@
  * settings. While no worker is asking, this costs one API request per minute and no process.
  */
 import { listUpgradeRequestingNodes } from "../../../k0s/cluster/requests.ts";
-import { type Watcher, createWatcher, type WatchPorts } from "../../node/watch-loop.ts";
+import { type Watcher, createWatcher, type WatcherDependencies } from "../../node/watch-loop.ts";
 
 export const UPGRADE_GRANT_UNIT = "corium-upgrade-grant.service";
 /** The systemd timer that starts the grant service instead of this watch if the API is disabled. */
@@ -12,16 +12,16 @@ export const UPGRADE_GRANT_TIMER = "corium-upgrade-grant.timer";
 const POLL_MS = 60_000;
 
 export function createUpgradeRequestWatcher(
-  ports: Pick<WatchPorts, "host" | "say"> & { readonly mayHaveWorkers: () => boolean },
+  ports: Pick<WatcherDependencies, "host" | "emit"> & { readonly mayHaveWorkers: () => boolean },
 ): Watcher {
-  const { host, say } = ports;
+  const { host, emit } = ports;
   const look = async (): Promise<void> => {
     if (!ports.mayHaveWorkers()) return;
     const requesters = await listUpgradeRequestingNodes(host);
     // Ignore a failed request here. A separate health check reports that k0s is down.
     if (!requesters.ok || requesters.value.length === 0) return;
     const started = await host.systemd.start(UPGRADE_GRANT_UNIT, { noBlock: true });
-    if (!started.ok) say(started.error.message);
+    if (!started.ok) emit(started.error.message);
   };
   return createWatcher(ports, {
     look,
