@@ -32,8 +32,8 @@ const size = checkedStringSchema(
 const SIZE_RULE = "a number with a unit (kB, MB, GB, TB, KiB, MiB, GiB or TiB), or a size as shown by `cctl disks`";
 
 /** A disk's serial number, WWN and model are single lines of text, as reported by udev and lsblk. */
-// oxlint-disable-next-line no-control-regex -- exactly those are refused
 const identity = checkedStringSchema((value) =>
+  // oxlint-disable-next-line no-control-regex -- exactly those are refused
   /[\u0000-\u001f\u007f]/.test(value) ? invalidValueMessages.notOneLine() : undefined,
 );
 

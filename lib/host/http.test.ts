@@ -99,7 +99,8 @@ test("returns distinct codes for an oversized body, a timeout, a refused connect
   expect(await get(`${https}/big`)).toMatchObject({ code: "too-large" });
   expect(await get(`${https}/slow`, { timeoutMs: 300 })).toMatchObject({ code: "timeout" });
   expect(await get("https://localhost:1/a")).toMatchObject({ code: "refused" });
-  expect(await get("https://no-such-name.invalid/a")).toMatchObject({ code: "dns" });
+  // The resolver rejects a label of more than 63 characters itself, so no DNS query leaves this machine.
+  expect(await get(`https://${"n".repeat(64)}.invalid/a`)).toMatchObject({ code: "dns" });
   expect(await get("not a url")).toMatchObject({ code: "protocol" });
 });
 

@@ -124,9 +124,11 @@ describe("temporary failures are retried and reported", () => {
   });
 
   test("retries a name that does not resolve until waitFor expires", async () => {
-    const { value, error, messages, waitedMs } = await resolve("https://no-such-name.invalid/t", { waitFor: "1m" });
+    // The resolver rejects a label of more than 63 characters itself, so no DNS query leaves this machine.
+    const name = `${"n".repeat(64)}.invalid`;
+    const { value, error, messages, waitedMs } = await resolve(`https://${name}/t`, { waitFor: "1m" });
     expect(value).toBeUndefined();
-    expect(messages[0]).toContain("no-such-name.invalid");
+    expect(messages[0]).toContain(name);
     expect(waitedMs).toBe(60_000);
     expect(error).toContain("failed to fetch the secret for join.tokenFrom");
   });

@@ -10,7 +10,8 @@ import {
   makeDiskSpec,
   makeStorageDocument,
 } from "../../test/machines/machines.ts";
-import type { StoragePlanInput, StoragePlan } from "./plan.ts";
+import type { StoragePlan } from "./plan.ts";
+import type { StoragePlanInput } from "./entry-plan.ts";
 import { planStorage } from "./plan.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */

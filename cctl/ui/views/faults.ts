@@ -79,7 +79,7 @@ const PENDING_HINT = "apply the intended document; changes that cannot be applie
 export const faultFromError = (subject: string, { message, details = [], hint }: AppError): FaultWithHint => ({
   subject,
   what: styledLine([message, ...details].join("; ").replace(/\s+/g, " ")),
-  cure: styledLine((hint ?? "check the node's console").replace(/\n\s*/g, " ")),
+  cure: styledLine((hint ?? "check the node's console").replace(/\n\s*/g, "; ")),
 });
 
 /**
