@@ -94,13 +94,15 @@ async function sessionOfAnAdmin(): Promise<Buffer> {
   return session.promise;
 }
 
-/** Runs all jobs in order, `CONCURRENCY` at a time, so that different kinds of clients overlap. */
+/**
+ * Runs the jobs in batches of `CONCURRENCY`, so that different kinds of clients overlap. Each batch finishes before the
+ * next starts. Under a constant stream of new connections, a daemon that is short of CPU leaves older handshakes waiting
+ * until they time out.
+ */
 async function inParallel(jobs: readonly (() => Promise<void>)[]): Promise<void> {
-  let next = 0;
-  const worker = async (): Promise<void> => {
-    for (let job = jobs[next++]; job !== undefined; job = jobs[next++]) await job();
-  };
-  await Promise.all(Array.from({ length: CONCURRENCY }, worker));
+  for (let at = 0; at < jobs.length; at += CONCURRENCY) {
+    await Promise.all(jobs.slice(at, at + CONCURRENCY).map((job) => job()));
+  }
 }
 
 test(
