@@ -37,8 +37,8 @@ export function formatHandEditDiff({
   fingerprintKey,
 }: HandEditDiffInput): string | undefined {
   const { path, content } = expected;
-  // This includes a user's manifest that merely contains the placeholder text: whatever was typed in its place is
-  // probably a secret.
+  // Show no diff if the expected content has a `<secret:…>` placeholder, because the file on disk probably has a real
+  // secret at that position. This also applies to a user's manifest in which that text was written literally.
   if (path !== K0S_CONFIG && SECRET_PLACEHOLDER.test(content)) return undefined;
   if (isInvalidManifest(path, found)) return undefined;
   const fieldByFingerprint = new Map(Object.entries(secretFingerprints).map(([field, digest]) => [digest, field]));

@@ -25,8 +25,8 @@ const LAST_BOOT_ENV_GENERATION = 999_999_999;
 export type Slot = "A" | "B";
 
 /**
- * The state of an A/B slot; `void` means that it has never been written. All values have four letters because the field
- * has a fixed width.
+ * The state of an A/B slot. A `void` slot is empty: no OS image has been installed in it yet. All values have four
+ * letters because the field has a fixed width.
  */
 export type SlotState = "good" | "fail" | "void";
 

@@ -128,7 +128,7 @@ export async function createNodeClient(
       return limitStreamSize(body, limitBytes, appError("protocol", `the file from ${label} exceeds the size limit`));
     },
     stream(path, onLine, idleTimeoutMs = responseTimeoutMs) {
-      // Journal lines are shown unmodified.
+      // The node's local name is inserted only into text output, and never into journal lines.
       const isVerbatim = context.output !== "text" || path.startsWith("/v1/logs");
       const named = (line: string): void => onLine(insertNodeNameInJsonLine(line, name));
       return call({ method: "GET", path, onLine: isVerbatim ? onLine : named, idleTimeoutMs });

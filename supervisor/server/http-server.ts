@@ -35,7 +35,8 @@ export interface RequestContext {
   readonly connection: number;
   readonly readBody: (limitBytes: number) => Promise<Result<string, BodyReadError>>;
   /**
-   * Reads a body of any size in chunks, waiting for the consumer after each. It times out only if the sender pauses.
+   * Streams a body of up to `limitBytes` to `consume`, and waits for it after each chunk. There is no overall timeout:
+   * the read times out only if the sender pauses.
    */
   readonly readBytes: (limitBytes: number, consume: ChunkConsumer) => Promise<Result<void, BodyReadError>>;
   /** The signal is aborted when the client disconnects or the server stops. */
