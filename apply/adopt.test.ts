@@ -2,14 +2,14 @@ import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../config/load.ts";
 import { k0sInstallArgv } from "../k0s/argv.ts";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
-import { renderNode } from "../provision/parts/render.ts";
+import { renderNodeConfig } from "../provision/parts/render.ts";
 import type { Baseline } from "../state/model.ts";
 import type { NodeStateStore } from "../state/open.ts";
 import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/apply-test-node.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 import { handleApplyRequest } from "./service/serve.ts";
 import type { ApplyDependencies } from "./service/model.ts";
-import { adoptBaseline, type AdoptOutcome } from "./adopt.ts";
+import { adoptBaseline, type BaselineAdoptionOutcome } from "./adopt.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -28,7 +28,7 @@ interface NodeWithoutBaseline {
   readonly fake: ReturnType<typeof createApplyTestNode>["fake"];
   readonly dependencies: ApplyDependencies;
   readonly state: NodeStateStore;
-  readonly adopt: (document: string, isDryRun?: boolean) => Promise<AdoptOutcome>;
+  readonly adopt: (document: string, isDryRun?: boolean) => Promise<BaselineAdoptionOutcome>;
 }
 
 /** Creates a node that runs this document but has lost the baseline row in its database. */
@@ -37,7 +37,8 @@ function createNodeWithoutBaseline(text: string, addresses: RecordedAddresses = 
   const { fake } = node;
   const { document } = parseDocument(text, { nowMs: 0 });
   if (document === undefined) throw new Error("not valid");
-  for (const { path, content, mode } of renderNode({ document, hostname: "n1", machineId: "m", addresses }).files) {
+  for (const { path, content, mode } of renderNodeConfig({ document, hostname: "n1", machineId: "m", addresses })
+    .files) {
     fake.put(path, content.replace("<secret:ha.authPass>", "s3cret-1"), { mode });
   }
   const argv = (k0sInstallArgv(document, addresses) ?? []).slice(1).map((each) => each.replaceAll(" ", "\\x20"));

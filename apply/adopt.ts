@@ -20,13 +20,13 @@ import { ok, type Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import type { Baseline, Requester } from "../state/model.ts";
 import { beginOperation } from "../state/runner.ts";
-import { findHandEdits, saveHandEdits } from "./keep-hand-edits.ts";
+import { findHandEdits, backUpHandEditedFiles } from "./keep-hand-edits.ts";
 import { withStoredVrrpPassword, writeConfigFile } from "./apply-document.ts";
-import { type ExpectedNode, renderExpectedNode } from "./expected.ts";
+import { type ExpectedNodeConfig, renderExpectedNode } from "./expected.ts";
 import { ensureFingerprintKey } from "./fingerprint-key.ts";
 import { formatHandEditDiff } from "./hand-edit.ts";
 import { computeSecretFingerprints } from "./input-hash.ts";
-import { buildBaseline } from "./new-baseline.ts";
+import { buildConfigBaseline } from "./new-baseline.ts";
 import type { RecordedNodeFacts } from "./plan.ts";
 import { type ApplyDependencies, busyApplyRefusal, type ApplyRefusal, applyRefusal } from "./service/model.ts";
 import { runStateTransaction } from "./transaction.ts";
@@ -35,15 +35,18 @@ import { findSecretPlaceholderField } from "../lib/core/rendered.ts";
 import { fillSecretPlaceholders } from "../provision/parts/change.ts";
 import { withStoredPasswords } from "./passwords.ts";
 
-export interface AdoptRequest {
+export interface BaselineAdoptionRequest {
   readonly text: string;
   readonly isDryRun: boolean;
   readonly requester: Requester;
 }
 
-export type AdoptOutcome = { readonly kind: "answer"; readonly answer: AdoptAnswer } | ApplyRefusal;
+export type BaselineAdoptionOutcome = { readonly kind: "answer"; readonly answer: AdoptAnswer } | ApplyRefusal;
 
-export async function adoptBaseline(dependencies: ApplyDependencies, request: AdoptRequest): Promise<AdoptOutcome> {
+export async function adoptBaseline(
+  dependencies: ApplyDependencies,
+  request: BaselineAdoptionRequest,
+): Promise<BaselineAdoptionOutcome> {
   // Expiry dates are ignored: the document describes what already runs, even if something in it has expired since.
   const { findings, document } = dependencies.parse(request.text, ALREADY_APPLIED_TIME);
   if (document === undefined) {
@@ -211,7 +214,7 @@ async function compareRenderedFiles(
 async function findUnitDifference(
   host: Host,
   document: Document,
-  { k0s }: ExpectedNode,
+  { k0s }: ExpectedNodeConfig,
 ): Promise<readonly ConfigReason[]> {
   const path = k0sUnitFilePath(k0sUnitNameOf(document));
   const text = await host.files.readText(path);
@@ -223,11 +226,11 @@ async function findUnitDifference(
 
 async function recordAdoptedBaseline(
   { host, state, paths }: ApplyDependencies,
-  request: AdoptRequest,
+  request: BaselineAdoptionRequest,
   { document, node, k0sVersion, rendered, secrets }: NodeComparison & { readonly document: Document },
 ): Promise<Result<void, AppError>> {
   const source = [{ path: paths.config, recorded: undefined, content: request.text }];
-  const kept = await saveHandEdits(host, paths.stateDir, await findHandEdits(host, paths.stateDir, source));
+  const kept = await backUpHandEditedFiles(host, paths.stateDir, await findHandEdits(host, paths.stateDir, source));
   if (!kept.ok) return kept;
   const written = await writeConfigFile(host, paths.config, request.text);
   if (!written.ok) return written;
@@ -238,7 +241,7 @@ async function recordAdoptedBaseline(
   return runStateTransaction(state, () => {
     const stored = state.documents.add({ text, atMs, requester, origin: "apply" });
     const baselineFields = { document, stored, secrets, k0sVersion, rendered, atMs, fingerprintKey, isHandedOver };
-    state.baseline.set(buildBaseline({ ...node, ...baselineFields }));
+    state.baseline.set(buildConfigBaseline({ ...node, ...baselineFields }));
     if (state.meta.get("in-service-at-ms") === undefined) state.meta.set("in-service-at-ms", String(atMs));
   });
 }

@@ -6,11 +6,16 @@ import { appError } from "../lib/core/app-error.ts";
 import { err, ok } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { fillK0sSecrets } from "../k0s/fill.ts";
-import { renderNode } from "../provision/parts/render.ts";
+import { renderNodeConfig } from "../provision/parts/render.ts";
 import { withDocumentOverrides, makeDocument } from "../test/support/document-fixture.ts";
 import { fakeHost, type FakeHost, MachineDied } from "../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../test/support/fake-k0s.ts";
-import { applyDocument, type ApplyDocumentResult, type ApplyPorts, finishRecordedApply } from "./apply-document.ts";
+import {
+  applyDocument,
+  type ApplyDocumentResult,
+  type ApplyDocumentDependencies,
+  finishRecordedApply,
+} from "./apply-document.ts";
 import { planApply } from "./plan.ts";
 import { recoverOpenUndoRecords } from "./undo/undo.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
@@ -60,7 +65,7 @@ class Node {
   constructor(k0s: FakeK0s = fakeK0s({ slowness: 0 })) {
     this.k0s = k0s;
     this.fake = fakeHost({ programs: { k0s: k0s.program } });
-    for (const rendered of renderNode({ document: before, ...node }).files) {
+    for (const rendered of renderNodeConfig({ document: before, ...node }).files) {
       const file = fillK0sSecrets(rendered, secrets);
       if (!file.ok) throw new Error(file.error.message);
       this.fake.put(file.value.path, file.value.content, { mode: file.value.mode });
@@ -85,7 +90,7 @@ class Node {
     this.fake.sync();
   }
 
-  ports(host: Host = this.fake): ApplyPorts {
+  ports(host: Host = this.fake): ApplyDocumentDependencies {
     return {
       host,
       paths: { stateDir: "/var/lib/corium", config: "/etc/corium/config.yaml" },
@@ -100,7 +105,7 @@ class Node {
 
   apply(
     to: Document = after,
-    more: { host?: Host; ports?: Partial<ApplyPorts>; from?: Document } = {},
+    more: { host?: Host; ports?: Partial<ApplyDocumentDependencies>; from?: Document } = {},
   ): Promise<ApplyDocumentResult> {
     const plan = planApply({ running: more.from ?? before, proposal: to, node, fingerprintKey: "key" });
     const ports = { ...this.ports(more.host), ...more.ports };
@@ -284,7 +289,7 @@ describe("when the disk is full during a rollback", () => {
   }
   async function applyWithFullDisk(one: Node, freeSpaceAfterMs: number): Promise<ApplyDocumentResult> {
     const { host, fill } = hostWithFullDisk(one, freeSpaceAfterMs);
-    const record: ApplyPorts["record"] = () => {
+    const record: ApplyDocumentDependencies["record"] = () => {
       fill();
       return fail("state", "the disk is full");
     };

@@ -16,10 +16,10 @@ import { readConfiguredCharts, readChartStates, waitForCharts, waitForHelmIdle }
 import type { ChartState } from "../k0s/charts/parse.ts";
 import { chartStatesBeforeChange } from "../k0s/charts/progress.ts";
 import { restartK0sAndWait, k0sServiceName } from "../k0s/service/control.ts";
-import type { OperationStep, RenderedDigests } from "../state/model.ts";
+import type { OperationStep, RenderedFileDigests } from "../state/model.ts";
 import type { PlannedApply } from "./service/model.ts";
-import { findHandEdits, saveHandEdits } from "./keep-hand-edits.ts";
-import type { ApplyPlan, FileChange } from "./plan.ts";
+import { findHandEdits, backUpHandEditedFiles } from "./keep-hand-edits.ts";
+import type { ApplyPlan, PlannedFileChange } from "./plan.ts";
 import {
   closeUndoRecord,
   restartK0sWithoutWaiting,
@@ -30,7 +30,7 @@ import {
 import type { ChangeAwaitingBaseline, UndoRecord } from "./undo/model.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 import { stackNamesOf, APPLY_STEPS } from "./steps.ts";
-import { applyPartFiles, prepareRenderedFiles } from "../provision/parts/change.ts";
+import { applyConfigPartFiles, prepareRenderedFiles } from "../provision/parts/change.ts";
 import { withOverlayKeys } from "./overlay.ts";
 import { withResolvedPasswords } from "./passwords.ts";
 
@@ -42,7 +42,7 @@ export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "te
    */
   readonly secrets: ReadonlyMap<string, Secret>;
   /** The file digests of the baseline. */
-  readonly rendered: RenderedDigests;
+  readonly rendered: RenderedFileDigests;
   /** The hash of the baseline's document, which is also the content of /etc/corium/config.yaml. */
   readonly sourceSha256: string;
   /** The database ID of the baseline's document. */
@@ -55,7 +55,7 @@ export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "te
   readonly timeoutMs?: number;
 }
 
-export interface ApplyPorts {
+export interface ApplyDocumentDependencies {
   readonly host: Host;
   readonly paths: Pick<Paths, "stateDir" | "config">;
   readonly report: (message: string) => void;
@@ -106,7 +106,7 @@ export type ApplyDocumentResult =
  * Executes an apply plan and rolls back on failure. The plan must be based on the current baseline and must not be
  * refused. Callers run `recoverOpenUndoRecords` first and run one apply at a time.
  */
-export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promise<ApplyDocumentResult> {
+export async function applyDocument(input: ApplyInput, ports: ApplyDocumentDependencies): Promise<ApplyDocumentResult> {
   const { plan } = input;
   const { host, paths } = ports;
   if (plan.diff.result === "unchanged") return { status: "unchanged" };
@@ -123,7 +123,7 @@ export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promi
   const snapshot = await runStep(ports, APPLY_STEPS.snapshot, async () => {
     const pathCheck = await checkConfigPath(host, paths.config);
     if (!pathCheck.ok) return pathCheck;
-    const kept = await saveHandEdits(host, paths.stateDir, plan.handEdits ?? []);
+    const kept = await backUpHandEditedFiles(host, paths.stateDir, plan.handEdits ?? []);
     if (!kept.ok) return kept;
     return takeUndoSnapshot(host, {
       stateDir: paths.stateDir,
@@ -159,7 +159,7 @@ export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promi
  * any existing release is accepted as the new one.
  */
 async function chartsToAwait(
-  { host, isLast }: ApplyPorts,
+  { host, isLast }: ApplyDocumentDependencies,
   names: readonly string[],
   beforeWrite: ReadonlyMap<string, ChartState>,
 ): Promise<ChangeAwaitingBaseline["charts"]> {
@@ -178,7 +178,7 @@ async function chartsToAwait(
  */
 export async function concludeApply(
   input: Pick<ApplyInput, "timeoutMs">,
-  ports: ApplyPorts,
+  ports: ApplyDocumentDependencies,
   before: PreApplyState,
   change: ChangeAwaitingBaseline,
 ): Promise<ApplyDocumentResult> {
@@ -216,7 +216,7 @@ export async function concludeApply(
 }
 
 async function runStep<T>(
-  ports: ApplyPorts,
+  ports: ApplyDocumentDependencies,
   stepInfo: Pick<OperationStep, "id" | "title">,
   work: () => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
@@ -234,7 +234,7 @@ async function prepareChanges(
   plan: ApplyPlan,
   secrets: ReadonlyMap<string, Secret>,
   host: Host,
-): Promise<Result<readonly FileChange[], AppError>> {
+): Promise<Result<readonly PlannedFileChange[], AppError>> {
   const written = plan.files.flatMap(({ action, file }) => (action === "write" ? [file] : []));
   const prepared = await prepareRenderedFiles({ host, secrets }, written);
   if (!prepared.ok) return prepared;
@@ -269,16 +269,21 @@ export async function withStoredVrrpPassword(
 }
 
 /** Writes the changed files and waits for the other controllers if needed. The caller rolls back on any failure. */
-async function writeChanges(ports: ApplyPorts, changes: readonly FileChange[]): Promise<Result<void, AppError>> {
+async function writeChanges(
+  ports: ApplyDocumentDependencies,
+  changes: readonly PlannedFileChange[],
+): Promise<Result<void, AppError>> {
   const { host, report: warn } = ports;
   const files = changes.map(({ action, path, file }) => (action === "remove" ? { path } : file));
-  const written = await runStep(ports, APPLY_STEPS.write, () => applyPartFiles({ host, reason: "apply", warn }, files));
+  const written = await runStep(ports, APPLY_STEPS.write, () =>
+    applyConfigPartFiles({ host, reason: "apply", warn }, files),
+  );
   if (!written.ok) return written;
   const { hold } = ports;
   return hold === undefined ? ok(undefined) : runStep(ports, APPLY_STEPS.hold, hold);
 }
 
-function digestsAfter(before: RenderedDigests, changes: readonly FileChange[]): RenderedDigests {
+function digestsAfter(before: RenderedFileDigests, changes: readonly PlannedFileChange[]): RenderedFileDigests {
   const digests = new Map(Object.entries(before));
   for (const change of changes) {
     if (change.action === "remove") digests.delete(change.path);
@@ -287,7 +292,11 @@ function digestsAfter(before: RenderedDigests, changes: readonly FileChange[]): 
   return Object.fromEntries([...digests].toSorted(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-async function restartUnits(input: ApplyInput, ports: ApplyPorts, record: UndoRecord): Promise<Result<void, AppError>> {
+async function restartUnits(
+  input: ApplyInput,
+  ports: ApplyDocumentDependencies,
+  record: UndoRecord,
+): Promise<Result<void, AppError>> {
   for (const unit of record.restarts) {
     const stepInfo = { id: `apply:restart:${unit}`, title: `restart ${unit}` };
     const done = await runStep(ports, stepInfo, async () => {
@@ -303,7 +312,7 @@ async function restartUnits(input: ApplyInput, ports: ApplyPorts, record: UndoRe
 
 async function finishApply(
   text: string,
-  { host, paths }: ApplyPorts,
+  { host, paths }: ApplyDocumentDependencies,
   record: UndoRecord,
 ): Promise<Result<void, AppError>> {
   const source = await replaceConfigFile({ host, paths }, record, text);
@@ -315,13 +324,13 @@ async function finishApply(
  * began.
  */
 export async function replaceConfigFile(
-  { host, paths }: Pick<ApplyPorts, "host" | "paths">,
+  { host, paths }: Pick<ApplyDocumentDependencies, "host" | "paths">,
   { sourceSha256 }: Pick<UndoRecord, "sourceSha256">,
   text: string,
 ): Promise<Result<void, AppError>> {
   if (sourceSha256 !== undefined) {
     const replaced = [{ path: paths.config, recorded: sourceSha256, content: text }];
-    const kept = await saveHandEdits(host, paths.stateDir, await findHandEdits(host, paths.stateDir, replaced));
+    const kept = await backUpHandEditedFiles(host, paths.stateDir, await findHandEdits(host, paths.stateDir, replaced));
     if (!kept.ok) return kept;
   }
   return writeConfigFile(host, paths.config, text);
@@ -370,7 +379,7 @@ const ROLLBACK_RETRY_HINT =
   "the rollback is retried at the next apply or node start; no change is applied until it succeeds";
 
 async function rollBack(
-  ports: ApplyPorts,
+  ports: ApplyDocumentDependencies,
   input: Pick<ApplyInput, "timeoutMs">,
   before: PreApplyState,
   cause: AppError,
@@ -398,7 +407,7 @@ async function rollBack(
 }
 
 async function restoreFilesAndRestart(
-  ports: ApplyPorts,
+  ports: ApplyDocumentDependencies,
   input: Pick<ApplyInput, "timeoutMs">,
   { record, runs }: PreApplyState,
 ): Promise<Result<void, AppError>> {
@@ -421,7 +430,7 @@ async function restoreFilesAndRestart(
  * `recoverOpenUndoRecords`.
  */
 export async function finishRecordedApply(
-  { host, paths }: Pick<ApplyPorts, "host" | "paths">,
+  { host, paths }: Pick<ApplyDocumentDependencies, "host" | "paths">,
   document: { readonly text: string; readonly sha256: string },
   record: UndoRecord,
 ): Promise<Result<void, AppError>> {

@@ -19,7 +19,7 @@ export interface ObservedUnit {
 }
 
 /** The observed state of a node. An undefined field was not inspected or could not be determined. */
-export interface ObservedNode {
+export interface ObservedNodeConfig {
   readonly hostname?: string;
   readonly files: readonly ObservedFile[];
   readonly units: readonly ObservedUnit[];
@@ -35,7 +35,7 @@ export interface ObservedNode {
 
 export function findDriftReasons(
   recorded: { readonly hostname: string },
-  found: ObservedNode,
+  found: ObservedNodeConfig,
 ): readonly ConfigReason[] {
   const reasons: ConfigReason[] = [];
   for (const file of found.files) reasons.push(...fileReason(file));

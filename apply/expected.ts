@@ -7,11 +7,11 @@ import { unitCommandFromInstallArgv } from "../k0s/unit.ts";
 import type { K0sUnitCommand } from "../k0s/model.ts";
 import type { OwnedStorage } from "../lib/core/disk.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
-import { renderNode } from "../provision/parts/render.ts";
+import { renderNodeConfig } from "../provision/parts/render.ts";
 import type { RecordedNodeFacts } from "./plan.ts";
 import type { StorageUuidLookup } from "../provision/storage/render.ts";
 
-export interface ExpectedNode {
+export interface ExpectedNodeConfig {
   readonly files: ReadonlyMap<string, RenderedFile>;
   /** The enabled units (k0s and timers), excluding mounts. */
   readonly units: readonly string[];
@@ -28,9 +28,9 @@ export interface ExpectedNodeInput {
   readonly handedOver?: string | undefined;
 }
 
-export function renderExpectedNode({ document, node, owned, handedOver }: ExpectedNodeInput): ExpectedNode {
+export function renderExpectedNode({ document, node, owned, handedOver }: ExpectedNodeInput): ExpectedNodeConfig {
   const { hostname, machineId, addresses } = node;
-  const rendered = renderNode({
+  const rendered = renderNodeConfig({
     document,
     hostname,
     machineId,

@@ -48,7 +48,7 @@ export async function findHandEdits(
  * Durably saves a copy of each edited file before it is overwritten. Only root can read the copies, because they may
  * hold secrets.
  */
-export async function saveHandEdits(
+export async function backUpHandEditedFiles(
   host: Host,
   stateDir: string,
   edits: readonly Pick<OverwrittenHandEdit, "path">[],

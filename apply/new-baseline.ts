@@ -8,7 +8,7 @@ import type { Baseline } from "../state/model.ts";
 import { hashRenderInputs, computeSecretFingerprints } from "./input-hash.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 
-export interface NewBaselineInput extends Pick<
+export interface ConfigBaselineInput extends Pick<
   Baseline,
   "hostname" | "machineId" | "addresses" | "k0sVersion" | "rendered" | "atMs"
 > {
@@ -19,7 +19,7 @@ export interface NewBaselineInput extends Pick<
   readonly isHandedOver: boolean;
 }
 
-export function buildBaseline(input: NewBaselineInput): Baseline {
+export function buildConfigBaseline(input: ConfigBaselineInput): Baseline {
   const { stored: document, hostname, machineId, addresses, k0sVersion, rendered, atMs } = input;
   const secrets = computeSecretFingerprints(input.secrets, input.fingerprintKey);
   const node = { hostname, machineId, addresses, k0sVersion, renderVersion: RENDER_VERSION };

@@ -16,7 +16,12 @@ import {
   checkConfirmerNetworkAccess,
   formatAwaitingConfirmation,
 } from "./confirmation.ts";
-import { applyDocument, type ApplyDocumentResult, type ApplyPorts, concludeApply } from "./apply-document.ts";
+import {
+  applyDocument,
+  type ApplyDocumentResult,
+  type ApplyDocumentDependencies,
+  concludeApply,
+} from "./apply-document.ts";
 import { ensureFingerprintKey } from "./fingerprint-key.ts";
 import { type ApplyHold, CANCELLED_BY_OPERATOR_CODE, type ApplyWaitOptions } from "./hold.ts";
 import { hashRenderInputs, computeSecretFingerprints } from "./input-hash.ts";
@@ -123,9 +128,9 @@ function createApplyPorts(
   dependencies: ApplyDependencies,
   { report, onStep }: OperationHandle,
   author: Pick<PlannedApply, "requester" | "newCa">,
-): ApplyPorts {
+): ApplyDocumentDependencies {
   const { host, paths, state } = dependencies;
-  const record: ApplyPorts["record"] = (change) => recordBaseline(dependencies, author, change);
+  const record: ApplyDocumentDependencies["record"] = (change) => recordBaseline(dependencies, author, change);
   return { host, paths, report, onStep, record, updateEtcdPeer: () => updateEtcdPeerUrl(host, state) };
 }
 
@@ -138,7 +143,7 @@ function createWaitingPorts(
   run: OperationHandle,
   planned: PlannedApply,
   hold: ApplyHold,
-): Pick<ApplyPorts, "hold" | "isLast" | "confirm"> {
+): Pick<ApplyDocumentDependencies, "hold" | "isLast" | "confirm"> {
   const { host, state, paths, holdFor } = dependencies;
   const { requester, confirmWithinMs } = planned;
   if (confirmWithinMs === undefined) {
@@ -210,7 +215,7 @@ export async function resumeConfirmationWaits(dependencies: ApplyDependencies): 
     await runApplyUntilWaiting(state, {
       answer,
       run: async (hold) => {
-        const ports: ApplyPorts = {
+        const ports: ApplyDocumentDependencies = {
           ...createApplyPorts(dependencies, run, awaited),
           confirm: () => hold.wait(run, confirmationWaitOptions(dependencies, record, awaited)),
         };

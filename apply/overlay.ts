@@ -12,7 +12,7 @@ import { lintOverlayAllowedIps } from "../provision/first-boot/lint.ts";
 import { probeNetwork } from "../provision/first-boot/probe-network.ts";
 import { overlayKeyPathsByField } from "../wireguard/render.ts";
 import { isSameJson } from "./canonical.ts";
-import type { FileChange } from "./plan.ts";
+import type { PlannedFileChange } from "./plan.ts";
 
 /**
  * Runs the first boot's overlay checks on the new peers and returns only new findings. A dry run makes no DNS queries.
@@ -40,7 +40,7 @@ export async function lintNewOverlayPeers(
 export async function withOverlayKeys(
   { host, report }: { readonly host: Host; readonly report: (message: string) => void },
   proposal: Document,
-  changes: readonly FileChange[],
+  changes: readonly PlannedFileChange[],
   known: ReadonlyMap<string, Secret>,
 ): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
   const secrets = new Map(known);

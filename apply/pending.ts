@@ -7,7 +7,7 @@ import { type Finding, formatFinding } from "../lib/core/finding.ts";
 import type { SecretField } from "../config/secrets.ts";
 import type { DocumentDiff } from "./classify.ts";
 import { isTrackedSecretField } from "./input-hash.ts";
-import { findPartForPath } from "../provision/parts/table.ts";
+import { findConfigPartForPath } from "../provision/parts/table.ts";
 import { passwordFileForField, isOutboundPasswordField } from "../provision/outbound/passwords.ts";
 
 /** The effect classes in order, from changes that an apply makes immediately to changes that no apply accepts. */
@@ -34,7 +34,7 @@ function effectOf({ fields, removed, reason, restarts }: DocumentDiff): EffectCl
 
 /** Returns what it takes for a re-rendered file to take effect. */
 function effectOfFile(path: string): EffectClass {
-  const part = findPartForPath(path);
+  const part = findConfigPartForPath(path);
   if (part?.isRerendered !== true) return "needs-reboot";
   return part.notice === "restart-k0s" ? "restarts-k0s" : "reboot-free";
 }

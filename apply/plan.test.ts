@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { Document } from "../config/document.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
 import { planApply } from "./plan.ts";
-import { listPartsForFiles } from "../provision/parts/table.ts";
+import { listConfigPartsForFiles } from "../provision/parts/table.ts";
 
 const node = { hostname: "c1", machineId: "0123", addresses: {} };
 const plan = (running: Document, proposal: Document) => planApply({ running, proposal, node, fingerprintKey: "key" });
@@ -52,7 +52,7 @@ test("the plan warns that automatic upgrades will restart the node", () => {
     "corium-upgrade.timer",
   ]);
   expect(found.restarts).toEqual([]);
-  expect(listPartsForFiles(found.files).map(({ notice }) => notice)).toEqual(["timers"]);
+  expect(listConfigPartsForFiles(found.files).map(({ notice }) => notice)).toEqual(["timers"]);
 });
 
 test("a refused or unchanged document plans no file changes", () => {

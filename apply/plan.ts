@@ -13,14 +13,14 @@ import type { RenderedFile } from "../lib/core/rendered.ts";
 import { k0sUnitNameOf } from "../k0s/argv.ts";
 import type { ChartPresence } from "../k0s/charts/parse.ts";
 import { K0S_CONFIG, type K0sUnit } from "../k0s/paths.ts";
-import { renderNode, type RenderedNode } from "../provision/parts/render.ts";
+import { renderNodeConfig, type RenderedNode } from "../provision/parts/render.ts";
 import type { OverwrittenHandEdit } from "./keep-hand-edits.ts";
 import { diffDocuments, type DocumentDiff } from "./classify.ts";
 import { describeApplyEffects, describeLockoutRisks, describeRollback } from "./consequences.ts";
 import { addressMoveToFieldChange, describeAddressMove, type AddressMove } from "./move/plan.ts";
 import { isEquivalentK0sConfig } from "./overrides.ts";
 import { formatMaskedDiff } from "./diff.ts";
-import { listPartsForFiles } from "../provision/parts/table.ts";
+import { listConfigPartsForFiles } from "../provision/parts/table.ts";
 import { listSecretFields } from "../config/secrets.ts";
 import { overlayKeyFieldOf } from "../wireguard/render.ts";
 import { isSameJson } from "./canonical.ts";
@@ -67,7 +67,7 @@ export interface SecretUpdate {
   readonly file?: RenderedFile;
 }
 
-export interface FileChange {
+export interface PlannedFileChange {
   readonly action: "write" | "remove";
   readonly path: string;
   /** The file to write or, for a removal, the file as the baseline renders it. */
@@ -80,7 +80,7 @@ export interface FileChange {
 export interface ApplyPlan {
   readonly diff: DocumentDiff;
   /** The file changes, sorted by path. Empty when the document is refused or unchanged. */
-  readonly files: readonly FileChange[];
+  readonly files: readonly PlannedFileChange[];
   readonly newSecrets?: readonly SecretUpdate[];
   readonly move?: AddressMove;
   /** The charts that Helm must install or upgrade. */
@@ -101,7 +101,7 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
   const { hostname, machineId, addresses } = input.node;
   const handedOver = input.handedOver === undefined ? {} : { handedOver: input.handedOver };
   const render = (document: Document, at = addresses): RenderedNode =>
-    renderNode({ document, hostname, machineId, addresses: at, ...handedOver });
+    renderNodeConfig({ document, hostname, machineId, addresses: at, ...handedOver });
   const diff = diffDocuments(running, proposal, {
     addresses,
     k0sVersion: input.node.k0sVersion,
@@ -136,13 +136,13 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
     ...(move === undefined ? {} : { move }),
     charts: changedCharts(diff),
     restarts:
-      move !== undefined || listPartsForFiles(files).some(({ notice }) => notice === "restart-k0s")
+      move !== undefined || listConfigPartsForFiles(files).some(({ notice }) => notice === "restart-k0s")
         ? [k0sUnitNameOf(proposal)]
         : [],
     consequences: [
       ...describeApplyEffects(running, proposal, diff),
       ...(move === undefined ? [] : describeAddressMove(proposal, move)),
-      ...describeLockoutRisks(listPartsForFiles(files)),
+      ...describeLockoutRisks(listConfigPartsForFiles(files)),
     ],
     undo: describeRollback(diff, { fileCount: files.length, isConfirmed: input.isConfirmed === true }),
     warnings: after.findings,
@@ -154,11 +154,11 @@ function changedFiles(
   after: RenderedNode,
   input: ApplyPlanInput,
   { fields }: DocumentDiff,
-): readonly FileChange[] {
+): readonly PlannedFileChange[] {
   const key = input.fingerprintKey;
   const old = new Map(before.files.map((file) => [file.path, file]));
   const next = new Map(after.files.map((file) => [file.path, file]));
-  const changes: FileChange[] = [];
+  const changes: PlannedFileChange[] = [];
   for (const [path, file] of next) {
     const oldFile = old.get(path);
     const hasNewPassword = listPasswordPlaceholders(file).some((field) => changesPassword(fields, field));

@@ -8,7 +8,7 @@ import { CONFIRM_WITHIN_RANGE } from "./confirmation.ts";
 import { formatK0sUpgradeHint } from "./k0s-version.ts";
 import type { ApplyPlan } from "./plan.ts";
 import { type ApplyRefusal, applyRefusal, type ApplyRequest } from "./service/model.ts";
-import { listPartsForFiles } from "../provision/parts/table.ts";
+import { listConfigPartsForFiles } from "../provision/parts/table.ts";
 
 interface RefusalContext extends Pick<ApplyRequest, "isDryRun" | "confirmWithinMs" | "isCoordinated"> {
   /** The manifest stack that GitOps now owns. */
@@ -69,7 +69,7 @@ export function findPlanRefusal({ diff, files }: ApplyPlan, context: RefusalCont
     );
   }
   const isGuarded = diff.result === "guarded";
-  const mayLockOut = isGuarded || listPartsForFiles(files).some((part) => part.canDisconnectNode);
+  const mayLockOut = isGuarded || listConfigPartsForFiles(files).some((part) => part.canDisconnectNode);
   if (!mayLockOut || isDryRun || confirmWithinMs !== undefined) return undefined;
   const guarded = diff.fields.filter((field) => !isGuarded || field.class === "guarded");
   const error = `changing ${guarded.map(({ path }) => path).join(", ")} could lock you out, so the change must be confirmed or it rolls back: set a time limit with --confirm-within 2m (confirmWithin, ${CONFIRM_WITHIN_RANGE.words}); nothing was changed`;

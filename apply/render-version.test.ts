@@ -5,7 +5,7 @@
  */
 import { expect, test } from "bun:test";
 import type { Document } from "../config/document.ts";
-import { type RenderedNode, type NodeRenderInput, renderNode } from "../provision/parts/render.ts";
+import { type RenderedNode, type NodeRenderInput, renderNodeConfig } from "../provision/parts/render.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
 import { canonicalJson } from "./canonical.ts";
 import { RENDER_VERSION } from "./render-version.ts";
@@ -140,14 +140,14 @@ function fingerprintOf(render: Renderer): { readonly fingerprint: string; readon
 }
 
 test("rendered output matches the fingerprint pinned for this render version", () => {
-  const { fingerprint, differing } = fingerprintOf(renderNode);
+  const { fingerprint, differing } = fingerprintOf(renderNodeConfig);
   // Rendered output holds no secrets, so nothing may differ.
   expect(differing).toEqual([]);
   expect({ renderVersion: RENDER_VERSION, fingerprint }).toEqual(PINNED);
 });
 
 test("the inputs cover every module that renders files", () => {
-  const paths = [...valuesOf(renderNode, secretsOf("one")).keys()].join("\n");
+  const paths = [...valuesOf(renderNodeConfig, secretsOf("one")).keys()].join("\n");
   for (const part of [
     "k0s.yaml",
     "join-token",
@@ -168,7 +168,7 @@ type Files = RenderedNode["files"];
 const onFiles =
   (change: (files: Files) => Files): Renderer =>
   (input) => {
-    const node = renderNode(input);
+    const node = renderNodeConfig(input);
     return { ...node, files: change(node.files) };
   };
 
@@ -188,16 +188,16 @@ test.each<readonly [string, Renderer]>([
   ["another path", onFiles((files) => files.map((file) => ({ ...file, path: file.path.replace("50-", "51-") })))],
   [
     "an argument of k0s",
-    (input) => ({ ...renderNode(input), argv: renderNode(input).argv.map((one) => [...one, "--debug"]) }),
+    (input) => ({ ...renderNodeConfig(input), argv: renderNodeConfig(input).argv.map((one) => [...one, "--debug"]) }),
   ],
-  ["a unit", (input) => ({ ...renderNode(input), units: renderNode(input).units.slice(1) })],
+  ["a unit", (input) => ({ ...renderNodeConfig(input), units: renderNodeConfig(input).units.slice(1) })],
 ])("the fingerprint detects a change in the renderer: %s", (_what, mutated) => {
   expect(fingerprintOf(mutated).fingerprint).not.toBe(PINNED.fingerprint);
 });
 
 test("the check detects a renderer that leaks a secret", () => {
   const leaking: Renderer = (input) => {
-    const node = renderNode(input);
+    const node = renderNodeConfig(input);
     const content = input.document.ha.authPass ?? "";
     return { ...node, files: [...node.files, { path: "/etc/corium/leak", mode: 0o600, content }] };
   };

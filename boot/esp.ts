@@ -11,7 +11,7 @@ import { BOOT_ENV_BYTES, BOOT_ENV_PATH, decodeBootEnv, encodeBootEnv } from "./b
 import type { BootEnv } from "./bootenv.ts";
 import { unmountWithRetry } from "../disks/with-mount.ts";
 
-export type BootHost = Pick<Host, "exec" | "files" | "clock">;
+export type BootloaderHost = Pick<Host, "exec" | "files" | "clock">;
 
 /** The directory where an ESP is temporarily mounted. */
 export const ESP_MOUNT_POINT = "/run/corium/esp";
@@ -27,7 +27,7 @@ const LOCK_STALE_MS = 300_000;
  * for a missing environment.
  */
 export async function withEspLock<T>(
-  host: BootHost,
+  host: BootloaderHost,
   work: () => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
   const deadlineMs = host.clock.monotonicMs() + LOCK_WAIT_MS;
@@ -53,7 +53,7 @@ export async function withEspLock<T>(
 }
 
 export async function runBootCommand(
-  host: BootHost,
+  host: BootloaderHost,
   argv: readonly string[],
   failureMessage: string,
   stdin?: Uint8Array,
@@ -75,7 +75,7 @@ function checkBootCommand(result: ExecResult, failureMessage: string): Result<vo
  * dirty.
  */
 export async function withMountedEsp<T>(
-  host: BootHost,
+  host: BootloaderHost,
   device: string,
   mode: "ro" | "rw",
   use: (mountPoint: string) => Promise<Result<T, AppError>>,
@@ -96,15 +96,15 @@ export async function withMountedEsp<T>(
   return result.ok && !unmounted.ok ? unmounted : result;
 }
 
-const readMountedBootEnv = async (host: BootHost, mountPoint: string): Promise<Result<BootEnv, AppError>> => {
+const readMountedBootEnv = async (host: BootloaderHost, mountPoint: string): Promise<Result<BootEnv, AppError>> => {
   const read = await host.files.read(`${mountPoint}/${BOOT_ENV_PATH}`, { maxBytes: BOOT_ENV_BYTES });
   return read.ok ? decodeBootEnv(read.value) : read;
 };
 
-export const readEspBootEnv = (host: BootHost, device: string): Promise<Result<BootEnv, AppError>> =>
+export const readEspBootEnv = (host: BootloaderHost, device: string): Promise<Result<BootEnv, AppError>> =>
   withMountedEsp(host, device, "ro", (mountPoint) => readMountedBootEnv(host, mountPoint));
 
-export const writeEspBootEnv = (host: BootHost, device: string, env: BootEnv): Promise<Result<void, AppError>> =>
+export const writeEspBootEnv = (host: BootloaderHost, device: string, env: BootEnv): Promise<Result<void, AppError>> =>
   withMountedEsp(host, device, "rw", async (mountPoint) => {
     // Overwrite the file in place with a single 1024-byte write. A rename or truncation would move the blocks that GRUB
     // knows.

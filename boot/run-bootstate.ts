@@ -12,13 +12,13 @@ import type { BootEnv, Slot } from "./bootenv.ts";
 import { evaluateBootStateRequest } from "./bootstate.ts";
 import type { BootStateRequest } from "./bootstate.ts";
 import { readEspBootEnv, withEspLock, writeEspBootEnv } from "./esp.ts";
-import type { BootHost } from "./esp.ts";
+import type { BootloaderHost } from "./esp.ts";
 import { readSystemMirror } from "./mirror/read.ts";
 import { listInSyncEspPaths } from "./mirror/parse.ts";
 
 /** Executes one `corium bootstate` request and returns the text for standard output. */
 export async function runBootStateRequest(
-  host: BootHost,
+  host: BootloaderHost,
   facts: BootFacts,
   request: BootStateRequest,
 ): Promise<Result<string, AppError>> {
@@ -39,7 +39,7 @@ export async function runBootStateRequest(
  * Writes the initial boot environment if the disk booted before its installation had finished. GRUB boots slot A if the
  * environment is missing or was truncated by a power loss, but without one the node could never switch slots.
  */
-export async function ensureBootEnvExists(host: BootHost, facts: BootFacts): Promise<Result<void, AppError>> {
+export async function ensureBootEnvExists(host: BootloaderHost, facts: BootFacts): Promise<Result<void, AppError>> {
   const esp = facts.partUuids?.esp;
   if (facts.mode !== "disk" || esp === undefined || facts.installation === undefined) return ok(undefined);
   const device = `/dev/disk/by-partuuid/${esp}`;
@@ -55,7 +55,7 @@ interface RequestContext {
 }
 
 async function executeRequest(
-  host: BootHost,
+  host: BootloaderHost,
   facts: BootFacts,
   { request, slot, booted }: RequestContext,
 ): Promise<Result<string, AppError>> {
@@ -95,7 +95,7 @@ async function executeRequest(
  * generation.
  */
 async function listWritableEsps(
-  host: BootHost,
+  host: BootloaderHost,
   { isMirrored, installation }: BootFacts,
   booted: string,
 ): Promise<Result<readonly string[], AppError>> {

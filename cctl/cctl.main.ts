@@ -9,7 +9,7 @@ import { realLargeFiles } from "../lib/host/large-files.ts";
 import { realRandom } from "../lib/host/random.ts";
 import { COMPLETION_SUBCOMMAND, exitStatus } from "./cli/context.ts";
 import { runIfOfflineCommand } from "./commands/offline.ts";
-import type { OperatorMachine } from "./run-command.ts";
+import type { CctlHostEnvironment } from "./run-command.ts";
 
 export const cctl: Command = (argv, io) =>
   runCctlOnMachine(argv, io, {
@@ -26,7 +26,7 @@ export const cctl: Command = (argv, io) =>
 export async function runCctlOnMachine(
   argv: readonly string[],
   io: CommandIo,
-  machine: OperatorMachine,
+  machine: CctlHostEnvironment,
 ): Promise<number> {
   const importRunCommand = () => import("./run-command.ts");
   if (argv[0] === COMPLETION_SUBCOMMAND) return (await importRunCommand()).printCompletions(argv.slice(1), io, machine);

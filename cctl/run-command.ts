@@ -11,7 +11,7 @@ import { ansiColor, noColor, escapeControlChars } from "./output/printable.ts";
 import { statusCommand } from "./commands/status.ts";
 import { openCctlStore } from "./store/store.ts";
 
-export interface OperatorMachine {
+export interface CctlHostEnvironment {
   readonly files: Files;
   readonly largeFiles: LargeFiles;
   readonly clock: Clock;
@@ -34,7 +34,7 @@ export async function parseCommandLineLazily(
 export async function runCctlCommand(
   argv: readonly string[],
   io: CommandIo,
-  machine: OperatorMachine,
+  machine: CctlHostEnvironment,
 ): Promise<number> {
   const parsed = await parseCommandLineLazily(argv);
   if (!parsed.ok) return reportError(io, parsed.error);
@@ -91,7 +91,7 @@ function storeDir(dirFlag: string | undefined, { env }: CommandIo): string | und
 export async function printCompletions(
   typed: readonly string[],
   io: CommandIo,
-  { files }: OperatorMachine,
+  { files }: CctlHostEnvironment,
 ): Promise<number> {
   const dir = storeDir(findDirFlagValue(typed), io);
   const store = dir === undefined ? undefined : openCctlStore(files, dir);

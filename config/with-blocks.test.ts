@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { parseDocument } from "./load.ts";
 import { examplesNowMs, readExampleDocuments } from "../test/support/examples.ts";
-import { extractSharedBlocks, mergeSharedBlocks } from "./with-blocks.ts";
+import { extractClusterWideBlocks, mergeClusterWideBlocks } from "./with-blocks.ts";
 import { withInstallBlock } from "./with-install.ts";
 
 const unwrap = <T>(result: { readonly ok: true; readonly value: T } | { readonly ok: false }): T => {
@@ -38,7 +38,7 @@ manifests:
         content: |
           kind: ConfigMap
 `;
-    const composed = unwrap(mergeSharedBlocks(NODE_DOCUMENT, unwrap(extractSharedBlocks(source))));
+    const composed = unwrap(mergeClusterWideBlocks(NODE_DOCUMENT, unwrap(extractClusterWideBlocks(source))));
     expect(composed).toBe(`# the second controller
 role: controller
 node:
@@ -67,7 +67,7 @@ manifests:
   - { name: a, chart: oci://r.example.com/a, version: 1.2.3, values: &v ${values} }
   - { name: b, chart: oci://r.example.com/b, version: 1.2.3, values: *v }
 `;
-    const composed = unwrap(mergeSharedBlocks(NODE_DOCUMENT, unwrap(extractSharedBlocks(source))));
+    const composed = unwrap(mergeClusterWideBlocks(NODE_DOCUMENT, unwrap(extractClusterWideBlocks(source))));
     expect(composed.split(values)).toHaveLength(3);
     const read = (text: string) => parseDocument(text, { nowMs: 0 }).document?.addons;
     expect(read(composed)).toEqual(read(`role: controller\n${source}`));
@@ -77,7 +77,7 @@ manifests:
     for (const { name, text, parsed } of readExampleDocuments()) {
       const disk = { serial: "0123" };
       const written = [
-        mergeSharedBlocks(text, unwrap(extractSharedBlocks(text))),
+        mergeClusterWideBlocks(text, unwrap(extractClusterWideBlocks(text))),
         withInstallBlock(text, { disk, wipe: true }),
       ].map(unwrap);
       const [same, moved] = written.map((each) => parseDocument(each, { nowMs: examplesNowMs }).document);
@@ -87,7 +87,7 @@ manifests:
   });
 
   test("removes omitted cluster-wide blocks and keeps omitted per-node blocks", () => {
-    const { document } = parseDocument(unwrap(mergeSharedBlocks(NODE_DOCUMENT, "")), { nowMs: 0 });
+    const { document } = parseDocument(unwrap(mergeClusterWideBlocks(NODE_DOCUMENT, "")), { nowMs: 0 });
     expect([document?.addons, document?.backup?.enabled]).toEqual([[], true]);
   });
 
@@ -95,7 +95,7 @@ manifests:
     const own = "#cloud-config\ncorium:\n  role: controller\n  node: {name: n2}\n";
     const source =
       "#cloud-config\ncorium:\n  addons: [{name: a, chart: 'oci://r.example.com/a'}]\n  role: controller\n";
-    const composed = unwrap(mergeSharedBlocks(own, unwrap(extractSharedBlocks(source))));
+    const composed = unwrap(mergeClusterWideBlocks(own, unwrap(extractClusterWideBlocks(source))));
     expect(composed.startsWith("#cloud-config\n")).toBe(true);
     const { document } = parseDocument(composed, { nowMs: 0 });
     expect([document?.node.name, document?.addons.map(({ name }) => name)]).toEqual(["n2", ["a"]]);
@@ -103,26 +103,29 @@ manifests:
 
   test("expands an alias whose anchor is in another block", () => {
     const source = "cluster: {name: &n shop}\naddons: [{name: *n, chart: 'oci://r.example.com/a'}]\n";
-    const blocks = unwrap(extractSharedBlocks(source));
+    const blocks = unwrap(extractClusterWideBlocks(source));
     expect(blocks).not.toMatch(/[&*]n/);
     expect(parseDocument(blocks, { nowMs: 0 }).document?.addons[0]?.name).toBe("shop");
   });
 
   test("refuses an unsupported block, a non-map, and removing an anchor that is still in use", () => {
-    expect(mergeSharedBlocks(NODE_DOCUMENT, "role: worker\n")).toMatchObject({ ok: false, error: { code: "blocks" } });
-    expect(mergeSharedBlocks(NODE_DOCUMENT, "- a\n")).toMatchObject({ ok: false, error: { code: "blocks" } });
+    expect(mergeClusterWideBlocks(NODE_DOCUMENT, "role: worker\n")).toMatchObject({
+      ok: false,
+      error: { code: "blocks" },
+    });
+    expect(mergeClusterWideBlocks(NODE_DOCUMENT, "- a\n")).toMatchObject({ ok: false, error: { code: "blocks" } });
     const tangled = "addons: [{name: &n a, chart: 'oci://r.example.com/a'}]\nnode: {name: *n}\n";
-    expect(mergeSharedBlocks(tangled, "")).toMatchObject({ ok: false, error: { code: "not-editable" } });
+    expect(mergeClusterWideBlocks(tangled, "")).toMatchObject({ ok: false, error: { code: "not-editable" } });
   });
 
   test("yields valid empty blocks for a document that has none", () => {
     for (const without of ["role: single\n", ""]) {
-      const blocks = unwrap(extractSharedBlocks(without));
+      const blocks = unwrap(extractClusterWideBlocks(without));
       // Empty text is not a valid document, so it would make removing the last add-on fail validation.
       expect(parseDocument(blocks, { nowMs: 0 }).findings).toEqual([]);
-      expect(parseDocument(unwrap(mergeSharedBlocks(NODE_DOCUMENT, blocks)), { nowMs: 0 }).document?.addons).toEqual(
-        [],
-      );
+      expect(
+        parseDocument(unwrap(mergeClusterWideBlocks(NODE_DOCUMENT, blocks)), { nowMs: 0 }).document?.addons,
+      ).toEqual([]);
     }
   });
 });

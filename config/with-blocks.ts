@@ -49,7 +49,7 @@ const keyOf = (key: unknown): unknown => (isScalar(key) ? key.value : key);
 const NO_BLOCKS = "addons: []\n";
 
 /** Extracts the shareable blocks of a validated document as YAML, with their comments. */
-export function extractSharedBlocks(text: string): Result<string, AppError> {
+export function extractClusterWideBlocks(text: string): Result<string, AppError> {
   const opened = parseForEditing(text);
   if (opened === undefined) return fail("not-editable", "cannot extract the shared blocks from this document");
   expandAliases(opened);
@@ -66,7 +66,7 @@ export function extractSharedBlocks(text: string): Result<string, AppError> {
  * Returns the node's document with the given blocks merged in. Both inputs must be validated. Comments and all other
  * blocks are preserved.
  */
-export function mergeSharedBlocks(nodeDocument: string, blocks: string): Result<string, AppError> {
+export function mergeClusterWideBlocks(nodeDocument: string, blocks: string): Result<string, AppError> {
   const target = parseForEditing(nodeDocument);
   const opened = parseForEditing(blocks);
   if (opened === undefined) return fail("blocks", "the shared blocks must be a YAML map");

@@ -52,7 +52,7 @@ export interface PartitionEntry {
  * The device that a step acts on: its path in this boot, and the identity that must be found at that path before
  * anything is destroyed.
  */
-export interface StepDevice {
+export interface StepTargetDevice {
   readonly path: string;
   /** Arrays have no identity, because the UUID in their path identifies them. */
   readonly identity?: DiskIdentity;
@@ -60,13 +60,13 @@ export interface StepDevice {
 
 export interface DiskWipeStep extends StepBase {
   readonly kind: "disk:wipe";
-  readonly device: StepDevice;
+  readonly device: StepTargetDevice;
   readonly destroys: readonly DiskIdentity[];
 }
 
 export interface DiskFilesystemStep extends StepBase {
   readonly kind: "disk:filesystem";
-  readonly device: StepDevice;
+  readonly device: StepTargetDevice;
   readonly filesystem: "ext4" | "xfs";
   /** The filesystem UUID, which is chosen at planning time. */
   readonly uuid: string;

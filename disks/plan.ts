@@ -1,8 +1,8 @@
 import type { Disk, DiskIdentity } from "../lib/core/disk.ts";
 import { describeDiskContent, describeDisk } from "./describe.ts";
-import type { DiskFilesystemStep, DiskWipeStep, StepDevice } from "./model.ts";
+import type { DiskFilesystemStep, DiskWipeStep, StepTargetDevice } from "./model.ts";
 
-export const toStepDevice = (disk: Disk): StepDevice => ({ path: disk.path, identity: disk.identity });
+export const toStepDevice = (disk: Disk): StepTargetDevice => ({ path: disk.path, identity: disk.identity });
 
 /**
  * Only the title mentions the data that will be lost. The rest of the step must stay identical if it is planned again
@@ -21,7 +21,7 @@ export function planDiskWipeStep(id: string, disk: Disk): DiskWipeStep {
 
 export interface FilesystemStepOptions {
   readonly id: string;
-  readonly device: StepDevice;
+  readonly device: StepTargetDevice;
   /** The device as shown to the user, for example `disk /dev/sdb (…)` or `array data`. */
   readonly deviceName: string;
   readonly filesystem: "ext4" | "xfs";

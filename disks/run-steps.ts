@@ -13,7 +13,14 @@ import { isSameDisk } from "../lib/core/disk.ts";
 import { parseKeyValueLines } from "./parse.ts";
 import { describeExecFailure, probeDiskSignatures } from "./probe.ts";
 import { unmountExecutor } from "./unmount.ts";
-import type { BlockNode, DiskFilesystemStep, DiskMountStep, DiskStep, DiskWipeStep, StepDevice } from "./model.ts";
+import type {
+  BlockNode,
+  DiskFilesystemStep,
+  DiskMountStep,
+  DiskStep,
+  DiskWipeStep,
+  StepTargetDevice,
+} from "./model.ts";
 import { checkFilesUpToDate, writeOutdatedFiles } from "../lib/files/write.ts";
 import { pathExists, waitForDevice } from "../lib/wait/device.ts";
 import { pollUntil } from "../lib/wait/poll.ts";
@@ -50,7 +57,7 @@ export const diskExecutors: StepExecutorsByKind<DiskStep> = {
  */
 export async function verifyDeviceIdentities(
   host: Host,
-  devices: readonly StepDevice[],
+  devices: readonly StepTargetDevice[],
 ): Promise<Result<void, AppError>> {
   const wanted = devices.filter((device) => device.identity !== undefined);
   if (wanted.length === 0) return ok(undefined);

@@ -9,9 +9,9 @@ import { k0sExecutors } from "./run-steps.ts";
 import type { K0sStep } from "./model.ts";
 import { planK0s } from "./plan.ts";
 import { renderK0s } from "./render.ts";
-import type { PartStep } from "../provision/parts/model.ts";
-import { createPartStepExecutor } from "../provision/parts/change.ts";
-import { listPartsForFiles, planPartStep } from "../provision/parts/table.ts";
+import type { ConfigPartStep } from "../provision/parts/model.ts";
+import { createConfigPartStepExecutor } from "../provision/parts/change.ts";
+import { listConfigPartsForFiles, planConfigPartStep } from "../provision/parts/table.ts";
 
 const UNIT = "/etc/systemd/system/k0scontroller.service";
 const PERSISTENT_UNITS = "/var/lib/corium/etc/systemd/system";
@@ -22,15 +22,15 @@ const controller = makeDocument({ role: "controller+worker", ha, manifests: [sta
 const secrets = new Map([["ha.authPass", new Secret("ha.authPass", 'a"b\\c')]]);
 
 /** Returns the k0s steps of a first boot: the two parts that write its files, then its service. */
-function stepsOf(document: Document, addresses = {}): readonly (K0sStep | PartStep)[] {
+function stepsOf(document: Document, addresses = {}): readonly (K0sStep | ConfigPartStep)[] {
   const rendered = renderK0s({ document, addresses });
-  const read = listPartsForFiles(rendered.files).filter(({ name }) => name !== "k0s-service");
-  return [...read.map((part) => planPartStep(part, rendered.files, "n1")), ...planK0s(document, rendered)];
+  const read = listConfigPartsForFiles(rendered.files).filter(({ name }) => name !== "k0s-service");
+  return [...read.map((part) => planConfigPartStep(part, rendered.files, "n1")), ...planK0s(document, rendered)];
 }
 
-const executors = { ...k0sExecutors, "node:part": createPartStepExecutor(() => {}) };
+const executors = { ...k0sExecutors, "node:part": createConfigPartStepExecutor(() => {}) };
 
-async function run(steps: readonly (K0sStep | PartStep)[], context: StepContext): Promise<string | undefined> {
+async function run(steps: readonly (K0sStep | ConfigPartStep)[], context: StepContext): Promise<string | undefined> {
   for (const step of steps) {
     const executor = executors[step.kind];
     const before = await executor.check(step as never, context);

@@ -9,7 +9,7 @@ import { parseMemberArrayUuid } from "./parse.ts";
 import type { DiskIdentitiesByKernelName, RunningArray, ExpectedArray } from "./report.ts";
 import { buildArrayReports } from "./report.ts";
 import { checkMemberCanRejoin, parseArrayEventCount, parseMemberSuperblockState } from "./rejoin.ts";
-import type { ArrayAction, ArraySnapshot, ReturnedDisk, WatchedArray } from "./watch.ts";
+import type { RaidMaintenanceAction, RaidArrayObservation, ReconnectedRaidDisk, WatchedArray } from "./watch.ts";
 
 /**
  * Returns a cheap fingerprint of the array state, using two reads and no external program. It changes when a disk
@@ -31,7 +31,7 @@ export async function inspectArrays(
   host: Host,
   wanted: readonly ExpectedArray[],
   identities: DiskIdentitiesByKernelName,
-): Promise<ArraySnapshot> {
+): Promise<RaidArrayObservation> {
   const running = await readRunningArrays(host);
   const reports = buildArrayReports(wanted, running, identities);
   const arrays = wanted.flatMap((array, index): readonly WatchedArray[] => {
@@ -41,7 +41,7 @@ export async function inspectArrays(
     const path = found === undefined ? {} : { path: `/dev/${found.mdstat.device}` };
     return [{ ...report, uuid: array.uuid, ...path, isAutoReadOnly: found?.mdstat.isAutoReadOnly === true }];
   });
-  const returned: ReturnedDisk[] = [];
+  const returned: ReconnectedRaidDisk[] = [];
   for (const array of wanted) {
     const found = running.find((each) => each.detail.uuid === array.uuid);
     if (found !== undefined) returned.push(...(await findReturnedDisks(host, array, found, identities)));
@@ -58,12 +58,12 @@ async function findReturnedDisks(
   array: ExpectedArray,
   running: RunningArray,
   identities: DiskIdentitiesByKernelName,
-): Promise<readonly ReturnedDisk[]> {
+): Promise<readonly ReconnectedRaidDisk[]> {
   const members = new Set(running.mdstat.members.map(({ device }) => device));
   const absent = [...identities].filter(
     ([name, identity]) => !members.has(name) && array.disks?.some((one) => isSameDisk(one, identity)) === true,
   );
-  const found: ReturnedDisk[] = [];
+  const found: ReconnectedRaidDisk[] = [];
   for (const [name, identity] of absent) {
     const device = `/dev/${name}`;
     const owner = await host.exec({ argv: ["mdadm", "--examine", "--export", device] });
@@ -93,7 +93,7 @@ const activeRoles = ({ slots, detached }: RunningArray): readonly number[] =>
     .filter(([device, { state }]) => state.split(",").includes("in_sync") && !detached.includes(device))
     .map(([, { slot }]) => Number(slot));
 
-export async function executeArrayAction(host: Host, action: ArrayAction): Promise<Result<void, AppError>> {
+export async function executeArrayAction(host: Host, action: RaidMaintenanceAction): Promise<Result<void, AppError>> {
   switch (action.kind) {
     case "drop-detached":
       return runMdadm(host, [action.path, "--fail", "detached", "--remove", "detached"]);

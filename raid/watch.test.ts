@@ -1,7 +1,13 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { type ArrayMember, type MemberState, buildArrayReports } from "./report.ts";
-import type { ArrayWatchDecision, ArraySnapshot, ArrayWatchState, ReturnedDisk, WatchedArray } from "./watch.ts";
+import type {
+  ArrayWatchDecision,
+  RaidArrayObservation,
+  ArrayWatchState,
+  ReconnectedRaidDisk,
+  WatchedArray,
+} from "./watch.ts";
 import { planArrayMaintenance } from "./watch.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -29,7 +35,7 @@ const mirror = (more: Partial<WatchedArray> = {}): WatchedArray => ({
   ...more,
 });
 
-const returned = (more: Partial<ReturnedDisk> = {}): ReturnedDisk => ({
+const returned = (more: Partial<ReconnectedRaidDisk> = {}): ReconnectedRaidDisk => ({
   uuid,
   device: "/dev/vdd",
   serial: "b",
@@ -38,9 +44,9 @@ const returned = (more: Partial<ReturnedDisk> = {}): ReturnedDisk => ({
   ...more,
 });
 
-const snapshotOf = (...arrays: WatchedArray[]): ArraySnapshot => ({ arrays, returned: [] });
+const snapshotOf = (...arrays: WatchedArray[]): RaidArrayObservation => ({ arrays, returned: [] });
 /** Processes the snapshots in order, carrying the watch state forward, and returns the last decision. */
-function replay(...snapshots: readonly ArraySnapshot[]): ArrayWatchDecision {
+function replay(...snapshots: readonly RaidArrayObservation[]): ArrayWatchDecision {
   let decision: ArrayWatchDecision | undefined;
   for (const snapshot of snapshots) decision = planArrayMaintenance(decision?.memory, snapshot);
   if (decision === undefined) throw new Error("no look");
@@ -115,7 +121,7 @@ describe("losing a member", () => {
 });
 
 describe("a disk that comes back", () => {
-  const snapshotWith = (disk: ReturnedDisk): ArraySnapshot => ({ arrays: [degraded], returned: [disk] });
+  const snapshotWith = (disk: ReconnectedRaidDisk): RaidArrayObservation => ({ arrays: [degraded], returned: [disk] });
 
   test("is re-added once per appearance, so a disk that fails again does not flap", () => {
     const action = { kind: "re-add", name: "data", path: "/dev/md127", device: "/dev/vdd" } as const;
@@ -139,14 +145,14 @@ describe("a disk that comes back", () => {
 
   test("is not re-added until the array runs", () => {
     const { path: _path, ...lost } = mirror({ state: "missing", active: 0, members: [] });
-    const early: ArraySnapshot = { arrays: [lost], returned: [returned()] };
+    const early: RaidArrayObservation = { arrays: [lost], returned: [returned()] };
     expect(replay(early).actions).toEqual([]);
     expect(replay(early, snapshotWith(returned())).actions).toHaveLength(1);
   });
 });
 
 describe("rebuilding", () => {
-  const rebuilt = (progressPercent: number): ArraySnapshot =>
+  const rebuilt = (progressPercent: number): RaidArrayObservation =>
     snapshotOf(
       mirror({
         state: "rebuilding",

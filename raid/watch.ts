@@ -15,7 +15,7 @@ export interface WatchedArray extends ArrayReport {
 }
 
 /** A recorded disk that has an array's superblock but is not currently a member of it. */
-export interface ReturnedDisk {
+export interface ReconnectedRaidDisk {
   readonly uuid: string;
   readonly device: string;
   readonly serial?: string;
@@ -24,9 +24,9 @@ export interface ReturnedDisk {
   readonly judgement: RejoinVerdict;
 }
 
-export interface ArraySnapshot {
+export interface RaidArrayObservation {
   readonly arrays: readonly WatchedArray[];
-  readonly returned: readonly ReturnedDisk[];
+  readonly returned: readonly ReconnectedRaidDisk[];
 }
 
 /** The watcher's state, which prevents repeated events. It survives daemon restarts but not reboots. */
@@ -39,22 +39,22 @@ export interface ArrayWatchState {
   readonly met: readonly string[];
 }
 
-export type ArrayAction =
+export type RaidMaintenanceAction =
   /** Removes a member whose disk has disappeared. An idle array never notices that by itself. */
   | { readonly kind: "drop-detached"; readonly name: string; readonly path: string }
   | { readonly kind: "re-add"; readonly name: string; readonly path: string; readonly device: string }
   /** Makes the array writable. It stays auto-read-only until the first write, and md rebuilds nothing until then. */
   | { readonly kind: "read-write"; readonly name: string; readonly path: string };
 
-export interface ArrayEvent {
+export interface RaidArrayEvent {
   readonly kind: string;
   readonly severity: "info" | "warning" | "error";
   readonly message: string;
 }
 
 export interface ArrayWatchDecision {
-  readonly actions: readonly ArrayAction[];
-  readonly events: readonly ArrayEvent[];
+  readonly actions: readonly RaidMaintenanceAction[];
+  readonly events: readonly RaidArrayEvent[];
   readonly memory: ArrayWatchState;
 }
 
@@ -69,11 +69,11 @@ const PROGRESS_STEP_PERCENT = 25;
  */
 export function planArrayMaintenance(
   memory: ArrayWatchState | undefined,
-  snapshot: ArraySnapshot,
+  snapshot: RaidArrayObservation,
   leaving: readonly string[] = [],
 ): ArrayWatchDecision {
-  const events: ArrayEvent[] = [];
-  const actions: ArrayAction[] = [];
+  const events: RaidArrayEvent[] = [];
+  const actions: RaidMaintenanceAction[] = [];
   for (const current of snapshot.arrays) {
     const before = memory?.arrays.find((each) => each.uuid === current.uuid);
     events.push(...(before === undefined ? initialEvents(current) : changeEvents(before, current, leaving)));
@@ -104,12 +104,12 @@ export function planArrayMaintenance(
   };
 }
 
-const appearanceKey = (disk: ReturnedDisk): string => `${disk.uuid} ${disk.device} ${disk.sequence}`;
+const appearanceKey = (disk: ReconnectedRaidDisk): string => `${disk.uuid} ${disk.device} ${disk.sequence}`;
 
 /**
  * Plans routine actions for an array. RAID 0 is skipped: it cannot lose a member, so mdadm would only return an error.
  */
-function planUpkeep(current: WatchedArray): ArrayAction[] {
+function planUpkeep(current: WatchedArray): RaidMaintenanceAction[] {
   const { name, path } = current;
   if (path === undefined || current.level === "raid0" || DOWN_STATES.has(current.state)) return [];
   const has = (state: ArrayMember["state"]): boolean => current.members.some((member) => member.state === state);
@@ -121,7 +121,7 @@ function planUpkeep(current: WatchedArray): ArrayAction[] {
   ];
 }
 
-function initialEvents(current: WatchedArray): ArrayEvent[] {
+function initialEvents(current: WatchedArray): RaidArrayEvent[] {
   if (DOWN_STATES.has(current.state)) return [failedEvent(current)];
   const missing = current.members.filter(({ state }) => !WORKING_MEMBER_STATES.has(state));
   // md creates a RAID 5 one member short and then rebuilds that member. It is not reported as degraded, because no disk
@@ -134,8 +134,8 @@ function initialEvents(current: WatchedArray): ArrayEvent[] {
   return [{ kind: "array-spare-missing", severity: "warning", message }];
 }
 
-function changeEvents(before: WatchedArray, current: WatchedArray, leaving: readonly string[]): ArrayEvent[] {
-  const events: ArrayEvent[] = [];
+function changeEvents(before: WatchedArray, current: WatchedArray, leaving: readonly string[]): RaidArrayEvent[] {
+  const events: RaidArrayEvent[] = [];
   for (const member of before.members.filter(({ state }) => WORKING_MEMBER_STATES.has(state))) {
     const counterpart = findSameMember(member, current.members);
     if (counterpart !== undefined && WORKING_MEMBER_STATES.has(counterpart.state)) {
@@ -174,7 +174,7 @@ function changeEvents(before: WatchedArray, current: WatchedArray, leaving: read
  * Emits an event when a rebuild or sync starts and at every quarter. It reports the end of a sync only, because a
  * finished rebuild has its own event.
  */
-function progressEvents(before: WatchedArray | undefined, current: WatchedArray): ArrayEvent[] {
+function progressEvents(before: WatchedArray | undefined, current: WatchedArray): RaidArrayEvent[] {
   const words: Readonly<Record<string, string>> = {
     rebuilding: "is being rebuilt",
     resyncing: "is being synchronized",
@@ -194,19 +194,19 @@ function progressEvents(before: WatchedArray | undefined, current: WatchedArray)
   ];
 }
 
-const failedEvent = (current: WatchedArray): ArrayEvent => ({
+const failedEvent = (current: WatchedArray): RaidArrayEvent => ({
   kind: "array-failed",
   severity: "error",
   message: `array ${current.name} is ${current.state}: ${formatMemberCount(current)}`,
 });
 
-function degradedEvent(current: WatchedArray, missing: readonly ArrayMember[]): ArrayEvent {
+function degradedEvent(current: WatchedArray, missing: readonly ArrayMember[]): RaidArrayEvent {
   const names = missing.length === 0 ? "" : `, missing ${missing.map(describeMember).join(", ")}`;
   const message = `array ${current.name} is degraded: ${formatMemberCount(current)}${names}`;
   return { kind: "array-degraded", severity: "warning", message };
 }
 
-const spareUsedEvent = (current: WatchedArray, member: ArrayMember): ArrayEvent => ({
+const spareUsedEvent = (current: WatchedArray, member: ArrayMember): RaidArrayEvent => ({
   kind: "array-spare-used",
   severity: "warning",
   message: `array ${current.name}: spare ${describeMember(member)} is replacing a member`,

@@ -1,4 +1,4 @@
-import type { EntryRepository, EntryRow } from "./entries.ts";
+import type { HistoryEntryRepository, HistoryEntryRow } from "./entries.ts";
 import type { AuditRecord } from "./model.ts";
 
 /** The audit log, which records who made each request and its outcome. It never stores request bodies. */
@@ -11,7 +11,7 @@ export interface AuditRepository {
 
 const LIMIT = 1000;
 
-export function createAuditRepository(entries: EntryRepository): AuditRepository {
+export function createAuditRepository(entries: HistoryEntryRepository): AuditRepository {
   return {
     add({ atMs, route, outcome, requester, status }) {
       const data = { requester, status };
@@ -28,7 +28,7 @@ export function createAuditRepository(entries: EntryRepository): AuditRepository
   };
 }
 
-function toRecord(entry: EntryRow): AuditRecord {
+function toRecord(entry: HistoryEntryRow): AuditRecord {
   const data = JSON.parse(entry.data) as Pick<AuditRecord, "requester" | "status">;
   return { seq: entry.seq, atMs: entry.at_ms, route: entry.subject, outcome: entry.kind, ...data };
 }

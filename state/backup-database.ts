@@ -2,7 +2,7 @@
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { createHandoverRepository } from "./handover.ts";
-import { createMetaRepository } from "./meta.ts";
+import { createKeyValueRepository } from "./meta.ts";
 import type { CompletedHandover } from "./model.ts";
 import { isSqliteError, loadSqlite } from "./sqlite.ts";
 
@@ -17,7 +17,7 @@ export function readHandoverFromDatabaseImage(image: Uint8Array): Result<Complet
   copy.subarray(...JOURNAL_BYTES).fill(1);
   const database = new (loadSqlite())(copy);
   try {
-    return ok(createHandoverRepository(createMetaRepository(database)).done());
+    return ok(createHandoverRepository(createKeyValueRepository(database)).done());
   } catch (thrown) {
     if (!isSqliteError(thrown)) throw thrown;
     return fail("backup-changed", `failed to read the database in the backup (${thrown.code})`);

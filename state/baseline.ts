@@ -1,13 +1,13 @@
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import type { DocumentRow } from "./documents.ts";
 import { rowToStoredDocument } from "./documents.ts";
-import type { Baseline, RenderedDigests } from "./model.ts";
+import type { Baseline, RenderedFileDigests } from "./model.ts";
 import type { Database } from "./sqlite.ts";
 
 /**
  * Stores the baseline, the configuration that the node currently runs. It is a single row that is replaced as a whole.
  */
-export interface BaselineRepository {
+export interface ConfigBaselineRepository {
   get(): Baseline | undefined;
   /** Replaces the baseline. Its document must already be stored in `documents`. */
   set(baseline: Baseline): void;
@@ -27,7 +27,7 @@ interface Row extends Omit<DocumentRow, "at_ms"> {
   readonly at_ms: number;
 }
 
-export function createBaselineRepository(database: Database): BaselineRepository {
+export function createConfigBaselineRepository(database: Database): ConfigBaselineRepository {
   const select = database.prepare<[], Row>(
     `SELECT b.*, d.at_ms AS document_at_ms, d.requester, d.origin, d.sha256, d.text
      FROM baseline b JOIN documents d ON d.id = b.document_id`,
@@ -68,7 +68,7 @@ function toBaseline(row: Row): Baseline {
     k0sVersion: row.k0s_version,
     inputHash: row.input_hash,
     renderVersion: row.render_version,
-    rendered: JSON.parse(row.rendered) as RenderedDigests,
+    rendered: JSON.parse(row.rendered) as RenderedFileDigests,
     secretFingerprints: JSON.parse(row.secret_fingerprints) as Baseline["secretFingerprints"],
     atMs: row.at_ms,
   };

@@ -1,8 +1,8 @@
 import type { Database } from "./sqlite.ts";
 
-export type EntryStream = "operation" | "event" | "audit";
+export type HistoryStreamName = "operation" | "event" | "audit";
 
-export interface EntryRow {
+export interface HistoryEntryRow {
   readonly seq: number;
   readonly at_ms: number;
   readonly boot_id: string;
@@ -11,38 +11,38 @@ export interface EntryRow {
   readonly data: string;
 }
 
-export interface NewEntryRow {
+export interface NewHistoryEntryRow {
   readonly atMs: number;
-  readonly stream: EntryStream;
+  readonly stream: HistoryStreamName;
   readonly subject: string;
   readonly kind: string;
   readonly data: unknown;
 }
 
 /** The append-only table that stores operations, events and audit records. Only prune.ts and a reset delete from it. */
-export interface EntryRepository {
-  append(entry: NewEntryRow): number;
+export interface HistoryEntryRepository {
+  append(entry: NewHistoryEntryRow): number;
   /** Returns the entries for one subject, oldest first. */
-  of(stream: EntryStream, subject: string): readonly EntryRow[];
+  of(stream: HistoryStreamName, subject: string): readonly HistoryEntryRow[];
   /** Returns the entries of one stream after `seq`, oldest first. */
-  since(stream: EntryStream, seq: number, limit: number): readonly EntryRow[];
+  since(stream: HistoryStreamName, seq: number, limit: number): readonly HistoryEntryRow[];
   /** Returns the most recent entries of one stream, oldest first. */
-  last(stream: EntryStream, limit: number): readonly EntryRow[];
+  last(stream: HistoryStreamName, limit: number): readonly HistoryEntryRow[];
   /** Returns the sequence number of a subject's newest entry, or 0 if it has none. */
-  lastSeq(stream: EntryStream, subject: string): number;
+  lastSeq(stream: HistoryStreamName, subject: string): number;
 }
 
-export function createEntryRepository(database: Database, bootId: string): EntryRepository {
+export function createHistoryEntryRepository(database: Database, bootId: string): HistoryEntryRepository {
   const insert = database.prepare(
     "INSERT INTO entries (at_ms, boot_id, stream, subject, kind, data) VALUES (?, ?, ?, ?, ?, ?)",
   );
-  const of = database.prepare<[string, string], EntryRow>(
+  const of = database.prepare<[string, string], HistoryEntryRow>(
     "SELECT * FROM entries WHERE stream = ? AND subject = ? ORDER BY seq",
   );
-  const since = database.prepare<[string, number, number], EntryRow>(
+  const since = database.prepare<[string, number, number], HistoryEntryRow>(
     "SELECT * FROM entries WHERE stream = ? AND seq > ? ORDER BY seq LIMIT ?",
   );
-  const last = database.prepare<[string, number], EntryRow>(
+  const last = database.prepare<[string, number], HistoryEntryRow>(
     "SELECT * FROM (SELECT * FROM entries WHERE stream = ? ORDER BY seq DESC LIMIT ?) ORDER BY seq",
   );
   const lastSeq = database.prepare<[string, string], { seq: number | null }>(

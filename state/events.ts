@@ -1,4 +1,4 @@
-import type { EntryRepository, EntryRow } from "./entries.ts";
+import type { HistoryEntryRepository, HistoryEntryRow } from "./entries.ts";
 import type { EventRecord } from "./model.ts";
 
 export interface EventRepository {
@@ -10,7 +10,7 @@ export interface EventRepository {
 
 const LIMIT = 1000;
 
-export function createEventRepository(entries: EntryRepository): EventRepository {
+export function createEventRepository(entries: HistoryEntryRepository): EventRepository {
   return {
     add({ atMs, kind, severity, message }) {
       const seq = entries.append({ atMs, stream: "event", subject: "", kind, data: { severity, message } });
@@ -21,7 +21,7 @@ export function createEventRepository(entries: EntryRepository): EventRepository
   };
 }
 
-function toEvent(entry: EntryRow): EventRecord {
+function toEvent(entry: HistoryEntryRow): EventRecord {
   const data = JSON.parse(entry.data) as Pick<EventRecord, "severity" | "message">;
   return { seq: entry.seq, atMs: entry.at_ms, kind: entry.kind, severity: data.severity, message: data.message };
 }

@@ -1,5 +1,5 @@
 import type { HandoverCondition, CompletedHandover } from "./model.ts";
-import type { MetaRepository } from "./meta.ts";
+import type { KeyValueRepository } from "./meta.ts";
 
 /**
  * Stores the status of the CNI handover to GitOps, and its result once it is complete. On a node in service, only a
@@ -20,7 +20,7 @@ export interface HandoverRepository {
  * Creates the repository on top of the `meta` table, because each record is a single value that older releases can
  * ignore.
  */
-export function createHandoverRepository(meta: Pick<MetaRepository, "get" | "set" | "remove">): HandoverRepository {
+export function createHandoverRepository(meta: Pick<KeyValueRepository, "get" | "set" | "remove">): HandoverRepository {
   const read = <T>(key: "handover" | "handed-over"): T | undefined => {
     const text = meta.get(key);
     return text === undefined ? undefined : (JSON.parse(text) as T);

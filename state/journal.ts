@@ -4,7 +4,7 @@ import type { StepIntent } from "./model.ts";
 import type { Database } from "./sqlite.ts";
 
 /** Stores the intent records of destructive steps. Each write is durable when the call returns. */
-export interface JournalRepository {
+export interface StepJournalRepository {
   intents(): readonly StepIntent[];
   /** Records an intent before its step runs, replacing any earlier one with the same step ID. */
   open(intent: StepIntent): void;
@@ -21,7 +21,7 @@ interface Row {
   readonly closed_at_ms: number | null;
 }
 
-export function createJournalRepository(database: Database): JournalRepository {
+export function createStepJournalRepository(database: Database): StepJournalRepository {
   const all = database.prepare<[], Row>("SELECT * FROM journal ORDER BY opened_at_ms, step_id");
   const open = database.prepare(
     `INSERT INTO journal (step_id, kind, step, disks, opened_at_ms, closed_at_ms) VALUES (?, ?, ?, ?, ?, ?)

@@ -64,7 +64,7 @@ export type MetaKey =
    */
   | "told-certificates";
 
-export interface MetaRepository {
+export interface KeyValueRepository {
   get(key: MetaKey): string | undefined;
   set(key: MetaKey, value: string): void;
   remove(key: MetaKey): void;
@@ -74,7 +74,7 @@ export interface MetaRepository {
   raiseTimeFloor(toMs: number): void;
 }
 
-export function createMetaRepository(database: Database): MetaRepository {
+export function createKeyValueRepository(database: Database): KeyValueRepository {
   const select = database.prepare<[string], { value: string }>("SELECT value FROM meta WHERE key = ?");
   const upsert = database.prepare(
     "INSERT INTO meta (key, value) VALUES (?, ?) ON CONFLICT (key) DO UPDATE SET value = excluded.value",

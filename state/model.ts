@@ -123,7 +123,7 @@ export interface StoredDocument {
 }
 
 /** Maps the path of each generated file to its SHA-256 in hex. */
-export type RenderedDigests = Readonly<Record<string, string>>;
+export type RenderedFileDigests = Readonly<Record<string, string>>;
 
 /**
  * The record of what the node currently runs: the applied document, the facts it was rendered with, and digests of the
@@ -142,7 +142,7 @@ export interface Baseline {
    * needs are excluded.
    */
   readonly secretFingerprints: Readonly<Record<string, string>>;
-  readonly rendered: RenderedDigests;
+  readonly rendered: RenderedFileDigests;
   readonly atMs: number;
 }
 

@@ -7,28 +7,28 @@ import type { Result } from "../lib/core/result.ts";
 import { err, ok } from "../lib/core/result.ts";
 import type { AuditRepository } from "./audit.ts";
 import { createAuditRepository } from "./audit.ts";
-import type { BaselineRepository } from "./baseline.ts";
-import { createBaselineRepository } from "./baseline.ts";
+import type { ConfigBaselineRepository } from "./baseline.ts";
+import { createConfigBaselineRepository } from "./baseline.ts";
 import type { ClaimRepository } from "./claim.ts";
 import { createClaimRepository } from "./claim.ts";
 import type { DocumentRepository } from "./documents.ts";
 import { createDocumentRepository } from "./documents.ts";
-import { createEntryRepository } from "./entries.ts";
+import { createHistoryEntryRepository } from "./entries.ts";
 import type { EventRepository } from "./events.ts";
 import { createEventRepository } from "./events.ts";
 import type { HandoverRepository } from "./handover.ts";
 import { createHandoverRepository } from "./handover.ts";
-import type { JournalRepository } from "./journal.ts";
-import { createJournalRepository } from "./journal.ts";
-import type { MetaRepository } from "./meta.ts";
-import { createMetaRepository } from "./meta.ts";
+import type { StepJournalRepository } from "./journal.ts";
+import { createStepJournalRepository } from "./journal.ts";
+import type { KeyValueRepository } from "./meta.ts";
+import { createKeyValueRepository } from "./meta.ts";
 import { migrateDatabase } from "./migrate.ts";
 import type { OperationRepository } from "./operations.ts";
 import { createOperationRepository } from "./operations.ts";
 import type { OwnedStorageRepository } from "./owned.ts";
 import { createOwnedStorageRepository } from "./owned.ts";
-import { createProcessOwners, readBootId } from "./owners.ts";
-import { type PruneOptions, pruneEntries } from "./prune.ts";
+import { createProcessIdentityTracker, readBootId } from "./owners.ts";
+import { type PruneOptions, pruneHistoryEntries } from "./prune.ts";
 import type { DiskReplacementRepository } from "./replacements.ts";
 import { createDiskReplacementRepository } from "./replacements.ts";
 import type { Database } from "./sqlite.ts";
@@ -42,14 +42,14 @@ export interface NodeStateStore {
   readonly operations: OperationRepository;
   readonly events: EventRepository;
   readonly audit: AuditRepository;
-  readonly journal: JournalRepository;
+  readonly journal: StepJournalRepository;
   readonly documents: DocumentRepository;
-  readonly baseline: BaselineRepository;
+  readonly baseline: ConfigBaselineRepository;
   readonly claim: ClaimRepository;
   readonly owned: OwnedStorageRepository;
   readonly replacements: DiskReplacementRepository;
   readonly handover: HandoverRepository;
-  readonly meta: MetaRepository;
+  readonly meta: KeyValueRepository;
   readonly bootId: string;
   /** Returns a number that changes whenever the database does. Data that was read stays valid while it is unchanged. */
   revision(): number;
@@ -145,15 +145,15 @@ const RESCUE_HINT = "Kubernetes keeps running; restore a backup or reset the nod
 /** Creates all repositories on one database connection. Unlike `openState`, it does not check the bootstrap marker. */
 export function createStateStore(database: Database): NodeStateStore {
   const bootId = readBootId();
-  const entries = createEntryRepository(database, bootId);
-  const meta = createMetaRepository(database);
+  const entries = createHistoryEntryRepository(database, bootId);
+  const meta = createKeyValueRepository(database);
   return {
-    operations: createOperationRepository(database, entries, createProcessOwners(bootId)),
+    operations: createOperationRepository(database, entries, createProcessIdentityTracker(bootId)),
     events: createEventRepository(entries),
     audit: createAuditRepository(entries),
-    journal: createJournalRepository(database),
+    journal: createStepJournalRepository(database),
     documents: createDocumentRepository(database),
-    baseline: createBaselineRepository(database),
+    baseline: createConfigBaselineRepository(database),
     claim: createClaimRepository(database),
     owned: createOwnedStorageRepository(database),
     replacements: createDiskReplacementRepository(database),
@@ -162,7 +162,7 @@ export function createStateStore(database: Database): NodeStateStore {
     bootId,
     revision: createRevisionReader(database),
     transaction: (work) => database.transaction(work).immediate(),
-    prune: (pruning) => pruneEntries(database, pruning),
+    prune: (pruning) => pruneHistoryEntries(database, pruning),
     snapshotTo: (path) => void database.prepare("VACUUM INTO ?").run(path),
     check() {
       try {

@@ -2,10 +2,10 @@ import { randomBytes } from "node:crypto";
 
 import type { Result } from "../lib/core/result.ts";
 import { err, ok } from "../lib/core/result.ts";
-import type { EntryRepository, EntryRow } from "./entries.ts";
+import type { HistoryEntryRepository, HistoryEntryRow } from "./entries.ts";
 import type { Operation, OperationKind, OperationPhase, OperationStep, Requester } from "./model.ts";
 import { isOperationFinished } from "./model.ts";
-import type { ProcessOwners } from "./owners.ts";
+import type { ProcessIdentityTracker } from "./owners.ts";
 import type { Database } from "./sqlite.ts";
 
 export interface NewOperation {
@@ -78,8 +78,8 @@ const ID_ALPHABET = "0123456789abcdefghjkmnpqrstvwxyz";
 
 export function createOperationRepository(
   database: Database,
-  entries: EntryRepository,
-  owners: ProcessOwners,
+  entries: HistoryEntryRepository,
+  owners: ProcessIdentityTracker,
 ): OperationRepository {
   const ids = database.prepare<[number, number], { id: string }>(
     "SELECT id FROM operations WHERE first_seq < ? ORDER BY first_seq DESC LIMIT ?",
@@ -162,7 +162,7 @@ export function createOperationRepository(
   };
 }
 
-function foldEntries(rows: readonly EntryRow[]): ReplayedOperation | undefined {
+function foldEntries(rows: readonly HistoryEntryRow[]): ReplayedOperation | undefined {
   let folded: ReplayedOperation | undefined;
   for (const row of rows) {
     const kind = row.kind === "over" ? "phase" : row.kind;

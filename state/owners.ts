@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 
 /** Identifies the process that runs an operation, in a way that cannot be confused with a later process or boot. */
-export interface ProcessOwners {
+export interface ProcessIdentityTracker {
   readonly self: string;
   isAlive(owner: string): boolean;
 }
@@ -12,7 +12,7 @@ export function readBootId(): string {
 }
 
 /** Identifies a process by boot ID, PID and start time (field 22 of proc_pid_stat(5)), because PIDs are reused. */
-export function createProcessOwners(bootId: string): ProcessOwners {
+export function createProcessIdentityTracker(bootId: string): ProcessIdentityTracker {
   const ownerIdOf = (pid: number): string | undefined => {
     const started = startTimeOf(pid);
     return started === undefined ? undefined : `${bootId} ${pid} ${started}`;

@@ -73,7 +73,10 @@ const PRUNABLE_QUERIES: Readonly<Record<Kind, string>> = {
  * Deletes one batch of entries that exceed the limits, oldest first, and returns how many. Sequence numbers are never
  * reused.
  */
-export function pruneEntries(database: Database, { nowMs, named, bounds = RETENTION_LIMITS }: PruneOptions): number {
+export function pruneHistoryEntries(
+  database: Database,
+  { nowMs, named, bounds = RETENTION_LIMITS }: PruneOptions,
+): number {
   const findOverLimit = (kind: Kind): readonly (string | number)[] => {
     const { days, bytes, newest } = bounds[kind];
     return database

@@ -1,4 +1,4 @@
-import type { MetaRepository } from "./meta.ts";
+import type { KeyValueRepository } from "./meta.ts";
 import type { CompletedHandover } from "./model.ts";
 
 /** The record of the last restore onto this node. A reset erases it. */
@@ -30,12 +30,12 @@ export interface WorkloadRecovery {
   readonly hints?: readonly string[];
 }
 
-export function readRestoreRecord(meta: Pick<MetaRepository, "get">): RestoreRecord | undefined {
+export function readRestoreRecord(meta: Pick<KeyValueRepository, "get">): RestoreRecord | undefined {
   const text = meta.get("restored");
   return text === undefined ? undefined : (JSON.parse(text) as RestoreRecord);
 }
 
-export const writeRestoreRecord = (meta: Pick<MetaRepository, "set">, restored: RestoreRecord): void =>
+export const writeRestoreRecord = (meta: Pick<KeyValueRepository, "set">, restored: RestoreRecord): void =>
   meta.set("restored", JSON.stringify(restored));
 
 /** The timestamps that decide which of two controllers with the same cluster CA has stale data and must be fenced. */
@@ -47,7 +47,7 @@ export interface ClusterDataTimestamps {
 }
 
 /** Returns the timestamps of this node's cluster data, or undefined until the node is in service. */
-export function readClusterDataTimestamps(meta: Pick<MetaRepository, "get">): ClusterDataTimestamps | undefined {
+export function readClusterDataTimestamps(meta: Pick<KeyValueRepository, "get">): ClusterDataTimestamps | undefined {
   const [inService, text] = [meta.get("in-service-at-ms"), meta.get("data-dates")];
   if (inService === undefined) return undefined;
   return text === undefined ? { sinceMs: Number(inService) } : (JSON.parse(text) as ClusterDataTimestamps);
@@ -57,7 +57,7 @@ export function readClusterDataTimestamps(meta: Pick<MetaRepository, "get">): Cl
  * Records the time of a restore; call it after `writeRestoreRecord`. Regardless of the clock, the time is later than
  * both the backup and the data that it replaces.
  */
-export function recordRestoreTime(meta: Pick<MetaRepository, "get" | "set">, nowMs: number): void {
+export function recordRestoreTime(meta: Pick<KeyValueRepository, "get" | "set">, nowMs: number): void {
   const { backupAtMs = 0, workload } = readRestoreRecord(meta) ?? {};
   const atMs = Math.max(
     nowMs,
@@ -71,7 +71,7 @@ export function recordRestoreTime(meta: Pick<MetaRepository, "get" | "set">, now
   );
 }
 
-export const recordUnfenceTime = (meta: Pick<MetaRepository, "get" | "set">, sinceMs: number): void =>
+export const recordUnfenceTime = (meta: Pick<KeyValueRepository, "get" | "set">, sinceMs: number): void =>
   meta.set(
     "data-dates",
     JSON.stringify({ ...readClusterDataTimestamps(meta), sinceMs } satisfies ClusterDataTimestamps),

@@ -59,7 +59,7 @@ const INTERRUPTION_POLICIES: Readonly<Record<OperationKind, InterruptionPolicy>>
   enroll: { fate: () => "failed" },
 };
 
-export interface OperationRunnerPorts {
+export interface OperationRunnerDependencies {
   readonly host: { readonly clock: Pick<Clock, "nowMs"> };
   readonly state: Pick<NodeStateStore, "operations" | "events">;
 }
@@ -101,7 +101,7 @@ const pending = (steps: readonly Step[]): readonly OperationStep[] =>
  * `version` is the Corium version.
  */
 export function beginOperation(
-  ports: OperationRunnerPorts & { readonly version: string },
+  ports: OperationRunnerDependencies & { readonly version: string },
   kind: OperationKind,
   requester: Requester,
   steps: readonly Step[] = [],
@@ -112,13 +112,16 @@ export function beginOperation(
 }
 
 /** Makes this process the owner of an operation that another process started. */
-export function takeOverOperation(ports: OperationRunnerPorts, id: string): OperationHandle {
+export function takeOverOperation(ports: OperationRunnerDependencies, id: string): OperationHandle {
   ports.state.operations.adopt(id, ports.host.clock.nowMs());
   return getOperationHandle(ports, id);
 }
 
 /** Returns a handle for an open operation without changing its owner. */
-export function getOperationHandle({ host: { clock }, state }: OperationRunnerPorts, id: string): OperationHandle {
+export function getOperationHandle(
+  { host: { clock }, state }: OperationRunnerDependencies,
+  id: string,
+): OperationHandle {
   const onStep: OperationHandle["onStep"] = (step, stepState) =>
     state.operations.step(id, { id: step.id, title: step.title, state: stepState }, clock.nowMs());
   const end: OperationHandle["end"] = (outcome, event) => {

@@ -4,7 +4,7 @@ import { parse } from "yaml";
 import { parseDocument } from "../config/load.ts";
 import { addressesToRecord } from "../k0s/addresses.ts";
 import { findClusterConfigViolations } from "../k0s/schema.ts";
-import { renderNode } from "../provision/parts/render.ts";
+import { renderNodeConfig } from "../provision/parts/render.ts";
 import { readCaseTable } from "./support/cases.ts";
 
 interface RenderCase {
@@ -44,7 +44,7 @@ for (const testCase of cases) {
     if (document === undefined) throw new Error("no document");
     const { hostname } = testCase;
     const addresses = addressesToRecord(document, testCase.address ?? undefined);
-    const rendered = renderNode({ document, hostname, machineId: "0123", addresses });
+    const rendered = renderNodeConfig({ document, hostname, machineId: "0123", addresses });
     const text = rendered.files.find(({ path }) => path === "/etc/k0s/k0s.yaml")?.content;
     if (testCase.k0sYaml === null) expect(text).toBeUndefined();
     else {

@@ -12,7 +12,7 @@ import { sha256Of } from "../lib/core/sha256.ts";
 import { openState } from "../state/open.ts";
 import { beginOperation } from "../state/runner.ts";
 import { k0sHoldFilePath } from "../supervisor/node/k0s-hold.ts";
-import { type TrialRecord, writeTrialRecord } from "../supervisor/upgrade/records.ts";
+import { type TrialBootRecord, writeTrialRecord } from "../supervisor/upgrade/records.ts";
 import { testNeeding } from "./runner/needs.ts";
 import { createDaemonHarness, writeBootstrappedState } from "./support/daemon.ts";
 import { MIRROR_INSTALLATION_ID } from "./support/fake-mirror.ts";
@@ -77,7 +77,7 @@ function afterFailedTrial() {
         from: { slot: "A", release: OLD_RELEASE },
         to: { slot: "B", release: NEW_RELEASE },
         settleMs: 60_000,
-        before: {} as TrialRecord["before"],
+        before: {} as TrialBootRecord["before"],
         snapshot: "/var/lib/corium/snapshot",
         reached: "k0s",
       });

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { WireguardPeerStatus } from "./model.ts";
 import { parseWgDump } from "./parse.ts";
-import type { PeerHistory, PeerState } from "./peers.ts";
+import type { WireguardPeerHistory, PeerState } from "./peers.ts";
 import { isPeerProblemState, diagnosePeer, formatPeerLabel, mtuProbeTarget } from "./peers.ts";
 
 const key = "STD2rTn0C9aHb+DNkcYnXFbNPo2gHX9/sCGGnafboTE=";
@@ -16,7 +16,7 @@ const status = (more: Partial<WireguardPeerStatus> = {}): WireguardPeerStatus =>
   ...more,
 });
 const at = (ageSeconds: number) => ({ latestHandshake: now - ageSeconds, receivedBytes: 9, sentBytes: 900 });
-const evaluate = (seen: WireguardPeerStatus | undefined, history: PeerHistory = {}, endpoint?: string) =>
+const evaluate = (seen: WireguardPeerStatus | undefined, history: WireguardPeerHistory = {}, endpoint?: string) =>
   diagnosePeer({}, { publicKey: key, ...(endpoint === undefined ? {} : { endpoint }) }, seen, history, now);
 
 describe("diagnosing a peer's state", () => {

@@ -37,7 +37,7 @@ export type PeerState =
   | "unknown";
 
 /** Facts about a peer that a single snapshot does not show, gathered over time or by probes (wireguard/watch.ts). */
-export interface PeerHistory {
+export interface WireguardPeerHistory {
   /** The sent-bytes counter when the peer was first seen without a session. Absent while it has one. */
   readonly sentAtLoss?: number;
   /** True if the machine at the peer's endpoint answers ping. Many are configured not to. */
@@ -78,7 +78,7 @@ export function diagnosePeer(
   { mtu, ownKey }: Pick<WireguardSpec, "mtu"> & { readonly ownKey?: string | undefined },
   peer: Pick<WireguardPeer, "endpoint" | "publicKey">,
   status: WireguardPeerStatus | undefined,
-  history: PeerHistory,
+  history: WireguardPeerHistory,
   nowSeconds: number,
 ): PeerDiagnosis {
   if (status === undefined) {
@@ -107,7 +107,7 @@ export function diagnosePeer(
 function diagnoseWithoutHandshake(
   { endpoint }: Pick<WireguardPeer, "endpoint">,
   status: WireguardPeerStatus,
-  history: PeerHistory,
+  history: WireguardPeerHistory,
 ): PeerDiagnosis {
   if (status.receivedBytes > 0) {
     const cause =
@@ -127,7 +127,7 @@ function diagnoseWithoutHandshake(
   return { state: "silent", cause: `${what}${pingSuffix(history)}: ${likelyCauses}` };
 }
 
-function pingSuffix({ answersPing }: PeerHistory): string {
+function pingSuffix({ answersPing }: WireguardPeerHistory): string {
   if (answersPing === undefined) return "";
   return answersPing ? ", whose host responds to ping" : ", whose host does not respond to ping either";
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { overlayNetdevPath, overlayPrivateKeyPath } from "./render.ts";
-import { wireguardPeerHooks } from "./sync-peers.ts";
+import { wireguardPeerChangeHooks } from "./sync-peers.ts";
 
 const [OLD, NEW, PEER] = ["A", "B", "C"].map((letter) => `${letter.repeat(42)}A=`);
 
@@ -13,7 +13,7 @@ test("makes networkd reread the netdev after a key change while a peer's name is
     programs: { wg: () => dump, ip: () => "", touch: () => "", systemctl: () => "" },
   });
   const key = { path: overlayPrivateKeyPath("wg0"), old: OLD, next: NEW };
-  expect(await wireguardPeerHooks.after([key], { host, reason: "apply", warn: () => undefined })).toMatchObject({
+  expect(await wireguardPeerChangeHooks.after([key], { host, reason: "apply", warn: () => undefined })).toMatchObject({
     ok: true,
   });
   expect(host.calls.slice(-2)).toEqual([
@@ -42,7 +42,7 @@ test.each([
     });
     await host.clock.sleep(1_000_000);
     const netdev = { path: overlayNetdevPath("wg0"), old: `${next}[WireGuardPeer]\nPublicKey=${NEW}\n`, next };
-    await wireguardPeerHooks.after([netdev], { host, reason: "apply", warn: () => undefined });
+    await wireguardPeerChangeHooks.after([netdev], { host, reason: "apply", warn: () => undefined });
     expect(host.calls).toContain(`exec wg set wg0 peer ${NEW} remove`);
     expect(host.calls.includes("exec systemctl reload systemd-networkd.service")).toBe(isReloaded);
   },

@@ -29,7 +29,7 @@ const SETTLE_MS = 30_000;
  */
 const RESOLVE_RETRY_WINDOW_MS = 180_000;
 
-export const wireguardPeerHooks: FileChangeHooks = {
+export const wireguardPeerChangeHooks: FileChangeHooks = {
   async after(files, context) {
     const { host, reason } = context;
     // On the first boot, run-steps.ts creates or deletes the whole interface instead.

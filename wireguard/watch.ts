@@ -2,7 +2,7 @@
 import type { WireguardSpec } from "../config/document.ts";
 import { splitEndpoint } from "./endpoints.ts";
 import type { WireguardInterfaceStatus, WireguardPeerStatus } from "./model.ts";
-import type { PeerHistory, PeerState } from "./peers.ts";
+import type { WireguardPeerHistory, PeerState } from "./peers.ts";
 import {
   WIREGUARD_DEFAULT_MTU,
   hasLiveSession,
@@ -15,7 +15,7 @@ import {
 
 export type WatchedOverlay = Pick<WireguardSpec, "name" | "address" | "mtu" | "peers">;
 
-export interface PeerWatchState extends PeerHistory {
+export interface PeerWatchState extends WireguardPeerHistory {
   readonly overlay: string;
   readonly publicKey: string;
   /** The peer's state at the last poll. A problem is reported only when two consecutive polls agree. */
@@ -116,7 +116,7 @@ export const findPeerWatchState = (memory: OverlayWatchState, overlay: string, p
   memory.find((peer) => peer.overlay === overlay && peer.publicKey === publicKey) ?? { overlay, publicKey };
 
 /** Returns true if data is sent to the peer without a response. Only then are its other addresses tried. */
-export function hasUnansweredTraffic({ sentAtLoss }: PeerHistory, status: WireguardPeerStatus): boolean {
+export function hasUnansweredTraffic({ sentAtLoss }: WireguardPeerHistory, status: WireguardPeerStatus): boolean {
   return status.latestHandshake === undefined
     ? status.sentBytes > 0
     : status.sentBytes > (sentAtLoss ?? status.sentBytes);

@@ -9,7 +9,7 @@ import type { NodeStateStore } from "../../state/open.ts";
 import { readStackDirectoryMoveState } from "./inspect.ts";
 import { handedOverStackDirectory, stackDirectory } from "./model.ts";
 
-export function createJoinHandoverPorts(
+export function createJoinHandoverDependencies(
   host: Host,
   { handover }: Pick<NodeStateStore, "handover">,
 ): NodeStepDependencies["handover"] {

@@ -4,7 +4,7 @@
  */
 import { readOwnEtcdMember, setEtcdPeerAddress } from "../../k0s/cluster/peer-url.ts";
 import { queryNodeAddresses } from "../../k0s/membership/query.ts";
-import { waitForCondition, type WaitContext } from "../../k0s/service/control.ts";
+import { waitForCondition, type K0sWaitContext } from "../../k0s/service/control.ts";
 import type { Document } from "../../config/document.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -23,7 +23,7 @@ const NEW_ADDRESS_TIMEOUT_MS = 5 * 60_000;
  * before the change can be confirmed.
  */
 export async function waitForNewNodeAddress(
-  context: WaitContext,
+  context: K0sWaitContext,
   { document, hostname, to }: { readonly document: Document; readonly hostname: string; readonly to: string },
 ): Promise<Result<void, AppError>> {
   const { host } = context;

@@ -6,8 +6,8 @@ import type { K0sUnitCommand } from "../../k0s/model.ts";
 import { parseK0sUnitCommand } from "../../k0s/parse.ts";
 import { includesAllArguments, replaceUnitCommand } from "../../k0s/unit.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import type { Operation, RenderedDigests } from "../../state/model.ts";
-import { findPartForPath } from "../../provision/parts/table.ts";
+import type { Operation, RenderedFileDigests } from "../../state/model.ts";
+import { findConfigPartForPath } from "../../provision/parts/table.ts";
 
 export const RERENDER_STEPS = [
   { id: "render:check", title: "re-render and validate the configuration" },
@@ -67,12 +67,12 @@ export interface K0sUnitChange {
  */
 export function planRerender(
   filled: readonly RenderedFile[],
-  recorded: RenderedDigests,
+  recorded: RenderedFileDigests,
   digest: (content: string) => string,
 ): RerenderPlan {
   const changed = filled.filter(({ path, content }) => recorded[path] !== digest(content));
   const paths = new Set(filled.map(({ path }) => path));
-  const isRerendered = ({ path }: RenderedFile): boolean => findPartForPath(path)?.isRerendered === true;
+  const isRerendered = ({ path }: RenderedFile): boolean => findConfigPartForPath(path)?.isRerendered === true;
   return {
     write: changed.filter(isRerendered),
     left: [

@@ -17,12 +17,12 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Baseline, NewEvent } from "../../state/model.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
-import { findHandEdits, saveHandEdits } from "../keep-hand-edits.ts";
+import { findHandEdits, backUpHandEditedFiles } from "../keep-hand-edits.ts";
 import { withStoredVrrpPassword } from "../apply-document.ts";
 import { renderExpectedNode } from "../expected.ts";
 import { ensureFingerprintKey } from "../fingerprint-key.ts";
 import { hashRenderInputs } from "../input-hash.ts";
-import type { FileChange } from "../plan.ts";
+import type { PlannedFileChange } from "../plan.ts";
 import { RENDER_VERSION } from "../render-version.ts";
 import type { ApplyDependencies } from "../service/model.ts";
 import { runStateTransaction } from "../transaction.ts";
@@ -47,7 +47,7 @@ import {
 } from "./model.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import type { FileChangeContext, FileChangeReason } from "../../lib/core/change-hooks.ts";
-import { applyPartFiles, fillSecretPlaceholders } from "../../provision/parts/change.ts";
+import { applyConfigPartFiles, fillSecretPlaceholders } from "../../provision/parts/change.ts";
 import { findSecretPlaceholderField } from "../../lib/core/rendered.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import { withStoredPasswords } from "../passwords.ts";
@@ -156,19 +156,19 @@ async function executeRerender(context: RerenderContext): Promise<Result<readonl
   const written = await run.step(RERENDER_STEPS[1], async () => {
     const digests = { ...baseline.rendered, ...(unit === undefined ? {} : { [unit.file.path]: unit.recorded }) };
     const replaced = write.map(({ path, content }) => ({ path, recorded: digests[path], content }));
-    const kept = await saveHandEdits(host, paths.stateDir, await findHandEdits(host, paths.stateDir, replaced));
+    const kept = await backUpHandEditedFiles(host, paths.stateDir, await findHandEdits(host, paths.stateDir, replaced));
     if (!kept.ok) return kept;
     const record = await takeUndoSnapshot(host, {
       stateDir: paths.stateDir,
       operation: run.id,
       plan: {
-        files: write.map((file): FileChange => ({ action: "write", path: file.path, file, diff: "" })),
+        files: write.map((file): PlannedFileChange => ({ action: "write", path: file.path, file, diff: "" })),
       },
       restarts: [],
       documentSha256: rerenderMarker(run.id),
     });
     if (!record.ok) return record;
-    const all = await applyPartFiles(noticeContextOf(context, "re-render"), write);
+    const all = await applyConfigPartFiles(noticeContextOf(context, "re-render"), write);
     return all.ok ? record : rollBackRerender(context, record.value, all.error);
   });
   if (!written.ok) return written;

@@ -4,7 +4,7 @@ import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { isSameJson } from "../canonical.ts";
 
-export interface ParsedProposal {
+export interface ParsedProposedDocument {
   readonly findings: readonly Finding[];
   /** Present if the only problems are in fields that the node already runs with. */
   readonly document?: Document;
@@ -14,11 +14,11 @@ export interface ParsedProposal {
  * Parses a proposed document and downgrades errors in unchanged fields to warnings. A certificate that has expired or
  * is not valid yet, or a value that only a newer release rejects, must not block unrelated changes.
  */
-export function parseProposal<Text>(
-  parse: (text: Text, nowMs: number) => ParsedProposal,
+export function parseProposedDocument<Text>(
+  parse: (text: Text, nowMs: number) => ParsedProposedDocument,
   text: Text,
   { running, nowMs }: { readonly running: Document; readonly nowMs: number },
-): ParsedProposal {
+): ParsedProposedDocument {
   const parsed = parse(text, nowMs);
   if (parsed.document !== undefined) return parsed;
   const { document: proposal } = parse(text, ALREADY_APPLIED_TIME);

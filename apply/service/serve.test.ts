@@ -4,7 +4,7 @@ import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
 import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import type { Operation } from "../../state/model.ts";
-import { findHandEdits, saveHandEdits } from "../keep-hand-edits.ts";
+import { findHandEdits, backUpHandEditedFiles } from "../keep-hand-edits.ts";
 import { recoverInterruptedApplies } from "../recover.ts";
 import { handleApplyRequest } from "./serve.ts";
 import type { ApplyOutcome } from "./model.ts";
@@ -152,7 +152,7 @@ test("limits the number of saved edits and saves the same edit only once", async
     if (first === undefined) throw new Error("not found");
     await node.fake.clock.sleep(1);
     for (const again of [first, first])
-      expect((await saveHandEdits(node.fake, "/var/lib/corium", [again])).ok).toBe(true);
+      expect((await backUpHandEditedFiles(node.fake, "/var/lib/corium", [again])).ok).toBe(true);
   }
   const names = node.fake.paths("/var/lib/corium/by-hand");
   expect(names).toHaveLength(20);

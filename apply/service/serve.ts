@@ -8,7 +8,7 @@ import type { Finding } from "../../lib/core/finding.ts";
 import { readControlPlane } from "../../k0s/cluster/query.ts";
 import type { ControlPlane } from "../../k0s/cluster/model.ts";
 import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
-import { checkPartsAgainstMachine } from "../../provision/parts/change.ts";
+import { checkConfigPartsAgainstMachine } from "../../provision/parts/change.ts";
 import { readOperatorCa } from "../../provision/first-boot/read-operator-ca.ts";
 import { changesClusterContent, canHaveMultipleControllers, controllerIdentityOf } from "../cluster-content.ts";
 import { ensureFingerprintKey } from "../fingerprint-key.ts";
@@ -24,7 +24,7 @@ import type { ApplyPlan } from "../plan.ts";
 import { findPlanRefusal } from "../refusal.ts";
 import type { PendingOperatorCa } from "../undo/model.ts";
 import { runApplyUntilWaiting } from "../waiting.ts";
-import { parseProposal } from "./proposal.ts";
+import { parseProposedDocument } from "./proposal.ts";
 import {
   type ApplyDependencies,
   busyApplyRefusal,
@@ -59,7 +59,7 @@ export async function handleApplyRequest(
     return applyRefusal(503, "baseline-unreadable", error, { problems: recorded.findings });
   }
   const nowMs = host.clock.nowMs();
-  const { findings, document: proposal } = parseProposal(dependencies.parse, request.text, { running, nowMs });
+  const { findings, document: proposal } = parseProposedDocument(dependencies.parse, request.text, { running, nowMs });
   if (proposal === undefined) {
     return applyRefusal(400, "invalid-document", "the document is invalid, so nothing was changed; see problems", {
       problems: findings,
@@ -133,7 +133,7 @@ export async function handleApplyRequest(
     ...(request.isInTurn === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),
   };
   if (request.isDryRun && plan.diff.result !== "unchanged") {
-    const partsCheck = await checkPartsAgainstMachine(
+    const partsCheck = await checkConfigPartsAgainstMachine(
       host,
       plan.files.flatMap(({ action, file }) => (action === "write" ? [file] : [])),
     );

@@ -4,7 +4,7 @@
  */
 import { parseManifestObjects } from "../../k0s/objects/batch.ts";
 import { K0S_MANIFESTS } from "../../k0s/paths.ts";
-import type { FileChange } from "../plan.ts";
+import type { PlannedFileChange } from "../plan.ts";
 import type { UndoRecord } from "./model.ts";
 
 export const isStackDirectory = (directory: string): boolean => directory.startsWith(`${K0S_MANIFESTS}/`);
@@ -13,9 +13,9 @@ export const isStackDirectory = (directory: string): boolean => directory.starts
  * Lists each new stack directory with its objects. Only the objects' identities are kept, because their content may be
  * secret.
  */
-export const describeNewStacks = (
+export const listNewStacksWithObjects = (
   directories: readonly string[],
-  files: readonly FileChange[],
+  files: readonly PlannedFileChange[],
 ): NonNullable<UndoRecord["newStacks"]> =>
   directories.filter(isStackDirectory).map((folder) => {
     const texts = files.flatMap((each) =>

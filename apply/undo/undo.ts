@@ -9,8 +9,8 @@ import { err, ok, type Result } from "../../lib/core/result.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
 import { k0sServiceName } from "../../k0s/service/control.ts";
 import { escapeSystemdPath } from "../../lib/core/unit-escape.ts";
-import { saveHandEdits } from "../keep-hand-edits.ts";
-import type { ApplyPlan, FileChange } from "../plan.ts";
+import { backUpHandEditedFiles } from "../keep-hand-edits.ts";
+import type { ApplyPlan, PlannedFileChange } from "../plan.ts";
 import {
   type UnconfirmedChange,
   type UndoFileEntry,
@@ -20,10 +20,10 @@ import {
   type UndoRecord,
 } from "./model.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { isStackDirectory, describeNewStacks } from "./stacks.ts";
+import { isStackDirectory, listNewStacksWithObjects } from "./stacks.ts";
 import type { DesiredFile } from "../../lib/files/write.ts";
 import type { FileChangeContext } from "../../lib/core/change-hooks.ts";
-import { applyPartFiles } from "../../provision/parts/change.ts";
+import { applyConfigPartFiles } from "../../provision/parts/change.ts";
 import { listTimerUnits } from "../../provision/parts/timers.ts";
 
 /** How many records of finished operations are kept. An open record is never removed. */
@@ -41,7 +41,11 @@ interface SnapshotInput {
   readonly baselineId?: number;
 }
 
-async function saveFileCopy(host: Host, change: FileChange, copy: string): Promise<Result<UndoFileEntry, AppError>> {
+async function saveFileCopy(
+  host: Host,
+  change: PlannedFileChange,
+  copy: string,
+): Promise<Result<UndoFileEntry, AppError>> {
   const { path } = change;
   const after = change.action === "write" ? { after: sha256Of(change.file.content) } : {};
   const stat = await host.files.stat(path, { noFollow: true });
@@ -86,7 +90,7 @@ export async function takeUndoSnapshot(host: Host, input: SnapshotInput): Promis
     state: "open",
     files,
     newFolders: [...newFolders],
-    newStacks: describeNewStacks([...newFolders], plan.files),
+    newStacks: listNewStacksWithObjects([...newFolders], plan.files),
     restarts: input.restarts,
     ...(plan.move?.isHeld === true ? { wasHeld: true } : {}),
     timers: {
@@ -183,7 +187,7 @@ export async function restoreUndoSnapshot(
     if (!content.ok) return content;
     files.push({ ...before, path, content: content.value });
   }
-  const changed = await applyPartFiles(context, files);
+  const changed = await applyConfigPartFiles(context, files);
   if (!changed.ok) return changed;
   // k0s deletes a stack's objects only while its directory exists, so remove-stacks.ts removes those directories later.
   for (const directory of record.newFolders.filter((each) => !isStackDirectory(each))) {
@@ -209,7 +213,7 @@ async function saveEditsSinceApply(
     if (old?.ok === false) return old;
     if (old === undefined || digest !== sha256Of(old.value)) edits.push({ path });
   }
-  return saveHandEdits(host, stateDir, edits);
+  return backUpHandEditedFiles(host, stateDir, edits);
 }
 
 /**
@@ -241,7 +245,7 @@ export interface ApplyRecovery {
   readonly wasAwaited: boolean;
 }
 
-export interface UndoRecoveryPorts {
+export interface UndoRecoveryDependencies {
   readonly host: Host;
   readonly stateDir: string;
   readonly warn?: FileChangeContext["warn"];
@@ -263,7 +267,7 @@ export interface UndoRecoveryPorts {
  * running.
  */
 export async function recoverOpenUndoRecords(
-  ports: UndoRecoveryPorts,
+  ports: UndoRecoveryDependencies,
 ): Promise<Result<readonly ApplyRecovery[], AppError>> {
   const { host, stateDir } = ports;
   const records = await readUndoRecords(host, stateDir);
@@ -328,7 +332,7 @@ export async function findMissingMount(
 }
 
 async function rollBackRecord(
-  { host, stateDir, warn = () => {} }: UndoRecoveryPorts,
+  { host, stateDir, warn = () => {} }: UndoRecoveryDependencies,
   record: UndoRecord,
 ): Promise<Result<void, AppError>> {
   const restored = await restoreUndoSnapshot({ host, reason: "recovery", warn }, stateDir, record);

@@ -8,7 +8,7 @@ import { ok } from "../../lib/core/result.ts";
 import { BOOT_ENV_PATH } from "../bootenv.ts";
 import type { BootEnv } from "../bootenv.ts";
 import { runBootCommand, readEspBootEnv, withMountedEsp, writeEspBootEnv } from "../esp.ts";
-import type { BootHost } from "../esp.ts";
+import type { BootloaderHost } from "../esp.ts";
 import { SYSTEM_PARTITIONS } from "../layout.ts";
 import { MBR_BOOT_CODE_BYTES } from "../loader.ts";
 import type { MirrorDisk } from "./model.ts";
@@ -28,7 +28,7 @@ const [ENV_DIRECTORY = "", ENV_NAME = ""] = BOOT_ENV_PATH.split("/");
  * loss at that point, neither GRUB nor a later copy uses anything from that disk.
  */
 export async function syncBootloader(
-  host: BootHost,
+  host: BootloaderHost,
   from: MirrorDisk,
   to: MirrorDisk,
 ): Promise<Result<boolean, AppError>> {
@@ -50,7 +50,7 @@ export async function syncBootloader(
 }
 
 /** Returns true if `syncBootloader` would have nothing to write. */
-export async function isBootloaderInSync(host: BootHost, from: MirrorDisk, to: MirrorDisk): Promise<boolean> {
+export async function isBootloaderInSync(host: BootloaderHost, from: MirrorDisk, to: MirrorDisk): Promise<boolean> {
   const sourceEnv = await readEspBootEnv(host, partitionPath(from, "esp"));
   const targetEnv = await readEspBootEnv(host, partitionPath(to, "esp"));
   return (
@@ -61,7 +61,7 @@ export async function isBootloaderInSync(host: BootHost, from: MirrorDisk, to: M
 const isSameBootEnv = (a: BootEnv, b: BootEnv): boolean => JSON.stringify(a) === JSON.stringify(b);
 
 /** Compares everything except the boot environment. An ESP that cannot be mounted counts as different. */
-async function isLoaderEqual(host: BootHost, from: MirrorDisk, to: MirrorDisk): Promise<boolean> {
+async function isLoaderEqual(host: BootloaderHost, from: MirrorDisk, to: MirrorDisk): Promise<boolean> {
   if (!(await haveSameBytes(host, from.path, to.path, MBR_BOOT_CODE_BYTES))) return false;
   if (!(await haveSameBytes(host, partitionPath(from, "bios"), partitionPath(to, "bios")))) return false;
   const argv = ["diff", "--recursive", "--brief", `--exclude=${ENV_NAME}`, SOURCE_MOUNT, TARGET_MOUNT];
@@ -77,26 +77,26 @@ async function isLoaderEqual(host: BootHost, from: MirrorDisk, to: MirrorDisk): 
   return equal.ok && equal.value;
 }
 
-async function haveSameBytes(host: BootHost, from: string, to: string, bytes?: number): Promise<boolean> {
+async function haveSameBytes(host: BootloaderHost, from: string, to: string, bytes?: number): Promise<boolean> {
   const limit = bytes === undefined ? [] : [`--bytes=${bytes}`];
   return (await host.exec({ argv: ["cmp", "--silent", ...limit, from, to], timeoutMs: 60_000 })).exitCode === 0;
 }
 
 /** Reformats the ESP, which guarantees that its old contents are gone, including the boot environment. */
-const formatEsp = (host: BootHost, _from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> => {
+const formatEsp = (host: BootloaderHost, _from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> => {
   const path = partitionPath(to, "esp");
   const argv = ["mkfs.vfat", "-F", "32", "-S", String(to.sectorBytes), "-i", to.espPartUuid.slice(0, 8)];
   return runBootCommand(host, [...argv, "-n", "CORIUM-ESP", path], `failed to format the EFI system partition ${path}`);
 };
 
-const copyCoreImage = (host: BootHost, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
+const copyCoreImage = (host: BootloaderHost, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
   copyBytes(host, partitionPath(from, "bios"), partitionPath(to, "bios"), ["bs=64K"]);
 
-const copyBootCode = (host: BootHost, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
+const copyBootCode = (host: BootloaderHost, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
   copyBytes(host, from.path, to.path, [`bs=${MBR_BOOT_CODE_BYTES}`, "count=1"]);
 
 const copyBytes = (
-  host: BootHost,
+  host: BootloaderHost,
   from: string,
   to: string,
   size: readonly string[],
@@ -105,7 +105,7 @@ const copyBytes = (
   return runBootCommand(host, argv, `failed to write the boot loader to ${to}`);
 };
 
-function copyEspFiles(host: BootHost, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> {
+function copyEspFiles(host: BootloaderHost, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> {
   const fill = async (): Promise<Result<void, AppError>> => {
     // Plain mkdir avoids a chmod, which FAT refuses for modes that it does not support.
     const created = await runBootCommand(

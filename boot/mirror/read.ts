@@ -2,7 +2,7 @@
 import { readBlockDeviceTree } from "../../disks/read-inventory.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { BootHost } from "../esp.ts";
+import type { BootloaderHost } from "../esp.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { SystemMirror, MirrorArray, MirrorMember } from "./model.ts";
@@ -39,7 +39,10 @@ async function readMembers(host: Pick<Host, "files">, array: string): Promise<re
   return members;
 }
 
-export async function readSystemMirror(host: BootHost, installation: string): Promise<Result<SystemMirror, AppError>> {
+export async function readSystemMirror(
+  host: BootloaderHost,
+  installation: string,
+): Promise<Result<SystemMirror, AppError>> {
   const arrays = await readMirrorArrays(host, installation);
   const tree = await readBlockDeviceTree(host);
   return tree.ok ? ok(buildSystemMirror(arrays, tree.value)) : tree;

@@ -4,7 +4,7 @@
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError } from "../../lib/core/app-error.ts";
-import type { BootHost } from "../esp.ts";
+import type { BootloaderHost } from "../esp.ts";
 import type { SystemMirror, MirrorArray, MirrorDisk } from "./model.ts";
 import { MIRROR_DISK_COUNT } from "./model.ts";
 import { partitionNumberForRole, hasRunWithoutPeer, findSystemArrayRole } from "./parse.ts";
@@ -19,7 +19,7 @@ const timeoutMs = 60_000;
 
 /** Removes members whose device is gone, and re-adds partitions whose superblock names the same array. */
 export async function rejoinMirrorMembers(
-  host: BootHost,
+  host: BootloaderHost,
   mirror: SystemMirror,
   installation: string,
 ): Promise<MirrorRejoinResult> {
@@ -46,12 +46,12 @@ export async function rejoinMirrorMembers(
  * Takes an array out of auto-read-only mode. Root and boot slots are never written to, so their rebuild would otherwise
  * never start.
  */
-async function makeWritable(host: BootHost, { path, isAutoReadOnly }: MirrorArray): Promise<void> {
+async function makeWritable(host: BootloaderHost, { path, isAutoReadOnly }: MirrorArray): Promise<void> {
   if (isAutoReadOnly) await host.exec({ argv: ["mdadm", "--readwrite", path], timeoutMs });
 }
 
 async function readdMember(
-  host: BootHost,
+  host: BootloaderHost,
   array: MirrorArray,
   disk: MirrorDisk,
   path: string,

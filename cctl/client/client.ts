@@ -13,7 +13,7 @@ import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { ErrorBody } from "../../api/wire.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { type NodeHttpRequest, openNodeConnection } from "../../lib/client/connection.ts";
-import { streamResponse } from "../../lib/client/stream-response.ts";
+import { requestAndYieldResponseBody } from "../../lib/client/stream-response.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlCharsInJson, escapeControlChars } from "../output/printable.ts";
 import { createRevocationSyncHook } from "./send-revocations.ts";
@@ -122,7 +122,7 @@ export async function createNodeClient(
       }),
     download(path, limitBytes) {
       // The long timeout allows for the node having to fetch the file first.
-      const body = streamResponse((onStream) =>
+      const body = requestAndYieldResponseBody((onStream) =>
         call({ method: "GET", path, onStream, idleTimeoutMs: responseTimeoutMs }),
       );
       return limitStreamSize(body, limitBytes, appError("protocol", `the file from ${label} exceeds the size limit`));

@@ -8,7 +8,7 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "./client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { isYesReply } from "./fingerprint.ts";
-import { type WriteOutcome, operationToResult, sendConfirmWithProgress } from "./follow.ts";
+import { type ApiWriteOutcome, operationToResult, sendConfirmWithProgress } from "./follow.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { reconnectTimeoutMs, reconnectIntervalMs } from "./read-stream.ts";
 
@@ -202,7 +202,7 @@ export async function waitUntilPendingOrFinished(
 }
 
 export function pendingChangeFromOutcome(
-  outcome: WriteOutcome,
+  outcome: ApiWriteOutcome,
   plan: ApplyAnswer,
 ): { readonly id: string; readonly answer: ApplyAnswer } | undefined {
   const status = "awaiting-confirmation";

@@ -3,7 +3,7 @@
  * writes the files everywhere, and only after that restarts k0s one node at a time, the leader last. A failure midway
  * reports the state of each node.
  */
-import { extractSharedBlocks } from "../../config/with-blocks.ts";
+import { extractClusterWideBlocks } from "../../config/with-blocks.ts";
 import { type AppError, appError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ApplyAnswer, ApplyBody, NodeAnswer } from "../../api/wire.ts";
@@ -44,7 +44,7 @@ export async function applyToControllers(
   }
   const document = await readValidatedDocument(context, file, "node in service");
   if (!document.ok) return document;
-  const blocks = extractSharedBlocks(document.value.text);
+  const blocks = extractClusterWideBlocks(document.value.text);
   if (!blocks.ok) return blocks;
   const body: ApplyBody = {
     blocks: blocks.value,

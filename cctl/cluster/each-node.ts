@@ -109,7 +109,7 @@ export async function fetchRunningDocument(client: NodeClient): Promise<Result<C
   return config.ok ? ok(config.value.json as ConfigAnswer) : config;
 }
 
-export interface NodeChange {
+export interface PlannedNodeUpdate {
   readonly node: KnownNode;
   /** Makes the change. Absent if the node is already in the desired state. */
   readonly make?: () => Promise<Result<unknown, AppError>>;
@@ -121,7 +121,10 @@ export interface NodeChange {
  */
 export async function confirmAndChangeEachNode(
   context: CctlContext,
-  { changes, away }: { readonly changes: readonly NodeChange[]; readonly away: NodeQueryResults<unknown>["away"] },
+  {
+    changes,
+    away,
+  }: { readonly changes: readonly PlannedNodeUpdate[]; readonly away: NodeQueryResults<unknown>["away"] },
   question: (labels: string) => string,
 ): Promise<Result<void, AppError>> {
   for (const { node, error } of away) {
@@ -136,7 +139,7 @@ export async function confirmAndChangeEachNode(
     const result = (await make?.()) ?? ok(undefined);
     if (result.ok) continue;
     if (changes.length + away.length === 1) return result;
-    const stateOf = (other: NodeChange, index: number): string =>
+    const stateOf = (other: PlannedNodeUpdate, index: number): string =>
       index < at || other.make === undefined ? "up to date" : index === at ? "failed" : "unchanged";
     return fail(result.error.code, `stopped because the change failed on ${node.label}`, {
       cause: stripNodeNameFromError(node.label, result.error),

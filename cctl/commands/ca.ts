@@ -19,7 +19,7 @@ import { escapeControlChars } from "../output/printable.ts";
 import {
   queryEachNode,
   confirmAndChangeEachNode,
-  type NodeChange,
+  type PlannedNodeUpdate,
   resolveTargetNodes,
   fetchRunningDocument,
   checkAllNodesWereReached,
@@ -80,7 +80,7 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
   }
   const isText = context.output === "text";
   const responses = new Map<KnownNode, ApiResponse>();
-  const changes = queried.value.there.map(({ node, found: { address, isDone } }): NodeChange => {
+  const changes = queried.value.there.map(({ node, found: { address, isDone } }): PlannedNodeUpdate => {
     const report = (when: string): void => {
       if (isText) context.io.out(`${escapeControlChars(node.label)} ${when} trusts the CA in ${directory}\n`);
     };
@@ -112,7 +112,7 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
 function printRotated(
   context: CctlContext,
   isSingleNode: boolean,
-  changes: readonly NodeChange[],
+  changes: readonly PlannedNodeUpdate[],
   responses: ReadonlyMap<KnownNode, ApiResponse>,
 ): void {
   const rows = changes.map(({ node }) => ({

@@ -11,7 +11,7 @@ import { createNodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { createUiChangeHandlers } from "./changes.ts";
 import type { NodeStatusCache } from "./fleet.ts";
-import { type UiCalls, type LogFeedLine, NODE_VIEW_NAMES } from "./model.ts";
+import { type UiRpcMethods, type LogFeedLine, NODE_VIEW_NAMES } from "./model.ts";
 import {
   type NodeCallContext,
   streamNodeFeed,
@@ -20,7 +20,7 @@ import {
   readNodeView,
 } from "./read-node.ts";
 import { createSilentContext } from "./silent-context.ts";
-import { buildOverview } from "./views/overview.ts";
+import { buildUiOverview } from "./views/overview.ts";
 
 type AsyncResult<T> = Promise<Result<T, AppError>>;
 
@@ -72,11 +72,11 @@ export function createUiBackend(context: CctlContext, fleet: NodeStatusCache): U
       return handler(found).finally(() => fleet.markActive(address));
     });
   const calls: {
-    [Name in keyof UiCalls]: (body: unknown, abortSignal: AbortSignal) => AsyncResult<UiCalls[Name]["gets"]>;
+    [Name in keyof UiRpcMethods]: (body: unknown, abortSignal: AbortSignal) => AsyncResult<UiRpcMethods[Name]["gets"]>;
   } = {
     overview: withValidatedBody({ isUrgent: z.boolean() }, async ({ isUrgent }) => {
       const seen = await fleet.readStatuses(isUrgent);
-      return seen.ok ? ok(buildOverview(seen.value, await readRole(), fleet.warning())) : seen;
+      return seen.ok ? ok(buildUiOverview(seen.value, await readRole(), fleet.warning())) : seen;
     }),
     view: withValidatedBody({ node, view: z.enum(NODE_VIEW_NAMES) }, (request, abortSignal) =>
       visit(request.node, abortSignal, (found) => readNodeView(found, request.view)),
@@ -101,7 +101,7 @@ export function createUiBackend(context: CctlContext, fleet: NodeStatusCache): U
   return {
     call: async (name, body, abortSignal) =>
       Object.hasOwn(calls, name)
-        ? calls[name as keyof UiCalls](body, abortSignal)
+        ? calls[name as keyof UiRpcMethods](body, abortSignal)
         : fail("not-offered", "unknown call"),
     feed: (body, onLine, abortSignal) =>
       withValidatedBody({ node, of: z.enum(["logs", "events"]), unit: text }, (request) =>

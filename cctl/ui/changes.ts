@@ -19,7 +19,7 @@ import type { CctlContext } from "../cli/context.ts";
 import { followOperation, sendWriteWithProgress } from "../client/follow.ts";
 import { ansiColor } from "../output/printable.ts";
 import { formatApplyResult, listGuardedFieldPaths, formatApplyPlan } from "../output/plan.ts";
-import type { UiApplyResult, UiCalls, UiApplyPlan } from "./model.ts";
+import type { UiApplyResult, UiRpcMethods, UiApplyPlan } from "./model.ts";
 import type { NodeCallContext } from "./read-node.ts";
 import { attachSourceLines } from "./views/findings.ts";
 import { ansiToStyledLines } from "./views/lines.ts";
@@ -27,8 +27,8 @@ import { ansiToStyledLines } from "./views/lines.ts";
 type ChangeHandlers = {
   readonly [Name in "plan" | "apply" | "keep" | "undo"]: (
     visit: NodeCallContext,
-    request: UiCalls[Name]["asks"],
-  ) => Promise<Result<UiCalls[Name]["gets"], AppError>>;
+    request: UiRpcMethods[Name]["asks"],
+  ) => Promise<Result<UiRpcMethods[Name]["gets"], AppError>>;
 };
 
 /** A plan that the web UI has shown. The browser refers to it only by ID, so it cannot apply anything else. */

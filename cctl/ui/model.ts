@@ -124,7 +124,7 @@ type NodeRequest<More = unknown> = { readonly node: string } & More;
  * All calls that the page can make, each sent as `POST /call/NAME`. `typed` is the node's name as the user typed it to
  * confirm.
  */
-export interface UiCalls {
+export interface UiRpcMethods {
   overview: { asks: { readonly isUrgent: boolean }; gets: UiOverview };
   view: { asks: NodeRequest<{ readonly view: NodeViewName }>; gets: readonly PageSection[] };
   units: { asks: NodeRequest; gets: readonly string[] };

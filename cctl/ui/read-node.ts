@@ -19,13 +19,13 @@ import type { LogFeedLine, LogFeedRequest, PageSection, NodeViewName } from "./m
 import { feedLineForConnectionChange, feedLineFromEvent, feedLineFromLog } from "./views/feed.ts";
 import { styledLine } from "./views/lines.ts";
 import type { CachedNodeStatus } from "./views/snapshot.ts";
-import { buildNetworkSections } from "./views/network.ts";
+import { buildNetworkTabSections } from "./views/network.ts";
 import {
-  buildConfigurationSections,
-  buildDiskSections,
-  buildOperationSections,
-  buildStatusSections,
-  buildStorageSections,
+  buildConfigurationTabSections,
+  buildDiskTabSections,
+  buildOperationTabSections,
+  buildStatusTabSections,
+  buildStorageTabSections,
 } from "./views/sections.ts";
 
 /** The context of a web UI request that targets one node: the node's client and its cached status. */
@@ -54,26 +54,27 @@ export async function readNodeView(
   { client, seen, all }: NodeCallContext,
   view: NodeViewName,
 ): Promise<Result<readonly PageSection[], AppError>> {
-  if (view === "disks") return fetchAndMap(client, "/v1/disks", ({ disks }: DisksAnswer) => buildDiskSections(disks));
+  if (view === "disks")
+    return fetchAndMap(client, "/v1/disks", ({ disks }: DisksAnswer) => buildDiskTabSections(disks));
   const status = seen.look?.status;
   if (status?.ok !== true)
     return ok([{ title: "No status", note: styledLine("The node has not reported a status.", "quiet") }]);
   switch (view) {
     case "status":
-      return ok(buildStatusSections(status.value, seen.name));
+      return ok(buildStatusTabSections(status.value, seen.name));
     case "storage":
-      return ok(buildStorageSections(status.value));
+      return ok(buildStorageTabSections(status.value));
     case "network":
-      return ok(buildNetworkSections(status.value, all));
+      return ok(buildNetworkTabSections(status.value, all));
     case "configuration":
       if (status.value.config.state === "in-sync")
-        return ok(buildConfigurationSections({ state: "in-sync", reasons: [] }));
+        return ok(buildConfigurationTabSections({ state: "in-sync", reasons: [] }));
       return fetchAndMap(client, "/v1/config/status", (response: ConfigStatusAnswer) =>
-        buildConfigurationSections(response),
+        buildConfigurationTabSections(response),
       );
     case "operations":
       return fetchAndMap(client, "/v1/operations", ({ operations }: OperationsAnswer) =>
-        buildOperationSections(operations),
+        buildOperationTabSections(operations),
       );
   }
 }

@@ -9,7 +9,7 @@ import { checkHostSettings } from "./host.ts";
 import { checkJoin } from "./join.ts";
 import { checkK0sPatch } from "./k0s.ts";
 import { checkKubernetesVersion } from "./kubernetes.ts";
-import { checkLinks } from "./links.ts";
+import { checkNetworkLinks } from "./links.ts";
 import { checkLuks } from "./luks.ts";
 import { checkManifests } from "./manifests.ts";
 import { checkMountPoints } from "./mounts.ts";
@@ -57,7 +57,7 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   checkZfs,
   checkDiskClaims,
   checkMountPoints,
-  checkLinks,
+  checkNetworkLinks,
   checkWireguard,
   checkTunnelRoutes,
 ];

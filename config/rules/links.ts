@@ -9,7 +9,7 @@ type LinkDraft = NonNullable<NonNullable<DocumentDraft["links"]>[number]>;
 type ValueAtPath = readonly [path: DocumentPath, text: string];
 
 /** Checks that physical interfaces, bonds and VLANs are consistent with each other and with the virtual IP. */
-export function checkLinks(context: RuleContext): void {
+export function checkNetworkLinks(context: RuleContext): void {
   const links = definedEntriesWithIndex(context.draft.links).map(
     ([index, link]) => [["links", index] as DocumentPath, link] as const,
   );

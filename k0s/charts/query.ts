@@ -6,7 +6,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
 import { requestWithKubeconfig } from "../membership/query.ts";
 import { ADMIN_KUBECONFIG, K0S_CONFIG } from "../paths.ts";
-import { describeK0sFailure, k0sServiceName, waitForCondition, type WaitContext } from "../service/control.ts";
+import { describeK0sFailure, k0sServiceName, waitForCondition, type K0sWaitContext } from "../service/control.ts";
 import { clearAbandonedHelmOperation, unblockChartDeletion, readPendingHelmOperations } from "./repair.ts";
 import { type ChartState, chartObjectRef, isChartDeletionStuck, parseChartStates } from "./parse.ts";
 import { isBlockedByHelmOperation, isHelmOperationOfChart } from "./pending.ts";
@@ -74,7 +74,7 @@ interface WantedCharts {
 }
 
 /** Waits until Helm has released each chart. Fails with Helm's error for the first chart that keeps failing. */
-export async function waitForCharts(context: WaitContext, wanted: WantedCharts): Promise<Result<void, AppError>> {
+export async function waitForCharts(context: K0sWaitContext, wanted: WantedCharts): Promise<Result<void, AppError>> {
   const { host } = context;
   const checkChart = createChartChecker(host, wanted.before, await readConfiguredCharts(host));
   let repairedAtMs = Number.NEGATIVE_INFINITY;
@@ -138,7 +138,7 @@ const CHART_FAILED_HINT = "the document is applied and was not rolled back; fix 
  * Waits up to two minutes for Helm to finish before k0s restarts. A restart would interrupt an upgrade, which blocks
  * all later ones, and a chart that is still being uninstalled when k0s starts is not installed again.
  */
-export async function waitForHelmIdle(context: WaitContext): Promise<void> {
+export async function waitForHelmIdle(context: K0sWaitContext): Promise<void> {
   const { host } = context;
   let busy: readonly string[] = [];
   const repaired = new Set<string>();

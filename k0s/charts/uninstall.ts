@@ -3,11 +3,11 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
-import { describeK0sFailure, waitForCondition, type WaitContext } from "../service/control.ts";
+import { describeK0sFailure, waitForCondition, type K0sWaitContext } from "../service/control.ts";
 import { HELM_WAIT_TIMEOUT_MS, readChartStates } from "./query.ts";
 import { unblockChartDeletion } from "./repair.ts";
 import { chartObjectRef, isChartDeletionStuck, type HelmRelease } from "./parse.ts";
-import { parseKubectlListItems, type ReleaseVolume, findReleaseVolumes } from "./volumes.ts";
+import { parseKubectlListItems, type HelmReleaseVolume, findHelmReleaseVolumes } from "./volumes.ts";
 
 async function listObjects(
   host: Host,
@@ -20,14 +20,14 @@ async function listObjects(
   return items === undefined ? fail("kubernetes", `failed to parse the output of k0s kubectl get ${kind}`) : ok(items);
 }
 
-export async function readReleaseVolumes(
+export async function readHelmReleaseVolumes(
   host: Host,
   release: HelmRelease,
-): Promise<Result<readonly ReleaseVolume[], AppError>> {
+): Promise<Result<readonly HelmReleaseVolume[], AppError>> {
   const claims = await listObjects(host, "persistentvolumeclaims", "-A");
   if (!claims.ok) return claims;
   const volumes = await listObjects(host, "persistentvolumes");
-  return volumes.ok ? ok(findReleaseVolumes(release, claims.value, volumes.value)) : volumes;
+  return volumes.ok ? ok(findHelmReleaseVolumes(release, claims.value, volumes.value)) : volumes;
 }
 
 /**
@@ -48,7 +48,7 @@ export async function deleteChart(host: Host, name: string): Promise<Result<void
  * as gone.
  */
 export function waitForAddonUninstalled(
-  context: WaitContext,
+  context: K0sWaitContext,
   name: string,
   release: HelmRelease,
 ): Promise<Result<void, AppError>> {
@@ -66,7 +66,7 @@ export function waitForAddonUninstalled(
         const repaired = isChartDeletionStuck(chart) ? await unblockChartDeletion(host, name, chart) : ok(undefined);
         return ok(repaired.ok ? "helm is uninstalling it" : repaired.error.message);
       }
-      const volumes = await readReleaseVolumes(host, release);
+      const volumes = await readHelmReleaseVolumes(host, release);
       if (!volumes.ok) return ok(volumes.error.message);
       const remaining = volumes.value.filter(({ claimFate }) => claimFate === "deleted").map(({ claim }) => claim);
       return ok(remaining.length === 0 ? undefined : `volume claim ${remaining.join(", ")} still exists`);

@@ -3,7 +3,7 @@ import { parseJson } from "../../lib/core/json.ts";
 import { valueAt } from "../merge.ts";
 import type { HelmRelease } from "./parse.ts";
 
-export interface ReleaseVolume {
+export interface HelmReleaseVolume {
   /** The PersistentVolumeClaim, as `NAMESPACE/NAME`. */
   readonly claim: string;
   /**
@@ -25,12 +25,12 @@ export function parseKubectlListItems(stdout: string): readonly unknown[] | unde
  * Finds the volume claims of a release. Helm annotates the claims it creates. A StatefulSet's claims are not annotated
  * and are recognized by their pods' labels.
  */
-export function findReleaseVolumes(
+export function findHelmReleaseVolumes(
   { name, namespace }: Pick<HelmRelease, "name" | "namespace">,
   claims: readonly unknown[],
   volumes: readonly unknown[],
-): readonly ReleaseVolume[] {
-  return claims.flatMap((claim): ReleaseVolume[] => {
+): readonly HelmReleaseVolume[] {
+  return claims.flatMap((claim): HelmReleaseVolume[] => {
     const meta = (...path: string[]): unknown => valueAt(claim, ["metadata", ...path]);
     const isCreatedByHelm =
       meta("annotations", "meta.helm.sh/release-name") === name &&
@@ -51,7 +51,7 @@ export function findReleaseVolumes(
   });
 }
 
-export function describeVolumeAfterUninstall({ claim, claimFate, isRetained }: ReleaseVolume): string {
+export function describeVolumeAfterUninstall({ claim, claimFate, isRetained }: HelmReleaseVolume): string {
   if (claimFate === "kept") return `volume claim ${claim} and its data are kept`;
   const fate = claimFate === "deleted" ? "is deleted" : "is deleted if its owner is deleted";
   return `volume claim ${claim} ${fate}, and ${isRetained ? "its volume is retained" : "its data is then PERMANENTLY LOST"}`;

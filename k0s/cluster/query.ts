@@ -3,7 +3,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
-import { describeK0sFailure, waitForCondition, type WaitContext } from "../service/control.ts";
+import { describeK0sFailure, waitForCondition, type K0sWaitContext } from "../service/control.ts";
 import type { ControlPlane } from "./model.ts";
 import { type EtcdMember, findOwnEtcdMember, parseEtcdMembers, hostOfPeerUrl } from "./members.ts";
 import { parseK0sLeader } from "./parse.ts";
@@ -81,7 +81,10 @@ export async function readControlPlane(
 }
 
 /** Waits after a restart until etcd, queried through this node, lists all the members that it had before. */
-export function waitForEtcdMembers(context: WaitContext, wanted: readonly string[]): Promise<Result<void, AppError>> {
+export function waitForEtcdMembers(
+  context: K0sWaitContext,
+  wanted: readonly string[],
+): Promise<Result<void, AppError>> {
   return waitForCondition(context, {
     what: "etcd to have all of its members",
     timeoutMs: MEMBERS_TIMEOUT_MS,

@@ -14,7 +14,7 @@ import {
   type ManifestObject,
 } from "../objects/batch.ts";
 import { K0S_MANIFESTS } from "../paths.ts";
-import { waitForCondition, type WaitContext } from "../service/control.ts";
+import { waitForCondition, type K0sWaitContext } from "../service/control.ts";
 import { isManifestObjectApplied } from "./applied.ts";
 import {
   isTransientRejection,
@@ -112,7 +112,7 @@ const STACKS_TIMEOUT_MS = 5 * 60_000;
 
 /** Waits until every object of these stacks is in the cluster. On failure, the error names what k0s refuses and why. */
 export async function waitForManifestStacks(
-  context: WaitContext,
+  context: K0sWaitContext,
   { stacks, sinceMs }: { readonly stacks: readonly string[]; readonly sinceMs: number },
 ): Promise<Result<void, AppError>> {
   const { host } = context;

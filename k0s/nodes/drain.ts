@@ -3,7 +3,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
-import { describeK0sFailure, type WaitContext } from "../service/control.ts";
+import { describeK0sFailure, type K0sWaitContext } from "../service/control.ts";
 import type { ClusterNode, DrainAttemptResult, UnevictedPod } from "./model.ts";
 import {
   CORDONED_BY_ANNOTATION,
@@ -53,7 +53,7 @@ export async function setNodeCordon(
 
 /** Evicts a node's pods and waits until they are gone, reporting what blocks them. The default limit is ten minutes. */
 export async function drainNode(
-  context: WaitContext,
+  context: K0sWaitContext,
   node: string,
   limitMs = DRAIN_TIMEOUT_MS,
 ): Promise<Result<void, AppError>> {

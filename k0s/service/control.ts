@@ -24,7 +24,7 @@ const LAST_RUN_LINES = 300;
 const JOIN_REFUSAL_GRACE_MS = 60_000;
 
 /** What a function needs in order to wait for something and report its progress. */
-export type WaitContext = Pick<StepContext, "host" | "report">;
+export type K0sWaitContext = Pick<StepContext, "host" | "report">;
 
 export const k0sServiceName = (unit: K0sUnit): string => `${unit}.service`;
 
@@ -98,7 +98,7 @@ export interface WaitCondition {
 }
 
 /** Polls a condition until it holds or times out, reporting after each poll what is still missing. */
-export async function waitForCondition(context: WaitContext, wait: WaitCondition): Promise<Result<void, AppError>> {
+export async function waitForCondition(context: K0sWaitContext, wait: WaitCondition): Promise<Result<void, AppError>> {
   const { clock } = context.host;
   const until = clock.monotonicMs() + wait.timeoutMs;
   for (;;) {
@@ -148,7 +148,7 @@ export async function explainK0sNotReady(host: Host): Promise<string | undefined
  * meanwhile, but repeated exits for the same reason are a failure (see exits.ts).
  */
 export async function waitUntilK0sReady(
-  context: WaitContext,
+  context: K0sWaitContext,
   options: { readonly unit: K0sUnit; readonly timeoutMs?: number; readonly isJoining?: boolean },
 ): Promise<Result<void, AppError>> {
   const { host } = context;
@@ -218,7 +218,7 @@ async function watchJoin(host: Host, unit: K0sUnit): Promise<() => Promise<Resul
 
 /** Restarts k0s with the current files and waits until it responds. */
 export async function restartK0sAndWait(
-  context: WaitContext,
+  context: K0sWaitContext,
   options: { readonly unit: K0sUnit; readonly timeoutMs?: number },
 ): Promise<Result<void, AppError>> {
   const { systemd } = context.host;

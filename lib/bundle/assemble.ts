@@ -5,7 +5,7 @@
 import type { Chunk } from "./chunks.ts";
 
 /** A file or device on the node whose chunks are known and can be copied from. */
-export interface ChunkSource {
+export interface BundleChunkSource {
   readonly path: string;
   readonly pieces: readonly Chunk[];
 }
@@ -37,7 +37,7 @@ function withOffsets(pieces: readonly Chunk[]): readonly (BundleByteRange & { re
 export function planBundleAssembly(
   wanted: readonly Chunk[],
   present: readonly Chunk[],
-  sources: readonly ChunkSource[],
+  sources: readonly BundleChunkSource[],
 ): { readonly copies: readonly ByteRangeCopy[]; readonly missing: readonly BundleByteRange[] } {
   const inPlace = new Map(withOffsets(present).map(({ offset, name }) => [offset, name]));
   const known = new Map(

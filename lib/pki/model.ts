@@ -7,7 +7,7 @@ export interface KeyPair {
 }
 
 /** The identity in a verified client certificate. */
-export interface ClientIdentity {
+export interface ClientCertificateIdentity {
   /** The subject's common name (CN). */
   readonly name: string;
   /** The highest role among the subject's O fields. Absent if none of them names a role. */

@@ -6,7 +6,7 @@ import { createPrivateKey, sign, verify, X509Certificate } from "node:crypto";
 import { type AppError, fail } from "../core/app-error.ts";
 import { ok, type Result } from "../core/result.ts";
 import { type OperatorCa, validateNewOperatorCa } from "./authority.ts";
-import { checkExpiryAndRevocation, verifyClientCertificate, type CertificateValidityContext } from "./verify.ts";
+import { checkExpiryAndRevocation, verifyClientCertificate, type ExpiryAndRevocationContext } from "./verify.ts";
 
 export interface CaRotationProof {
   /** The admin certificate in PEM. */
@@ -36,7 +36,7 @@ export function verifyCaRotationProof(
     proof,
     nonce,
   }: { readonly operatorCA: string; readonly proof: CaRotationProof; readonly nonce: string },
-  validity: CertificateValidityContext,
+  validity: ExpiryAndRevocationContext,
 ): Result<OperatorCa, AppError> {
   const authority = validateNewOperatorCa(operatorCA, validity.nowMs);
   if (!authority.ok) return authority;

@@ -11,7 +11,7 @@ import { ok } from "../core/result.ts";
 import type { OperatorCa } from "./authority.ts";
 import { formatExpiredMessage, SET_CLOCK_HINT } from "./authority.ts";
 import { fingerprintOfDer } from "./fingerprint.ts";
-import type { ClientIdentity } from "./model.ts";
+import type { ClientCertificateIdentity } from "./model.ts";
 import { normalizeCertificateSerial } from "./serial.ts";
 import { x509 } from "./x509.ts";
 
@@ -28,7 +28,10 @@ const REISSUE_HINT = "issue a new certificate with `cctl pki issue`";
  * the purpose and the format. The runtime's `authorized` flag is not used, because it has been wrong before. The
  * subject is read only after the signature is verified. notBefore is ignored because node clocks may lag.
  */
-export function verifyClientCertificate(der: Uint8Array, authority: OperatorCa): Result<ClientIdentity, AppError> {
+export function verifyClientCertificate(
+  der: Uint8Array,
+  authority: OperatorCa,
+): Result<ClientCertificateIdentity, AppError> {
   let certificate: X509Certificate;
   let parsed: types.X509Certificate;
   try {
@@ -83,7 +86,7 @@ export function verifyClientCertificate(der: Uint8Array, authority: OperatorCa):
   });
 }
 
-export interface CertificateValidityContext {
+export interface ExpiryAndRevocationContext {
   /**
    * The later of the wall clock and the recorded time floor, so that setting the clock back cannot revive an expired
    * certificate.
@@ -94,9 +97,9 @@ export interface CertificateValidityContext {
 
 /** Checks expiry and revocation, which can change between two requests on the same connection. */
 export function checkExpiryAndRevocation(
-  identity: ClientIdentity,
+  identity: ClientCertificateIdentity,
   authority: OperatorCa,
-  validity: CertificateValidityContext,
+  validity: ExpiryAndRevocationContext,
 ): Result<void, AppError> {
   if (identity.notAfterMs <= validity.nowMs) {
     return fail(

@@ -2,7 +2,7 @@
  * Decides whether the system clock can be trusted before certificates are issued. With a wrong clock they would be not
  * yet valid or already expired. The clock floor is the latest moment that is known to have passed.
  */
-export interface ClockFloor {
+export interface EarliestPlausibleTime {
   /** The time when the OS image was built. */
   readonly imageMs: number;
   /** The latest time that an NTP server or an operator has confirmed. */
@@ -20,7 +20,7 @@ const yearMs = 365.25 * 24 * 3600 * 1000;
 const maxPlausibleAgeMs = 10 * yearMs;
 export const ntpSyncWaitMs = 120_000;
 
-export const getClockFloorMs = (floor: ClockFloor): number => Math.max(floor.imageMs, floor.lastSeenMs ?? 0);
+export const getClockFloorMs = (floor: EarliestPlausibleTime): number => Math.max(floor.imageMs, floor.lastSeenMs ?? 0);
 
 /**
  * The prefix of every message that says the clock must be fixed by an operator or NTP. When it appears, the console
@@ -30,7 +30,7 @@ export const WRONG_CLOCK_MESSAGE_PREFIX = "waiting for the right time";
 
 export function evaluateClock(input: {
   readonly nowMs: number;
-  readonly floor: ClockFloor;
+  readonly floor: EarliestPlausibleTime;
   readonly isSynced: boolean;
   /** How long the node has already waited for NTP. */
   readonly waitedMs: number;

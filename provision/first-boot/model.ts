@@ -5,7 +5,7 @@
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type { JoiningNodeIdentity } from "./join/check.ts";
-import type { PartStep } from "../parts/model.ts";
+import type { ConfigPartStep } from "../parts/model.ts";
 
 /** A step that waits until the system clock can be trusted. */
 export interface WaitForClockStep extends StepBase {
@@ -59,7 +59,7 @@ export interface RemoveLeftoversStep extends StepBase {
 }
 
 /** A step that records the node's configuration as the baseline that it runs from now on. */
-export interface RecordBaselineStep extends StepBase {
+export interface RecordAppliedConfigStep extends StepBase {
   readonly kind: "node:baseline";
   readonly documentSha256: string;
   readonly hostname: string;
@@ -83,6 +83,6 @@ export type FirstBootNodeStep =
   | CheckNoExistingClusterStep
   | SkipHandedOverStackStep
   | RemoveLeftoversStep
-  | PartStep
-  | RecordBaselineStep
+  | ConfigPartStep
+  | RecordAppliedConfigStep
   | WriteBootstrapMarkerStep;

@@ -15,7 +15,7 @@ import { findOwnAddressOnLink } from "../machine/addresses.ts";
 import { findDocumentLeftovers } from "./earlier/remove.ts";
 import { findDefaultRoute, listGlobalAddresses, isPhysicalNic, type NetworkLink } from "../machine/facts.ts";
 import { readNetwork } from "../network/read.ts";
-import { applyPartFiles } from "../parts/change.ts";
+import { applyConfigPartFiles } from "../parts/change.ts";
 import { lintNetworkInterfaces } from "../network/lint.ts";
 import { readUnmetLinkConditions, waitForNetworkConditions } from "../network/hooks.ts";
 import { findLinkById, parseDesiredLinkState, type DesiredLinkState } from "../network/parse.ts";
@@ -87,7 +87,10 @@ export async function applyFirstBootNetwork(ports: FirstBootNetworkDependencies,
     (path) => !files.some((file) => file.path === path),
   );
   const leftovers = await findDocumentLeftovers(host, { files: unwanted, volumes: [] });
-  return applyPartFiles({ host, reason: "first-boot", warn }, [...files, ...leftovers.files.map((path) => ({ path }))]);
+  return applyConfigPartFiles({ host, reason: "first-boot", warn }, [
+    ...files,
+    ...leftovers.files.map((path) => ({ path })),
+  ]);
 }
 
 async function applyDocumentLinks(
@@ -175,7 +178,7 @@ async function replaceLinkFiles(
   const removals = existing.value.filter((path) => !files.some((file) => file.path === path)).map((path) => ({ path }));
   const unwritten = await findOutdatedFiles(host, files);
   return unwritten.ok
-    ? applyPartFiles({ host, reason: "first-boot", warn }, [...unwritten.value, ...removals])
+    ? applyConfigPartFiles({ host, reason: "first-boot", warn }, [...unwritten.value, ...removals])
     : unwritten;
 }
 

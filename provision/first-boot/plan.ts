@@ -16,7 +16,7 @@ import type { NetworkProbeResults } from "./lint.ts";
 import type { FirstBootNodeStep } from "./model.ts";
 import type { InstalledMountUnit } from "../storage/mount-plan.ts";
 import type { RenderedNode } from "../parts/render.ts";
-import type { LuksVolumeFacts, StorageStep } from "../storage/entry-plan.ts";
+import type { LuksVolumeProbeResults, StorageStep } from "../storage/entry-plan.ts";
 import type { WireguardStep } from "../../wireguard/model.ts";
 import { parseJoinToken } from "../../config/token.ts";
 import { valueAt } from "../../k0s/merge.ts";
@@ -31,7 +31,7 @@ import { lintAgainstInstalledSystem } from "../storage/installed-lint.ts";
 import { lintBootstrap } from "./lint.ts";
 import { lintNetworkInterfaces } from "../network/lint.ts";
 import { hasNetworkSettings } from "../network/render.ts";
-import { renderNode } from "../parts/render.ts";
+import { renderNodeConfig } from "../parts/render.ts";
 import { isBehindOverlay } from "../machine/secrets.ts";
 import {
   withRestoreSteps,
@@ -41,7 +41,7 @@ import {
   type RestoreStep,
 } from "./restore-plan.ts";
 import { planStorage } from "../storage/plan.ts";
-import { type NodeConfigPart, NODE_CONFIG_PARTS, planPartStep } from "../parts/table.ts";
+import { type NodeConfigPart, NODE_CONFIG_PARTS, planConfigPartStep } from "../parts/table.ts";
 
 export type ProvisionStep = FirstBootNodeStep | StorageStep | WireguardStep | K0sStep | RestoreStep;
 
@@ -65,7 +65,7 @@ export interface BootstrapInput {
   readonly hasK0sRecord: boolean;
   readonly marker: string;
   /** This field is present only if the document has encrypted volumes. */
-  readonly volumes?: LuksVolumeFacts;
+  readonly volumes?: LuksVolumeProbeResults;
   /** The mount units that this node's documents have created. */
   readonly written?: readonly InstalledMountUnit[];
   /** The leftovers of earlier documents in this first boot that still exist and that this document does not want. */
@@ -103,7 +103,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
   const facts = { ...input.facts, oldK0s: input.facts.oldK0s.filter((name) => !isReplaced(name)) };
   const addresses = selectNodeAddresses(document, facts);
   const handedOver = restored?.firstBoot?.handedOver?.stack ?? input.handedOver;
-  const rendered = renderNode({
+  const rendered = renderNodeConfig({
     document,
     addresses,
     hostname: facts.hostname,
@@ -132,7 +132,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
   const needsOverlayForChecks = isClusterCheckedThroughOverlay(input);
   const k0s = planK0s(document, renderK0s({ document, addresses }));
   const stepsOf = (part: NodeConfigPart): readonly ProvisionStep[] => {
-    const step = planPartStep(part, rendered.files, rendered.hostname);
+    const step = planConfigPartStep(part, rendered.files, rendered.hostname);
     // A part that is not listed here gets one generic step that writes its files and runs its hooks, or no step if it
     // has no files.
     const stepsByPart: Readonly<Record<string, readonly ProvisionStep[]>> = {

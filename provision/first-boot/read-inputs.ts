@@ -7,7 +7,7 @@ import type { Document, SecretSource } from "../../config/document.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { SecretFetchAttempt } from "../machine/secrets.ts";
-import type { ClockFloor } from "./clock.ts";
+import type { EarliestPlausibleTime } from "./clock.ts";
 import type { MachineFacts } from "../machine/facts.ts";
 import { callK0s } from "../../k0s/call.ts";
 import { appError, fail } from "../../lib/core/app-error.ts";
@@ -100,7 +100,7 @@ export async function isClockSynced(host: Host): Promise<boolean> {
   return result.stdout.trim() === "yes";
 }
 
-export interface WaitOptions {
+export interface BootstrapWaitOptions {
   /** This callback receives progress messages. It is called only when the message changes. */
   readonly report: (message: string) => void;
   readonly signal?: AbortSignal;
@@ -112,8 +112,8 @@ export interface WaitOptions {
  */
 export async function waitForClock(
   host: Host,
-  floor: ClockFloor | (() => Promise<ClockFloor>),
-  { report, signal }: WaitOptions,
+  floor: EarliestPlausibleTime | (() => Promise<EarliestPlausibleTime>),
+  { report, signal }: BootstrapWaitOptions,
   shouldRestartWait = false,
 ): Promise<Result<string | undefined, AppError>> {
   // The wait normally counts from boot, because NTP has been trying since then. A retry therefore does not wait again.
@@ -148,7 +148,7 @@ export interface SecretSourceField {
   readonly isFromSource?: (stored: string) => boolean;
 }
 
-export interface SecretFetchOptions extends WaitOptions {
+export interface SecretFetchOptions extends BootstrapWaitOptions {
   /** The document whose CAs and proxy to use. If it is absent, the node's current settings are used. */
   readonly document?: Document;
 }

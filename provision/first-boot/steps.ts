@@ -8,10 +8,10 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import type { StepExecutorsByKind } from "../../lib/core/step.ts";
-import type { RenderedDigests } from "../../state/model.ts";
-import type { ClockFloor } from "./clock.ts";
+import type { RenderedFileDigests } from "../../state/model.ts";
+import type { EarliestPlausibleTime } from "./clock.ts";
 import type { SecretSourceField } from "./read-inputs.ts";
-import type { RecordBaselineStep, FirstBootNodeStep } from "./model.ts";
+import type { RecordAppliedConfigStep, FirstBootNodeStep } from "./model.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { resolveSecrets, waitForClock } from "./read-inputs.ts";
@@ -19,10 +19,10 @@ import { leftoverCleanupExecutor } from "./earlier/remove.ts";
 import { checkClusterAcceptsNode } from "./join/query.ts";
 import { isKubernetesApiResponding } from "./probe-network.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { createPartStepExecutor } from "../parts/change.ts";
+import { createConfigPartStepExecutor } from "../parts/change.ts";
 
 export interface NodeStepDependencies {
-  readonly clockFloor: () => Promise<ClockFloor>;
+  readonly clockFloor: () => Promise<EarliestPlausibleTime>;
   /** Records that an NTP server has confirmed the clock. */
   readonly clockConfirmed: () => void;
   /** Records a warning event for the operator to read later. */
@@ -48,8 +48,8 @@ export interface NodeStepDependencies {
   };
   readonly baseline: {
     /** Returns true if the baseline of this same node is already recorded. */
-    isRecorded(step: RecordBaselineStep): boolean;
-    record(step: RecordBaselineStep, rendered: RenderedDigests): Result<void, AppError>;
+    isRecorded(step: RecordAppliedConfigStep): boolean;
+    record(step: RecordAppliedConfigStep, rendered: RenderedFileDigests): Result<void, AppError>;
   };
   /**
    * Records completion in the database after the marker file is written, so that losing only one of them does not make
@@ -136,7 +136,7 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
       },
     },
     "node:earlier": leftoverCleanupExecutor,
-    "node:part": createPartStepExecutor(ports.warn),
+    "node:part": createConfigPartStepExecutor(ports.warn),
     "node:baseline": {
       argv: () => [],
       check: async (step) => ok(ports.baseline.isRecorded(step) ? "done" : "todo"),
@@ -172,7 +172,7 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
 export async function readFileDigests(
   host: Host,
   paths: readonly string[],
-): Promise<Result<RenderedDigests, AppError>> {
+): Promise<Result<RenderedFileDigests, AppError>> {
   const digests: Record<string, string> = {};
   for (const path of [...paths].sort()) {
     const bytes = await host.files.read(path);

@@ -12,7 +12,7 @@ import { fakeHost, type FakeHostOptions, MachineDied } from "../../test/support/
 import { fakeImageBundlePrograms, sampleImageBundle } from "../../test/support/fake-images.ts";
 import { fakeMediaHostFiles, fakeMediaPrograms } from "../../test/support/fake-media.ts";
 import { verifySeedBundles, createCopyImagesExecutor } from "../install/copy-images.ts";
-import { applyPartFiles } from "../parts/change.ts";
+import { applyConfigPartFiles } from "../parts/change.ts";
 import { INCOMING_IMAGES_DIRECTORY, type DeclaredImageBundle, imageBundlePath } from "./model.ts";
 import { IMAGE_BUNDLE_LIST_PATH } from "./render.ts";
 
@@ -49,7 +49,7 @@ function createMachine(
     reason: FileChangeReason = "apply",
   ): Promise<string> => {
     const file = { path: IMAGE_BUNDLE_LIST_PATH, mode: 0o600, content: JSON.stringify(bundles) };
-    const result = await applyPartFiles({ host, reason, warn: () => {} }, [file]);
+    const result = await applyConfigPartFiles({ host, reason, warn: () => {} }, [file]);
     return result.ok ? "done" : formatError(result.error);
   };
   const filesIn = (directory: string) =>

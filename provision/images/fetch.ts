@@ -35,7 +35,7 @@ const SEED_MOUNT = "/run/corium/seed/images";
  * These hooks never remove an installed bundle, so an undo needs neither the USB drive nor the server, and a boot waits
  * for neither.
  */
-export const imageBundleHooks: FileChangeHooks = {
+export const imageBundleChangeHooks: FileChangeHooks = {
   async after([file], { host, reason, warn }) {
     const removePartialFetches = () =>
       removeImageBundles(host, INCOMING_IMAGES_DIRECTORY, ({ ending }) => ending === "fetch");

@@ -5,7 +5,7 @@ import type { FileChangeReason } from "../../lib/core/change-hooks.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import { type FakeHost, fakeHost, MachineDied } from "../../test/support/fake-host.ts";
 import { fakeImageBundlePrograms, sampleImageBundle } from "../../test/support/fake-images.ts";
-import { applyPartFiles } from "../parts/change.ts";
+import { applyConfigPartFiles } from "../parts/change.ts";
 import { imageBundlePath } from "./model.ts";
 import { removeDanglingBundleLinks, repairBundleImportOrder } from "./order.ts";
 import { advanceBundlePush, writeBundleChunk } from "./push.ts";
@@ -44,7 +44,7 @@ async function push(host: FakeHost, bundle: Sample): Promise<void> {
 async function declareBundle(host: FakeHost, bundle: Sample, reason: FileChangeReason): Promise<void> {
   host.put(imageBundlePath(PENDING_IMAGES_DIRECTORY, bundle), bundle.content);
   const content = JSON.stringify([{ name: bundle.name, sha256: bundle.sha256 }]);
-  const result = await applyPartFiles({ host, reason, warn: () => {} }, [
+  const result = await applyConfigPartFiles({ host, reason, warn: () => {} }, [
     { path: IMAGE_BUNDLE_LIST_PATH, mode: 0o600, content },
   ]);
   expect(result.ok).toBe(true);

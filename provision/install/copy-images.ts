@@ -10,7 +10,7 @@ import type { StepExecutor } from "../../lib/core/step.ts";
 import { imageBundlePath } from "../images/model.ts";
 import { withSeedBundleFile, bundleUnavailableError } from "../images/fetch.ts";
 import { verifyImageBundle, copyImageBundle, verifyAndSyncBundle, readFileSizeBytes } from "../images/store.ts";
-import type { InstallImagesStep } from "./model.ts";
+import type { InstallerCopyImagesStep } from "./model.ts";
 
 /** `root` is the mount point of the partition that will become /var. */
 const waitingDirectoryUnder = (root: string): string => PENDING_IMAGES_DIRECTORY.replace("/var", root);
@@ -18,7 +18,7 @@ const waitingDirectoryUnder = (root: string): string => PENDING_IMAGES_DIRECTORY
 /** Checks that every bundle is on the seed media and has the document's hash. This runs before any disk is written. */
 export async function verifySeedBundles(
   host: Host,
-  { bundles }: InstallImagesStep,
+  { bundles }: InstallerCopyImagesStep,
   boot: BootFacts,
 ): Promise<Result<void, AppError>> {
   for (const bundle of bundles) {
@@ -28,7 +28,7 @@ export async function verifySeedBundles(
   return ok(undefined);
 }
 
-export const createCopyImagesExecutor = (boot?: BootFacts): StepExecutor<InstallImagesStep> => ({
+export const createCopyImagesExecutor = (boot?: BootFacts): StepExecutor<InstallerCopyImagesStep> => ({
   argv: () => [],
   check: ({ dataPath, bundles }, { host }) =>
     withTemporaryMount(host, dataPath, "ext4", "ro", async (root) => {

@@ -7,13 +7,13 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
 import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
-import type { InstallArraysStep, SystemArray } from "./model.ts";
+import type { InstallerCreateArraysStep, SystemArray } from "./model.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
 import { parseMdadmDetailExport, parseMemberArrayUuid } from "../../raid/parse.ts";
 import { ok } from "../../lib/core/result.ts";
 import { partitionPathByUuid, flushAndSettleDevice } from "./block-tools.ts";
 
-export const systemArraysExecutor: StepExecutor<InstallArraysStep> = {
+export const systemArraysExecutor: StepExecutor<InstallerCreateArraysStep> = {
   argv: ({ arrays }) => arrays.flatMap((array) => createArrayCommands(array)),
   check: async ({ arrays }, { host }) => {
     for (const array of arrays) if (!(await isRunning(host, array))) return ok<StepState>("todo");
@@ -73,7 +73,7 @@ async function isMember(host: Host, partUuid: string, uuid: string): Promise<boo
 }
 
 async function createArrays(
-  { arrays }: InstallArraysStep,
+  { arrays }: InstallerCreateArraysStep,
   { host, report }: StepContext,
 ): Promise<Result<void, AppError>> {
   for (const array of arrays) {

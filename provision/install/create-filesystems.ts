@@ -4,10 +4,10 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
 import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
-import type { SystemFilesystem, InstallFilesystemsStep } from "./model.ts";
+import type { SystemFilesystem, InstallerFilesystemsStep } from "./model.ts";
 import { ok } from "../../lib/core/result.ts";
 
-export const systemFilesystemsExecutor: StepExecutor<InstallFilesystemsStep> = {
+export const systemFilesystemsExecutor: StepExecutor<InstallerFilesystemsStep> = {
   argv: ({ filesystems }) => filesystems.map(mkfsArgv),
   check: checkFilesystems,
   run: createFilesystems,
@@ -23,7 +23,7 @@ async function hasFilesystem(host: Host, { path, uuid, label }: SystemFilesystem
 }
 
 async function checkFilesystems(
-  { filesystems }: InstallFilesystemsStep,
+  { filesystems }: InstallerFilesystemsStep,
   { host }: StepContext,
 ): Promise<Result<StepState, AppError>> {
   for (const filesystem of filesystems) {
@@ -33,7 +33,7 @@ async function checkFilesystems(
 }
 
 async function createFilesystems(
-  { filesystems }: InstallFilesystemsStep,
+  { filesystems }: InstallerFilesystemsStep,
   { host }: StepContext,
 ): Promise<Result<void, AppError>> {
   for (const filesystem of filesystems) {

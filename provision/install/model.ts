@@ -6,7 +6,7 @@ import type { Slot } from "../../boot/bootenv.ts";
 import type { DiskLayout } from "../../boot/layout.ts";
 import type { DiskIdentity } from "../../lib/core/disk.ts";
 import type { StepBase } from "../../lib/core/step.ts";
-import type { DiskWipeStep, StepDevice } from "../../disks/model.ts";
+import type { DiskWipeStep, StepTargetDevice } from "../../disks/model.ts";
 import type { ImageBundle } from "../images/model.ts";
 
 /** The location and properties of the OS image that the live system installs. */
@@ -18,9 +18,9 @@ export interface InstallImageSource {
   readonly hashOffsetBytes: number;
 }
 
-export interface InstallPartitionStep extends StepBase {
+export interface InstallerPartitionStep extends StepBase {
   readonly kind: "install:partition";
-  readonly device: StepDevice;
+  readonly device: StepTargetDevice;
   readonly layout: DiskLayout;
   readonly destroys: readonly DiskIdentity[];
 }
@@ -34,12 +34,12 @@ export interface SystemArray {
   readonly members: readonly string[];
 }
 
-export interface InstallArraysStep extends StepBase {
+export interface InstallerCreateArraysStep extends StepBase {
   readonly kind: "install:arrays";
   readonly arrays: readonly SystemArray[];
 }
 
-export interface InstallSlotStep extends StepBase {
+export interface InstallerWriteSlotStep extends StepBase {
   readonly kind: "install:slot";
   readonly slot: Slot;
   readonly image: InstallImageSource;
@@ -54,7 +54,7 @@ export interface InstallSlotStep extends StepBase {
 
 export interface InstallBootloaderStep extends StepBase {
   readonly kind: "install:loader";
-  readonly device: StepDevice;
+  readonly device: StepTargetDevice;
   readonly biosPartUuid: string;
   readonly biosStartBytes: number;
   readonly biosSizeBytes: number;
@@ -69,18 +69,18 @@ export interface SystemFilesystem {
   readonly label: string;
 }
 
-export interface InstallFilesystemsStep extends StepBase {
+export interface InstallerFilesystemsStep extends StepBase {
   readonly kind: "install:state";
   readonly filesystems: readonly SystemFilesystem[];
 }
 
-export interface InstallImagesStep extends StepBase {
+export interface InstallerCopyImagesStep extends StepBase {
   readonly kind: "install:images";
   readonly dataPath: string;
   readonly bundles: readonly (ImageBundle & { readonly seed: string })[];
 }
 
-export interface InstallDocumentStep extends StepBase {
+export interface InstallerWriteDocumentStep extends StepBase {
   readonly kind: "install:document";
   readonly statePath: string;
   readonly installation: string;
@@ -90,17 +90,17 @@ export interface InstallDocumentStep extends StepBase {
 
 export interface MakeBootableStep extends StepBase {
   readonly kind: "install:boot";
-  readonly disks: readonly { readonly device: StepDevice; readonly espPartUuid: string }[];
+  readonly disks: readonly { readonly device: StepTargetDevice; readonly espPartUuid: string }[];
   readonly installation: string;
 }
 
 export type InstallStep =
   | DiskWipeStep
-  | InstallPartitionStep
-  | InstallArraysStep
-  | InstallSlotStep
+  | InstallerPartitionStep
+  | InstallerCreateArraysStep
+  | InstallerWriteSlotStep
   | InstallBootloaderStep
-  | InstallFilesystemsStep
-  | InstallImagesStep
-  | InstallDocumentStep
+  | InstallerFilesystemsStep
+  | InstallerCopyImagesStep
+  | InstallerWriteDocumentStep
   | MakeBootableStep;

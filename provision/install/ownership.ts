@@ -1,7 +1,7 @@
 /** Pure functions that determine from its partitions whether a disk holds a Corium installation. */
 import type { Disk } from "../../lib/core/disk.ts";
 import type { StepIntent } from "../../state/model.ts";
-import type { InstallPartitionStep } from "./model.ts";
+import type { InstallerPartitionStep } from "./model.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import { stripUuidDashes, derivePartitionUuids } from "../../boot/uuids.ts";
 import { isSameDisk } from "../../lib/core/disk.ts";
@@ -35,5 +35,5 @@ export function findPendingInstallationId(disk: Disk, intents: readonly StepInte
   const intent = intents.find(({ stepId }) => stepId === "install:partition");
   const isForThisDisk =
     intent?.disks.length === 1 && intent.disks.every((identity) => isSameDisk(identity, disk.identity));
-  return isForThisDisk ? (intent.step as InstallPartitionStep).layout.diskGuid : undefined;
+  return isForThisDisk ? (intent.step as InstallerPartitionStep).layout.diskGuid : undefined;
 }

@@ -16,11 +16,11 @@ import type { Finding } from "../../lib/core/finding.ts";
 import type { StepIntent } from "../../state/model.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type {
-  InstallArraysStep,
+  InstallerCreateArraysStep,
   InstallImageSource,
   InstallStep,
   InstallBootloaderStep,
-  InstallPartitionStep,
+  InstallerPartitionStep,
 } from "./model.ts";
 import { describeDisk, describeDiskUser, diskHoldsData } from "../../disks/describe.ts";
 import { lintDiskClaims } from "../../disks/lint.ts";
@@ -265,7 +265,7 @@ function installSteps(
     isMirror ? arrayDevicePath(deriveSystemArrayUuid(installation, role)) : `/dev/disk/by-partuuid/${uuidOf(role)}`;
   const slotEnv = encodeSlotEnv({ version, args, rootHash: image.rootHash, hashOffsetBytes: image.hashOffsetBytes });
   return [
-    ...layouts.map((target, index): InstallPartitionStep => ({
+    ...layouts.map((target, index): InstallerPartitionStep => ({
       kind: "install:partition",
       id: `install:partition${suffixOf(index)}`,
       title: `partition ${describeDisk(target.disk)}`,
@@ -329,7 +329,7 @@ function imagesSteps({ document }: InstallInput, dataPath: string): readonly Ins
 
 const suffixOf = (index: number): string => (index === 0 ? "" : ":mirror");
 
-const arraysStep = (layouts: readonly TargetWithLayout[], installation: string): InstallArraysStep => ({
+const arraysStep = (layouts: readonly TargetWithLayout[], installation: string): InstallerCreateArraysStep => ({
   kind: "install:arrays",
   id: "install:arrays",
   title: "create the RAID 1 arrays on both disks",

@@ -7,7 +7,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind } from "../../lib/core/step.ts";
 import type { DiskWipeStep } from "../../disks/model.ts";
-import type { InstallDocumentStep, InstallStep } from "./model.ts";
+import type { InstallerWriteDocumentStep, InstallStep } from "./model.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import { createCopyImagesExecutor } from "./copy-images.ts";
@@ -22,8 +22,8 @@ export const bootloaderFilesDirectory = "/usr/share/corium/boot";
 /** Copies the live system's state that the installed system needs into `root`, the mounted state partition. */
 export interface InstallStateCopier {
   /** Returns false until the state has been copied completely. */
-  isComplete(root: string, step: InstallDocumentStep): Promise<Result<boolean, AppError>>;
-  copy(root: string, step: InstallDocumentStep): Promise<Result<void, AppError>>;
+  isComplete(root: string, step: InstallerWriteDocumentStep): Promise<Result<boolean, AppError>>;
+  copy(root: string, step: InstallerWriteDocumentStep): Promise<Result<void, AppError>>;
 }
 
 type NonWipeStep = Exclude<InstallStep, DiskWipeStep>;

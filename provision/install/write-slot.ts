@@ -6,12 +6,12 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
 import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
-import type { InstallSlotStep } from "./model.ts";
+import type { InstallerWriteSlotStep } from "./model.ts";
 import { GRUB_COMPATIBLE_EXT4_OPTIONS } from "../../boot/layout.ts";
 import { ok } from "../../lib/core/result.ts";
 import { haveEqualContents, checkMountedFilesystem } from "./block-tools.ts";
 
-export const writeSlotExecutor: StepExecutor<InstallSlotStep> = {
+export const writeSlotExecutor: StepExecutor<InstallerWriteSlotStep> = {
   argv: (step) => [ddArgv(`${step.image.directory}/root.img`, step.rootPath), formatBootPartitionArgv(step)],
   check: checkSlot,
   run: writeSlot,
@@ -26,7 +26,7 @@ const ddArgv = (from: string, to: string): readonly string[] => [
   "status=none",
 ];
 
-const formatBootPartitionArgv = ({ slot, bootUuid, bootPath }: InstallSlotStep): readonly string[] => [
+const formatBootPartitionArgv = ({ slot, bootUuid, bootPath }: InstallerWriteSlotStep): readonly string[] => [
   "mkfs.ext4",
   "-q",
   "-F",
@@ -38,7 +38,7 @@ const formatBootPartitionArgv = ({ slot, bootUuid, bootPath }: InstallSlotStep):
   bootPath,
 ];
 
-async function checkSlot(step: InstallSlotStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
+async function checkSlot(step: InstallerWriteSlotStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
   const { image, rootPath, bootPath, slotEnv } = step;
   const isRootWritten = await haveEqualContents(host, `${image.directory}/root.img`, rootPath, image.rootBytes);
   if (!isRootWritten) return ok("todo");
@@ -51,7 +51,7 @@ async function checkSlot(step: InstallSlotStep, { host }: StepContext): Promise<
   });
 }
 
-async function writeSlot(step: InstallSlotStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
+async function writeSlot(step: InstallerWriteSlotStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
   const { slot, image, rootPath, bootPath } = step;
   report(`writing ${Math.ceil(image.rootBytes / 1024 ** 2)} MiB to slot ${slot}`);
   const written = await runCommand(host, ddArgv(`${image.directory}/root.img`, rootPath), {

@@ -4,7 +4,7 @@ import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
 import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
-import type { MakeBootableStep, InstallPartitionStep } from "./model.ts";
+import type { MakeBootableStep, InstallerPartitionStep } from "./model.ts";
 import { verifyDeviceIdentities } from "../../disks/run-steps.ts";
 import { BOOT_ENV_PATH, decodeBootEnv, createInitialBootEnv } from "../../boot/bootenv.ts";
 import { writeEspBootEnv } from "../../boot/esp.ts";
@@ -29,7 +29,7 @@ const sfdiskArgv = (path: string): readonly string[] => [
   path,
 ];
 
-export const writePartitionTableExecutor: StepExecutor<InstallPartitionStep> = {
+export const writePartitionTableExecutor: StepExecutor<InstallerPartitionStep> = {
   argv: ({ device }) => [sfdiskArgv(device.path)],
   check: checkTable,
   run: writeTable,
@@ -42,14 +42,14 @@ export const makeBootableExecutor: StepExecutor<MakeBootableStep> = {
 };
 
 async function checkTable(
-  { device, layout }: InstallPartitionStep,
+  { device, layout }: InstallerPartitionStep,
   { host }: StepContext,
 ): Promise<Result<StepState, AppError>> {
   const dump = await host.exec({ argv: ["sfdisk", "--json", device.path], timeoutMs: ONE_MINUTE_MS });
   return ok(dump.exitCode === 0 && matchesDiskLayout(dump.stdout, layout) ? "done" : "todo");
 }
 
-async function writeTable(step: InstallPartitionStep, { host }: StepContext): Promise<Result<void, AppError>> {
+async function writeTable(step: InstallerPartitionStep, { host }: StepContext): Promise<Result<void, AppError>> {
   const { device, layout } = step;
   const confirmed = await verifyDeviceIdentities(host, [device]);
   if (!confirmed.ok) return confirmed;

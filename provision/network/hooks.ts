@@ -18,7 +18,7 @@ const LINKS_UP_TIMEOUT_MS = 90_000;
 /** networkd responds before it has acted, so for a moment the links still have their old configuration. */
 const SETTLE_MS = 2_000;
 
-export const networkLinkHooks: FileChangeHooks = {
+export const networkLinkChangeHooks: FileChangeHooks = {
   /**
    * Resets an MTU that the new file no longer sets, because networkd would keep it. Only the old file shows that one
    * was set.
@@ -113,8 +113,8 @@ const restartOnChange = (unit: string, file: string): FileChangeHooks => ({
     files.some(({ path }) => path === file) ? runCommand(host, ["systemctl", "try-restart", unit]) : ok(undefined),
 });
 
-export const dnsHooks = restartOnChange("systemd-resolved.service", RESOLVED_CONFIG_FILE);
-export const ntpHooks = restartOnChange("systemd-timesyncd.service", TIMESYNCD_CONFIG_FILE);
+export const dnsConfigChangeHooks = restartOnChange("systemd-resolved.service", RESOLVED_CONFIG_FILE);
+export const ntpConfigChangeHooks = restartOnChange("systemd-timesyncd.service", TIMESYNCD_CONFIG_FILE);
 
 async function runCommand(host: Host, argv: readonly string[]): Promise<Result<void, AppError>> {
   const result = await host.exec({ argv, timeoutMs: 60_000 });

@@ -21,7 +21,7 @@ async function check(files: readonly ChangedFile[], host: Host): Promise<Result<
 /**
  * These hooks only check the k0s version. containerd needs no notification, because it reads the files at every pull.
  */
-export const registryHooks: FileChangeHooks = {
+export const registryConfigChangeHooks: FileChangeHooks = {
   check,
   before: async (files, { host, reason }) =>
     reason === "apply" || reason === "first-boot" ? check(files, host) : ok(undefined),

@@ -9,42 +9,42 @@ import type { ChangedFile, FileChangeHooks, FileChangeContext } from "../../lib/
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor } from "../../lib/core/step.ts";
-import { imageBundleHooks } from "../images/fetch.ts";
-import type { PartStep } from "./model.ts";
-import { dnsHooks, networkLinkHooks, ntpHooks } from "../network/hooks.ts";
+import { imageBundleChangeHooks } from "../images/fetch.ts";
+import type { ConfigPartStep } from "./model.ts";
+import { dnsConfigChangeHooks, networkLinkChangeHooks, ntpConfigChangeHooks } from "../network/hooks.ts";
 import { checkKubeletLimits } from "./check-kubelet.ts";
-import { kernelModuleHooks } from "./load-modules.ts";
-import { loggingHooks, sshHooks } from "./set-services.ts";
-import { addressWaitHooks } from "./set-address-waits.ts";
-import { hostnameHooks } from "./set-hostname.ts";
-import { timerHooks } from "./set-timers.ts";
-import { type NodeConfigPart, findPartForPath, NODE_CONFIG_PARTS, listPartsForFiles } from "./table.ts";
-import { wireguardPeerHooks } from "../../wireguard/sync-peers.ts";
-import { sysctlHooks } from "./set-sysctls.ts";
+import { kernelModuleChangeHooks } from "./load-modules.ts";
+import { logConfigChangeHooks, sshConfigChangeHooks } from "./set-services.ts";
+import { addressWaitChangeHooks } from "./set-address-waits.ts";
+import { hostnameChangeHooks } from "./set-hostname.ts";
+import { timerUnitChangeHooks } from "./set-timers.ts";
+import { type NodeConfigPart, findConfigPartForPath, NODE_CONFIG_PARTS, listConfigPartsForFiles } from "./table.ts";
+import { wireguardPeerChangeHooks } from "../../wireguard/sync-peers.ts";
+import { sysctlChangeHooks } from "./set-sysctls.ts";
 import { fillK0sSecrets } from "../../k0s/fill.ts";
 import { validateK0sConfig } from "../../k0s/run-steps.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { fillOverlayKey } from "../../wireguard/render.ts";
-import { registryHooks } from "../outbound/check-k0s.ts";
+import { registryConfigChangeHooks } from "../outbound/check-k0s.ts";
 import { fillPasswordPlaceholders } from "../outbound/passwords.ts";
 
 const HOOKS: Readonly<Record<NodeConfigPart["notice"], FileChangeHooks | undefined>> = {
   nobody: undefined,
-  links: networkLinkHooks,
-  dns: dnsHooks,
-  time: ntpHooks,
-  holds: addressWaitHooks,
-  hostname: hostnameHooks,
-  images: imageBundleHooks,
-  logs: loggingHooks,
-  modules: kernelModuleHooks,
-  ssh: sshHooks,
-  peers: wireguardPeerHooks,
-  registries: registryHooks,
+  links: networkLinkChangeHooks,
+  dns: dnsConfigChangeHooks,
+  time: ntpConfigChangeHooks,
+  holds: addressWaitChangeHooks,
+  hostname: hostnameChangeHooks,
+  images: imageBundleChangeHooks,
+  logs: logConfigChangeHooks,
+  modules: kernelModuleChangeHooks,
+  ssh: sshConfigChangeHooks,
+  peers: wireguardPeerChangeHooks,
+  registries: registryConfigChangeHooks,
   // The restart is a separate step in an apply's plan and undo record, because controllers restart one at a time.
   "restart-k0s": undefined,
-  sysctls: sysctlHooks,
-  timers: timerHooks,
+  sysctls: sysctlChangeHooks,
+  timers: timerUnitChangeHooks,
 };
 
 type FilledFiles = Result<readonly RenderedFile[], AppError>;
@@ -90,17 +90,17 @@ async function readChanges(host: Host, files: readonly DesiredFile[]): Promise<r
 /**
  * Checks whether this machine would refuse the rendered files, as far as that can be known without changing anything.
  */
-export async function checkPartsAgainstMachine(
+export async function checkConfigPartsAgainstMachine(
   host: Host,
   files: readonly RenderedFile[],
 ): Promise<Result<void, AppError>> {
-  const parts = listPartsForFiles(files);
+  const parts = listConfigPartsForFiles(files);
   // Skip the sysctl check, because a kernel parameter may come from a module that the same change loads.
   const checkable = parts.some(({ name }) => name === "modules")
     ? parts.filter(({ name }) => name !== "sysctls")
     : parts;
   for (const part of checkable) {
-    const partFiles = files.filter(({ path }) => findPartForPath(path) === part);
+    const partFiles = files.filter(({ path }) => findConfigPartForPath(path) === part);
     const checked = await HOOKS[part.notice]?.check?.(await readChanges(host, partFiles), host);
     if (checked?.ok === false) return checked;
   }
@@ -111,14 +111,14 @@ export async function checkPartsAgainstMachine(
  * Writes files and runs the hooks of their parts. Secrets must already be filled in. It is safe to run again after an
  * interruption at any point.
  */
-export async function applyPartFiles(
+export async function applyConfigPartFiles(
   context: FileChangeContext,
   files: readonly DesiredFile[],
 ): Promise<Result<void, AppError>> {
   const { host } = context;
-  const byPart = Map.groupBy(files, ({ path }) => findPartForPath(path));
+  const byPart = Map.groupBy(files, ({ path }) => findConfigPartForPath(path));
   const pendingHooks: (readonly [FileChangeHooks, readonly ChangedFile[]])[] = [];
-  for (const part of listPartsForFiles(files)) {
+  for (const part of listConfigPartsForFiles(files)) {
     const hooks = HOOKS[part.notice];
     if (hooks === undefined) continue;
     const changed = await readChanges(host, byPart.get(part) ?? []);
@@ -141,10 +141,10 @@ export async function applyPartFiles(
 }
 
 /** Creates the executor that applies one configuration part as a first-boot step. */
-export function createPartStepExecutor(warn: FileChangeContext["warn"]): StepExecutor<PartStep> {
-  const changed = new WeakSet<PartStep>();
-  const hooksOf = ({ files }: PartStep): FileChangeHooks | undefined =>
-    HOOKS[listPartsForFiles(files)[0]?.notice ?? "nobody"];
+export function createConfigPartStepExecutor(warn: FileChangeContext["warn"]): StepExecutor<ConfigPartStep> {
+  const changed = new WeakSet<ConfigPartStep>();
+  const hooksOf = ({ files }: ConfigPartStep): FileChangeHooks | undefined =>
+    HOOKS[listConfigPartsForFiles(files)[0]?.notice ?? "nobody"];
   return {
     argv: (step) => step.argv ?? [],
     check: async (step, { host, secrets }) => {
@@ -159,7 +159,7 @@ export function createPartStepExecutor(warn: FileChangeContext["warn"]): StepExe
       // Hooks need to see every file. Without hooks, correct files are not rewritten, because k0s reapplies a stack
       // whenever one of its files is written.
       const files = all.ok && hooksOf(step) === undefined ? await findOutdatedFiles(host, all.value) : all;
-      const result = files.ok ? await applyPartFiles({ host, reason: "first-boot", warn }, files.value) : files;
+      const result = files.ok ? await applyConfigPartFiles({ host, reason: "first-boot", warn }, files.value) : files;
       if (result.ok) changed.add(step);
       return result;
     },

@@ -7,7 +7,7 @@ import { parseConfigLines } from "./host-files.ts";
 
 const NO_MODULE_CODE = "no-module";
 
-export const kernelModuleHooks: FileChangeHooks = {
+export const kernelModuleChangeHooks: FileChangeHooks = {
   async check([file], host) {
     for (const name of parseConfigLines(file?.next)) {
       if (!parseConfigLines(file?.old).includes(name) && !(await wouldLoad(host, name))) return noModuleError(name);

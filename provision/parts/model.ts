@@ -3,7 +3,7 @@ import type { RenderedFile } from "../../lib/core/rendered.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 
 /** A step that writes the files of one configuration part and runs its hooks. */
-export interface PartStep extends StepBase {
+export interface ConfigPartStep extends StepBase {
   readonly kind: "node:part";
   readonly files: readonly RenderedFile[];
   /** The commands that a dry run shows for this step. */

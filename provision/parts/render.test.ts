@@ -1,9 +1,14 @@
 import { expect, test } from "bun:test";
 import { makeDocument } from "../../test/support/document-fixture.ts";
-import { renderNode } from "./render.ts";
+import { renderNodeConfig } from "./render.ts";
 
 const render = (changes: Parameters<typeof makeDocument>[0]) =>
-  renderNode({ document: makeDocument(changes), hostname: "debian", machineId: "0123456789abcdef", addresses: {} });
+  renderNodeConfig({
+    document: makeDocument(changes),
+    hostname: "debian",
+    machineId: "0123456789abcdef",
+    addresses: {},
+  });
 
 test("replaces a generic hostname with one that is unique to the machine", () => {
   const { hostname, files } = render({});

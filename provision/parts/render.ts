@@ -10,7 +10,7 @@ import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { chooseHostname } from "./hostname.ts";
-import { partMatchesPath, NODE_CONFIG_PARTS } from "./table.ts";
+import { configPartMatchesPath, NODE_CONFIG_PARTS } from "./table.ts";
 import type { StorageUuidLookup } from "../storage/render.ts";
 
 export interface NodeRenderInput {
@@ -40,7 +40,7 @@ export interface RenderedNode {
   readonly findings: readonly Finding[];
 }
 
-export function renderNode(input: NodeRenderInput): RenderedNode {
+export function renderNodeConfig(input: NodeRenderInput): RenderedNode {
   const { document, addresses } = input;
   const hostname = chooseHostname(document, input.hostname, input.machineId);
   const manifests = document.manifests.filter(({ name }) => name !== input.handedOver);
@@ -48,7 +48,7 @@ export function renderNode(input: NodeRenderInput): RenderedNode {
   const files = NODE_CONFIG_PARTS.flatMap((part) => {
     const partFiles = part.render({ ...input, hostname, k0s });
     // A file outside the part's declared paths would be lost at the next boot, and no hook would run when it changes.
-    const stray = partFiles.find(({ path }) => !partMatchesPath(part, path));
+    const stray = partFiles.find(({ path }) => !configPartMatchesPath(part, path));
     if (stray !== undefined)
       throw new Error(`configuration part ${part.name} rendered ${stray.path}, which is outside its declared paths`);
     return partFiles;

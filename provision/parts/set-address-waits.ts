@@ -6,7 +6,7 @@ import { parseAddressWaitUnits } from "../../k0s/address-wait.ts";
 import type { FileChangeHooks } from "../../lib/core/change-hooks.ts";
 import { ok } from "../../lib/core/result.ts";
 
-export const addressWaitHooks: FileChangeHooks = {
+export const addressWaitChangeHooks: FileChangeHooks = {
   async after(files, { host: { systemd }, warn }) {
     const old = files.flatMap((file) => parseAddressWaitUnits(file.old));
     const next = files.flatMap((file) => parseAddressWaitUnits(file.next));

@@ -3,7 +3,7 @@ import { fail } from "../../lib/core/app-error.ts";
 import type { FileChangeHooks } from "../../lib/core/change-hooks.ts";
 import { ok } from "../../lib/core/result.ts";
 
-export const hostnameHooks: FileChangeHooks = {
+export const hostnameChangeHooks: FileChangeHooks = {
   async after(files, { host }) {
     const name = files.find(({ path }) => path === "/etc/hostname")?.next?.trim();
     if (name === undefined) return ok(undefined);

@@ -10,7 +10,7 @@ import { JOURNALD_CONFIG_FILE, parseConfigLines } from "./host-files.ts";
 export const SSH_UNIT = "corium-ssh.service";
 export const LOG_UPLOAD_UNIT = "corium-log-upload.service";
 
-export const loggingHooks: FileChangeHooks = {
+export const logConfigChangeHooks: FileChangeHooks = {
   async after(files, context) {
     for (const file of files) {
       const result =
@@ -23,7 +23,7 @@ export const loggingHooks: FileChangeHooks = {
   },
 };
 
-export const sshHooks: FileChangeHooks = {
+export const sshConfigChangeHooks: FileChangeHooks = {
   async after([file], context) {
     if (file === undefined) return ok(undefined);
     // sshd rereads the keys at every login. Stopping it ends all sessions, including those of a removed key.

@@ -27,7 +27,7 @@ const unknownParameter = (name: string, cause: AppError): Result<never, AppError
     hint: "check the spelling; a parameter of a module or interface exists only while that module is loaded or that interface exists",
   });
 
-export const sysctlHooks: FileChangeHooks = {
+export const sysctlChangeHooks: FileChangeHooks = {
   async check([file], host) {
     const known = parseSysctls(file?.old);
     for (const name of [...parseSysctls(file?.next).keys()].filter((each) => !known.has(each))) {

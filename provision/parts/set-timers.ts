@@ -4,7 +4,7 @@ import type { FileChangeHooks, FileChangeContext } from "../../lib/core/change-h
 import { ok, type Result } from "../../lib/core/result.ts";
 import { listTimerUnits } from "./timers.ts";
 
-export const timerHooks: FileChangeHooks = {
+export const timerUnitChangeHooks: FileChangeHooks = {
   // Timers are disabled before their files are removed, because systemd cannot disable a unit without its file.
   async before(files, { host: { systemd } }) {
     for (const unit of listTimerUnits(files.filter(({ next }) => next === undefined))) {

@@ -6,8 +6,8 @@ import { findFieldPatterns } from "../../config/schema/table.ts";
 import { isMap } from "../../k0s/merge.ts";
 import { renderK0s } from "../../k0s/render.ts";
 import { isPersistentPath } from "../../lib/core/paths.ts";
-import { renderNode } from "./render.ts";
-import { PERSISTENT_ETC_PATHS, findPartForPath, NODE_CONFIG_PARTS } from "./table.ts";
+import { renderNodeConfig } from "./render.ts";
+import { PERSISTENT_ETC_PATHS, findConfigPartForPath, NODE_CONFIG_PARTS } from "./table.ts";
 
 const docs = join(import.meta.dir, "../../docs");
 const addresses = { apiAddress: "192.0.2.2" };
@@ -24,7 +24,7 @@ test("every file rendered from the examples maps back to its part and survives a
     for (const part of NODE_CONFIG_PARTS) {
       for (const { path } of part.render({ document, hostname: "n1", addresses, k0s })) {
         const survives = path.startsWith("/var/") || isPersistentPath(PERSISTENT_ETC_PATHS, path);
-        expect([path, findPartForPath(path)?.name, survives]).toEqual([path, part.name, part.isKept]);
+        expect([path, findConfigPartForPath(path)?.name, survives]).toEqual([path, part.name, part.isKept]);
         seen.add(part.name);
       }
     }
@@ -42,7 +42,7 @@ function without(value: unknown, [key, ...below]: readonly string[]): unknown {
 test("every field that may change in service is rendered by some part", () => {
   const rendered = (document: unknown): unknown => {
     try {
-      return renderNode({ document: document as Document, hostname: "n1", machineId: "0".repeat(32), addresses });
+      return renderNodeConfig({ document: document as Document, hostname: "n1", machineId: "0".repeat(32), addresses });
     } catch {
       return "can't be rendered without it";
     }

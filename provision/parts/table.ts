@@ -41,12 +41,12 @@ import {
 import { type StorageUuidLookup, renderStorageFiles } from "../storage/render.ts";
 import { renderUpgradeTimer } from "./timers.ts";
 import { renderSysctls } from "./sysctls.ts";
-import type { PartStep } from "./model.ts";
+import type { ConfigPartStep } from "./model.ts";
 import { OUTBOUND_CONFIG_DIRECTORY, REGISTRIES_DIRECTORY } from "../outbound/passwords.ts";
 import { OUTBOUND_DROP_IN_NAME, renderProxyAndTrustFiles } from "../outbound/render.ts";
 import { CONTAINERD_REGISTRIES_DROP_IN, renderRegistries } from "../outbound/render-registries.ts";
 
-export interface PartRenderInput {
+export interface ConfigPartRenderInput {
   readonly document: Document;
   readonly hostname: string;
   readonly addresses: RecordedAddresses;
@@ -58,8 +58,8 @@ export interface PartRenderInput {
 export interface NodeConfigPart {
   readonly name: string;
   /** Overrides the id, title or commands of the part's first-boot step, which default to the part's name. */
-  readonly shown?: (fileCount: number, hostname: string) => Partial<Pick<PartStep, "id" | "title" | "argv">>;
-  readonly render: (input: PartRenderInput) => readonly RenderedFile[];
+  readonly shown?: (fileCount: number, hostname: string) => Partial<Pick<ConfigPartStep, "id" | "title" | "argv">>;
+  readonly render: (input: ConfigPartRenderInput) => readonly RenderedFile[];
   /**
    * Path patterns for the part's files, in which `*` matches any text. If two parts match a path, it belongs to the
    * later one.
@@ -264,22 +264,26 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
 
 const isManifest = ({ path }: RenderedFile): boolean => path.startsWith(`${K0S_MANIFESTS}/`);
 
-export const partMatchesPath = ({ places }: NodeConfigPart, path: string): boolean =>
+export const configPartMatchesPath = ({ places }: NodeConfigPart, path: string): boolean =>
   places.some((pattern) => new RegExp(`^${pattern.replaceAll(".", "\\.").replaceAll("*", ".*")}$`, "s").test(path));
 
 /** Returns the part that a file belongs to, or undefined for a file that only another release renders. */
-export const findPartForPath = (path: string): NodeConfigPart | undefined =>
-  NODE_CONFIG_PARTS.findLast((part) => partMatchesPath(part, path));
+export const findConfigPartForPath = (path: string): NodeConfigPart | undefined =>
+  NODE_CONFIG_PARTS.findLast((part) => configPartMatchesPath(part, path));
 
 /** Returns the parts that these files belong to, in table order. */
-export function listPartsForFiles(files: readonly { readonly path: string }[]): readonly NodeConfigPart[] {
-  const found = new Set(files.map(({ path }) => findPartForPath(path)));
+export function listConfigPartsForFiles(files: readonly { readonly path: string }[]): readonly NodeConfigPart[] {
+  const found = new Set(files.map(({ path }) => findConfigPartForPath(path)));
   return NODE_CONFIG_PARTS.filter((part) => found.has(part));
 }
 
 /** Builds the first-boot step that applies one part, with that part's share of the rendered files. */
-export function planPartStep(part: NodeConfigPart, rendered: readonly RenderedFile[], hostname: string): PartStep {
-  const files = rendered.filter(({ path }) => findPartForPath(path) === part);
+export function planConfigPartStep(
+  part: NodeConfigPart,
+  rendered: readonly RenderedFile[],
+  hostname: string,
+): ConfigPartStep {
+  const files = rendered.filter(({ path }) => findConfigPartForPath(path) === part);
   const shown = part.shown?.(files.length, hostname);
   return { kind: "node:part", id: part.name, title: `configure ${part.name}`, files, ...shown };
 }

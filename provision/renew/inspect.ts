@@ -15,9 +15,9 @@ import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { InstallImageSource } from "../install/model.ts";
 import type {
-  DiskWithMembers,
+  DiskWithRaidMembers,
   InstalledSystemDisks,
-  MemberSuperblock,
+  RaidMemberSuperblock,
   InstalledNodeRecord,
   InstallationInspection,
   InspectedDisk,
@@ -40,7 +40,7 @@ export async function inspectInstallation(
 ): Promise<Result<InstallationInspection, AppError>> {
   const { host, image } = options;
   const isMirrored = installation.stateArray !== undefined;
-  const halves: DiskWithMembers[] = [];
+  const halves: DiskWithRaidMembers[] = [];
   for (const disk of installation.disks)
     halves.push({ disk, members: isMirrored ? await readMembers(host, disk) : {} });
   const current = selectUpToDateDisks(halves);
@@ -70,8 +70,8 @@ export async function inspectInstallation(
   return ok({ id, isMirrored, disks, slots, fresh, node: node.value });
 }
 
-async function readMembers(host: Host, disk: Disk): Promise<DiskWithMembers["members"]> {
-  const members: Partial<Record<MirroredRole, MemberSuperblock>> = {};
+async function readMembers(host: Host, disk: Disk): Promise<DiskWithRaidMembers["members"]> {
+  const members: Partial<Record<MirroredRole, RaidMemberSuperblock>> = {};
   for (const role of MIRRORED_ROLES) {
     const member = parseMemberSuperblock(
       (await host.exec({ argv: ["mdadm", "--examine", getSystemPartition(disk, role).path] })).stdout,

@@ -6,7 +6,12 @@ import type { BootEnv, Slot, SlotEnv } from "../../boot/bootenv.ts";
 import type { MirroredRole } from "../../boot/uuids.ts";
 import type { Disk } from "../../lib/core/disk.ts";
 import type { StepBase } from "../../lib/core/step.ts";
-import type { InstallImageSource, InstallBootloaderStep, InstallSlotStep, SystemArray } from "../install/model.ts";
+import type {
+  InstallImageSource,
+  InstallBootloaderStep,
+  InstallerWriteSlotStep,
+  SystemArray,
+} from "../install/model.ts";
 
 /** The release on the boot media, which the live system runs. */
 export interface BootMediaRelease {
@@ -26,7 +31,7 @@ export interface InstalledSystemDisks {
 }
 
 /** The contents of the superblock of one RAID member. */
-export interface MemberSuperblock {
+export interface RaidMemberSuperblock {
   readonly events: number;
   readonly arrayBytes: number;
   /** True if a rebuild onto this member did not finish. */
@@ -35,9 +40,9 @@ export interface MemberSuperblock {
 }
 
 /** One system disk, with the superblocks of the RAID members on it. */
-export interface DiskWithMembers {
+export interface DiskWithRaidMembers {
   readonly disk: Disk;
-  readonly members: Readonly<Partial<Record<MirroredRole, MemberSuperblock>>>;
+  readonly members: Readonly<Partial<Record<MirroredRole, RaidMemberSuperblock>>>;
 }
 
 /** The node's details as read from its state partition. `runs` is absent if the node is not in service yet. */
@@ -49,7 +54,7 @@ export interface InstalledNodeRecord {
   readonly runs?: { readonly k0sVersion: string; readonly document: string };
 }
 
-export interface InspectedDisk extends DiskWithMembers {
+export interface InspectedDisk extends DiskWithRaidMembers {
   /**
    * True if the disk has the newest copy of every array. Other disks are stale halves of a mirror and are not written.
    */
@@ -86,9 +91,9 @@ export interface RenewSlotStep extends StepBase {
   readonly kind: "renew:slot";
   /** The arrays that run while the slot is written. The list is empty without a mirror. */
   readonly arrays: readonly SystemArray[];
-  readonly write: InstallSlotStep;
+  readonly write: InstallerWriteSlotStep;
   /** The same slot on each individual disk, which is how GRUB reads it. */
-  readonly copies: readonly InstallSlotStep[];
+  readonly copies: readonly InstallerWriteSlotStep[];
 }
 
 export type RenewStep = WriteBootEnvStep | RenewSlotStep | InstallBootloaderStep;

@@ -1,8 +1,8 @@
 import { hasRunWithoutPeer } from "../../boot/mirror/parse.ts";
-import type { MemberSuperblock } from "./model.ts";
+import type { RaidMemberSuperblock } from "./model.ts";
 
 /** Parses the output of `mdadm --examine PARTITION`. Returns undefined if it shows no superblock. */
-export function parseMemberSuperblock(examineOutput: string): MemberSuperblock | undefined {
+export function parseMemberSuperblock(examineOutput: string): RaidMemberSuperblock | undefined {
   const events = /^\s*Events : (\d+)$/m.exec(examineOutput)?.[1];
   const sizeKib = /^\s*Array Size : (\d+) /m.exec(examineOutput)?.[1];
   if (events === undefined || sizeKib === undefined) return undefined;

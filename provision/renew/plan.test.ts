@@ -12,9 +12,9 @@ import { deriveSystemArrayUuid, MIRRORED_ROLES, derivePartitionUuids, deriveMirr
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import { getRecordedInventory } from "../../test/machines/machines.ts";
 import type {
-  DiskWithMembers,
+  DiskWithRaidMembers,
   BootMediaRelease,
-  MemberSuperblock,
+  RaidMemberSuperblock,
   InstallationInspection,
   InspectedDisk,
 } from "./model.ts";
@@ -53,8 +53,8 @@ const mirrorOf = (...disks: readonly Disk[]): DiskInventory => ({
   unknown: [],
 });
 
-const inSyncMember: MemberSuperblock = { events: 10, arrayBytes: 1000, isJoining: false, ranAlone: false };
-const diskWithMembers = (systemDisk: Disk, overrides: DiskWithMembers["members"] = {}): DiskWithMembers => ({
+const inSyncMember: RaidMemberSuperblock = { events: 10, arrayBytes: 1000, isJoining: false, ranAlone: false };
+const diskWithMembers = (systemDisk: Disk, overrides: DiskWithRaidMembers["members"] = {}): DiskWithRaidMembers => ({
   disk: systemDisk,
   members: { ...Object.fromEntries(MIRRORED_ROLES.map((role) => [role, inSyncMember])), ...overrides },
 });
@@ -90,7 +90,7 @@ describe("the disks of a mirrored system", () => {
     expect(parseMemberSuperblock("")).toBeUndefined();
   });
 
-  test.each<[string, Partial<MemberSuperblock>, Partial<MemberSuperblock>, string]>([
+  test.each<[string, Partial<RaidMemberSuperblock>, Partial<RaidMemberSuperblock>, string]>([
     ["are both current if their superblocks are equal", {}, {}, "a b"],
     ["are both current after a power loss between two superblock updates", { events: 11 }, {}, "a b"],
     ["exclude a disk with an older event count", {}, { events: 12 }, "b"],

@@ -20,7 +20,7 @@ import type { Disk } from "../../lib/core/disk.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
-import type { InstallImageSource, InstallBootloaderStep, InstallSlotStep } from "../install/model.ts";
+import type { InstallImageSource, InstallBootloaderStep, InstallerWriteSlotStep } from "../install/model.ts";
 import { checkRenewalRelease } from "./check-release.ts";
 import type {
   WriteBootEnvStep,
@@ -150,7 +150,7 @@ export const planSlotWriteOnDisk = (
   slot: Slot,
   image: InstallImageSource,
   env: SlotEnv,
-): InstallSlotStep => ({
+): InstallerWriteSlotStep => ({
   kind: "install:slot",
   id: "renew:slot",
   title: `write Corium ${env.version} to slot ${slot}`,

@@ -13,7 +13,7 @@ import type { Disk, DiskInventory, Partition } from "../../lib/core/disk.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import { getDiskInstallationId, getDiskInstallState } from "../install/ownership.ts";
-import type { DiskWithMembers, InstalledSystemDisks } from "./model.ts";
+import type { DiskWithRaidMembers, InstalledSystemDisks } from "./model.ts";
 
 const findPartition = (disk: Disk, role: PartitionRole): Partition | undefined => {
   const kind = SYSTEM_PARTITIONS.find((each) => each.role === role);
@@ -121,7 +121,7 @@ export function checkDisksSafeToRenew(
 /**
  * Returns the disks that have the newest copy of every array. An array for which no disk has a superblock is ignored.
  */
-export function selectUpToDateDisks(halves: readonly DiskWithMembers[]): Result<readonly Disk[], AppError> {
+export function selectUpToDateDisks(halves: readonly DiskWithRaidMembers[]): Result<readonly Disk[], AppError> {
   const current = halves.filter((half) => !MIRRORED_ROLES.some((role) => isBehind(half, halves, role)));
   if (current.length > 0) return ok(current.map(({ disk }) => disk));
   return fail(
@@ -137,7 +137,7 @@ export function selectUpToDateDisks(halves: readonly DiskWithMembers[]): Result<
  * A difference of one event does not make a member stale. Power may be lost between the superblock updates of two
  * members, and md tolerates that.
  */
-function isBehind(half: DiskWithMembers, halves: readonly DiskWithMembers[], role: MirroredRole): boolean {
+function isBehind(half: DiskWithRaidMembers, halves: readonly DiskWithRaidMembers[], role: MirroredRole): boolean {
   const member = half.members[role];
   const others = halves.flatMap((each) => (each === half ? [] : (each.members[role] ?? [])));
   if (member === undefined) return others.length > 0;

@@ -11,7 +11,7 @@ import {
 } from "../../config/secret-files.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { type ListedFile, FIND_LISTING_FORMAT, parseFindListing } from "./select.ts";
+import { type SeedFileListing, FIND_LISTING_FORMAT, parseFindListing } from "./select.ts";
 
 export interface SeedSecrets {
   readonly secrets: ReadonlyMap<string, Secret>;
@@ -32,7 +32,7 @@ const NO_SECRETS: SeedSecrets = { secrets: new Map(), notes: [] };
 export async function readSeedSecrets(
   run: RunCommand,
   directory: string,
-  rootEntries: readonly ListedFile[],
+  rootEntries: readonly SeedFileListing[],
 ): Promise<SeedSecrets> {
   const secretsEntry = rootEntries.find(
     ({ type, name }) => type === "d" && name.toLowerCase() === SECRETS_SUBDIRECTORY_NAME,
@@ -71,7 +71,7 @@ export async function readSeedSecrets(
   return { secrets, notes };
 }
 
-function findSkipReason({ type, name, sizeBytes }: ListedFile): string | undefined {
+function findSkipReason({ type, name, sizeBytes }: SeedFileListing): string | undefined {
   if (type !== "f") return "not a regular file";
   if (!isSecretName(name)) return "the file name is not a valid secret name";
   return sizeBytes > MAX_SECRET_BYTES ? `the file is larger than ${MAX_SECRET_BYTES / 1024} KiB` : undefined;

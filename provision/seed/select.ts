@@ -61,7 +61,7 @@ export function findSeedDevices(tree: readonly BlockNode[], bootMediaPaths: read
 const isRemovable = (diskNode: BlockNode): boolean =>
   diskNode.type === "rom" || diskNode.isRemovable || diskNode.isHotplug || diskNode.transport === "usb";
 
-export interface ListedFile {
+export interface SeedFileListing {
   /** The file type as `find -printf %y` prints it; `f` is a regular file. */
   readonly type: string;
   readonly sizeBytes: number;
@@ -71,7 +71,7 @@ export interface ListedFile {
 export const FIND_LISTING_FORMAT = "%y %s %f\\0";
 
 /** Parses the output of `find -printf` with FIND_LISTING_FORMAT. */
-export const parseFindListing = (stdout: string): readonly ListedFile[] =>
+export const parseFindListing = (stdout: string): readonly SeedFileListing[] =>
   stdout.split("\0").flatMap((entry) => {
     const [, type = "", size, name = ""] = /^(\S) (\d+) (.+)$/s.exec(entry) ?? [];
     return name === "" ? [] : [{ type, sizeBytes: Number(size), name }];
@@ -88,6 +88,6 @@ const FILE_NAME_PATTERNS: Readonly<Record<SeedLabel, RegExp>> = {
 
 export const SEED_FILE_NAMES: Readonly<Record<SeedLabel, string>> = { CORIUM: "config.yaml", CIDATA: "user-data" };
 
-export const chooseSeedFile = (label: SeedLabel, files: readonly ListedFile[]): ListedFile | undefined =>
+export const chooseSeedFile = (label: SeedLabel, files: readonly SeedFileListing[]): SeedFileListing | undefined =>
   files.find(({ name }) => name === SEED_FILE_NAMES[label]) ??
   files.find(({ name }) => FILE_NAME_PATTERNS[label].test(name));

@@ -37,7 +37,7 @@ export interface StoragePlanInput {
    */
   readonly ownLossSinceMs?: number;
   /** These facts are read in advance if the document has encrypted volumes. */
-  readonly volumes?: LuksVolumeFacts;
+  readonly volumes?: LuksVolumeProbeResults;
   /** The mount units that this document and earlier ones created. */
   readonly written?: readonly InstalledMountUnit[];
   /** True if an earlier first-boot attempt reached the k0s steps. */
@@ -46,7 +46,7 @@ export interface StoragePlanInput {
   readonly hidden?: ReadonlyMap<string, readonly string[]>;
 }
 
-export interface LuksVolumeFacts {
+export interface LuksVolumeProbeResults {
   readonly tpm: TpmFacts;
   /** The contents of unrecorded LUKS volumes that the declared unlock method could open, keyed by volume name. */
   readonly probed: ReadonlyMap<string, ProbedLuksVolume>;

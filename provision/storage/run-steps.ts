@@ -1,7 +1,7 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind, StepBase, StepContext, StepExecutor } from "../../lib/core/step.ts";
-import type { StepDevice } from "../../disks/model.ts";
+import type { StepTargetDevice } from "../../disks/model.ts";
 import { verifyDeviceIdentities, diskExecutors } from "../../disks/run-steps.ts";
 import { listMountedFilesystems } from "../../disks/read-inventory.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
@@ -15,7 +15,7 @@ import type { ProbedLuksVolume } from "../../luks/model.ts";
 import { luksStepExecutors } from "../../luks/run-steps.ts";
 import { raidExecutors } from "../../raid/run-steps.ts";
 import { toMdadmUuid } from "../../raid/argv.ts";
-import type { LuksVolumeFacts, StorageStep } from "./entry-plan.ts";
+import type { LuksVolumeProbeResults, StorageStep } from "./entry-plan.ts";
 import { raidReplaceExecutors } from "../../raid/replace-disk.ts";
 import { systemDiskReplacementExecutors } from "./mirror/replace-disk.ts";
 import type { InstalledMountUnit } from "./mount-plan.ts";
@@ -28,7 +28,7 @@ import { describeDiskAsLuksLocation } from "./volume-ownership.ts";
 /** Wraps an executor so that it first verifies that each device path still leads to the disk that was planned. */
 function withDeviceCheck<S extends StepBase>(
   executor: StepExecutor<S>,
-  devicesOf: (step: S) => readonly StepDevice[],
+  devicesOf: (step: S) => readonly StepTargetDevice[],
 ): StepExecutor<S> {
   return {
     argv: (step) => executor.argv(step),
@@ -68,7 +68,7 @@ export async function readLuksVolumeFacts(
   document: Pick<Document, "luks">,
   records: StorageRecords,
   keyOf: (spec: LuksSpec) => Promise<Secret | undefined>,
-): Promise<Result<LuksVolumeFacts, AppError>> {
+): Promise<Result<LuksVolumeProbeResults, AppError>> {
   const tpm = await readTpmFacts(host);
   const probed = new Map<string, ProbedLuksVolume>();
   for (const spec of document.luks) {

@@ -5,7 +5,7 @@ import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
 import { attachSerial, type SerialConsole } from "../qemu/serial.ts";
-import { type GuestShell, addMustMethod } from "../qemu/shell.ts";
+import { type GuestShell, addRunOrThrowMethod } from "../qemu/shell.ts";
 import { until } from "../until.ts";
 import { formatBridgeAddress, BRIDGE_NAME, DNS_SERVER, GATEWAY_ADDRESS, type BridgeNetwork } from "./network.ts";
 import {
@@ -161,7 +161,7 @@ export function createContainerNode(options: ContainerNodeOptions): ContainerNod
     };
     await until(`systemd to start on ${name}`, isUp, { limitMs, everyMs: 200 });
   };
-  const shell = addMustMethod(name, {
+  const shell = addRunOrThrowMethod(name, {
     waitReady,
     run: async (script, timeoutMs) => await runProgram(inside(["sh", "-c", script]), timeoutMs),
   });

@@ -1,5 +1,5 @@
 /** Builds the QEMU command line for a VM, without I/O. */
-import type { VmDiskOptions, SharedWriteLog, VmOptions } from "./options.ts";
+import type { VmDiskOptions, MultiDiskWriteLog, VmOptions } from "./options.ts";
 
 export interface VmHostResources {
   readonly accel: "tcg" | "kvm";
@@ -74,7 +74,7 @@ const deviceArgument = (properties: Readonly<Record<string, string | number | bo
 };
 
 /** Returns the arguments for the image that all disks share, and for the block node that logs writes to it. */
-function sharedLogArguments(shared: SharedWriteLog): string[] {
+function sharedLogArguments(shared: MultiDiskWriteLog): string[] {
   return [
     `driver=file,filename=${quote(shared.path)},node-name=sharedfile,discard=unmap`,
     `driver=${shared.format ?? "raw"},file=sharedfile,node-name=sharedimg,discard=unmap`,

@@ -24,7 +24,7 @@ export interface VmDiskOptions {
  * One image that is split into all of a VM's disks, with a single write log. Separate logs would lose the order of
  * writes across disks. The log does not record which disk was flushed, so a flush counts for all of them.
  */
-export interface SharedWriteLog {
+export interface MultiDiskWriteLog {
   /** The path of the image, which must be at least as large as all disks together. */
   readonly path: string;
   /** Default raw. */
@@ -56,7 +56,7 @@ export interface VmOptions {
   readonly media?: readonly BootMediaOptions[];
   readonly disks?: readonly VmDiskOptions[];
   /** If set, the disks are consecutive slices of this image, each `sizeMiB` long. */
-  readonly sharedLog?: SharedWriteLog;
+  readonly sharedLog?: MultiDiskWriteLog;
   /**
    * Boots from the network with the interface's iPXE ROM. `file` is the boot file that DHCP announces: a file in
    * `directory` (served by TFTP) or an http URL (the host is 10.0.2.2).

@@ -23,7 +23,7 @@ export interface GuestShell {
 }
 
 /** Adds a `must` method that calls the shell's `run` and throws on failure. */
-export const addMustMethod = (name: string, shell: Omit<GuestShell, "must">): GuestShell => ({
+export const addRunOrThrowMethod = (name: string, shell: Omit<GuestShell, "must">): GuestShell => ({
   ...shell,
   must: async (script, timeoutMs) => {
     const result = await shell.run(script, timeoutMs);
@@ -79,7 +79,7 @@ export function attachShell(serial: SerialConsole, name: string): GuestShell {
   }
 
   const run: GuestShell["run"] = (script, timeoutMs = 60_000) => queue(() => runNow(script, timeoutMs));
-  return addMustMethod(name, {
+  return addRunOrThrowMethod(name, {
     run,
     waitReady: (timeoutMs) =>
       queue(async () => {

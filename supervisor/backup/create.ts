@@ -29,7 +29,7 @@ import {
   ON_DEMAND_BACKUP_DIR,
   ON_DEMAND_BACKUPS_TO_KEEP,
   type BackupOptions,
-  type BackupPorts,
+  type BackupDependencies,
   NO_BACKUP_RECIPIENTS_PROBLEM,
   type BackupDestination,
 } from "./model.ts";
@@ -68,7 +68,7 @@ export const listBackupSteps = ({ places }: BackupPlan) => [COLLECT_STEP, ENCRYP
  * operation and does not finish it. An error code from `planBackup` means that no backup was attempted.
  */
 export async function createBackupWithinOperation(
-  ports: BackupPorts,
+  ports: BackupDependencies,
   run: Pick<OperationHandle, "step">,
   options: BackupOptions,
 ): Promise<Result<CreatedBackup, AppError>> {
@@ -80,7 +80,10 @@ export async function createBackupWithinOperation(
  * Plans a backup without changing anything. `error.code` is `not-in-service`, `not-a-controller`, `not-scheduled`,
  * `no-recipients`, or the code of a file error.
  */
-export async function planBackup(ports: BackupPorts, options: BackupOptions): Promise<Result<BackupPlan, AppError>> {
+export async function planBackup(
+  ports: BackupDependencies,
+  options: BackupOptions,
+): Promise<Result<BackupPlan, AppError>> {
   const { host, state } = ports;
   const { isScheduled } = options;
   const [baseline, document] = [state.baseline.get(), createCurrentDocumentReader(state)()?.document];
@@ -120,7 +123,7 @@ export async function planBackup(ports: BackupPorts, options: BackupOptions): Pr
 }
 
 export async function executeBackupPlan(
-  ports: BackupPorts,
+  ports: BackupDependencies,
   run: Pick<OperationHandle, "step">,
   plan: BackupPlan,
 ): Promise<Result<CreatedBackup, AppError>> {
@@ -133,7 +136,7 @@ export async function executeBackupPlan(
 }
 
 async function createAndCleanUp(
-  ports: BackupPorts,
+  ports: BackupDependencies,
   run: Pick<OperationHandle, "step">,
   plan: BackupPlan,
 ): Promise<Result<CreatedBackup, AppError>> {
@@ -150,7 +153,7 @@ async function createAndCleanUp(
 
 /** Removes files left by an interrupted backup and checks the free space. */
 async function prepareStaging(
-  { host }: BackupPorts,
+  { host }: BackupDependencies,
   { staging, datastore }: BackupPlan,
 ): Promise<Result<void, AppError>> {
   const removed = await removeK0sBackupStaging(host, staging);
@@ -170,7 +173,7 @@ type EncryptedFile = RereadablePayload & { readonly opener: AgeDecryptionKey };
  * to free its space.
  */
 async function encryptToFile(
-  { host: { files } }: BackupPorts,
+  { host: { files } }: BackupDependencies,
   { staging, recipients }: BackupPlan,
   { facts, content }: { readonly facts: BackupMetadata; readonly content: BackupContent },
 ): Promise<Result<EncryptedFile, AppError>> {
@@ -190,7 +193,7 @@ async function encryptToFile(
 }
 
 async function encryptAndStore(
-  ports: BackupPorts,
+  ports: BackupDependencies,
   run: Pick<OperationHandle, "step">,
   plan: BackupPlan,
 ): Promise<Result<CreatedBackup, AppError>> {

@@ -14,7 +14,7 @@ import { checkBackupDirectory, checkBackupFreeSpace } from "./check-space.ts";
 import {
   REMOTE_BACKUP_REQUEST_TIMEOUT_MS,
   ON_DEMAND_BACKUP_DIR,
-  type BackupPorts,
+  type BackupDependencies,
   type BackupDestination,
   backupTransferTimeoutMs,
 } from "./model.ts";
@@ -25,11 +25,11 @@ type S3 = NonNullable<NonNullable<Document["backup"]>["s3"]>;
 
 const S3_SECRET = "backup.s3.secretAccessKey";
 
-export const createOnDemandBackupDestination = (ports: BackupPorts, document: Document): BackupDestination =>
+export const createOnDemandBackupDestination = (ports: BackupDependencies, document: Document): BackupDestination =>
   createDirectoryBackupDestination(ports, document, ON_DEMAND_BACKUP_DIR);
 
 export function createScheduledBackupDestinations(
-  ports: BackupPorts,
+  ports: BackupDependencies,
   document: Document,
 ): readonly BackupDestination[] {
   const { backup } = document;
@@ -39,7 +39,11 @@ export function createScheduledBackupDestinations(
   return [createDirectoryBackupDestination(ports, document, backup.path), ...bucket, ...node];
 }
 
-const readDirectoryFacts = async ({ host, paths: { stateDir } }: BackupPorts, document: Document, folder: string) => ({
+const readDirectoryFacts = async (
+  { host, paths: { stateDir } }: BackupDependencies,
+  document: Document,
+  folder: string,
+) => ({
   folder,
   stateDir,
   declared: listMountPoints(document),
@@ -48,7 +52,7 @@ const readDirectoryFacts = async ({ host, paths: { stateDir } }: BackupPorts, do
 
 /** Lists the file names in a backup directory. A directory that does not exist yet counts as empty. */
 export async function listBackupDirectory(
-  ports: BackupPorts,
+  ports: BackupDependencies,
   document: Document,
   folder: string,
 ): Promise<Result<readonly string[], AppError>> {
@@ -59,7 +63,7 @@ export async function listBackupDirectory(
 
 /** `sender` is set if the directory holds backups on behalf of another node. */
 export function createDirectoryBackupDestination(
-  ports: BackupPorts,
+  ports: BackupDependencies,
   document: Document,
   folder: string,
   sender?: string,
@@ -96,7 +100,7 @@ export interface BackupFileTarget {
 
 /** Writes a backup file atomically. The stream is read only if there is enough free space. */
 export async function writeBackupToDirectory(
-  ports: BackupPorts,
+  ports: BackupDependencies,
   document: Document,
   { folder, name, reservedBytes }: BackupFileTarget,
   { sizeBytes, chunks }: SizedStream,
@@ -123,7 +127,11 @@ const isHalfWritten = (name: string): boolean =>
   parseTemporaryFilePid(name) !== undefined &&
   parseBackupFileName(name.slice(1, name.lastIndexOf(".tar.age") + 8)) !== undefined;
 
-function createBucketDestination({ host, openBucket }: BackupPorts, document: Document, s3: S3): BackupDestination {
+function createBucketDestination(
+  { host, openBucket }: BackupDependencies,
+  document: Document,
+  s3: S3,
+): BackupDestination {
   const prefix = s3.folder === undefined ? "" : `${s3.folder}/`;
   const open = async (): Promise<Result<S3Bucket, AppError>> => {
     const { secretAccessKeyFrom: source } = s3;

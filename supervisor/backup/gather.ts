@@ -19,7 +19,7 @@ import { MIGRATIONS } from "../../state/migrations/list.ts";
 import type { Baseline } from "../../state/model.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 import { readClusterStateForBackup } from "./cluster-facts.ts";
-import type { BackupPorts } from "./model.ts";
+import type { BackupDependencies } from "./model.ts";
 
 /** The backup metadata that is known before `k0s backup` runs. */
 export type BackupSourceInfo = Pick<BackupMetadata, "at" | "role" | "cluster"> & { readonly baseline: Baseline };
@@ -34,7 +34,7 @@ const MAX_FILE_BYTES = 16 * 1024 * 1024;
  * `staging`.
  */
 export async function collectBackupContent(
-  ports: BackupPorts,
+  ports: BackupDependencies,
   { baseline, ...metadata }: BackupSourceInfo,
   staging: string,
 ): Promise<CollectResult> {
@@ -94,7 +94,7 @@ async function hashWhileReading<T>(
 }
 
 async function snapshotDatabase(
-  { host, state }: BackupPorts,
+  { host, state }: BackupDependencies,
   path: string,
 ): Promise<Result<RereadablePayload, AppError>> {
   try {
@@ -114,7 +114,7 @@ async function snapshotDatabase(
  * must be powered off first.
  */
 async function readControllers(
-  { host }: BackupPorts,
+  { host }: BackupDependencies,
   { hostname, addresses }: Baseline,
   datastore: BackupMetadata["datastore"],
 ): Promise<Result<BackupMetadata["controllers"], AppError>> {

@@ -6,7 +6,7 @@ import type { Host, OpenS3Bucket } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
-export interface BackupPorts {
+export interface BackupDependencies {
   readonly host: Host;
   readonly state: NodeStateStore;
   readonly paths: Pick<Paths, "stateDir" | "keptEtc" | "apiDir">;

@@ -13,14 +13,18 @@ import {
 } from "../../state/runner.ts";
 import { removeStaleStagingFiles } from "./staging-cleanup.ts";
 import { type BackupPlan, executeBackupPlan, planBackup, listBackupSteps } from "./create.ts";
-import type { BackupPorts } from "./model.ts";
+import type { BackupDependencies } from "./model.ts";
 import { recordBackupFailure } from "./records.ts";
 
 /** How long a scheduled backup waits for other operations to finish and for k0s to start. */
 export const SCHEDULED_BACKUP_MAX_WAIT_MS = 60 * 60_000;
 const POLL_INTERVAL_MS = 15_000;
 
-export function startBackupOperation(ports: BackupPorts, plan: BackupPlan, requester: Requester): OperationStartResult {
+export function startBackupOperation(
+  ports: BackupDependencies,
+  plan: BackupPlan,
+  requester: Requester,
+): OperationStartResult {
   const started = beginOperation(ports, "backup", requester, listBackupSteps(plan));
   if (!started.ok) return operationBusyResult(started.error);
   const run = started.value;
@@ -41,7 +45,10 @@ const failedEvent = (error: AppError) =>
  * Runs the backup that the timer triggers. It waits for k0s, because a node that was powered off catches up on a missed
  * backup at boot, before k0s responds.
  */
-export async function runScheduledBackup(ports: BackupPorts, signal: AbortSignal): Promise<Result<void, AppError>> {
+export async function runScheduledBackup(
+  ports: BackupDependencies,
+  signal: AbortSignal,
+): Promise<Result<void, AppError>> {
   const { host, state } = ports;
   // Mark interrupted backups as failed here, because the daemon does so only when it starts and it may be disabled.
   for (const { id } of listInterruptedOperations(state).filter(({ kind }) => kind === "backup")) {
@@ -71,7 +78,7 @@ export async function runScheduledBackup(ports: BackupPorts, signal: AbortSignal
   }
 }
 
-function recordStartFailure({ host, state }: BackupPorts, error: AppError): Result<never, AppError> {
+function recordStartFailure({ host, state }: BackupDependencies, error: AppError): Result<never, AppError> {
   const atMs = host.clock.nowMs();
   recordBackupFailure(state, atMs, formatErrorOnOneLine(error));
   state.events.add({ atMs, ...failedEvent(error) });

@@ -6,7 +6,7 @@ import { removeK0sBackupStaging } from "../../k0s/backup.ts";
 import { K0S_STAGING_DIRECTORIES } from "../../k0s/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { listInterruptedOperations } from "../../state/runner.ts";
-import type { BackupPorts } from "./model.ts";
+import type { BackupDependencies } from "./model.ts";
 
 /**
  * Deletes the staging directories and returns any errors. Does nothing while a live process has an operation running,
@@ -15,7 +15,7 @@ import type { BackupPorts } from "./model.ts";
 export async function removeStaleStagingFiles({
   host,
   state,
-}: Pick<BackupPorts, "host" | "state">): Promise<readonly AppError[]> {
+}: Pick<BackupDependencies, "host" | "state">): Promise<readonly AppError[]> {
   const failures: AppError[] = [];
   for (const directory of K0S_STAGING_DIRECTORIES) {
     if (state.operations.running() !== undefined && listInterruptedOperations(state).length === 0) break;

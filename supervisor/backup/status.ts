@@ -3,7 +3,7 @@ import { usableAgeRecipients } from "../../config/age-key.ts";
 import type { Document } from "../../config/document.ts";
 import type { BackupStanding } from "../../api/backup.ts";
 import { BACKUP_TIMER_PATH } from "../../provision/parts/backup-timer.ts";
-import { type BackupPorts, NO_BACKUP_RECIPIENTS_PROBLEM } from "./model.ts";
+import { type BackupDependencies, NO_BACKUP_RECIPIENTS_PROBLEM } from "./model.ts";
 import { readScheduledBackupRecord } from "./records.ts";
 
 /** This grace period is longer than a scheduled backup can wait for other operations and then take to run. */
@@ -12,7 +12,7 @@ const OVERDUE_GRACE_MS = 2 * 60 * 60_000;
 const stripMilliseconds = (at: string): string => at.replace(/\.\d+Z$/, "Z");
 
 /** Returns a function that reads the backup status. That function rejects if the next due time cannot be determined. */
-export function createBackupStatusReader({ host, state, paths }: Pick<BackupPorts, "host" | "state" | "paths">) {
+export function createBackupStatusReader({ host, state, paths }: Pick<BackupDependencies, "host" | "state" | "paths">) {
   let cached: { readonly question: string; readonly due: string | undefined } | undefined;
   /**
    * Asks systemd, which runs the timer, when the next backup is due. The result is cached until the next backup.

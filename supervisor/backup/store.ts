@@ -7,7 +7,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { SizedStream } from "../../lib/core/byte-stream.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { openBackupDownload } from "./download.ts";
-import type { BackupPorts, BackupDestination } from "./model.ts";
+import type { BackupDependencies, BackupDestination } from "./model.ts";
 import { createDirectoryBackupDestination, listBackupDirectory, writeBackupToDirectory } from "./destinations.ts";
 
 export type DocumentWithBackupStore = Document & Required<Pick<Document, "backupStore">>;
@@ -21,7 +21,7 @@ const SENDER_DIR_PREFIX = "from-";
 const MAX_NAME_LENGTH = 128;
 
 export const createSenderBackupDestination = (
-  ports: BackupPorts,
+  ports: BackupDependencies,
   document: DocumentWithBackupStore,
   sender: string,
 ): BackupDestination =>
@@ -37,7 +37,7 @@ export const createSenderBackupDestination = (
  * dead node's backups are the ones most needed.
  */
 export async function listSenderBackupDestinations(
-  ports: BackupPorts,
+  ports: BackupDependencies,
   document: DocumentWithBackupStore,
 ): Promise<readonly BackupDestination[]> {
   const { path } = document.backupStore;
@@ -64,7 +64,7 @@ export const createBackupTransferTracker = (): ActiveBackupTransfers => new Map(
 
 /** The context of one request from a node that stores its backups here. */
 export interface BackupStoreRequestContext {
-  readonly ports: BackupPorts;
+  readonly ports: BackupDependencies;
   readonly document: DocumentWithBackupStore;
   readonly sender: string;
   readonly transfers: ActiveBackupTransfers;

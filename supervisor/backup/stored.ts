@@ -7,12 +7,16 @@ import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-er
 import type { SizedStream } from "../../lib/core/byte-stream.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { openBackupDownload } from "./download.ts";
-import type { BackupPorts, BackupDestination } from "./model.ts";
+import type { BackupDependencies, BackupDestination } from "./model.ts";
 import { createOnDemandBackupDestination, createScheduledBackupDestinations } from "./destinations.ts";
 import { hasBackupStore, createSenderBackupDestination, listSenderBackupDestinations } from "./store.ts";
 
 /** Returns the node's own destinations, nearest first, or only the given sender's directory. */
-function selectDestinations(ports: BackupPorts, document: Document, sender?: string): readonly BackupDestination[] {
+function selectDestinations(
+  ports: BackupDependencies,
+  document: Document,
+  sender?: string,
+): readonly BackupDestination[] {
   if (sender === undefined)
     return [createOnDemandBackupDestination(ports, document), ...createScheduledBackupDestinations(ports, document)];
   return hasBackupStore(document) && isDnsLabel(sender) ? [createSenderBackupDestination(ports, document, sender)] : [];
@@ -29,7 +33,7 @@ async function listDestination(destination: BackupDestination): Promise<BackupsA
   return { backups, problems: [] };
 }
 
-export async function listStoredBackups(ports: BackupPorts, document: Document): Promise<BackupsAnswer> {
+export async function listStoredBackups(ports: BackupDependencies, document: Document): Promise<BackupsAnswer> {
   const others = hasBackupStore(document) ? await listSenderBackupDestinations(ports, document) : [];
   const all = await Promise.all([...selectDestinations(ports, document), ...others].map(listDestination));
   return {
@@ -44,7 +48,7 @@ export async function listStoredBackups(ports: BackupPorts, document: Document):
  * `no-backup` if no destination has the file.
  */
 export async function openStoredBackup(
-  ports: BackupPorts,
+  ports: BackupDependencies,
   document: Document,
   name: string,
   sender?: string,

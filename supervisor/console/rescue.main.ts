@@ -16,7 +16,11 @@ import type { NodeStateStore } from "../../state/open.ts";
 import { tryReadBootFacts } from "../node/machine.ts";
 import { unpinOperatorCa } from "../node/re-key.ts";
 import { readRenewalMedium } from "../first-boot/install.ts";
-import { listRenewalCandidates, renewInstallation, type RenewalPorts } from "../first-boot/renew-system.ts";
+import {
+  listRenewalCandidates,
+  renewInstallation,
+  type SystemRenewalDependencies,
+} from "../first-boot/renew-system.ts";
 import type { RescueService } from "../operations/rescue.ts";
 import { createRescueService } from "../operations/rescue.ts";
 import { createEncryptedVolumeService } from "../node/volumes.ts";
@@ -44,7 +48,8 @@ async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
   const stopped = waitForAbort(io.signal).then(() => fail("stopped", "the rescue menu is shutting down"));
   // Shutdown does not wait for the disk probe. The probe is read-only, and while the node is starting it can take
   // longer than systemd's stop timeout.
-  const readDisks: RenewalPorts["readInventory"] = () => Promise.race([readDiskInventory(host, boot), stopped]);
+  const readDisks: SystemRenewalDependencies["readInventory"] = () =>
+    Promise.race([readDiskInventory(host, boot), stopped]);
   const rescue = createRescueService({
     host,
     paths,
@@ -89,7 +94,10 @@ const toDialogueResponse = (result: Result<unknown, AppError>): DialogueResponse
   result.ok ? { ok: true, json: result.value } : { ok: false, lines: formatError(result.error).split("\n") };
 
 async function executeRenewRequest(
-  live: Pick<RenewalPorts, "host" | "readInventory" | "report"> & { readonly paths: Paths; readonly boot: BootFacts },
+  live: Pick<SystemRenewalDependencies, "host" | "readInventory" | "report"> & {
+    readonly paths: Paths;
+    readonly boot: BootFacts;
+  },
   request: RenewDialogueRequest,
 ): Promise<Result<unknown, AppError>> {
   const cmdline = await live.host.files.readText("/proc/cmdline");

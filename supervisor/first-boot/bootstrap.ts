@@ -1,18 +1,18 @@
 /** Runs first boot, which turns a document into a running node or, on a live system, into an installed disk. */
-import { createJoinHandoverPorts } from "../../apply/handover/joining.ts";
+import { createJoinHandoverDependencies } from "../../apply/handover/joining.ts";
 import type { Document, LuksSpec } from "../../config/document.ts";
 import type { SecretField } from "../../config/secrets.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { BootstrapPlan, SecretReference } from "../../provision/first-boot/plan.ts";
-import type { RecordBaselineStep } from "../../provision/first-boot/model.ts";
+import type { RecordAppliedConfigStep } from "../../provision/first-boot/model.ts";
 import type { NodeStepDependencies } from "../../provision/first-boot/steps.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import type { ValidatedBootstrapDocument } from "./load-document.ts";
 import { checkResolvedSecret, listSecretFields } from "../../config/secrets.ts";
 import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
-import { buildBaseline } from "../../apply/new-baseline.ts";
+import { buildConfigBaseline } from "../../apply/new-baseline.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -42,7 +42,7 @@ import { isJoinTokenFromSource, JOIN_TOKEN_FROM_FIELD, recordJoinTokenSource } f
 import {
   RESET_HOLD_MESSAGE,
   isAwaitingDocumentAfterReset,
-  createBootstrapNetworkPorts,
+  bootstrapNetworkDependencies,
   findAndValidateDocument,
   waitUntilProvisioningAllowed,
   planFindingsToError,
@@ -94,7 +94,7 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
   }
   await completeInterruptedInstall(services);
   const linkCheck = (await isAwaitingDocumentAfterReset(services))
-    ? await verifyLinksKeptByReset(createBootstrapNetworkPorts(services))
+    ? await verifyLinksKeptByReset(bootstrapNetworkDependencies(services))
     : undefined;
   if (linkCheck?.ok === false) reporter.warn(linkCheck.error.message);
   // Check the hold again, because verifying the network takes minutes if a link is down and a document may have arrived
@@ -103,7 +103,7 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
     reporter.emit({ state: "idle", message: RESET_HOLD_MESSAGE });
     return { ok: true };
   }
-  const dropped = await removeUnverifiedLinks(createBootstrapNetworkPorts(services));
+  const dropped = await removeUnverifiedLinks(bootstrapNetworkDependencies(services));
   if (!dropped.ok) return bootstrapFailure(dropped.error);
   const first = await findAndValidateDocument(services);
   if (!first.ok) return bootstrapFailure(first.error);
@@ -313,7 +313,7 @@ function createNodePorts(
         recordJoinTokenSource(state.meta, host.random, source, secret);
     },
     secrets,
-    handover: createJoinHandoverPorts(host, state),
+    handover: createJoinHandoverDependencies(host, state),
     baseline: {
       isRecorded: (step) => isRecorded(services, step),
       record: (step, rendered) => {
@@ -328,7 +328,7 @@ function createNodePorts(
         // From now on the node reports if it disappears from the cluster. A node that has not registered yet does not
         // count as missing.
         state.meta.set("node-seen", "no");
-        state.baseline.set(buildBaseline({ hostname, machineId, addresses, ...baselineFields }));
+        state.baseline.set(buildConfigBaseline({ hostname, machineId, addresses, ...baselineFields }));
         return ok(undefined);
       },
     },
@@ -352,7 +352,7 @@ function withFallback(
   return { ...secret, fallbackFile: K0S_JOIN_TOKEN, isFromSource };
 }
 
-function isRecorded({ state }: BootstrapServices, step: RecordBaselineStep): boolean {
+function isRecorded({ state }: BootstrapServices, step: RecordAppliedConfigStep): boolean {
   const found = state.baseline.get();
   return (
     found?.document.sha256 === step.documentSha256 &&

@@ -7,11 +7,11 @@ import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
 import type { SecretSource } from "../../config/document.ts";
 import type { Random } from "../../lib/core/ports.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import type { MetaRepository } from "../../state/meta.ts";
+import type { KeyValueRepository } from "../../state/meta.ts";
 
 export const JOIN_TOKEN_FROM_FIELD = "join.tokenFrom";
 
-type MetaStore = Pick<MetaRepository, "get" | "set">;
+type MetaStore = Pick<KeyValueRepository, "get" | "set">;
 
 /**
  * Call this before writing the token file. Until the file is written, any older token in it matches no known source.

@@ -114,7 +114,7 @@ export async function waitUntilProvisioningAllowed(
     const networkApplied =
       networkAppliedFor === current
         ? ok(undefined)
-        : await applyFirstBootNetwork(createBootstrapNetworkPorts(services), current.document);
+        : await applyFirstBootNetwork(bootstrapNetworkDependencies(services), current.document);
     if (!networkApplied.ok) return networkApplied;
     networkAppliedFor = current;
     const claimed = await claimByDocument(services, current.document);
@@ -162,7 +162,7 @@ async function findTimeSyncBlocker(
   return "waiting for an NTP server to respond (time.wait is set)";
 }
 
-export const createBootstrapNetworkPorts = ({
+export const bootstrapNetworkDependencies = ({
   host,
   paths,
   state,

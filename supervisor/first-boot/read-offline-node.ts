@@ -18,7 +18,7 @@ import type { Baseline } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { SlotReleasesRecord } from "../upgrade/records.ts";
 
-export interface OfflineNodeReadPorts {
+export interface OfflineNodeReadDependencies {
   readonly host: Host;
   /** The live system's paths. */
   readonly paths: Pick<Paths, "tmpDir">;
@@ -26,7 +26,7 @@ export interface OfflineNodeReadPorts {
 }
 
 export async function readOfflineNodeState(
-  ports: OfflineNodeReadPorts,
+  ports: OfflineNodeReadDependencies,
   device: string,
 ): Promise<Result<InstalledNodeRecord, AppError>> {
   const { host, paths } = ports;
@@ -68,7 +68,7 @@ async function extractStateFiles(host: Host, device: string, directory: string):
 }
 
 async function readCopy(
-  { host, openState }: OfflineNodeReadPorts,
+  { host, openState }: OfflineNodeReadDependencies,
   directory: string,
 ): Promise<Result<InstalledNodeRecord, AppError>> {
   const copy = nodePaths(directory);

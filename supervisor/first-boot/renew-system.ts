@@ -29,9 +29,9 @@ import {
   type OperationHandle,
   takeOverOperation,
 } from "../../state/runner.ts";
-import { type OfflineNodeReadPorts, readOfflineNodeState } from "./read-offline-node.ts";
+import { type OfflineNodeReadDependencies, readOfflineNodeState } from "./read-offline-node.ts";
 
-export interface RenewalPorts extends OfflineNodeReadPorts {
+export interface SystemRenewalDependencies extends OfflineNodeReadDependencies {
   /**
    * The live system's state. The renewal is recorded as an operation there and leaves no trace in the installed node's
    * state.
@@ -57,7 +57,9 @@ export interface RenewalResult {
 }
 
 /** Lists the installations on this machine with their renewal plans, without writing to their disks. */
-export const listRenewalCandidates = (ports: RenewalPorts): Promise<Result<readonly RenewalCandidate[], AppError>> =>
+export const listRenewalCandidates = (
+  ports: SystemRenewalDependencies,
+): Promise<Result<readonly RenewalCandidate[], AppError>> =>
   runExclusively(ports, async () => {
     const inventory = await ports.readInventory();
     if (!inventory.ok) return inventory;
@@ -75,7 +77,7 @@ export const listRenewalCandidates = (ports: RenewalPorts): Promise<Result<reado
  * still match that summary, which the user confirmed.
  */
 export const renewInstallation = (
-  ports: RenewalPorts,
+  ports: SystemRenewalDependencies,
   name: string,
   confirmedSummary?: readonly string[],
 ): Promise<Result<RenewalResult, AppError>> =>
@@ -86,7 +88,7 @@ export const renewInstallation = (
  * mounted by another menu would look lost.
  */
 async function runExclusively<T>(
-  { host, state, medium, requester }: RenewalPorts,
+  { host, state, medium, requester }: SystemRenewalDependencies,
   work: (run: OperationHandle) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
   const interrupted = listInterruptedOperations(state).find(({ kind }) => kind === "renew");
@@ -104,7 +106,7 @@ async function runExclusively<T>(
 }
 
 async function executeRenewal(
-  ports: RenewalPorts,
+  ports: SystemRenewalDependencies,
   run: OperationHandle,
   name: string,
   confirmedSummary?: readonly string[],
@@ -137,7 +139,7 @@ async function executeRenewal(
 }
 
 async function prepareRenewal(
-  ports: RenewalPorts,
+  ports: SystemRenewalDependencies,
   name: string,
   confirmedSummary?: readonly string[],
 ): Promise<Result<RenewalPlan, AppError>> {
@@ -159,7 +161,7 @@ async function prepareRenewal(
 }
 
 async function planForInstallation(
-  ports: RenewalPorts,
+  ports: SystemRenewalDependencies,
   installation: InstalledSystemDisks,
   inventory: DiskInventory,
 ): Promise<Result<RenewalPlan, AppError>> {

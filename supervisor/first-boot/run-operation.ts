@@ -8,7 +8,7 @@ import {
   beginOperation,
   listInterruptedOperations,
   type OperationHandle,
-  type OperationRunnerPorts,
+  type OperationRunnerDependencies,
   getOperationHandle,
   takeOverOperation,
 } from "../../state/runner.ts";
@@ -64,7 +64,7 @@ export async function startOrResumeBootstrapOperation(
  * operation was closed. The bootstrap unit no longer starts in that case, so the API daemon calls this at startup, as
  * does a manual `corium bootstrap`.
  */
-export function closeFinishedBootstrapOperation(ports: OperationRunnerPorts): void {
+export function closeFinishedBootstrapOperation(ports: OperationRunnerDependencies): void {
   const interrupted = listInterruptedOperations(ports.state).find(({ kind }) => kind === "bootstrap");
   if (interrupted === undefined) return;
   const run = getOperationHandle(ports, interrupted.id);

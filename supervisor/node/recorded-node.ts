@@ -3,7 +3,7 @@
  * reads.
  */
 import type { ObservedFile, ObservedUnit } from "../../apply/drift.ts";
-import type { ExpectedNode } from "../../apply/expected.ts";
+import type { ExpectedNodeConfig } from "../../apply/expected.ts";
 import { formatHandEditDiff, restoreSecretPlaceholders } from "../../apply/hand-edit.ts";
 import type { Document } from "../../config/document.ts";
 import { parseK0sUnitCommand } from "../../k0s/parse.ts";
@@ -27,7 +27,7 @@ export interface RecordedNodeConfig {
   readonly fingerprintKey: string;
   /** Absent if this release cannot parse the recorded document. In that case only file digests are compared. */
   readonly document?: Document;
-  readonly expected?: ExpectedNode;
+  readonly expected?: ExpectedNodeConfig;
   /** The reason the recorded document could not be parsed, if `document` is absent. */
   readonly refused?: Finding;
 }
@@ -139,7 +139,7 @@ export async function readManagedUnits(
 async function readUnit(
   host: Host,
   name: string,
-  expected: ExpectedNode | undefined,
+  expected: ExpectedNodeConfig | undefined,
   isFromOtherRelease: boolean,
 ): Promise<ObservedUnit | undefined> {
   const status = await host.systemd.status(name);

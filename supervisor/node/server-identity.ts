@@ -13,7 +13,7 @@ import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
 import { keyMatchesCertificate } from "../../lib/pki/verify.ts";
 
-export interface ServerIdentity extends KeyPair {
+export interface ServerTlsIdentity extends KeyPair {
   readonly fingerprint: string;
 }
 
@@ -25,7 +25,7 @@ export async function loadOrCreateServerIdentity(
   host: Host,
   paths: Pick<Paths, "apiDir">,
   hostname: string,
-): Promise<Result<ServerIdentity, AppError>> {
+): Promise<Result<ServerTlsIdentity, AppError>> {
   const path = identityPath(paths);
   const existing = await readServerIdentity(host, paths);
   if (existing.ok || existing.error.code !== "ENOENT") return existing;
@@ -40,14 +40,14 @@ export async function loadOrCreateServerIdentity(
 export async function readServerIdentity(
   host: Host,
   paths: Pick<Paths, "apiDir">,
-): Promise<Result<ServerIdentity, AppError>> {
+): Promise<Result<ServerTlsIdentity, AppError>> {
   const text = await host.files.readText(identityPath(paths), { maxBytes: 65_536 });
   return text.ok ? parseIdentity(text.value, identityPath(paths)) : text;
 }
 
 const identityPath = ({ apiDir }: Pick<Paths, "apiDir">): string => `${apiDir}/server.pem`;
 
-function parseIdentity(text: string, path: string): Result<ServerIdentity, AppError> {
+function parseIdentity(text: string, path: string): Result<ServerTlsIdentity, AppError> {
   const certificate = /-----BEGIN CERTIFICATE-----[\s\S]*?-----END CERTIFICATE-----\n?/.exec(text)?.[0];
   const privateKey = /-----BEGIN PRIVATE KEY-----[\s\S]*?-----END PRIVATE KEY-----\n?/.exec(text)?.[0];
   const fingerprint = certificate === undefined ? undefined : fingerprintOfPem(certificate);

@@ -4,7 +4,7 @@
 import type { FieldChange } from "../../api/wire.ts";
 import { diffDocuments, type DocumentDiff } from "../../apply/classify.ts";
 import { canonicalJson } from "../../apply/canonical.ts";
-import { parseProposal } from "../../apply/service/proposal.ts";
+import { parseProposedDocument } from "../../apply/service/proposal.ts";
 import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
 import type { Command } from "../../lib/core/command.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
@@ -42,7 +42,7 @@ export const diffCommand: Command = async (argv, io) => {
   const after = await loadAndCheckDocument(proposalFile, io, (text, { file, nowMs }) => {
     const check = (content: typeof text, atMs: number) => checkDocumentOffline(content, { file, nowMs: atMs });
     if (before.document === undefined) return check(text, nowMs);
-    return { omitted: 0, ...parseProposal(check, text, { running: before.document, nowMs }) };
+    return { omitted: 0, ...parseProposedDocument(check, text, { running: before.document, nowMs }) };
   });
   for (const finding of [...before.findings, ...after.findings]) io.err(`${formatFinding(finding)}\n`);
   const [baseline, proposal] = [before.document, after.document];

@@ -9,7 +9,7 @@ import type { Command } from "../../lib/core/command.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { loadAndCheckDocument } from "./offline.main.ts";
 import { type OfflineCommandSpec, parseOfflineArguments, formatAsJsonOrYaml } from "./offline-arguments.ts";
-import { renderNode, type RenderedNode } from "../../provision/parts/render.ts";
+import { renderNodeConfig, type RenderedNode } from "../../provision/parts/render.ts";
 
 /** This placeholder is easy to tell apart from a real machine ID. */
 const PLACEHOLDER_MACHINE_ID = "00000000000000000000000000000000";
@@ -52,7 +52,7 @@ export const renderCommand: Command = async (argv, io) => {
   const { findings, document } = await loadAndCheckDocument(file, io);
   for (const finding of findings) io.err(`${formatFinding(finding)}\n`);
   if (document === undefined) return 1;
-  const rendered = renderNode({ document, hostname, machineId, addresses: addressesToRecord(document, address) });
+  const rendered = renderNodeConfig({ document, hostname, machineId, addresses: addressesToRecord(document, address) });
   // Problems in the document itself were already printed with their position. The remaining ones come from missing
   // facts about the node.
   const isAlreadyReported = (path: string): boolean => findings.some((finding) => finding.path === path);

@@ -5,7 +5,7 @@
 import type { RemoveAddonAnswer } from "../../api/cluster.ts";
 import { readChartStates } from "../../k0s/charts/query.ts";
 import type { HelmRelease } from "../../k0s/charts/parse.ts";
-import { deleteChart, readReleaseVolumes, waitForAddonUninstalled } from "../../k0s/charts/uninstall.ts";
+import { deleteChart, readHelmReleaseVolumes, waitForAddonUninstalled } from "../../k0s/charts/uninstall.ts";
 import { describeVolumeAfterUninstall } from "../../k0s/charts/volumes.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -17,7 +17,7 @@ import {
   beginOperation,
   operationBusyResult,
   type OperationHandle,
-  type OperationRunnerPorts,
+  type OperationRunnerDependencies,
 } from "../../state/runner.ts";
 
 const STEPS = {
@@ -43,7 +43,7 @@ export async function planAddonRemoval(host: Host, name: string): Promise<Result
     const hint = `installed add-ons: ${[...charts.value.keys()].join(", ") || "none"}`;
     return fail("no-addon", `add-on ${JSON.stringify(name)} not found in the cluster`, { hint });
   }
-  const found = await readReleaseVolumes(host, release);
+  const found = await readHelmReleaseVolumes(host, release);
   if (!found.ok) return found;
   const volumes = found.value.map(describeVolumeAfterUninstall).toSorted();
   const answer: RemoveAddonAnswer = {
@@ -61,7 +61,7 @@ export async function planAddonRemoval(host: Host, name: string): Promise<Result
 }
 
 export function startAddonRemoval(
-  ports: OperationRunnerPorts & { readonly host: Host; readonly version: string },
+  ports: OperationRunnerDependencies & { readonly host: Host; readonly version: string },
   planned: AddonRemovalPlan,
   requester: Requester,
 ): OperationStartResult {

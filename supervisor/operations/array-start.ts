@@ -25,7 +25,7 @@ import { formatOperationBusyMessage } from "../../state/model.ts";
 import { escapeSystemdPath } from "../../lib/core/unit-escape.ts";
 import type { StoppedArray } from "../node/array-stopped.ts";
 import { examineStoppedArray, isRaidAssemblyRunning, isArrayStopped } from "../node/array-stopped.ts";
-import type { DiskReplacePorts } from "./disk-replace.ts";
+import type { DiskReplaceDependencies } from "./disk-replace.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 
 export interface ArrayStartService {
@@ -34,7 +34,7 @@ export interface ArrayStartService {
   start(name: string, confirmation: string): Promise<Result<ArrayStartAnswer, AppError>>;
 }
 
-type ArrayStartPorts = Pick<DiskReplacePorts, "host" | "state" | "identities" | "inventory">;
+type ArrayStartPorts = Pick<DiskReplaceDependencies, "host" | "state" | "identities" | "inventory">;
 
 /**
  * Only these operations block an array start, because they start and stop arrays themselves. Other operations may be

@@ -7,7 +7,7 @@ import type { NodeStateStore } from "../../state/open.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import type { DiskReplacePorts } from "./disk-replace.ts";
+import type { DiskReplaceDependencies } from "./disk-replace.ts";
 import { startDiskReplacement, inspectAndPlanDiskReplacement, resumeDiskReplacement } from "./disk-replace.ts";
 
 // The timeout is long because one test simulates a power loss at each of several hundred calls.
@@ -114,7 +114,7 @@ interface Fixture {
   readonly host: FakeHost;
   readonly kernel: FakeMdKernel;
   readonly state: NodeStateStore;
-  readonly replacing: DiskReplacePorts;
+  readonly replacing: DiskReplaceDependencies;
 }
 
 function setUp(): Fixture {
@@ -158,7 +158,7 @@ function setUp(): Fixture {
   state.owned.put(record);
   // This encrypted volume is on top of the array.
   state.owned.put({ ...record, kind: "luks", name: "secret", uuid: "v" });
-  const replacing: DiskReplacePorts = {
+  const replacing: DiskReplaceDependencies = {
     host,
     state,
     version: "1",
@@ -209,7 +209,7 @@ async function begin({ replacing }: Fixture): Promise<{ readonly ended: Promise<
 }
 
 /** Returns the ports as a restarted daemon sees them, with the running operation abandoned. */
-const portsAfterRestart = ({ replacing, state }: Fixture): DiskReplacePorts => ({
+const portsAfterRestart = ({ replacing, state }: Fixture): DiskReplaceDependencies => ({
   ...replacing,
   state: {
     ...state,

@@ -39,7 +39,7 @@ import { isArrayStopped, addManualStartInfo } from "../node/array-stopped.ts";
 import { hasRaidAssemblyFinished, toExpectedArray } from "../node/array-stopped.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
 
-export interface DiskReplacePorts {
+export interface DiskReplaceDependencies {
   readonly host: Host;
   readonly state: NodeStateStore;
   readonly version: string;
@@ -57,7 +57,7 @@ const START_POLL_MS = 5_000;
 
 /** Returns the replacement plan, or the reasons it is refused. This changes nothing. */
 export async function inspectAndPlanDiskReplacement(
-  ports: DiskReplacePorts,
+  ports: DiskReplaceDependencies,
   request: DiskReplacementRequest,
   resumed?: DiskReplacement,
 ): Promise<Result<DiskReplacementPlan, AppError>> {
@@ -94,7 +94,7 @@ export async function inspectAndPlanDiskReplacement(
 
 /** Starts executing the plan in the background. The returned operation reports the progress. */
 export function startDiskReplacement(
-  ports: DiskReplacePorts,
+  ports: DiskReplaceDependencies,
   request: DiskReplacementRequest,
   plan: DiskReplacementPlan,
   requester: Requester,
@@ -110,7 +110,7 @@ export function startDiskReplacement(
 }
 
 /** Runs at daemon startup and resumes a disk replacement that a power loss interrupted. */
-export async function resumeDiskReplacement(ports: DiskReplacePorts, signal?: AbortSignal): Promise<void> {
+export async function resumeDiskReplacement(ports: DiskReplaceDependencies, signal?: AbortSignal): Promise<void> {
   const { host, state } = ports;
   const replacement = state.replacements.open();
   const interrupted = listInterruptedOperations(state).find(({ kind }) => kind === "disk-replace");
@@ -142,7 +142,7 @@ export async function resumeDiskReplacement(ports: DiskReplacePorts, signal?: Ab
 }
 
 /** Returns true if the array is stopped and either the boot process or an operator has yet to start it. */
-async function isArrayAwaitingStart(ports: DiskReplacePorts, name: string): Promise<boolean> {
+async function isArrayAwaitingStart(ports: DiskReplaceDependencies, name: string): Promise<boolean> {
   const { host, state } = ports;
   const array = state.owned.list().find((each) => each.kind === "raid" && each.name === name);
   if (array === undefined) return false;
@@ -164,7 +164,7 @@ function toReplaceRequest({ array, old, new: next, newLinks, isWipeAllowed }: Di
 }
 
 async function executeReplacement(
-  ports: DiskReplacePorts,
+  ports: DiskReplaceDependencies,
   run: OperationHandle,
   replacement: DiskReplacement,
   plan: DiskReplacementPlan,
@@ -188,7 +188,7 @@ async function executeReplacement(
 }
 
 function recordOutcome(
-  { host, state }: DiskReplacePorts,
+  { host, state }: DiskReplaceDependencies,
   run: OperationHandle,
   replacement: DiskReplacement,
   result: Result<unknown, AppError>,

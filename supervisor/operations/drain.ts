@@ -11,10 +11,10 @@ import {
   beginOperation,
   operationBusyResult,
   type OperationHandle,
-  type OperationRunnerPorts,
+  type OperationRunnerDependencies,
 } from "../../state/runner.ts";
 
-type DrainPorts = OperationRunnerPorts & { readonly host: Host; readonly version: string };
+type DrainPorts = OperationRunnerDependencies & { readonly host: Host; readonly version: string };
 
 const STEPS = {
   cordon: { id: "drain:cordon", title: "cordon the node" },

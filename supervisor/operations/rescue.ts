@@ -69,7 +69,7 @@ export interface RescueService {
   leave(action: "start" | "reboot" | "poweroff"): Promise<Result<void, AppError>>;
 }
 
-export interface RescuePorts {
+export interface RescueDependencies {
   readonly host: Host;
   readonly paths: Paths;
   readonly boot: BootFacts;
@@ -87,7 +87,7 @@ export interface RescuePorts {
 const CHECK_TIMEOUT_MS = 3_600_000;
 const ADDRESS_TRIES = 20;
 
-export function createRescueService(input: RescuePorts): RescueService {
+export function createRescueService(input: RescueDependencies): RescueService {
   const { host, paths, boot } = input;
   const mountDirectory = `${paths.runDir}/rescue`;
   const isLive = boot.mode === "live";

@@ -14,7 +14,7 @@ import type { NodeStateStore } from "../../state/open.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { readMachineInfo } from "../node/machine.ts";
 
-export interface ResetInspectionPorts {
+export interface ResetInspectionDependencies {
   readonly host: Host;
   /** Absent if the state database cannot be read. */
   readonly state?: NodeStateStore;
@@ -32,7 +32,7 @@ export async function readClusterMembershipForReset({
   host,
   state,
   isClone,
-}: ResetInspectionPorts): Promise<Result<ClusterMembership, AppError>> {
+}: ResetInspectionDependencies): Promise<Result<ClusterMembership, AppError>> {
   if (isClone === true) return ok({ kind: "clone" });
   const document = state === undefined ? undefined : createCurrentDocumentReader(state)()?.document;
   const peerAddress = state?.baseline.get()?.addresses.peerAddress;
@@ -49,7 +49,7 @@ export async function readClusterMembershipForReset({
 }
 
 export async function inspectAndPlanReset(
-  ports: ResetInspectionPorts,
+  ports: ResetInspectionDependencies,
   standing: ClusterMembership,
   isWipingDisks: boolean,
 ): Promise<Result<PlannedReset, AppError>> {

@@ -12,7 +12,7 @@ import { beginOperation, listInterruptedOperations, getOperationHandle } from ".
 import { movedOrClonedDiskError, DISK_NOT_MOVED_ERROR } from "../node/machine-change-hold.ts";
 import { readDiskMoveMarker } from "../node/machine-change.ts";
 import { isResetErasing, removeResetFiles, RESET_UNIT, writeResetIntent } from "../node/reset-files.ts";
-import type { PlannedReset, ResetInspectionPorts } from "./reset-plan.ts";
+import type { PlannedReset, ResetInspectionDependencies } from "./reset-plan.ts";
 import { readClusterMembershipForReset, inspectAndPlanReset } from "./reset-plan.ts";
 
 export interface ResetRequest {
@@ -39,7 +39,7 @@ export interface ResetService {
   ): Promise<Result<{ readonly operation: string }, AppError & { readonly operation?: string }>>;
 }
 
-export interface ResetServiceInput extends ResetInspectionPorts {
+export interface ResetServiceInput extends ResetInspectionDependencies {
   readonly state: NodeStateStore;
   readonly paths: Paths;
   readonly version: string;

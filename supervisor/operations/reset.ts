@@ -28,10 +28,10 @@ import {
   removeResetFiles,
   writeResetIntent,
 } from "../node/reset-files.ts";
-import type { ResetInspectionPorts } from "./reset-plan.ts";
+import type { ResetInspectionDependencies } from "./reset-plan.ts";
 import { readClusterMembershipForReset, inspectAndPlanReset } from "./reset-plan.ts";
 
-export interface ResetExecutionPorts extends Pick<ResetInspectionPorts, "host" | "readInventory"> {
+export interface ResetExecutionDependencies extends Pick<ResetInspectionDependencies, "host" | "readInventory"> {
   readonly paths: Paths;
   readonly version: string;
   readonly openErasable: () => ErasableState;
@@ -52,7 +52,7 @@ const SHORT_ETCD_TIMEOUT_MS = 30_000;
 const POLL_MS = 10_000;
 
 /** Executes the requested reset and returns the process exit code, which is 0 if no reset was requested. */
-export async function executeReset(ports: ResetExecutionPorts): Promise<number> {
+export async function executeReset(ports: ResetExecutionDependencies): Promise<number> {
   const { host, paths, emit } = ports;
   const read = await readResetIntent(host, paths);
   if (!read.ok) {
@@ -73,12 +73,12 @@ export async function executeReset(ports: ResetExecutionPorts): Promise<number> 
 }
 
 class Reset {
-  readonly #with: ResetExecutionPorts;
+  readonly #with: ResetExecutionDependencies;
   readonly #records: ErasableState;
   #intent: ResetIntent;
   readonly #begun: OperationHandle | undefined;
 
-  constructor(ports: ResetExecutionPorts, records: ErasableState, intent: ResetIntent) {
+  constructor(ports: ResetExecutionDependencies, records: ErasableState, intent: ResetIntent) {
     this.#with = ports;
     this.#records = records;
     this.#intent = intent;
@@ -160,7 +160,7 @@ class Reset {
     return this.#execute(read.value.plan.erase, createResetEraseExecutors(paths, this.#ports()));
   }
 
-  #reading(): ResetInspectionPorts {
+  #reading(): ResetInspectionDependencies {
     const { host, readInventory } = this.#with;
     const { state } = this.#records;
     return { host, readInventory, isClone: this.#intent.isClone === true, ...(state === undefined ? {} : { state }) };

@@ -8,7 +8,7 @@ import { nodePaths } from "../../lib/core/paths.ts";
 import { openState, type NodeStateStore } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { type StartupRecoveryPorts, recoverInterruptedChanges } from "./startup-recovery.ts";
+import { type StartupRecoveryDependencies, recoverInterruptedChanges } from "./startup-recovery.ts";
 import { k0sHoldFilePath } from "../node/k0s-hold.ts";
 
 const DOCUMENT = `role: single
@@ -58,7 +58,7 @@ test("holds k0s and waits for the data disk before rolling back an apply that a 
     if (mount === undefined || k0s === undefined) throw new Error("no such units");
     Object.assign(mount, { activeState: "inactive" });
     const logged: string[] = [];
-    const ports: StartupRecoveryPorts = {
+    const ports: StartupRecoveryDependencies = {
       host,
       paths: nodePaths(),
       state,

@@ -24,7 +24,7 @@ import { finishInterruptedOperations, listInterruptedOperations, getOperationHan
 const RETRY_INTERVAL_MS = 2_000;
 const K0S_UNITS = ["k0scontroller.service", "k0sworker.service"] as const;
 
-export interface StartupRecoveryPorts extends ApplyDependencies {
+export interface StartupRecoveryDependencies extends ApplyDependencies {
   readonly paths: ApplyDependencies["paths"] & Pick<Paths, "runDir" | "config" | "resetIntent" | "resetErasing">;
   /** Absent when not running on a node. */
   readonly boot?: BootFacts | undefined;
@@ -37,7 +37,7 @@ export interface StartupRecoveryPorts extends ApplyDependencies {
  * or when the signal is aborted.
  */
 export async function recoverInterruptedChanges(
-  ports: StartupRecoveryPorts,
+  ports: StartupRecoveryDependencies,
   signal: AbortSignal,
 ): Promise<{ readonly waiting?: Promise<void> }> {
   // Hold k0s first. If this process died during the rollback, systemd would otherwise start k0s alongside the restarted
@@ -54,30 +54,31 @@ export async function postponeInterruptedChangeRecovery({
   host,
   paths,
   state,
-}: Pick<StartupRecoveryPorts, "host" | "paths" | "state">): Promise<void> {
+}: Pick<StartupRecoveryDependencies, "host" | "paths" | "state">): Promise<void> {
   if (listInterruptedOperations(state).some(({ mayWait }) => mayWait)) return;
   finishInterruptedOperations(state, host.clock.nowMs(), { isResetting: await isResetInProgress(host, paths) });
 }
 
-async function retryUntilRecovered(ports: StartupRecoveryPorts, signal: AbortSignal): Promise<void> {
+async function retryUntilRecovered(ports: StartupRecoveryDependencies, signal: AbortSignal): Promise<void> {
   do await ports.host.clock.sleep(RETRY_INTERVAL_MS);
   while (!signal.aborted && (await attemptRecovery(ports)) === "waits");
 }
 
-const findAbandonedTrial = ({ state, boot }: StartupRecoveryPorts) => boot && findInterruptedTrial({ state, boot });
+const findAbandonedTrial = ({ state, boot }: StartupRecoveryDependencies) =>
+  boot && findInterruptedTrial({ state, boot });
 
-function needsTrialRollback(ports: StartupRecoveryPorts): boolean {
+function needsTrialRollback(ports: StartupRecoveryDependencies): boolean {
   const trial = findAbandonedTrial(ports);
   return trial !== undefined && needsFilesRolledBack(trial);
 }
 
-async function holdK0s({ host, paths, emit }: StartupRecoveryPorts, reason: string): Promise<void> {
+async function holdK0s({ host, paths, emit }: StartupRecoveryDependencies, reason: string): Promise<void> {
   const held = await host.files.write(k0sHoldFilePath(paths.runDir), `${reason}\n`, { mode: 0o644 });
   if (!held.ok) emit(formatError(held.error));
 }
 
 /** Removes the k0s hold and starts k0s, even if an earlier daemon process set the hold. */
-async function releaseK0s({ host, paths, emit }: StartupRecoveryPorts): Promise<Result<void, AppError>> {
+async function releaseK0s({ host, paths, emit }: StartupRecoveryDependencies): Promise<Result<void, AppError>> {
   const held = await host.files.stat(k0sHoldFilePath(paths.runDir));
   if (!held.ok) return held;
   if (held.value === null) return ok(undefined);
@@ -90,7 +91,7 @@ async function releaseK0s({ host, paths, emit }: StartupRecoveryPorts): Promise<
   return released;
 }
 
-async function recover(ports: StartupRecoveryPorts): Promise<Result<void, AppError>> {
+async function recover(ports: StartupRecoveryDependencies): Promise<Result<void, AppError>> {
   const applies = await recoverInterruptedApplies(ports);
   if (ports.boot !== undefined) {
     await finishInterruptedKeptTrial({ ...ports, boot: ports.boot });
@@ -109,7 +110,7 @@ async function recover(ports: StartupRecoveryPorts): Promise<Result<void, AppErr
 /**
  * Makes one recovery attempt. Operations stay open while it waits, so nothing else can start on a half-changed node.
  */
-async function attemptRecovery(ports: StartupRecoveryPorts): Promise<"over" | "waits"> {
+async function attemptRecovery(ports: StartupRecoveryDependencies): Promise<"over" | "waits"> {
   const { host, state, boot, emit } = ports;
   const recovered = state.baseline.get() === undefined ? ok(undefined) : await recover(ports);
   if (!recovered.ok) {
@@ -139,7 +140,7 @@ async function attemptRecovery(ports: StartupRecoveryPorts): Promise<"over" | "w
   return "over";
 }
 
-function reportWaiting({ host, state, emit }: StartupRecoveryPorts, message: string): void {
+function reportWaiting({ host, state, emit }: StartupRecoveryDependencies, message: string): void {
   const atMs = host.clock.nowMs();
   for (const { id, mayWait, message: before } of listInterruptedOperations(state)) {
     if (mayWait !== true || before === message) continue;

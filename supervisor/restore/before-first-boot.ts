@@ -6,7 +6,7 @@ import type { BackedUpNodeFile } from "../../lib/archive/model.ts";
 import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { findPartForPath } from "../../provision/parts/table.ts";
+import { findConfigPartForPath } from "../../provision/parts/table.ts";
 import { stagedArchiveInfoPath } from "./datastore/first-boot.ts";
 import { runInSequence } from "./datastore/run-in-sequence.ts";
 import { restoreRuntimeDirectory } from "./datastore/swap.ts";
@@ -18,7 +18,7 @@ import {
   NETWORKD_FILE_OWNER,
   overlayPrivateKeyPath,
 } from "../../wireguard/render.ts";
-import type { PlannedRestore, RestorePorts } from "./model.ts";
+import type { PlannedRestore, RestoreDependencies } from "./model.ts";
 
 const PRIVATE = { mode: 0o600 } as const;
 
@@ -27,14 +27,14 @@ const PRIVATE = { mode: 0o600 } as const;
  * the new document decides whether to render them.
  */
 const isOperatorProvidedFile = (path: string): boolean =>
-  /^\/etc\/corium(?:\/[^./][^/]*)+$/.test(path) && findPartForPath(path) === undefined;
+  /^\/etc\/corium(?:\/[^./][^/]*)+$/.test(path) && findConfigPartForPath(path) === undefined;
 
 /**
  * Prepares the next first boot to restore the backup. After this returns, first boot never creates a new cluster on
  * this machine, regardless of its document.
  */
 export function stageRestoreForFirstBoot(
-  ports: RestorePorts,
+  ports: RestoreDependencies,
   planned: PlannedRestore,
 ): Promise<Result<void, AppError>> {
   const { host, paths, state } = ports;
@@ -57,7 +57,10 @@ export function stageRestoreForFirstBoot(
 }
 
 /** Never overwrites a file, because one that this machine was already given is newer than the backup. */
-async function restoreFileIfAbsent({ host }: RestorePorts, file: BackedUpNodeFile): Promise<Result<void, AppError>> {
+async function restoreFileIfAbsent(
+  { host }: RestoreDependencies,
+  file: BackedUpNodeFile,
+): Promise<Result<void, AppError>> {
   const existing = await host.files.stat(file.path);
   if (!existing.ok || existing.value !== null) return existing.ok ? ok(undefined) : existing;
   return host.files.write(file.path, file.content, PRIVATE);

@@ -10,14 +10,14 @@ import { isK0sDataOnDataDisk } from "../../provision/first-boot/restore-plan.ts"
 import { stopK0sController } from "./datastore/swap.ts";
 import { readRestoreRecord } from "../../state/restored.ts";
 import { type RestorePeerChecker, createRestorePeerChecker } from "./peer-check.ts";
-import { type FencePorts, formatFenceReason, unfenceController, readFenceOrder } from "./fence.ts";
+import { type FencingDependencies, formatFenceReason, unfenceController, readFenceOrder } from "./fence.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import { type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
 /** This interval is usually shorter than the time k0s needs from its start to a quorum. */
 const POLL_MS = 5_000;
 
-export interface FenceWatchPorts extends FencePorts, Pick<WatcherDependencies, "emit"> {
+export interface FenceWatchDependencies extends FencingDependencies, Pick<WatcherDependencies, "emit"> {
   readonly document: () => Document | undefined;
 }
 
@@ -26,7 +26,7 @@ export interface FenceWatcher extends Watcher, Pick<RestorePeerChecker, "answer"
   readonly healthProblems: () => readonly HealthProblem[];
 }
 
-export function createFenceWatcher(ports: FenceWatchPorts): FenceWatcher {
+export function createFenceWatcher(ports: FenceWatchDependencies): FenceWatcher {
   const { host, state, document } = ports;
   const { greet, answer } = createRestorePeerChecker(ports);
   let fenceReason: string | undefined;

@@ -7,12 +7,12 @@ import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { runInSequence } from "./datastore/run-in-sequence.ts";
-import { renameIfExists, startK0sController, type DatastoreSwapPorts } from "./datastore/swap.ts";
+import { renameIfExists, startK0sController, type DatastoreSwapDependencies } from "./datastore/swap.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { recordUnfenceTime } from "../../state/restored.ts";
 import { emitWatchEvents } from "../node/watch-loop.ts";
 
-export interface FencePorts extends DatastoreSwapPorts {
+export interface FencingDependencies extends DatastoreSwapDependencies {
   readonly state: Pick<NodeStateStore, "meta" | "baseline" | "operations" | "events">;
 }
 
@@ -20,20 +20,21 @@ const fenceOrderSchema = z.object({ by: z.string(), restoredAtMs: z.number() });
 type FenceOrder = z.infer<typeof fenceOrderSchema>;
 type StepResult = Promise<Result<void, AppError>>;
 
-export const fenceFilePath = ({ stateDir }: DatastoreSwapPorts["paths"]): string => `${stateDir}/state/stood-down`;
+export const fenceFilePath = ({ stateDir }: DatastoreSwapDependencies["paths"]): string =>
+  `${stateDir}/state/stood-down`;
 /**
  * This file lists the controllers to contact before k0s starts, one address per line. If it is empty or missing, none
  * are contacted.
  */
-export const peerControllersFilePath = ({ stateDir }: DatastoreSwapPorts["paths"]): string =>
+export const peerControllersFilePath = ({ stateDir }: DatastoreSwapDependencies["paths"]): string =>
   `${stateDir}/state/controllers`;
-const asidePath = (paths: DatastoreSwapPorts["paths"]): string => `${fenceFilePath(paths)}-aside`;
+const asidePath = (paths: DatastoreSwapDependencies["paths"]): string => `${fenceFilePath(paths)}-aside`;
 
 /**
  * Returns undefined if this controller is not fenced. As for the k0s unit, only the existence of the file matters, not
  * its content.
  */
-export async function readFenceOrder({ host, paths }: DatastoreSwapPorts): Promise<FenceOrder | undefined> {
+export async function readFenceOrder({ host, paths }: DatastoreSwapDependencies): Promise<FenceOrder | undefined> {
   const text = await host.files.readText(fenceFilePath(paths));
   if (!text.ok) return undefined;
   return fenceOrderSchema.safeParse(parseJson(text.value)).data ?? { by: "another node", restoredAtMs: 0 };
@@ -46,7 +47,7 @@ export const formatFenceReason = ({ by, restoredAtMs }: FenceOrder): string =>
  * Writes the fence file. The fence watch then stops a running k0s. If the file cannot be written, the restored node
  * repeats its order.
  */
-export async function fenceController(node: FencePorts, order: FenceOrder): Promise<void> {
+export async function fenceController(node: FencingDependencies, order: FenceOrder): Promise<void> {
   if ((await readFenceOrder(node)) !== undefined) return;
   const held = await node.host.files.write(fenceFilePath(node.paths), JSON.stringify(order), { mode: 0o644 });
   if (!held.ok) throw new Error(`failed to fence this stale controller: ${formatError(held.error)}`);
@@ -57,7 +58,7 @@ export async function fenceController(node: FencePorts, order: FenceOrder): Prom
  * Lifts the fence and starts k0s on its old data. The data then counts as newer than the restore, so the node is not
  * fenced again.
  */
-export async function unfenceController(node: FencePorts, requesterName: string): StepResult {
+export async function unfenceController(node: FencingDependencies, requesterName: string): StepResult {
   const { host, paths, state } = node;
   const order = await readFenceOrder(node);
   if (order === undefined) return fail("not-stood-down", "this node is not fenced; nothing was changed");
@@ -73,12 +74,12 @@ export async function unfenceController(node: FencePorts, requesterName: string)
  * A restore onto a fenced node sets the fence file aside with the old data, and later restores or deletes it together
  * with that data.
  */
-export const setFenceFileAside = ({ host, paths }: DatastoreSwapPorts): StepResult =>
+export const setFenceFileAside = ({ host, paths }: DatastoreSwapDependencies): StepResult =>
   runInSequence([
     () => deleteSetAsideFenceFile({ host, paths }),
     () => renameIfExists(host, fenceFilePath(paths), asidePath(paths)),
   ]);
-export const restoreFenceFile = ({ host, paths }: DatastoreSwapPorts): StepResult =>
+export const restoreFenceFile = ({ host, paths }: DatastoreSwapDependencies): StepResult =>
   renameIfExists(host, asidePath(paths), fenceFilePath(paths));
-export const deleteSetAsideFenceFile = ({ host, paths }: DatastoreSwapPorts): StepResult =>
+export const deleteSetAsideFenceFile = ({ host, paths }: DatastoreSwapDependencies): StepResult =>
   host.files.remove(asidePath(paths));

@@ -28,7 +28,7 @@ import {
   rollBackDatastoreSwap,
   setOldDatastoreAside,
   startK0sController,
-  type DatastoreSwapPorts,
+  type DatastoreSwapDependencies,
   RESTORE_K0S_UNIT,
   runK0sRestore,
 } from "./datastore/swap.ts";
@@ -56,7 +56,7 @@ const STEPS = {
   discard: { id: "restore:discard", title: "delete the pre-restore data" },
 } as const;
 
-interface NodePorts extends DatastoreSwapPorts {
+interface NodePorts extends DatastoreSwapDependencies {
   readonly state: NodeStateStore;
 }
 

@@ -33,7 +33,7 @@ import { inspectAndPlanBootstrap } from "../first-boot/bootstrap.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { readMachineInfo } from "../node/machine.ts";
 import { checkK0sDataMounted } from "./in-service.ts";
-import type { PlannedRestore, RestorePorts } from "./model.ts";
+import type { PlannedRestore, RestoreDependencies } from "./model.ts";
 import type { UploadedBackup } from "./upload.ts";
 
 type StaleControllers = RestoreRecord["former"];
@@ -44,7 +44,7 @@ type InspectionResult = Promise<Result<Omit<PlannedRestore, "backup" | "answerin
  * in the backup.
  */
 export async function inspectAndPlanRestore(
-  ports: RestorePorts,
+  ports: RestoreDependencies,
   uploaded: UploadedBackup,
   documentText: string | undefined,
 ): Promise<Result<PlannedRestore, AppError>> {
@@ -77,7 +77,11 @@ export async function inspectAndPlanRestore(
   });
 }
 
-async function inspectInService(ports: RestorePorts, backup: ValidatedBackup, baseline: Baseline): InspectionResult {
+async function inspectInService(
+  ports: RestoreDependencies,
+  backup: ValidatedBackup,
+  baseline: Baseline,
+): InspectionResult {
   const { host, state } = ports;
   const { manifest } = backup;
   const document = createCurrentDocumentReader(state)()?.document;
@@ -133,7 +137,7 @@ async function inspectInService(ports: RestorePorts, backup: ValidatedBackup, ba
 }
 
 async function inspectBeforeFirstBoot(
-  ports: RestorePorts,
+  ports: RestoreDependencies,
   backup: ValidatedBackup,
   uploaded: UploadedBackup,
   documentText: string,
@@ -229,7 +233,10 @@ const unfitFailure = (findings: readonly Finding[], hint: string): Result<never,
  * Requires free space for twice the datastore, because k0s unpacks a copy next to its data and builds the new data from
  * that copy.
  */
-async function checkFreeSpace({ freeBytes }: RestorePorts, { k0s }: ValidatedBackup): Promise<Result<void, AppError>> {
+async function checkFreeSpace(
+  { freeBytes }: RestoreDependencies,
+  { k0s }: ValidatedBackup,
+): Promise<Result<void, AppError>> {
   const free = await freeBytes(K0S_DATA);
   if (!free.ok) return free;
   const neededBytes = 2 * k0s.unpackedBytes;

@@ -13,7 +13,7 @@ import type { NodeStateStore } from "../../state/open.ts";
 import type { RestoreRecord } from "../../state/restored.ts";
 import type { RestoreUploadReceiver } from "./upload.ts";
 
-export interface RestorePorts {
+export interface RestoreDependencies {
   readonly host: Host;
   readonly state: NodeStateStore;
   readonly paths: Paths;
@@ -27,7 +27,7 @@ export interface RestorePorts {
   ) => { readonly findings: readonly Finding[]; readonly document?: Document };
 }
 
-export interface RestoreService extends RestorePorts {
+export interface RestoreService extends RestoreDependencies {
   readonly upload: RestoreUploadReceiver;
   readonly emit: (line: string) => void;
 }

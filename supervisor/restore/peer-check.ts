@@ -22,7 +22,7 @@ import {
   type SignedPeerMessage,
   verifyPeerMessage,
 } from "./peer-message.ts";
-import { type FencePorts, peerControllersFilePath, readFenceOrder, fenceController } from "./fence.ts";
+import { type FencingDependencies, peerControllersFilePath, readFenceOrder, fenceController } from "./fence.ts";
 
 /**
  * All peers are contacted in parallel, so a powered-off controller delays another controller's k0s start by at most
@@ -45,7 +45,7 @@ export interface RestorePeerChecker {
   readonly answer: (request: unknown) => Promise<SignedPeerMessage | undefined>;
 }
 
-export function createRestorePeerChecker(node: FencePorts): RestorePeerChecker {
+export function createRestorePeerChecker(node: FencingDependencies): RestorePeerChecker {
   const { host, state } = node;
   /**
    * Concurrent callers share this etcd member query, so that replayed messages start only one k0s process at a time.
@@ -141,7 +141,7 @@ export function createRestorePeerChecker(node: FencePorts): RestorePeerChecker {
  * Runs before k0s starts. Asks every known controller whether the cluster was restored in the meantime, and fences this
  * node if it was.
  */
-export async function checkPeersForRestore(node: FencePorts): Promise<void> {
+export async function checkPeersForRestore(node: FencingDependencies): Promise<void> {
   const peers = await node.host.files.readText(peerControllersFilePath(node.paths));
   if (peers.ok) await createRestorePeerChecker(node).greet(peers.value.match(/\S+/g) ?? []);
 }

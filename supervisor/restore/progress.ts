@@ -3,7 +3,7 @@
  * are running.
  */
 import type { RestoreProgress } from "../../api/restore.ts";
-import type { MetaRepository } from "../../state/meta.ts";
+import type { KeyValueRepository } from "../../state/meta.ts";
 import { type WorkloadRecovery, readClusterDataTimestamps, readRestoreRecord } from "../../state/restored.ts";
 
 /** After this time a restore reports the Nodes and workloads that are still missing. */
@@ -11,7 +11,7 @@ export const RESTORE_WORKLOAD_TIMEOUT_MS = 10 * 60_000;
 
 /** Returns undefined unless a restore has passed the point where it could be rolled back. */
 export function readAwaitedRestoreWorkload(
-  meta: Pick<MetaRepository, "get">,
+  meta: Pick<KeyValueRepository, "get">,
 ): (WorkloadRecovery & { readonly dueMs: number }) | undefined {
   const workload = readRestoreRecord(meta)?.workload;
   const atMs = workload === undefined ? undefined : readClusterDataTimestamps(meta)?.restore?.atMs;
@@ -19,7 +19,7 @@ export function readAwaitedRestoreWorkload(
   return { ...workload, dueMs: atMs + RESTORE_WORKLOAD_TIMEOUT_MS };
 }
 
-export function readRestoreProgress(meta: Pick<MetaRepository, "get">): RestoreProgress {
+export function readRestoreProgress(meta: Pick<KeyValueRepository, "get">): RestoreProgress {
   const awaited = readAwaitedRestoreWorkload(meta);
   return { state: awaited?.state ?? "none", missing: awaited?.missing ?? [], hints: awaited?.hints ?? [] };
 }

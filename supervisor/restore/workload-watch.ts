@@ -15,7 +15,7 @@ import {
 import type { HealthProblem } from "../node/health-problem.ts";
 import { emitWatchEvents, type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
-export interface RestoredWorkloadWatchPorts extends Omit<WatcherDependencies<"meta" | "baseline">, "memoryPath"> {
+export interface WorkloadWatchDependencies extends Omit<WatcherDependencies<"meta" | "baseline">, "memoryPath"> {
   /** Returns this node's Node, or undefined on a controller that runs no pods. */
   readonly node: () => { readonly name: string } | undefined;
   /** Polls this node's load balancer immediately and returns true if it reaches no controller. */
@@ -41,7 +41,7 @@ function formatProgress({ state, missing, hints }: RestoreProgress): string {
 }
 
 export function createRestoredWorkloadWatcher(
-  ports: RestoredWorkloadWatchPorts,
+  ports: WorkloadWatchDependencies,
 ): Watcher & { readonly healthProblems: () => readonly HealthProblem[] } {
   const { host, state } = ports;
   let runningSinceMs: number | undefined;

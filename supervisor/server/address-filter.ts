@@ -29,7 +29,7 @@ function isAllowed(ranges: readonly string[], address: string): boolean {
 
 const addressRefused = (message: string): Response => toResponse(problem(403, message, { reason: "not-in-reach" }));
 
-export interface AddressFilterPorts {
+export interface AddressFilterDependencies {
   /** Returns the file's current text: empty if it does not exist, undefined if it cannot be read. */
   readonly readFileNow: (path: string) => string | undefined;
   readonly ownAddresses: () => readonly string[];
@@ -61,7 +61,7 @@ function parseRules(text: string) {
 /** Applies the filter to the TLS port. The local socket is always served. */
 export function withAddressFilter(
   handle: RequestHandler,
-  { readFileNow, ownAddresses, wasReKeyed }: AddressFilterPorts,
+  { readFileNow, ownAddresses, wasReKeyed }: AddressFilterDependencies,
 ): RequestHandler {
   let isSuspended = wasReKeyed;
   const lastRules = createLastValueCache<ReturnType<typeof parseRules>>();

@@ -9,7 +9,7 @@ import { err, ok } from "../../lib/core/result.ts";
 import type { OperatorCa } from "../../lib/pki/authority.ts";
 import { parseOperatorCa } from "../../lib/pki/authority.ts";
 import { fingerprintOfDer } from "../../lib/pki/fingerprint.ts";
-import type { ClientIdentity } from "../../lib/pki/model.ts";
+import type { ClientCertificateIdentity } from "../../lib/pki/model.ts";
 import { checkExpiryAndRevocation, verifyClientCertificate } from "../../lib/pki/verify.ts";
 import type { Requester } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
@@ -57,7 +57,7 @@ interface SignatureCheck {
   readonly of: TrustedCas;
   /** The CA that issued the certificate, or the pinned CA if neither did. */
   readonly authority: OperatorCa;
-  readonly identity: Result<ClientIdentity, AppError>;
+  readonly identity: Result<ClientCertificateIdentity, AppError>;
 }
 
 /** While a new CA awaits confirmation, both CAs are trusted. */
@@ -72,7 +72,7 @@ interface TrustedCas {
 interface ClaimRecords {
   readonly operatorCA: string | undefined;
   readonly floorMs: number;
-  readonly revoked: WeakMap<ClientIdentity, boolean>;
+  readonly revoked: WeakMap<ClientCertificateIdentity, boolean>;
 }
 
 export type Authenticator = (credentials: ConnectionCredentials) => Caller;

@@ -1,7 +1,7 @@
 /** The services that routes use. The daemon supplies real ones, and tests supply fakes. */
 import type { ApplyDecisionSender, ApplyDecision } from "../../apply/hold.ts";
 import type { ApplyOutcome, ApplyRequest } from "../../apply/service/model.ts";
-import type { AdoptOutcome, AdoptRequest } from "../../apply/adopt.ts";
+import type { BaselineAdoptionOutcome, BaselineAdoptionRequest } from "../../apply/adopt.ts";
 import type { Document } from "../../config/document.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
@@ -11,7 +11,7 @@ import type { Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import type { RecordedLuksVolume } from "../../luks/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import type { BackupPorts } from "../backup/model.ts";
+import type { BackupDependencies } from "../backup/model.ts";
 import type { Installer } from "../first-boot/installer.ts";
 import type { RaidArrayService } from "../watches/array-service.ts";
 import type { DiskMoveBetweenMachines } from "../node/machine-change-hold.ts";
@@ -58,11 +58,11 @@ export interface ApiServices {
   readonly diskAdditions?: RaidArrayService["additions"];
   readonly arrayStarts: RaidArrayService["starts"];
   /** Present only on a node. Elsewhere the units and directories belong to the host. */
-  readonly backups?: BackupPorts;
+  readonly backups?: BackupDependencies;
   /** Removes the etcd members that were left by interrupted joins of other controllers. */
   readonly unfinishedJoins: Pick<UnfinishedJoinWatcher, "free">;
   /** Present only on a node in service that has lost its baseline, the record of what it runs. */
-  readonly adopt?: (request: AdoptRequest) => Promise<AdoptOutcome>;
+  readonly adopt?: (request: BaselineAdoptionRequest) => Promise<BaselineAdoptionOutcome>;
   /** Absent on the live system, which stores nothing. */
   readonly reset?: ResetService;
   /** Absent on the live system. */

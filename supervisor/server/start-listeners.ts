@@ -10,14 +10,14 @@ import {
   readSmallFileSync,
   type TlsListenerOptions,
 } from "./listener.ts";
-import { type AddressFilterPorts, withAddressFilter } from "./address-filter.ts";
+import { type AddressFilterDependencies, withAddressFilter } from "./address-filter.ts";
 import type { ServeOptions } from "./serve-options.ts";
 
 /** Opens the port first, so that a second daemon fails before it can take over the first one's socket. */
 export async function startListeners(
   { paths, port, address }: Pick<ServeOptions, "paths" | "port" | "address">,
   tls: Omit<TlsListenerOptions, "port" | "address"> & { readonly connections: ConnectionRegistry },
-  reach: Pick<AddressFilterPorts, "wasReKeyed">,
+  reach: Pick<AddressFilterDependencies, "wasReKeyed">,
 ): Promise<Result<{ readonly remote: Listener; readonly local: Listener }, AppError>> {
   let remote: Listener | undefined;
   try {

@@ -4,7 +4,7 @@
  */
 import type { ConfigReason, ConfigStatusAnswer } from "../../api/wire.ts";
 import { diffDocuments } from "../../apply/classify.ts";
-import { findDriftReasons, type ObservedNode } from "../../apply/drift.ts";
+import { findDriftReasons, type ObservedNodeConfig } from "../../apply/drift.ts";
 import { renderExpectedNode } from "../../apply/expected.ts";
 import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
 import { fingerprintSecret } from "../../apply/fingerprint.ts";
@@ -41,7 +41,7 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 export type ConfigStatus = Pick<ConfigStatusAnswer, "state" | "reasons">;
 
 /** Facts about the machine that other collectors have already read. */
-export interface ObservedNodeFacts extends Pick<ObservedNode, "arrays" | "mounts" | "links"> {
+export interface ObservedNodeFacts extends Pick<ObservedNodeConfig, "arrays" | "mounts" | "links"> {
   readonly hostname: string;
   /** The node's addresses without prefix length, or undefined if they cannot be read. */
   readonly addresses?: readonly string[] | undefined;

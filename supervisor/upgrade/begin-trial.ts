@@ -16,10 +16,10 @@ import {
   type UpgradeRequestOptions,
   TRIAL_SETTLE_SECONDS,
   type UpgradeStartResult,
-  type UpgradePorts,
+  type UpgradeDependencies,
 } from "./model.ts";
 import { findDatastoreToConvert, planUpgrade } from "./plan.ts";
-import { type ReleaseInSlot, type TrialRecord, trialFlagPath, writeTrialRecord } from "./records.ts";
+import { type ReleaseInSlot, type TrialBootRecord, trialFlagPath, writeTrialRecord } from "./records.ts";
 import { verifySlotHoldsRelease } from "./slots.ts";
 import { takePreUpgradeSnapshot } from "./snapshot.ts";
 import { upgradeBusyFailure, findDatastoreK0sVersion, type NodeSlotState, readNodeSlotState } from "./status.ts";
@@ -30,10 +30,10 @@ import { rollBackTrial } from "./rollback.ts";
 const RESPONSE_GRACE_MS = 1_000;
 const RETRY_MS = 10_000;
 
-type TrialParameters = Pick<TrialRecord, "isRollback" | "from" | "to" | "settleMs">;
+type TrialParameters = Pick<TrialBootRecord, "isRollback" | "from" | "to" | "settleMs">;
 
 export async function startTrialBoot(
-  ports: UpgradePorts,
+  ports: UpgradeDependencies,
   request: TrialBootBody & UpgradeRequestOptions,
   isRollback: boolean,
 ): Promise<UpgradeStartResult> {
@@ -99,7 +99,7 @@ function selectTrialSlots(
 }
 
 async function rebootIntoTrial(
-  ports: UpgradePorts,
+  ports: UpgradeDependencies,
   node: NodeSlotState,
   parameters: TrialParameters,
   run: OperationHandle,
@@ -133,11 +133,11 @@ async function rebootIntoTrial(
  * supervised.
  */
 async function recordTrial(
-  ports: UpgradePorts,
+  ports: UpgradeDependencies,
   node: NodeSlotState,
   parameters: TrialParameters,
   operation: string,
-): Promise<Result<TrialRecord, AppError>> {
+): Promise<Result<TrialBootRecord, AppError>> {
   const { host, paths, state } = ports;
   const { document } = node;
   const ground = await readPreStartHealth(ports, document);
@@ -148,7 +148,7 @@ async function recordTrial(
   const flagged = await host.files.write(trialFlagPath(paths.stateDir, parameters.to.slot), "", { mode: 0o600 });
   if (!flagged.ok) return flagged;
   const converts = findDatastoreToConvert(document, parameters.from.release, parameters.to.release);
-  const trial: TrialRecord = {
+  const trial: TrialBootRecord = {
     ...parameters,
     operation,
     askedIn: state.bootId,

@@ -23,13 +23,13 @@ import {
   type WriteAtOffset,
 } from "../../provision/machine/download-range.ts";
 import { appendToBundleInbox, clearBundleInbox, BUNDLE_INBOX_PATH, prepareBundleInbox } from "./inbox.ts";
-import type { UpgradePorts } from "./model.ts";
+import type { UpgradeDependencies } from "./model.ts";
 import { readOutboundSettings } from "../../provision/outbound/read.ts";
 
 const REPORT_INTERVAL_MS = 10_000;
 
 interface Download {
-  readonly ports: UpgradePorts;
+  readonly ports: UpgradeDependencies;
   readonly request: HttpRequest;
   readonly report: (message: string) => void;
 }
@@ -39,7 +39,7 @@ const CHUNK_LIST_MISMATCH = "other-file";
 const chunkListMismatch = () => fail(CHUNK_LIST_MISMATCH, "the chunk list does not match the bundle");
 
 export async function downloadBundle(
-  ports: UpgradePorts,
+  ports: UpgradeDependencies,
   url: string,
   report: (message: string) => void,
 ): Promise<Result<void, AppError>> {

@@ -13,11 +13,11 @@ import { findKubeletIdentity } from "../node/first-start.ts";
 import { findKubernetesRegressions, findPreStartRegressions } from "./regressions.ts";
 import {
   computeBootTimeMs,
-  type HealthInspectionPorts,
+  type HealthInspectionDependencies,
   readNodeKubernetesSnapshot,
   readPreStartHealth,
 } from "./inspect.ts";
-import type { TrialRecord } from "./records.ts";
+import type { TrialBootRecord } from "./records.ts";
 import { inferPodExpectations } from "./workload.ts";
 
 const PAUSE_MS = { least: 500, most: 5_000 } as const;
@@ -30,8 +30,8 @@ const API_UNIT = "corium-apid.service";
 export const EXTERNAL_FAILURE_CODE = "outside";
 
 export interface TrialGateContext {
-  readonly ports: HealthInspectionPorts;
-  readonly trial: Pick<TrialRecord, "operation" | "before" | "settleMs">;
+  readonly ports: HealthInspectionDependencies;
+  readonly trial: Pick<TrialBootRecord, "operation" | "before" | "settleMs">;
   readonly run: Pick<OperationHandle, "report">;
 }
 
@@ -109,7 +109,10 @@ export async function waitForKubernetesHealthGate(
     : passed;
 }
 
-async function isWorkerDisconnected({ host, state }: HealthInspectionPorts, { role }: Document): Promise<boolean> {
+async function isWorkerDisconnected(
+  { host, state }: HealthInspectionDependencies,
+  { role }: Document,
+): Promise<boolean> {
   const status = await readK0sStatus(host);
   if (!status.ok || status.value.role !== "worker" || status.value.isConnected === true) return false;
   // k0s may connect through the node-local load balancer, which is a pod, so a dead kubelet also disconnects it. This

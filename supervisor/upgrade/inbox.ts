@@ -5,7 +5,7 @@
 import {
   totalRangeLength,
   planBundleAssembly,
-  type ChunkSource,
+  type BundleChunkSource,
   type BundleByteRange,
 } from "../../lib/bundle/assemble.ts";
 import type { BundleInfo } from "../../lib/bundle/parse.ts";
@@ -25,7 +25,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { UPGRADE_BUNDLE_DIRECTORY } from "../../lib/core/paths.ts";
 import type { FileStat, LargeFiles } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import type { UpgradePorts } from "./model.ts";
+import type { UpgradeDependencies } from "./model.ts";
 import { findSlotDevices, type SlotDevices } from "./slots.ts";
 
 export const BUNDLE_INBOX_PATH = `${UPGRADE_BUNDLE_DIRECTORY}/bundle.raucb`;
@@ -36,16 +36,19 @@ const RESERVED_BYTES = 256 * 1024 * 1024;
 /** Transferring this few bytes is faster than searching the running slot for them. */
 const MIN_REUSE_BYTES = 1024 * 1024;
 
-export async function readBundleInboxSize({ host }: Pick<UpgradePorts, "host">): Promise<number> {
+export async function readBundleInboxSize({ host }: Pick<UpgradeDependencies, "host">): Promise<number> {
   const stat = await host.files.stat(BUNDLE_INBOX_PATH);
   return stat.ok ? (stat.value?.sizeBytes ?? 0) : 0;
 }
 
-export const clearBundleInbox = ({ host }: Pick<UpgradePorts, "host">): Promise<Result<void, AppError>> =>
+export const clearBundleInbox = ({ host }: Pick<UpgradeDependencies, "host">): Promise<Result<void, AppError>> =>
   host.files.remove(BUNDLE_INBOX_PATH);
 
 /** Fails unless the data partition has room for `moreBytes` plus a reserve. */
-export async function checkBundleFreeSpace({ host }: UpgradePorts, moreBytes: number): Promise<Result<void, AppError>> {
+export async function checkBundleFreeSpace(
+  { host }: UpgradeDependencies,
+  moreBytes: number,
+): Promise<Result<void, AppError>> {
   const created = await host.files.mkdir(UPGRADE_BUNDLE_DIRECTORY, { mode: 0o700 });
   const free = created.ok ? await host.large.freeBytes(UPGRADE_BUNDLE_DIRECTORY) : created;
   if (!free.ok) return free;
@@ -64,7 +67,7 @@ export async function checkBundleFreeSpace({ host }: UpgradePorts, moreBytes: nu
  * Writes bytes of a bundle that has no chunk list. Its total size is unknown, so free space is checked for each write.
  */
 export async function appendToBundleInbox(
-  ports: UpgradePorts,
+  ports: UpgradeDependencies,
   offset: number,
   bytes: Uint8Array,
 ): Promise<Result<void, AppError>> {
@@ -88,7 +91,7 @@ const tooLarge = () => fail("too-large", `the bundle is too large: the limit is 
  * hashed are trusted.
  */
 export async function prepareBundleInbox(
-  ports: UpgradePorts,
+  ports: UpgradeDependencies,
   wanted: readonly Chunk[],
 ): Promise<Result<readonly BundleByteRange[], AppError>> {
   const { host } = ports;
@@ -108,7 +111,7 @@ export async function prepareBundleInbox(
   const listed = existingBytes === 0 ? await readStoredChunkList(large, root.path, hashOffsetBytes) : undefined;
   const image =
     listed === undefined ? await scanChunks(large, root.path, hashOffsetBytes) : { ...root, pieces: listed };
-  const fillWith = (extraSources: readonly ChunkSource[]) =>
+  const fillWith = (extraSources: readonly BundleChunkSource[]) =>
     fill(large, planBundleAssembly(wanted, present.value, [image, zeros(), ...extraSources]));
   // Scan only the kernel and the initrd, which take up an eighth of their partition.
   const filled = await withTemporaryMount(host, boot.path, "ext4", "ro", async (directory) =>
@@ -118,7 +121,7 @@ export async function prepareBundleInbox(
 }
 
 /** Returns a source of zero chunks, which match the free blocks in a bundle's boot image. */
-const zeros = (): ChunkSource => ({
+const zeros = (): BundleChunkSource => ({
   path: "/dev/zero",
   pieces: splitIntoChunks(new Uint8Array(MAX_CHUNK_BYTES), true),
 });
@@ -141,13 +144,13 @@ async function fill(
   return ok([...missing, ...unread]);
 }
 
-async function scanChunks(large: LargeFiles, path: string, limitBytes?: number): Promise<ChunkSource> {
+async function scanChunks(large: LargeFiles, path: string, limitBytes?: number): Promise<BundleChunkSource> {
   const pieces = await readChunks(large, path, limitBytes);
   return { path, pieces: pieces.ok ? pieces.value : [] };
 }
 
 async function findRunningSlot(
-  ports: UpgradePorts,
+  ports: UpgradeDependencies,
 ): Promise<(SlotDevices & { readonly hashOffsetBytes: number }) | undefined> {
   const { host, boot } = ports;
   const [slots, cmdline] = [await findSlotDevices(ports), await host.files.readText("/proc/cmdline")];
@@ -156,7 +159,7 @@ async function findRunningSlot(
   return hashOffsetBytes > 0 ? { ...slots.value[boot.slot], hashOffsetBytes } : undefined;
 }
 
-export interface BundleInboxPorts extends UpgradePorts {
+export interface BundleInboxDependencies extends UpgradeDependencies {
   /** Verifies the bundle's signature and integrity, and returns its metadata. */
   readonly checkInbox: () => Promise<Result<BundleInfo, AppError>>;
 }
@@ -166,7 +169,7 @@ export interface BundleInboxPorts extends UpgradePorts {
  * this process clear the cache. Writes from another process, such as the timer, are detected by the file's modification
  * time.
  */
-export function withCachedBundleCheck(ports: UpgradePorts): BundleInboxPorts {
+export function withCachedBundleCheck(ports: UpgradeDependencies): BundleInboxDependencies {
   const { host } = ports;
   const { large } = host;
   let cached: { readonly stat: FileStat; readonly info: BundleInfo } | undefined;

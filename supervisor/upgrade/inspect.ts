@@ -22,28 +22,28 @@ import { selectPersistentKernelArguments } from "../../provision/install/plan.ts
 import { findKubeletIdentity } from "../node/first-start.ts";
 import { readMachineInfo } from "../node/machine.ts";
 import type { RecordedKubernetesHealth, NodeKubernetesSnapshot, PreStartHealth } from "./regressions.ts";
-import type { UpgradePorts } from "./model.ts";
+import type { UpgradeDependencies } from "./model.ts";
 import { recordPodExpectations } from "./workload.ts";
 
-export type HealthInspectionPorts = Pick<UpgradePorts, "host" | "state" | "boot">;
+export type HealthInspectionDependencies = Pick<UpgradeDependencies, "host" | "state" | "boot">;
 
 const API_TIMEOUT_MS = 20_000;
 
 /** Any HTTP response shows that the daemon is up, including the rejection of this unauthenticated request. */
-async function hasDaemon({ host }: HealthInspectionPorts): Promise<boolean> {
+async function hasDaemon({ host }: HealthInspectionDependencies): Promise<boolean> {
   const url = `https://127.0.0.1:${API_PORT}/v1/health`;
   return (await host.http({ url, isPinned: true, timeoutMs: API_TIMEOUT_MS, maxBytes: 65_536 })).ok;
 }
 
 export async function readCarriedKernelArguments({
   host,
-}: Pick<HealthInspectionPorts, "host">): Promise<Result<string, AppError>> {
+}: Pick<HealthInspectionDependencies, "host">): Promise<Result<string, AppError>> {
   const cmdline = await host.files.readText("/proc/cmdline");
   return cmdline.ok ? ok(selectPersistentKernelArguments(cmdline.value)) : cmdline;
 }
 
 export async function readPreStartHealth(
-  ports: HealthInspectionPorts,
+  ports: HealthInspectionDependencies,
   document: Document,
 ): Promise<Result<PreStartHealth, AppError>> {
   const { host, state, boot } = ports;
@@ -75,7 +75,7 @@ export async function readPreStartHealth(
 }
 
 export async function readNodeKubernetesSnapshot(
-  { host, state }: HealthInspectionPorts,
+  { host, state }: HealthInspectionDependencies,
   { role }: Document,
 ): Promise<NodeKubernetesSnapshot> {
   const silence = await explainK0sNotReady(host);
@@ -96,7 +96,7 @@ export const computeBootTimeMs = (clock: Clock): number => clock.nowMs() - clock
 
 /** Captures the Kubernetes health that the trial boot expects to see again after the reboot. */
 export async function captureKubernetesHealth(
-  ports: HealthInspectionPorts,
+  ports: HealthInspectionDependencies,
   document: Document,
 ): Promise<RecordedKubernetesHealth> {
   const { clock } = ports.host;

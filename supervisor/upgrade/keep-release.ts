@@ -5,12 +5,12 @@ import type { OperationOutcome } from "../../state/operations.ts";
 import { listInterruptedOperations, type OperationHandle, takeOverOperation } from "../../state/runner.ts";
 import { deleteDatastoreColdCopy } from "./cold-copy.ts";
 import { clearBundleInbox } from "./inbox.ts";
-import type { UpgradeNodePorts } from "./model.ts";
+import type { UpgradeNodeDependencies } from "./model.ts";
 import {
   readSlotReleases,
   readTrialRecord,
   isBootedRelease,
-  type TrialRecord,
+  type TrialBootRecord,
   trialFlagPath,
   withFailedRelease,
   withoutFailedRelease,
@@ -23,8 +23,8 @@ import { UPGRADE_STEPS } from "./steps.ts";
  * the Kubernetes health check (gate B) and then failed that check.
  */
 export async function finishKeptTrial(
-  ports: UpgradeNodePorts,
-  trial: TrialRecord,
+  ports: UpgradeNodeDependencies,
+  trial: TrialBootRecord,
   run: OperationHandle,
   gateFailure: AppError | undefined,
 ): Promise<void> {
@@ -51,7 +51,7 @@ export async function finishKeptTrial(
  * Runs at daemon startup. A trial whose slot is marked good before the Kubernetes health check (gate B) removes its
  * flag file, so no unit resumes it after a reboot and it must be finished here.
  */
-export async function finishInterruptedKeptTrial(ports: UpgradeNodePorts): Promise<void> {
+export async function finishInterruptedKeptTrial(ports: UpgradeNodeDependencies): Promise<void> {
   const { host, paths, state } = ports;
   const trial = readTrialRecord(state);
   if (

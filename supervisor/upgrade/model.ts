@@ -6,16 +6,16 @@ import type { Range, StageUpgradeBody, TrialBootBody, UpgradeAnswer, UpgradeBegu
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { Requester } from "../../state/model.ts";
-import type { BackupPorts } from "../backup/model.ts";
+import type { BackupDependencies } from "../backup/model.ts";
 
-export interface UpgradeNodePorts extends ApplyDependencies {
+export interface UpgradeNodeDependencies extends ApplyDependencies {
   readonly boot: BootFacts;
 }
 
-export interface UpgradePorts extends UpgradeNodePorts {
-  readonly paths: UpgradeNodePorts["paths"] & Pick<Paths, "database">;
+export interface UpgradeDependencies extends UpgradeNodeDependencies {
+  readonly paths: UpgradeNodeDependencies["paths"] & Pick<Paths, "database">;
   /** Absent for the automatic upgrade timer, which never changes the k0s minor version and so needs no backup. */
-  readonly backups?: BackupPorts;
+  readonly backups?: BackupDependencies;
 }
 
 /** The minimum, default and maximum time after boot within which a release must be as healthy as the previous one. */

@@ -3,7 +3,7 @@ import { type InstalledRelease, k0sMinorDistance } from "../../lib/bundle/model.
 import type { Document } from "../../config/document.ts";
 import type { ReleaseAnswer, UpgradePlan } from "../../api/upgrade.ts";
 import { ON_DEMAND_BACKUP_DIR } from "../backup/model.ts";
-import type { TrialRecord } from "./records.ts";
+import type { TrialBootRecord } from "./records.ts";
 
 export const toReleaseSummary = ({ version, digest, k0sVersion }: InstalledRelease): ReleaseAnswer => ({
   version,
@@ -19,7 +19,7 @@ export const findDatastoreToConvert = (
   document: Document,
   from: InstalledRelease,
   to: InstalledRelease,
-): TrialRecord["converts"] =>
+): TrialBootRecord["converts"] =>
   k0sMinorDistance(from, to) === 0 || document.role === "worker" ? undefined : (document.storage.type ?? "etcd");
 
 const IRREVERSIBLE_EFFECTS = {

@@ -8,7 +8,7 @@ import { err, ok, type Result } from "../../lib/core/result.ts";
 import type { OperationHandle } from "../../state/runner.ts";
 import { createBackupWithinOperation, planBackup } from "../backup/create.ts";
 import { ON_DEMAND_BACKUP_DIR, type BackupOptions } from "../backup/model.ts";
-import type { UpgradePorts } from "./model.ts";
+import type { UpgradeDependencies } from "./model.ts";
 import { type SlotReleasesRecord, writeSlotReleases } from "./records.ts";
 import type { NodeSlotState } from "./status.ts";
 
@@ -31,7 +31,7 @@ const backupFailure = (cause: AppError) =>
 
 /** Fails if the backup is already known to be impossible, for example because there is no encryption key. */
 export async function checkPreUpgradeBackupPossible(
-  { backups }: UpgradePorts,
+  { backups }: UpgradeDependencies,
   request: TrialBootBody,
 ): Promise<Result<void, AppError>> {
   const plan = backups === undefined ? err(BACKUPS_UNAVAILABLE) : await planBackup(backups, toBackupOptions(request));
@@ -40,7 +40,7 @@ export async function checkPreUpgradeBackupPossible(
 
 /** Creates the backup and returns the releases record, which now refers to it. */
 export async function createPreUpgradeBackup(
-  { backups, host, state }: UpgradePorts,
+  { backups, host, state }: UpgradeDependencies,
   node: NodeSlotState,
   request: TrialBootBody,
   { report }: OperationHandle,

@@ -42,7 +42,7 @@ export interface ReleaseInSlot {
 export const isBootedRelease = ({ boot }: { readonly boot: BootFacts }, { slot, release }: ReleaseInSlot): boolean =>
   boot.slot === slot && boot.rootHash === release.digest;
 
-export interface TrialRecord {
+export interface TrialBootRecord {
   readonly operation: string;
   readonly isRollback: boolean;
   readonly from: ReleaseInSlot;
@@ -107,12 +107,13 @@ export const withFailedRelease = (releases: SlotReleasesRecord, failure: FailedR
   failed: [failure, ...withoutFailedRelease(releases, failure.release).failed].slice(0, MAX_FAILURES),
 });
 
-export function readTrialRecord({ meta }: Store): TrialRecord | undefined {
+export function readTrialRecord({ meta }: Store): TrialBootRecord | undefined {
   const text = meta.get("trial");
-  return text === undefined ? undefined : (JSON.parse(text) as TrialRecord);
+  return text === undefined ? undefined : (JSON.parse(text) as TrialBootRecord);
 }
 
-export const writeTrialRecord = ({ meta }: Store, trial: TrialRecord): void => meta.set("trial", JSON.stringify(trial));
+export const writeTrialRecord = ({ meta }: Store, trial: TrialBootRecord): void =>
+  meta.set("trial", JSON.stringify(trial));
 
 /**
  * While this flag file exists, `corium-trial@SLOT.service` runs when that slot boots. A release that cannot open the

@@ -9,12 +9,12 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { listInterruptedOperations, takeOverOperation } from "../../state/runner.ts";
 import { restoreDatastoreColdCopy, FAILED_TRIAL_DATASTORE_PATH } from "./cold-copy.ts";
-import type { UpgradeNodePorts } from "./model.ts";
+import type { UpgradeNodeDependencies } from "./model.ts";
 import {
   readSlotReleases,
   readTrialRecord,
   isBootedRelease,
-  type TrialRecord,
+  type TrialBootRecord,
   trialFlagPath,
   withFailedRelease,
   withStagedRelease,
@@ -25,7 +25,7 @@ import { readBootEnv } from "./slots.ts";
 import { checkTrialMountsPresent, restorePreUpgradeSnapshot } from "./snapshot.ts";
 import { readInServiceConfig } from "./status.ts";
 
-type TrialWithVerdict = TrialRecord & Required<Pick<TrialRecord, "verdict">>;
+type TrialWithVerdict = TrialBootRecord & Required<Pick<TrialBootRecord, "verdict">>;
 
 const REBOOT_CAUSES = "a kernel panic, a hang or a power loss";
 
@@ -33,18 +33,20 @@ const REBOOT_CAUSES = "a kernel panic, a hang or a power loss";
  * Returns the trial that no process will continue. When the trial slot boots, its unit continues the trial, except in
  * the boot that requested it.
  */
-export function findInterruptedTrial(ports: Pick<UpgradeNodePorts, "state" | "boot">): TrialRecord | undefined {
+export function findInterruptedTrial(
+  ports: Pick<UpgradeNodeDependencies, "state" | "boot">,
+): TrialBootRecord | undefined {
   const trial = readTrialRecord(ports.state);
   if (trial === undefined || !listInterruptedOperations(ports.state).some(({ id }) => id === trial.operation))
     return undefined;
   return isBootedRelease(ports, trial.to) && trial.askedIn !== ports.state.bootId ? undefined : trial;
 }
 
-export const needsFilesRolledBack = ({ reached, isPutBack }: TrialRecord): boolean =>
+export const needsFilesRolledBack = ({ reached, isPutBack }: TrialBootRecord): boolean =>
   (reached === "render" || reached === "k0s") && isPutBack !== true;
 
 /** `error.code` is `NOT_MOUNTED_CODE` while a disk that files must be restored to is missing. */
-export async function recoverInterruptedTrial(ports: UpgradeNodePorts): Promise<Result<void, AppError>> {
+export async function recoverInterruptedTrial(ports: UpgradeNodeDependencies): Promise<Result<void, AppError>> {
   const { state } = ports;
   const trial = findInterruptedTrial(ports);
   if (trial === undefined) return ok(undefined);
@@ -76,8 +78,8 @@ export async function recoverInterruptedTrial(ports: UpgradeNodePorts): Promise<
  * operation.
  */
 async function findVerdict(
-  ports: UpgradeNodePorts,
-  { to, reached }: TrialRecord,
+  ports: UpgradeNodeDependencies,
+  { to, reached }: TrialBootRecord,
   lastMessage: string | undefined,
 ): Promise<Result<TrialWithVerdict["verdict"], AppError>> {
   const blameRelease = (reason: string) => ok({ reason, isBlameless: false });
@@ -97,7 +99,10 @@ async function findVerdict(
   );
 }
 
-async function restoreFilesAndDatastore(ports: UpgradeNodePorts, trial: TrialRecord): Promise<Result<void, AppError>> {
+async function restoreFilesAndDatastore(
+  ports: UpgradeNodeDependencies,
+  trial: TrialBootRecord,
+): Promise<Result<void, AppError>> {
   const { host, state } = ports;
   if (!needsFilesRolledBack(trial)) return ok(undefined);
   const node = readInServiceConfig(ports);
@@ -116,7 +121,10 @@ async function restoreFilesAndDatastore(ports: UpgradeNodePorts, trial: TrialRec
   return restored;
 }
 
-export async function rollBackTrial(ports: UpgradeNodePorts, trial: TrialWithVerdict): Promise<Result<void, AppError>> {
+export async function rollBackTrial(
+  ports: UpgradeNodeDependencies,
+  trial: TrialWithVerdict,
+): Promise<Result<void, AppError>> {
   const { host, state, boot } = ports;
   const { from, to, reached, verdict, isRollback } = trial;
   const env = await readBootEnv(ports);
@@ -158,8 +166,8 @@ export async function rollBackTrial(ports: UpgradeNodePorts, trial: TrialWithVer
 }
 
 async function endTrialOperation(
-  ports: UpgradeNodePorts,
-  trial: TrialRecord,
+  ports: UpgradeNodeDependencies,
+  trial: TrialBootRecord,
   phase: "failed" | "rolled-back",
   message: string,
 ): Promise<Result<void, AppError>> {

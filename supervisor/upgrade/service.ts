@@ -9,13 +9,13 @@ import {
   withCachedBundleCheck,
   readBundleInboxSize,
 } from "./inbox.ts";
-import type { UpgradeRefusal, UpgradePorts, UpgradeService } from "./model.ts";
+import type { UpgradeRefusal, UpgradeDependencies, UpgradeService } from "./model.ts";
 import { readUpgradeStatus } from "./report.ts";
 import { readBootedRelease } from "./slots.ts";
 import { stageBundle } from "./stage.ts";
 import { checkNoOperationRunning } from "./status.ts";
 
-export function createUpgradeService(basePorts: UpgradePorts): UpgradeService {
+export function createUpgradeService(basePorts: UpgradeDependencies): UpgradeService {
   const ports = withCachedBundleCheck(basePorts);
   let isInUse = false;
   /**

@@ -16,10 +16,10 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { readCarriedKernelArguments } from "./inspect.ts";
-import type { UpgradePorts } from "./model.ts";
+import type { UpgradeDependencies } from "./model.ts";
 import type { ReleaseInSlot } from "./records.ts";
 
-type BootPorts = Pick<UpgradePorts, "host" | "boot">;
+type BootPorts = Pick<UpgradeDependencies, "host" | "boot">;
 
 export async function readBootedRelease({ host, boot }: BootPorts): Promise<Result<ReleaseInSlot, AppError>> {
   const { slot, rootHash } = boot;

@@ -13,11 +13,11 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { applyPartFiles } from "../../provision/parts/change.ts";
+import { applyConfigPartFiles } from "../../provision/parts/change.ts";
 import type { Baseline } from "../../state/model.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
-import type { UpgradeNodePorts, UpgradePorts } from "./model.ts";
-import { type TrialRecord, writeSlotReleases } from "./records.ts";
+import type { UpgradeNodeDependencies, UpgradeDependencies } from "./model.ts";
+import { type TrialBootRecord, writeSlotReleases } from "./records.ts";
 import type { InServiceConfig, NodeSlotState } from "./status.ts";
 
 const MAX_SNAPSHOTS = 3;
@@ -40,7 +40,7 @@ const contentFilePath = (directory: string): string => `${directory}/files.json`
  * files restored there would later be hidden by the mount.
  */
 export async function checkTrialMountsPresent(
-  { host }: UpgradeNodePorts,
+  { host }: UpgradeNodeDependencies,
   { baseline, document }: InServiceConfig,
 ): Promise<Result<void, AppError>> {
   const paths = [...Object.keys(baseline.rendered), `${K0S_DATA}/db`];
@@ -51,7 +51,7 @@ export async function checkTrialMountsPresent(
 }
 
 async function readSnapshotContent(
-  ports: UpgradeNodePorts,
+  ports: UpgradeNodeDependencies,
   node: InServiceConfig,
 ): Promise<Result<SnapshotContent, AppError>> {
   const [{ host, state }, { baseline, document }] = [ports, node];
@@ -81,7 +81,7 @@ async function readSnapshotContent(
 
 /** Returns the snapshot's directory. A retry on an unchanged node reuses the existing snapshot. */
 export async function takePreUpgradeSnapshot(
-  ports: UpgradePorts,
+  ports: UpgradeDependencies,
   node: NodeSlotState,
 ): Promise<Result<string, AppError>> {
   const { host, paths, state } = ports;
@@ -110,7 +110,10 @@ export async function takePreUpgradeSnapshot(
   return ok(path);
 }
 
-async function copyDatabase({ host, paths, state }: UpgradePorts, directory: string): Promise<Result<void, AppError>> {
+async function copyDatabase(
+  { host, paths, state }: UpgradeDependencies,
+  directory: string,
+): Promise<Result<void, AppError>> {
   const database = await host.files.stat(paths.database);
   if (!database.ok) return database;
   const free = await host.large.freeBytes(paths.stateDir);
@@ -136,8 +139,8 @@ async function copyDatabase({ host, paths, state }: UpgradePorts, directory: str
  * Restores the files that differ and then their record. This is safe to run again after an interruption at any point.
  */
 export async function restorePreUpgradeSnapshot(
-  ports: UpgradeNodePorts,
-  { snapshot: directory, from }: TrialRecord,
+  ports: UpgradeNodeDependencies,
+  { snapshot: directory, from }: TrialBootRecord,
   { baseline, document }: InServiceConfig,
 ): Promise<Result<void, AppError>> {
   const { host, state } = ports;
@@ -165,7 +168,7 @@ export async function restorePreUpgradeSnapshot(
     if (isSame && !wasRendered) continue;
     differing.push(content === undefined ? file : { ...file, mode, content: Buffer.from(content, "base64") });
   }
-  const changed = await applyPartFiles({ host, reason: "recovery", warn }, differing);
+  const changed = await applyConfigPartFiles({ host, reason: "recovery", warn }, differing);
   if (!changed.ok) return changed;
   state.transaction(() => {
     state.baseline.set(saved.baseline);

@@ -14,8 +14,8 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import { findDocumentErrorsUnderSchema } from "./document-lint.ts";
 import { downloadBundle } from "./download.ts";
-import { BUNDLE_INBOX_PATH, type BundleInboxPorts } from "./inbox.ts";
-import type { UpgradeRequestOptions, UpgradeStartResult, UpgradePorts } from "./model.ts";
+import { BUNDLE_INBOX_PATH, type BundleInboxDependencies } from "./inbox.ts";
+import type { UpgradeRequestOptions, UpgradeStartResult, UpgradeDependencies } from "./model.ts";
 import { planUpgrade } from "./plan.ts";
 import { withStagedRelease, writeSlotReleases } from "./records.ts";
 import {
@@ -42,7 +42,7 @@ interface CheckedBundle {
 }
 
 export async function stageBundle(
-  ports: BundleInboxPorts,
+  ports: BundleInboxDependencies,
   request: StageUpgradeBody & UpgradeRequestOptions,
 ): Promise<UpgradeStartResult> {
   const node = await readNodeSlotState(ports);
@@ -74,7 +74,7 @@ export async function stageBundle(
 }
 
 async function fetchAndStage(
-  ports: BundleInboxPorts,
+  ports: BundleInboxDependencies,
   node: NodeSlotState,
   request: StageUpgradeBody & UpgradeRequestOptions & { readonly url: string },
   run: OperationHandle,
@@ -91,7 +91,7 @@ const failOperation = (run: OperationHandle, error: AppError): void =>
 
 /** Verifies the bundle and checks that its release fits this node, without writing anything. */
 async function checkBundleFits(
-  ports: BundleInboxPorts,
+  ports: BundleInboxDependencies,
   node: NodeSlotState,
   consent: StageUpgradeBody,
 ): Promise<Result<CheckedBundle, AppError>> {
@@ -133,7 +133,7 @@ async function checkBundleFits(
 }
 
 async function writeToSlot(
-  ports: UpgradePorts,
+  ports: UpgradeDependencies,
   node: NodeSlotState,
   { release, slots }: CheckedBundle,
   run: OperationHandle,

@@ -6,7 +6,7 @@ import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { type Baseline, formatOperationBusyMessage, type Operation } from "../../state/model.ts";
-import type { UpgradeNodePorts, UpgradeRefusal, UpgradePorts } from "./model.ts";
+import type { UpgradeNodeDependencies, UpgradeRefusal, UpgradeDependencies } from "./model.ts";
 import {
   readSlotReleases,
   readTrialRecord,
@@ -31,12 +31,12 @@ export interface NodeSlotState extends InServiceConfig {
 export const upgradeBusyFailure = (running: Operation): Result<never, UpgradeRefusal> =>
   err({ code: "busy", message: formatOperationBusyMessage(running), operation: running.id });
 
-export function checkNoOperationRunning({ state }: Pick<UpgradePorts, "state">): Result<void, UpgradeRefusal> {
+export function checkNoOperationRunning({ state }: Pick<UpgradeDependencies, "state">): Result<void, UpgradeRefusal> {
   const running = state.operations.running();
   return running === undefined ? ok(undefined) : upgradeBusyFailure(running);
 }
 
-export function readInServiceConfig({ state, parse }: UpgradeNodePorts): Result<InServiceConfig, AppError> {
+export function readInServiceConfig({ state, parse }: UpgradeNodeDependencies): Result<InServiceConfig, AppError> {
   const baseline = state.baseline.get();
   if (baseline === undefined) {
     return fail("not-in-service", "this node is not in service", {
@@ -51,7 +51,7 @@ export function readInServiceConfig({ state, parse }: UpgradeNodePorts): Result<
   return fail("document", "this release cannot read the node's applied document", { details });
 }
 
-export async function readNodeSlotState(ports: UpgradePorts): Promise<Result<NodeSlotState, UpgradeRefusal>> {
+export async function readNodeSlotState(ports: UpgradeDependencies): Promise<Result<NodeSlotState, UpgradeRefusal>> {
   const booted = await readBootedRelease(ports);
   if (!booted.ok) return booted;
   const idleCheck = checkNoOperationRunning(ports);
@@ -76,7 +76,7 @@ export const findDatastoreK0sVersion = ({ document, baseline, releases }: NodeSl
  * Fails if the booted k0s is of an older minor version than the one that wrote the datastore. The boot menu and a
  * renewal from live media bypass the usual upgrade checks.
  */
-export async function checkK0sNotOlderThanDatastore(ports: UpgradeNodePorts): Promise<Result<void, AppError>> {
+export async function checkK0sNotOlderThanDatastore(ports: UpgradeNodeDependencies): Promise<Result<void, AppError>> {
   const [baseline, booted] = [ports.state.baseline.get(), await readBootedRelease(ports)];
   if (baseline === undefined || !booted.ok || k0sMinorDistance(baseline, booted.value.release) >= 0)
     return ok(undefined);
@@ -91,7 +91,7 @@ export async function checkK0sNotOlderThanDatastore(ports: UpgradeNodePorts): Pr
  * it was chosen in the boot menu, or because a renewal wrote that same release and marked it good. Only the boot
  * environment shows which.
  */
-export async function recordRenewedSlotAsGood(ports: UpgradeNodePorts): Promise<void> {
+export async function recordRenewedSlotAsGood(ports: UpgradeNodeDependencies): Promise<void> {
   const { state } = ports;
   if (state.meta.get("releases") === undefined || readTrialRecord(state) !== undefined) return;
   const booted = await readBootedRelease(ports);

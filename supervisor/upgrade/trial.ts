@@ -11,26 +11,26 @@ import { runCommand } from "../../disks/tool.ts";
 import { type OperationHandle, takeOverOperation } from "../../state/runner.ts";
 import { createDatastoreColdCopy } from "./cold-copy.ts";
 import { EXTERNAL_FAILURE_CODE, waitForPreStartHealthGate, waitForKubernetesHealthGate } from "./gates.ts";
-import type { UpgradeNodePorts } from "./model.ts";
-import { readTrialRecord, isBootedRelease, type TrialRecord, trialFlagPath, writeTrialRecord } from "./records.ts";
+import type { UpgradeNodeDependencies } from "./model.ts";
+import { readTrialRecord, isBootedRelease, type TrialBootRecord, trialFlagPath, writeTrialRecord } from "./records.ts";
 import { readBootEnv } from "./slots.ts";
 import { type InServiceConfig, readInServiceConfig } from "./status.ts";
 import { finishKeptTrial } from "./keep-release.ts";
 import { UPGRADE_STEPS } from "./steps.ts";
 
-export interface TrialPorts extends UpgradeNodePorts {
+export interface TrialBootDependencies extends UpgradeNodeDependencies {
   /** Signals to systemd that k0s may start. */
   readonly openGate: () => void;
 }
 
 interface TrialContext {
-  readonly ports: TrialPorts;
-  readonly trial: TrialRecord;
+  readonly ports: TrialBootDependencies;
+  readonly trial: TrialBootRecord;
   readonly run: OperationHandle;
 }
 
 /** Returns `going-back` if the trial failed and the machine is rebooting. k0s is then not released. */
-export async function runTrialBoot(ports: TrialPorts): Promise<"over" | "going-back"> {
+export async function runTrialBoot(ports: TrialBootDependencies): Promise<"over" | "going-back"> {
   const { host, state, boot } = ports;
   const trial = readTrialRecord(state);
   if (trial === undefined || !isBootedRelease(ports, trial.to)) {

@@ -5,8 +5,8 @@ import type { Paths } from "../../lib/core/paths.ts";
 import { readCertificateExpiries } from "../node/certificates.ts";
 import { findKubeletIdentity } from "../node/first-start.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
-import type { DiskAddPorts } from "../operations/disk-add/model.ts";
-import type { DiskReplacePorts } from "../operations/disk-replace.ts";
+import type { DiskAddDependencies } from "../operations/disk-add/model.ts";
+import type { DiskReplaceDependencies } from "../operations/disk-replace.ts";
 import { createAddonWatcher } from "./addon-watch.ts";
 import { createAddressWatcher } from "./address-watch.ts";
 import { createRaidArrayService } from "./array-service.ts";
@@ -33,8 +33,8 @@ import { createVipWatcher } from "./vip-watch.ts";
 import { emitWatchEvents } from "../node/watch-loop.ts";
 
 type DaemonDependencies = CniHandoverWatchDependencies &
-  DiskAddPorts &
-  DiskReplacePorts & {
+  DiskAddDependencies &
+  DiskReplaceDependencies & {
     readonly paths: Paths;
     readonly config: Pick<ConfigWatchDependencies, "read" | "watchPaths" | "keptConfig">;
   };

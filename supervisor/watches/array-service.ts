@@ -13,8 +13,8 @@ import { type ArrayStartService, createArrayStartService } from "../operations/a
 import { type ArrayWatchDependencies, createArrayWatcher } from "./array-watch.ts";
 import { startDiskAddition, resumeDiskAddition } from "../operations/disk-add/execute.ts";
 import { previewDiskAddition } from "../operations/disk-add/inspect.ts";
-import type { DiskAddRequest, DiskAddPorts, PlannedDiskAddition } from "../operations/disk-add/model.ts";
-import type { DiskReplacePorts } from "../operations/disk-replace.ts";
+import type { DiskAddRequest, DiskAddDependencies, PlannedDiskAddition } from "../operations/disk-add/model.ts";
+import type { DiskReplaceDependencies } from "../operations/disk-replace.ts";
 import {
   startDiskReplacement,
   inspectAndPlanDiskReplacement,
@@ -36,7 +36,7 @@ export interface RaidArrayService {
 }
 
 export function createRaidArrayService(
-  dependencies: DiskReplacePorts & DiskAddPorts & ArrayWatchDependencies,
+  dependencies: DiskReplaceDependencies & DiskAddDependencies & ArrayWatchDependencies,
 ): RaidArrayService {
   const { host, emit } = dependencies;
   return {

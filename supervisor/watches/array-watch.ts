@@ -7,7 +7,7 @@ import { isSameDisk } from "../../lib/core/disk.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { ExpectedArray } from "../../raid/report.ts";
 import { formatArrayStartHint } from "../../raid/start.ts";
-import type { ArrayAction, ArrayWatchState } from "../../raid/watch.ts";
+import type { RaidMaintenanceAction, ArrayWatchState } from "../../raid/watch.ts";
 import { planArrayMaintenance } from "../../raid/watch.ts";
 import { executeArrayAction, readArrayChangeFingerprint, inspectArrays } from "../../raid/maintain.ts";
 import { addManualStartInfo } from "../node/array-stopped.ts";
@@ -87,7 +87,7 @@ export async function inspectAndRepairArrays(
   for (const action of decided.actions) await runAction(watch, action);
 }
 
-async function runAction(watch: ArrayWatchDependencies, action: ArrayAction): Promise<void> {
+async function runAction(watch: ArrayWatchDependencies, action: RaidMaintenanceAction): Promise<void> {
   const result = await executeArrayAction(watch.host, action);
   if (result.ok) return;
   watch.emit(formatError(result.error));

@@ -11,10 +11,10 @@ export interface CertificateWatchDependencies extends Omit<WatcherDependencies<"
  * Maps each certificate's name to its expiry time and the smallest warning threshold (in days) already reported. A
  * different expiry time means a new certificate.
  */
-export type ReportedCertificateExpiries = Readonly<Record<string, readonly [notAfterMs: number, days: number]>>;
+export type CertificateWarningHistory = Readonly<Record<string, readonly [notAfterMs: number, days: number]>>;
 
 export interface CertificateWarningPlan {
-  readonly told: ReportedCertificateExpiries;
+  readonly told: CertificateWarningHistory;
   readonly events: readonly NewEvent[];
 }
 
@@ -33,7 +33,7 @@ const BOOT_GRACE_MS = 15 * 60_000;
  * gets one event per certificate instead of three.
  */
 export function planCertificateWarnings(
-  reported: ReportedCertificateExpiries,
+  reported: CertificateWarningHistory,
   expiries: readonly CertificateExpiry[],
   nowMs: number,
 ): CertificateWarningPlan {
@@ -68,11 +68,7 @@ async function poll(watch: CertificateWatchDependencies): Promise<void> {
   const { host, state, read } = watch;
   const atMs = host.clock.nowMs();
   const before = state.meta.get("told-certificates") ?? "{}";
-  const { told, events } = planCertificateWarnings(
-    JSON.parse(before) as ReportedCertificateExpiries,
-    await read(),
-    atMs,
-  );
+  const { told, events } = planCertificateWarnings(JSON.parse(before) as CertificateWarningHistory, await read(), atMs);
   emitWatchEvents(watch, ...events);
   const after = JSON.stringify(told);
   if (after !== before) state.meta.set("told-certificates", after);

@@ -9,7 +9,7 @@ import { readLocalEtcdMembers } from "../../k0s/cluster/etcd-peers.ts";
 import { type EtcdMember, hostOfPeerUrl } from "../../k0s/cluster/members.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { getVirtualIp } from "../../provision/machine/addresses.ts";
-import type { DatastoreSwapPorts } from "../restore/datastore/swap.ts";
+import type { DatastoreSwapDependencies } from "../restore/datastore/swap.ts";
 import { peerControllersFilePath } from "../restore/fence.ts";
 import { type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
@@ -17,7 +17,8 @@ const POLL_MS = 120_000;
 /** The poll interval until etcd has responded once. */
 const FIRST_POLL_MS = 20_000;
 
-export interface ControllerAddressWatchDependencies extends DatastoreSwapPorts, Pick<WatcherDependencies, "emit"> {
+export interface ControllerAddressWatchDependencies
+  extends DatastoreSwapDependencies, Pick<WatcherDependencies, "emit"> {
   /** Returns the document once the node is in service. */
   readonly document: () => Document | undefined;
 }

@@ -8,7 +8,7 @@ import { K0S_DATA } from "../../k0s/paths.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { isSameAddress } from "../../provision/machine/addresses.ts";
 import { formatControllerProbeAddress } from "../restore/datastore/stale-controllers.ts";
-import type { DatastoreSwapPorts } from "../restore/datastore/swap.ts";
+import type { DatastoreSwapDependencies } from "../restore/datastore/swap.ts";
 import { readRestoreRecord, writeRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
 import { readFenceOrder } from "../restore/fence.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
@@ -36,7 +36,7 @@ const describeStaleController = ({ name, address }: StaleControllers[number]): s
   `${name} (${address}) is still running with the cluster's data from before the restore and may form a second cluster: reset it with \`cctl reset ${address} --destroy-cluster\`, or power it off`;
 
 export function createStaleControllerWatcher(
-  watch: WatcherDependencies<"meta" | "operations"> & Pick<DatastoreSwapPorts, "paths">,
+  watch: WatcherDependencies<"meta" | "operations"> & Pick<DatastoreSwapDependencies, "paths">,
 ): Watcher & { readonly healthProblems: () => readonly HealthProblem[] } {
   const { host, state } = watch;
   const memory = createWatcherStateStore<StaleControllers>(watch, []);

@@ -16,7 +16,7 @@ import { tryReadBootFacts } from "../../supervisor/node/machine.ts";
 import { waitForKubernetesHealthGate } from "../../supervisor/upgrade/gates.ts";
 import type { RecordedKubernetesHealth } from "../../supervisor/upgrade/regressions.ts";
 import { readPreStartHealth, captureKubernetesHealth } from "../../supervisor/upgrade/inspect.ts";
-import type { TrialRecord } from "../../supervisor/upgrade/records.ts";
+import type { TrialBootRecord } from "../../supervisor/upgrade/records.ts";
 
 const RECORD = "/var/gate/record.json";
 
@@ -44,7 +44,7 @@ if (command === "record") {
   writeFileSync(RECORD, JSON.stringify({ operation: run.value.id, before }));
   process.stdout.write(JSON.stringify(before.cluster));
 } else {
-  const { operation, before } = JSON.parse(readFileSync(RECORD, "utf8")) as TrialRecord;
+  const { operation, before } = JSON.parse(readFileSync(RECORD, "utf8")) as TrialBootRecord;
   const settleMs = host.clock.monotonicMs() + Number(settleSeconds) * 1000;
   const check = async (cluster: RecordedKubernetesHealth): Promise<string> => {
     const trial = { operation, settleMs, before: { ...before, cluster } };

@@ -6,7 +6,7 @@
 import { afterEach, describe, expect } from "bun:test";
 import { stringify } from "yaml";
 import { parseDocument } from "../../config/load.ts";
-import { renderNode } from "../../provision/parts/render.ts";
+import { renderNodeConfig } from "../../provision/parts/render.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
 import { type SimulatedController, createControllerPool } from "./controllers.ts";
@@ -164,7 +164,7 @@ function renderedConfig(shared: string): Rendered {
   });
   const { document, findings } = parseDocument(text, { nowMs: 0 });
   if (document === undefined) throw new Error(JSON.stringify(findings));
-  const { files } = renderNode({ document, hostname: "c1", machineId: "m", addresses: {} });
+  const { files } = renderNodeConfig({ document, hostname: "c1", machineId: "m", addresses: {} });
   const file = files.find(({ path }) => path === "/etc/k0s/k0s.yaml");
   const filled = String(file?.content).replace("<secret:ha.authPass>", "x").replaceAll(SOME_ADDRESS, shared);
   return Bun.YAML.parse(filled) as Rendered;

@@ -15,7 +15,7 @@ import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { realHost } from "../../lib/host/real.ts";
 import type { ExecResult, Files, Host, Systemd } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
-import { renderNode } from "../../provision/parts/render.ts";
+import { renderNodeConfig } from "../../provision/parts/render.ts";
 import { openState, type NodeStateStore } from "../../state/open.ts";
 import { recordBaseline } from "../support/in-service.ts";
 import type { K0sUnderTest, K0sProcess } from "./program.ts";
@@ -39,7 +39,7 @@ export async function startContractNode(
   const state = opened.value;
   const parsed = parseDocument(document, { nowMs: 0 });
   if (parsed.document === undefined) throw new Error(JSON.stringify(parsed.findings));
-  for (const { path, content } of renderNode({
+  for (const { path, content } of renderNodeConfig({
     document: parsed.document,
     hostname: "n1",
     machineId: "m",

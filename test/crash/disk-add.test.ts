@@ -8,7 +8,7 @@ import { readDiskInventory } from "../../disks/read-inventory.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { startDiskAddition, resumeDiskAddition } from "../../supervisor/operations/disk-add/execute.ts";
 import { previewDiskAddition } from "../../supervisor/operations/disk-add/inspect.ts";
-import type { DiskAddPorts } from "../../supervisor/operations/disk-add/model.ts";
+import type { DiskAddDependencies } from "../../supervisor/operations/disk-add/model.ts";
 import { fakeApi, operatorCaller } from "../support/fake-api.ts";
 import { fakeHost, type FakeProgram, MachineDied } from "../support/fake-host.ts";
 import { addStorageAndWait, DOCUMENT_WITHOUT_STORAGE, createDiskAddTestNode } from "../support/disk-add-node.ts";
@@ -55,7 +55,7 @@ function setUp(onCall?: () => void, running = DOCUMENT_WITHOUT_STORAGE) {
   return { machine, host, node, state: node.state, written, mounts, reboot };
 }
 
-function createSubject(onCall?: () => void, sabotage = (node: DiskAddPorts) => node): CrashTestSubject {
+function createSubject(onCall?: () => void, sabotage = (node: DiskAddDependencies) => node): CrashTestSubject {
   const { machine, host, node: intactNode, state, written, mounts } = setUp(onCall);
   const node = sabotage(intactNode);
   const isAdded = (): boolean => state.baseline.get()?.document.text === DOCUMENT_WITH_STORAGE;
@@ -124,7 +124,7 @@ test("reaches the same end state and writes no other disk after a power loss, da
 });
 
 test("negative control: detects a node that does not record the addition it started", async () => {
-  const forgetful = (node: DiskAddPorts): DiskAddPorts => ({
+  const forgetful = (node: DiskAddDependencies): DiskAddDependencies => ({
     ...node,
     state: { ...node.state, meta: { ...node.state.meta, set: () => undefined } },
   });

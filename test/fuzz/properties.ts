@@ -13,7 +13,7 @@ import { resolveDiskRef } from "../../disks/select.ts";
 import { addressesToRecord } from "../../k0s/addresses.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import { renderNode } from "../../provision/parts/render.ts";
+import { renderNodeConfig } from "../../provision/parts/render.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { checkDocumentOffline } from "../../supervisor/offline/check-document.ts";
 import { documentDiffToJson, formatDocumentDiff } from "../../supervisor/offline/diff.main.ts";
@@ -118,7 +118,7 @@ function withoutSecrets(value: unknown): unknown {
 
 function checkOutputs(document: Document, raw: unknown, secrets: readonly string[]): void {
   const addresses = addressesToRecord(document, "192.0.2.10");
-  const rendered = renderNode({ document, hostname: "", machineId: "0".repeat(32), addresses });
+  const rendered = renderNodeConfig({ document, hostname: "", machineId: "0".repeat(32), addresses });
   assertNoLeak("render", formatRenderedNode(rendered), secrets);
   assertNoLeak("render --output json", formatAsJsonOrYaml(renderedNodeToJson(rendered), "json"), secrets);
   assertNoLeak(

@@ -16,7 +16,7 @@ import { ADMIN_KUBECONFIG, KUBELET_KUBECONFIG } from "../../k0s/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { requestWorkerUpgradeLock } from "../../supervisor/upgrade/auto/request-lock.ts";
-import type { AutoUpgradePorts } from "../../supervisor/upgrade/auto/model.ts";
+import type { AutoUpgradeDependencies } from "../../supervisor/upgrade/auto/model.ts";
 import { processWorkerUpgradeRequests } from "../../supervisor/upgrade/auto/grant.ts";
 import {
   releaseUpgradeLockAfterTrial,
@@ -57,7 +57,7 @@ function timerOn(
   name: string,
   role: string,
   host: Host,
-): AutoUpgradePorts & Pick<ReturnType<typeof createAutoUpgradeNode>, "slots"> {
+): AutoUpgradeDependencies & Pick<ReturnType<typeof createAutoUpgradeNode>, "slots"> {
   const { automatic, slots } = createAutoUpgradeNode(
     autoUpgradeDocument("automatic: apply", role),
     undefined,

@@ -18,7 +18,7 @@ import { imageBundlePath } from "../../provision/images/model.ts";
 import { renderImageBundleList } from "../../provision/images/render.ts";
 import { OUTBOUND_DROP_IN_NAME, renderProxyAndTrustFiles } from "../../provision/outbound/render.ts";
 import { CONTAINERD_REGISTRIES_DROP_IN, renderRegistries } from "../../provision/outbound/render-registries.ts";
-import { applyPartFiles, fillSecretPlaceholders } from "../../provision/parts/change.ts";
+import { applyConfigPartFiles, fillSecretPlaceholders } from "../../provision/parts/change.ts";
 import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { fakeImageBundlePrograms } from "../support/fake-images.ts";
@@ -192,7 +192,7 @@ async function installBundle(content: Buffer): Promise<Uint8Array> {
   const host = fakeHost({ programs: fakeImageBundlePrograms });
   host.put(imageBundlePath(PENDING_IMAGES_DIRECTORY, bundle), content);
   const files = renderImageBundleList(documentOf({ images: [bundle] }));
-  expect(await applyPartFiles({ host, reason: "first-boot", warn: () => {} }, files)).toMatchObject({ ok: true });
+  expect(await applyConfigPartFiles({ host, reason: "first-boot", warn: () => {} }, files)).toMatchObject({ ok: true });
   expect(host.calls.filter((call) => call.startsWith("http"))).toEqual([]);
   const read = await host.large.readAt(imageBundlePath(K0S_IMAGES, bundle), 0, content.length);
   return read.ok ? read.value : new Uint8Array();

@@ -13,7 +13,7 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 import type { BootMediaRelease } from "../../provision/renew/model.ts";
 import { createRenewExecutors } from "../../provision/renew/run-steps.ts";
 import { createInMemoryState, openState, type NodeStateStore } from "../../state/open.ts";
-import { renewInstallation, type RenewalPorts } from "../../supervisor/first-boot/renew-system.ts";
+import { renewInstallation, type SystemRenewalDependencies } from "../../supervisor/first-boot/renew-system.ts";
 import { writeImageBytes } from "../qemu/harness/disk.ts";
 import { type MdSuperblockOptions, buildMdSuperblock, mdSuperblockOffset } from "../qemu/harness/md-superblock.ts";
 import { readReleasedNodeDatabase } from "../released/node.ts";
@@ -112,7 +112,7 @@ export const createRenewalPorts = (
   devices: readonly LoopDevice[],
   from: BootMediaRelease,
   host: Host = createLoopHost(devices).host,
-): RenewalPorts => ({
+): SystemRenewalDependencies => ({
   host,
   paths: { tmpDir: createScratchDirectory() },
   state: createInMemoryState(),
@@ -125,7 +125,7 @@ export const createRenewalPorts = (
 });
 
 /** Runs a renewal and returns `renewed`, `unchanged` or the error message. */
-export async function runRenewal(ports: RenewalPorts, name = "LOOP"): Promise<string> {
+export async function runRenewal(ports: SystemRenewalDependencies, name = "LOOP"): Promise<string> {
   const result = await renewInstallation(ports, name);
   if (!result.ok) return formatError(result.error);
   return result.value.isChanged ? "renewed" : "unchanged";

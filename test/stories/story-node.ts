@@ -24,7 +24,7 @@ import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createLegacyServerCertificate } from "../support/mint-server.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
-import { renderNode } from "../../provision/parts/render.ts";
+import { renderNodeConfig } from "../../provision/parts/render.ts";
 import { openErasableState } from "../../state/erase.ts";
 import { type NodeStateStore, openState } from "../../state/open.ts";
 import type { BootstrapControl } from "../../supervisor/node/bootstrap-control.ts";
@@ -231,7 +231,7 @@ function simulateBootstrap(
     machine.put(path, content, { mode });
     if (path.startsWith("/etc/")) machine.put(`/var/lib/corium${path}`, content, { mode });
   };
-  const files = renderNode({ document, hostname, machineId, addresses }).files.map((file) => ({
+  const files = renderNodeConfig({ document, hostname, machineId, addresses }).files.map((file) => ({
     ...file,
     content: file.content.replace(/<secret:([^>]+)>/g, (all, field: string) => secretOf?.(field) ?? all),
   }));

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
 import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
-import { renderNode } from "../../provision/parts/render.ts";
+import { renderNodeConfig } from "../../provision/parts/render.ts";
 import { isOperationFinished, type Operation } from "../../state/model.ts";
 import { createInMemoryState, openState, type NodeStateStore } from "../../state/open.ts";
 import { fakeHost, type FakeHost } from "./fake-host.ts";
@@ -58,7 +58,7 @@ export function createApplyTestNode(
   const { document } = parseDocument(before, { nowMs: ALREADY_APPLIED_TIME });
   if (document === undefined) throw new Error("not valid");
   const rendered: Record<string, string> = {};
-  for (const file of renderNode({ document, hostname: "n1", machineId: "m", addresses: {} }).files) {
+  for (const file of renderNodeConfig({ document, hostname: "n1", machineId: "m", addresses: {} }).files) {
     rendered[file.path] = sha256Of(file.content);
     for (const path of withPersistentCopy(file.path)) fake.put(path, file.content, { mode: file.mode });
   }

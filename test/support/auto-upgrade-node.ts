@@ -13,7 +13,7 @@ import type { ExecResult } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
-import type { AutoUpgradePorts } from "../../supervisor/upgrade/auto/model.ts";
+import type { AutoUpgradeDependencies } from "../../supervisor/upgrade/auto/model.ts";
 import { buildAutoUpgradeStatus } from "../../supervisor/upgrade/auto/report.ts";
 import { createCurrentDocumentReader } from "../../supervisor/node/current-document.ts";
 import { fakeHost, type FakeProgram } from "./fake-host.ts";
@@ -109,7 +109,7 @@ export function createAutoUpgradeNode(
     if (!run.ok) throw new Error(`${run.error.kind} is in the way`);
     return run.value;
   };
-  const upgrades: AutoUpgradePorts["upgrades"] = {
+  const upgrades: AutoUpgradeDependencies["upgrades"] = {
     status: async () =>
       ok({ running, failed: slots.failed, snapshots: [], ...(slots.target && { target: slots.target }) }),
     async stage({ url = "" }) {
@@ -150,7 +150,13 @@ export function createAutoUpgradeNode(
   };
   publish(releases);
   const signal = new AbortController().signal;
-  const automatic: AutoUpgradePorts = { ...ports, paths: { stateDir: "/var/lib/corium" }, signal, running, upgrades };
+  const automatic: AutoUpgradeDependencies = {
+    ...ports,
+    paths: { stateDir: "/var/lib/corium" },
+    signal,
+    running,
+    upgrades,
+  };
   return {
     ...ports,
     automatic,

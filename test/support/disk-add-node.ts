@@ -5,15 +5,15 @@ import { nodePaths } from "../../lib/core/paths.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { startDiskAddition } from "../../supervisor/operations/disk-add/execute.ts";
 import { previewDiskAddition } from "../../supervisor/operations/disk-add/inspect.ts";
-import type { DiskAddPorts } from "../../supervisor/operations/disk-add/model.ts";
+import type { DiskAddDependencies } from "../../supervisor/operations/disk-add/model.ts";
 import { recordBaseline } from "./in-service.ts";
 
 export const DOCUMENT_WITHOUT_STORAGE = "role: single\nnode: { name: n1 }\n";
 
 export function createDiskAddTestNode(
-  machine: Pick<DiskAddPorts, "host" | "inventory">,
+  machine: Pick<DiskAddDependencies, "host" | "inventory">,
   text = DOCUMENT_WITHOUT_STORAGE,
-): DiskAddPorts {
+): DiskAddDependencies {
   const state = createInMemoryState();
   recordBaseline(state, text);
   // Every simulated process is this one, so treat any running operation as left by a dead process.
@@ -30,7 +30,7 @@ export function createDiskAddTestNode(
 
 /** Plans and confirms a storage addition and waits for it to finish. Returns the reason if it was refused or failed. */
 export async function addStorageAndWait(
-  node: DiskAddPorts,
+  node: DiskAddDependencies,
   text: string,
   isOwnLost = false,
 ): Promise<string | undefined> {

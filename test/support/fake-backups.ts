@@ -7,7 +7,7 @@ import { fail } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState, type NodeStateStore } from "../../state/open.ts";
-import type { BackupPorts } from "../../supervisor/backup/model.ts";
+import type { BackupDependencies } from "../../supervisor/backup/model.ts";
 import { type FakeHost, fakeHost, type FakeHostOptions, type FakeUnit } from "./fake-host.ts";
 import { fakeK0s } from "./fake-k0s.ts";
 import { recordBaseline } from "./in-service.ts";
@@ -19,7 +19,7 @@ export const PLAINTEXT_MARKER = "in-the-clear";
 
 export interface FakeBackups {
   readonly host: FakeHost;
-  readonly ports: BackupPorts;
+  readonly ports: BackupDependencies;
   /** Free bytes by mount point; each filesystem has 1 GiB. */
   readonly free: Map<string, number>;
   /** The files in k0s's archive, by name. */

@@ -12,7 +12,7 @@ import { formatExecStart, unitCommandFromInstallArgv } from "../../k0s/unit.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { renderNode } from "../../provision/parts/render.ts";
+import { renderNodeConfig } from "../../provision/parts/render.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { FakeHost } from "./fake-host.ts";
 import type { FakeK0s } from "./fake-k0s.ts";
@@ -51,7 +51,7 @@ export function prepareAddressChange(
   const document = baseline && parseDocument(baseline.document.text, { nowMs: ALREADY_APPLIED_TIME }).document;
   if (baseline === undefined || document === undefined) throw new Error("not in service");
   const addresses = addressesToRecord(document, address);
-  const { files } = renderNode({ ...baseline, document, addresses });
+  const { files } = renderNodeConfig({ ...baseline, document, addresses });
   const rendered = Object.fromEntries(files.map(({ path, content }) => [path, sha256Of(content)]));
   state.baseline.set({ ...baseline, addresses, rendered });
   const [unit, unitPath] = [`${k0sUnitNameOf(document)}.service`, k0sUnitFilePath(k0sUnitNameOf(document))];

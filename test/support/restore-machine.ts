@@ -5,7 +5,7 @@ import { fail } from "../../lib/core/app-error.ts";
 import { RESTORE_UPLOADING_PATH } from "../../supervisor/restore/datastore/staged.ts";
 import { isOperationFinished } from "../../state/model.ts";
 import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
-import type { RestorePorts } from "../../supervisor/restore/model.ts";
+import type { RestoreDependencies } from "../../supervisor/restore/model.ts";
 import { fakeApi } from "./fake-api.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "./first-boot.ts";
 import {
@@ -48,7 +48,7 @@ export const WITH_STACKS = packK0sArchive({
 });
 
 /** Creates a machine, which is in service if a document is given. */
-export async function createMachine(document?: string, more: Partial<RestorePorts> = {}) {
+export async function createMachine(document?: string, more: Partial<RestoreDependencies> = {}) {
   const of = createFirstBootMachine(document);
   const { host, state } = of;
   installFakeK0sRestore(host);

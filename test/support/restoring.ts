@@ -19,7 +19,7 @@ import {
 import { migrateDatabase } from "../../state/migrate.ts";
 import { type NodeStateStore, createStateStore } from "../../state/open.ts";
 import { openDatabase } from "../../state/sqlite.ts";
-import type { RestorePorts, RestoreService } from "../../supervisor/restore/model.ts";
+import type { RestoreDependencies, RestoreService } from "../../supervisor/restore/model.ts";
 import { createRestoreUploadReceiver } from "../../supervisor/restore/upload.ts";
 import type { FakeApiResponse, FakeApi } from "./fake-api.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
@@ -123,7 +123,7 @@ export function installFakeK0sRestore(host: FakeHost): void {
 export const createTestRestoreService = (
   host: Host,
   state: NodeStateStore,
-  more: Partial<RestorePorts> = {},
+  more: Partial<RestoreDependencies> = {},
 ): RestoreService => ({
   host,
   state,

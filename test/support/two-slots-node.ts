@@ -9,7 +9,7 @@ import { nodePaths } from "../../lib/core/paths.ts";
 import type { Http } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { renderNode } from "../../provision/parts/render.ts";
+import { renderNodeConfig } from "../../provision/parts/render.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
 import { fakeK0s } from "./fake-k0s.ts";
@@ -39,7 +39,7 @@ export function installOldRelease(host: FakeHost, state: NodeStateStore, text: s
   const { document, findings } = parseDocumentCached(text);
   if (document === undefined) throw new Error(JSON.stringify(findings));
   const addresses = { nodeIp: ADDRESS };
-  const files = renderNode({ document, hostname: "n1", machineId: "m", addresses })
+  const files = renderNodeConfig({ document, hostname: "n1", machineId: "m", addresses })
     .files.filter(({ path }) => !/corium-upgrade|-token$/.test(path))
     .map((file) => (file.path.endsWith(".yaml") ? { ...file, content: "# of the old renderer\n" } : file));
   const content = `[Service]\nExecStart=/usr/bin/k0s ${unit.slice(3, -8)}\n`;

@@ -13,19 +13,19 @@ import { fail } from "../../lib/core/app-error.ts";
 import { type BootFacts, nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { createEntryRepository } from "../../state/entries.ts";
+import { createHistoryEntryRepository } from "../../state/entries.ts";
 import { migrateDatabase } from "../../state/migrate.ts";
 import { type NodeStateStore, createStateStore } from "../../state/open.ts";
 import { createOperationRepository } from "../../state/operations.ts";
 import { openDatabase } from "../../state/sqlite.ts";
-import type { BackupPorts } from "../../supervisor/backup/model.ts";
+import type { BackupDependencies } from "../../supervisor/backup/model.ts";
 import { k0sHoldFilePath } from "../../supervisor/node/k0s-hold.ts";
 import { recoverInterruptedChanges } from "../../supervisor/operations/startup-recovery.ts";
 import { computeBootTimeMs } from "../../supervisor/upgrade/inspect.ts";
 import type {
   UpgradeRefusal,
   UpgradeStartResult,
-  UpgradePorts,
+  UpgradeDependencies,
   UpgradeService,
 } from "../../supervisor/upgrade/model.ts";
 import { trialFlagPath } from "../../supervisor/upgrade/records.ts";
@@ -92,7 +92,7 @@ export class TwoSlotMachine {
   /** Whether an injected crash simulates a power loss or only the death of the process. */
   dies: "power" | "process" = "power";
   freeBytes = 8 * 1024 ** 3;
-  backups: BackupPorts | undefined;
+  backups: BackupDependencies | undefined;
   running = OLD_RELEASE;
   boots = 0;
   readonly #options: TwoSlotMachineOptions;
@@ -145,7 +145,11 @@ export class TwoSlotMachine {
     migrateDatabase(this.database);
     const owners = { self: "", isAlive: (owner: string) => owner === owners.self };
     Object.defineProperty(owners, "self", { get: () => String(this.#owner) });
-    const operations = createOperationRepository(this.database, createEntryRepository(this.database, "boot"), owners);
+    const operations = createOperationRepository(
+      this.database,
+      createHistoryEntryRepository(this.database, "boot"),
+      owners,
+    );
     this.state = {
       ...createStateStore(this.database),
       operations,
@@ -184,7 +188,7 @@ export class TwoSlotMachine {
   last = () => this.state.operations.list(1)[0];
   isK0sUp = (): boolean => this.host.unitTable.get(this.#unit)?.activeState === "active";
 
-  ports(): UpgradePorts & { readonly paths: typeof paths } {
+  ports(): UpgradeDependencies & { readonly paths: typeof paths } {
     const { host, state, running, backups } = this;
     const boot: BootFacts = {
       mode: "disk",

@@ -5,7 +5,12 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { runCctlOnMachine } from "../../cctl/cctl.main.ts";
-import { type UiCalls, UI_SESSION_KEY_HEADER, type OverviewNodeRow, type UiErrorBody } from "../../cctl/ui/model.ts";
+import {
+  type UiRpcMethods,
+  UI_SESSION_KEY_HEADER,
+  type OverviewNodeRow,
+  type UiErrorBody,
+} from "../../cctl/ui/model.ts";
 import { realClock } from "../../lib/host/clock.ts";
 import { realFiles } from "../../lib/host/files.ts";
 import { realLargeFiles } from "../../lib/host/large-files.ts";
@@ -108,14 +113,14 @@ export async function openUiSession({ origin, token }: Pick<RunningUi, "origin" 
   const post = (path: string, body: unknown): Promise<Response> =>
     fetch(origin + path, { method: "POST", headers, body: JSON.stringify(body) });
   /** Makes a UI call, and throws if it is refused. */
-  async function call<Name extends keyof UiCalls>(
+  async function call<Name extends keyof UiRpcMethods>(
     name: Name,
-    input: UiCalls[Name]["asks"],
-  ): Promise<UiCalls[Name]["gets"]> {
+    input: UiRpcMethods[Name]["asks"],
+  ): Promise<UiRpcMethods[Name]["gets"]> {
     const response = await post(`/call/${name}`, input);
     const value: unknown = await response.json();
     if (!response.ok) throw new Error(`${response.status}: ${(value as UiErrorBody).problem}`);
-    return value as UiCalls[Name]["gets"];
+    return value as UiRpcMethods[Name]["gets"];
   }
   const overview = () => call("overview", { isUrgent: false });
   /** Waits until the node's row satisfies `isWanted`. By default, it waits until the node has been polled. */

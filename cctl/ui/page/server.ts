@@ -1,7 +1,7 @@
 /** The page's HTTP client. It talks only to the `cctl ui` process that served the page. */
 import { type Result, err, ok } from "../../../lib/core/result.ts";
 import {
-  type UiCalls,
+  type UiRpcMethods,
   type LogFeedLine,
   type LogFeedRequest,
   UI_SESSION_KEY_HEADER,
@@ -40,11 +40,11 @@ async function postJson<T>(path: string, body: unknown, signal: AbortSignal | nu
   }
 }
 
-export const callUiServer = <Name extends keyof UiCalls>(
+export const callUiServer = <Name extends keyof UiRpcMethods>(
   name: Name,
-  request: UiCalls[Name]["asks"],
+  request: UiRpcMethods[Name]["asks"],
   signal?: AbortSignal,
-) => postJson<UiCalls[Name]["gets"]>(`/call/${name}`, request, signal);
+) => postJson<UiRpcMethods[Name]["gets"]>(`/call/${name}`, request, signal);
 
 /** Streams a log or event feed until it ends, and returns the reason why it ended. */
 export async function followLogFeed(

@@ -10,7 +10,7 @@ import { styledLine } from "./lines.ts";
 import type { CachedNodeStatus } from "./snapshot.ts";
 import { selectStatusFacts, tableSection } from "./sections.ts";
 
-export function buildNetworkSections(node: NodeAnswer, all: readonly CachedNodeStatus[]): readonly PageSection[] {
+export function buildNetworkTabSections(node: NodeAnswer, all: readonly CachedNodeStatus[]): readonly PageSection[] {
   const namesWhere = (matches: (other: NodeAnswer) => boolean): string =>
     all
       .filter(({ look }) => look?.status.ok === true && matches(look.status.value))

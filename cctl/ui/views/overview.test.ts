@@ -5,7 +5,7 @@ import { ok } from "../../../lib/core/result.ts";
 import type { Operation } from "../../../state/model.ts";
 import type { StyledLine } from "../model.ts";
 import type { NodePollResult, CachedNodeStatus, ObservedOperation } from "./snapshot.ts";
-import { buildOverview } from "./overview.ts";
+import { buildUiOverview } from "./overview.ts";
 
 const healthyNode: NodeAnswer = {
   hostname: "n1",
@@ -33,7 +33,7 @@ function watching(more: Partial<Operation>, confirmation?: ObservedOperation["co
   };
 }
 
-const rowOf = (look: Partial<NodePollResult>) => buildOverview([cachedNode(look)], "admin").nodes[0];
+const rowOf = (look: Partial<NodePollResult>) => buildUiOverview([cachedNode(look)], "admin").nodes[0];
 const textOf = (line: StyledLine): string => line.map(({ text }) => text).join("");
 const faultsOf = (look: Partial<NodePollResult>) =>
   rowOf(look)?.faults.map(({ subject, what, cure }) => [subject, textOf(what), textOf(cure)]);
@@ -65,7 +65,7 @@ test("the hint for a stopped k0s names the unit to restart", () => {
 });
 
 test("a malformed status from one node does not break the other rows", () => {
-  const { nodes } = buildOverview(
+  const { nodes } = buildUiOverview(
     [cachedNode({ status: ok({ hostname: 7 } as never) }), cachedNode({}, "n2")],
     "admin",
   );
@@ -79,7 +79,7 @@ test("reports a problem when healthy controllers disagree on cluster settings", 
       { status: ok({ ...healthyNode, hostname: name, config: { ...healthyNode.config, clusterDigest: name } }) },
       name,
     );
-  const { verdict, faults } = buildOverview([nodeNamed("a"), nodeNamed("b")], "admin");
+  const { verdict, faults } = buildUiOverview([nodeNamed("a"), nodeNamed("b")], "admin");
   expect(verdict.word).toBe("Warning: the controllers of a cluster have different settings.");
   expect(textOf(faults[0]?.cure ?? [])).toBe("cctl apply to all of them together fixes this");
 });
@@ -87,7 +87,7 @@ test("reports a problem when healthy controllers disagree on cluster settings", 
 test("shows a first boot as in progress, and tells the operator to apply a document to an unconfigured node", () => {
   const blank = { ...healthyNode, phase: "provisioning", config: { state: "unconfigured", reasons: [] } } as const;
   const status = ok({ ...blank, operation: { id: "op1", kind: "bootstrap" } });
-  const { verdict } = buildOverview([cachedNode({ status, ...watching({ phase: "running" }) })], "admin");
+  const { verdict } = buildUiOverview([cachedNode({ status, ...watching({ phase: "running" }) })], "admin");
   expect(verdict.word).toBe("Warning: n1 is running an operation.");
   expect(faultsOf({ status: ok(blank) })?.[0]?.[2]).toContain("cctl apply n1");
 });

@@ -21,7 +21,7 @@ interface EvaluatedNode {
 }
 
 /** Builds the page's overview. `warning` is in the form that cctl prints, with its hint on a second line. */
-export function buildOverview(
+export function buildUiOverview(
   all: readonly CachedNodeStatus[],
   role: OperatorRole | undefined,
   warning?: string,

@@ -41,11 +41,11 @@ export const tableSection = (
   rows: readonly (readonly StyledLine[])[],
 ): PageSection => (rows.length === 0 ? { title, note: styledLine("none", "quiet") } : { title, head, rows });
 
-export const buildStatusSections = (node: NodeAnswer, name: string): readonly PageSection[] => [
+export const buildStatusTabSections = (node: NodeAnswer, name: string): readonly PageSection[] => [
   { title: "Status", facts: selectStatusFacts(node, (label) => !LABELS_ON_OTHER_TABS.includes(label), name) },
 ];
 
-export function buildStorageSections(node: NodeAnswer): readonly PageSection[] {
+export function buildStorageTabSections(node: NodeAnswer): readonly PageSection[] {
   const rows = node.storage.arrays.flatMap((array) => {
     const { name, level, state, members = [], progressPercent } = array;
     const progress = progressPercent === undefined ? "" : `, ${progressPercent.toFixed(0)} %`;
@@ -72,13 +72,13 @@ export function buildStorageSections(node: NodeAnswer): readonly PageSection[] {
   ];
 }
 
-export function buildDiskSections(disks: readonly DiskAnswer[]): readonly PageSection[] {
+export function buildDiskTabSections(disks: readonly DiskAnswer[]): readonly PageSection[] {
   const cells = (disk: DiskAnswer): readonly StyledLine[] =>
     formatDiskCells(disk).map((text, at) => styledLine(text, DISK_COLUMNS[at] === "SERIAL" ? "code" : undefined));
   return [tableSection("Disks", DISK_COLUMNS, disks.map(cells))];
 }
 
-export function buildConfigurationSections(answer: ConfigStatusAnswer): readonly PageSection[] {
+export function buildConfigurationTabSections(answer: ConfigStatusAnswer): readonly PageSection[] {
   if (answer.state === "in-sync")
     return [{ title: "In sync", note: styledLine("The node matches the last applied document.") }];
   if (answer.state === "unconfigured")
@@ -86,7 +86,7 @@ export function buildConfigurationSections(answer: ConfigStatusAnswer): readonly
   return [{ title: "Differences", listing: ansiToStyledLines(formatConfigStatus(answer, ansiColor)) }];
 }
 
-export function buildOperationSections(operations: readonly Operation[]): readonly PageSection[] {
+export function buildOperationTabSections(operations: readonly Operation[]): readonly PageSection[] {
   const toneOf = (operation: Operation): TextTone | undefined =>
     isFailedOrRolledBack(operation) ? "bad" : isOperationFinished(operation.phase) ? undefined : "warn";
   const rows = operations.map((operation) => [

@@ -10,7 +10,7 @@ import type { StepContext } from "../../../lib/core/step.ts";
 import { CRYPTTAB_PATH } from "../../../luks/render.ts";
 import { type FakeHost, fakeHost } from "../../../test/support/fake-host.ts";
 import type { RemoveLeftoversStep } from "../model.ts";
-import { renderNode } from "../../parts/render.ts";
+import { renderNodeConfig } from "../../parts/render.ts";
 import { leftoverCleanupExecutor, findDocumentLeftovers } from "./remove.ts";
 import { listPossibleDocumentLeftovers, planLeftoverCleanup } from "./plan.ts";
 
@@ -36,7 +36,7 @@ const base = "role: single\nnode: { name: n1 }\n";
 /** Creates a fake host that has every file this document renders. */
 function hostConfiguredWith(text: string): FakeHost {
   const host = fakeHost({ programs: { networkctl: () => "" } });
-  for (const { path, content, mode } of renderNode({ ...facts, document: documentOf(text) }).files)
+  for (const { path, content, mode } of renderNodeConfig({ ...facts, document: documentOf(text) }).files)
     host.put(path, content, { mode });
   return host;
 }

@@ -10,7 +10,7 @@ import { luksMappingName } from "../../../luks/argv.ts";
 import { CRYPTTAB_PATH } from "../../../luks/render.ts";
 import { listOverlayKeyFiles, overlayNameOfNetdevPath } from "../../../wireguard/render.ts";
 import type { RemoveLeftoversStep } from "../model.ts";
-import { renderNode, type NodeRenderInput } from "../../parts/render.ts";
+import { renderNodeConfig, type NodeRenderInput } from "../../parts/render.ts";
 import { listTimerUnits } from "../../parts/timers.ts";
 
 /** Files and crypttab entries that an earlier document may have written and the current one does not want. */
@@ -29,7 +29,7 @@ export function listPossibleDocumentLeftovers(
   current: Omit<NodeRenderInput, "uuids" | "handedOver">,
 ): DocumentLeftovers {
   const pathsOf = (document: Document): readonly string[] =>
-    renderNode({ ...current, document }).files.map(({ path }) => path);
+    renderNodeConfig({ ...current, document }).files.map(({ path }) => path);
   // Keys that the node generates are not rendered files. They must be kept explicitly, or every retry would generate
   // new ones.
   const keys = current.document.wireguard.flatMap(listOverlayKeyFiles).map(({ path }) => path);

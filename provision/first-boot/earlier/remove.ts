@@ -9,7 +9,7 @@ import { luksMappingName } from "../../../luks/argv.ts";
 import { CRYPTTAB_PATH, listManagedCrypttabNames, withoutCrypttabLines } from "../../../luks/render.ts";
 import type { RemoveLeftoversStep } from "../model.ts";
 import type { DocumentLeftovers } from "./plan.ts";
-import { applyPartFiles } from "../../parts/change.ts";
+import { applyConfigPartFiles } from "../../parts/change.ts";
 
 /** Checks which of the files and crypttab entries that an earlier document may have written exist on this machine. */
 export async function findDocumentLeftovers(
@@ -53,7 +53,7 @@ export const leftoverCleanupExecutor = {
     // Deleting the interface also drops its keys. networkctl fails if the interface does not exist, which is ignored.
     for (const name of overlays) await host.exec({ argv: ["networkctl", "delete", name], timeoutMs: 20_000 });
     const removals = files.map((path) => ({ path }));
-    const removed = await applyPartFiles({ host, reason: "first-boot", warn: report }, removals);
+    const removed = await applyConfigPartFiles({ host, reason: "first-boot", warn: report }, removals);
     if (!removed.ok) return removed;
     if (mappings.length > 0) {
       const text = withoutCrypttabLines(await readCrypttab(host), mappings);

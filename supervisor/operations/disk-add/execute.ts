@@ -40,7 +40,7 @@ import {
   takeOverOperation,
 } from "../../../state/runner.ts";
 import { listPassphraseSources, inspectDisksAndPlanAddition } from "./inspect.ts";
-import type { DiskAdditionRecord, DiskAddPorts, PlannedDiskAddition } from "./model.ts";
+import type { DiskAdditionRecord, DiskAddDependencies, PlannedDiskAddition } from "./model.ts";
 
 const SECRETS = { id: "secrets", title: "fetch the passphrases" };
 const RECORD = { id: "add:record", title: "record the new configuration" };
@@ -51,19 +51,19 @@ const POLL_MS = 3_000;
 
 type StepResult = Promise<Result<void, AppError>>;
 
-interface AdditionContext extends DiskAddPorts {
+interface AdditionContext extends DiskAddDependencies {
   readonly run: OperationHandle;
   readonly running: Document;
   readonly proposal: Document;
   readonly added: Document;
 }
 
-function loadAddition({ state }: DiskAddPorts): DiskAdditionRecord | undefined {
+function loadAddition({ state }: DiskAddDependencies): DiskAdditionRecord | undefined {
   const text = state.meta.get("disk-add");
   return text === undefined ? undefined : (JSON.parse(text) as DiskAdditionRecord);
 }
 
-function saveAddition({ state }: DiskAddPorts, addition: DiskAdditionRecord): DiskAdditionRecord {
+function saveAddition({ state }: DiskAddDependencies, addition: DiskAdditionRecord): DiskAdditionRecord {
   state.meta.set("disk-add", JSON.stringify(addition));
   return addition;
 }
@@ -74,7 +74,7 @@ function forgetIntents({ state, added }: AdditionContext): void {
 }
 
 function createContext(
-  ports: DiskAddPorts,
+  ports: DiskAddDependencies,
   run: OperationHandle,
   { runningText, text }: DiskAdditionRecord,
 ): AdditionContext {
@@ -89,7 +89,7 @@ function createContext(
  * then resumes the operation.
  */
 export function startDiskAddition(
-  ports: DiskAddPorts,
+  ports: DiskAddDependencies,
   planned: PlannedDiskAddition,
   requester: Requester,
 ): OperationStartResult {
@@ -99,7 +99,7 @@ export function startDiskAddition(
 }
 
 async function begin(
-  ports: DiskAddPorts,
+  ports: DiskAddDependencies,
   run: OperationHandle,
   planned: PlannedDiskAddition,
   requester: Requester,
@@ -133,7 +133,7 @@ function failBeforeStart(run: OperationHandle, reason: string): void {
 }
 
 /** Runs at daemon startup and resumes a disk addition that a power loss interrupted. */
-export async function resumeDiskAddition(ports: DiskAddPorts, signal?: AbortSignal): Promise<void> {
+export async function resumeDiskAddition(ports: DiskAddDependencies, signal?: AbortSignal): Promise<void> {
   const { host, state } = ports;
   const interrupted = listInterruptedOperations(state).find(({ kind }) => kind === "disk-add");
   if (interrupted === undefined) return;
@@ -159,7 +159,7 @@ export async function resumeDiskAddition(ports: DiskAddPorts, signal?: AbortSign
 }
 
 /** Returns true during early boot. The daemon starts before udev has detected the disks. */
-async function isBooting({ host }: DiskAddPorts): Promise<boolean> {
+async function isBooting({ host }: DiskAddDependencies): Promise<boolean> {
   const target = await host.systemd.status("basic.target");
   return !target.ok || target.value.activeState !== "active";
 }

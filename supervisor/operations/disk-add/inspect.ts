@@ -6,7 +6,7 @@ import { posix } from "node:path";
 import { diffDocuments } from "../../../apply/classify.ts";
 import { ensureFingerprintKey } from "../../../apply/fingerprint-key.ts";
 import { type ApplyRefusal, applyRefusal } from "../../../apply/service/model.ts";
-import { parseProposal } from "../../../apply/service/proposal.ts";
+import { parseProposedDocument } from "../../../apply/service/proposal.ts";
 import type { Document } from "../../../config/document.ts";
 import { ALREADY_APPLIED_TIME } from "../../../config/load.ts";
 import { listMountPoints } from "../../../config/mount-points.ts";
@@ -33,10 +33,10 @@ import {
   readLuksVolumeFacts,
   readInstalledMountUnits,
 } from "../../../provision/storage/run-steps.ts";
-import type { DiskAddRequest, DiskAddPorts, PlannedDiskAddition } from "./model.ts";
+import type { DiskAddRequest, DiskAddDependencies, PlannedDiskAddition } from "./model.ts";
 
 export async function previewDiskAddition(
-  ports: DiskAddPorts,
+  ports: DiskAddDependencies,
   request: DiskAddRequest,
 ): Promise<PlannedDiskAddition | ApplyRefusal> {
   const { host, state, parse } = ports;
@@ -50,7 +50,10 @@ export async function previewDiskAddition(
   const running = parse(baseline.document.text, ALREADY_APPLIED_TIME).document;
   if (running === undefined)
     return applyRefusal(503, "baseline-unreadable", "the node's stored document can no longer be parsed");
-  const { findings, document: proposal } = parseProposal(parse, request.text, { running, nowMs: host.clock.nowMs() });
+  const { findings, document: proposal } = parseProposedDocument(parse, request.text, {
+    running,
+    nowMs: host.clock.nowMs(),
+  });
   if (proposal === undefined) {
     const error = "the document is invalid, and nothing was changed; see problems";
     return applyRefusal(400, "invalid-document", error, { problems: findings });
@@ -93,7 +96,7 @@ interface AdditionOptions extends Pick<DiskAddRequest, "isOwnLost"> {
 }
 
 export async function inspectDisksAndPlanAddition(
-  ports: DiskAddPorts,
+  ports: DiskAddDependencies,
   options: AdditionOptions,
 ): Promise<Result<StorageAdditionPlan, AppError>> {
   const { host, state } = ports;

@@ -7,7 +7,7 @@ import type { Result } from "../../../lib/core/result.ts";
 import type { StorageAdditionPlan } from "../../../provision/storage/add/plan.ts";
 import type { Baseline, Requester } from "../../../state/model.ts";
 
-export interface DiskAddPorts extends ApplyDependencies {
+export interface DiskAddDependencies extends ApplyDependencies {
   readonly inventory: () => Promise<Result<DiskInventory, AppError>>;
   readonly emit: (line: string) => void;
 }

@@ -9,7 +9,7 @@ import { streamFromChunks, pipeThroughZlib } from "../../../lib/archive/stream.t
 import { type TarEntry, writeTar } from "../../../lib/archive/tar-stream.ts";
 import { TAR_TYPE_FILE } from "../../../lib/archive/tar.ts";
 import type { ByteStream } from "../../../lib/core/byte-stream.ts";
-import { type DatastoreRevisionPorts, withRaisedDatastoreRevision } from "./revision.ts";
+import { type DatastoreRevisionDependencies, withRaisedDatastoreRevision } from "./revision.ts";
 import type { K0sArchiveEntryFilter } from "./stacks.ts";
 
 const CHUNK_BYTES = 256 * 1024;
@@ -19,7 +19,7 @@ export function buildK0sRestoreArchive(
   k0s: ByteStream,
   config: Uint8Array,
   keep: K0sArchiveEntryFilter,
-  ports: DatastoreRevisionPorts,
+  ports: DatastoreRevisionDependencies,
 ): ByteStream {
   async function* entries(): AsyncIterable<TarEntry> {
     for await (const entry of readK0sArchive(k0s))

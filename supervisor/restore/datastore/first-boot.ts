@@ -21,7 +21,7 @@ import {
   commitDatastoreSwap,
   deleteOldDatastore,
   setOldDatastoreAside,
-  type DatastoreSwapPorts,
+  type DatastoreSwapDependencies,
   runK0sRestore,
   restoreRuntimeDirectory,
 } from "./swap.ts";
@@ -30,7 +30,7 @@ import {
  * Returns the path of the file in which the API tells bootstrap where the k0s archive is within the staged backup. The
  * file is in RAM because it holds the decryption key.
  */
-export const stagedArchiveInfoPath = (paths: DatastoreSwapPorts["paths"]): string =>
+export const stagedArchiveInfoPath = (paths: DatastoreSwapDependencies["paths"]): string =>
   `${restoreRuntimeDirectory(paths)}/k0s.json`;
 
 /**
@@ -41,7 +41,7 @@ export async function checkStagedBackupAvailable({
   host,
   paths,
   state,
-}: FirstBootRestorePorts): Promise<Result<void, AppError>> {
+}: FirstBootRestoreDependencies): Promise<Result<void, AppError>> {
   if (readRestoreRecord(state.meta)?.firstBoot?.isUnpacked !== false) return ok(undefined);
   const found = await host.files.stat(stagedArchiveInfoPath(paths));
   if (!found.ok || found.value !== null) return found.ok ? ok(undefined) : found;
@@ -54,12 +54,12 @@ export async function checkStagedBackupAvailable({
   );
 }
 
-export interface FirstBootRestorePorts extends DatastoreSwapPorts {
+export interface FirstBootRestoreDependencies extends DatastoreSwapDependencies {
   readonly state: Pick<NodeStateStore, "meta" | "handover">;
 }
 
 export function restoreExecutors(
-  ports: FirstBootRestorePorts,
+  ports: FirstBootRestoreDependencies,
   warn: (message: string) => void,
 ): StepExecutorsByKind<RestoreStep> {
   const { host, paths, state } = ports;

@@ -33,7 +33,7 @@ const snapshotStatus = z.object({ revision: z.int().nonnegative() });
 
 type Datastore = Pick<TarEntry, "sizeBytes" | "content">;
 
-export interface DatastoreRevisionPorts {
+export interface DatastoreRevisionDependencies {
   readonly host: Host;
   readonly warn: (message: string) => void;
 }
@@ -44,7 +44,7 @@ export interface DatastoreRevisionPorts {
  */
 export async function* withRaisedDatastoreRevision(
   entry: TarEntry,
-  { host, warn }: DatastoreRevisionPorts,
+  { host, warn }: DatastoreRevisionDependencies,
 ): AsyncIterable<TarEntry> {
   const kind = datastoreKindForEntry(entry.name);
   if (kind === undefined) return yield entry;

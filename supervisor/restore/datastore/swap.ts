@@ -34,7 +34,7 @@ const PRIVATE = { mode: 0o700 } as const;
 /** k0s checks and rebuilds the whole datastore, on a disk that may be slow. */
 const RESTORE_TIMEOUT_MS = 15 * 60_000;
 
-export interface DatastoreSwapPorts {
+export interface DatastoreSwapDependencies {
   readonly host: Host;
   readonly paths: Pick<Paths, "stateDir" | "runDir">;
 }
@@ -42,7 +42,7 @@ export interface DatastoreSwapPorts {
 type StepResult = Promise<Result<void, AppError>>;
 
 /** This directory is in RAM because it holds the key of the backup staged for a first boot. */
-export const restoreRuntimeDirectory = ({ runDir }: DatastoreSwapPorts["paths"]): string => `${runDir}/restore`;
+export const restoreRuntimeDirectory = ({ runDir }: DatastoreSwapDependencies["paths"]): string => `${runDir}/restore`;
 
 async function exists({ files }: Host, path: string): Promise<Result<boolean, AppError>> {
   const found = await files.stat(path, { noFollow: true });
@@ -61,18 +61,18 @@ export const renameIfExists = (host: Host, from: string, to: string): StepResult
 const setAsidePath = (path: string): string => `${MOVING}${path.slice(K0S_DATA.length)}`;
 const removeIfExists = (host: Host, path: string): StepResult =>
   ifExists(host, path, () => host.files.remove(path, { recursive: true }));
-const releaseK0sHold = ({ host, paths }: DatastoreSwapPorts): StepResult =>
+const releaseK0sHold = ({ host, paths }: DatastoreSwapDependencies): StepResult =>
   host.files.remove(restoreHoldFilePath(paths));
 
-export const isK0sHeldForRestore = ({ host, paths }: DatastoreSwapPorts): Promise<Result<boolean, AppError>> =>
+export const isK0sHeldForRestore = ({ host, paths }: DatastoreSwapDependencies): Promise<Result<boolean, AppError>> =>
   exists(host, restoreHoldFilePath(paths));
 
 /** Returns true after `commitDatastoreSwap` and until `deleteOldDatastore` has finished. */
-export const isDatastoreSwapCommitted = ({ host }: DatastoreSwapPorts): Promise<Result<boolean, AppError>> =>
+export const isDatastoreSwapCommitted = ({ host }: DatastoreSwapDependencies): Promise<Result<boolean, AppError>> =>
   exists(host, SPENT);
 
 /** Stops k0s and keeps it from starting until its data is complete again. */
-async function holdAndStopK0s({ host, paths }: DatastoreSwapPorts): StepResult {
+async function holdAndStopK0s({ host, paths }: DatastoreSwapDependencies): StepResult {
   const held = await host.files.write(restoreHoldFilePath(paths), "", { mode: 0o644 });
   return held.ok ? stopK0sController(host) : held;
 }
@@ -100,7 +100,7 @@ export async function startK0sController({ systemd }: Host): StepResult {
   return systemd.start(k0sServiceName(RESTORE_K0S_UNIT), { noBlock: true });
 }
 
-const moveBack = ({ host }: DatastoreSwapPorts): StepResult =>
+const moveBack = ({ host }: DatastoreSwapDependencies): StepResult =>
   runInSequence([
     () =>
       ifExists(host, OLD, () =>
@@ -117,7 +117,7 @@ const moveBack = ({ host }: DatastoreSwapPorts): StepResult =>
  * Stops k0s and moves its data to a directory that k0s does not use. Anything left by an earlier restore is resolved
  * first.
  */
-export async function setOldDatastoreAside(ports: DatastoreSwapPorts): StepResult {
+export async function setOldDatastoreAside(ports: DatastoreSwapDependencies): StepResult {
   const { host } = ports;
   const wasHeld = await isK0sHeldForRestore(ports);
   if (!wasHeld.ok) return wasHeld;
@@ -140,7 +140,7 @@ export async function setOldDatastoreAside(ports: DatastoreSwapPorts): StepResul
  * Restores the archive from `buildK0sRestoreArchive` and releases the hold, so k0s can be started afterwards. Call
  * `setOldDatastoreAside` first.
  */
-export async function runK0sRestore(ports: DatastoreSwapPorts, archive: ByteStream): StepResult {
+export async function runK0sRestore(ports: DatastoreSwapDependencies, archive: ByteStream): StepResult {
   const { host } = ports;
   // Capture the stream's own error, because k0s would report it only as a truncated archive.
   let failure: Awaited<StepResult> | undefined;
@@ -177,13 +177,14 @@ async function sync(host: Host): StepResult {
 }
 
 /** Makes the restore final with a single rename. After this the old data cannot be rolled back to. */
-export const commitDatastoreSwap = ({ host }: DatastoreSwapPorts): StepResult => renameIfExists(host, OLD, SPENT);
+export const commitDatastoreSwap = ({ host }: DatastoreSwapDependencies): StepResult =>
+  renameIfExists(host, OLD, SPENT);
 
 /** Deletes the data from before the restore. Call `commitDatastoreSwap` first. */
-export const deleteOldDatastore = ({ host }: DatastoreSwapPorts): StepResult => removeIfExists(host, SPENT);
+export const deleteOldDatastore = ({ host }: DatastoreSwapDependencies): StepResult => removeIfExists(host, SPENT);
 
 /** Puts the old data back from any point before the commit. k0s is left stopped but free to start. */
-export const rollBackDatastoreSwap = (ports: DatastoreSwapPorts): StepResult =>
+export const rollBackDatastoreSwap = (ports: DatastoreSwapDependencies): StepResult =>
   runInSequence([
     () => holdAndStopK0s(ports),
     () => moveBack(ports),

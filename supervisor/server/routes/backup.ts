@@ -5,7 +5,7 @@ import type { Document } from "../../../config/document.ts";
 import type { BackupBegun, BackupBody } from "../../../api/backup.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
 import { planBackup } from "../../backup/create.ts";
-import type { BackupPorts } from "../../backup/model.ts";
+import type { BackupDependencies } from "../../backup/model.ts";
 import { startBackupOperation } from "../../backup/operation.ts";
 import { hasBackupStore } from "../../backup/store.ts";
 import { listStoredBackups, openStoredBackup } from "../../backup/stored.ts";
@@ -71,7 +71,7 @@ export const BACKUP_ROUTES: readonly Route[] = [
   },
 ];
 
-function requireBackupController(services: ApiServices): Result<readonly [BackupPorts, Document], Problem> {
+function requireBackupController(services: ApiServices): Result<readonly [BackupDependencies, Document], Problem> {
   const controller = requireController(services);
   if (!controller.ok) return controller;
   if (services.backups === undefined)

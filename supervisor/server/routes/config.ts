@@ -4,7 +4,7 @@ import { CONFIRM_WITHIN_RANGE, parseConfirmWithin } from "../../../apply/confirm
 import { documentJsonSchema } from "../../../config/json-schema.ts";
 import { parseIp } from "../../../config/ip.ts";
 import { ALREADY_APPLIED_TIME } from "../../../config/load.ts";
-import { mergeSharedBlocks } from "../../../config/with-blocks.ts";
+import { mergeClusterWideBlocks } from "../../../config/with-blocks.ts";
 import { K0S_MANIFESTS } from "../../../k0s/paths.ts";
 import { type Finding, hasErrors } from "../../../lib/core/finding.ts";
 import { MAX_SECRET_BYTES } from "../../../config/secret-files.ts";
@@ -375,7 +375,7 @@ function resolveDocumentText({ services, body }: RouteContext<ApplyConfigRequest
   }
   const { findings } = services.config.parse(blocks);
   if (hasErrors(findings)) return err(invalidDocumentProblem(findings));
-  const composed = mergeSharedBlocks(currentText, blocks);
+  const composed = mergeClusterWideBlocks(currentText, blocks);
   if (composed.ok) return composed;
   const { code } = composed.error;
   return err(problem(code === "blocks" ? 400 : 409, formatErrorForResponse(composed.error), { reason: code }));

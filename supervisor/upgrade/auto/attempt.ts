@@ -15,7 +15,7 @@ import type { UpgradeStartResult } from "../model.ts";
 import { requestWorkerUpgradeLock } from "./request-lock.ts";
 import { fetchReleaseIndex } from "./fetch-index.ts";
 import {
-  type AutoUpgradePorts,
+  type AutoUpgradeDependencies,
   type UpgradePostponementCause,
   postponedUpgradeFailure,
   UPGRADE_TIMER_REQUESTER,
@@ -44,7 +44,7 @@ export interface AutoUpgradeAttemptContext {
 }
 
 export async function attemptAutoUpgrade(
-  ports: AutoUpgradePorts,
+  ports: AutoUpgradeDependencies,
   context: AutoUpgradeAttemptContext,
 ): Promise<AutoUpgradeAttemptResult> {
   const { running, upgrades } = ports;
@@ -74,7 +74,7 @@ export async function attemptAutoUpgrade(
 }
 
 async function stageRelease(
-  ports: AutoUpgradePorts,
+  ports: AutoUpgradeDependencies,
   release: IndexedRelease,
   url: string,
   alreadyStaged: UpgradeAnswer["target"],
@@ -112,7 +112,7 @@ const TOO_LATE: AppError = {
 };
 
 async function startUpgrade(
-  ports: AutoUpgradePorts,
+  ports: AutoUpgradeDependencies,
   context: AutoUpgradeAttemptContext,
   release: IndexedRelease,
 ): Promise<Outcome> {
@@ -159,7 +159,7 @@ async function startUpgrade(
  * as successful.
  */
 async function awaitOperation(
-  { state }: AutoUpgradePorts,
+  { state }: AutoUpgradeDependencies,
   reason: PostponedFor,
   started: UpgradeStartResult,
 ): Promise<Outcome> {

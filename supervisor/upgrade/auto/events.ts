@@ -6,10 +6,10 @@ import type { IndexedRelease } from "../../../lib/bundle/index-model.ts";
 import type { ReleaseSelection } from "../../../lib/bundle/index-select.ts";
 import { formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import type { NewEvent } from "../../../state/model.ts";
-import { type UpgradePostponementCause, type UpgradeTimerPorts } from "./model.ts";
+import { type UpgradePostponementCause, type UpgradeTimerDependencies } from "./model.ts";
 import { type AutoUpgradeRecord, updateAutoUpgradeRecord, readAutoUpgradeRecord } from "./records.ts";
 
-type EventPorts = Pick<UpgradeTimerPorts, "host" | "state">;
+type EventPorts = Pick<UpgradeTimerDependencies, "host" | "state">;
 
 function saveWithEvents({ host, state }: EventPorts, change: AutoUpgradeRecord, events: readonly NewEvent[]): void {
   state.transaction(() => {

@@ -17,11 +17,11 @@ import { ok, type Result } from "../../../lib/core/result.ts";
 import { finishInterruptedOperations } from "../../../state/runner.ts";
 import { createCurrentDocumentReader } from "../../node/current-document.ts";
 import { UPGRADE_GRANT_TIMER } from "./grant-watch.ts";
-import { type AutoUpgradePorts, UPGRADE_TIMER_REQUESTER } from "./model.ts";
+import { type AutoUpgradeDependencies, UPGRADE_TIMER_REQUESTER } from "./model.ts";
 import { type UpgradeGrantStep, planNextGrantStep, createUpgradeLockRefusal, WORKER_UPGRADE_LEASE_MS } from "./plan.ts";
 import { cordonAndDrainForUpgrade } from "./upgrade-lock.ts";
 
-type GrantPorts = Omit<AutoUpgradePorts, "upgrades">;
+type GrantPorts = Omit<AutoUpgradeDependencies, "upgrades">;
 
 /** This limit stops a worker that keeps asking from keeping the run alive forever. */
 const MAX_STEPS = 50;

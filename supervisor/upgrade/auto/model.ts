@@ -8,7 +8,7 @@ import type { Requester } from "../../../state/model.ts";
 import type { NodeStateStore } from "../../../state/open.ts";
 import type { UpgradeService } from "../model.ts";
 
-export interface UpgradeTimerPorts {
+export interface UpgradeTimerDependencies {
   readonly host: Host;
   readonly state: NodeStateStore;
   readonly paths: Pick<Paths, "stateDir">;
@@ -16,7 +16,7 @@ export interface UpgradeTimerPorts {
   readonly signal: AbortSignal;
 }
 
-export interface AutoUpgradePorts extends UpgradeTimerPorts {
+export interface AutoUpgradeDependencies extends UpgradeTimerDependencies {
   readonly running: InstalledRelease;
   readonly upgrades: Pick<UpgradeService, "status" | "stage" | "apply">;
 }

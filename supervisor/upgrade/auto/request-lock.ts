@@ -8,7 +8,7 @@ import type { UpgradeLockResponse } from "../../../k0s/cluster/model.ts";
 import { postUpgradeLockRequest, readUpgradeLockResponse } from "../../../k0s/cluster/requests.ts";
 import { type AppError, appError } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { type AutoUpgradePorts, type UpgradePostponementCause, postponedUpgradeFailure } from "./model.ts";
+import { type AutoUpgradeDependencies, type UpgradePostponementCause, postponedUpgradeFailure } from "./model.ts";
 import { writeUpgradeLockFile } from "./upgrade-lock.ts";
 
 const POLL_INTERVAL_MS = 10_000;
@@ -25,7 +25,7 @@ const GRANT_TIMEOUT_MS = 20 * 60_000;
  * whatever the result.
  */
 export async function requestWorkerUpgradeLock(
-  ports: AutoUpgradePorts,
+  ports: AutoUpgradeDependencies,
   node: string,
   { version, k0sVersion }: IndexedRelease,
 ): Promise<Result<void, UpgradePostponementCause>> {

@@ -7,7 +7,7 @@ import type { PostponedFor } from "../../../api/auto-upgrade.ts";
 import { finishInterruptedOperations } from "../../../state/runner.ts";
 import { createCurrentDocumentReader } from "../../node/current-document.ts";
 import { attemptAutoUpgrade } from "./attempt.ts";
-import { type AutoUpgradePorts, UPGRADE_TIMER_REQUESTER, type UpgradeTimerPorts } from "./model.ts";
+import { type AutoUpgradeDependencies, UPGRADE_TIMER_REQUESTER, type UpgradeTimerDependencies } from "./model.ts";
 import { updateAutoUpgradeRecord } from "./records.ts";
 import { recordUpgradePostponement } from "./events.ts";
 import { scheduleUpgradeLockRelease } from "./upgrade-lock.ts";
@@ -40,7 +40,7 @@ const RETRY_MINUTES: Readonly<Record<PostponedFor, number | undefined>> = {
 };
 
 /** Reads the document before each attempt, so an apply that disables automatic upgrades ends the run. */
-export async function runAutoUpgrade(ports: AutoUpgradePorts): Promise<void> {
+export async function runAutoUpgrade(ports: AutoUpgradeDependencies): Promise<void> {
   const { host, state, signal } = ports;
   const readDocument = createCurrentDocumentReader(state);
   const windowEndMs = host.clock.monotonicMs() + AUTO_UPGRADE_WINDOW_MS;
@@ -71,7 +71,7 @@ export async function runAutoUpgrade(ports: AutoUpgradePorts): Promise<void> {
  * Runs after the timer's process has exited for any reason. It closes the operations that process left open, which
  * would otherwise block all others until the daemon restarts.
  */
-export async function cleanUpAfterAutoUpgrade(ports: UpgradeTimerPorts): Promise<void> {
+export async function cleanUpAfterAutoUpgrade(ports: UpgradeTimerDependencies): Promise<void> {
   finishInterruptedOperations(ports.state, ports.host.clock.nowMs(), {
     isResetting: false,
     only: ({ kind, requester }) =>

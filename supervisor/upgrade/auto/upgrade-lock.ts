@@ -25,7 +25,7 @@ import {
   type UpgradePostponementCause,
   postponedUpgradeFailure,
   UPGRADE_TIMER_REQUESTER,
-  type UpgradeTimerPorts,
+  type UpgradeTimerDependencies,
 } from "./model.ts";
 import { checkReleaseFailedElsewhere } from "./plan.ts";
 
@@ -49,11 +49,11 @@ interface UpgradeLockRecord {
   readonly trial?: FailedNodeTrial;
 }
 
-export const upgradeLockFilePath = ({ paths }: Pick<UpgradeTimerPorts, "paths">): string =>
+export const upgradeLockFilePath = ({ paths }: Pick<UpgradeTimerDependencies, "paths">): string =>
   `${paths.stateDir}/state/upgrade-turn.json`;
 
 export const writeUpgradeLockFile = (
-  ports: UpgradeTimerPorts,
+  ports: UpgradeTimerDependencies,
   lock: UpgradeLockRecord,
 ): Promise<Result<void, AppError>> =>
   ports.host.files.write(upgradeLockFilePath(ports), JSON.stringify(lock), { mode: 0o600 });
@@ -62,7 +62,7 @@ export const writeUpgradeLockFile = (
  * Starts the unit that releases the upgrade lock, if one is held, once no trial boot needs it. During a shutdown the
  * release happens at the next boot.
  */
-export async function scheduleUpgradeLockRelease(ports: UpgradeTimerPorts): Promise<"none" | "ending"> {
+export async function scheduleUpgradeLockRelease(ports: UpgradeTimerDependencies): Promise<"none" | "ending"> {
   const found = await ports.host.files.stat(upgradeLockFilePath(ports));
   if (found.ok && found.value === null) return "none";
   await ports.host.systemd.start(UPGRADE_FINISH_UNIT, { noBlock: true });
@@ -79,7 +79,7 @@ const toPostponement = (result: Result<unknown, AppError>): Result<void, Upgrade
  * afterwards, whatever the result.
  */
 export async function acquireControllerUpgradeLock(
-  ports: UpgradeTimerPorts,
+  ports: UpgradeTimerDependencies,
   document: Document,
   name: string,
   version: string,
@@ -113,7 +113,7 @@ export async function acquireControllerUpgradeLock(
 
 /** Skips the drain if the node runs no pods or if no other node could take them. */
 export async function cordonAndDrainForUpgrade(
-  ports: UpgradeTimerPorts,
+  ports: UpgradeTimerDependencies,
   name: string,
   holder: string,
   beforeCordon: () => Promise<Result<void, AppError>> = async () => ok(undefined),
@@ -137,7 +137,7 @@ export async function cordonAndDrainForUpgrade(
   return failure === undefined ? ok(undefined) : postponedUpgradeFailure("drain", appError("drain", failure));
 }
 
-type ReleaseLockPorts = UpgradeTimerPorts & { readonly upgrades: Pick<UpgradeService, "status"> };
+type ReleaseLockPorts = UpgradeTimerDependencies & { readonly upgrades: Pick<UpgradeService, "status"> };
 
 /** Waits for the trial boot to end and then releases the upgrade lock. It keeps retrying until Kubernetes responds. */
 export async function releaseUpgradeLockAfterTrial(ports: ReleaseLockPorts): Promise<Result<void, AppError>> {

@@ -13,7 +13,7 @@ import { openState } from "../../../state/open.ts";
 import {
   readTrialRecord,
   type SlotReleasesRecord,
-  type TrialRecord,
+  type TrialBootRecord,
   trialFlagPath,
 } from "../../../supervisor/upgrade/records.ts";
 import {
@@ -170,7 +170,7 @@ interface Records {
   /** The newest operation. */
   readonly operation: Operation | undefined;
   readonly releases: SlotReleasesRecord | undefined;
-  readonly trial: TrialRecord | undefined;
+  readonly trial: TrialBootRecord | undefined;
   readonly hasFlag: boolean;
   /** The sysctl file that the next boot starts with, and its recorded digest. */
   readonly sysctls: string | undefined;
@@ -224,7 +224,7 @@ function findViolatedInvariants(env: BootEnv, records: Records, { slots }: Logge
   return Object.entries(rules).flatMap(([rule, holds]) => (holds ? [] : [`it is not so that ${rule}`]));
 }
 
-function checkSnapshot(image: string, { snapshot }: TrialRecord, directory: string): readonly string[] {
+function checkSnapshot(image: string, { snapshot }: TrialBootRecord, directory: string): readonly string[] {
   const path = snapshot.replace("/var/lib/corium", "");
   const integrity = checkImageDatabase(image, directory, path);
   const hasFiles = readTextFile(image, `${path}/files.json`, directory)?.includes(SYSCTL_FILE_PATH) === true;
