@@ -19,6 +19,7 @@ import {
 import { planApply } from "./plan.ts";
 import { recoverOpenUndoRecords } from "./undo/undo.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
+import { hostKilledAtCall } from "../test/support/killed-host.ts";
 
 /** These tests simulate one boot for each host call, on a machine that may be busy. */
 const MANY_BOOTS_MS = 120_000;
@@ -475,29 +476,3 @@ describe("a crash at any host call leaves the node in either the old or the new 
     MANY_BOOTS_MS,
   );
 });
-
-/** Wraps the fake host so that the calling process is killed at its nth host call. */
-function hostKilledAtCall(fake: FakeHost, at: number): Host {
-  let left = at;
-  const withKillSwitch = <T extends object>(port: T): T =>
-    new Proxy(port, {
-      get(target, name) {
-        const member = Reflect.get(target, name) as unknown;
-        if (typeof member !== "function") return member;
-        return (...args: readonly unknown[]) => {
-          if (name !== "nowMs" && name !== "monotonicMs" && (left -= 1) <= 0) throw new Error("killed");
-          return (member as (...given: readonly unknown[]) => unknown).apply(target, [...args]);
-        };
-      },
-    });
-  return {
-    ...fake,
-    exec: async (request) => {
-      if ((left -= 1) <= 0) throw new Error("killed");
-      return fake.exec(request);
-    },
-    files: withKillSwitch(fake.files),
-    systemd: withKillSwitch(fake.systemd),
-    clock: fake.clock,
-  };
-}
