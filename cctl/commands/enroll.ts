@@ -162,7 +162,7 @@ async function readPairingCode(
   const code = args.flags.get("code");
   if (code !== undefined) return ok(code);
   if (context.io.ask === undefined) return ok(undefined);
-  const answer = await context.io.ask("Pairing code from the node's console: ");
+  const answer = await context.io.ask("Claim code from the node's console: ");
   if (answer === undefined) return fail("interrupted", "interrupted");
   return ok(answer.trim() === "" ? undefined : answer.trim());
 }
