@@ -77,7 +77,7 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (!agreed.ok) return agreed;
   const fingerprint = await obtainVerifiedFingerprint(context, target.value, expectedFingerprint);
   if (!fingerprint.ok) return fingerprint;
-  const code = await readPairingCode(context, args);
+  const code = await readClaimCode(context, args);
   if (!code.ok) return code;
 
   const names = Object.keys(secrets.value.all);
@@ -155,7 +155,7 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
  * Returns the claim code from `--code` or a prompt. It may be absent if the node's document sets `api.insecure`; a
  * node that needs one reports that.
  */
-async function readPairingCode(
+async function readClaimCode(
   context: CctlContext,
   args: ParsedArguments,
 ): Promise<Result<string | undefined, AppError>> {
