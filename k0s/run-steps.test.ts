@@ -327,7 +327,7 @@ describe("a join token that the cluster refuses", () => {
     k0s.exits = [stuck, stuck, stuck];
     const { context, messages } = machine(k0s);
     expect(await run(stepsOf(worker), { ...context, secrets: token("QUJD") })).toBeUndefined();
-    expect(messages.join("\n")).toContain("`cctl free-member CONTROLLER` on a running controller");
+    expect(messages.join("\n")).toContain("`cctl remove-unfinished-member CONTROLLER` on a running controller");
   });
 });
 

@@ -78,7 +78,7 @@ describe("resolving secrets", () => {
     });
     const result = await resolving;
     expect(result.ok ? result.value.get("join.tokenFrom")?.reveal() : "").toBe("abc");
-    expect(messages[0]).toContain("waiting up to 5m for join.tokenFrom: /etc/corium/token is not there");
+    expect(messages[0]).toContain("waiting up to 5m for join.tokenFrom: /etc/corium/token does not exist");
     expect(host.clock.monotonicMs()).toBeGreaterThanOrEqual(14_000);
   });
 
@@ -89,7 +89,7 @@ describe("resolving secrets", () => {
     const file = "/etc/corium/secrets/join-token";
     const result = await resolveSecrets(host, [field("join.tokenFrom", { file, waitFor: "1s" })], { report });
     expect(messages[0]).toBe(
-      `waiting up to 1s for join.tokenFrom: ${file} is not there; upload the secret with \`cctl apply NODE --secret join-token=FILE\``,
+      `waiting up to 1s for join.tokenFrom: ${file} does not exist; upload the secret with \`cctl apply NODE --secret join-token=FILE\``,
     );
     expect(result.ok ? "" : formatError(result.error)).toContain(
       "\n  hint: upload the secret with `cctl apply NODE --secret join-token=",
