@@ -46,7 +46,7 @@ test("adds, lists and revokes keys by comment or file, leaving the document as i
     [true, true, false],
     [true, false, false],
   ]);
-  expect((await fleet.type("access ssh add n1 --file ann.pub")).out).toBe("n1 (N1) already has the key\n");
+  expect((await fleet.type("access ssh add n1 --file ann.pub")).out).toBe("n1 (N1) already has the SSH key\n");
   const listed = JSON.parse((await fleet.type("access ssh list -o json")).out) as unknown;
   expect(listed).toMatchObject([
     { keys: [{ fingerprint: ANN_FINGERPRINT }, { comment: "bob" }] },
