@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { nodePaths } from "../lib/core/paths.ts";
 import { peerControllersFilePath, fenceFilePath } from "../supervisor/restore/fence.ts";
+import { K0S_JOIN_TOKEN } from "../k0s/paths.ts";
 
 setDefaultTimeout(120_000);
 
@@ -99,6 +100,20 @@ describe("checking for a restore on another controller", () => {
     writeFileSync(join(paths.stateDir, "corium"), `#!/bin/sh\ntouch ${queriedMarker}\n${corium}\n`, { mode: 0o755 });
     const status = await run(mayStart, "", paths.stateDir, { CORIUM_STATE: paths.stateDir }).exited;
     expect([status, existsSync(queriedMarker)]).toEqual(expected);
+  });
+
+  const [database, log] = ["/var/lib/k0s/etcd/member/snap/db", "/var/lib/k0s/etcd/member/wal/0.wal"];
+  test.each([
+    ["is removed after a join that was interrupted before etcd wrote its log", [K0S_JOIN_TOKEN], false],
+    ["stays once etcd has its log", [K0S_JOIN_TOKEN, log], true],
+    ["stays on a node in service", [K0S_JOIN_TOKEN, nodePaths().marker], true],
+    ["stays on a node that does not join", [], true],
+  ])("etcd's database %s", async (_, files, isKept) => {
+    const root = mkdtempSync(join(directory, "join-"));
+    for (const path of [database, ...files]) await Bun.write(join(root, path), "");
+    const environment = { CORIUM_ROOT: root, CORIUM_STATE: join(root, nodePaths().stateDir) };
+    const status = await run(mayStart, "", root, environment).exited;
+    expect([status, existsSync(join(root, database))]).toEqual([0, isKept]);
   });
 
   test("the script is executable and is the ExecCondition of k0scontroller", () => {

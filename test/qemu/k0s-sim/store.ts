@@ -47,6 +47,9 @@ export const isDatastoreMarkedCorrupt = (path: string): boolean => existsSync(`$
 
 export function openSimObjectStore(path: string): SimObjectStore {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  // A working etcd member has this directory.
+  if (path.endsWith(SIM_DATASTORE_PATHS.etcd))
+    mkdirSync(`${dirname(dirname(path))}/wal`, { recursive: true, mode: 0o700 });
   const db = new Database(path);
   db.run("PRAGMA journal_mode = WAL");
   db.run("PRAGMA synchronous = FULL");
