@@ -84,8 +84,8 @@ export const renewInstallation = (
   runExclusively(ports, (run) => executeRenewal(ports, run, name, confirmedSummary));
 
 /**
- * Runs `work` as the only operation. Inspection needs this too, because every terminal has its own menu and an ESP
- * mounted by another menu would look lost.
+ * Runs `work` while no other operation can run. Even a read-only inspection needs this: every terminal has its own
+ * console menu, and an EFI system partition that another menu has mounted would appear to be lost.
  */
 async function runExclusively<T>(
   { host, state, medium, requester }: SystemRenewalDependencies,
