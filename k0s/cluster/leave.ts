@@ -9,9 +9,9 @@ const RETRY = { timeoutMs: 30_000, intervalMs: 2_000 };
  * Removes this controller from etcd, or the member at `peerAddress`. etcd refuses with "unhealthy cluster" until it has
  * been connected to the remaining members for five seconds, so that error is retried.
  */
-export function leaveEtcd(host: Host, peerAddress?: string): Promise<ExecResult> {
+export function leaveEtcd(host: Host, peerAddress?: string, timeoutMs = LEAVE_TIMEOUT_MS): Promise<ExecResult> {
   const args = ["etcd", "leave", ...(peerAddress === undefined ? [] : ["--peer-address", peerAddress])];
-  const leave = (): Promise<ExecResult> => callK0s(host, args, { timeoutMs: LEAVE_TIMEOUT_MS });
+  const leave = (): Promise<ExecResult> => callK0s(host, args, { timeoutMs });
   return pollUntil(
     host.clock,
     RETRY,

@@ -4,6 +4,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
 import { describeK0sFailure, waitForCondition, type K0sWaitContext } from "../service/control.ts";
+import { leaveEtcd } from "./leave.ts";
 import type { ControlPlane } from "./model.ts";
 import { type EtcdMember, findOwnEtcdMember, parseEtcdMembers, hostOfPeerUrl } from "./members.ts";
 import { parseK0sLeader } from "./parse.ts";
@@ -40,8 +41,7 @@ export async function readJoiningEtcdPeers(host: Host): Promise<Result<readonly 
  * member it is given.
  */
 export async function removeJoiningEtcdPeer(host: Host, peerAddress: string): Promise<Result<void, AppError>> {
-  const args = ["etcd", "leave", "--peer-address", peerAddress];
-  const result = await callK0s(host, args, { timeoutMs: QUERY_TIMEOUT_MS });
+  const result = await leaveEtcd(host, peerAddress, QUERY_TIMEOUT_MS);
   return result.exitCode === 0 ? ok(undefined) : fail("etcd", `k0s etcd leave: ${describeK0sFailure(result)}`);
 }
 
