@@ -64,3 +64,9 @@ export function addressesToRecord(
     ...(isUnicast ? { unicastSourceIp: ownAddress } : {}),
   };
 }
+
+/** Lists the addresses in a document at which another controller may respond. */
+export function listControllerAddresses({ cluster, ha }: Document): readonly string[] {
+  const shared = ha.enabled ? [ha.virtualIP?.split("/")[0], ...ha.unicastPeers] : [];
+  return [cluster.endpoint, ...shared].filter((address) => address !== undefined);
+}

@@ -51,6 +51,8 @@ export interface K0sReadyStep extends StepBase {
   readonly unit: K0sUnit;
   /** True if the node joins with a token, which the cluster may refuse. */
   readonly isJoining: boolean;
+  /** Set on a joining controller, which must end up in the same cluster as the controllers at these addresses. */
+  readonly otherControllers?: readonly string[];
 }
 
 export type K0sStep = K0sTokenStep | K0sInstallStep | K0sStartStep | K0sReadyStep;

@@ -1,5 +1,6 @@
 import type { Document } from "../config/document.ts";
 import { k0sUnitNameOf } from "./argv.ts";
+import { listControllerAddresses } from "./addresses.ts";
 import type { K0sStep } from "./model.ts";
 import { K0S_JOIN_TOKEN, SYSTEMD_UNIT_DIRECTORY } from "./paths.ts";
 import type { RenderedK0s } from "./render.ts";
@@ -16,10 +17,11 @@ export function planK0s(document: Document, rendered: RenderedK0s): readonly K0s
   const files = rendered.files.filter((file) => file.path.startsWith(`${SYSTEMD_UNIT_DIRECTORY}/`));
   const argv = rendered.installArgv;
   const isJoining = token !== undefined;
+  const peers = isJoining && unit === "k0scontroller" ? { otherControllers: listControllerAddresses(document) } : {};
   steps.push(
     { kind: "k0s:install", id: "k0s:install", title: `install the ${unit} service`, unit, argv, files },
     { kind: "k0s:start", id: "k0s:start", title: `start ${unit}`, unit, isJoining },
-    { kind: "k0s:ready", id: "k0s:ready", title: "wait until k0s responds", unit, isJoining },
+    { kind: "k0s:ready", id: "k0s:ready", title: "wait until k0s responds", unit, isJoining, ...peers },
   );
   return steps;
 }

@@ -3,6 +3,7 @@ import type { Document } from "../config/document.ts";
 import { Secret } from "../lib/core/secret.ts";
 import type { StepContext } from "../lib/core/step.ts";
 import { fakeHost, type FakeHost, MachineDied } from "../test/support/fake-host.ts";
+import { type FakeCluster, NEWER_CLUSTER, ORIGINAL_CLUSTER, serveClusters } from "../test/support/fake-clusters.ts";
 import { type FakeK0s, fakeK0s } from "../test/support/fake-k0s.ts";
 import { withDocumentOverrides, makeDocument } from "../test/support/document-fixture.ts";
 import { k0sExecutors } from "./run-steps.ts";
@@ -328,6 +329,34 @@ describe("a join token that the cluster refuses", () => {
     const { context, messages } = machine(k0s);
     expect(await run(stepsOf(worker), { ...context, secrets: token("QUJD") })).toBeUndefined();
     expect(messages.join("\n")).toContain("`cctl remove-unfinished-member CONTROLLER` on a running controller");
+  });
+});
+
+describe("a joining controller", () => {
+  const joining = withDocumentOverrides(controller, { join: { token: "x" } });
+  const joinSecrets = new Map([...secrets, ["join.token", new Secret("join.token", "QUJD")]]);
+
+  async function join(own: FakeCluster, atVirtualIp: FakeCluster | undefined) {
+    const { context, fake } = machine();
+    serveClusters(fake, () => ({ own, "192.0.2.9": atVirtualIp }));
+    const attempt = () => run(stepsOf(joining), { ...context, secrets: joinSecrets });
+    return { failure: await attempt(), attempt, state: () => fake.unitTable.get("k0scontroller.service")?.activeState };
+  }
+
+  test("that founded its own cluster fails and stops k0s, also on a retry", async () => {
+    const { failure, attempt, state } = await join(NEWER_CLUSTER, ORIGINAL_CLUSTER);
+    expect(failure).toMatch(/^k0s:ready: this controller and the one at 192.0.2.9 run separate .*; k0s was stopped$/);
+    expect(state()).toBe("inactive");
+    expect(await attempt()).toBe(failure);
+  });
+
+  test.each([
+    ["is in the same cluster as the others", ORIGINAL_CLUSTER],
+    ["cannot reach the others", undefined],
+    ["finds that another controller has split off", NEWER_CLUSTER],
+  ])("that %s continues", async (_, atVirtualIp) => {
+    const { failure, state } = await join(ORIGINAL_CLUSTER, atVirtualIp);
+    expect([failure, state()]).toEqual([undefined, "active"]);
   });
 });
 

@@ -7,9 +7,16 @@ import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import type { StepExecutorsByKind, StepContext, StepState } from "../lib/core/step.ts";
 import type { Secret } from "../lib/core/secret.ts";
+import {
+  adviseOnClusterSplit,
+  type ClusterSplit,
+  describeClusterSplit,
+  findClusterSplit,
+  isOwnClusterNewer,
+} from "./cluster/split.ts";
 import { escapeSystemdArgument } from "./exec-start.ts";
 import { fillK0sSecrets, redactKnownSecrets } from "./fill.ts";
-import type { K0sInstallStep, K0sStep, K0sStartStep, K0sTokenStep } from "./model.ts";
+import type { K0sInstallStep, K0sReadyStep, K0sStep, K0sStartStep, K0sTokenStep } from "./model.ts";
 import { parseK0sUnitCommand } from "./parse.ts";
 import { callK0s } from "./call.ts";
 import {
@@ -185,6 +192,33 @@ async function start(step: K0sStartStep, context: StepContext): Promise<Result<v
  */
 const readySteps = new WeakSet<object>();
 
+/** Returns the split if this controller has founded a cluster of its own instead of joining. */
+async function findFailedJoin(host: Host, { otherControllers }: K0sReadyStep): Promise<ClusterSplit | undefined> {
+  const split = otherControllers === undefined ? undefined : await findClusterSplit(host, otherControllers);
+  // If the comparison fails, the daemon repeats it once the node is in service.
+  return split?.ok === true && split.value !== undefined && isOwnClusterNewer(split.value) ? split.value : undefined;
+}
+
+async function checkReady(step: K0sReadyStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
+  if (readySteps.has(step)) return ok("done");
+  const isReady = (await explainK0sNotReady(host)) === undefined && (await findFailedJoin(host, step)) === undefined;
+  return ok(isReady ? "done" : "todo");
+}
+
+async function waitUntilReady(step: K0sReadyStep, context: StepContext): Promise<Result<void, AppError>> {
+  const ready = await waitUntilK0sReady(context, { unit: step.unit, isJoining: step.isJoining });
+  if (!ready.ok) return ready;
+  const split = await findFailedJoin(context.host, step);
+  if (split === undefined) {
+    readySteps.add(step);
+    return ready;
+  }
+  // A running k0s could take over the virtual IP and serve its empty cluster there.
+  const stopped = await context.host.systemd.stop(k0sServiceName(step.unit));
+  const details = [stopped.ok ? "k0s was stopped" : `failed to stop k0s: ${stopped.error.message}`];
+  return fail("join-split", describeClusterSplit(split), { details, hint: adviseOnClusterSplit(split) });
+}
+
 export const k0sExecutors: StepExecutorsByKind<K0sStep> = {
   "k0s:token": {
     argv: () => [],
@@ -206,12 +240,7 @@ export const k0sExecutors: StepExecutorsByKind<K0sStep> = {
   },
   "k0s:ready": {
     argv: () => [k0sArgvForDisplay("status", "-o", "json"), k0sArgvForDisplay("kubectl", "get", "--raw", "/readyz")],
-    check: async (step, { host }) =>
-      ok(readySteps.has(step) || (await explainK0sNotReady(host)) === undefined ? "done" : "todo"),
-    run: async (step, context) => {
-      const ready = await waitUntilK0sReady(context, { unit: step.unit, isJoining: step.isJoining });
-      if (ready.ok) readySteps.add(step);
-      return ready;
-    },
+    check: checkReady,
+    run: waitUntilReady,
   },
 };

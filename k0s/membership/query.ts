@@ -3,6 +3,7 @@
  * read. No program is started.
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { Host, Http, HttpRequest } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
@@ -31,6 +32,10 @@ const POD_PAGE_BYTES = 16 * 1024 * 1024;
 const MAX_POD_PAGES = 150;
 
 type ApiResponse = Awaited<ReturnType<Http>>;
+interface KubeconfigRequest extends Pick<HttpRequest, "timeoutMs" | "post" | "isPatch"> {
+  readonly maxBytes?: number;
+  readonly serverHost?: string;
+}
 
 /**
  * Asks the cluster whether it still accepts this node. Returns undefined if that is unknown: there is no kubelet here,
@@ -106,13 +111,13 @@ export const requestAsKubelet = (host: Host, path: string, timeoutMs: number): P
 
 /**
  * Sends a request to the Kubernetes API with a kubeconfig's credentials. Returns undefined if the kubeconfig is missing
- * or has no certificate.
+ * or has no certificate. `serverHost` replaces the host in the kubeconfig's server URL.
  */
 export async function requestWithKubeconfig(
   host: Host,
   kubeconfig: string,
   path: string,
-  request: Pick<HttpRequest, "timeoutMs" | "post" | "isPatch"> & { readonly maxBytes?: number },
+  { serverHost, ...request }: KubeconfigRequest,
 ): Promise<ApiResponse | undefined> {
   const text = await host.files.readText(kubeconfig, { maxBytes: 65_536 });
   const config = text.ok ? parseKubeconfigCredentials(text.value) : undefined;
@@ -131,7 +136,7 @@ export async function requestWithKubeconfig(
   };
   if (identity.certificate === "" || authority === undefined || authority === "") return undefined;
   return host.http({
-    url: `${config.server}${path}`,
+    url: `${serverHost === undefined ? config.server : replaceUrlHost(config.server, serverHost)}${path}`,
     maxBytes: 1024 * 1024,
     ...request,
     trust: authority,
@@ -139,3 +144,6 @@ export async function requestWithKubeconfig(
     identity,
   });
 }
+
+const replaceUrlHost = (url: string, host: string): string =>
+  `https://${formatNodeAddress({ host, port: Number(URL.parse(url)?.port || 443) })}`;

@@ -3,6 +3,8 @@ import type { EtcdAnswer } from "../../api/etcd.ts";
 
 /** The health check that fails when etcd has lost its quorum, which makes the node unhealthy. */
 export const ETCD_QUORUM_CHECK_NAME = "etcd quorum";
+/** The health check that fails when controllers run separate clusters, which also makes the node unhealthy. */
+export const CLUSTER_SPLIT_CHECK_NAME = "split cluster";
 
 /** Describes how many members are up and how many more may fail. */
 export function describeEtcdQuorum({ members, quorum, quorumMargin }: EtcdAnswer): string {

@@ -8,7 +8,7 @@ import {
 } from "../node/machine-change-hold.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { formatMemberCount } from "../../raid/report.ts";
-import { ETCD_QUORUM_CHECK_NAME } from "./etcd-health.ts";
+import { CLUSTER_SPLIT_CHECK_NAME, ETCD_QUORUM_CHECK_NAME } from "./etcd-health.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 
 type Check = NodeAnswer["health"]["checks"][number];
@@ -151,7 +151,7 @@ export function overallHealthVerdict(checks: readonly Check[]): NodeAnswer["heal
   if (failed.length === 0) return "healthy";
   const isCritical = failed.some(
     ({ name, message }) =>
-      ["k0s", "state", "board", ETCD_QUORUM_CHECK_NAME].includes(name) ||
+      ["k0s", "state", "board", ETCD_QUORUM_CHECK_NAME, CLUSTER_SPLIT_CHECK_NAME].includes(name) ||
       FAILED_ARRAY_STATES.has(message?.split(",")[0] ?? ""),
   );
   return isCritical ? "unhealthy" : "degraded";

@@ -16,6 +16,7 @@ import { createCertificateWatcher } from "./certificate-watch.ts";
 import { type CniHandoverWatchDependencies, createCniHandoverWatcher } from "./cni-handover.ts";
 import { type ConfigWatchDependencies, createConfigWatcher } from "./config-watch.ts";
 import { createEtcdWatcher } from "./etcd-watch.ts";
+import { createClusterSplitWatcher } from "./split-watch.ts";
 import { createStaleControllerWatcher } from "./stale-controller-watch.ts";
 import { createUnfinishedJoinWatcher } from "./unfinished-join-watch.ts";
 import { createImageBundleOrderWatcher } from "./image-order-watch.ts";
@@ -90,6 +91,10 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     addons: createAddonWatcher({ ...ports("addons.json"), isController }),
     unfinishedJoins: createUnfinishedJoinWatcher({ ...ports("half-members.json"), isAsked: mayHavePeers }),
     etcd: createEtcdWatcher({ ...ports("etcd.json"), hasEtcd: mayHavePeers }),
+    split: createClusterSplitWatcher({
+      ...ports("split.json"),
+      document: () => (mayHavePeers() ? document() : undefined),
+    }),
     former: createStaleControllerWatcher({ ...ports("former.json"), paths }),
     peers: createControllerAddressWatcher({ host, paths, emit, document: inServiceDocument }),
     standDown: createFenceWatcher({ host, paths, state, emit, document: inServiceDocument }),
