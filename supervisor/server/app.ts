@@ -5,7 +5,7 @@ import { RESTORE_PEER_CHECK_PATH } from "../restore/peer-message.ts";
 import { audit, exceptionResponse } from "./audit.ts";
 import { authenticate, hasRole, requireRole } from "./authorize.ts";
 import { notModifiedIfCached } from "./etag.ts";
-import { type ApiEnv, checkDryRunQuery, parseBody, requireAvailable, respond } from "./middleware.ts";
+import { type ApiEnv, checkDryRunQuery, parseBody, parseUrl, requireAvailable, respond } from "./middleware.ts";
 import { problem } from "./problem.ts";
 import type { BackupSenderRoute, Route } from "./route.ts";
 import { ALL_ROUTES } from "./routes/all.ts";
@@ -27,7 +27,7 @@ export function createApi(services: ApiServices): Hono<ApiEnv> {
     // A refused or failed request may still have changed something, so the cached status is dropped for those too.
     if (c.req.method !== "GET" && c.req.method !== "HEAD") services.status.invalidate();
   });
-  app.use(authenticate(services));
+  app.use(authenticate(services), parseUrl);
 
   for (const route of ROUTES_WITHOUT_ROLE) {
     app.post(route.path, checkDryRunQuery(route), async (c) => respond(c, await route.run(services, c.req, c.env)));
@@ -74,7 +74,7 @@ function runRoute(services: ApiServices, route: Route): Handler<ApiEnv> {
     const response = await route.run({
       services,
       params: c.req.param(),
-      query: new URL(c.req.url).searchParams,
+      query: c.var.url.searchParams,
       isDryRun: c.var.isDryRun,
       header: (name) => c.req.header(name),
       body: c.var.body,

@@ -2,7 +2,6 @@
 import type { MiddlewareHandler } from "hono";
 
 import { isSqliteError } from "../../state/sqlite.ts";
-import { readDryRun } from "./dry-run.ts";
 import { logUnexpectedError } from "./http-server.ts";
 import { type ApiEnv, respond } from "./middleware.ts";
 import { type Problem, problem } from "./problem.ts";
@@ -22,15 +21,13 @@ export function audit(services: ApiServices, route: Route | BackupSenderRoute): 
     const { caller } = c.env;
     if (route.method === "GET" || route.role === "sender" || !("requester" in caller)) return;
     if (services.stateProblem !== undefined || c.error !== undefined) return;
-    const { pathname, searchParams } = new URL(c.req.url);
-    const requested = readDryRun(searchParams);
-    const isDryRun = requested.ok && requested.value;
-    const { problem: refusal, auditOutcome = "done" } = c.var;
+    const { url, requestedDryRun, problem: refusal, auditOutcome = "done" } = c.var;
+    const isDryRun = requestedDryRun.ok && requestedDryRun.value;
     try {
       services.state.audit.add({
         atMs: services.host.clock.nowMs(),
         requester: caller.requester,
-        route: `${route.method} ${pathname.slice(0, MAX_AUDITED_PATH_LENGTH)}${isDryRun ? "?dryRun" : ""}`,
+        route: `${route.method} ${url.pathname.slice(0, MAX_AUDITED_PATH_LENGTH)}${isDryRun ? "?dryRun" : ""}`,
         status: c.res.status,
         outcome: refusal === undefined ? auditOutcome : (refusal.said.reason ?? "refused"),
       });

@@ -29,10 +29,9 @@ const noDryRun = ({ method, path, dryRunRefusal }: DryRunRoute): Problem =>
   problem(400, `${method} ${path} does not support dry runs; nothing was changed`, { reason: "dry-run" });
 
 /** Refuses a dry run of a route that has none. A GET changes nothing, so it ignores the parameter. */
-export function checkDryRun(route: DryRunRoute, query: URLSearchParams): Result<boolean, Problem> {
+export function checkDryRun(route: DryRunRoute, requested: Result<boolean, Problem>): Result<boolean, Problem> {
   if (route.method === "GET") return ok(false);
-  const isDryRun = readDryRun(query);
-  return isDryRun.ok && isDryRun.value && !hasDryRun(route) ? err(noDryRun(route)) : isDryRun;
+  return requested.ok && requested.value && !hasDryRun(route) ? err(noDryRun(route)) : requested;
 }
 
 /** Matches `dryRun` in JSON, YAML or a form, unless its value is false. */

@@ -2,10 +2,11 @@
 import type { Context, MiddlewareHandler } from "hono";
 
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
+import type { Result } from "../../lib/core/result.ts";
 import type { Requester } from "../../state/model.ts";
 import { movedOrClonedDiskError } from "../node/machine-change-hold.ts";
 import { readJsonBody, validateBody } from "./body.ts";
-import { checkDryRun, type DryRunRoute, refuseDryRunInBody } from "./dry-run.ts";
+import { checkDryRun, type DryRunRoute, readDryRun, refuseDryRunInBody } from "./dry-run.ts";
 import type { RequestContext } from "./http-server.ts";
 import { formatErrorForResponse, Problem, problem } from "./problem.ts";
 import { type HttpResponse, toResponse } from "./response.ts";
@@ -16,6 +17,9 @@ import type { ApiServices } from "./services.ts";
 export interface ApiEnv {
   readonly Bindings: RequestContext;
   readonly Variables: {
+    url: URL;
+    /** The `dryRun` parameter as it was sent. The audit log needs it even for a request that is refused. */
+    requestedDryRun: Result<boolean, Problem>;
     /** `requireRole` sets this on an operator's route, and `sender` on a backup sender's. */
     operator: { readonly requester: Requester; readonly role: OperatorRole };
     sender: string;
@@ -35,9 +39,16 @@ export function respond(c: Context<ApiEnv>, response: HttpResponse): Response {
   return toResponse({ ...response, body: "" });
 }
 
+export const parseUrl: MiddlewareHandler<ApiEnv> = (c, next) => {
+  const url = new URL(c.req.url);
+  c.set("url", url);
+  c.set("requestedDryRun", readDryRun(url.searchParams));
+  return next();
+};
+
 export function checkDryRunQuery(route: DryRunRoute): MiddlewareHandler<ApiEnv> {
   return async (c, next) => {
-    const isDryRun = checkDryRun(route, new URL(c.req.url).searchParams);
+    const isDryRun = checkDryRun(route, c.var.requestedDryRun);
     if (!isDryRun.ok) return respond(c, isDryRun.error);
     c.set("isDryRun", isDryRun.value);
     return next();
