@@ -1,3 +1,6 @@
+import { realClock } from "../lib/host/clock.ts";
+import { pollUntil } from "../lib/wait/poll.ts";
+
 /**
  * Polls until `probe` returns something other than undefined or false. Every wait for k0s or a machine must poll like
  * this. The timeout error names `what`.
@@ -7,11 +10,8 @@ export async function until<T>(
   probe: () => Promise<T | undefined | false>,
   { limitMs = 60_000, everyMs = 100 }: { readonly limitMs?: number; readonly everyMs?: number } = {},
 ): Promise<T> {
-  const deadline = performance.now() + limitMs;
-  for (;;) {
-    const found = await probe();
-    if (found !== undefined && found !== false) return found;
-    if (performance.now() > deadline) throw new Error(`timed out after ${limitMs / 1000} s waiting for: ${what}`);
-    await Bun.sleep(everyMs);
-  }
+  const isFound = (result: T | undefined | false): result is T => result !== undefined && result !== false;
+  const found = await pollUntil(realClock, { intervalMs: everyMs, timeoutMs: limitMs }, probe, isFound);
+  if (isFound(found)) return found;
+  throw new Error(`timed out after ${limitMs / 1000} s waiting for: ${what}`);
 }
