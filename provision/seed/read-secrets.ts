@@ -11,7 +11,7 @@ import {
 } from "../../config/secret-files.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { type SeedFileListing, FIND_LISTING_FORMAT, parseFindListing } from "./select.ts";
+import { type SeedFileListing, findListingArgv, parseFindListing } from "./select.ts";
 
 export interface SeedSecrets {
   readonly secrets: ReadonlyMap<string, Secret>;
@@ -39,16 +39,7 @@ export async function readSeedSecrets(
   );
   if (secretsEntry === undefined) return NO_SECRETS;
   const secretsDirectory = `${directory}/${secretsEntry.name}`;
-  const listed = await run([
-    "find",
-    secretsDirectory,
-    "-mindepth",
-    "1",
-    "-maxdepth",
-    "1",
-    "-printf",
-    FIND_LISTING_FORMAT,
-  ]);
+  const listed = await run(findListingArgv(secretsDirectory));
   if (listed.exitCode !== 0) return { ...NO_SECRETS, failed: listed };
   const secrets = new Map<string, Secret>();
   const notes: string[] = [];

@@ -13,11 +13,12 @@ import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
+import { pollUntil } from "../../lib/wait/poll.ts";
 import { type SeedSecrets, readSeedSecrets } from "./read-secrets.ts";
 import type { SeedDevice, SeedLabel } from "./select.ts";
 import {
   chooseSeedFile,
-  FIND_LISTING_FORMAT,
+  findListingArgv,
   parseFindListing,
   SEED_FILE_NAMES,
   findSeedDevices,
@@ -85,16 +86,7 @@ export async function withSeedFile(
   use: (path: string, sizeBytes: number) => Promise<Result<void, AppError>>,
 ): Promise<Result<boolean, AppError>> {
   const useFileIn = async (directory: string): Promise<Result<boolean, AppError>> => {
-    const listed = await run(host, [
-      "find",
-      directory,
-      "-mindepth",
-      "1",
-      "-maxdepth",
-      "1",
-      "-printf",
-      FIND_LISTING_FORMAT,
-    ]);
+    const listed = await run(host, findListingArgv(directory));
     if (listed.exitCode !== 0) return mediaError(directory, "list", listed);
     const file = parseFindListing(listed.stdout).find(
       (each) => each.type === "f" && each.name.toLowerCase() === name.toLowerCase(),
@@ -126,8 +118,8 @@ export async function withSeedFile(
  */
 async function waitForDevices(host: Host): Promise<void> {
   await host.exec({ argv: ["udevadm", "settle", `--timeout=${SETTLE_MS / 1000}`], timeoutMs: SETTLE_MS + 5_000 });
-  const endMs = host.clock.monotonicMs() + USB_WAIT_MS;
-  while ((await hasUsbWithoutDisk(host)) && host.clock.monotonicMs() < endMs) await host.clock.sleep(USB_POLL_MS);
+  const polling = { intervalMs: USB_POLL_MS, timeoutMs: USB_WAIT_MS };
+  await pollUntil(host.clock, polling, async () => !(await hasUsbWithoutDisk(host)));
 }
 
 async function hasUsbWithoutDisk(host: Host): Promise<boolean> {
@@ -255,16 +247,7 @@ async function readSeedFile(
   path: string,
   label: SeedLabel,
 ): Promise<Result<SeedContent, AppError>> {
-  const listed = await run(host, [
-    "find",
-    mountPoint,
-    "-mindepth",
-    "1",
-    "-maxdepth",
-    "1",
-    "-printf",
-    FIND_LISTING_FORMAT,
-  ]);
+  const listed = await run(host, findListingArgv(mountPoint));
   if (listed.exitCode !== 0) return mediaError(path, "list", listed);
   const files = parseFindListing(listed.stdout);
   const names = files.map(({ name }) => name);

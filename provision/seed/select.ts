@@ -68,9 +68,12 @@ export interface SeedFileListing {
   readonly name: string;
 }
 
-export const FIND_LISTING_FORMAT = "%y %s %f\\0";
+/** Builds the command that lists the type, size and name of each entry in a directory. */
+export function findListingArgv(directory: string): string[] {
+  return ["find", directory, "-mindepth", "1", "-maxdepth", "1", "-printf", "%y %s %f\\0"];
+}
 
-/** Parses the output of `find -printf` with FIND_LISTING_FORMAT. */
+/** Parses the output of the `findListingArgv` command. */
 export const parseFindListing = (stdout: string): readonly SeedFileListing[] =>
   stdout.split("\0").flatMap((entry) => {
     const [, type = "", size, name = ""] = /^(\S) (\d+) (.+)$/s.exec(entry) ?? [];
