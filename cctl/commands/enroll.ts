@@ -89,12 +89,9 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
     ...(names.length === 0 ? {} : { secrets: secrets.value.all }),
   };
   const isPatchAcknowledged = args.flags.has("own-patch");
-  let response = await postEnrollment(
-    context,
-    address,
-    fingerprint.value,
-    isPatchAcknowledged ? { ...body, acknowledge: true } : body,
-  );
+  const post = (isAcknowledged: boolean) =>
+    postEnrollment(context, address, fingerprint.value, isAcknowledged ? { ...body, acknowledge: true } : body);
+  let response = await post(isPatchAcknowledged);
   if (!response.ok) return response;
   const formattedAddress = formatNodeAddress(address);
   if (response.value.status === 400 && isSecretsUnsupportedResponse(parseJson(response.value.body) ?? {})) {
@@ -103,18 +100,13 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
     context.io.err(`cctl: warning: ${unsupported.message}; claiming the node without ${names.join(", ")}\n`);
     const { secrets: _, ...bodyWithoutSecrets } = body;
     body = bodyWithoutSecrets;
-    response = await postEnrollment(
-      context,
-      address,
-      fingerprint.value,
-      isPatchAcknowledged ? { ...body, acknowledge: true } : body,
-    );
+    response = await post(isPatchAcknowledged);
     if (!response.ok) return response;
   }
   if (response.value.status === 409 && reasonOf(response.value) === "would-bootstrap" && !isPatchAcknowledged) {
     const confirmed = await confirmBootstrap(context, response.value);
     if (!confirmed.ok) return confirmed;
-    response = await postEnrollment(context, address, fingerprint.value, { ...body, acknowledge: true });
+    response = await post(true);
     if (!response.ok) return response;
   }
   if (response.value.status !== 200) {
