@@ -10,12 +10,8 @@ import { renderNodeConfig } from "../provision/parts/render.ts";
 import { withDocumentOverrides, makeDocument } from "../test/support/document-fixture.ts";
 import { fakeHost, type FakeHost, MachineDied } from "../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../test/support/fake-k0s.ts";
-import {
-  applyDocument,
-  type ApplyDocumentResult,
-  type ApplyDocumentDependencies,
-  finishRecordedApply,
-} from "./apply-document.ts";
+import { applyDocument, type ApplyDocumentResult, type ApplyDocumentDependencies } from "./apply-document.ts";
+import { finishRecordedApply } from "./config-file.ts";
 import { planApply } from "./plan.ts";
 import { recoverOpenUndoRecords } from "./undo/undo.ts";
 import { sha256Of } from "../lib/core/sha256.ts";

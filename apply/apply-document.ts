@@ -3,22 +3,20 @@
  * The steps are: check → snapshot → write → restart → wait until k0s responds → confirm → record. Any failure before
  * the record step restores the files. `recoverOpenUndoRecords` does the same after the process or the machine died partway.
  */
-import { type AppError, appError, fail } from "../lib/core/app-error.ts";
+import { type AppError, appError } from "../lib/core/app-error.ts";
 import type { Paths } from "../lib/core/paths.ts";
 import type { Host } from "../lib/core/ports.ts";
-import { err, ok, type Result } from "../lib/core/result.ts";
-import { Secret } from "../lib/core/secret.ts";
-import { parse } from "yaml";
-import { valueAt } from "../k0s/merge.ts";
+import { ok, type Result } from "../lib/core/result.ts";
+import type { Secret } from "../lib/core/secret.ts";
 import { waitForManifestStacks } from "../k0s/manifests/query.ts";
-import { K0S_CONFIG, type K0sUnit } from "../k0s/paths.ts";
+import type { K0sUnit } from "../k0s/paths.ts";
 import { readConfiguredCharts, readChartStates, waitForCharts, waitForHelmIdle } from "../k0s/charts/query.ts";
 import type { ChartState } from "../k0s/charts/parse.ts";
 import { chartStatesBeforeChange } from "../k0s/charts/progress.ts";
 import { restartK0sAndWait, k0sServiceName } from "../k0s/service/control.ts";
 import type { OperationStep, RenderedFileDigests } from "../state/model.ts";
 import type { PlannedApply } from "./service/model.ts";
-import { findHandEdits, backUpHandEditedFiles } from "./keep-hand-edits.ts";
+import { backUpHandEditedFiles } from "./keep-hand-edits.ts";
 import type { ApplyPlan, PlannedFileChange } from "./plan.ts";
 import {
   closeUndoRecord,
@@ -33,6 +31,8 @@ import { stackNamesOf, APPLY_STEPS } from "./steps.ts";
 import { applyConfigPartFiles, prepareRenderedFiles } from "../provision/parts/change.ts";
 import { withOverlayKeys } from "./overlay.ts";
 import { withResolvedPasswords } from "./passwords.ts";
+import { checkConfigPath, replaceConfigFile } from "./config-file.ts";
+import { withStoredVrrpPassword } from "./vrrp-password.ts";
 
 export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "text"> {
   readonly operation: string;
@@ -242,32 +242,6 @@ async function prepareChanges(
   return ok(plan.files.map((change) => ({ ...change, file: byPath.get(change.path) ?? change.file })));
 }
 
-/**
- * Adds the VRRP password from the node's k0s.yaml to the secrets if they lack one, because the password's original
- * source may no longer exist.
- */
-export async function withStoredVrrpPassword(
-  host: Host,
-  secrets: ReadonlyMap<string, Secret>,
-): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
-  if (secrets.has("ha.authPass") || secrets.has("ha.authPassFrom")) return ok(secrets);
-  const text = await host.files.readText(K0S_CONFIG);
-  if (!text.ok) return text.error.code === "ENOENT" ? ok(secrets) : text;
-  let config: unknown;
-  try {
-    config = parse(text.value, { uniqueKeys: false });
-  } catch {
-    return fail("k0s-config", `${K0S_CONFIG} on this node is not valid YAML`, {
-      hint: "the file was edited by hand; restore its previous content",
-    });
-  }
-  const instances = valueAt(config, ["spec", "network", "controlPlaneLoadBalancing", "keepalived", "vrrpInstances"]);
-  const pass = Array.isArray(instances) ? valueAt(instances[0], ["authPass"]) : undefined;
-  if (typeof pass !== "string") return ok(secrets);
-  const field = "ha.authPassFrom";
-  return ok(new Map([...secrets, [field, new Secret(field, pass)]]));
-}
-
 /** Writes the changed files and waits for the other controllers if needed. The caller rolls back on any failure. */
 async function writeChanges(
   ports: ApplyDocumentDependencies,
@@ -317,43 +291,6 @@ async function finishApply(
 ): Promise<Result<void, AppError>> {
   const source = await replaceConfigFile({ host, paths }, record, text);
   return source.ok ? closeUndoRecord(host, paths.stateDir, record, "applied") : source;
-}
-
-/**
- * Writes the document to /etc/corium/config.yaml, first saving a copy of any manual edit made there since the apply
- * began.
- */
-export async function replaceConfigFile(
-  { host, paths }: Pick<ApplyDocumentDependencies, "host" | "paths">,
-  { sourceSha256 }: Pick<UndoRecord, "sourceSha256">,
-  text: string,
-): Promise<Result<void, AppError>> {
-  if (sourceSha256 !== undefined) {
-    const replaced = [{ path: paths.config, recorded: sourceSha256, content: text }];
-    const kept = await backUpHandEditedFiles(host, paths.stateDir, await findHandEdits(host, paths.stateDir, replaced));
-    if (!kept.ok) return kept;
-  }
-  return writeConfigFile(host, paths.config, text);
-}
-
-/**
- * Writes the document verbatim, including comments, to the node's config file. The mode is 0600 because the document
- * may hold secrets.
- */
-export const writeConfigFile = (host: Host, path: string, text: string): Promise<Result<void, AppError>> =>
-  host.files.write(path, text, { mode: 0o600 });
-
-/**
- * Checks up front that the config file's path is not a directory. The file is written last, when it is too late to
- * refuse the apply.
- */
-async function checkConfigPath(host: Host, path: string): Promise<Result<void, AppError>> {
-  const found = await host.files.stat(path, { noFollow: true });
-  if (!found.ok) return found;
-  if (found.value?.kind !== "directory") return ok(undefined);
-  return fail("source", `cannot write the document to ${path}: the path is a directory`, {
-    hint: "move the directory away",
-  });
 }
 
 export interface PreApplyState {
@@ -423,18 +360,4 @@ async function restoreFilesAndRestart(
     if (!back.ok) ports.report(`${unit} does not respond with the previous files either: ${back.error.message}`);
   }
   return ok(undefined);
-}
-
-/**
- * Writes /etc/corium/config.yaml for an interrupted apply whose document is already the baseline. Used by
- * `recoverOpenUndoRecords`.
- */
-export async function finishRecordedApply(
-  { host, paths }: Pick<ApplyDocumentDependencies, "host" | "paths">,
-  document: { readonly text: string; readonly sha256: string },
-  record: UndoRecord,
-): Promise<Result<void, AppError>> {
-  if (document.sha256 !== record.documentSha256)
-    return err(appError("undo", "the recorded document does not match the document of the interrupted apply"));
-  return replaceConfigFile({ host, paths }, record, document.text);
 }

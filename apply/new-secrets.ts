@@ -25,7 +25,7 @@ import {
   NETWORKD_FILE_OWNER,
   overlayPrivateKeyPath,
 } from "../wireguard/render.ts";
-import { withStoredVrrpPassword } from "./apply-document.ts";
+import { withStoredVrrpPassword } from "./vrrp-password.ts";
 import { isSameJson } from "./canonical.ts";
 import { canHaveMultipleControllers, controllerIdentityOf } from "./cluster-content.ts";
 import { fingerprintSecret } from "./fingerprint.ts";

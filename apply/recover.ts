@@ -7,7 +7,7 @@ import type { Operation } from "../state/model.ts";
 import { isOperationFinished } from "../state/model.ts";
 import { listInterruptedOperations, takeOverOperation } from "../state/runner.ts";
 import { isAwaitingConfirmation } from "./confirmation.ts";
-import { finishRecordedApply } from "./apply-document.ts";
+import { finishRecordedApply } from "./config-file.ts";
 import { APPLY_STEPS } from "./steps.ts";
 import { parseRerenderRecord, rerenderMarker } from "./rerender/model.ts";
 import type { ApplyDependencies } from "./service/model.ts";

@@ -18,7 +18,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { Baseline, NewEvent } from "../../state/model.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import { findHandEdits, backUpHandEditedFiles } from "../keep-hand-edits.ts";
-import { withStoredVrrpPassword } from "../apply-document.ts";
+import { withStoredVrrpPassword } from "../vrrp-password.ts";
 import { renderExpectedNode } from "../expected.ts";
 import { ensureFingerprintKey } from "../fingerprint-key.ts";
 import { hashRenderInputs } from "../input-hash.ts";

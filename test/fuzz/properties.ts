@@ -2,7 +2,7 @@
 import { stringify } from "yaml";
 import { diffDocuments } from "../../apply/classify.ts";
 import { formatMaskedDiff } from "../../apply/diff.ts";
-import { writeConfigFile } from "../../apply/apply-document.ts";
+import { writeConfigFile } from "../../apply/config-file.ts";
 import type { DeviceRef, Document } from "../../config/document.ts";
 import { findDocument } from "../../config/find-document.ts";
 import { explainField } from "../../config/explain.ts";

@@ -2,7 +2,7 @@
  * Adds disks, arrays and encrypted volumes to a node in service, as one operation. After a power loss or a daemon
  * restart the same operation resumes, but only on the disks that were confirmed. A failed operation is rolled back.
  */
-import { replaceConfigFile } from "../../../apply/apply-document.ts";
+import { replaceConfigFile } from "../../../apply/config-file.ts";
 import { ensureFingerprintKey } from "../../../apply/fingerprint-key.ts";
 import { hashRenderInputs } from "../../../apply/input-hash.ts";
 import { recoverInterruptedApplies } from "../../../apply/recover.ts";
