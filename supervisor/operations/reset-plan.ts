@@ -5,7 +5,7 @@ import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import { readMountUnits } from "../../provision/reset/run-steps.ts";
+import { readMountUnits } from "../../provision/reset/unmount.ts";
 import { readClusterMembership } from "../../provision/reset/leave.ts";
 import type { ClusterMembership } from "../../provision/reset/model.ts";
 import type { ResetPlan } from "../../provision/reset/plan.ts";
