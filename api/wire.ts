@@ -1,4 +1,7 @@
-/** Request and response types of the REST API, shared by the server and cctl. Times are ISO 8601 in UTC. */
+/**
+ * This file is one catalogue of the REST API's request and response types, which the server and cctl share. Times are
+ * ISO 8601 in UTC.
+ */
 import type { Disk } from "../lib/core/disk.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { DeviceRef, Role } from "../config/document.ts";

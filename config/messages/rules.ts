@@ -1,3 +1,4 @@
+/** This file is one catalogue of the messages for rules that involve several fields, and holds no rule itself. */
 import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 import { valueTypeHints } from "./kinds.ts";
 

@@ -1,7 +1,7 @@
 /**
- * Checks a document against the machine and reports every predictable failure at once, before the first change. The
- * checks are pure; read-inputs.ts reads the facts. Problems within one domain (disks, tokens) are reported by that
- * domain's planner.
+ * This file is one catalogue of the checks of a document against the machine, which report every predictable failure at
+ * once, before the first change. The checks are pure; read-inputs.ts reads the facts. Problems within one domain (disks,
+ * tokens) are reported by that domain's planner.
  */
 import { K0S_DEFAULT_VRRP_ROUTER_ID } from "../../config/schema/service.ts";
 import type { Document } from "../../config/document.ts";
