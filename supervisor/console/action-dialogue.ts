@@ -10,6 +10,7 @@ import {
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
   endDialogue,
+  endDialogueAfterFailure,
   formatForTerminal,
 } from "./dialogue.ts";
 import type { ConsoleApiRequest } from "./request.ts";
@@ -23,6 +24,8 @@ export type PowerOrRetryDialogueState = { readonly name: string } & (
 );
 
 export type PowerOrRetryDialogueStep = DialogueStep<PowerOrRetryDialogueState, ConsoleApiRequest>;
+
+const HOW_TO_CHECK = "wait a minute and check the status screen before you try again";
 
 export const startPowerDialogue = (name: string): PowerOrRetryDialogueStep => ({
   state: { at: "power", name },
@@ -92,7 +95,7 @@ function handleResponse(
   state: PowerOrRetryDialogueState,
   { answer }: DialogueInput & { readonly kind: "answer" },
 ): PowerOrRetryDialogueStep {
-  if (!answer.ok) return endDialogue(...answer.lines, NOTHING_CHANGED_MESSAGE);
+  if (!answer.ok) return endDialogueAfterFailure(answer, state.at === "sent" ? HOW_TO_CHECK : undefined);
   if (state.at === "sent") return endDialogue(state.done);
   if (state.at !== "looking") return { state, lines: [] };
   const { operations } = answer.json as OperationsAnswer;

@@ -10,6 +10,7 @@ import {
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
   endDialogue,
+  endDialogueAfterFailure,
   formatForTerminal,
 } from "./dialogue.ts";
 import type { ConsoleApiRequest } from "./request.ts";
@@ -20,6 +21,8 @@ export type ArrayStartDialogueState =
   | { readonly at: "confirm"; readonly array: StoppedArrayAnswer };
 
 export type ArrayStartDialogueStep = DialogueStep<ArrayStartDialogueState, ConsoleApiRequest>;
+
+const HOW_TO_CHECK = "press a on the status screen to check whether the array is still stopped";
 
 export const startArrayDialogue = (): ArrayStartDialogueStep => ({
   state: { at: "looking" },
@@ -52,6 +55,8 @@ export function advanceArrayDialogue(state: ArrayStartDialogueState, input: Dial
 }
 
 function handleResponse(state: ArrayStartDialogueState, response: DialogueResponse): ArrayStartDialogueStep {
+  if (!response.ok && state.at === "sent" && response.isBegun === true)
+    return endDialogueAfterFailure(response, HOW_TO_CHECK);
   // A start that failed late may have left the array running.
   if (!response.ok) return endDialogue(...response.lines, ...(state.at === "sent" ? [] : [NOTHING_CHANGED_MESSAGE]));
   if (state.at === "sent") {

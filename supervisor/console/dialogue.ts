@@ -33,10 +33,24 @@ export interface DialogueStep<S, R> {
 export const DIALOGUE_INPUT_TIMEOUT_MS = 120_000;
 
 export const NOTHING_CHANGED_MESSAGE = "nothing was changed";
+const RESULT_UNKNOWN_MESSAGE = "the result is unknown: the request may have run";
 
 /** Returns the final step of a dialogue, with the given closing message. */
 export function endDialogue(...lines: readonly string[]): { readonly lines: readonly string[] } {
   return { lines: formatForTerminal(lines) };
+}
+
+/**
+ * Ends a dialogue after a request failed. `howToCheck` is given if the request was a change, and is shown if that change
+ * may have run.
+ */
+export function endDialogueAfterFailure(
+  { lines, isBegun }: DialogueResponse & { readonly ok: false },
+  howToCheck: string | undefined,
+): { readonly lines: readonly string[] } {
+  return isBegun === true && howToCheck !== undefined
+    ? endDialogue(...lines, RESULT_UNKNOWN_MESSAGE, howToCheck)
+    : endDialogue(...lines, NOTHING_CHANGED_MESSAGE);
 }
 
 export const isCancelInput = (input: DialogueInput): boolean =>

@@ -58,21 +58,26 @@ export const createSocketApiCaller =
       });
       const json: unknown = await response.json();
       if (response.ok) return { ok: true, json };
+      // A server error is not a refusal, because it can occur after part of the change was made.
       return {
         ok: false,
         lines: formatApiErrorLines(json, response.status),
-        ...(hasStartedOperation(json) ? { isBegun: true } : {}),
+        ...(response.status >= 500 || hasStartedOperation(json) ? { isBegun: true } : {}),
       };
     };
-    const pendingResponse = send().catch((): DialogueResponse => ({
+    const pendingResponse = send().catch((error: unknown): DialogueResponse => ({
       ok: false,
       lines: ["the node's API is not responding"],
-      isBegun: true,
+      ...(isConnectFailure(error) ? {} : { isBegun: true }),
     }));
     if (isLong !== true) return pendingResponse;
     const assumedAccepted = sleep(ASSUME_ACCEPTED_AFTER_MS).then((): DialogueResponse => ({ ok: true, json: {} }));
     return Promise.race([pendingResponse, assumedAccepted]);
   };
+
+/** Returns true if the socket is missing or nothing listens on it, which means that the request was never sent. */
+const isConnectFailure = (error: unknown): boolean =>
+  error instanceof Error && "code" in error && (error.code === "ENOENT" || error.code === "ECONNREFUSED");
 
 /** The API refuses a request within this time, so a request that takes longer is being executed. */
 const ASSUME_ACCEPTED_AFTER_MS = 10_000;
@@ -90,7 +95,7 @@ export function hasStartedOperation(json: unknown): boolean {
 export function formatApiErrorLines(json: unknown, status: number): readonly string[] {
   const body = (typeof json === "object" && json !== null ? json : {}) as Partial<ErrorBody>;
   return [
-    `refused: ${body.error ?? `status ${status}`}`,
+    `${status >= 500 ? "failed" : "refused"}: ${body.error ?? `status ${status}`}`,
     ...(body.problems ?? []).flatMap(({ path, message, hint }) => [
       `  ${path === "" ? "" : `${path}: `}${message}`,
       ...(hint === undefined ? [] : [`    ${hint}`]),

@@ -12,6 +12,7 @@ import {
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
   endDialogue,
+  endDialogueAfterFailure,
   formatForTerminal,
 } from "./dialogue.ts";
 import type { ConsoleApiRequest } from "./request.ts";
@@ -27,6 +28,8 @@ export type InstallDialogueStep = DialogueStep<InstallDialogueState, ConsoleApiR
 
 /** Each disk takes up to three lines, so this many fill one screen together with the header and the prompt. */
 const DISKS_PER_PAGE = 6;
+
+const HOW_TO_CHECK = "check on the status screen whether the installation has started";
 
 export const startInstallDialogue = (): InstallDialogueStep => ({
   state: { at: "looking" },
@@ -62,7 +65,7 @@ function handleResponse(
   input: DialogueInput & { readonly kind: "answer" },
 ): InstallDialogueStep {
   const { answer } = input;
-  if (!answer.ok) return endDialogue(...answer.lines, NOTHING_CHANGED_MESSAGE);
+  if (!answer.ok) return endDialogueAfterFailure(answer, state.at === "sent" ? HOW_TO_CHECK : undefined);
   if (state.at === "sent") return endDialogue("installation started; progress is shown on this console");
   if (state.at !== "looking") return { state, lines: [] };
   const offers = answer.json as InstallOffersAnswer;

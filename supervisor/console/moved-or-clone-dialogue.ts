@@ -9,6 +9,7 @@ import {
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
   endDialogue,
+  endDialogueAfterFailure,
   formatForTerminal,
 } from "./dialogue.ts";
 
@@ -33,6 +34,8 @@ export const startMovedOrCloneDialogue = (name: string): MovedOrCloneDialogueSte
   ]),
 });
 
+const HOW_TO_CHECK = "wait a minute; if the machine does not reboot, check the status screen";
+
 const SUCCESS_MESSAGES = {
   moved: "the move is recorded; the node reboots and starts k0s and the overlay",
   clone: "the clone is being reset; it reboots unclaimed and shows a new claim code",
@@ -44,7 +47,10 @@ export function advanceMovedOrCloneDialogue(
 ): MovedOrCloneDialogueStep {
   if (state.at === "sent") {
     if (input.kind !== "answer") return { state, lines: [] };
-    return input.answer.ok ? endDialogue(SUCCESS_MESSAGES[state.request.is]) : endDialogue(...input.answer.lines);
+    const { answer } = input;
+    if (answer.ok) return endDialogue(SUCCESS_MESSAGES[state.request.is]);
+    // A failure without the API may leave the decision recorded, so this dialogue never claims that nothing changed.
+    return answer.isBegun === true ? endDialogueAfterFailure(answer, HOW_TO_CHECK) : endDialogue(...answer.lines);
   }
   if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   if (state.at === "choice") return handleChoice(state.name, input.kind === "text" ? input.text.toLowerCase() : "");

@@ -79,7 +79,11 @@ describe("reapplying the previous document", () => {
     const sent = playDialogue([responseInput(previous), responseInput(plan), "n1", lost]).turn;
     expect([sent.state, sent.lines]).toEqual([
       undefined,
-      ["the API does not answer", "press c on the status screen to check whether the node matches its document"],
+      [
+        "the API does not answer",
+        "the result is unknown: the request may have run",
+        "press c on the status screen to check whether the node matches its document",
+      ],
     ]);
     // Nothing can have changed before the apply is sent.
     expect(playDialogue([responseInput(previous), lost]).turn.lines.at(-1)).toBe("nothing was changed");

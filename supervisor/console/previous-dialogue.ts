@@ -10,6 +10,7 @@ import {
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
   endDialogue,
+  endDialogueAfterFailure,
   formatForTerminal,
 } from "./dialogue.ts";
 import type { ConsoleApiRequest } from "./request.ts";
@@ -23,7 +24,7 @@ export type PreviousDocumentDialogueState = { readonly name: string } & (
 
 export type PreviousDocumentDialogueStep = DialogueStep<PreviousDocumentDialogueState, ConsoleApiRequest>;
 
-const OUTCOME_UNKNOWN_MESSAGE = "press c on the status screen to check whether the node matches its document";
+const HOW_TO_CHECK = "press c on the status screen to check whether the node matches its document";
 
 /** This many plan lines fill one screen together with the header and the prompt. */
 const MAX_PLAN_LINES = 16;
@@ -62,11 +63,7 @@ function handleResponse(
   state: PreviousDocumentDialogueState,
   { answer }: DialogueInput & { readonly kind: "answer" },
 ): PreviousDocumentDialogueStep {
-  if (!answer.ok)
-    return endDialogue(
-      ...answer.lines,
-      state.at === "sent" && answer.isBegun === true ? OUTCOME_UNKNOWN_MESSAGE : NOTHING_CHANGED_MESSAGE,
-    );
+  if (!answer.ok) return endDialogueAfterFailure(answer, state.at === "sent" ? HOW_TO_CHECK : undefined);
   const { name } = state;
   switch (state.at) {
     case "looking": {

@@ -10,6 +10,7 @@ import {
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
   endDialogue,
+  endDialogueAfterFailure,
   formatForTerminal,
 } from "./dialogue.ts";
 import type { ConsoleApiRequest } from "./request.ts";
@@ -22,6 +23,8 @@ export type SetTimeDialogueState = { readonly name: string } & (
 );
 
 export type SetTimeDialogueStep = DialogueStep<SetTimeDialogueState, ConsoleApiRequest>;
+
+const HOW_TO_CHECK = "press s on the status screen to read the clock";
 
 export const startSetTimeDialogue = (name: string): SetTimeDialogueStep => ({
   state: { at: "looking", name },
@@ -64,6 +67,8 @@ function handleResponse(
   state: SetTimeDialogueState,
   { answer }: DialogueInput & { readonly kind: "answer" },
 ): SetTimeDialogueStep {
+  if (!answer.ok && state.at === "sent" && answer.isBegun === true)
+    return endDialogueAfterFailure(answer, HOW_TO_CHECK);
   if (!answer.ok) return endDialogue(...answer.lines);
   const { now, synchronized, latest } = answer.json as TimeAnswer;
   if (state.at === "sent") return endDialogue(`the clock is now ${formatUtcMinute(now)}`);

@@ -4,7 +4,13 @@
  */
 import type { NodeAnswer, UnlockAnswer } from "../../api/wire.ts";
 import type { DialogueInput, DialogueStep } from "./dialogue.ts";
-import { isCancelInput, NOTHING_CHANGED_MESSAGE, endDialogue, formatForTerminal } from "./dialogue.ts";
+import {
+  isCancelInput,
+  NOTHING_CHANGED_MESSAGE,
+  endDialogue,
+  endDialogueAfterFailure,
+  formatForTerminal,
+} from "./dialogue.ts";
 import type { ConsoleApiRequest } from "./request.ts";
 
 export type UnlockDialogueState =
@@ -14,6 +20,8 @@ export type UnlockDialogueState =
   | { readonly at: "sent"; readonly name: string };
 
 export type UnlockDialogueStep = DialogueStep<UnlockDialogueState, ConsoleApiRequest>;
+
+const HOW_TO_CHECK = "check on the status screen whether the volume is still locked";
 
 export const startUnlockDialogue = (): UnlockDialogueStep => ({
   state: { at: "looking" },
@@ -48,7 +56,7 @@ function handleResponse(
   state: UnlockDialogueState,
   { answer }: DialogueInput & { readonly kind: "answer" },
 ): UnlockDialogueStep {
-  if (!answer.ok) return endDialogue(...answer.lines, NOTHING_CHANGED_MESSAGE);
+  if (!answer.ok) return endDialogueAfterFailure(answer, state.at === "sent" ? HOW_TO_CHECK : undefined);
   if (state.at === "sent") {
     const { boundAnew, problems } = answer.json as UnlockAnswer;
     return endDialogue(
