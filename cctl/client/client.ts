@@ -15,9 +15,10 @@ import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { type NodeHttpRequest, openNodeConnection } from "../../lib/client/connection.ts";
 import { requestAndYieldResponseBody } from "../../lib/client/stream-response.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { escapeControlCharsInJson, escapeControlChars } from "../output/printable.ts";
+import { escapeControlChars } from "../output/printable.ts";
 import { createRevocationSyncHook } from "./send-revocations.ts";
 import { insertNodeNameInResponse, insertNodeNameInJsonLine } from "./insert-node-name.ts";
+import { printRefusalUnlessText } from "./print-response.ts";
 import { formatNodeLabel, unknownNodeError, nodeNameOrAddress } from "../store/pins.ts";
 
 export const connectTimeoutMs = 10_000;
@@ -219,8 +220,7 @@ function parseResponse(
   }
   const named = response.body.includes("cctl ") ? insertNodeNameInResponse(json, nodeName) : json;
   if (response.status < 300) return ok({ ...response, json: context.output === "text" ? named : json });
-  if (context.output === "json" && response.body !== "")
-    context.io.out(`${escapeControlCharsInJson(response.body.trimEnd())}\n`);
+  if (response.body !== "") printRefusalUnlessText(context, { body: response.body, json });
   const error = errorFromResponse(nodeName, response.status, named);
   const reason = typeof json === "object" && json !== null && "reason" in json ? json.reason : undefined;
   if (reason !== "certificate-expired" && reason !== "ca-expired") return { ok: false, error };

@@ -1,15 +1,35 @@
 /** Prints API responses in the selected output format: text for people, the JSON verbatim, or the same data as YAML. */
 import { stringify } from "yaml";
 import type { CctlContext } from "../cli/context.ts";
-import type { ApiResponse } from "./client.ts";
 import { escapeControlCharsInJson, escapeControlChars, escapeControlCharsDeep } from "../output/printable.ts";
 
+/** A response body, as the node sent it and parsed. */
+interface ResponseBody {
+  readonly body: string;
+  readonly json: unknown;
+}
+
+const formatYaml = (value: unknown): string => stringify(escapeControlCharsDeep(value), { lineWidth: 0 });
+
 /** Prints an API response. `toText` receives the parsed body and is called only for text output. */
-export function printResponse<T>(context: CctlContext, response: ApiResponse, toText: (body: T) => string): void {
-  if (context.output === "json") context.io.out(`${escapeControlCharsInJson(response.body.trimEnd())}\n`);
-  else if (context.output === "yaml")
-    context.io.out(stringify(escapeControlCharsDeep(response.json), { lineWidth: 0 }));
-  else context.io.out(toText(response.json as T));
+export function printResponse<T>(context: CctlContext, response: ResponseBody, toText: (body: T) => string): void {
+  if (context.output === "text") context.io.out(toText(response.json as T));
+  else printResponseUnlessText(context, response);
+}
+
+/** Prints an API response as JSON or YAML. Prints nothing for text output, which the command formats itself. */
+export function printResponseUnlessText(context: CctlContext, { body, json }: ResponseBody): void {
+  if (context.output === "json") context.io.out(`${escapeControlCharsInJson(body.trimEnd())}\n`);
+  else if (context.output === "yaml" && body !== "") context.io.out(formatYaml(json ?? body));
+}
+
+/**
+ * Prints an error response as JSON or YAML. The YAML document has start and end markers, because the command may print
+ * other documents before and after it.
+ */
+export function printRefusalUnlessText(context: CctlContext, response: ResponseBody): void {
+  if (context.output !== "yaml") printResponseUnlessText(context, response);
+  else if (response.body !== "") context.io.out(`---\n${formatYaml(response.json ?? response.body)}...\n`);
 }
 
 /** Prints one line of an NDJSON stream in the selected output format. */
@@ -25,7 +45,7 @@ export function printNdjsonLine<T>(context: CctlContext, line: string, toText: (
     context.io.out(`${escapeControlChars(line)}\n`);
     return;
   }
-  if (context.output === "yaml") context.io.out(`---\n${stringify(escapeControlCharsDeep(row), { lineWidth: 0 })}`);
+  if (context.output === "yaml") context.io.out(`---\n${formatYaml(row)}`);
   else context.io.out(toText(row as T));
 }
 
@@ -35,8 +55,6 @@ export function printNdjsonLine<T>(context: CctlContext, line: string, toText: (
  */
 export function printJsonOrYaml(context: CctlContext, value: unknown): void {
   context.io.out(
-    context.output === "json"
-      ? `${escapeControlCharsInJson(JSON.stringify(value))}\n`
-      : stringify(escapeControlCharsDeep(value), { lineWidth: 0 }),
+    context.output === "json" ? `${escapeControlCharsInJson(JSON.stringify(value))}\n` : formatYaml(value),
   );
 }

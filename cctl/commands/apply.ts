@@ -13,7 +13,6 @@ import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.t
 import { readValidatedDocument } from "../cli/document-file.ts";
 import { promptToKeepChange, refuseIfChangePending, waitUntilPendingOrFinished } from "../client/confirm.ts";
 import { followOperation, sendWriteWithProgress } from "../client/follow.ts";
-import { escapeControlCharsInJson } from "../output/printable.ts";
 import {
   explainIfSecretsUnsupported,
   readSecretFlags,
@@ -158,11 +157,8 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (result.value.kind === "answer") return followAndPrintResult(context, client.value, result.value.answer);
   const { operation } = result.value;
   context.io.err("cctl: the response was lost, but the operation succeeded\n");
-  context.io.out(
-    context.output === "text"
-      ? formatOperationDetails(operation)
-      : `${escapeControlCharsInJson(JSON.stringify(operation))}\n`,
-  );
+  if (context.output === "text") context.io.out(formatOperationDetails(operation));
+  else printJsonOrYaml(context, operation);
   return ok(exitStatus.done);
 }
 

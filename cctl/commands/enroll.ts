@@ -11,11 +11,11 @@ import { type ApiResponse, responseTimeoutMs, connectTimeoutMs, errorFromRespons
 import { type NodeHttpResponse, openNodeConnection } from "../../lib/client/connection.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
-import { printResponse } from "../client/print-response.ts";
+import { printRefusalUnlessText, printResponse } from "../client/print-response.ts";
 import { isYesReply, obtainVerifiedFingerprint } from "../client/fingerprint.ts";
 import { pinAndNameNode } from "../client/naming.ts";
 import { nodeNameOrAddress } from "../store/pins.ts";
-import { escapeControlCharsInJson, escapeControlChars } from "../output/printable.ts";
+import { escapeControlChars } from "../output/printable.ts";
 import { sendRevocationsAfterClaim } from "./revocation/revoke.ts";
 import {
   collectEnrollmentSecrets,
@@ -110,11 +110,9 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
     if (!response.ok) return response;
   }
   if (response.value.status !== 200) {
-    if (context.output === "json") context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
-    return {
-      ok: false,
-      error: errorFromResponse(formattedAddress, response.value.status, parseJson(response.value.body)),
-    };
+    const json = parseJson(response.value.body);
+    printRefusalUnlessText(context, { body: response.value.body, json });
+    return { ok: false, error: errorFromResponse(formattedAddress, response.value.status, json) };
   }
   const pin = { address: formattedAddress, fingerprint: fingerprint.value };
   const nameOptions = { chosen: args.flags.get("name"), suggested: document?.value.name };

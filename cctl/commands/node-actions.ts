@@ -4,11 +4,11 @@ import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { CordonAnswer, FreeMemberAnswer, OperationsAnswer, ReplaceAnswer } from "../../api/wire.ts";
 import { confirmWithOperator } from "../client/confirmation-prompt.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
-import { printResponse } from "../client/print-response.ts";
+import { printResponse, printResponseUnlessText } from "../client/print-response.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
-import { escapeControlCharsInJson, escapeControlChars } from "../output/printable.ts";
+import { escapeControlChars } from "../output/printable.ts";
 import { checkUnitRestartable, K0S_UNITS } from "../client/units.ts";
 
 const nodeFlag: FlagSpec = {
@@ -165,7 +165,7 @@ async function drain(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (!agreed.ok) return agreed;
   const response = await client.value.post("/v1/lifecycle/drain", nodeBody(args));
   if (!response.ok) return response;
-  if (context.output === "json") context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
+  printResponseUnlessText(context, response.value);
   const operation = operationIdOf(response.value.json);
   return operation === undefined
     ? printOutcome(context, "request accepted")
@@ -218,20 +218,19 @@ async function replaceDisk(context: CctlContext, args: ParsedArguments): Promise
   const planned = await client.value.post("/v1/disks/replace?dryRun=true", body);
   if (!planned.ok) return planned;
   const { steps, warnings } = planned.value.json as ReplaceAnswer;
-  const isText = context.output === "text";
-  if (isText) {
+  if (context.output === "text") {
     for (const { message } of warnings) context.io.out(`warning: ${escapeControlChars(message)}\n`);
     for (const { title } of steps) context.io.out(`- ${escapeControlChars(title)}\n`);
   }
   if (flags.has("dry-run")) {
-    if (!isText) context.io.out(`${escapeControlCharsInJson(planned.value.body.trimEnd())}\n`);
+    printResponseUnlessText(context, planned.value);
     return ok(exitStatus.done);
   }
   const agreed = await confirmWithOperator(context, `replace the disk on ${client.value.label}`);
   if (!agreed.ok) return agreed;
   const response = await client.value.post("/v1/disks/replace", body);
   if (!response.ok) return response;
-  if (!isText) context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
+  printResponseUnlessText(context, response.value);
   const operation = operationIdOf(response.value.json);
   return operation === undefined
     ? printOutcome(context, "request accepted")
@@ -258,8 +257,7 @@ async function confirmAndPost(
   if (!agreed.ok) return agreed;
   const response = await client.post(path, {});
   if (!response.ok) return response;
-  if (context.output === "json" && response.value.body !== "")
-    context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
+  if (response.value.body !== "") printResponseUnlessText(context, response.value);
   const operation = operationIdOf(response.value.json);
   return operation === undefined || path.startsWith("/v1/lifecycle/")
     ? printOutcome(context, "request accepted")

@@ -9,7 +9,8 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { followOperationUntilGone } from "../client/follow.ts";
-import { escapeControlCharsInJson, escapeControlChars } from "../output/printable.ts";
+import { printResponseUnlessText } from "../client/print-response.ts";
+import { escapeControlChars } from "../output/printable.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
 
 export const resetCommand: CctlCommand = {
@@ -51,7 +52,7 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
   const isText = context.output === "text";
   if (isText) context.io.out(formatResetPlan(client.value.label, plan));
   if (isDryRun) {
-    if (!isText) context.io.out(`${escapeControlCharsInJson(planned.value.body.trimEnd())}\n`);
+    printResponseUnlessText(context, planned.value);
     return ok(exitStatus.done);
   }
   const typed =
@@ -68,7 +69,7 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
     );
   const response = await client.value.post("/v1/lifecycle/reset", { ...body, confirm: typed.trim() });
   if (!response.ok) return response;
-  if (!isText) context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
+  printResponseUnlessText(context, response.value);
   const { operation } = response.value.json as ResetAnswer;
   const followed = operation === undefined ? ok(undefined) : await followReset(context, client.value, operation);
   if (!followed.ok) return followed;

@@ -58,7 +58,7 @@ async function watch(context: CctlContext, args: ParsedArguments): Promise<Resul
     if (io.signal.aborted) break;
     if (results.value.length === 0) return err(NO_KNOWN_NODES_ERROR);
     if (io.isTerminal) io.out("\u001b[H\u001b[2J");
-    else if (round > 0) printSeparator(context);
+    else if (round > 0 && (context.output === "text" || results.value[0]?.status.ok === true)) printSeparator(context);
     for (const [at, nodeResult] of results.value.entries())
       printNodeStatus(context, nodeResult, at, results.value.length);
     showDifferences(context, results.value);

@@ -19,7 +19,8 @@ import { type NodeClient, createNodeClient } from "../../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../../cli/context.ts";
 import { readValidatedDocument } from "../../cli/document-file.ts";
 import { followOperation, listOperations, waitForNewBootstrap } from "../../client/follow.ts";
-import { formatShortDuration, escapeControlCharsInJson } from "../../output/printable.ts";
+import { printResponse, printResponseUnlessText } from "../../client/print-response.ts";
+import { formatShortDuration } from "../../output/printable.ts";
 import { formatRejoinInstructions, formatRestorePlan } from "./output.ts";
 import { waitForRestoredWorkload } from "./wait.ts";
 
@@ -72,9 +73,7 @@ async function restore(
   const isText = context.output === "text";
   if (isText) context.io.out(formatRestorePlan(client.value.label, plan, context.clock.nowMs()));
   if (flags.has("dry-run")) {
-    context.io.out(
-      isText ? formatRejoinInstructions(node, plan) : `${escapeControlCharsInJson(planned.value.body.trimEnd())}\n`,
-    );
+    printResponse(context, planned.value, () => formatRejoinInstructions(node, plan));
     return ok(exitStatus.done);
   }
   const noStaleControllers = refuseIfStaleControllersReachable(plan.former.filter(({ isAnswering }) => isAnswering));
@@ -89,7 +88,7 @@ async function restore(
   if (!before.ok) return before;
   const started = await client.value.post("/v1/restore", body);
   if (!started.ok) return started;
-  if (!isText) context.io.out(`${escapeControlCharsInJson(started.value.body.trimEnd())}\n`);
+  printResponseUnlessText(context, started.value);
   const answer = started.value.json as RestoreAnswer;
   const knownIds = before.value.map(({ id }) => id);
   const id =
