@@ -80,3 +80,12 @@ describe("retry", () => {
     );
   });
 });
+
+test("the retry menu shows the key for each choice", () => {
+  const { lines } = advancePowerOrRetryDialogue({ at: "retry", name: "n1", id: "op1" }, { kind: "empty" });
+  expect(lines).toEqual([
+    "  r  retry from the failed step",
+    "  w  retry, and allow erasing this node's data where the document sets wipe",
+    "r, w, or q to go back:",
+  ]);
+});

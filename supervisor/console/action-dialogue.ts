@@ -113,8 +113,8 @@ const promptForRetry = (name: string, id: string, lines: readonly string[]): Pow
   state: { at: "retry", name, id },
   lines: formatForTerminal([
     ...lines,
-    "  retry from the failed step",
-    "  retry, and allow erasing this node's data where the document sets wipe",
+    "  r  retry from the failed step",
+    "  w  retry, and allow erasing this node's data where the document sets wipe",
     "r, w, or q to go back:",
   ]),
 });
