@@ -121,7 +121,7 @@ async function cancel(context: CctlContext, args: ParsedArguments): Promise<Resu
         hint: "pass --yes to confirm",
       });
     }
-    if (!isYesReply(await ask(`roll back operation ${escapeControlChars(id)} on ${client.label}? [y/N] `))) {
+    if (!isYesReply(await ask(`Roll back operation ${escapeControlChars(id)} on ${client.label}? [y/N] `))) {
       return fail("declined", "not confirmed; nothing was done");
     }
   }

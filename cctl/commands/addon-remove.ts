@@ -14,7 +14,7 @@ export const addonRemoveCommand: CctlCommand = {
     return confirmAndRunPlan<RemoveAddonAnswer>(context, args, {
       path: `/v1/addons/${encodeURIComponent(name)}/remove`,
       body: {},
-      question: `uninstall add-on ${name} through controller`,
+      question: `Uninstall add-on ${name} through controller`,
       head: ({ volumes }) =>
         volumes.length === 0 ? ["no PersistentVolumeClaim carries the name of the add-on's Helm release"] : volumes,
     });

@@ -44,7 +44,7 @@ async function startArray(
     if (context.output !== "text") printJsonOrYaml(context, array);
     return ok(exitStatus.done);
   }
-  const agreed = await confirmWithOperator(context, `start array ${name} on ${client.value.label}`);
+  const agreed = await confirmWithOperator(context, `Start array ${name} on ${client.value.label}`);
   if (!agreed.ok) return agreed;
   const { confirmation } = array;
   const response = await client.value.post(`/v1/arrays/${encodeURIComponent(name)}/start`, { confirmation });

@@ -31,7 +31,7 @@ export const diskAddCommand: CctlCommand = {
     return confirmAndRunPlan<AddStorageAnswer>(context, args, {
       path: "/v1/disks/add",
       body: { document: document.value.text, ...(args.flags.has("wipe-own") ? { wipeOwn: true } : {}) },
-      question: "add this storage to",
+      question: "Add this storage to",
       head: ({ warnings, disks }) => [...warnings.map(({ path, message }) => `warning: ${path}: ${message}`), ...disks],
     });
   },

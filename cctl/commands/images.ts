@@ -163,7 +163,7 @@ async function remove(
 ): Promise<Result<number, AppError>> {
   const client = await createNodeClient(context, node);
   if (!client.ok) return client;
-  const agreed = await confirmWithOperator(context, `remove the image bundle ${name} from ${client.value.label}`);
+  const agreed = await confirmWithOperator(context, `Remove the image bundle ${name} from ${client.value.label}`);
   const response = agreed.ok ? await client.value.post(`/v1/images/${encodeURIComponent(name)}/remove`, {}) : agreed;
   if (!response.ok) return response;
   printResponse<ImagesAnswer>(context, response.value, (body) => `removed:\n${formatBundleTable(body)}`);

@@ -33,7 +33,7 @@ export const nodeActionCommands: readonly CctlCommand[] = [
     summary: "Reboot a node",
     example: "cctl reboot node1",
     flags: [],
-    run: (context, args) => runAction(context, args, "/v1/lifecycle/reboot", "reboot"),
+    run: (context, args) => runAction(context, args, "/v1/lifecycle/reboot", "Reboot"),
   },
   {
     words: ["shutdown"],
@@ -41,7 +41,7 @@ export const nodeActionCommands: readonly CctlCommand[] = [
     summary: "Power off a node",
     example: "cctl shutdown node1",
     flags: [],
-    run: (context, args) => runAction(context, args, "/v1/lifecycle/shutdown", "shut down"),
+    run: (context, args) => runAction(context, args, "/v1/lifecycle/shutdown", "Shut down"),
   },
   {
     words: ["cordon"],
@@ -116,7 +116,7 @@ async function restart(context: CctlContext, args: ParsedArguments): Promise<Res
   const restartable = willPrompt ? await checkUnitRestartable(client.value, unit) : ok(undefined);
   if (!restartable.ok) return restartable;
   const path = `/v1/services/${encodeURIComponent(unit)}/restart`;
-  const result = await confirmAndPost(context, client.value, path, `restart ${unit} on`);
+  const result = await confirmAndPost(context, client.value, path, `Restart ${unit} on`);
   if (result.ok || context.output !== "text" || !["unknown-unit", "not-authorised"].includes(result.error.code))
     return result;
   const check = await checkUnitRestartable(client.value, unit);
@@ -160,7 +160,7 @@ async function drain(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (!client.ok) return client;
   const agreed = await confirmWithOperator(
     context,
-    `drain ${args.flags.get("node") ?? "the node itself"} through ${client.value.label}`,
+    `Drain ${args.flags.get("node") ?? "the node itself"} through ${client.value.label}`,
   );
   if (!agreed.ok) return agreed;
   const response = await client.value.post("/v1/lifecycle/drain", nodeBody(args));
@@ -182,7 +182,7 @@ async function retry(context: CctlContext, args: ParsedArguments): Promise<Resul
     context,
     args,
     path,
-    `retry operation ${id}${shouldWipeOwn ? ", erasing what the node created earlier," : ""} on`,
+    `Retry operation ${id}${shouldWipeOwn ? ", erasing what the node created earlier," : ""} on`,
   );
 }
 
@@ -226,7 +226,7 @@ async function replaceDisk(context: CctlContext, args: ParsedArguments): Promise
     printResponseUnlessText(context, planned.value);
     return ok(exitStatus.done);
   }
-  const agreed = await confirmWithOperator(context, `replace the disk on ${client.value.label}`);
+  const agreed = await confirmWithOperator(context, `Replace the disk on ${client.value.label}`);
   if (!agreed.ok) return agreed;
   const response = await client.value.post("/v1/disks/replace", body);
   if (!response.ok) return response;

@@ -56,7 +56,7 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
     return ok(exitStatus.done);
   }
   const typed =
-    confirmed ?? (await context.io.ask?.(`type ${escapeControlChars(plan.hostname)} to confirm the reset: `));
+    confirmed ?? (await context.io.ask?.(`Type ${escapeControlChars(plan.hostname)} to confirm the reset: `));
   if (context.io.signal.aborted) return fail("interrupted", "interrupted; nothing was done");
   if (typed === undefined)
     return fail("declined", "a reset needs confirmation and there is no terminal; nothing was done", {

@@ -88,7 +88,7 @@ Each controller's document needs  join: { tokenFrom: { file: /etc/corium/secrets
   cctl reset 192.0.2.12 --destroy-cluster
   cctl enroll 192.0.2.12 --config n2.yaml --secret join-token=join-token
 `);
-  expect(result.err).toStartWith(`restore cluster shop to its state at ${AT}? [y/N] y`);
+  expect(result.err).toStartWith(`Restore cluster shop to its state at ${AT}? [y/N] y`);
   expect([result.status, begun().length]).toEqual([0, 1]);
   expect(peer.requests.map(({ body }) => body).join()).not.toContain("AGE-SECRET-KEY");
 });

@@ -80,7 +80,7 @@ async function restore(
   if (!noStaleControllers.ok) return noStaleControllers;
   const agreed = await confirmWithOperator(
     context,
-    `restore cluster ${plan.backup.cluster} to its state at ${plan.backup.at}`,
+    `Restore cluster ${plan.backup.cluster} to its state at ${plan.backup.at}`,
   );
   if (!agreed.ok) return agreed;
 
