@@ -4,12 +4,12 @@
  */
 import { basename } from "node:path";
 import { runCommandAndExit } from "./lib/host/process.ts";
-import type { Command, CommandIo } from "./lib/core/command.ts";
+import type { CliCommandHandler, CommandIo } from "./lib/core/command.ts";
 import { JIT_THRESHOLD_MULTIPLIER } from "./lib/core/jit.ts";
 import { version } from "./lib/core/version.ts";
 import { formatColumns } from "./lib/core/columns.ts";
 
-const commands: Readonly<Record<string, () => Promise<Command>>> = {
+const commands: Readonly<Record<string, () => Promise<CliCommandHandler>>> = {
   "auto-upgrade": async () => (await import("./supervisor/upgrade/auto/auto-upgrade.main.ts")).autoUpgradeCommand,
   backup: async () => (await import("./supervisor/backup/backup.main.ts")).backupCommand,
   bootstate: async () => (await import("./supervisor/node/bootstate.main.ts")).bootstateCommand,
@@ -17,17 +17,17 @@ const commands: Readonly<Record<string, () => Promise<Command>>> = {
   cctl: async () => (await import("./cctl/cctl.main.ts")).cctl,
   console: async () => (await import("./supervisor/console/console.main.ts")).consoleCommand,
   diff: async () => (await import("./supervisor/offline/diff.main.ts")).diffCommand,
-  "disk-care": async () => (await import("./supervisor/disk-health/disk-care.main.ts")).diskCareCommand,
-  greet: async () => (await import("./supervisor/restore/greet.main.ts")).greetCommand,
+  "disk-care": async () => (await import("./supervisor/disk-health/disk-care.main.ts")).diskHealthCommand,
+  greet: async () => (await import("./supervisor/restore/greet.main.ts")).restorePeerCheckCommand,
   install: async () => (await import("./supervisor/first-boot/install.main.ts")).installCommand,
-  link: async () => (await import("./supervisor/node/link.main.ts")).linkCommand,
+  link: async () => (await import("./supervisor/node/link.main.ts")).linkProbeCommand,
   render: async () => (await import("./supervisor/offline/render.main.ts")).renderCommand,
   explain: async () => (await import("./supervisor/offline/offline.main.ts")).explainCommand,
   rescue: async () => (await import("./supervisor/console/rescue.main.ts")).rescueCommand,
   reset: async () => (await import("./supervisor/operations/reset.main.ts")).resetCommand,
   schema: async () => (await import("./supervisor/offline/offline.main.ts")).schemaCommand,
   serve: async () => (await import("./supervisor/server/serve.main.ts")).serveCommand,
-  trial: async () => (await import("./supervisor/upgrade/trial.main.ts")).trialCommand,
+  trial: async () => (await import("./supervisor/upgrade/trial.main.ts")).trialBootCommand,
   validate: async () => (await import("./supervisor/offline/offline.main.ts")).validateCommand,
   version: async () => printVersion,
 };
@@ -40,7 +40,7 @@ const binaryAliases: readonly string[] = ["cctl"];
  */
 const delayedJitCommands: readonly string[] = ["cctl", "diff", "explain", "render", "schema", "serve", "validate"];
 
-const printVersion: Command = async (argv, io) => {
+const printVersion: CliCommandHandler = async (argv, io) => {
   const isJson = argv.join(" ") === "--output json" || argv.join(" ") === "--output=json";
   if (argv.length > 0 && !isJson) {
     io.err("corium: usage: corium version [--output json]\n");

@@ -9,9 +9,9 @@ import type { K0sStanding } from "../k0s/status.ts";
 import type { VipState } from "../k0s/vip/watch.ts";
 import type { Hardware } from "../lib/core/hardware.ts";
 import type { VolumeReport } from "../luks/model.ts";
-import type { ArrayMember, ArrayReport } from "../raid/report.ts";
-import type { HandoverCondition } from "../state/model.ts";
-import type { OverlayReport, PeerReport } from "../wireguard/report.ts";
+import type { ArrayMember, RaidArrayStatus } from "../raid/report.ts";
+import type { CniHandoverCondition } from "../state/model.ts";
+import type { OverlayReport, WireguardPeerReport } from "../wireguard/report.ts";
 import type { AutomaticAnswer } from "./auto-upgrade.ts";
 import type { BackupStanding } from "./backup.ts";
 import type { CareAnswer } from "./disk-health.ts";
@@ -87,8 +87,8 @@ export interface NodeAnswer {
   };
   /** The status of handing the CNI over to GitOps. Absent if the node's document configures no handover. */
   readonly handover?: {
-    readonly status: HandoverCondition["status"];
-    readonly reason: HandoverCondition["reason"];
+    readonly status: CniHandoverCondition["status"];
+    readonly reason: CniHandoverCondition["reason"];
     readonly message: string;
     readonly since: string;
     readonly stack?: string;
@@ -128,7 +128,7 @@ export interface NodeAnswer {
   };
 }
 
-interface ArrayAnswer extends Omit<ArrayReport, "members"> {
+interface ArrayAnswer extends Omit<RaidArrayStatus, "members"> {
   /** Present if the array stays stopped until you start it with `POST /v1/arrays/NAME/start`. */
   readonly awaitsStart?: "safe" | "at-risk";
   /** The array's member disks. Absent on nodes that run an older release. */
@@ -137,5 +137,5 @@ interface ArrayAnswer extends Omit<ArrayReport, "members"> {
 
 interface OverlayAnswer extends Omit<OverlayReport, "peers"> {
   /** The WireGuard peers. Nodes that run an older release omit each peer's state and byte counters. */
-  readonly peers: readonly (Pick<PeerReport, "publicKey"> & Partial<PeerReport>)[];
+  readonly peers: readonly (Pick<WireguardPeerReport, "publicKey"> & Partial<WireguardPeerReport>)[];
 }

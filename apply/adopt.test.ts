@@ -1,9 +1,9 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../config/load.ts";
 import { k0sInstallArgv } from "../k0s/argv.ts";
-import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import { renderNodeConfig } from "../provision/parts/render.ts";
-import type { Baseline } from "../state/model.ts";
+import type { AppliedConfigBaseline } from "../state/model.ts";
 import type { NodeStateStore } from "../state/open.ts";
 import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/apply-test-node.ts";
 import { RENDER_VERSION } from "./render-version.ts";
@@ -32,7 +32,7 @@ interface NodeWithoutBaseline {
 }
 
 /** Creates a node that runs this document but has lost the baseline row in its database. */
-function createNodeWithoutBaseline(text: string, addresses: RecordedAddresses = {}): NodeWithoutBaseline {
+function createNodeWithoutBaseline(text: string, addresses: RecordedNodeIps = {}): NodeWithoutBaseline {
   const node = createApplyTestNode(text);
   const { fake } = node;
   const { document } = parseDocument(text, { nowMs: 0 });
@@ -46,8 +46,8 @@ function createNodeWithoutBaseline(text: string, addresses: RecordedAddresses = 
   fake.put("/proc/sys/kernel/hostname", "n1\n");
   fake.put("/etc/machine-id", "m\n");
   fake.drop("/etc/corium/config.yaml");
-  let row: Baseline | undefined;
-  const baseline = { get: () => row, set: (next: Baseline) => void (row = next) };
+  let row: AppliedConfigBaseline | undefined;
+  const baseline = { get: () => row, set: (next: AppliedConfigBaseline) => void (row = next) };
   const state: NodeStateStore = { ...node.state(), baseline };
   const dependencies = { ...node.dependencies, state };
   return {

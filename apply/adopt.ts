@@ -7,18 +7,18 @@ import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
 import { ALREADY_APPLIED_TIME } from "../config/load.ts";
 import { collectInlineSecrets } from "../config/secrets.ts";
-import { addressesToRecord } from "../k0s/addresses.ts";
+import { chooseAddressesToRecord } from "../k0s/addresses.ts";
 import { k0sUnitNameOf } from "../k0s/argv.ts";
 import { valueAt } from "../k0s/merge.ts";
 import { parseK0sUnitCommand } from "../k0s/parse.ts";
-import { K0S_CONFIG, k0sUnitFilePath } from "../k0s/paths.ts";
+import { K0S_CONFIG_PATH, k0sUnitFilePath } from "../k0s/paths.ts";
 import { readK0sVersion } from "../k0s/service/control.ts";
 import { isSameUnitCommand } from "../k0s/unit.ts";
 import { type AppError, fail, formatError } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
-import type { Baseline, Requester } from "../state/model.ts";
+import type { AppliedConfigBaseline, Requester } from "../state/model.ts";
 import { beginOperation } from "../state/runner.ts";
 import { findHandEdits, backUpHandEditedFiles } from "./keep-hand-edits.ts";
 import { writeConfigFile } from "./config-file.ts";
@@ -34,7 +34,7 @@ import { runStateTransaction } from "./transaction.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 import { findSecretPlaceholderField } from "../lib/core/rendered.ts";
 import { fillSecretPlaceholders } from "../provision/parts/change.ts";
-import { withStoredPasswords } from "./passwords.ts";
+import { loadStoredOutboundPasswords } from "./passwords.ts";
 
 export interface BaselineAdoptionRequest {
   readonly text: string;
@@ -101,7 +101,7 @@ interface NodeComparison {
   readonly differences: readonly ConfigReason[];
   readonly node: RecordedNodeFacts;
   readonly k0sVersion: string;
-  readonly rendered: Baseline["rendered"];
+  readonly rendered: AppliedConfigBaseline["rendered"];
   readonly secrets: ReadonlyMap<string, Secret>;
 }
 
@@ -122,14 +122,14 @@ async function compareNodeWithDocument(
   if (!machineId.ok) return machineId;
   const stored = await withStoredVrrpPassword(host, collectInlineSecrets(document));
   if (!stored.ok) return stored;
-  const secrets = await withStoredPasswords(host, document, stored.value);
+  const secrets = await loadStoredOutboundPasswords(host, document, stored.value);
   let best: NodeComparison | undefined;
   const { candidates, second } = await readAddressCandidates(host, document);
   for (const own of candidates) {
     const node = {
       hostname: hostname.value.trim(),
       machineId: machineId.value.trim(),
-      addresses: addressesToRecord(document, own, second),
+      addresses: chooseAddressesToRecord(document, own, second),
     };
     const found = await compareRenderedFiles(dependencies, document, node, secrets);
     const compared = { ...found, node, k0sVersion: version.value };
@@ -146,7 +146,7 @@ async function readAddressCandidates(
   host: Host,
   document: Document,
 ): Promise<{ readonly candidates: readonly (string | undefined)[]; readonly second?: string }> {
-  const config = await host.files.readText(K0S_CONFIG);
+  const config = await host.files.readText(K0S_CONFIG_PATH);
   const unit = await host.files.readText(k0sUnitFilePath(k0sUnitNameOf(document)));
   const found: unknown[] = [];
   if (config.ok) {

@@ -4,12 +4,12 @@
  * the record step restores the files. `recoverOpenUndoRecords` does the same after the process or the machine died partway.
  */
 import { type AppError, appError } from "../lib/core/app-error.ts";
-import type { Paths } from "../lib/core/paths.ts";
+import type { NodePaths } from "../lib/core/paths.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import { waitForManifestStacks } from "../k0s/manifests/query.ts";
-import type { K0sUnit } from "../k0s/paths.ts";
+import type { K0sUnitName } from "../k0s/paths.ts";
 import { readConfiguredCharts, readChartStates, waitForCharts, waitForHelmIdle } from "../k0s/charts/query.ts";
 import type { ChartState } from "../k0s/charts/parse.ts";
 import { chartStatesBeforeChange } from "../k0s/charts/progress.ts";
@@ -25,12 +25,12 @@ import {
   restoreUndoSnapshotWithRetry,
   takeUndoSnapshot,
 } from "./undo/undo.ts";
-import type { ChangeAwaitingBaseline, UndoRecord } from "./undo/model.ts";
+import type { UnrecordedChange, UndoRecord } from "./undo/model.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
-import { stackNamesOf, APPLY_STEPS } from "./steps.ts";
-import { applyConfigPartFiles, prepareRenderedFiles } from "../provision/parts/change.ts";
-import { withOverlayKeys } from "./overlay.ts";
-import { withResolvedPasswords } from "./passwords.ts";
+import { manifestStackNamesOf, APPLY_STEPS } from "./steps.ts";
+import { applyConfigPartFiles, fillSecretsAndValidateFiles } from "../provision/parts/change.ts";
+import { resolveWireguardKeys } from "./overlay.ts";
+import { resolveOutboundPasswords } from "./passwords.ts";
 import { checkConfigPath, replaceConfigFile } from "./config-file.ts";
 import { withStoredVrrpPassword } from "./vrrp-password.ts";
 
@@ -50,18 +50,18 @@ export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "te
   /** Returns the summary of the render inputs that is stored in the baseline. */
   readonly inputsWith: (
     secrets: ReadonlyMap<string, Secret>,
-  ) => Pick<ChangeAwaitingBaseline, "inputHash" | "secretFingerprints" | "moved">;
+  ) => Pick<UnrecordedChange, "inputHash" | "secretFingerprints" | "moved">;
   /** How long k0s may take to respond before the files are rolled back. */
   readonly timeoutMs?: number;
 }
 
 export interface ApplyDocumentDependencies {
   readonly host: Host;
-  readonly paths: Pick<Paths, "stateDir" | "config">;
+  readonly paths: Pick<NodePaths, "stateDir" | "config">;
   readonly report: (message: string) => void;
   readonly onStep: (step: Pick<OperationStep, "id" | "title">, state: OperationStep["state"]) => void;
   /** Stores the document and the new baseline. Both are durable when this returns. */
-  readonly record: (change: ChangeAwaitingBaseline) => Result<void, AppError>;
+  readonly record: (change: UnrecordedChange) => Result<void, AppError>;
   /**
    * Runs between writing and restarting, to wait until the other controllers have written their files. An error rolls
    * the change back.
@@ -82,7 +82,7 @@ export interface ApplyDocumentDependencies {
    */
   readonly isFollower?: true;
   /** Waits for an operator to confirm the change before it is recorded. An error rolls the change back. */
-  readonly confirm?: (change: ChangeAwaitingBaseline, record: UndoRecord) => Promise<Result<void, AppError>>;
+  readonly confirm?: (change: UnrecordedChange, record: UndoRecord) => Promise<Result<void, AppError>>;
 }
 
 /** The state in which an apply left the node. */
@@ -115,8 +115,8 @@ export async function applyDocument(input: ApplyInput, ports: ApplyDocumentDepen
   }
   const newSecrets = (plan.newSecrets ?? []).flatMap(({ field, secret }) => (secret ? [[field, secret] as const] : []));
   const stored = await withStoredVrrpPassword(host, new Map([...input.secrets, ...newSecrets]));
-  const keys = stored.ok ? await withOverlayKeys(ports, input.proposal, plan.files, stored.value) : stored;
-  const secrets = keys.ok ? await withResolvedPasswords(ports, input.proposal, plan.diff.fields, keys.value) : keys;
+  const keys = stored.ok ? await resolveWireguardKeys(ports, input.proposal, plan.files, stored.value) : stored;
+  const secrets = keys.ok ? await resolveOutboundPasswords(ports, input.proposal, plan.diff.fields, keys.value) : keys;
   if (!secrets.ok) return { status: "failed", error: secrets.error };
   const changes = await runStep(ports, APPLY_STEPS.check, () => prepareChanges(plan, secrets.value, host));
   if (!changes.ok) return { status: "failed", error: changes.error };
@@ -138,20 +138,20 @@ export async function applyDocument(input: ApplyInput, ports: ApplyDocumentDepen
   if (!snapshot.ok) return { status: "failed", error: snapshot.error };
   const chartsBefore = plan.charts.length === 0 ? undefined : await readChartStates(host);
   const runs =
-    ports.hold === undefined ? new Map<K0sUnit, number>() : await readMainPids(host, snapshot.value.restarts);
+    ports.hold === undefined ? new Map<K0sUnitName, number>() : await readMainPids(host, snapshot.value.restarts);
   const before = { record: snapshot.value, runs };
   const written = await writeChanges(ports, changes.value);
   if (!written.ok) return rollBack(ports, input, before, written.error);
   const charts = await chartsToAwait(ports, plan.charts, chartsBefore?.ok === true ? chartsBefore.value : new Map());
   const done = await restartUnits(input, ports, snapshot.value);
   if (!done.ok) return rollBack(ports, input, before, done.error);
-  const change: ChangeAwaitingBaseline = {
+  const change: UnrecordedChange = {
     text: input.text,
     rendered: digestsAfter(input.rendered, changes.value),
     ...input.inputsWith(secrets.value),
     charts,
   };
-  return concludeApply(input, ports, before, change);
+  return confirmAndRecordApply(input, ports, before, change);
 }
 
 /**
@@ -162,7 +162,7 @@ async function chartsToAwait(
   { host, isLast }: ApplyDocumentDependencies,
   names: readonly string[],
   beforeWrite: ReadonlyMap<string, ChartState>,
-): Promise<ChangeAwaitingBaseline["charts"]> {
+): Promise<UnrecordedChange["charts"]> {
   if (names.length === 0 || isLast?.() === false) return { names: [], before: [] };
   if (isLast === undefined) return { names, before: [...beforeWrite] };
   // The other controllers have restarted in the meantime, and one of them may already be the leader and run the new
@@ -176,11 +176,11 @@ async function chartsToAwait(
  * Runs the final steps of an apply whose files are in place: confirm, record, then wait for charts and manifests. Also
  * resumes an apply that an earlier process started.
  */
-export async function concludeApply(
+export async function confirmAndRecordApply(
   input: Pick<ApplyInput, "timeoutMs">,
   ports: ApplyDocumentDependencies,
   before: PreApplyState,
-  change: ChangeAwaitingBaseline,
+  change: UnrecordedChange,
 ): Promise<ApplyDocumentResult> {
   const { record } = before;
   const { confirm } = ports;
@@ -205,7 +205,7 @@ export async function concludeApply(
     const released = await runStep(ports, APPLY_STEPS.charts, () => waitForCharts(ports, wanted));
     if (!released.ok) return { status: "chart-failed", error: released.error };
   }
-  const stacks = stackNamesOf(record.files.filter(({ after }) => after !== undefined));
+  const stacks = manifestStackNamesOf(record.files.filter(({ after }) => after !== undefined));
   if (stacks.length > 0 && ports.isFollower !== true) {
     const applied = await runStep(ports, APPLY_STEPS.manifests, () =>
       waitForManifestStacks(ports, { stacks, sinceMs: record.atMs }),
@@ -236,7 +236,7 @@ async function prepareChanges(
   host: Host,
 ): Promise<Result<readonly PlannedFileChange[], AppError>> {
   const written = plan.files.flatMap(({ action, file }) => (action === "write" ? [file] : []));
-  const prepared = await prepareRenderedFiles({ host, secrets }, written);
+  const prepared = await fillSecretsAndValidateFiles({ host, secrets }, written);
   if (!prepared.ok) return prepared;
   const byPath = new Map(prepared.value.map((file) => [file.path, file]));
   return ok(plan.files.map((change) => ({ ...change, file: byPath.get(change.path) ?? change.file })));
@@ -296,15 +296,15 @@ async function finishApply(
 export interface PreApplyState {
   readonly record: UndoRecord;
   /** The main PID of each k0s unit before any file was written. */
-  readonly runs: ReadonlyMap<K0sUnit, number>;
+  readonly runs: ReadonlyMap<K0sUnitName, number>;
 }
 
 /**
  * Reads the main PID of each running unit. Stopped units are left out: they have loaded no config, but may be between
  * two restart attempts.
  */
-async function readMainPids(host: Host, units: readonly K0sUnit[]): Promise<ReadonlyMap<K0sUnit, number>> {
-  const runs = new Map<K0sUnit, number>();
+async function readMainPids(host: Host, units: readonly K0sUnitName[]): Promise<ReadonlyMap<K0sUnitName, number>> {
+  const runs = new Map<K0sUnitName, number>();
   for (const unit of units) {
     const status = await host.systemd.status(k0sServiceName(unit));
     if (status.ok && status.value.mainPid !== 0) runs.set(unit, status.value.mainPid);

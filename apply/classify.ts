@@ -5,7 +5,7 @@
 import type { FieldChange, FieldClass, Removal } from "../api/wire.ts";
 import type { Document } from "../config/document.ts";
 import { normalizeReplacedDisks } from "../config/replaced-disks.ts";
-import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { ReplacedDisk } from "../lib/core/disk.ts";
 import type { ChartPresence } from "../k0s/charts/parse.ts";
 import { k0sUnitNameOf } from "../k0s/argv.ts";
@@ -50,7 +50,7 @@ export interface DocumentDiff {
 
 export interface DiffOptions {
   /** The addresses recorded when the node was bootstrapped. Unknown in an offline diff. */
-  readonly addresses?: RecordedAddresses;
+  readonly addresses?: RecordedNodeIps;
   /** The k0s version that the node runs. Unknown in an offline diff. */
   readonly k0sVersion?: string | undefined;
   /** The secret key for computing fingerprints. It belongs to the node, or to a single run. */
@@ -194,7 +194,7 @@ function findDroppedCharts(
 }
 
 /** Returns the document's k0s.yaml content, or undefined for a worker or a node without a role, which have none. */
-const k0sConfigOf = (document: Document, addresses: RecordedAddresses): unknown =>
+const k0sConfigOf = (document: Document, addresses: RecordedNodeIps): unknown =>
   document.role === undefined || document.role === "worker" ? undefined : buildClusterConfig(document, addresses);
 
 const withoutPatch = (document: Document): Document => ({ ...document, k0s: { patch: {} } });

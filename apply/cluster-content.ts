@@ -4,7 +4,7 @@
 import { createHmac } from "node:crypto";
 import type { FieldChange } from "../api/wire.ts";
 import type { Document } from "../config/document.ts";
-import type { Baseline } from "../state/model.ts";
+import type { AppliedConfigBaseline } from "../state/model.ts";
 import { canonicalJson } from "./canonical.ts";
 import { diffFields, normalizeFieldValue } from "./fields.ts";
 import { withSortedStackFiles } from "./input-hash.ts";
@@ -30,7 +30,7 @@ export const canHaveMultipleControllers = ({ role, storage }: Document): boolean
  * passwords in add-on values from the digest. The `handedOver` stack is left out, because k0s no longer reads it and
  * some documents may have dropped it.
  */
-export function clusterDigest(document: Document, key: string, handedOver?: string): string {
+export function hashClusterSettings(document: Document, key: string, handedOver?: string): string {
   const isHandedOverPath = (path: string): boolean =>
     handedOver !== undefined && (path === `manifests[${handedOver}]` || path.startsWith("network.handover."));
   const sharedFields = diffFields({}, document).changes.flatMap(({ path, name, new: value }) => {
@@ -44,7 +44,7 @@ export function clusterDigest(document: Document, key: string, handedOver?: stri
 export const controllerIdentityOf = ({
   hostname,
   addresses: { peerAddress },
-}: Baseline): { readonly hostname: string; readonly peerAddress?: string } => ({
+}: AppliedConfigBaseline): { readonly hostname: string; readonly peerAddress?: string } => ({
   hostname,
   ...(peerAddress === undefined ? {} : { peerAddress }),
 });

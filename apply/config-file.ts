@@ -1,6 +1,6 @@
 /** Writes an applied document to the node's config file, /etc/corium/config.yaml. */
 import { type AppError, appError, fail } from "../lib/core/app-error.ts";
-import type { Paths } from "../lib/core/paths.ts";
+import type { NodePaths } from "../lib/core/paths.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { err, ok, type Result } from "../lib/core/result.ts";
 import { findHandEdits, backUpHandEditedFiles } from "./keep-hand-edits.ts";
@@ -8,7 +8,7 @@ import type { UndoRecord } from "./undo/model.ts";
 
 interface ConfigFileDependencies {
   readonly host: Host;
-  readonly paths: Pick<Paths, "stateDir" | "config">;
+  readonly paths: Pick<NodePaths, "stateDir" | "config">;
 }
 
 /**

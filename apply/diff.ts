@@ -1,7 +1,7 @@
 /** Formats unified diffs of rendered files with the secrets masked. */
 import { createTwoFilesPatch } from "diff";
 import { type Document, isMap, isScalar, parseAllDocuments, visit } from "yaml";
-import { K0S_MANIFESTS } from "../k0s/paths.ts";
+import { K0S_MANIFESTS_DIR } from "../k0s/paths.ts";
 import { fingerprintSecret, maskSecretsInText } from "./fingerprint.ts";
 
 const SECRET_DATA = ["data", "stringData"] as const;
@@ -60,7 +60,7 @@ function maskAliased(document: Document, key: string): void {
 }
 
 const maskFile = (path: string, text: string, key: string): string =>
-  maskSecretsInText(path.startsWith(`${K0S_MANIFESTS}/`) ? maskManifest(text, key) : text, key);
+  maskSecretsInText(path.startsWith(`${K0S_MANIFESTS_DIR}/`) ? maskManifest(text, key) : text, key);
 
 /** The most added or removed lines that the diff searches for. The search takes quadratic time. */
 const MAX_EDIT_LENGTH = 3000;

@@ -1,7 +1,7 @@
 /** Reports drift: the ways in which a node differs from its recorded state. Drift is only reported, never corrected. */
 import type { ConfigReason } from "../api/wire.ts";
 import type { UnitStatus } from "../lib/core/ports.ts";
-import { formatMemberCount } from "../raid/report.ts";
+import { formatRaidMemberCount } from "../raid/report.ts";
 
 export interface ObservedFile {
   readonly path: string;
@@ -42,7 +42,7 @@ export function findDriftReasons(
   for (const unit of found.units) reasons.push(...unitReason(unit));
   for (const { name, state, active, expected } of found.arrays) {
     if (active >= expected && state !== "missing" && state !== "inactive" && state !== "failed") continue;
-    const message = `array ${name} is ${state} with ${formatMemberCount({ active, expected })}`;
+    const message = `array ${name} is ${state} with ${formatRaidMemberCount({ active, expected })}`;
     reasons.push({ code: "array-changed", message, path: name });
   }
   for (const { path, mounted } of found.mounts) {

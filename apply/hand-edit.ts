@@ -3,7 +3,7 @@
  * secrets.
  */
 import { parse, parseAllDocuments } from "yaml";
-import { K0S_CONFIG, K0S_MANIFESTS } from "../k0s/paths.ts";
+import { K0S_CONFIG_PATH, K0S_MANIFESTS_DIR } from "../k0s/paths.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { fingerprintSecret } from "./fingerprint.ts";
 import { formatMaskedDiff } from "./diff.ts";
@@ -39,7 +39,7 @@ export function formatHandEditDiff({
   const { path, content } = expected;
   // Show no diff if the expected content has a `<secret:…>` placeholder, because the file on disk probably has a real
   // secret at that position. This also applies to a user's manifest in which that text was written literally.
-  if (path !== K0S_CONFIG && SECRET_PLACEHOLDER.test(content)) return undefined;
+  if (path !== K0S_CONFIG_PATH && SECRET_PLACEHOLDER.test(content)) return undefined;
   if (isInvalidManifest(path, found)) return undefined;
   const fieldByFingerprint = new Map(Object.entries(secretFingerprints).map(([field, digest]) => [digest, field]));
   const masked = (text: string): string =>
@@ -73,7 +73,7 @@ export function restoreSecretPlaceholders(
  * valid YAML.
  */
 const isInvalidManifest = (path: string, text: string): boolean =>
-  path.startsWith(`${K0S_MANIFESTS}/`) &&
+  path.startsWith(`${K0S_MANIFESTS_DIR}/`) &&
   parseAllDocuments(text, { uniqueKeys: false }).some((document) => "errors" in document && document.errors.length > 0);
 
 function scalarOf(value: string): string {

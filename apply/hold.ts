@@ -41,7 +41,7 @@ export interface ApplyWaitOptions {
   readonly isByConnection?: true;
 }
 
-export interface ApplyHold {
+export interface ApplyDecisionGate {
   /** Waits for a decision or the timeout. The apply calls this once. */
   readonly wait: (run: OperationHandle, wait: ApplyWaitOptions) => Promise<Result<void, AppError>>;
   /** Returns the options of the wait in progress, or undefined if the apply is not waiting. */
@@ -52,7 +52,7 @@ export interface ApplyHold {
 }
 
 /** Creates the handle on which an apply waits for an operator's decision. `onWait` is called when the wait begins. */
-export function createApplyHold(onWait: (run: OperationHandle) => void): ApplyHold {
+export function createApplyDecisionGate(onWait: (run: OperationHandle) => void): ApplyDecisionGate {
   const decided = Promise.withResolvers<ApplyDecision>();
   let current: ApplyWaitOptions | undefined;
   let isLast = false;
@@ -77,7 +77,7 @@ export function createApplyHold(onWait: (run: OperationHandle) => void): ApplyHo
       );
     },
     tell(decision, sender) {
-      if (current === undefined) return fail(NOT_WAITING_CODE, "the operation is not waiting for confirmation");
+      if (current === undefined) return fail(APPLY_NOT_WAITING_CODE, "the operation is not waiting for confirmation");
       const objection = decision === "confirm" ? current.objection?.(sender) : undefined;
       if (objection !== undefined) return err(objection);
       current = undefined;
@@ -89,4 +89,4 @@ export function createApplyHold(onWait: (run: OperationHandle) => void): ApplyHo
 }
 
 /** The error code for a decision sent to an apply that is not waiting, either not yet or no longer. */
-export const NOT_WAITING_CODE = "not-waiting";
+export const APPLY_NOT_WAITING_CODE = "not-waiting";

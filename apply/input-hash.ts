@@ -3,7 +3,7 @@
  * same hash are drift.
  */
 import type { Document } from "../config/document.ts";
-import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import { canonicalJson } from "./canonical.ts";
 import { diffFields, normalizeFieldValue } from "./fields.ts";
@@ -17,7 +17,7 @@ export interface RenderHashInputs {
   readonly secrets: Readonly<Record<string, string>>;
   /** The node's secret key. Without it, the hash reveals nothing about a password. */
   readonly fingerprintKey: string;
-  readonly addresses: RecordedAddresses;
+  readonly addresses: RecordedNodeIps;
   readonly hostname: string;
   readonly k0sVersion: string;
   /** True if the CNI was handed over to GitOps, so that its bootstrap stack is no longer rendered. */

@@ -2,7 +2,7 @@
 import type { CachedReleaseIndex } from "../lib/bundle/index-model.ts";
 import type { Document } from "../config/document.ts";
 import type { Finding } from "../lib/core/finding.ts";
-import { requestsOtherK0sVersion, normalizeK0sVersion } from "./same-meaning.ts";
+import { requestsOtherK0sVersion, stripSimulatorSuffix } from "./same-meaning.ts";
 
 /**
  * Returns a hint on how to get a k0s version, naming the releases that include it according to the last fetched index.
@@ -10,7 +10,7 @@ import { requestsOtherK0sVersion, normalizeK0sVersion } from "./same-meaning.ts"
 export function formatK0sUpgradeHint(wanted: string, index: CachedReleaseIndex | undefined): string {
   if (index === undefined)
     return `k0s is part of the OS image: use cctl upgrade to install a release that includes ${wanted}`;
-  const matchingReleases = index.releases.filter(({ k0sVersion }) => normalizeK0sVersion(k0sVersion) === wanted);
+  const matchingReleases = index.releases.filter(({ k0sVersion }) => stripSimulatorSuffix(k0sVersion) === wanted);
   const versions = [...new Set(matchingReleases.map(({ version }) => version))];
   return versions.length === 0
     ? `k0s is part of the OS image, and no newer release in the index dated ${index.issuedAt} includes ${wanted}`
@@ -23,7 +23,7 @@ export function formatK0sUpgradeHint(wanted: string, index: CachedReleaseIndex |
  */
 export function lintOutdatedK0sVersion(proposal: Document, k0sVersion: string): readonly Finding[] {
   if (!requestsOtherK0sVersion(proposal, k0sVersion)) return [];
-  const runningVersion = normalizeK0sVersion(k0sVersion);
+  const runningVersion = stripSimulatorSuffix(k0sVersion);
   return [
     {
       severity: "warning",

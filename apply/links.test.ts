@@ -1,6 +1,6 @@
 /** Tests changes to `links`, `dns` and `time` on a bootstrapped node. */
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
-import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import { RESOLVED_CONFIG_FILE, TIMESYNCD_CONFIG_FILE, timeSyncDropInPath } from "../provision/network/render.ts";
 import { FAKE_INTERFACE_MACS, fakeNetwork } from "../test/support/fake-network.ts";
 import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/apply-test-node.ts";
@@ -18,7 +18,7 @@ const linksWithBondAndVlan = (mode: string, id: number): string =>
   `links: [${PRIMARY_LINK}, {name: bond0, bond: {members: [eno2], mode: ${mode}}},
     {name: v, vlan: {link: bond0, id: ${id}}, addresses: [198.51.100.2/24]}]`;
 
-function nodeWith(fields: string, addresses: RecordedAddresses = { nodeIp: "192.0.2.10" }) {
+function nodeWith(fields: string, addresses: RecordedNodeIps = { nodeIp: "192.0.2.10" }) {
   const service = createApplyTestNode(documentWith(fields));
   const { fake, dependencies } = service;
   const baseline = service.state().baseline.get();

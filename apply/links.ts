@@ -1,6 +1,6 @@
 /** Checks changed `links` against the node's actual network. Returns a refusal, or undefined if they can be applied. */
 import type { Document } from "../config/document.ts";
-import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { readNetwork } from "../provision/network/read.ts";
 import { lintOverlayAllowedIps } from "../provision/first-boot/lint.ts";
@@ -13,7 +13,7 @@ export async function checkLinkChanges(
   host: Host,
   running: Document,
   proposal: Document,
-  recorded: RecordedAddresses,
+  recorded: RecordedNodeIps,
 ): Promise<ApplyRefusal | undefined> {
   if (isSameJson(running.links ?? [], proposal.links ?? [])) return undefined;
   const read = await readNetwork(host);

@@ -4,22 +4,22 @@
  */
 import type { Document } from "../config/document.ts";
 import type { Secret } from "../lib/core/secret.ts";
-import type { Baseline } from "../state/model.ts";
+import type { AppliedConfigBaseline } from "../state/model.ts";
 import { hashRenderInputs, computeSecretFingerprints } from "./input-hash.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 
 export interface ConfigBaselineInput extends Pick<
-  Baseline,
+  AppliedConfigBaseline,
   "hostname" | "machineId" | "addresses" | "k0sVersion" | "rendered" | "atMs"
 > {
   readonly document: Document;
-  readonly stored: Baseline["document"];
+  readonly stored: AppliedConfigBaseline["document"];
   readonly secrets: ReadonlyMap<string, Secret>;
   readonly fingerprintKey: string;
   readonly isHandedOver: boolean;
 }
 
-export function buildConfigBaseline(input: ConfigBaselineInput): Baseline {
+export function buildConfigBaseline(input: ConfigBaselineInput): AppliedConfigBaseline {
   const { stored: document, hostname, machineId, addresses, k0sVersion, rendered, atMs } = input;
   const secrets = computeSecretFingerprints(input.secrets, input.fingerprintKey);
   const node = { hostname, machineId, addresses, k0sVersion, renderVersion: RENDER_VERSION };

@@ -6,9 +6,9 @@
 import type { Document } from "../config/document.ts";
 import { secretNameFromPath, NODE_SECRETS_DIRECTORY } from "../config/secret-files.ts";
 import { checkResolvedSecret, type SecretField, listSecretFields } from "../config/secrets.ts";
-import { readControlPlane } from "../k0s/cluster/query.ts";
+import { readControlPlaneMembers } from "../k0s/cluster/query.ts";
 import { buildClusterConfig } from "../k0s/cluster-config.ts";
-import { K0S_CONFIG } from "../k0s/paths.ts";
+import { K0S_CONFIG_PATH } from "../k0s/paths.ts";
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { Host } from "../lib/core/ports.ts";
@@ -16,8 +16,8 @@ import { ok, type Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { resolveSecrets } from "../provision/first-boot/read-inputs.ts";
 import { passwordFileForField, isOutboundPasswordField } from "../provision/outbound/passwords.ts";
-import { readStoredPassword } from "../provision/outbound/read.ts";
-import type { Baseline } from "../state/model.ts";
+import { readProxyOrRegistryPassword } from "../provision/outbound/read.ts";
+import type { AppliedConfigBaseline } from "../state/model.ts";
 import { wireguardPrivateKeyFromBytes } from "../wireguard/key.ts";
 import {
   WIREGUARD_KEY_MODE,
@@ -35,7 +35,7 @@ import type { ApplyRequest } from "./service/model.ts";
 interface SecretComparison extends ApplyRequest {
   readonly running: Document;
   readonly proposal: Document;
-  readonly baseline: Baseline;
+  readonly baseline: AppliedConfigBaseline;
   readonly fingerprintKey: string;
 }
 
@@ -66,7 +66,7 @@ function usedSecrets(document: Document): readonly UsedSecret[] {
     path.startsWith("ha.") && JSON.stringify(buildClusterConfig(document, {})).includes(`<secret:${path}>`);
   return listSecretFields(document).flatMap((field) => {
     if (isOutboundPasswordField(field.path)) return [{ ...field, usedIn: passwordFileForField(field.path) }];
-    const usedIn = isRendered(field.path) ? K0S_CONFIG : keyFiles.get(field.path);
+    const usedIn = isRendered(field.path) ? K0S_CONFIG_PATH : keyFiles.get(field.path);
     return usedIn === undefined ? [] : [{ ...field, usedIn }];
   });
 }
@@ -122,7 +122,7 @@ export async function findSecretChanges(host: Host, input: SecretComparison): Pr
 }
 
 function checkSecretFormat({ clock }: Host, { path, usedIn }: UsedSecret, secret: Secret): Result<unknown, AppError> {
-  if (usedIn === K0S_CONFIG && /^[#!]/.test(secret.reveal()))
+  if (usedIn === K0S_CONFIG_PATH && /^[#!]/.test(secret.reveal()))
     return fail("secret-form", `${path} must not begin with # or !, which keepalived reads as a comment`);
   return checkResolvedSecret(path, secret, { nowMs: clock.nowMs() });
 }
@@ -135,12 +135,12 @@ async function findSkipReason(
   input: SecretComparison,
 ): Promise<SkipReason | undefined> {
   if (isOutboundPasswordField(path)) return undefined;
-  if (usedIn !== K0S_CONFIG) {
+  if (usedIn !== K0S_CONFIG_PATH) {
     if (input.confirmWithinMs !== undefined) return undefined;
     return { message: "a new key could lock you out", hint: "to use the new key, apply with --confirm-within 2m" };
   }
   if (!canHaveMultipleControllers(input.proposal)) return undefined;
-  const found = await readControlPlane(host, controllerIdentityOf(input.baseline));
+  const found = await readControlPlaneMembers(host, controllerIdentityOf(input.baseline));
   if (found.ok && found.value.members.length < 2) return undefined;
   return {
     message:
@@ -186,7 +186,7 @@ async function wantedSecret(
   if (field.inline !== undefined) return ok(field.inline);
   if (!isSameJson(field.source, previous.source)) {
     // Secrets other than the VRRP password are fetched when their files are written (overlay.ts, passwords.ts).
-    if (field.usedIn !== K0S_CONFIG) return ok(undefined);
+    if (field.usedIn !== K0S_CONFIG_PATH) return ok(undefined);
     const fetched = await readSecretWithoutWaiting(host, field, input);
     // A dry run tolerates a missing source file, because the real apply may upload it.
     return fetched.ok || !input.isDryRun ? fetched : ok(undefined);
@@ -248,8 +248,8 @@ async function currentFingerprint(
 }
 
 async function readSecretInUse(host: Host, { path, usedIn }: UsedSecret): Promise<string | undefined> {
-  if (isOutboundPasswordField(path)) return (await readStoredPassword(host, path))?.reveal();
-  if (usedIn === K0S_CONFIG) {
+  if (isOutboundPasswordField(path)) return (await readProxyOrRegistryPassword(host, path))?.reveal();
+  if (usedIn === K0S_CONFIG_PATH) {
     const stored = await withStoredVrrpPassword(host, new Map());
     return stored.ok ? stored.value.get("ha.authPassFrom")?.reveal() : undefined;
   }

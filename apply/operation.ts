@@ -20,10 +20,10 @@ import {
   applyDocument,
   type ApplyDocumentResult,
   type ApplyDocumentDependencies,
-  concludeApply,
+  confirmAndRecordApply,
 } from "./apply-document.ts";
 import { ensureFingerprintKey } from "./fingerprint-key.ts";
-import { type ApplyHold, CANCELLED_BY_OPERATOR_CODE, type ApplyWaitOptions } from "./hold.ts";
+import { type ApplyDecisionGate, CANCELLED_BY_OPERATOR_CODE, type ApplyWaitOptions } from "./hold.ts";
 import { hashRenderInputs, computeSecretFingerprints } from "./input-hash.ts";
 import { recordAddressMove, updateEtcdPeerUrl, waitForNewNodeAddress } from "./move/complete.ts";
 import { recoverInterruptedApplies } from "./recover.ts";
@@ -36,7 +36,7 @@ import {
 } from "./service/model.ts";
 import { listApplySteps } from "./steps.ts";
 import { setUndoRecordConfirmation, readUndoRecords } from "./undo/undo.ts";
-import type { UnconfirmedChange, ChangeAwaitingBaseline, PendingOperatorCa, UndoRecord } from "./undo/model.ts";
+import type { UnconfirmedChange, UnrecordedChange, PendingOperatorCa, UndoRecord } from "./undo/model.ts";
 import { runApplyUntilWaiting } from "./waiting.ts";
 import { runStateTransaction } from "./transaction.ts";
 
@@ -46,7 +46,7 @@ const COORDINATED_WAIT_TIMEOUT_MS = 60 * 60_000;
 export async function runApplyOperation(
   dependencies: ApplyDependencies,
   planned: PlannedApply,
-  hold?: ApplyHold,
+  hold?: ApplyDecisionGate,
 ): Promise<ApplyOutcome> {
   const { requester, isCoordinated, confirmWithinMs } = planned;
   const waitKind = isCoordinated === true ? "hold" : confirmWithinMs === undefined ? undefined : "confirm";
@@ -71,7 +71,7 @@ async function recoverAndApply(
   dependencies: ApplyDependencies,
   run: OperationHandle,
   planned: PlannedApply,
-  hold?: ApplyHold,
+  hold?: ApplyDecisionGate,
 ): Promise<ApplyDocumentResult> {
   const { state, timeoutMs } = dependencies;
   const { baseline, proposal } = planned;
@@ -142,7 +142,7 @@ function createWaitingPorts(
   dependencies: ApplyDependencies,
   run: OperationHandle,
   planned: PlannedApply,
-  hold: ApplyHold,
+  hold: ApplyDecisionGate,
 ): Pick<ApplyDocumentDependencies, "hold" | "isLast" | "confirm"> {
   const { host, state, paths, holdFor } = dependencies;
   const { requester, confirmWithinMs } = planned;
@@ -220,7 +220,12 @@ export async function resumeConfirmationWaits(dependencies: ApplyDependencies): 
           confirm: () => hold.wait(run, confirmationWaitOptions(dependencies, record, awaited)),
         };
         const before = { record, runs: new Map() };
-        const result = await concludeApply(timeoutMs === undefined ? {} : { timeoutMs }, ports, before, awaited);
+        const result = await confirmAndRecordApply(
+          timeoutMs === undefined ? {} : { timeoutMs },
+          ports,
+          before,
+          awaited,
+        );
         return endOperation(run, result, answer);
       },
     });
@@ -234,7 +239,7 @@ function summarizeRenderInputs(
   { host, state }: ApplyDependencies,
   { baseline, proposal, plan: { move } }: PlannedApply,
   secrets: ReadonlyMap<string, Secret>,
-): Pick<ChangeAwaitingBaseline, "inputHash" | "secretFingerprints" | "moved"> {
+): Pick<UnrecordedChange, "inputHash" | "secretFingerprints" | "moved"> {
   const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
   // Secrets that the apply neither reads nor writes keep their recorded fingerprints: overlay keys, and files that an
   // older release rendered.
@@ -251,7 +256,7 @@ function summarizeRenderInputs(
 function recordBaseline(
   { host, state }: ApplyDependencies,
   { requester, newCa }: Pick<PlannedApply, "requester" | "newCa">,
-  { text, rendered, inputHash: hash, secretFingerprints: fingerprints, moved }: ChangeAwaitingBaseline,
+  { text, rendered, inputHash: hash, secretFingerprints: fingerprints, moved }: UnrecordedChange,
 ): Result<void, AppError> {
   const atMs = host.clock.nowMs();
   return runStateTransaction(state, () => {

@@ -37,7 +37,7 @@ export async function lintNewOverlayPeers(
  * keys are read from their files, because the source may be gone and their fingerprints are keyed by the peer's list
  * position, which may have changed.
  */
-export async function withOverlayKeys(
+export async function resolveWireguardKeys(
   { host, report }: { readonly host: Host; readonly report: (message: string) => void },
   proposal: Document,
   changes: readonly PlannedFileChange[],

@@ -6,18 +6,18 @@ import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import { resolveSecrets } from "../provision/first-boot/read-inputs.ts";
-import { changesPassword, listOutboundPasswordFields } from "../provision/outbound/passwords.ts";
-import { readStoredPassword } from "../provision/outbound/read.ts";
+import { isPasswordAffected, listOutboundPasswordFields } from "../provision/outbound/passwords.ts";
+import { readProxyOrRegistryPassword } from "../provision/outbound/read.ts";
 
 /** Adds the node's stored copy of each proxy or registry password that comes from a source and is not in `known`. */
-export async function withStoredPasswords(
+export async function loadStoredOutboundPasswords(
   host: Host,
   document: Document,
   known: ReadonlyMap<string, Secret>,
 ): Promise<ReadonlyMap<string, Secret>> {
   const secrets = new Map(known);
   for (const { path, source } of listOutboundPasswordFields(document)) {
-    const stored = source === undefined || known.has(path) ? undefined : await readStoredPassword(host, path);
+    const stored = source === undefined || known.has(path) ? undefined : await readProxyOrRegistryPassword(host, path);
     if (stored !== undefined) secrets.set(path, stored);
   }
   return secrets;
@@ -27,15 +27,15 @@ export async function withStoredPasswords(
  * Adds the stored proxy and registry passwords to `known`, but fetches from its source any password that `fields`
  * changes or that the node has lost.
  */
-export async function withResolvedPasswords(
+export async function resolveOutboundPasswords(
   { host, report }: { readonly host: Host; readonly report: (message: string) => void },
   proposal: Document,
   fields: readonly FieldChange[],
   known: ReadonlyMap<string, Secret>,
 ): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
-  const stored = await withStoredPasswords(host, proposal, known);
+  const stored = await loadStoredOutboundPasswords(host, proposal, known);
   const wanted = listOutboundPasswordFields(proposal).flatMap(({ path, source }) =>
-    source !== undefined && !known.has(path) && (!stored.has(path) || changesPassword(fields, path))
+    source !== undefined && !known.has(path) && (!stored.has(path) || isPasswordAffected(fields, path))
       ? [{ path, source }]
       : [],
   );

@@ -40,7 +40,7 @@ function effectOfFile(path: string): EffectClass {
 }
 
 /** The state of /etc/corium/config.yaml when it no longer holds the text that was applied. */
-export type ConfigFileState =
+export type ConfigFileDrift =
   | { readonly is: "deleted" }
   | { readonly is: "unreadable"; readonly why: string }
   | { readonly is: "invalid"; readonly first: Finding | undefined }
@@ -50,7 +50,7 @@ export type ConfigFileState =
  * Describes an edit of the node's config file as a pending change. Returns undefined if only comments, order or
  * spelling changed.
  */
-export function describeConfigFileEdit(path: string, source: ConfigFileState): ConfigReason | undefined {
+export function describeConfigFileEdit(path: string, source: ConfigFileDrift): ConfigReason | undefined {
   const reason = (message: string, effect: EffectClass): ConfigReason => ({
     code: "document-edited",
     message,

@@ -1,22 +1,22 @@
 /** Plans an apply on the node itself, using its recorded state and the cluster's view of any dropped charts. */
 import type { Host } from "../lib/core/ports.ts";
 import { readChartPresences } from "../k0s/objects/query.ts";
-import type { Baseline } from "../state/model.ts";
+import type { AppliedConfigBaseline } from "../state/model.ts";
 import type { NodeStateStore } from "../state/open.ts";
-import type { Paths } from "../lib/core/paths.ts";
+import type { NodePaths } from "../lib/core/paths.ts";
 import { describeHandEdits, findHandEdits, type FileReplacement } from "./keep-hand-edits.ts";
 import { ensureFingerprintKey } from "./fingerprint-key.ts";
 import { type ApplyPlan, planApply, type ApplyPlanInput } from "./plan.ts";
 
-export interface NodePlanningContext {
+export interface ApplyPlanningContext {
   readonly host: Host;
   readonly state: Pick<NodeStateStore, "meta" | "replacements" | "handover" | "operations">;
-  readonly paths: Pick<Paths, "stateDir" | "config">;
+  readonly paths: Pick<NodePaths, "stateDir" | "config">;
 }
 
 export async function planApplyOnNode(
-  { host, state }: Pick<NodePlanningContext, "host" | "state">,
-  baseline: Baseline,
+  { host, state }: Pick<ApplyPlanningContext, "host" | "state">,
+  baseline: AppliedConfigBaseline,
   change: Pick<ApplyPlanInput, "running" | "proposal" | "ownPatch" | "isConfirmed" | "newSecrets" | "move">,
 ): Promise<ApplyPlan> {
   const handedOver = state.handover.done()?.stack;
@@ -36,12 +36,15 @@ export async function planApplyOnNode(
 
 /** Adds to the plan the manual edits that the apply would overwrite, including any in /etc/corium/config.yaml. */
 export async function addHandEditsToPlan(
-  { host, paths, state }: NodePlanningContext,
+  { host, paths, state }: ApplyPlanningContext,
   plan: ApplyPlan,
   {
     baseline,
     text,
-  }: { readonly baseline: Baseline; /** The new content of /etc/corium/config.yaml. */ readonly text: string },
+  }: {
+    readonly baseline: AppliedConfigBaseline;
+    /** The new content of /etc/corium/config.yaml. */ readonly text: string;
+  },
 ): Promise<ApplyPlan> {
   // Files written by a running operation must not be mistaken for manual edits.
   if (plan.diff.result === "unchanged" || state.operations.running() !== undefined) return plan;

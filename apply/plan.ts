@@ -4,7 +4,7 @@
  */
 import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
-import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { ReplacedDisk } from "../lib/core/disk.ts";
 import type { FieldChange } from "../api/wire.ts";
 import type { Secret } from "../lib/core/secret.ts";
@@ -12,8 +12,8 @@ import type { Finding } from "../lib/core/finding.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { k0sUnitNameOf } from "../k0s/argv.ts";
 import type { ChartPresence } from "../k0s/charts/parse.ts";
-import { K0S_CONFIG, type K0sUnit } from "../k0s/paths.ts";
-import { renderNodeConfig, type RenderedNode } from "../provision/parts/render.ts";
+import { K0S_CONFIG_PATH, type K0sUnitName } from "../k0s/paths.ts";
+import { renderNodeConfig, type RenderedNodeConfig } from "../provision/parts/render.ts";
 import type { OverwrittenHandEdit } from "./keep-hand-edits.ts";
 import { diffDocuments, type DocumentDiff } from "./classify.ts";
 import { describeApplyEffects, describeLockoutRisks, describeRollback } from "./consequences.ts";
@@ -22,15 +22,19 @@ import { isEquivalentK0sConfig } from "./overrides.ts";
 import { formatMaskedDiff } from "./diff.ts";
 import { listConfigPartsForFiles } from "../provision/parts/table.ts";
 import { listSecretFields } from "../config/secrets.ts";
-import { overlayKeyFieldOf } from "../wireguard/render.ts";
+import { findOverlayKeyField } from "../wireguard/render.ts";
 import { isSameJson } from "./canonical.ts";
-import { changesPassword, isOutboundPasswordField, listPasswordPlaceholders } from "../provision/outbound/passwords.ts";
+import {
+  isPasswordAffected,
+  isOutboundPasswordField,
+  listPasswordPlaceholders,
+} from "../provision/outbound/passwords.ts";
 
 /** The node's identity and addresses as recorded in the baseline. They are never detected again. */
 export interface RecordedNodeFacts {
   readonly hostname: string;
   readonly machineId: string;
-  readonly addresses: RecordedAddresses;
+  readonly addresses: RecordedNodeIps;
   readonly k0sVersion?: string;
 }
 
@@ -86,7 +90,7 @@ export interface ApplyPlan {
   /** The charts that Helm must install or upgrade. */
   readonly charts: readonly string[];
   /** The k0s services to restart, without the .service suffix. */
-  readonly restarts: readonly K0sUnit[];
+  readonly restarts: readonly K0sUnitName[];
   readonly consequences: readonly string[];
   /** The manual edits found on the node that this apply would overwrite. */
   readonly handEdits?: readonly OverwrittenHandEdit[];
@@ -100,7 +104,7 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
   // The fields are picked one by one because callers may pass a whole baseline, which has a `document` of its own.
   const { hostname, machineId, addresses } = input.node;
   const handedOver = input.handedOver === undefined ? {} : { handedOver: input.handedOver };
-  const render = (document: Document, at = addresses): RenderedNode =>
+  const render = (document: Document, at = addresses): RenderedNodeConfig =>
     renderNodeConfig({ document, hostname, machineId, addresses: at, ...handedOver });
   const diff = diffDocuments(running, proposal, {
     addresses,
@@ -114,7 +118,7 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
         : [
             {
               path: field,
-              class: usedIn === K0S_CONFIG || isOutboundPasswordField(field) ? "safe" : "guarded",
+              class: usedIn === K0S_CONFIG_PATH || isOutboundPasswordField(field) ? "safe" : "guarded",
               ...change,
             },
           ],
@@ -150,8 +154,8 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
 }
 
 function changedFiles(
-  before: RenderedNode,
-  after: RenderedNode,
+  before: RenderedNodeConfig,
+  after: RenderedNodeConfig,
   input: ApplyPlanInput,
   { fields }: DocumentDiff,
 ): readonly PlannedFileChange[] {
@@ -161,7 +165,7 @@ function changedFiles(
   const changes: PlannedFileChange[] = [];
   for (const [path, file] of next) {
     const oldFile = old.get(path);
-    const hasNewPassword = listPasswordPlaceholders(file).some((field) => changesPassword(fields, field));
+    const hasNewPassword = listPasswordPlaceholders(file).some((field) => isPasswordAffected(fields, field));
     if (oldFile !== undefined && !hasNewPassword && isSameFile(oldFile, file, input)) continue;
     changes.push({ action: "write", path, file, diff: formatMaskedDiff(path, oldFile?.content, file.content, key) });
   }
@@ -186,16 +190,16 @@ function changedFiles(
  * document field.
  */
 function keyOrSourceOf(file: RenderedFile, document: Document): unknown {
-  const field = listSecretFields(document).find(({ path }) => path === overlayKeyFieldOf(file));
+  const field = listSecretFields(document).find(({ path }) => path === findOverlayKeyField(file));
   return field?.inline?.reveal() ?? field?.source;
 }
 
 function isSameFile(a: RenderedFile, b: RenderedFile, { running, proposal, newSecrets = [] }: ApplyPlanInput): boolean {
   if (newSecrets.some(({ usedIn }) => usedIn === a.path)) return false;
-  if (overlayKeyFieldOf(a) !== undefined) return isSameJson(keyOrSourceOf(a, running), keyOrSourceOf(b, proposal));
+  if (findOverlayKeyField(a) !== undefined) return isSameJson(keyOrSourceOf(a, running), keyOrSourceOf(b, proposal));
   if (a.content === b.content && a.mode === b.mode) return true;
   return (
-    a.path === K0S_CONFIG &&
+    a.path === K0S_CONFIG_PATH &&
     a.mode === b.mode &&
     isEquivalentK0sConfig(parseRenderedConfig(a.content), parseRenderedConfig(b.content))
   );

@@ -9,9 +9,9 @@ import { listInterruptedOperations, takeOverOperation } from "../state/runner.ts
 import { isAwaitingConfirmation } from "./confirmation.ts";
 import { finishRecordedApply } from "./config-file.ts";
 import { APPLY_STEPS } from "./steps.ts";
-import { parseRerenderRecord, rerenderMarker } from "./rerender/model.ts";
+import { parseRerenderRecord, rerenderUndoMarker } from "./rerender/model.ts";
 import type { ApplyDependencies } from "./service/model.ts";
-import { readUndoRecords, type ApplyRecovery, recoverOpenUndoRecords } from "./undo/undo.ts";
+import { readUndoRecords, type ApplyRecoveryResult, recoverOpenUndoRecords } from "./undo/undo.ts";
 import type { UndoRecord } from "./undo/model.ts";
 
 /**
@@ -20,12 +20,12 @@ import type { UndoRecord } from "./undo/model.ts";
  */
 export async function recoverInterruptedApplies(
   dependencies: ApplyDependencies,
-): Promise<Result<readonly ApplyRecovery[], AppError>> {
+): Promise<Result<readonly ApplyRecoveryResult[], AppError>> {
   const { host, paths, state } = dependencies;
   const baseline = state.baseline.get();
   const render = parseRerenderRecord(state.meta.get("rendered"));
   // A re-render does not write config.yaml, so there is nothing left to finish once it is recorded.
-  const rendered = render === undefined ? undefined : rerenderMarker(render.operation);
+  const rendered = render === undefined ? undefined : rerenderUndoMarker(render.operation);
   const recovered = await recoverOpenUndoRecords({
     host,
     stateDir: paths.stateDir,

@@ -5,7 +5,7 @@
  */
 import { expect, test } from "bun:test";
 import type { Document } from "../config/document.ts";
-import { type RenderedNode, type NodeRenderInput, renderNodeConfig } from "../provision/parts/render.ts";
+import { type RenderedNodeConfig, type NodeRenderInput, renderNodeConfig } from "../provision/parts/render.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
 import { canonicalJson } from "./canonical.ts";
 import { RENDER_VERSION } from "./render-version.ts";
@@ -108,7 +108,7 @@ const addresses = {
   unicastSourceIp: "192.0.2.2",
 };
 
-type Renderer = (input: NodeRenderInput) => RenderedNode;
+type Renderer = (input: NodeRenderInput) => RenderedNodeConfig;
 
 /** Returns every rendered value, keyed by a path such as `0.files./etc/hosts.mode`. */
 function valuesOf(render: Renderer, secrets: Secrets): ReadonlyMap<string, string> {
@@ -164,7 +164,7 @@ test("the inputs cover every module that renders files", () => {
   }
 });
 
-type Files = RenderedNode["files"];
+type Files = RenderedNodeConfig["files"];
 const onFiles =
   (change: (files: Files) => Files): Renderer =>
   (input) => {

@@ -3,14 +3,14 @@ import type { Document } from "../config/document.ts";
 import { isSameJson } from "./canonical.ts";
 
 /** Strips the `-sim` suffix that the simulator appends to its k0s version. */
-export const normalizeK0sVersion = (version: string): string => version.replace(/-sim$/, "");
+export const stripSimulatorSuffix = (version: string): string => version.replace(/-sim$/, "");
 
 /**
  * Returns true if the document names a k0s version other than the running one. This happens to a node's own document
  * after an upgrade.
  */
 export function requestsOtherK0sVersion({ kubernetes: { version } }: Document, k0sVersion: string): boolean {
-  return version !== undefined && version !== normalizeK0sVersion(k0sVersion);
+  return version !== undefined && version !== stripSimulatorSuffix(k0sVersion);
 }
 
 /**

@@ -5,7 +5,7 @@ import { ok, type Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { parse } from "yaml";
 import { valueAt } from "../k0s/merge.ts";
-import { K0S_CONFIG } from "../k0s/paths.ts";
+import { K0S_CONFIG_PATH } from "../k0s/paths.ts";
 
 /**
  * Adds the VRRP password from the node's k0s.yaml to the secrets if they lack one, because the password's original
@@ -16,13 +16,13 @@ export async function withStoredVrrpPassword(
   secrets: ReadonlyMap<string, Secret>,
 ): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
   if (secrets.has("ha.authPass") || secrets.has("ha.authPassFrom")) return ok(secrets);
-  const text = await host.files.readText(K0S_CONFIG);
+  const text = await host.files.readText(K0S_CONFIG_PATH);
   if (!text.ok) return text.error.code === "ENOENT" ? ok(secrets) : text;
   let config: unknown;
   try {
     config = parse(text.value, { uniqueKeys: false });
   } catch {
-    return fail("k0s-config", `${K0S_CONFIG} on this node is not valid YAML`, {
+    return fail("k0s-config", `${K0S_CONFIG_PATH} on this node is not valid YAML`, {
       hint: "the file was edited by hand; restore its previous content",
     });
   }

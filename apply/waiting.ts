@@ -4,9 +4,9 @@ import type { Operation } from "../state/model.ts";
 import type { NodeStateStore } from "../state/open.ts";
 import type { OperationHandle } from "../state/runner.ts";
 import {
-  type ApplyHold,
-  createApplyHold,
-  NOT_WAITING_CODE,
+  type ApplyDecisionGate,
+  createApplyDecisionGate,
+  APPLY_NOT_WAITING_CODE,
   type ApplyDecisionSender,
   type ApplyDecision,
 } from "./hold.ts";
@@ -14,7 +14,7 @@ import { type ApplyDependencies, applyRefusal, type ApplyOutcome } from "./servi
 
 interface WaitingApply {
   readonly run: OperationHandle;
-  readonly hold: ApplyHold;
+  readonly hold: ApplyDecisionGate;
   readonly outcome: () => Promise<ApplyOutcome>;
 }
 
@@ -27,10 +27,10 @@ const waiting = new WeakMap<NodeStateStore, WaitingApply>();
  */
 export function runApplyUntilWaiting(
   state: NodeStateStore,
-  apply: { readonly answer: ApplyAnswer; readonly run: (hold: ApplyHold) => Promise<ApplyOutcome> },
+  apply: { readonly answer: ApplyAnswer; readonly run: (hold: ApplyDecisionGate) => Promise<ApplyOutcome> },
 ): Promise<ApplyOutcome> {
   const startedWaiting = Promise.withResolvers<ApplyOutcome>();
-  const hold: ApplyHold = createApplyHold((run) => {
+  const hold: ApplyDecisionGate = createApplyDecisionGate((run) => {
     waiting.set(state, { run, hold, outcome: () => outcome });
     startedWaiting.resolve({ kind: "answer", answer: { ...apply.answer, operation: run.id } });
   });
@@ -48,7 +48,7 @@ export async function confirmOrCancelApply(
 ): Promise<ApplyOutcome> {
   const apply = waiting.get(state);
   const delivered = apply?.run.id === operation ? apply.hold.tell(word, decidedBy) : undefined;
-  if (delivered?.ok === false && delivered.error.code !== NOT_WAITING_CODE) {
+  if (delivered?.ok === false && delivered.error.code !== APPLY_NOT_WAITING_CODE) {
     const { code, message, hint } = delivered.error;
     return applyRefusal(409, code, hint === undefined ? message : `${message}; ${hint}`, { operation });
   }
@@ -56,7 +56,7 @@ export async function confirmOrCancelApply(
     const phase = state.operations.get(operation)?.phase ?? "unknown";
     return applyRefusal(
       409,
-      NOT_WAITING_CODE,
+      APPLY_NOT_WAITING_CODE,
       `operation ${operation} is not waiting for confirmation: its phase is ${phase}`,
       {
         operation,

@@ -12,15 +12,15 @@ import {
   encodeSlotEnv,
   createInitialBootEnv,
 } from "./bootenv.ts";
-import type { BootEnv, Slot, SlotState } from "./bootenv.ts";
+import type { BootEnv, BootSlot, BootSlotState } from "./bootenv.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const ID = "0123456789abcdef0123456789abcdef";
 
-const slots = fc.constantFrom<Slot>("A", "B");
-const states = fc.constantFrom<SlotState>("good", "fail", "void");
+const slots = fc.constantFrom<BootSlot>("A", "B");
+const states = fc.constantFrom<BootSlotState>("good", "fail", "void");
 const environments: fc.Arbitrary<BootEnv> = fc
   .record(
     {

@@ -22,13 +22,13 @@ export const BOOT_ENV_PATH = "corium/env";
 export const FIRST_BOOT_ENV_GENERATION = 100_000_001;
 const LAST_BOOT_ENV_GENERATION = 999_999_999;
 
-export type Slot = "A" | "B";
+export type BootSlot = "A" | "B";
 
 /**
  * The state of an A/B slot. A `void` slot is empty: no OS image has been installed in it yet. All values have four
  * letters because the field has a fixed width.
  */
-export type SlotState = "good" | "fail" | "void";
+export type BootSlotState = "good" | "fail" | "void";
 
 export interface BootEnv {
   /** The installation id, as 32 lower-case hex digits. The node must not boot from a disk of another installation. */
@@ -36,21 +36,21 @@ export interface BootEnv {
   /** Corium increments this counter on every write. If two ESPs differ, the one with the higher generation wins. */
   readonly generation: number;
   /** The slot that boots unless a trial boot is armed. */
-  readonly good: Slot;
+  readonly good: BootSlot;
   /** The slot to boot once as a trial. GRUB clears this field before it boots the slot. */
-  readonly try?: Slot;
+  readonly try?: BootSlot;
   /**
    * The slot whose trial boot GRUB has started. If this is still set after the other slot has booted, the trial failed.
    */
-  readonly tried?: Slot;
-  readonly state: Readonly<Record<Slot, SlotState>>;
+  readonly tried?: BootSlot;
+  readonly state: Readonly<Record<BootSlot, BootSlotState>>;
 }
 
 const SIGNATURE = "# GRUB Environment Block\n";
 const FIELDS = ["id", "gen", "good", "try", "tried", "stA", "stB"] as const;
 const SECTOR_BYTES = BOOT_ENV_BYTES / 2;
 
-export const otherSlot = (slot: Slot): Slot => (slot === "A" ? "B" : "A");
+export const otherSlot = (slot: BootSlot): BootSlot => (slot === "A" ? "B" : "A");
 
 /** Returns the boot environment of a fresh installation: slot A is good and slot B is empty. */
 export const createInitialBootEnv = (installation: string): BootEnv => ({
@@ -102,11 +102,11 @@ export function decodeBootEnv(bytes: Uint8Array): Result<BootEnv, AppError> {
   ) {
     return invalid("the generation number is missing or invalid");
   }
-  const slot = (name: string): Slot | undefined => {
+  const slot = (name: string): BootSlot | undefined => {
     const value = values.get(name);
     return value === "A" || value === "B" ? value : undefined;
   };
-  const state = (name: string): SlotState | undefined => {
+  const state = (name: string): BootSlotState | undefined => {
     const value = values.get(name);
     return value === "good" || value === "fail" || value === "void" ? value : undefined;
   };

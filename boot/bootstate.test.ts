@@ -1,7 +1,7 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { decodeBootEnv, encodeBootEnv, createInitialBootEnv } from "./bootenv.ts";
-import type { BootEnv, Slot, SlotState } from "./bootenv.ts";
+import type { BootEnv, BootSlot, BootSlotState } from "./bootenv.ts";
 import { evaluateBootStateRequest, parseBootStateRequest, getNextBootSlot } from "./bootstate.ts";
 import type { BootStateRequest } from "./bootstate.ts";
 
@@ -10,7 +10,7 @@ setDefaultTimeout(120_000);
 
 const ID = "0123456789abcdef0123456789abcdef";
 
-function applyCommand(env: BootEnv, command: string, booted: Slot): BootEnv {
+function applyCommand(env: BootEnv, command: string, booted: BootSlot): BootEnv {
   const request = parseBootStateRequest(command.split(" "));
   if (request === undefined) throw new Error(`no request: ${command}`);
   const outcome = evaluateBootStateRequest(env, request, booted);
@@ -19,7 +19,7 @@ function applyCommand(env: BootEnv, command: string, booted: Slot): BootEnv {
 }
 
 /** Simulates grub.cfg at boot: an armed trial is cleared before the trial slot starts. */
-function simulateGrubBoot(env: BootEnv): { readonly env: BootEnv; readonly booted: Slot } {
+function simulateGrubBoot(env: BootEnv): { readonly env: BootEnv; readonly booted: BootSlot } {
   if (env.try === undefined) return { env, booted: env.good };
   const { try: trial, ...rest } = env;
   return { env: { ...rest, tried: trial }, booted: trial };
@@ -76,7 +76,7 @@ describe("boot state transitions in the order that RAUC requests them", () => {
   });
 
   test("reports an empty slot as bad, and marking the inactive slot good does not switch to it", () => {
-    const getState = (env: BootEnv, slot: Slot) => evaluateBootStateRequest(env, { kind: "get-state", slot }, "A");
+    const getState = (env: BootEnv, slot: BootSlot) => evaluateBootStateRequest(env, { kind: "get-state", slot }, "A");
     expect(getState(createInitialBootEnv(ID), "B")).toMatchObject({ value: { answer: "bad\n" } });
     const markedGood = applyCommand(createInitialBootEnv(ID), "set-state B good", "A");
     expect(getState(markedGood, "B")).toMatchObject({ value: { answer: "good\n" } });
@@ -92,7 +92,7 @@ describe("boot state transitions in the order that RAUC requests them", () => {
 });
 
 test("any sequence of requests and reboots leaves a good slot to boot and an encodable environment", () => {
-  const slots = fc.constantFrom<Slot>("A", "B");
+  const slots = fc.constantFrom<BootSlot>("A", "B");
   const requests = fc.oneof(
     fc.record({ kind: fc.constant("set-primary" as const), slot: slots }),
     fc.record({
@@ -106,14 +106,14 @@ test("any sequence of requests and reboots leaves a good slot to boot and an enc
   fc.assert(
     fc.property(fc.array(requests, { maxLength: 30 }), (steps: readonly (BootStateRequest | "reboot")[]) => {
       let env = createInitialBootEnv(ID);
-      let booted: Slot = "A";
+      let booted: BootSlot = "A";
       for (const step of steps) {
         if (step === "reboot") ({ env, booted } = simulateGrubBoot(env));
         else {
           const outcome = evaluateBootStateRequest(env, step, booted);
           if (outcome.ok) env = outcome.value.next ?? env;
         }
-        const state: SlotState = env.state[env.good];
+        const state: BootSlotState = env.state[env.good];
         expect(state).toBe("good");
         expect(decodeBootEnv(encodeBootEnv(env))).toEqual({ ok: true, value: env });
       }

@@ -8,12 +8,12 @@ import type { AppError } from "../lib/core/app-error.ts";
 import { ok } from "../lib/core/result.ts";
 import type { Result } from "../lib/core/result.ts";
 import { otherSlot } from "./bootenv.ts";
-import type { BootEnv, Slot } from "./bootenv.ts";
+import type { BootEnv, BootSlot } from "./bootenv.ts";
 
-export const getNextBootSlot = (env: BootEnv): Slot => env.try ?? env.good;
+export const getNextBootSlot = (env: BootEnv): BootSlot => env.try ?? env.good;
 
 /** Returns a slot's state in RAUC's terms, where an empty slot counts as bad, like a broken one. */
-export const getRaucSlotState = (env: BootEnv, slot: Slot): "good" | "bad" =>
+export const getRaucSlotState = (env: BootEnv, slot: BootSlot): "good" | "bad" =>
   env.state[slot] === "good" ? "good" : "bad";
 
 type Without<T, K extends keyof T> = Omit<T, K>;
@@ -25,13 +25,13 @@ const withoutTrialState = ({ try: _armed, tried: _started, ...rest }: BootEnv): 
  * Marks `slot` bootable and arms one trial boot of it. If it is already the default slot, any armed trial is cleared
  * instead.
  */
-export function withPrimarySlot(env: BootEnv, slot: Slot): BootEnv {
+export function withTrialBootArmed(env: BootEnv, slot: BootSlot): BootEnv {
   const bootable: BootEnv = { ...withoutTrialState(env), state: { ...env.state, [slot]: "good" } };
   return slot === env.good ? bootable : { ...bootable, try: slot };
 }
 
 /** Marks a slot as failed. Refuses the default slot, because that would leave nothing to boot. */
-export function withSlotMarkedBad(env: BootEnv, slot: Slot): Result<BootEnv, AppError> {
+export function withSlotMarkedBad(env: BootEnv, slot: BootSlot): Result<BootEnv, AppError> {
   if (env.good === slot) {
     const other = otherSlot(slot);
     return fail("last-good-slot", `cannot mark slot ${slot} as bad because it is the default boot slot`, {
@@ -47,7 +47,7 @@ export function withSlotMarkedBad(env: BootEnv, slot: Slot): Result<BootEnv, App
  * Marks a slot as good. The running slot (`booted`) also becomes the default; for the other slot this only records that
  * its contents are intact.
  */
-export function withSlotMarkedGood(env: BootEnv, slot: Slot, booted: Slot): BootEnv {
+export function withSlotMarkedGood(env: BootEnv, slot: BootSlot, booted: BootSlot): BootEnv {
   const state = { ...env.state, [slot]: "good" as const };
   return slot === booted ? { ...withoutTrialState(env), good: slot, state } : { ...env, state };
 }
@@ -56,12 +56,12 @@ export type BootStateRequest =
   | { readonly kind: "show" }
   | { readonly kind: "get-primary" }
   | { readonly kind: "get-current" }
-  | { readonly kind: "get-state"; readonly slot: Slot }
-  | { readonly kind: "set-primary"; readonly slot: Slot }
-  | { readonly kind: "set-state"; readonly slot: Slot; readonly verdict: "good" | "bad" }
+  | { readonly kind: "get-state"; readonly slot: BootSlot }
+  | { readonly kind: "set-primary"; readonly slot: BootSlot }
+  | { readonly kind: "set-state"; readonly slot: BootSlot; readonly verdict: "good" | "bad" }
   | { readonly kind: "mark-good" };
 
-const isSlot = (text: string | undefined): text is Slot => text === "A" || text === "B";
+const isSlot = (text: string | undefined): text is BootSlot => text === "A" || text === "B";
 
 /**
  * Parses the arguments of `corium bootstate`, or returns undefined if they are invalid. All commands but show and
@@ -95,7 +95,7 @@ const sameExceptGeneration = (a: BootEnv, b: BootEnv): boolean =>
 export function evaluateBootStateRequest(
   env: BootEnv,
   request: BootStateRequest,
-  booted: Slot,
+  booted: BootSlot,
 ): Result<BootStateOutcome, AppError> {
   const change = (next: BootEnv): Result<BootStateOutcome, AppError> =>
     ok(
@@ -113,7 +113,7 @@ export function evaluateBootStateRequest(
     case "get-state":
       return ok({ answer: `${getRaucSlotState(env, request.slot)}\n` });
     case "set-primary":
-      return change(withPrimarySlot(env, request.slot));
+      return change(withTrialBootArmed(env, request.slot));
     case "mark-good":
       return change(withSlotMarkedGood(env, booted, booted));
     case "set-state": {

@@ -52,7 +52,7 @@ export async function withEspLock<T>(
   }
 }
 
-export async function runBootCommand(
+export async function runBootloaderTool(
   host: BootloaderHost,
   argv: readonly string[],
   failureMessage: string,
@@ -84,7 +84,7 @@ export async function withMountedEsp<T>(
   const created = await host.files.mkdir(mountPoint, { mode: 0o700 });
   if (!created.ok) return created;
   const options = `${mode},nodev,nosuid,noexec,umask=0077`;
-  const mounted = await runBootCommand(
+  const mounted = await runBootloaderTool(
     host,
     ["mount", "-t", "vfat", "-o", options, device, mountPoint],
     "failed to mount the EFI system partition",
@@ -117,7 +117,12 @@ export const writeEspBootEnv = (host: BootloaderHost, device: string, env: BootE
       "conv=notrunc,fsync",
       "status=none",
     ];
-    const written = await runBootCommand(host, argv, "failed to write the GRUB environment block", encodeBootEnv(env));
+    const written = await runBootloaderTool(
+      host,
+      argv,
+      "failed to write the GRUB environment block",
+      encodeBootEnv(env),
+    );
     if (!written.ok) return written;
     const readBack = await readMountedBootEnv(host, mountPoint);
     if (!readBack.ok) return readBack;

@@ -8,7 +8,7 @@ import type { BootFacts } from "../lib/core/paths.ts";
 import { ok } from "../lib/core/result.ts";
 import type { Result } from "../lib/core/result.ts";
 import { createInitialBootEnv, findNewestBootEnv } from "./bootenv.ts";
-import type { BootEnv, Slot } from "./bootenv.ts";
+import type { BootEnv, BootSlot } from "./bootenv.ts";
 import { evaluateBootStateRequest } from "./bootstate.ts";
 import type { BootStateRequest } from "./bootstate.ts";
 import { readEspBootEnv, withEspLock, writeEspBootEnv } from "./esp.ts";
@@ -49,7 +49,7 @@ export async function ensureBootEnvExists(host: BootloaderHost, facts: BootFacts
 
 interface RequestContext {
   readonly request: BootStateRequest;
-  readonly slot: Slot;
+  readonly slot: BootSlot;
   /** The device path of the ESP that the system booted from. */
   readonly booted: string;
 }

@@ -12,9 +12,10 @@ import { sha256Of } from "../lib/core/sha256.ts";
  * The partitions that a mirrored system puts on RAID 1. The BIOS boot partition and ESP are excluded, because the
  * firmware and GRUB's first stage cannot read md arrays.
  */
-export type MirroredRole = Exclude<PartitionRole, "bios" | "esp">;
+export type MirroredPartitionRole = Exclude<PartitionRole, "bios" | "esp">;
 
-export const isMirroredRole = (role: PartitionRole): role is MirroredRole => role !== "bios" && role !== "esp";
+export const isMirroredPartitionRole = (role: PartitionRole): role is MirroredPartitionRole =>
+  role !== "bios" && role !== "esp";
 
 /** Returns a UUID as lower-case hex digits without dashes, the form that the boot environment uses. */
 export const stripUuidDashes = (uuid: string): string => uuid.replaceAll("-", "").toLowerCase();
@@ -45,19 +46,21 @@ const MASK = createHash("sha256").update("corium mirror").digest();
  * Derives the id from which the second disk of a mirrored system gets its UUIDs. Applying it twice gives the
  * installation id again, so either disk alone identifies its installation, and no two partitions share a UUID.
  */
-export const deriveMirrorTwinId = (installation: string): string =>
+export const deriveSecondDiskId = (installation: string): string =>
   [...Buffer.from(installation, "hex")]
     .map((byte, index) => (byte ^ (MASK[index] ?? 0)).toString(16).padStart(2, "0"))
     .join("");
 
 /** Derives the UUID of a system array in mdadm's notation: four groups of eight hex digits, separated by colons. */
-export function deriveSystemArrayUuid(installation: string, role: MirroredRole): string {
+export function deriveSystemArrayUuid(installation: string, role: MirroredPartitionRole): string {
   const hex = stripUuidDashes(deriveUuid(installation, `array ${role}`));
   return (hex.match(/.{8}/g) ?? []).join(":");
 }
 
 /** Returns the name of a system array, such as `corium-root-a`, as used in /dev/md and in the superblock. */
-export const getSystemArrayName = (role: MirroredRole): string =>
+export const getSystemArrayName = (role: MirroredPartitionRole): string =>
   SYSTEM_PARTITIONS.find((each) => each.role === role)?.name ?? role;
 
-export const MIRRORED_ROLES: readonly MirroredRole[] = SYSTEM_PARTITIONS.map(({ role }) => role).filter(isMirroredRole);
+export const MIRRORED_PARTITION_ROLES: readonly MirroredPartitionRole[] = SYSTEM_PARTITIONS.map(
+  ({ role }) => role,
+).filter(isMirroredPartitionRole);

@@ -2,18 +2,18 @@
  * Entry point of cctl, the operator's client. It runs on the operator's machine and never on a node, because it holds
  * the CA key.
  */
-import { type Command, type CommandIo, isCtrlC } from "../lib/core/command.ts";
+import { type CliCommandHandler, type CommandIo, isCtrlC } from "../lib/core/command.ts";
 import { realClock } from "../lib/host/clock.ts";
-import { realFiles } from "../lib/host/files.ts";
+import { createRealFiles } from "../lib/host/files.ts";
 import { realLargeFiles } from "../lib/host/large-files.ts";
 import { realRandom } from "../lib/host/random.ts";
-import { COMPLETION_SUBCOMMAND, exitStatus } from "./cli/context.ts";
+import { COMPLETION_SUBCOMMAND, cctlExitCodes } from "./cli/context.ts";
 import { runIfOfflineCommand } from "./commands/offline.ts";
 import type { CctlHostEnvironment } from "./run-command.ts";
 
-export const cctl: Command = (argv, io) =>
-  runCctlOnMachine(argv, io, {
-    files: realFiles({ takesPipes: true }),
+export const cctl: CliCommandHandler = (argv, io) =>
+  runCctlWithEnvironment(argv, io, {
+    files: createRealFiles({ takesPipes: true }),
     largeFiles: realLargeFiles,
     clock: realClock,
     random: realRandom,
@@ -23,7 +23,7 @@ export const cctl: Command = (argv, io) =>
  * Runs cctl on the given machine; story tests pass an in-memory one. Only the modules that the command needs are
  * loaded.
  */
-export async function runCctlOnMachine(
+export async function runCctlWithEnvironment(
   argv: readonly string[],
   io: CommandIo,
   machine: CctlHostEnvironment,
@@ -32,5 +32,5 @@ export async function runCctlOnMachine(
   if (argv[0] === COMPLETION_SUBCOMMAND) return (await importRunCommand()).printCompletions(argv.slice(1), io, machine);
   const status =
     (await runIfOfflineCommand(argv, io)) ?? (await (await importRunCommand()).runCctlCommand(argv, io, machine));
-  return isCtrlC(io.signal) ? exitStatus.interrupted : status;
+  return isCtrlC(io.signal) ? cctlExitCodes.interrupted : status;
 }

@@ -4,7 +4,7 @@ import { type Result, ok } from "../lib/core/result.ts";
 import { version } from "../lib/core/version.ts";
 import { type ParsedCommandLine, parseCommandLine } from "./cli/command-line.ts";
 import { completionScripts } from "./cli/completion.ts";
-import { type CctlCommand, exitStatus } from "./cli/context.ts";
+import { type CctlCommand, cctlExitCodes } from "./cli/context.ts";
 import { offlineCommandUsages } from "./commands/offline.ts";
 import { escapeControlChars } from "./output/printable.ts";
 import { clusterCredentialCommands } from "./commands/access.ts";
@@ -12,10 +12,10 @@ import { nodeActionCommands } from "./commands/node-actions.ts";
 import { addonRemoveCommand } from "./commands/addon-remove.ts";
 import { printJsonOrYaml } from "./client/print-response.ts";
 import { caRotateCommand } from "./commands/ca.ts";
-import { confirmCommands } from "./client/confirm.ts";
+import { confirmAndCancelCommands } from "./client/confirm.ts";
 import { applyCommands } from "./commands/apply.ts";
 import { backupCommands } from "./commands/backup.ts";
-import { baselineCommand } from "./commands/baseline.ts";
+import { baselineAdoptCommand } from "./commands/baseline.ts";
 import { createNodeClient } from "./client/client.ts";
 import { diskAddCommand } from "./commands/disk-add.ts";
 import { enrollCommand } from "./commands/enroll.ts";
@@ -71,7 +71,7 @@ const versionCommand: CctlCommand = {
       context.io.out(
         `cctl ${version}\n${nodeVersion === undefined ? "" : `node ${escapeControlChars(nodeVersion)}\n`}`,
       );
-    return skew === undefined ? ok(exitStatus.done) : { ok: false, error: skew };
+    return skew === undefined ? ok(cctlExitCodes.done) : { ok: false, error: skew };
   },
 };
 
@@ -86,7 +86,7 @@ const completionCommand: CctlCommand = {
     const text = completionScripts.get(args.positionals[0] ?? "");
     if (text === undefined) return fail("usage", "unsupported shell: expected bash, zsh or fish");
     context.io.out(text);
-    return ok(exitStatus.done);
+    return ok(cctlExitCodes.done);
   },
 };
 
@@ -99,7 +99,7 @@ export const cctlCommands: readonly CctlCommand[] = [
   ...knownNodeCommands,
   caRotateCommand,
   ...applyCommands,
-  baselineCommand,
+  baselineAdoptCommand,
   ...controllerSettingCommands,
   registryPasswordCommand,
   ...overlayKeyCommands,
@@ -112,7 +112,7 @@ export const cctlCommands: readonly CctlCommand[] = [
   ...logCommands,
   uiCommand,
   supportCommand,
-  ...confirmCommands,
+  ...confirmAndCancelCommands,
   ...nodeActionCommands,
   ...upgradeCommands,
   ...imagesCommands,

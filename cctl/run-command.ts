@@ -1,13 +1,13 @@
 /** Parses and runs a cctl command that needs the local store, and builds its context. */
 import { type AppError, appError, fail, formatError } from "../lib/core/app-error.ts";
 import type { CommandIo } from "../lib/core/command.ts";
-import type { Clock, Files, LargeFiles, Random } from "../lib/core/ports.ts";
+import type { Clock, Files, LargeFiles, RandomSource } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { type ParsedCommandLine, parseCommandLine } from "./cli/command-line.ts";
-import { completeWords, findDirFlagValue } from "./cli/completion.ts";
-import { type CctlCommand, exitStatus, exitStatusForError } from "./cli/context.ts";
+import { formatShellCompletions, findDirFlagValue } from "./cli/completion.ts";
+import { type CctlCommand, cctlExitCodes, exitStatusForError } from "./cli/context.ts";
 import { offlineCommandUsages } from "./commands/offline.ts";
-import { ansiColor, noColor, escapeControlChars } from "./output/printable.ts";
+import { ansiColorizer, plainColorizer, escapeControlChars } from "./output/printable.ts";
 import { statusCommand } from "./commands/status.ts";
 import { openCctlStore } from "./store/store.ts";
 
@@ -15,7 +15,7 @@ export interface CctlHostEnvironment {
   readonly files: Files;
   readonly largeFiles: LargeFiles;
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: RandomSource;
 }
 
 /**
@@ -41,7 +41,7 @@ export async function runCctlCommand(
   if ("help" in parsed.value) {
     const { help, isAsked } = parsed.value;
     (isAsked ? io.out : io.err)(help);
-    return isAsked ? exitStatus.done : exitStatus.usage;
+    return isAsked ? cctlExitCodes.done : cctlExitCodes.usage;
   }
   const { command, given, output } = parsed.value;
   const { flags } = given;
@@ -63,7 +63,7 @@ export async function runCctlCommand(
       store: openCctlStore(machine.files, dir),
       output,
       isAgreed: flags.has("yes"),
-      paint: hasColour ? ansiColor : noColor,
+      paint: hasColour ? ansiColorizer : plainColorizer,
     },
     given,
   );
@@ -96,8 +96,8 @@ export async function printCompletions(
   const dir = storeDir(findDirFlagValue(typed), io);
   const store = dir === undefined ? undefined : openCctlStore(files, dir);
   const { cctlCommands: commands } = await import("./command-table.ts");
-  io.out(await completeWords(typed, [...commands, ...offlineCommandUsages], store));
-  return exitStatus.done;
+  io.out(await formatShellCompletions(typed, [...commands, ...offlineCommandUsages], store));
+  return cctlExitCodes.done;
 }
 
 /**

@@ -1,8 +1,8 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { testSeed } from "../test/support/seed.ts";
-import { findCalendarProblem, isCalendarExpression } from "./calendar.ts";
-import { cronToCalendar, looksLikeCron } from "./cron.ts";
+import { findOnCalendarProblem, isOnCalendarExpression } from "./calendar.ts";
+import { cronToOnCalendar, looksLikeCron } from "./cron.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -94,8 +94,8 @@ const expression = fc
   });
 
 describe("OnCalendar", () => {
-  test.each(validExpressions)("accepts %p", (text) => expect(findCalendarProblem(text)).toBeUndefined());
-  test.each(invalidExpressions)("refuses %p", (text) => expect(findCalendarProblem(text)).toBeDefined());
+  test.each(validExpressions)("accepts %p", (text) => expect(findOnCalendarProblem(text)).toBeUndefined());
+  test.each(invalidExpressions)("refuses %p", (text) => expect(findOnCalendarProblem(text)).toBeDefined());
 
   test.skipIf(analyze === null)("agrees with systemd-analyze on the listed expressions [needs systemd-analyze]", () => {
     for (const text of validExpressions) expect([text, systemdAccepts(text)]).toEqual([text, true]);
@@ -108,7 +108,7 @@ describe("OnCalendar", () => {
       const seed = testSeed();
       const generated = fc.sample(expression, { numRuns: 2000, seed });
       const refused = findRefusedBySystemd(generated);
-      const differing = generated.filter((text) => isCalendarExpression(text) === refused.has(text));
+      const differing = generated.filter((text) => isOnCalendarExpression(text) === refused.has(text));
       expect({ seed, differing }).toEqual({ seed, differing: [] });
       // The sample must contain plenty of both valid and invalid expressions.
       expect(refused.size).toBeGreaterThan(200);
@@ -129,13 +129,13 @@ describe("cron", () => {
     ["@weekly", "Sun 00:00"],
   ])("converts %p to %p", (cron, calendar) => {
     expect(looksLikeCron(cron)).toBe(true);
-    expect(cronToCalendar(cron)).toBe(calendar);
-    expect(isCalendarExpression(calendar)).toBe(true);
+    expect(cronToOnCalendar(cron)).toBe(calendar);
+    expect(isOnCalendarExpression(calendar)).toBe(true);
   });
 
   test("returns undefined for a cron schedule that OnCalendar cannot express", () => {
-    expect(cronToCalendar("@reboot")).toBeUndefined();
-    expect(cronToCalendar("0 0 13 * 5")).toBeUndefined();
-    expect(cronToCalendar("0 0 L * *")).toBeUndefined();
+    expect(cronToOnCalendar("@reboot")).toBeUndefined();
+    expect(cronToOnCalendar("0 0 13 * 5")).toBeUndefined();
+    expect(cronToOnCalendar("0 0 L * *")).toBeUndefined();
   });
 });

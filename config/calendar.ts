@@ -2,7 +2,7 @@
  * Validates OnCalendar expressions as defined by systemd.time(7) "CALENDAR EVENTS" and systemd's calendarspec.c. The
  * test for this file compares the results with `systemd-analyze calendar` if that is installed.
  */
-import { calendarValidationMessages } from "./messages/calendar.ts";
+import { onCalendarErrorMessages } from "./messages/calendar.ts";
 
 const SHORTHANDS = new Set([
   "minutely",
@@ -23,15 +23,15 @@ const SHORTHANDS = new Set([
 
 const WEEKDAYS = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
-export const isCalendarExpression = (text: string): boolean => findCalendarProblem(text) === undefined;
+export const isOnCalendarExpression = (text: string): boolean => findOnCalendarProblem(text) === undefined;
 
 /** Returns a message that explains why an OnCalendar expression is invalid, or undefined if systemd would accept it. */
-export function findCalendarProblem(text: string): string | undefined {
-  if (text.trim() === "") return calendarValidationMessages.empty;
+export function findOnCalendarProblem(text: string): string | undefined {
+  if (text.trim() === "") return onCalendarErrorMessages.empty;
   if (/^@ *\+?\d{1,10}$/.test(text)) return undefined;
   const zone = / (\S+)$/.exec(text);
   if (zone?.[1] !== undefined && /^[A-Za-z][A-Za-z0-9_+/-]*$/.test(zone[1]) && !isWeekdays(zone[1])) {
-    return isTimeZone(zone[1]) ? bodyProblem(text.slice(0, zone.index)) : calendarValidationMessages.timeZone(zone[1]);
+    return isTimeZone(zone[1]) ? bodyProblem(text.slice(0, zone.index)) : onCalendarErrorMessages.timeZone(zone[1]);
   }
   return bodyProblem(text);
 }
@@ -40,7 +40,7 @@ function bodyProblem(text: string): string | undefined {
   if (SHORTHANDS.has(text.toLowerCase())) return undefined;
   if (/^[A-Za-z]/.test(text)) {
     const [, days = "", rest] = /^(\S+)(?: +(\S.*))?$/.exec(text) ?? [];
-    if (!isWeekdays(days)) return calendarValidationMessages.word(days || text);
+    if (!isWeekdays(days)) return onCalendarErrorMessages.word(days || text);
     return rest === undefined ? undefined : dateAndTimeProblem(rest);
   }
   return dateAndTimeProblem(text);
@@ -51,32 +51,32 @@ function dateAndTimeProblem(text: string): string | undefined {
   const [first = "", second, third] = parts;
   // systemd allows trailing spaces after a date, but not after a time.
   if (second === "" && third === undefined && !first.includes(":")) return dateProblem(first);
-  if (parts.length > 2) return calendarValidationMessages.parts(text);
+  if (parts.length > 2) return onCalendarErrorMessages.parts(text);
   if (second !== undefined) return dateProblem(first) ?? timeProblem(second);
   return first.includes(":") ? timeProblem(first) : dateProblem(first);
 }
 
 function dateProblem(text: string): string | undefined {
   const match = /^(?:(?:([^-~]+)-)?([^-~]+)([-~])([^-~]+))$/.exec(text);
-  if (match === null) return calendarValidationMessages.date(text);
+  if (match === null) return onCalendarErrorMessages.date(text);
   const [, year, month = "", separator, day = ""] = match;
   if (year !== undefined && !isValidChain(year, 1970, 2199, { read: readYear }))
-    return calendarValidationMessages.year(year);
-  if (!isValidChain(month, 1, 12)) return calendarValidationMessages.month(month);
+    return onCalendarErrorMessages.year(year);
+  if (!isValidChain(month, 1, 12)) return onCalendarErrorMessages.month(month);
   const isFromEnd = separator === "~";
   // systemd refuses to count back more than 28 days from the end of the month, the length of the shortest month.
   const last = isFromEnd ? 28 : 31;
-  return isValidChain(day, 1, last, { isFromEnd }) ? undefined : calendarValidationMessages.day(day, last);
+  return isValidChain(day, 1, last, { isFromEnd }) ? undefined : onCalendarErrorMessages.day(day, last);
 }
 
 function timeProblem(text: string): string | undefined {
   const [hour = "", minute, second, ...more] = text.split(":");
-  if (minute === undefined || more.length > 0) return calendarValidationMessages.time(text);
-  if (!isValidChain(hour, 0, 23)) return calendarValidationMessages.hour(hour);
-  if (!isValidChain(minute, 0, 59)) return calendarValidationMessages.minute(minute);
+  if (minute === undefined || more.length > 0) return onCalendarErrorMessages.time(text);
+  if (!isValidChain(hour, 0, 23)) return onCalendarErrorMessages.hour(hour);
+  if (!isValidChain(minute, 0, 59)) return onCalendarErrorMessages.minute(minute);
   const options = { read: readSecond, readStep: readSecond, step: MICROSECONDS };
   const isSecond = second === undefined || isValidChain(second, 0, 60 * MICROSECONDS - 1, options);
-  return isSecond ? undefined : calendarValidationMessages.second(second);
+  return isSecond ? undefined : onCalendarErrorMessages.second(second);
 }
 
 interface ChainOptions {

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { listIgnoredCloudInitSettings } from "./cloud-init.ts";
+import { listCloudInitWarnings } from "./cloud-init.ts";
 import { parseCmdline } from "./cmdline.ts";
 
 const warningsFor = (cmdline: string, serial?: string): readonly string[] =>
-  listIgnoredCloudInitSettings(parseCmdline(cmdline), serial);
+  listCloudInitWarnings(parseCmdline(cmdline), serial);
 
 test("warns that ds=nocloud-net;s=… is ignored and suggests corium.config=", () => {
   expect(warningsFor("quiet ds=nocloud-net;s=https://seed.example.net/n1/ ro")).toEqual([

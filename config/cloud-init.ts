@@ -9,7 +9,7 @@ export const SMBIOS_SERIAL_PATH = "/sys/class/dmi/id/product_serial";
  * Returns a warning for each cloud-init setting that points to a configuration source. A plain `ds=nocloud` gets none,
  * because it means seed media, which Corium does read.
  */
-export function listIgnoredCloudInitSettings(list: readonly KernelArgument[], serial = ""): readonly string[] {
+export function listCloudInitWarnings(list: readonly KernelArgument[], serial = ""): readonly string[] {
   const fromCmdline = list.flatMap(({ name, value = "" }) => {
     if (name === "ds" || name === "ci.ds") return warnAboutDatasource(`${name}=`, value, "on the kernel command line");
     if (name === "cloud-config-url")

@@ -8,7 +8,7 @@ import type { Document as YamlDocument } from "yaml";
 /** The maximum nesting depth of YAML values. Handwritten documents never reach it, and it keeps recursion bounded. */
 export const MAX_YAML_DEPTH = 100;
 
-export interface ComposedYaml<T> {
+export interface ParsedYamlStream<T> {
   readonly kind: "composed";
   readonly documents: readonly T[];
   /** The offset of the first YAML directive (a line that starts with `%`). */
@@ -19,7 +19,7 @@ export interface ComposedYaml<T> {
  * Explains why YAML could not be parsed. `open-bracket` means that a line inside brackets is not indented enough, so
  * everything after it is misread.
  */
-export interface YamlComposeFailure {
+export interface YamlParseFailure {
   readonly kind: "too-deep" | "open-bracket";
   readonly offset: number;
 }
@@ -31,11 +31,11 @@ const OPTIONS = { version: "1.2", schema: "core", strict: true, uniqueKeys: fals
  * memory of the text. The caller must check for duplicate keys, because the library's check is quadratic in the size of
  * a map.
  */
-export function composeYaml<T>(
+export function parseYamlStream<T>(
   text: string,
   lines: LineCounter,
   keep: (document: YamlDocument.Parsed) => T,
-): ComposedYaml<T> | YamlComposeFailure {
+): ParsedYamlStream<T> | YamlParseFailure {
   const parser = new Parser(lines.addNewLine);
   const composer = new Composer(OPTIONS);
   lines.addNewLine(0);

@@ -1,4 +1,4 @@
-import { isCalendarExpression } from "./calendar.ts";
+import { isOnCalendarExpression } from "./calendar.ts";
 
 const DAYS = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 const MONTHS = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
@@ -18,7 +18,7 @@ export const looksLikeCron = (text: string): boolean =>
   /^@[a-z]+$/i.test(text.trim()) || /^(?:[\d*/,A-Za-z?L#-]+\s+){4}[\d*/,A-Za-z?L#-]+$/.test(text.trim());
 
 /** Converts a cron schedule to the equivalent OnCalendar expression, or returns undefined if there is none. */
-export function cronToCalendar(text: string): string | undefined {
+export function cronToOnCalendar(text: string): string | undefined {
   const trimmed = text.trim();
   if (trimmed.startsWith("@")) return NICKNAMES[trimmed.toLowerCase()];
   const [minute = "", hour = "", day = "", month = "", weekday = ""] = trimmed.split(/\s+/);
@@ -31,7 +31,7 @@ export function cronToCalendar(text: string): string | undefined {
   const [months, dayOfMonth, hours, minutes] = parts;
   const date = isEveryDay ? "" : `*-${months}-${dayOfMonth} `;
   const calendar = `${days === "" ? "" : `${days} `}${date}${hours}:${minutes}`;
-  return isCalendarExpression(calendar) ? calendar : undefined;
+  return isOnCalendarExpression(calendar) ? calendar : undefined;
 }
 
 function convertField(text: string, first: number, names: readonly string[] = []): string | undefined {

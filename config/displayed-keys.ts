@@ -3,7 +3,7 @@
  */
 import { looksLikeSecretKey } from "./messages/codes.ts";
 import { isMisspelling } from "./names.ts";
-import { isSecretPath, type DocumentPath } from "./path.ts";
+import { isSecretFieldPath, type DocumentFieldPath } from "./path.ts";
 import { documentSchema } from "./schema/root.ts";
 import { listSchemaFields, getSchemaShape, type SchemaShape } from "./schema/walk.ts";
 
@@ -22,11 +22,11 @@ const FIELD_NAMES = new Set([
  * Returns true if an unknown key is safe to print: it is a misspelt or misplaced field name, or a plain word in a map
  * that holds no secrets. `known` is undefined if the schema expects no map here.
  */
-export function isKeySafeToPrint(key: string, known: readonly string[] | undefined): boolean {
+export function isYamlKeySafeToPrint(key: string, known: readonly string[] | undefined): boolean {
   if (key.length < MIN_SECRET_LENGTH || FIELD_NAMES.has(key)) return true;
   if (known === undefined) return false;
   if (isMisspelling(key, known)) return true;
-  const isBesideSecret = known.some((name) => isSecretPath([name]) || name === "authFile");
+  const isBesideSecret = known.some((name) => isSecretFieldPath([name]) || name === "authFile");
   return !isBesideSecret && key.length <= 20 && /^_*[A-Za-z]+(?:[-_.][A-Za-z]+)*_*$/.test(key);
 }
 
@@ -34,7 +34,7 @@ export function isKeySafeToPrint(key: string, known: readonly string[] | undefin
  * Returns the path with keys that might be secrets masked. In free-form maps and labels, only keys that look like
  * encoded secrets are masked.
  */
-export function maskSecretKeysInPath(path: DocumentPath): DocumentPath {
+export function maskSecretKeysInPath(path: DocumentFieldPath): DocumentFieldPath {
   let next: SchemaShape | undefined = getSchemaShape(documentSchema);
   return path.map((part) => {
     const shape = next;
@@ -42,7 +42,7 @@ export function maskSecretKeysInPath(path: DocumentPath): DocumentPath {
     if (typeof part === "number") return part;
     if (shape?.kind === "record" || shape?.kind === "anything") return looksLikeSecretKey(part) ? HIDDEN : part;
     const known = shape === undefined ? undefined : fieldsOf(shape);
-    return known?.includes(part) === true || isKeySafeToPrint(part, known) ? part : HIDDEN;
+    return known?.includes(part) === true || isYamlKeySafeToPrint(part, known) ? part : HIDDEN;
   });
 }
 

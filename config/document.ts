@@ -14,10 +14,10 @@ type DocumentWithDefaults = DeepReadonlyDefined<z.output<typeof documentSchema>>
 export interface Document extends DocumentWithDefaults {
   readonly storage: Required<DocumentWithDefaults["storage"]>;
   readonly wireguard: readonly WireguardSpec[];
-  readonly links?: readonly LinkSpec[];
+  readonly links?: readonly NetworkLinkSpec[];
 }
 
-export interface LinkSpec extends Omit<NonNullable<DocumentWithDefaults["links"]>[number], "gateway"> {
+export interface NetworkLinkSpec extends Omit<NonNullable<DocumentWithDefaults["links"]>[number], "gateway"> {
   readonly gateway: readonly string[];
 }
 
@@ -29,13 +29,13 @@ export type WireguardPeer = WireguardSpec["peers"][number];
 export type SecretSource = NonNullable<WireguardSpec["privateKeyFrom"]>;
 export type Role = NonNullable<Document["role"]>;
 export type Taint = Document["node"]["taints"][number];
-export type Registry = NonNullable<Document["registries"]>[number];
+export type RegistrySpec = NonNullable<Document["registries"]>[number];
 export type Addon = Document["addons"][number];
 export type ManifestStack = Document["manifests"][number];
 export type DiskSpec = Document["disks"][number];
 export type RaidSpec = Document["raid"][number];
 export type LuksSpec = Document["luks"][number];
-export type Filesystem = DiskSpec["filesystem"];
+export type FilesystemType = DiskSpec["filesystem"];
 export type RaidLevel = RaidSpec["level"];
 /**
  * Identifies a disk by a path under /dev, or by a selector that must match exactly one disk. Sizes keep their unit, as

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { BootFacts } from "../lib/core/paths.ts";
-import type { Http, HttpRequest } from "../lib/core/ports.ts";
+import type { HttpClient, HttpRequest } from "../lib/core/ports.ts";
 import { appError, formatError } from "../lib/core/app-error.ts";
 import { nodePaths } from "../lib/core/paths.ts";
 import { err, ok } from "../lib/core/result.ts";
@@ -19,7 +19,7 @@ const boot: BootFacts = { mode: "live", medium: { device: "/dev/sr0", mountPoint
 interface Environment {
   readonly files?: Readonly<Record<string, string | Uint8Array>>;
   readonly cmdline?: string;
-  readonly http?: Http;
+  readonly http?: HttpClient;
   /** The seed files found on removable media. */
   readonly seeds?: readonly SeedFile[];
 }
@@ -42,7 +42,7 @@ const cidataSeed = (text: string): SeedFile => ({
 });
 
 const serve =
-  (body: string, seen: HttpRequest[] = [], status = 200): Http =>
+  (body: string, seen: HttpRequest[] = [], status = 200): HttpClient =>
   (request) => {
     seen.push(request);
     return Promise.resolve(ok({ status, body: new TextEncoder().encode(body), url: request.url }));
@@ -329,7 +329,7 @@ describe("corium.config=", () => {
   });
 
   test("reports an unreachable server as a retryable failure instead of using the default", async () => {
-    const http: Http = () => Promise.resolve(err(appError("refused", "seed.example.net refused the connection")));
+    const http: HttpClient = () => Promise.resolve(err(appError("refused", "seed.example.net refused the connection")));
     const source = await find({
       files: { [IMAGE_CONFIG]: single },
       cmdline: "corium.config=https://seed.example.net/a",

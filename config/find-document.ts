@@ -10,7 +10,7 @@ import type { Result } from "../lib/core/result.ts";
 import { appError, fail } from "../lib/core/app-error.ts";
 import { ok } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
-import { SMBIOS_SERIAL_PATH, listIgnoredCloudInitSettings } from "./cloud-init.ts";
+import { SMBIOS_SERIAL_PATH, listCloudInitWarnings } from "./cloud-init.ts";
 import { findKernelArgumentValue, parseCmdline, warningsForUnknownKernelArguments } from "./cmdline.ts";
 import { describeMissingDocument } from "./search-hints.ts";
 import {
@@ -31,11 +31,11 @@ import {
   mergeSeedDocuments,
   validateConfigKernelArguments,
   decodeUtf8Strictly,
-  documentSourceFailure,
+  failDocumentSearch,
   evaluateDocumentSource,
   IGNORED_NOCLOUD_FILES,
   formatIgnoredSeedFileNote,
-  warnAboutSecretsOverHttp,
+  addHttpSecretsWarning,
 } from "./source.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 import { redactUrl } from "../lib/core/redact-url.ts";
@@ -138,10 +138,10 @@ async function noteShadowed(
  */
 async function findSeed(host: Host, context: DocumentSearchContext, notes: string[]): Promise<DocumentSearchResult> {
   const cloudInit = await host.files.stat(CLOUD_INIT);
-  if (!cloudInit.ok) return documentSourceFailure({ origin: CLOUD_INIT }, cloudInit.error, notes);
+  if (!cloudInit.ok) return failDocumentSearch({ origin: CLOUD_INIT }, cloudInit.error, notes);
   if (cloudInit.value !== null) return tryCandidate(fileCandidate(host, CLOUD_INIT_MERGED_CONFIG_PATH, false), notes);
   const serial = await host.files.readText(SMBIOS_SERIAL_PATH, { maxBytes: 4096 });
-  notes.push(...listIgnoredCloudInitSettings(parseCmdline(context.cmdline), serial.ok ? serial.value : ""));
+  notes.push(...listCloudInitWarnings(parseCmdline(context.cmdline), serial.ok ? serial.value : ""));
   const directory = context.boot?.medium?.mountPoint;
   if (directory !== undefined) await noteUnusedFiles(host, directory, notes);
   const onBootMedium =
@@ -152,7 +152,7 @@ async function findSeed(host: Host, context: DocumentSearchContext, notes: strin
           withSecretsFromMedia(host, fileCandidate(host, `${directory}/user-data`, false), directory),
         ]);
   const seeds = (await context.readSeeds?.()) ?? ok<SeedScanResult>({ files: [], notes: [] });
-  if (!seeds.ok) return documentSourceFailure({ origin: "seed media" }, seeds.error, notes);
+  if (!seeds.ok) return failDocumentSearch({ origin: "seed media" }, seeds.error, notes);
   notes.push(...seeds.value.notes);
   const onOtherMedia = seeds.value.files.map((file): Candidate => ({
     ...file,
@@ -201,7 +201,7 @@ async function findPinned(
   notes: string[],
 ): Promise<DocumentSearchResult> {
   const read = await argument.read();
-  if (!read.ok) return documentSourceFailure(argument, read.error, notes);
+  if (!read.ok) return failDocumentSearch(argument, read.error, notes);
   const sha256 = sha256Of(read.value ?? new Uint8Array());
   if (sha256 !== pin) {
     const error = appError("sha256", `the document at ${argument.origin} does not match corium.config.sha256`, {
@@ -226,12 +226,12 @@ async function findPinned(
   const found = evaluateDocumentSource(argument, read.value, notes);
   if (found.kind !== "found") return found;
   const pinned: FoundDocument = { ...found, pinned: true };
-  return argument.origin.startsWith("corium.config=http://") ? warnAboutSecretsOverHttp(pinned, notes) : pinned;
+  return argument.origin.startsWith("corium.config=http://") ? addHttpSecretsWarning(pinned, notes) : pinned;
 }
 
 async function tryCandidate(candidate: Candidate, notes: string[]): Promise<DocumentSearchResult> {
   const read = await candidate.read();
-  if (!read.ok) return documentSourceFailure(candidate, read.error, notes);
+  if (!read.ok) return failDocumentSearch(candidate, read.error, notes);
   const missing = read.value === null ? await candidate.missing?.() : undefined;
   if (missing !== undefined) return { kind: "none", notes, looked: [missing] };
   const found = evaluateDocumentSource(candidate, read.value, notes);
@@ -295,7 +295,7 @@ async function readArgument(
  * Reads the PEM certificates from the file named by `corium.config.ca=`. Returns undefined if the argument is not set,
  * and fails if the file does not exist.
  */
-export async function readKernelArgumentCa(
+export async function readConfigCaFromCmdline(
   host: Host,
   { boot, cmdline }: Pick<DocumentSearchContext, "boot" | "cmdline">,
 ): Promise<Result<string | undefined, AppError>> {

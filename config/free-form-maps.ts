@@ -1,6 +1,6 @@
 /** Reinterprets add-on values and `k0s.patch` the way Helm and k0s parse them (YAML 1.1). This module does no I/O. */
 import type * as z from "zod";
-import { formatDocumentPath, type DocumentPath } from "./path.ts";
+import { formatDocumentPath, type DocumentFieldPath } from "./path.ts";
 import { getFieldMeta } from "./schema/meta.ts";
 import { documentSchema } from "./schema/root.ts";
 import { getChildSchema, objectFromEntriesSafely, getSchemaShape } from "./schema/walk.ts";
@@ -19,7 +19,7 @@ const isMap = (value: unknown): value is PlainMap =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 
 /** Reinterprets unquoted scalar values as YAML 1.1. Keys stay as the text that was written. */
-function reinterpretScalars(value: unknown, path: DocumentPath, context: ParseContext): unknown {
+function reinterpretScalars(value: unknown, path: DocumentFieldPath, context: ParseContext): unknown {
   const { places, isRunning } = context;
   if (Array.isArray(value))
     return value.map((item: unknown, index) => reinterpretScalars(item, [...path, index], context));
@@ -37,8 +37,8 @@ function reinterpretScalars(value: unknown, path: DocumentPath, context: ParseCo
 }
 
 /** Returns the document with its free-form maps reinterpreted as YAML 1.1. All other fields stay YAML 1.2. */
-export function reinterpretFreeFormMaps(root: PlainMap, context: ParseContext): PlainMap {
-  const follow = (schema: z.core.$ZodType | undefined, value: unknown, path: DocumentPath): unknown => {
+export function reparseFreeFormAsYaml11(root: PlainMap, context: ParseContext): PlainMap {
+  const follow = (schema: z.core.$ZodType | undefined, value: unknown, path: DocumentFieldPath): unknown => {
     if (schema === undefined) return value;
     const shape = getSchemaShape(schema);
     if (shape.kind === "record")

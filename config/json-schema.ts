@@ -7,7 +7,7 @@ import { type FieldMeta, getFieldMeta, type CustomFieldMeta } from "./schema/met
  * Builds the JSON Schema (2020-12) for a document, standalone or inside a cloud-config. It covers keys, types and
  * ranges. Only `corium validate` checks cross-field rules and the syntax of names and addresses.
  */
-export function documentJsonSchema(): Readonly<Record<string, unknown>> {
+export function buildDocumentJsonSchema(): Readonly<Record<string, unknown>> {
   const { $schema, ...document } = z.toJSONSchema(documentSchema, {
     target: "draft-2020-12",
     io: "input",
@@ -34,7 +34,7 @@ export function documentJsonSchema(): Readonly<Record<string, unknown>> {
  * Builds the JSON Schema for a standalone document without descriptions, examples and defaults, for inclusion in an
  * upgrade bundle.
  */
-export function minimalDocumentJsonSchema(): Readonly<Record<string, unknown>> {
+export function buildMinimalJsonSchema(): Readonly<Record<string, unknown>> {
   return z.toJSONSchema(documentSchema, {
     target: "draft-2020-12",
     io: "input",

@@ -1,20 +1,20 @@
 import type { Finding } from "../lib/core/finding.ts";
 import { limitFindings } from "./limit-findings.ts";
-import { applyDefaults } from "./defaults.ts";
+import { withDocumentDefaults } from "./defaults.ts";
 import type { Document } from "./document.ts";
 import { collectSecretValues, maskKnownSecrets } from "./known-secrets.ts";
-import { reinterpretFreeFormMaps } from "./free-form-maps.ts";
+import { reparseFreeFormAsYaml11 } from "./free-form-maps.ts";
 import { FINDING_CODES } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
 import { hasCommentBelow, addPasteArtifactHints } from "./paste-artifacts.ts";
-import { formatDocumentPath, getValueAtPath, type DocumentPath } from "./path.ts";
+import { formatDocumentPath, getValueAtPath, type DocumentFieldPath } from "./path.ts";
 import { VALIDATION_RULES } from "./rules/all.ts";
-import type { RuleContext } from "./rules/rule.ts";
+import type { ValidationRuleContext } from "./rules/rule.ts";
 import { documentSchema, type DocumentDraft, type DocumentInput } from "./schema/root.ts";
 import { findKeysWithoutValue } from "./schema/empty-keys.ts";
 import { validateAgainstSchema } from "./shape.ts";
 import { maskSecretKeysInPath } from "./displayed-keys.ts";
-import { decodeYamlDocument, type DecodedYaml, type ProblemAtPath, type TextPosition } from "./yaml.ts";
+import { decodeYamlDocument, type DecodedYaml, type DocumentProblem, type TextPosition } from "./yaml.ts";
 
 export interface ParseDocumentOptions {
   /** The file name to show in findings. */
@@ -58,7 +58,7 @@ const ROOT_KEYS = Object.keys(documentSchema.shape);
 export function parseDocument(text: string | Uint8Array, options: ParseDocumentOptions): ParsedDocument {
   const read = decodeYamlDocument(text, ROOT_KEYS);
   const parseContext = { places: read.places, isRunning: Number.isNaN(options.nowMs) };
-  const decoded = read.root === undefined ? read : { ...read, root: reinterpretFreeFormMaps(read.root, parseContext) };
+  const decoded = read.root === undefined ? read : { ...read, root: reparseFreeFormAsYaml11(read.root, parseContext) };
   const positionOf = (path: string): TextPosition | undefined => {
     if (path === "") return decoded.positionOf(0);
     const found = decoded.places.get(path);
@@ -81,14 +81,14 @@ export function parseDocument(text: string | Uint8Array, options: ParseDocumentO
   const all = addPasteArtifactHints(toPositionedFindings(decoded, [...problems, ...found], options.file), text);
   const result = { ...limitFindings(all), raw: decoded.root, positionOf };
   if (all.some(({ severity }) => severity === "error")) return result;
-  return { ...result, document: applyDefaults(checked.value as DocumentInput) };
+  return { ...result, document: withDocumentDefaults(checked.value as DocumentInput) };
 }
 
 /**
  * Reports keys without a value. An already applied document is exempt, because it keeps the meaning that it had when it
  * was stored.
  */
-const findEmptyKeyProblems = (root: unknown, { nowMs }: ParseDocumentOptions): readonly ProblemAtPath[] =>
+const findEmptyKeyProblems = (root: unknown, { nowMs }: ParseDocumentOptions): readonly DocumentProblem[] =>
   Number.isNaN(nowMs)
     ? []
     : findKeysWithoutValue(documentSchema, root).map(({ path, name, is }) => ({
@@ -98,14 +98,14 @@ const findEmptyKeyProblems = (root: unknown, { nowMs }: ParseDocumentOptions): r
 
 function checkRules(
   decoded: DecodedYaml,
-  problems: readonly ProblemAtPath[],
+  problems: readonly DocumentProblem[],
   value: unknown,
-  options: ParseDocumentOptions & Pick<RuleContext, "hasCommentBelow">,
-): readonly ProblemAtPath[] {
+  options: ParseDocumentOptions & Pick<ValidationRuleContext, "hasCommentBelow">,
+): readonly DocumentProblem[] {
   const errors = problems.filter(({ code }) => FINDING_CODES[code].severity === "error").map(({ path }) => path);
-  const found: ProblemAtPath[] = [];
-  const offsetOf = (path: DocumentPath): number => decoded.places.get(formatDocumentPath(path))?.value ?? -1;
-  const context: RuleContext = {
+  const found: DocumentProblem[] = [];
+  const offsetOf = (path: DocumentFieldPath): number => decoded.places.get(formatDocumentPath(path))?.value ?? -1;
+  const context: ValidationRuleContext = {
     draft: removeInvalidValues(value, errors) as DocumentDraft,
     nowMs: options.nowMs,
     isRunning: Number.isNaN(options.nowMs),
@@ -130,9 +130,10 @@ function checkRules(
  * Returns a function that tells whether a path, its ancestors and its descendants are all free of errors. Errors at the
  * root are ignored, because they would affect every field.
  */
-function createValidityCheck(errors: readonly DocumentPath[]): (path: DocumentPath) => boolean {
-  const key = (path: DocumentPath): string => JSON.stringify(path);
-  const prefixes = (path: DocumentPath): readonly string[] => path.map((_, index) => key(path.slice(0, index + 1)));
+function createValidityCheck(errors: readonly DocumentFieldPath[]): (path: DocumentFieldPath) => boolean {
+  const key = (path: DocumentFieldPath): string => JSON.stringify(path);
+  const prefixes = (path: DocumentFieldPath): readonly string[] =>
+    path.map((_, index) => key(path.slice(0, index + 1)));
   const errorPaths = new Set(errors.filter((path) => path.length > 0).map(key));
   const errorAncestors = new Set(errors.flatMap(prefixes));
   return (path) => !errorAncestors.has(key(path)) && !prefixes(path).some((start) => errorPaths.has(start));
@@ -142,7 +143,7 @@ function createValidityCheck(errors: readonly DocumentPath[]): (path: DocumentPa
  * Returns a copy without the invalid values. An invalid list entry leaves a hole, so that the other indexes do not
  * shift.
  */
-function removeInvalidValues(value: unknown, errors: readonly DocumentPath[]): unknown {
+function removeInvalidValues(value: unknown, errors: readonly DocumentFieldPath[]): unknown {
   if (errors.length === 0) return value;
   const copy: unknown = structuredClone(value);
   for (const path of errors) {
@@ -158,7 +159,7 @@ function removeInvalidValues(value: unknown, errors: readonly DocumentPath[]): u
 /** Converts problems to findings with a line and column, deduplicated and in document order. */
 function toPositionedFindings(
   decoded: DecodedYaml,
-  problems: readonly ProblemAtPath[],
+  problems: readonly DocumentProblem[],
   file: string | undefined,
 ): readonly Finding[] {
   const secrets = problems.length === 0 ? [] : collectSecretValues(decoded.root);
@@ -188,7 +189,7 @@ function toPositionedFindings(
  * Returns the text offset for a problem. An unknown key points at the key, and a missing field points at the map that
  * should contain it.
  */
-function offsetFor(decoded: DecodedYaml, { path, code }: ProblemAtPath): number {
+function offsetFor(decoded: DecodedYaml, { path, code }: DocumentProblem): number {
   for (let length = path.length; length > 0; length--) {
     const found = decoded.places.get(formatDocumentPath(path.slice(0, length)));
     if (found === undefined) continue;

@@ -2,7 +2,7 @@
  * Parses a file of Kubernetes manifests, both for `corium validate` and for the comparison when a change is applied.
  */
 import { type Document as YamlDocument, LineCounter } from "yaml";
-import { composeYaml, checkYamlDepthAndDuplicates } from "./compose.ts";
+import { parseYamlStream, checkYamlDepthAndDuplicates } from "./compose.ts";
 
 const MAX_ALIAS_COUNT = 1000;
 
@@ -18,7 +18,7 @@ export type ParsedManifest =
 
 export function parseManifest(content: string): ParsedManifest {
   const lines = new LineCounter();
-  const composed = composeYaml(content, lines, (document) => readObject(document, lines));
+  const composed = parseYamlStream(content, lines, (document) => readObject(document, lines));
   if (composed.kind !== "composed") {
     return composed.kind === "too-deep" ? { kind: "too-deep" } : broken(lines, composed.offset);
   }

@@ -1,16 +1,16 @@
 /** The location of a value in the document, as keys and indexes. It is printed as `wireguard[0].peers[1].endpoint`. */
-export type DocumentPath = readonly (string | number)[];
+export type DocumentFieldPath = readonly (string | number)[];
 
 /**
  * Formats a path for messages. Keys that contain a dot, slash or other path syntax are quoted, as in
  * `node.labels["example.com/x"]`.
  */
-export function formatDocumentPath(path: DocumentPath): string {
+export function formatDocumentPath(path: DocumentFieldPath): string {
   let text = "";
   for (const part of path) {
     if (typeof part === "number") text += `[${part}]`;
-    else if (!/^[^\s./[\]"]+$/.test(part)) text += `[${JSON.stringify(truncateKeyForDisplay(part))}]`;
-    else text += text === "" ? truncateKeyForDisplay(part) : `.${truncateKeyForDisplay(part)}`;
+    else if (!/^[^\s./[\]"]+$/.test(part)) text += `[${JSON.stringify(truncateYamlKey(part))}]`;
+    else text += text === "" ? truncateYamlKey(part) : `.${truncateYamlKey(part)}`;
   }
   return text;
 }
@@ -19,13 +19,13 @@ export function formatDocumentPath(path: DocumentPath): string {
  * Truncates a key that contains a space or is implausibly long. Such a key may contain a secret that lost its colon or
  * quotes, as in `{authPass hunter2}`.
  */
-export function truncateKeyForDisplay(key: string): string {
+export function truncateYamlKey(key: string): string {
   const blank = key.search(/\s/);
   if (blank >= 0) return `${key.slice(0, Math.min(blank, 40))}…`;
   return key.length <= 80 ? key : `${key.slice(0, 4)}…(${key.length} characters)`;
 }
 
-export function getValueAtPath(value: unknown, path: DocumentPath): unknown {
+export function getValueAtPath(value: unknown, path: DocumentFieldPath): unknown {
   let at = value;
   for (const part of path) {
     if (typeof at !== "object" || at === null) return undefined;
@@ -38,7 +38,7 @@ export function getValueAtPath(value: unknown, path: DocumentPath): unknown {
  * Returns true if the field's name suggests a secret, whose value must never be shown. `publicKey` and a taint's `key`
  * are not secrets.
  */
-export function isSecretPath(path: DocumentPath): boolean {
+export function isSecretFieldPath(path: DocumentFieldPath): boolean {
   const name = path.findLast((part) => typeof part === "string") ?? "";
   if (name === "publicKey") return false;
   return /token$|pass$|[a-z]Key$|passphrase$|password$|^operatorCA$/i.test(String(name)) && name !== "generateKey";

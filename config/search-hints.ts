@@ -24,7 +24,7 @@ export function describeMissingDocument(
   return `${location} has no ${[first, ...others].join(" or ")}${formatMisnamedFileHint(names, first)}`;
 }
 
-export interface SkippedMedia {
+export interface SkippedSeedMedia {
   readonly path: string;
   readonly filesystem?: string;
   readonly label?: string;
@@ -41,7 +41,7 @@ export function describeWrongMediaLabel({
   filesystem,
   label,
   bootSectorLabel,
-}: SkippedMedia): string | undefined {
+}: SkippedSeedMedia): string | undefined {
   if (label !== undefined) return `${path} is labeled '${label}', not CORIUM or CIDATA`;
   if (bootSectorLabel !== undefined && /^(?:corium|cidata)$/i.test(bootSectorLabel)) {
     return `${path} has the label ${bootSectorLabel} only in its boot sector, which is ignored: relabel the filesystem`;

@@ -38,7 +38,7 @@ export function validateSecretFile(name: string, text: string): AppError | undef
   });
 }
 
-export interface SecretFile {
+export interface SecretFileRef {
   readonly name: string;
   /** The first document field that references the secret. */
   readonly field: string;
@@ -48,7 +48,7 @@ export interface SecretFile {
 export function listReferencedSecretFiles(
   document: Document,
   isWanted = (_field: string) => true,
-): readonly SecretFile[] {
+): readonly SecretFileRef[] {
   const operatorCA = document.api?.operatorCAFrom;
   const sources: readonly { readonly path: string; readonly source?: SecretSource }[] = [
     ...listSecretFields(document),

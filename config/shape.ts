@@ -5,13 +5,19 @@ import { quoteUserText } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
 import { valueTypeHints, valueTypeNames } from "./messages/kinds.ts";
 import { findClosestWord } from "./names.ts";
-import { formatDocumentPath, getValueAtPath, isSecretPath, type DocumentPath } from "./path.ts";
-import { isKeySafeToPrint } from "./displayed-keys.ts";
-import { dropNulls, selectUnionBranch, findShapeAtPath, getSchemaShape, type SchemaShape } from "./schema/walk.ts";
-import type { YamlValueLocation, ProblemAtPath } from "./yaml.ts";
+import { formatDocumentPath, getValueAtPath, isSecretFieldPath, type DocumentFieldPath } from "./path.ts";
+import { isYamlKeySafeToPrint } from "./displayed-keys.ts";
+import {
+  dropNulls,
+  selectUnionBranch,
+  findSchemaShapeAtPath,
+  getSchemaShape,
+  type SchemaShape,
+} from "./schema/walk.ts";
+import type { YamlValueLocation, DocumentProblem } from "./yaml.ts";
 
-export interface ShapeCheckResult {
-  readonly problems: readonly ProblemAtPath[];
+export interface SchemaCheckResult {
+  readonly problems: readonly DocumentProblem[];
   /** The input with nulls removed. It may be invalid wherever a problem was reported. */
   readonly value: unknown;
 }
@@ -20,7 +26,7 @@ export function validateAgainstSchema(
   schema: z.ZodType,
   root: unknown,
   places: ReadonlyMap<string, YamlValueLocation>,
-): ShapeCheckResult {
+): SchemaCheckResult {
   const value = dropNulls(schema, root);
   // Without `jitless`, zod compiles a parser for each map in the schema, which costs more time than it saves here.
   const result = schema.safeParse(value, { jitless: true });
@@ -37,8 +43,11 @@ interface Context {
   readonly places: ReadonlyMap<string, YamlValueLocation>;
 }
 
-function convertIssue(context: Context, issue: z.core.$ZodIssue, base: DocumentPath): readonly ProblemAtPath[] {
-  const path: DocumentPath = [...base, ...issue.path.map((part) => (typeof part === "symbol" ? String(part) : part))];
+function convertIssue(context: Context, issue: z.core.$ZodIssue, base: DocumentFieldPath): readonly DocumentProblem[] {
+  const path: DocumentFieldPath = [
+    ...base,
+    ...issue.path.map((part) => (typeof part === "symbol" ? String(part) : part)),
+  ];
   if (issue.code === "unrecognized_keys") {
     return issue.keys.map((key) => ({ ...unknownKey(context, path, key), path: [...path, key] }));
   }
@@ -57,9 +66,9 @@ function convertIssue(context: Context, issue: z.core.$ZodIssue, base: DocumentP
   return [{ ...describeWrongType(context, path, value), path }];
 }
 
-function branchIndex(context: Context, path: DocumentPath, value: unknown): number {
-  // Look at the parent's schema, because `findShapeAtPath` would already have selected a union branch.
-  const parent = findShapeAtPath(context.schema, context.value, path.slice(0, -1));
+function branchIndex(context: Context, path: DocumentFieldPath, value: unknown): number {
+  // Look at the parent's schema, because `findSchemaShapeAtPath` would already have selected a union branch.
+  const parent = findSchemaShapeAtPath(context.schema, context.value, path.slice(0, -1));
   const name = path.at(-1);
   const schema =
     parent?.kind === "map" ? parent.fields[name as string] : parent?.kind === "list" ? parent.item : undefined;
@@ -71,8 +80,8 @@ function branchIndex(context: Context, path: DocumentPath, value: unknown): numb
   return matches ? shape.options.findIndex((option) => getSchemaShape(option).kind === expected) : -1;
 }
 
-function unknownKey(context: Context, path: DocumentPath, key: string): ValidationProblem {
-  const shape = findShapeAtPath(context.schema, context.value, path);
+function unknownKey(context: Context, path: DocumentFieldPath, key: string): ValidationProblem {
+  const shape = findSchemaShapeAtPath(context.schema, context.value, path);
   const known = shape?.kind === "map" ? Object.keys(shape.fields) : [];
   const root = getSchemaShape(context.schema);
   const isRootKey = path.length > 0 && root.kind === "map" && Object.hasOwn(root.fields, key);
@@ -86,7 +95,7 @@ function unknownKey(context: Context, path: DocumentPath, key: string): Validati
         ? valueTypeHints.ofK0s(key)
         : undefined;
   return yamlErrorMessages.unknownKey(
-    isKeySafeToPrint(key, known) ? key : undefined,
+    isYamlKeySafeToPrint(key, known) ? key : undefined,
     hint === undefined ? findClosestWord(key, known) : undefined,
     known,
     hint,
@@ -97,8 +106,8 @@ function unknownKey(context: Context, path: DocumentPath, key: string): Validati
  * Finds an earlier empty key under which an unknown key was probably meant to be indented, such as `node:` followed by
  * an unindented `name:`.
  */
-function findEmptyParentKey(context: Context, path: DocumentPath, key: string): string | undefined {
-  const shape = findShapeAtPath(context.schema, context.value, path);
+function findEmptyParentKey(context: Context, path: DocumentFieldPath, key: string): string | undefined {
+  const shape = findSchemaShapeAtPath(context.schema, context.value, path);
   const map = getValueAtPath(context.root, path);
   if (shape?.kind !== "map" || typeof map !== "object" || map === null) return undefined;
   const mapEntries = map as Readonly<Record<string, unknown>>;
@@ -114,10 +123,10 @@ function findEmptyParentKey(context: Context, path: DocumentPath, key: string): 
   return keys.slice(0, keys.indexOf(key)).findLast((name) => owners.includes(name));
 }
 
-function describeWrongType(context: Context, path: DocumentPath, value: unknown): ValidationProblem {
-  const shape = findShapeAtPath(context.schema, context.value, path) ?? { kind: "anything" };
+function describeWrongType(context: Context, path: DocumentFieldPath, value: unknown): ValidationProblem {
+  const shape = findSchemaShapeAtPath(context.schema, context.value, path) ?? { kind: "anything" };
   const place = context.places.get(formatDocumentPath(path));
-  const isSecret = isSecretPath(path) || isBesideSecret(path);
+  const isSecret = isSecretFieldPath(path) || isBesideSecret(path);
   const isContainer = shape.kind === "map" || shape.kind === "list" || shape.kind === "record";
   // Hide a string that appears where a map or list belongs, because it could be a secret.
   const got = describeActualValue(value, isSecret || isContainer, place);
@@ -146,7 +155,7 @@ function expectedTypeName(shape: SchemaShape): string {
 }
 
 /** Detects `generateKey` and `unlock`, where users easily write the key or passphrase itself by mistake. */
-const isBesideSecret = (path: DocumentPath): boolean => ["generateKey", "unlock"].includes(String(path.at(-1)));
+const isBesideSecret = (path: DocumentFieldPath): boolean => ["generateKey", "unlock"].includes(String(path.at(-1)));
 
 function describeActualValue(value: unknown, isSecret: boolean, place: YamlValueLocation | undefined): string {
   if (value === null || value === undefined) return valueTypeNames.nothing;
@@ -224,8 +233,8 @@ function checkNumberForms(
   context: Context,
   schema: z.core.$ZodType,
   value: unknown,
-  path: DocumentPath,
-): readonly ProblemAtPath[] {
+  path: DocumentFieldPath,
+): readonly DocumentProblem[] {
   const shape = selectUnionBranch(getSchemaShape(schema), value);
   if (shape.kind === "map" && typeof value === "object" && value !== null && !Array.isArray(value)) {
     return Object.entries(value).flatMap(([key, item]) => {

@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import type { AppError } from "../lib/core/app-error.ts";
-import type { BootFacts, Paths } from "../lib/core/paths.ts";
+import type { BootFacts, NodePaths } from "../lib/core/paths.ts";
 import type { Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import { appError } from "../lib/core/app-error.ts";
@@ -14,7 +14,7 @@ import { sha256Of } from "../lib/core/sha256.ts";
 import { redactUrl } from "../lib/core/redact-url.ts";
 
 export interface DocumentSearchContext {
-  readonly paths: Paths;
+  readonly paths: NodePaths;
   readonly boot?: BootFacts;
   /** The contents of /proc/cmdline. */
   readonly cmdline: string;
@@ -101,7 +101,7 @@ export function evaluateDocumentSource(
   const text = decodeUtf8Strictly(bytes);
   if (text === undefined) {
     if (!source.isOurs) return skipSource(source, "the content is not text", notes);
-    return documentSourceFailure(source, appError("not-utf8", "the content is not UTF-8 text"), notes);
+    return failDocumentSearch(source, appError("not-utf8", "the content is not UTF-8 text"), notes);
   }
   if (text.trim() === "") return skipSource(source, "the content is empty", notes);
   const { findings } = parseDocument(text, { nowMs: 0 });
@@ -111,7 +111,7 @@ export function evaluateDocumentSource(
     const isForOthers = !source.isOurs || /^\ufeff?#cloud-config/.test(text) || isOnlyComments(text);
     if (isForOthers) return skipSource(source, noConfiguration.message, notes);
     const hint = noConfiguration.hint === undefined ? {} : { hint: noConfiguration.hint };
-    return documentSourceFailure(source, appError("no-configuration", noConfiguration.message, hint), notes);
+    return failDocumentSearch(source, appError("no-configuration", noConfiguration.message, hint), notes);
   }
   const isScript = !source.isOurs && !/^corium:/m.test(text) && findings.some(({ code }) => code === "not-yaml");
   if (isScript) return skipSource(source, "the content is not YAML", notes);
@@ -146,7 +146,7 @@ function isSameDocument(a: string, b: string): boolean {
   return left !== undefined && isDeepStrictEqual(left, right);
 }
 
-export function documentSourceFailure(
+export function failDocumentSearch(
   { origin }: Pick<DocumentOrigin, "origin">,
   cause: AppError & { readonly retryable?: boolean },
   notes: readonly string[],
@@ -204,7 +204,7 @@ export function validateConfigKernelArguments(
  * Adds a warning if a document fetched over plain http contains secrets, because anyone on the provisioning network
  * could read them.
  */
-export function warnAboutSecretsOverHttp(found: FoundDocument, notes: string[]): DocumentSearchResult {
+export function addHttpSecretsWarning(found: FoundDocument, notes: string[]): DocumentSearchResult {
   const secrets: string[] = [];
   const note = (path: string): string => (secrets.push(path), "");
   redactRawDocument(parseDocument(found.text, { nowMs: 0 }).raw, { mark: note });

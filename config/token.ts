@@ -1,5 +1,5 @@
 import { LineCounter } from "yaml";
-import { composeYaml } from "./compose.ts";
+import { parseYamlStream } from "./compose.ts";
 import { loadNodeZlib } from "../lib/core/builtin.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { parseIp } from "./ip.ts";
@@ -41,7 +41,7 @@ export function decodeJoinToken(text: string): JoinToken | { readonly why: strin
   let kubeconfig: unknown;
   try {
     const plain = loadNodeZlib().gunzipSync(Buffer.from(base64, "base64"), { maxOutputLength: 1024 * 1024 });
-    const composed = composeYaml(plain.toString("utf8"), new LineCounter(), (document) => document);
+    const composed = parseYamlStream(plain.toString("utf8"), new LineCounter(), (document) => document);
     const [document, ...others] = composed.kind === "composed" ? composed.documents : [];
     if (document === undefined || others.length > 0 || document.errors.length > 0) return { why: NO_KUBECONFIG };
     kubeconfig = document.toJS({ maxAliasCount: 0 });

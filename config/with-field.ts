@@ -2,10 +2,10 @@
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { parseEditableYaml, toEditableYamlValue } from "./editable-yaml.ts";
-import { formatDocumentPath, type DocumentPath } from "./path.ts";
+import { formatDocumentPath, type DocumentFieldPath } from "./path.ts";
 
 /** Returns the validated document `text` with one field set. A value of `undefined` removes the field or list entry. */
-export function withDocumentField(text: string, path: DocumentPath, value: unknown): Result<string, AppError> {
+export function withDocumentField(text: string, path: DocumentFieldPath, value: unknown): Result<string, AppError> {
   const document = parseEditableYaml(text);
   try {
     const at = document.has("corium") ? ["corium", ...path] : path;

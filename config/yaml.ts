@@ -4,12 +4,12 @@
  */
 import { isAlias, isMap, isPair, isScalar, isSeq, LineCounter } from "yaml";
 import type { Alias, Document as YamlDocument, Node, Pair, YAMLMap } from "yaml";
-import { composeYaml, MAX_YAML_DEPTH } from "./compose.ts";
+import { parseYamlStream, MAX_YAML_DEPTH } from "./compose.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
 import { valueTypeNames } from "./messages/kinds.ts";
 import { isMisspelling, findClosestWord } from "./names.ts";
-import { formatDocumentPath, type DocumentPath } from "./path.ts";
+import { formatDocumentPath, type DocumentFieldPath } from "./path.ts";
 import { objectFromEntriesSafely } from "./schema/walk.ts";
 
 const MAX_BYTES = 1024 * 1024;
@@ -36,14 +36,14 @@ export interface TextPosition {
   readonly column: number;
 }
 
-export interface ProblemAtPath extends ValidationProblem {
-  readonly path: DocumentPath;
+export interface DocumentProblem extends ValidationProblem {
+  readonly path: DocumentFieldPath;
   /** The offset in the text, for problems that do not belong to a value in the document. */
   readonly offset?: number;
 }
 
 export interface DecodedYaml {
-  readonly problems: readonly ProblemAtPath[];
+  readonly problems: readonly DocumentProblem[];
   /** The top-level configuration map, absent if the text has none. */
   readonly root?: Readonly<Record<string, unknown>>;
   readonly places: ReadonlyMap<string, YamlValueLocation>;
@@ -67,7 +67,7 @@ export function decodeYamlDocument(source: string | Uint8Array, rootKeys: readon
     const { line, col } = lines.linePos(offset);
     return { line: Math.max(1, line), column: Math.max(1, col) };
   };
-  const decoder = { problems: [] as ProblemAtPath[], places: new Map<string, YamlValueLocation>(), lines };
+  const decoder = { problems: [] as DocumentProblem[], places: new Map<string, YamlValueLocation>(), lines };
   const empty = { places: decoder.places, positionOf };
   try {
     return { ...empty, ...decodeText(readText(source, lines), rootKeys, decoder, positionOf) };
@@ -107,7 +107,7 @@ function readText(source: string | Uint8Array, lines: LineCounter): string {
 const LONE_SURROGATE = /[\ud800-\udbff](?![\udc00-\udfff])|(?<![\ud800-\udbff])[\udc00-\udfff]/;
 
 interface Decoder {
-  readonly problems: ProblemAtPath[];
+  readonly problems: DocumentProblem[];
   readonly places: Map<string, YamlValueLocation>;
   readonly lines: LineCounter;
 }
@@ -118,7 +118,7 @@ function decodeText(
   decoder: Decoder,
   positionOf: (offset: number) => TextPosition,
 ): Pick<DecodedYaml, "problems" | "root"> {
-  const composed = composeYaml(text, decoder.lines, (document) => document);
+  const composed = parseYamlStream(text, decoder.lines, (document) => document);
   if (composed.kind !== "composed") {
     const isDeep = composed.kind === "too-deep";
     throw new FatalDecodeError(
@@ -243,7 +243,7 @@ function resolveAlias(context: Context, node: Node | null, offset: number): Node
 function readValue(
   context: Context,
   rawNode: Node | null,
-  path: DocumentPath,
+  path: DocumentFieldPath,
   key: number | undefined,
   aliasAt: number | undefined,
   depth: number,
@@ -272,7 +272,13 @@ function readValue(
   return null;
 }
 
-function readItem(context: Context, item: unknown, path: DocumentPath, at: number | undefined, depth: number): unknown {
+function readItem(
+  context: Context,
+  item: unknown,
+  path: DocumentFieldPath,
+  at: number | undefined,
+  depth: number,
+): unknown {
   // `[a: 1]` is a list that contains a single-pair map.
   const node = isPair(item) ? null : (item as Node | null);
   return readValue(context, node, path, undefined, at, depth + 1);
@@ -281,7 +287,7 @@ function readItem(context: Context, item: unknown, path: DocumentPath, at: numbe
 function readMap(
   context: Context,
   map: YAMLMap,
-  path: DocumentPath,
+  path: DocumentFieldPath,
   at: number | undefined,
   depth: number,
 ): Record<string, unknown> {

@@ -31,7 +31,7 @@ export const setFilesystemLabelArgv = (step: Pick<DiskFilesystemStep, "filesyste
 /** Running `sync` on a device node calls fsync, which flushes both the page cache and the disk's write cache. */
 export const syncDeviceArgv = (path: string): string[] => ["sync", path];
 
-export function createFilesystemCommands(step: DiskFilesystemStep): string[][] {
+export function buildMkfsCommands(step: DiskFilesystemStep): string[][] {
   const sync = syncDeviceArgv(step.device.path);
   return [mkfsArgv(step), sync, setFilesystemLabelArgv(step), sync];
 }

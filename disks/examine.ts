@@ -2,7 +2,7 @@
  * Parses the parts of `mdadm --examine` that the inventory needs: which array a member belongs to, and where its data
  * starts.
  */
-import { cleanDeviceString, parseKeyValueLines } from "./parse.ts";
+import { trimFirmwareString, parseKeyValueLines } from "./parse.ts";
 
 export interface MdSuperblock {
   /** The array UUID in mdadm's format: four groups of eight hex digits, separated by colons. */
@@ -20,8 +20,8 @@ export function parseMdadmExamineExport(stdout: string): MdSuperblock | undefine
   const values = parseKeyValueLines(stdout);
   const uuid = values.get("MD_UUID");
   if (uuid === undefined || !/^[0-9a-f]{8}(:[0-9a-f]{8}){3}$/.test(uuid)) return undefined;
-  const name = cleanDeviceString(values.get("MD_NAME"))?.replace(/^[^:]*:/, "");
-  const level = cleanDeviceString(values.get("MD_LEVEL"));
+  const name = trimFirmwareString(values.get("MD_NAME"))?.replace(/^[^:]*:/, "");
+  const level = trimFirmwareString(values.get("MD_LEVEL"));
   const expected = Number(values.get("MD_DEVICES"));
   return {
     uuid,

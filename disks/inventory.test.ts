@@ -2,15 +2,15 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import type { DiskUsageInventory } from "../lib/core/disk.ts";
+import type { DiskUserInventory } from "../lib/core/disk.ts";
 import type { ExecRequest } from "../lib/core/ports.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
-import { readDiskUsage, readDiskInventory } from "./read-inventory.ts";
+import { readDisksInUse, readDiskInventory } from "./read-inventory.ts";
 import { describeDiskContent, diskHoldsData } from "./describe.ts";
 import { parseArrayDataOffset, parseMdadmExamineExport } from "./examine.ts";
 import type { ArrayMemberInfo } from "./inventory.ts";
-import { buildDiskInventory, getDiskBus, indexByKernelName } from "./inventory.ts";
-import { cleanDeviceString, parseBlkid, parseLsblk, parseWipefs } from "./parse.ts";
+import { buildDiskInventory, getDiskBus, indexDevicesByKernelName } from "./inventory.ts";
+import { trimFirmwareString, parseBlkid, parseLsblk, parseWipefs } from "./parse.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -26,10 +26,9 @@ const hasSample = (name: string): boolean => {
 
 /** Maps each device path of the captured machine to its serial number without the `FD-` prefix. */
 const serials: Readonly<Record<string, string>> = Object.fromEntries(
-  [...indexByKernelName(unwrap(parseLsblk(sample("lsblk-json-b-O-foreign-disks-idle.txt")))).values()].map((node) => [
-    node.path,
-    (node.serial ?? "").replace("FD-", ""),
-  ]),
+  [...indexDevicesByKernelName(unwrap(parseLsblk(sample("lsblk-json-b-O-foreign-disks-idle.txt")))).values()].map(
+    (node) => [node.path, (node.serial ?? "").replace("FD-", "")],
+  ),
 );
 
 function unwrap<T>(result: { readonly ok: true; readonly value: T } | { readonly ok: false }): T {
@@ -153,7 +152,7 @@ describe("readInventory on a machine with a running array", () => {
   });
 });
 
-const pickUsageFields = ({ disks }: DiskUsageInventory) =>
+const pickUsageFields = ({ disks }: DiskUserInventory) =>
   disks.map(({ path, identity, users, isBootMedium }) => ({ path, identity, users, isBootMedium }));
 
 test("reads which disks are in use without probing any disk", async () => {
@@ -162,7 +161,7 @@ test("reads which disks are in use without probing any disk", async () => {
   const probes = (): number => host.calls.filter((call) => /\b(blkid|wipefs|mdadm|dd) /.test(call)).length;
   const before = probes();
   expect(before).toBeGreaterThan(0);
-  expect(pickUsageFields(unwrap(await readDiskUsage(host, boot)))).toEqual(pickUsageFields(inventory));
+  expect(pickUsageFields(unwrap(await readDisksInUse(host, boot)))).toEqual(pickUsageFields(inventory));
   expect(probes()).toBe(before);
 });
 
@@ -184,7 +183,7 @@ async function readFakeInventory(
   host.programs.set("wipefs", () => "");
   host.programs.set("blkid", () => ({ exitCode: 2 }));
   for (const [path, target] of Object.entries(links)) host.put(path, "", { kind: "symlink", target });
-  const use = unwrap(await readDiskUsage(host, { mode: "disk" }));
+  const use = unwrap(await readDisksInUse(host, { mode: "disk" }));
   expect(host.calls[0]).toContain("udevadm settle");
   const inventory = unwrap(await readDiskInventory(host, { mode: "disk" }));
   expect(pickUsageFields(use)).toEqual(pickUsageFields(inventory));
@@ -388,8 +387,8 @@ describe("parsers", () => {
   });
 
   test("trims NUL and space padding from identity strings", () => {
-    expect(cleanDeviceString("ABC\0\0\0  ")).toBe("ABC");
-    expect(cleanDeviceString(" \0")).toBeUndefined();
+    expect(trimFirmwareString("ABC\0\0\0  ")).toBe("ABC");
+    expect(trimFirmwareString(" \0")).toBeUndefined();
   });
 
   test("blkid's export form is unescaped", () => {

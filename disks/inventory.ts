@@ -12,18 +12,18 @@ import type {
   Partition,
   Signature,
 } from "../lib/core/disk.ts";
-import type { BlockNode, PartitionEntry, ProbedSignature } from "./model.ts";
-import { cleanDeviceString } from "./parse.ts";
+import type { LsblkDevice, PartitionIdentity, ProbedSignature } from "./model.ts";
+import { trimFirmwareString } from "./parse.ts";
 
 export interface RawDiskInventory {
-  readonly tree: readonly BlockNode[];
+  readonly tree: readonly LsblkDevice[];
   /** The signatures found on each disk and partition, by device path. */
   readonly signatures: ReadonlyMap<string, readonly ProbedSignature[]>;
   /**
    * Partition table entries by device path. They are the fallback when lsblk has none because udev has not probed the
    * partition yet.
    */
-  readonly entries: ReadonlyMap<string, PartitionEntry>;
+  readonly entries: ReadonlyMap<string, PartitionIdentity>;
   /** The udev properties of each device, by device path. */
   readonly udev: ReadonlyMap<string, ReadonlyMap<string, string>>;
   /**
@@ -58,14 +58,14 @@ export interface ArrayMemberInfo {
 
 /** A physical disk: the block device to use, and its underlying paths if multipath combines several. */
 interface PhysicalDisk {
-  readonly top: BlockNode;
-  readonly paths: readonly BlockNode[];
+  readonly top: LsblkDevice;
+  readonly paths: readonly LsblkDevice[];
 }
 
 const systemMountPoints = ["/", "/usr", "/boot", "/efi", "/etc", "/var", "/var/lib/corium"];
 
 export function buildDiskInventory(raw: RawDiskInventory): DiskInventory {
-  const nodes = indexByKernelName(raw.tree);
+  const nodes = indexDevicesByKernelName(raw.tree);
   const arrays = toArrays(raw);
   const disks = markSystemMirrorMembers(
     findPhysicalDisks(raw).map((physical) => toDisk(physical, raw, nodes)),
@@ -78,9 +78,9 @@ export function buildDiskInventory(raw: RawDiskInventory): DiskInventory {
   };
 }
 
-export const indexByKernelName = (tree: readonly BlockNode[]): ReadonlyMap<string, BlockNode> => {
-  const nodes = new Map<string, BlockNode>();
-  const visit = (node: BlockNode): void => {
+export const indexDevicesByKernelName = (tree: readonly LsblkDevice[]): ReadonlyMap<string, LsblkDevice> => {
+  const nodes = new Map<string, LsblkDevice>();
+  const visit = (node: LsblkDevice): void => {
     nodes.set(node.kernelName, node);
     node.children.forEach(visit);
   };
@@ -89,7 +89,7 @@ export const indexByKernelName = (tree: readonly BlockNode[]): ReadonlyMap<strin
 };
 
 /** `mmcblk0boot0` and `rpmb` are eMMC hardware areas with their own write protection, so they do not count as disks. */
-export const isDiskNode = (node: BlockNode, types: readonly string[]): boolean =>
+export const isWholeDisk = (node: LsblkDevice, types: readonly string[]): boolean =>
   types.includes(node.type) &&
   node.sizeBytes > 0 &&
   !/^mmcblk\d+(boot\d+|rpmb|gp\d+)$/.test(node.kernelName) &&
@@ -100,7 +100,7 @@ export const isDiskNode = (node: BlockNode, types: readonly string[]): boolean =
  * Detects a volume that a storage driver attached over the network. A device on an iSCSI adapter is present from
  * power-on, so it counts as a disk.
  */
-const isPodVolume = ({ kernelName, transport, subsystems }: BlockNode): boolean =>
+const isPodVolume = ({ kernelName, transport, subsystems }: LsblkDevice): boolean =>
   /^(nbd|rbd|drbd|ublkb)\d+$/.test(kernelName) || (transport === "iscsi" && !subsystems.includes("pci"));
 
 /**
@@ -109,8 +109,8 @@ const isPodVolume = ({ kernelName, transport, subsystems }: BlockNode): boolean 
  */
 export function findPhysicalDisks(raw: Pick<RawDiskInventory, "tree" | "diskTypes">): readonly PhysicalDisk[] {
   const plain: PhysicalDisk[] = [];
-  const bundles = new Map<string, { readonly top: BlockNode; readonly paths: BlockNode[] }>();
-  for (const node of raw.tree.filter((each) => isDiskNode(each, raw.diskTypes))) {
+  const bundles = new Map<string, { readonly top: LsblkDevice; readonly paths: LsblkDevice[] }>();
+  for (const node of raw.tree.filter((each) => isWholeDisk(each, raw.diskTypes))) {
     const mapping = node.children.find((child) => child.type === "mpath");
     if (mapping === undefined) {
       plain.push({ top: node, paths: [node] });
@@ -124,12 +124,12 @@ export function findPhysicalDisks(raw: Pick<RawDiskInventory, "tree" | "diskType
 }
 
 /** Returns the block devices that hold a disk's content: the disk itself and its partitions. */
-export const listDiskAndPartitions = (top: BlockNode): readonly BlockNode[] => [
+export const listDiskAndPartitions = (top: LsblkDevice): readonly LsblkDevice[] => [
   top,
   ...top.children.filter((child) => child.type === "part"),
 ];
 
-function toDisk({ top, paths }: PhysicalDisk, raw: RawDiskInventory, nodes: ReadonlyMap<string, BlockNode>): Disk {
+function toDisk({ top, paths }: PhysicalDisk, raw: RawDiskInventory, nodes: ReadonlyMap<string, LsblkDevice>): Disk {
   const [first = top] = paths.toSorted((a, b) => (a.path < b.path ? -1 : 1));
   const content = listDiskAndPartitions(top);
   const links = [top, ...paths].flatMap((node) => listStableLinks(node, raw));
@@ -169,10 +169,10 @@ function holdsRunningSystem(users: readonly DiskUser[], partitions: readonly Par
 }
 
 /** Older lsblk versions have no PARTN column, so the fallback is the number at the end of the kernel name. */
-const getPartitionNumber = (node: BlockNode, index: number): number =>
+const getPartitionNumber = (node: LsblkDevice, index: number): number =>
   node.partitionNumber ?? Number(/(\d+)$/.exec(node.kernelName)?.[1] ?? index + 1);
 
-function toPartition(node: BlockNode, index: number, entry: PartitionEntry = {}): Partition {
+function toPartition(node: LsblkDevice, index: number, entry: PartitionIdentity = {}): Partition {
   const { partUuid = entry.partUuid, partLabel = entry.partLabel } = node;
   return {
     path: node.path,
@@ -197,7 +197,7 @@ function markSystemMirrorMembers(disks: readonly Disk[], arrays: readonly MdArra
   );
 }
 
-function listSignatures(node: BlockNode, top: BlockNode, raw: RawDiskInventory): Signature[] {
+function listSignatures(node: LsblkDevice, top: LsblkDevice, raw: RawDiskInventory): Signature[] {
   const location = node === top ? "the whole disk" : `partition ${getPartitionNumber(node, 0)}`;
   return (raw.signatures.get(node.path) ?? []).map(({ type, offsetBytes, uuid, label }) => ({
     type,
@@ -213,9 +213,9 @@ function listSignatures(node: BlockNode, top: BlockNode, raw: RawDiskInventory):
  * on top of it is busy.
  */
 function findUsers(
-  node: BlockNode | undefined,
+  node: LsblkDevice | undefined,
   raw: RawDiskInventory,
-  nodes: ReadonlyMap<string, BlockNode>,
+  nodes: ReadonlyMap<string, LsblkDevice>,
   seen: ReadonlySet<string> = new Set(),
 ): DiskUser[] {
   if (node === undefined || seen.has(node.kernelName)) return [];
@@ -236,7 +236,7 @@ function findUsers(
 function findHolderUsers(
   name: string,
   raw: RawDiskInventory,
-  nodes: ReadonlyMap<string, BlockNode>,
+  nodes: ReadonlyMap<string, LsblkDevice>,
   seen: ReadonlySet<string>,
 ): DiskUser[] {
   const holder = nodes.get(name);
@@ -263,7 +263,7 @@ function findHolderUsers(
  * Creates a node for a holder that lsblk omits, such as an inactive array. Such a holder can have holders of its own,
  * but no mounts.
  */
-const placeholder = (kernelName: string): BlockNode => ({
+const placeholder = (kernelName: string): LsblkDevice => ({
   path: `/dev/${kernelName}`,
   kernelName,
   type: "unknown",
@@ -283,7 +283,7 @@ const uniqueUsers = (users: readonly DiskUser[]): readonly DiskUser[] => [
   ...new Map(users.map((user) => [`${user.kind} ${user.name}`, user])).values(),
 ];
 
-const listStableLinks = (node: BlockNode, raw: RawDiskInventory): string[] =>
+const listStableLinks = (node: LsblkDevice, raw: RawDiskInventory): string[] =>
   (raw.udev.get(node.path)?.get("DEVLINKS") ?? "")
     .split(" ")
     // Links such as by-diskseq and by-label depend on the boot or on the content, so they do not identify the disk.
@@ -293,10 +293,10 @@ const listStableLinks = (node: BlockNode, raw: RawDiskInventory): string[] =>
  * Takes each identity field from lsblk and falls back to udev, because either tool can lack NVMe and virtio serial
  * numbers.
  */
-export function getDiskIdentity(node: BlockNode, raw: Pick<RawDiskInventory, "udev">): DiskIdentity {
+export function getDiskIdentity(node: LsblkDevice, raw: Pick<RawDiskInventory, "udev">): DiskIdentity {
   const udev = raw.udev.get(node.path);
   const read = (...keys: string[]): string | undefined =>
-    keys.map((key) => cleanDeviceString(udev?.get(key))).find((value) => value !== undefined);
+    keys.map((key) => trimFirmwareString(udev?.get(key))).find((value) => value !== undefined);
   const wwn = node.wwn ?? read("ID_WWN_WITH_EXTENSION", "ID_WWN");
   const serial = node.serial ?? read("ID_SCSI_SERIAL", "ID_SERIAL_SHORT");
   const model = node.model ?? read("ID_MODEL");
@@ -313,7 +313,7 @@ export function getDiskIdentity(node: BlockNode, raw: Pick<RawDiskInventory, "ud
   };
 }
 
-export function getDiskBus(node: BlockNode): Bus {
+export function getDiskBus(node: LsblkDevice): Bus {
   switch (node.transport) {
     case "nvme":
     case "sata":
@@ -334,7 +334,7 @@ export function getDiskBus(node: BlockNode): Bus {
 function toArrays(raw: RawDiskInventory): readonly MdArray[] {
   const byUuid = new Map<string, ArrayMemberInfo[]>();
   for (const member of raw.arrays) byUuid.set(member.uuid, [...(byUuid.get(member.uuid) ?? []), member]);
-  const nodes = new Map([...indexByKernelName(raw.tree).values()].map((node) => [node.path, node]));
+  const nodes = new Map([...indexDevicesByKernelName(raw.tree).values()].map((node) => [node.path, node]));
   return [...byUuid.entries()]
     .toSorted(([a], [b]) => (a < b ? -1 : 1))
     .map(([uuid, members]) => {

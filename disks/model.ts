@@ -3,7 +3,7 @@ import type { RenderedFile } from "../lib/core/rendered.ts";
 import type { StepBase } from "../lib/core/step.ts";
 
 /** A device in the output of `lsblk --json -b -O`. The same device can appear below several parents. */
-export interface BlockNode {
+export interface LsblkDevice {
   readonly path: string;
   /** Kernel name: `sda`, `md127`, `dm-0`. */
   readonly kernelName: string;
@@ -32,7 +32,7 @@ export interface BlockNode {
    * The disk sequence number, which increases with every new disk or media change since boot. Requires util-linux 2.39.
    */
   readonly sequence?: string;
-  readonly children: readonly BlockNode[];
+  readonly children: readonly LsblkDevice[];
 }
 
 /** A signature found by scanning one block device. */
@@ -43,7 +43,7 @@ export interface ProbedSignature {
   readonly label?: string;
 }
 
-export interface PartitionEntry {
+export interface PartitionIdentity {
   readonly partUuid?: string;
   readonly partLabel?: string;
 }

@@ -11,7 +11,7 @@ const k0sPaths = [
 ] as const;
 
 /** Returns true if the mount point is at, below or above a k0s directory. */
-export const isK0sMount = (point: string): boolean =>
+export const overlapsK0sDirectory = (point: string): boolean =>
   k0sPaths.some((path) => path === point || path.startsWith(`${point}/`) || point.startsWith(`${path}/`));
 
 /** Sorts parent mounts first and then by name, so that the order in the document does not matter. */

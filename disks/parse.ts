@@ -4,7 +4,7 @@ import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
-import type { BlockNode, PartitionEntry, ProbedSignature } from "./model.ts";
+import type { LsblkDevice, PartitionIdentity, ProbedSignature } from "./model.ts";
 import { parseJson } from "../lib/core/json.ts";
 
 const text = z.union([z.string(), z.number()]).nullish();
@@ -43,14 +43,14 @@ const lsblkNodeSchema = z.looseObject({
  * Parses `lsblk --json -b -O`. The output must have been decoded leniently, because util-linux prints a DDF member's
  * UUID as raw bytes that are not valid UTF-8.
  */
-export function parseLsblk(stdout: string): Result<readonly BlockNode[], AppError> {
+export function parseLsblk(stdout: string): Result<readonly LsblkDevice[], AppError> {
   const parsed = parseJson(stdout);
   const top = z.looseObject({ blockdevices: z.array(z.unknown()) }).safeParse(parsed);
   if (!top.success) return fail("lsblk", "unexpected output from lsblk: expected a list of block devices");
   return ok(top.data.blockdevices.flatMap((each) => toNode(each) ?? []));
 }
 
-function toNode(raw: unknown): BlockNode | undefined {
+function toNode(raw: unknown): LsblkDevice | undefined {
   const parsed = lsblkNodeSchema.safeParse(raw);
   if (!parsed.success) return undefined;
   const { data } = parsed;
@@ -62,22 +62,22 @@ function toNode(raw: unknown): BlockNode | undefined {
     sizeBytes: toNumber(data.size),
     logicalSectorBytes: logical,
     physicalSectorBytes: toNumber(data["phy-sec"]) || logical,
-    subsystems: cleanDeviceString(data.subsystems)?.split(":") ?? [],
+    subsystems: trimFirmwareString(data.subsystems)?.split(":") ?? [],
     isRemovable: isSet(data.rm),
     isHotplug: isSet(data.hotplug),
     isReadOnly: isSet(data.ro),
     isRotational: isSet(data.rota),
     mountPoints: (data.mountpoints ?? []).filter((point) => point !== null),
     children: (data.children ?? []).flatMap((each) => toNode(each) ?? []),
-    ...optional("transport", cleanDeviceString(data.tran)),
-    ...optional("serial", cleanDeviceString(data.serial)),
-    ...optional("wwn", cleanDeviceString(data.wwn)),
-    ...optional("model", cleanDeviceString(data.model)),
-    ...optional("partUuid", cleanDeviceString(data.partuuid)),
-    ...optional("partLabel", cleanDeviceString(data.partlabel)),
-    ...optional("filesystem", cleanDeviceString(data.fstype)),
-    ...optional("label", cleanDeviceString(data.label)),
-    ...optional("sequence", cleanDeviceString(data["disk-seq"])),
+    ...optional("transport", trimFirmwareString(data.tran)),
+    ...optional("serial", trimFirmwareString(data.serial)),
+    ...optional("wwn", trimFirmwareString(data.wwn)),
+    ...optional("model", trimFirmwareString(data.model)),
+    ...optional("partUuid", trimFirmwareString(data.partuuid)),
+    ...optional("partLabel", trimFirmwareString(data.partlabel)),
+    ...optional("filesystem", trimFirmwareString(data.fstype)),
+    ...optional("label", trimFirmwareString(data.label)),
+    ...optional("sequence", trimFirmwareString(data["disk-seq"])),
     ...(data.partn === null || data.partn === undefined ? {} : { partitionNumber: toNumber(data.partn) }),
   };
 }
@@ -101,8 +101,8 @@ export function parseWipefs(stdout: string): Result<readonly ProbedSignature[], 
     parsed.data.signatures.map(({ offset, type, uuid, label }) => ({
       type,
       ...(offset === null || offset === undefined ? {} : { offsetBytes: Number(offset) }),
-      ...optional("uuid", cleanDeviceString(uuid)),
-      ...optional("label", cleanDeviceString(label)),
+      ...optional("uuid", trimFirmwareString(uuid)),
+      ...optional("label", trimFirmwareString(label)),
     })),
   );
 }
@@ -123,7 +123,7 @@ export function parseKeyValueLines(stdout: string): ReadonlyMap<string, string> 
 /** Parses `blkid -p -o export`, which reports the single content type that libblkid chose, plus the partition table. */
 export function parseBlkid(stdout: string): readonly ProbedSignature[] {
   const values = parseKeyValueLines(stdout);
-  const read = (key: string): string | undefined => cleanDeviceString(values.get(key)?.replace(/\\(.)/g, "$1"));
+  const read = (key: string): string | undefined => trimFirmwareString(values.get(key)?.replace(/\\(.)/g, "$1"));
   const found: ProbedSignature[] = [];
   const type = read("TYPE");
   if (type !== undefined) found.push({ type, ...optional("uuid", read("UUID")), ...optional("label", read("LABEL")) });
@@ -136,9 +136,9 @@ export function parseBlkid(stdout: string): readonly ProbedSignature[] {
  * Parses a partition's UUID and name from `blkid -p -o export PARTITION`. blkid reads them from the disk, whereas lsblk
  * gets them from udev.
  */
-export function parsePartitionEntry(stdout: string): PartitionEntry {
+export function parsePartitionIdentity(stdout: string): PartitionIdentity {
   const values = parseKeyValueLines(stdout);
-  const read = (key: string): string | undefined => cleanDeviceString(values.get(key)?.replace(/\\(.)/g, "$1"));
+  const read = (key: string): string | undefined => trimFirmwareString(values.get(key)?.replace(/\\(.)/g, "$1"));
   return { ...optional("partUuid", read("PART_ENTRY_UUID")), ...optional("partLabel", read("PART_ENTRY_NAME")) };
 }
 
@@ -157,7 +157,7 @@ export function mergeDiskSignatures(
 }
 
 /** Removes the spaces and NULs that firmware pads identity strings with. Returns undefined if nothing is left. */
-export function cleanDeviceString(value: string | number | null | undefined): string | undefined {
+export function trimFirmwareString(value: string | number | null | undefined): string | undefined {
   if (value === null || value === undefined) return undefined;
   const bare = String(value).replace(/\0/g, " ").replace(/\s+/g, " ").trim();
   return bare === "" ? undefined : bare;

@@ -6,8 +6,8 @@ import { fail } from "../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
-import type { PartitionEntry, ProbedSignature } from "./model.ts";
-import { mergeDiskSignatures, parseBlkid, parsePartitionEntry, parseWipefs } from "./parse.ts";
+import type { PartitionIdentity, ProbedSignature } from "./model.ts";
+import { mergeDiskSignatures, parseBlkid, parsePartitionIdentity, parseWipefs } from "./parse.ts";
 import { libblkidTraceEnv, parseLibblkidProbeError, stripLibblkidTrace } from "./trace.ts";
 
 const MIB = 1024 * 1024;
@@ -15,7 +15,7 @@ const timeoutMs = 60_000;
 
 export interface DeviceProbeResult {
   readonly signatures: readonly ProbedSignature[];
-  readonly entry: PartitionEntry;
+  readonly entry: PartitionIdentity;
   /** The reason why the probe may have missed something. If it is set, the device must not be treated as blank. */
   readonly doubt?: string;
 }
@@ -55,7 +55,7 @@ export async function probeBlockDevice(host: Host, path: string): Promise<Device
   const doubt = problems.find((each) => each !== undefined);
   return {
     signatures: mergeDiskSignatures(listed?.ok === true ? listed.value : [], parseBlkid(blkid.stdout)),
-    entry: parsePartitionEntry(blkid.stdout),
+    entry: parsePartitionIdentity(blkid.stdout),
     ...(doubt === undefined ? {} : { doubt }),
   };
 }

@@ -3,15 +3,15 @@
  */
 import type { AppError } from "../lib/core/app-error.ts";
 import { appError } from "../lib/core/app-error.ts";
-import type { DiskUsageInventory, DiskInventory } from "../lib/core/disk.ts";
+import type { DiskUserInventory, DiskInventory } from "../lib/core/disk.ts";
 import type { BootFacts } from "../lib/core/paths.ts";
 import type { Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { err, ok } from "../lib/core/result.ts";
 import { parseArrayDataOffset, parseMdadmExamineExport } from "./examine.ts";
 import type { ArrayMemberInfo, RawDiskInventory } from "./inventory.ts";
-import { buildDiskInventory, listDiskAndPartitions, indexByKernelName, findPhysicalDisks } from "./inventory.ts";
-import type { BlockNode, ProbedSignature } from "./model.ts";
+import { buildDiskInventory, listDiskAndPartitions, indexDevicesByKernelName, findPhysicalDisks } from "./inventory.ts";
+import type { LsblkDevice, ProbedSignature } from "./model.ts";
 import type { MountReport, MountedFilesystem } from "./mounts.ts";
 import { parseFindmnt, buildMountReports } from "./mounts.ts";
 import { parseBlkid, parseLsblk, parseKeyValueLines } from "./parse.ts";
@@ -42,17 +42,17 @@ export const readDiskInventory = (
 ): Promise<Result<DiskInventory, AppError>> => readDisks(host, boot, options, listDiskAndPartitions);
 
 /** Reads which disks are in use without opening any of them, which saves five program runs per disk and partition. */
-export const readDiskUsage = (
+export const readDisksInUse = (
   host: Host,
   boot: BootFacts,
   options: DiskInventoryOptions = {},
-): Promise<Result<DiskUsageInventory, AppError>> => readDisks(host, boot, options, () => []);
+): Promise<Result<DiskUserInventory, AppError>> => readDisks(host, boot, options, () => []);
 
 async function readDisks(
   host: Host,
   boot: BootFacts,
   options: DiskInventoryOptions,
-  nodesToProbe: (top: BlockNode) => readonly BlockNode[],
+  nodesToProbe: (top: LsblkDevice) => readonly LsblkDevice[],
 ): Promise<Result<DiskInventory, AppError>> {
   const diskTypes = options.diskTypes ?? ["disk"];
   // Wait for udev, or disks that are still being discovered would be missed. A failure is ignored, because without udev
@@ -60,7 +60,7 @@ async function readDisks(
   await host.exec({ argv: ["udevadm", "settle", "--timeout=30"], timeoutMs: 40_000 });
   const all = await readBlockDeviceTree(host);
   if (!all.ok) return all;
-  const tree: BlockNode[] = [];
+  const tree: LsblkDevice[] = [];
   for (const node of all.value) if (!(await isNvmePodVolume(host, node))) tree.push(node);
 
   // Scan for open devices now, before our own probes open every disk.
@@ -96,7 +96,7 @@ async function readDisks(
   );
 }
 
-export async function readBlockDeviceTree(host: Pick<Host, "exec">): Promise<Result<readonly BlockNode[], AppError>> {
+export async function readBlockDeviceTree(host: Pick<Host, "exec">): Promise<Result<readonly LsblkDevice[], AppError>> {
   const result = await host.exec({ argv: ["lsblk", "--json", "-b", "-O"], timeoutMs: 60_000 });
   if (result.exitCode !== 0) return err(appError("lsblk", `lsblk failed: ${describeExecFailure(result)}`));
   return parseLsblk(result.stdout);
@@ -107,7 +107,7 @@ export async function readBlockDeviceTree(host: Pick<Host, "exec">): Promise<Res
  * transport. A namespace belongs to its controller, or to a subsystem that lists the controllers (sysfs-nvme). A device
  * on a Fibre Channel adapter counts as a disk.
  */
-async function isNvmePodVolume({ files }: Host, { kernelName }: BlockNode): Promise<boolean> {
+async function isNvmePodVolume({ files }: Host, { kernelName }: LsblkDevice): Promise<boolean> {
   if (!kernelName.startsWith("nvme")) return false;
   const device = `/sys/class/block/${kernelName}/device`;
   const names = await files.list(device);
@@ -117,8 +117,8 @@ async function isNvmePodVolume({ files }: Host, { kernelName }: BlockNode): Prom
 }
 
 async function mapNodes<T>(
-  nodes: readonly BlockNode[],
-  read: (node: BlockNode) => Promise<T>,
+  nodes: readonly LsblkDevice[],
+  read: (node: LsblkDevice) => Promise<T>,
 ): Promise<ReadonlyMap<string, T>> {
   const found = new Map<string, T>();
   const waiting = nodes.values();
@@ -129,7 +129,7 @@ async function mapNodes<T>(
   return found;
 }
 
-async function probe(host: Host, { path }: BlockNode, unknown: string[]): Promise<DeviceProbeResult> {
+async function probe(host: Host, { path }: LsblkDevice, unknown: string[]): Promise<DeviceProbeResult> {
   const probed = await probeBlockDevice(host, path);
   if (probed.doubt !== undefined) unknown.push(`${path}: ${probed.doubt}`);
   return probed;
@@ -144,9 +144,9 @@ async function readUdev(host: Host, path: string): Promise<ReadonlyMap<string, s
  * Reads holders from sysfs, which lists every in-kernel user of a device, including those that lsblk omits because
  * their size is 0.
  */
-async function readHolders(host: Host, tree: readonly BlockNode[]): Promise<ReadonlyMap<string, readonly string[]>> {
+async function readHolders(host: Host, tree: readonly LsblkDevice[]): Promise<ReadonlyMap<string, readonly string[]>> {
   const holders = new Map<string, readonly string[]>();
-  const waiting = [...indexByKernelName(tree).keys()];
+  const waiting = [...indexDevicesByKernelName(tree).keys()];
   for (let name = waiting.pop(); name !== undefined; name = waiting.pop()) {
     if (holders.has(name)) continue;
     const listed = await host.files.list(`/sys/class/block/${name}/holders`);
@@ -157,9 +157,9 @@ async function readHolders(host: Host, tree: readonly BlockNode[]): Promise<Read
   return holders;
 }
 
-async function readMappings(host: Host, tree: readonly BlockNode[]): Promise<RawDiskInventory["mappings"]> {
+async function readMappings(host: Host, tree: readonly LsblkDevice[]): Promise<RawDiskInventory["mappings"]> {
   const mappings = new Map<string, { readonly name: string; readonly uuid: string }>();
-  for (const name of indexByKernelName(tree).keys()) {
+  for (const name of indexDevicesByKernelName(tree).keys()) {
     if (!name.startsWith("dm-")) continue;
     const read = async (file: string): Promise<string> => {
       const text = await host.files.readText(`/sys/class/block/${name}/dm/${file}`);
@@ -219,7 +219,7 @@ async function readBootMediaPaths(host: Host, boot: BootFacts): Promise<readonly
 
 async function readMembers(
   host: Host,
-  nodes: readonly BlockNode[],
+  nodes: readonly LsblkDevice[],
   signatures: ReadonlyMap<string, readonly ProbedSignature[]>,
   holders: ReadonlyMap<string, readonly string[]>,
   unknown: string[],

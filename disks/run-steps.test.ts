@@ -8,7 +8,7 @@ import { planMountStep } from "../provision/storage/mount-plan.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import type { DiskWipeStep } from "./model.ts";
-import { verifyDeviceIdentities, diskExecutors } from "./run-steps.ts";
+import { verifyDeviceIdentities, diskStepExecutors } from "./run-steps.ts";
 
 const unwrap = <T>(result: Result<T, AppError>): T => {
   if (!result.ok) throw new Error(formatError(result.error));
@@ -101,7 +101,7 @@ describe("disk:wipe", () => {
 
   test("removes the volume, array, partition and disk signatures from the top down", async () => {
     const host = machine();
-    const { "disk:wipe": executor } = diskExecutors;
+    const { "disk:wipe": executor } = diskStepExecutors;
     expect(unwrap(await executor.check(step, context(host)))).toBe("todo");
     unwrap(await executor.run(step, context(host)));
     expect(executedCommands(host).filter((call) => /^(dmsetup|mdadm|wipefs --lock)/.test(call))).toEqual([
@@ -116,7 +116,7 @@ describe("disk:wipe", () => {
 
   test("touches nothing if a filesystem was mounted after planning", async () => {
     const host = machine("/mnt/x");
-    const result = await diskExecutors["disk:wipe"].run(step, context(host));
+    const result = await diskStepExecutors["disk:wipe"].run(step, context(host));
     expect(result).toMatchObject({ ok: false, error: { code: "disk-busy" } });
     expect(executedCommands(host).filter((call) => /^(dmsetup|mdadm|wipefs --lock)/.test(call))).toEqual([]);
   });
@@ -124,7 +124,7 @@ describe("disk:wipe", () => {
   test("stops before any change if the path now leads to another disk or to none", async () => {
     const host = machine();
     const other = { path: "/dev/sda", identity: { serial: "B", sizeBytes: 1000 } };
-    expect(await diskExecutors["disk:wipe"].run({ ...step, device: other }, context(host))).toMatchObject({
+    expect(await diskStepExecutors["disk:wipe"].run({ ...step, device: other }, context(host))).toMatchObject({
       ok: false,
       error: { code: "disk-changed" },
     });
@@ -141,7 +141,7 @@ describe("disk:wipe", () => {
 describe("disk:mount", () => {
   const uuid = "0e9554b0-c265-4354-9dd2-04caa654d74e";
   const order = { id: "mount:data", name: "data", uuid, filesystem: "ext4", role: "single" } as const;
-  const { "disk:mount": executor } = diskExecutors;
+  const { "disk:mount": executor } = diskStepExecutors;
 
   /** Creates a host where starting the unit mounts the filesystem. */
   function machine(point: string, unit: string): FakeHost {

@@ -5,16 +5,16 @@ import type { Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
 import type { StepExecutorsByKind, StepContext, StepState } from "../lib/core/step.ts";
-import { createFilesystemCommands, setFilesystemLabelArgv, mkfsArgv, syncDeviceArgv, wipefsArgv } from "./argv.ts";
+import { buildMkfsCommands, setFilesystemLabelArgv, mkfsArgv, syncDeviceArgv, wipefsArgv } from "./argv.ts";
 import { describeDiskIdentity } from "./describe.ts";
 import { listMountedFilesystems, readBlockDeviceTree } from "./read-inventory.ts";
-import { listDiskAndPartitions, indexByKernelName, getDiskIdentity } from "./inventory.ts";
+import { listDiskAndPartitions, indexDevicesByKernelName, getDiskIdentity } from "./inventory.ts";
 import { isSameDisk } from "../lib/core/disk.ts";
 import { parseKeyValueLines } from "./parse.ts";
 import { describeExecFailure, probeDiskSignatures } from "./probe.ts";
 import { unmountExecutor } from "./unmount.ts";
 import type {
-  BlockNode,
+  LsblkDevice,
   DiskFilesystemStep,
   DiskMountStep,
   DiskStep,
@@ -24,18 +24,18 @@ import type {
 import { checkFilesUpToDate, writeOutdatedFiles } from "../lib/files/write.ts";
 import { pathExists, waitForDevice } from "../lib/wait/device.ts";
 import { pollUntil } from "../lib/wait/poll.ts";
-import { failedAsBusy } from "./tool.ts";
+import { isBusyFailure } from "./tool.ts";
 
 const mkfsTimeoutMs = 60 * 60_000;
 
-export const diskExecutors: StepExecutorsByKind<DiskStep> = {
+export const diskStepExecutors: StepExecutorsByKind<DiskStep> = {
   "disk:wipe": {
     argv: (step) => [wipefsArgv(step.device.path)],
     check: (step, context) => checkBlank(step, context),
     run: (step, context) => wipe(step, context),
   },
   "disk:filesystem": {
-    argv: (step) => createFilesystemCommands(step),
+    argv: (step) => buildMkfsCommands(step),
     check: (step, context) => checkFilesystem(step, context),
     run: (step, context) => createFilesystem(step, context),
   },
@@ -63,7 +63,7 @@ export async function verifyDeviceIdentities(
   if (wanted.length === 0) return ok(undefined);
   const tree = await readBlockDeviceTree(host);
   if (!tree.ok) return tree;
-  const nodes = new Map([...indexByKernelName(tree.value).values()].map((node) => [node.path, node]));
+  const nodes = new Map([...indexDevicesByKernelName(tree.value).values()].map((node) => [node.path, node]));
   for (const { path, identity } of wanted) {
     const node = nodes.get(path);
     if (node === undefined || identity === undefined)
@@ -83,10 +83,10 @@ export async function verifyDeviceIdentities(
   return ok(undefined);
 }
 
-async function readBlockNode(host: Host, path: string): Promise<Result<BlockNode, AppError>> {
+async function readBlockNode(host: Host, path: string): Promise<Result<LsblkDevice, AppError>> {
   const tree = await readBlockDeviceTree(host);
   if (!tree.ok) return tree;
-  const node = [...indexByKernelName(tree.value).values()].find((each) => each.path === path);
+  const node = [...indexDevicesByKernelName(tree.value).values()].find((each) => each.path === path);
   return node === undefined ? fail("disk-gone", `disk ${path} is no longer present`) : ok(node);
 }
 
@@ -133,10 +133,10 @@ async function wipeNode(host: Host, path: string, report: StepContext["report"])
   const wipe = () => host.exec({ argv: wipefsArgv(path), timeoutMs: 120_000 });
   // Retry, because a background probe releases the disk within moments. A real user does not.
   const retry = { maxAttempts: 15, intervalMs: 1_000, onWait: () => report(`waiting for ${path} to be released`) };
-  const wiped = await pollUntil(host.clock, retry, wipe, (result) => !failedAsBusy(result));
+  const wiped = await pollUntil(host.clock, retry, wipe, (result) => !isBusyFailure(result));
   if (wiped.exitCode === 0) return ok(undefined);
   return fail("wipe-failed", `wipefs on ${path} failed: ${describeExecFailure(wiped)}`, {
-    hint: failedAsBusy(wiped) ? "the device is still in use, so wipefs did not erase it" : "see the error from wipefs",
+    hint: isBusyFailure(wiped) ? "the device is still in use, so wipefs did not erase it" : "see the error from wipefs",
   });
 }
 
@@ -154,7 +154,7 @@ async function stopHolders(
   for (const holder of await listHolders(host, kernelName)) {
     const tree = await readBlockDeviceTree(host);
     if (!tree.ok) return tree;
-    const node = indexByKernelName(tree.value).get(holder);
+    const node = indexDevicesByKernelName(tree.value).get(holder);
     const busy = node === undefined ? undefined : findMountPoint(node);
     if (busy !== undefined)
       return fail("disk-busy", `/dev/${kernelName} is in use: ${holder} is mounted at ${busy}`, {
@@ -170,7 +170,7 @@ async function stopHolders(
   return ok(undefined);
 }
 
-function findMountPoint(node: BlockNode): string | undefined {
+function findMountPoint(node: LsblkDevice): string | undefined {
   return node.mountPoints[0] ?? node.children.map(findMountPoint).find((point) => point !== undefined);
 }
 

@@ -5,7 +5,7 @@ import { ok, type Result } from "../lib/core/result.ts";
 
 export const ONE_MINUTE_MS = 60_000;
 
-export async function runCommand(
+export async function runOrFail(
   host: Host,
   argv: readonly string[],
   options: { readonly stdin?: string | Uint8Array; readonly timeoutMs?: number } = {},
@@ -23,4 +23,4 @@ function describeFailure(result: ExecResult): string {
   return last === undefined || last === "" ? `exit status ${result.exitCode}` : last;
 }
 
-export const failedAsBusy = ({ exitCode, stderr }: ExecResult): boolean => exitCode !== 0 && /busy/i.test(stderr);
+export const isBusyFailure = ({ exitCode, stderr }: ExecResult): boolean => exitCode !== 0 && /busy/i.test(stderr);

@@ -3,9 +3,9 @@ import type { AppError } from "../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { pollUntil } from "../lib/wait/poll.ts";
-import { ONE_MINUTE_MS, checkExitStatus, runCommand, failedAsBusy } from "./tool.ts";
+import { ONE_MINUTE_MS, checkExitStatus, runOrFail, isBusyFailure } from "./tool.ts";
 
-export const temporaryMountRoot = "/run/corium/install";
+export const temporaryMountDirectory = "/run/corium/install";
 
 /**
  * Mounts a device, runs `work` and unmounts the device whether or not `work` succeeds. A mount left by an earlier
@@ -18,17 +18,17 @@ export async function withTemporaryMount<T>(
   access: "ro" | "rw",
   work: (root: string) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
-  const root = `${temporaryMountRoot}/${device.slice(device.lastIndexOf("/") + 1)}`;
-  const created = await runCommand(host, ["mkdir", "-p", root]);
+  const root = `${temporaryMountDirectory}/${device.slice(device.lastIndexOf("/") + 1)}`;
+  const created = await runOrFail(host, ["mkdir", "-p", root]);
   if (!created.ok) return created;
   await host.exec({ argv: ["umount", "--quiet", root] });
-  const mounted = await runCommand(host, ["mount", "-t", type, "-o", access, device, root]);
+  const mounted = await runOrFail(host, ["mount", "-t", type, "-o", access, device, root]);
   if (!mounted.ok) return mounted;
   const outcome = await work(root);
   const unmounted = checkExitStatus(await unmountWithRetry(host, root, 10 * ONE_MINUTE_MS));
   if (!outcome.ok) return outcome;
   if (!unmounted.ok) return unmounted;
-  const flushed = await runCommand(host, ["blockdev", "--flushbufs", device]);
+  const flushed = await runOrFail(host, ["blockdev", "--flushbufs", device]);
   return flushed.ok ? outcome : flushed;
 }
 
@@ -43,5 +43,5 @@ export function unmountWithRetry(
   retry = { maxAttempts: 15, intervalMs: 1_000 },
 ): Promise<ExecResult> {
   const unmount = () => host.exec({ argv: ["umount", point], timeoutMs });
-  return pollUntil(host.clock, retry, unmount, (result) => !failedAsBusy(result));
+  return pollUntil(host.clock, retry, unmount, (result) => !isBusyFailure(result));
 }

@@ -29,7 +29,7 @@ const DEFAULT_CONSOLES = "console=tty0 console=ttyS0,115200";
  */
 const RESCUE_ARGS = "corium.rescue=1 systemd.unit=corium-rescue.target";
 
-export const fixedKernelArgs = (): string => FIXED_ARGS.join(" ");
+export const formatFixedKernelArgs = (): string => FIXED_ARGS.join(" ");
 
 /** Setting a superuser without a password lets the entries boot but locks GRUB's editor and command line. */
 const PROLOGUE = `set superusers="corium"
@@ -155,7 +155,7 @@ function load_slot {
     probe --set=part_state --part-uuid ($disk,gpt7)
     probe --set=part_data --part-uuid ($disk,gpt8)
     if regexp 'console=' "$args"; then set consoles=""; fi
-    if linux ($disk,gpt$boot_number)/vmlinuz ${fixedKernelArgs()} $consoles corium.mode=disk corium.slot=$1 corium.installation=$installation corium.roothash=$roothash corium.hashoffset=$hashoffset corium.part.esp=$part_esp corium.part.boot=$part_boot corium.part.root=$part_root corium.part.state=$part_state corium.part.data=$part_data $args $rescue; then
+    if linux ($disk,gpt$boot_number)/vmlinuz ${formatFixedKernelArgs()} $consoles corium.mode=disk corium.slot=$1 corium.installation=$installation corium.roothash=$roothash corium.hashoffset=$hashoffset corium.part.esp=$part_esp corium.part.boot=$part_boot corium.part.root=$part_root corium.part.state=$part_state corium.part.data=$part_data $args $rescue; then
       initrd ($disk,gpt$boot_number)/initrd
     else
       false
@@ -246,7 +246,7 @@ done
 if regexp 'corium\\.renew' "$args"; then set default=live; fi
 
 function start_live {
-  linux ($medium)/corium/vmlinuz ${fixedKernelArgs()} $consoles corium.mode=live corium.roothash=${image.rootHash} corium.hashoffset=${image.hashOffsetBytes} $args $rescue
+  linux ($medium)/corium/vmlinuz ${formatFixedKernelArgs()} $consoles corium.mode=live corium.roothash=${image.rootHash} corium.hashoffset=${image.hashOffsetBytes} $args $rescue
   if [ -f ($medium)/corium/baked.img ]; then
     initrd ($medium)/corium/initrd ($medium)/corium/baked.img
   else
@@ -300,7 +300,7 @@ isset \${base} || set base \${cwduri}
 ${image.args === "" ? "" : `isset \${args} || set args ${image.args}\n`}:again
 imgfree
 echo Corium ${image.version}: loading from \${cwduri}
-kernel vmlinuz ${initrds} ${fixedKernelArgs()} ${DEFAULT_CONSOLES} corium.mode=live corium.roothash=${image.rootHash} corium.hashoffset=${image.hashOffsetBytes} corium.root=\${base}root.squashfs corium.sha256=${image.sha256} BOOTIF=01-\${netX/mac:hexhyp} \${args} || goto failed
+kernel vmlinuz ${initrds} ${formatFixedKernelArgs()} ${DEFAULT_CONSOLES} corium.mode=live corium.roothash=${image.rootHash} corium.hashoffset=${image.hashOffsetBytes} corium.root=\${base}root.squashfs corium.sha256=${image.sha256} BOOTIF=01-\${netX/mac:hexhyp} \${args} || goto failed
 initrd initrd-net || goto failed
 ${image.isBaked ? "initrd baked.img || goto failed\n" : ""}boot || goto failed
 :failed

@@ -6,7 +6,7 @@ import { afterAll, expect, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { realHost } from "../lib/host/real.ts";
+import { createRealHost } from "../lib/host/real.ts";
 import { nodePaths } from "../lib/core/paths.ts";
 import { readDiskMoveMarker, recordMoveToNewMachine } from "../supervisor/node/machine-change.ts";
 
@@ -50,7 +50,7 @@ function disk(files: readonly string[] = ["bootstrapped", `etc/${NETDEV}`]) {
 test("blocks a cloned disk on every boot, and starts it again in its original machine", async () => {
   const { boot, root, paths, hasId } = disk();
   expect([boot([A]), boot([B]), boot([B])]).toEqual([false, true, true]);
-  expect(await readDiskMoveMarker(realHost(), paths)).toEqual({ recorded: A, found: B });
+  expect(await readDiskMoveMarker(createRealHost(), paths)).toEqual({ recorded: A, found: B });
   expect(readFileSync(`${root}/run/${NETDEV}.d/50-board.conf`, "utf8")).toStartWith("[Match]\n");
   expect([boot([A]), hasId()]).toEqual([false, true]);
 });
@@ -107,7 +107,7 @@ test.each([
   const { boot, paths, hasId } = disk();
   boot([A]);
   boot([B]);
-  expect((await recordMoveToNewMachine(realHost(), paths)).ok).toBe(true);
+  expect((await recordMoveToNewMachine(createRealHost(), paths)).ok).toBe(true);
   expect([uuids.map((uuid) => boot([uuid])), hasId()]).toEqual([[...held], true]);
 });
 

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { nodePaths } from "../lib/core/paths.ts";
 import { peerControllersFilePath, fenceFilePath } from "../supervisor/restore/fence.ts";
-import { K0S_JOIN_TOKEN } from "../k0s/paths.ts";
+import { K0S_JOIN_TOKEN_PATH } from "../k0s/paths.ts";
 
 setDefaultTimeout(120_000);
 
@@ -104,9 +104,9 @@ describe("checking for a restore on another controller", () => {
 
   const [database, log] = ["/var/lib/k0s/etcd/member/snap/db", "/var/lib/k0s/etcd/member/wal/0.wal"];
   test.each([
-    ["is removed after a join that was interrupted before etcd wrote its log", [K0S_JOIN_TOKEN], false],
-    ["stays once etcd has its log", [K0S_JOIN_TOKEN, log], true],
-    ["stays on a node in service", [K0S_JOIN_TOKEN, nodePaths().marker], true],
+    ["is removed after a join that was interrupted before etcd wrote its log", [K0S_JOIN_TOKEN_PATH], false],
+    ["stays once etcd has its log", [K0S_JOIN_TOKEN_PATH, log], true],
+    ["stays on a node in service", [K0S_JOIN_TOKEN_PATH, nodePaths().marker], true],
     ["stays on a node that does not join", [], true],
   ])("etcd's database %s", async (_, files, isKept) => {
     const root = mkdtempSync(join(directory, "join-"));

@@ -7,7 +7,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createReleaseSigningKey } from "../test/support/releases.ts";
-import { publishReleaseIndex } from "./publish.ts";
+import { writeSignedReleaseIndex } from "./publish.ts";
 
 const root = mkdtempSync(join(tmpdir(), "corium-publish-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -38,11 +38,11 @@ test.each<[string, Readonly<Record<string, string>>, readonly string[], string]>
 ])("%s is refused, and no index is written", (_, files, flags, message) => {
   const directory = mkdtempSync(join(root, "site-"));
   for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
-  expect(() => publishReleaseIndex([directory, ...flags], 0)).toThrow(message);
+  expect(() => writeSignedReleaseIndex([directory, ...flags], 0)).toThrow(message);
   expect(existsSync(join(directory, "index.json"))).toBe(false);
 });
 
 test("an empty directory withdraws every release", () => {
-  const output = publishReleaseIndex([mkdtempSync(join(root, "site-")), ...signed, "--days", "2"], 0);
+  const output = writeSignedReleaseIndex([mkdtempSync(join(root, "site-")), ...signed, "--days", "2"], 0);
   expect(output).toEndWith("index.json is valid until 1970-01-03T00:00:00.000Z and lists\n  no releases\n");
 });

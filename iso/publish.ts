@@ -10,7 +10,7 @@ import {
   BUNDLE_FILE_NAME_PATTERN,
   RELEASE_INDEX_FILE,
   type IndexedRelease,
-  MAX_INDEX_BYTES,
+  MAX_RELEASE_INDEX_BYTES,
 } from "../lib/bundle/index-model.ts";
 import { signReleaseIndex } from "../lib/bundle/index-signature.ts";
 import { releaseSchema } from "../lib/bundle/model.ts";
@@ -73,7 +73,7 @@ function readArguments(args: readonly string[]) {
  * Writes the signed release index and returns a summary to print. An empty directory gives an empty index, which
  * withdraws every release.
  */
-export function publishReleaseIndex(args: readonly string[], nowMs: number): string {
+export function writeSignedReleaseIndex(args: readonly string[], nowMs: number): string {
   const { values, positionals } = readArguments(args);
   const { "signing-key": keyFile, "signing-cert": certificateFile } = values;
   const [directory] = positionals;
@@ -94,9 +94,9 @@ export function publishReleaseIndex(args: readonly string[], nowMs: number): str
   );
   const [issuedAt, expiresAt] = [new Date(nowMs).toISOString(), new Date(nowMs + days * 86_400_000).toISOString()];
   const text = signReleaseIndex({ format: 1, issuedAt, expiresAt, releases }, key);
-  if (Buffer.byteLength(text) > MAX_INDEX_BYTES) {
+  if (Buffer.byteLength(text) > MAX_RELEASE_INDEX_BYTES) {
     throw new BuildError(
-      `the index would exceed the ${MAX_INDEX_BYTES} bytes that a node accepts; remove some bundles`,
+      `the index would exceed the ${MAX_RELEASE_INDEX_BYTES} bytes that a node accepts; remove some bundles`,
     );
   }
   const path = join(directory, RELEASE_INDEX_FILE);
@@ -108,7 +108,7 @@ export function publishReleaseIndex(args: readonly string[], nowMs: number): str
 
 if (import.meta.main) {
   try {
-    process.stdout.write(publishReleaseIndex(process.argv.slice(2), Date.now()));
+    process.stdout.write(writeSignedReleaseIndex(process.argv.slice(2), Date.now()));
   } catch (error) {
     if (!(error instanceof BuildError)) throw error;
     process.stderr.write(`publish: ${error.message}\n`);

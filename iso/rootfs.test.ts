@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { EXIT_API_DISABLED, WATCHDOG_INTERVAL_MS } from "../supervisor/server/serve.main.ts";
 import { DAEMON_GC_ENVIRONMENT } from "../lib/core/heap-environment.ts";
-import { ADMIN_KUBECONFIG } from "../k0s/paths.ts";
+import { ADMIN_KUBECONFIG_PATH } from "../k0s/paths.ts";
 import { nodePaths } from "../lib/core/paths.ts";
 import { UPGRADE_GRANT_TIMER, UPGRADE_GRANT_UNIT } from "../supervisor/upgrade/auto/grant-watch.ts";
 import { renderInstalledGrubConfig, renderMediaGrubConfig } from "./grub.ts";
@@ -203,5 +203,5 @@ describe("the API", () => {
 test("the units that grant workers' requests match the names the daemon starts, and run only on controllers", () => {
   expect(UPGRADE_GRANT_TIMER.replace(/timer$/, "service")).toBe(UPGRADE_GRANT_UNIT);
   expect(readUnitValues(unit(UPGRADE_GRANT_TIMER), "OnCalendar")).toHaveLength(1);
-  expect(readUnitValues(unit(UPGRADE_GRANT_UNIT), "ConditionPathExists")).toContain(ADMIN_KUBECONFIG);
+  expect(readUnitValues(unit(UPGRADE_GRANT_UNIT), "ConditionPathExists")).toContain(ADMIN_KUBECONFIG_PATH);
 });

@@ -1,12 +1,13 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { findCalendarProblem } from "../config/calendar.ts";
+import { findOnCalendarProblem } from "../config/calendar.ts";
 import { parsePackageLock } from "./package-lock.ts";
 import { IMAGE_PACKAGES, PRUNED_IMAGE_PATHS } from "./packages.ts";
 
 test("the image has the legacy time zones that validation accepts: US/Eastern, CET and Europe/Kiev", () => {
-  for (const zone of ["US/Eastern", "CET", "Europe/Kiev"]) expect(findCalendarProblem(`03:00 ${zone}`)).toBeUndefined();
+  for (const zone of ["US/Eastern", "CET", "Europe/Kiev"])
+    expect(findOnCalendarProblem(`03:00 ${zone}`)).toBeUndefined();
   const lock = parsePackageLock(readFileSync(join(import.meta.dir, "packages.lock"), "utf8"));
   for (const name of ["tzdata", "tzdata-legacy"]) {
     expect(IMAGE_PACKAGES).toContain(name as (typeof IMAGE_PACKAGES)[number]);
@@ -17,6 +18,6 @@ test("the image has the legacy time zones that validation accepts: US/Eastern, C
 test("validation rejects the time zones that the image omits", () => {
   for (const directory of ["posix", "right"]) {
     expect(PRUNED_IMAGE_PATHS).toContain(`usr/share/zoneinfo/${directory}` as (typeof PRUNED_IMAGE_PATHS)[number]);
-    expect(findCalendarProblem(`03:00 ${directory}/Europe/Berlin`)).toBeDefined();
+    expect(findOnCalendarProblem(`03:00 ${directory}/Europe/Berlin`)).toBeDefined();
   }
 });

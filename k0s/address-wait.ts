@@ -1,6 +1,6 @@
 /** Renders the systemd drop-in that delays each start of k0s until the node has its recorded addresses. */
 import type { Document } from "../config/document.ts";
-import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { overlayNodeAddress } from "./addresses.ts";
 import { k0sUnitNameOf } from "./argv.ts";
@@ -16,7 +16,7 @@ export const parseAddressWaitUnits = (text = ""): readonly string[] => [
  * bootstrapped with. Otherwise k0s would choose another address while etcd and the certificates still have the old one.
  * An overlay's address has its own wait.
  */
-export function renderAddressWaitDropIn(document: Document, recorded: RecordedAddresses): readonly RenderedFile[] {
+export function renderAddressWaitDropIn(document: Document, recorded: RecordedNodeIps): readonly RenderedFile[] {
   if (document.role === undefined) return [];
   const overlay = overlayNodeAddress(document);
   const addresses = new Set(Object.values(recorded).filter((each) => each !== undefined && each !== overlay));

@@ -1,6 +1,6 @@
 import type { Document } from "../config/document.ts";
 import { isLinkLocal, parseIp } from "../config/ip.ts";
-import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import { valueAt } from "./merge.ts";
 
 const isV6 = (address: string): boolean => address.includes(":");
@@ -30,7 +30,7 @@ export const isDualStack = (document: Document): boolean =>
   valueAt(document.k0s.patch, ["spec", "network", "dualStack", "enabled"]) === true;
 
 /** Returns the addresses for the kubelet's --node-ip, or an empty list if k0s may choose. */
-export function kubeletNodeIps(document: Document, recorded: RecordedAddresses): readonly string[] {
+export function kubeletNodeIps(document: Document, recorded: RecordedNodeIps): readonly string[] {
   const overlay = overlayNodeAddress(document);
   const first = overlay ?? recorded.nodeIp;
   if (first === undefined) return [];
@@ -48,11 +48,11 @@ export const runsControlPlane = (document: Document): boolean => document.role !
  * or undefined if k0s may choose. An overlay with `nodeAddress` takes precedence, except for VRRP, which stays on its
  * peers' link. `second` is the address in the other family, needed only by a dual-stack cluster.
  */
-export function addressesToRecord(
+export function chooseAddressesToRecord(
   document: Document,
   ownAddress: string | undefined,
   second?: string,
-): RecordedAddresses {
+): RecordedNodeIps {
   const overlay = overlayNodeAddress(document);
   const address = overlay ?? ownAddress;
   if (address === undefined) return {};

@@ -1,7 +1,7 @@
 import type { Document, Taint } from "../config/document.ts";
-import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import { kubeletNodeIps } from "./addresses.ts";
-import { K0S_CONFIG, K0S_JOIN_TOKEN, type K0sUnit } from "./paths.ts";
+import { K0S_CONFIG_PATH, K0S_JOIN_TOKEN_PATH, type K0sUnitName } from "./paths.ts";
 
 const formatTaint = (taint: Taint): string =>
   `${taint.key}${taint.value === undefined || taint.value === "" ? "" : `=${taint.value}`}:${taint.effect}`;
@@ -16,11 +16,11 @@ const formatLabels = (labels: Readonly<Record<string, string>>): string =>
 function roleArgv(document: Document): readonly string[] {
   switch (document.role) {
     case "single":
-      return ["install", "controller", "--config", K0S_CONFIG, "--single"];
+      return ["install", "controller", "--config", K0S_CONFIG_PATH, "--single"];
     case "controller":
-      return ["install", "controller", "--config", K0S_CONFIG];
+      return ["install", "controller", "--config", K0S_CONFIG_PATH];
     case "controller+worker":
-      return ["install", "controller", "--config", K0S_CONFIG, "--enable-worker", "--no-taints"];
+      return ["install", "controller", "--config", K0S_CONFIG_PATH, "--enable-worker", "--no-taints"];
     case "worker":
       return ["install", "worker"];
     case undefined:
@@ -30,7 +30,7 @@ function roleArgv(document: Document): readonly string[] {
   }
 }
 
-export const k0sUnitNameOf = (document: Document): K0sUnit =>
+export const k0sUnitNameOf = (document: Document): K0sUnitName =>
   document.role === "worker" ? "k0sworker" : "k0scontroller";
 
 export const joinsExistingCluster = (document: Document): boolean =>
@@ -40,12 +40,12 @@ export const joinsExistingCluster = (document: Document): boolean =>
  * Returns the arguments of `k0s`, starting with `install`, or null if the node has no role. They hold no secret,
  * because the join token is passed as a file.
  */
-export function k0sInstallArgv(document: Document, addresses: RecordedAddresses): string[] | null {
+export function k0sInstallArgv(document: Document, addresses: RecordedNodeIps): string[] | null {
   if (document.role === undefined) return null;
   const argv = [...roleArgv(document)];
   // The update prober contacts the k0s project for newer versions regardless of the `telemetry` setting.
   if (document.role !== "worker") argv.push("--disable-components", "update-prober");
-  if (joinsExistingCluster(document)) argv.push("--token-file", K0S_JOIN_TOKEN);
+  if (joinsExistingCluster(document)) argv.push("--token-file", K0S_JOIN_TOKEN_PATH);
   const ips = kubeletNodeIps(document, addresses);
   if (ips.length > 0) argv.push("--kubelet-extra-args", `--node-ip=${ips.join(",")}`);
   const { labels, taints } = document.node;

@@ -5,7 +5,7 @@
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
-import { K0S_DATA } from "./paths.ts";
+import { K0S_DATA_DIR } from "./paths.ts";
 
 export const K0S_BACKUP_UNIT = "corium-k0s-backup.service";
 
@@ -20,22 +20,25 @@ export const K0S_ARCHIVE_NAME = "k0s.tar.gz";
 
 const DATASTORE_FILES = { etcd: ["etcd/member/snap/db"], sqlite: ["db/state.db", "db/state.db-wal"] } as const;
 
-export type Datastore = keyof typeof DATASTORE_FILES;
+export type DatastoreKind = keyof typeof DATASTORE_FILES;
 
 /** Returns the staging directory that is on the same filesystem as the datastore. */
-export function k0sBackupStagingDirectory(datastore: Datastore, mountPoints: readonly string[]): string {
-  const datastoreDirectory = `${K0S_DATA}/${datastore === "etcd" ? "etcd" : "db"}`;
-  return `${mountPoints.includes(datastoreDirectory) ? datastoreDirectory : K0S_DATA}/backup-staging`;
+export function k0sBackupStagingDirectory(datastore: DatastoreKind, mountPoints: readonly string[]): string {
+  const datastoreDirectory = `${K0S_DATA_DIR}/${datastore === "etcd" ? "etcd" : "db"}`;
+  return `${mountPoints.includes(datastoreDirectory) ? datastoreDirectory : K0S_DATA_DIR}/backup-staging`;
 }
 
 /**
  * Estimates the size of k0s's copy of the datastore. It takes the largest file and not the sum, because SQLite's
  * write-ahead log repeats pages of the database (all of them after kine starts).
  */
-export async function readDatastoreBytes({ files }: Host, datastore: Datastore): Promise<Result<number, AppError>> {
+export async function estimateDatastoreBytes(
+  { files }: Host,
+  datastore: DatastoreKind,
+): Promise<Result<number, AppError>> {
   let sizeBytes = 0;
   for (const name of DATASTORE_FILES[datastore]) {
-    const stat = await files.stat(`${K0S_DATA}/${name}`);
+    const stat = await files.stat(`${K0S_DATA_DIR}/${name}`);
     if (!stat.ok) return stat;
     sizeBytes = Math.max(sizeBytes, stat.value?.sizeBytes ?? 0);
   }

@@ -9,7 +9,7 @@ import { parseJson } from "../lib/core/json.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { requestWithKubeconfig, requestAsKubelet } from "./membership/query.ts";
-import { K0S_DATA } from "./paths.ts";
+import { K0S_DATA_DIR } from "./paths.ts";
 
 const TIMEOUT_MS = 10_000;
 const PROBE_TIMEOUT_MS = 5_000;
@@ -17,13 +17,13 @@ const PROBE_TIMEOUT_MS = 5_000;
 /** This file exists while k0s runs a node-local load balancer of any type. */
 const BALANCER_KUBECONFIG = "/run/k0s/nllb/kubeconfig.yaml";
 /** k0s's cached copy of the worker ConfigMap. The balancer forwards to the controllers listed in it. */
-const CACHED_PROFILE = `${K0S_DATA}/worker-profile.yaml`;
+const CACHED_PROFILE = `${K0S_DATA_DIR}/worker-profile.yaml`;
 
 /**
  * Returns true if the cluster enables node-local load balancing but this node runs no balancer, or undefined if that
  * cannot be determined. `k0sVersion` is this node's version, such as `v1.36.3+k0s.2`.
  */
-export async function isNodeBalancerMissing(host: Host, k0sVersion: string): Promise<boolean | undefined> {
+export async function isNodeLocalLbMissing(host: Host, k0sVersion: string): Promise<boolean | undefined> {
   const kubeconfig = await host.files.stat(BALANCER_KUBECONFIG);
   if (!kubeconfig.ok) return undefined;
   if (kubeconfig.value !== null) return false;
@@ -34,13 +34,13 @@ export async function isNodeBalancerMissing(host: Host, k0sVersion: string): Pro
 }
 
 /** Sends a request through the balancer. Returns undefined on a node that has none. */
-export async function probeNodeBalancer(host: Host): Promise<Result<void, AppError> | undefined> {
+export async function probeNodeLocalLb(host: Host): Promise<Result<void, AppError> | undefined> {
   const response = await requestWithKubeconfig(host, BALANCER_KUBECONFIG, "/version", { timeoutMs: PROBE_TIMEOUT_MS });
   return response?.ok === true ? ok(undefined) : response;
 }
 
 /** Returns the controllers that the balancer forwards to, as `HOST:PORT`. */
-export async function readBalancerTargets(host: Host): Promise<readonly string[]> {
+export async function readNodeLocalLbBackends(host: Host): Promise<readonly string[]> {
   const text = await host.files.readText(CACHED_PROFILE);
   try {
     return text.ok ? controllersIn(parse(text.value)) : [];
@@ -53,7 +53,7 @@ export async function readBalancerTargets(host: Host): Promise<readonly string[]
  * Returns the controllers that the balancer would get if k0s started now. The query goes to the address that the node
  * joined with.
  */
-export const readPublishedControllers = async (host: Host, k0sVersion: string): Promise<readonly string[]> =>
+export const fetchControllerEndpoints = async (host: Host, k0sVersion: string): Promise<readonly string[]> =>
   controllersIn(await readWorkerProfile(host, k0sVersion));
 
 function settingOf(profile: unknown, key: string): unknown {

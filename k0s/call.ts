@@ -8,7 +8,7 @@ import { K0S_BINARY } from "./paths.ts";
 /** The default timeout allows for a cold start of the 250 MB binary from a slow disk. */
 const CALL_TIMEOUT_MS = 30_000;
 
-export function callK0s(
+export function runK0sCommand(
   host: Pick<Host, "exec">,
   args: readonly string[],
   options: Pick<ExecRequest, "timeoutMs" | "stdin" | "maxOutputBytes" | "env"> = {},

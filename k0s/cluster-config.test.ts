@@ -4,10 +4,10 @@ import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
 import { getValueAtPath } from "../config/path.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
-import { renderK0s } from "./render.ts";
+import { renderK0sConfig } from "./render.ts";
 
 function render(document: Partial<Document>) {
-  const { files, installArgv } = renderK0s({ document: makeDocument(document), addresses: {} });
+  const { files, installArgv } = renderK0sConfig({ document: makeDocument(document), addresses: {} });
   const text = files.find(({ path }) => path === "/etc/k0s/k0s.yaml")?.content ?? "";
   return { spec: getValueAtPath(parse(text), ["spec"]), argv: installArgv ?? [] };
 }

@@ -1,5 +1,5 @@
 import type { Addon, Document } from "../config/document.ts";
-import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import { isDualStack, overlayNodeAddress } from "./addresses.ts";
 import { mergePatch, type PlainMap, valueAt } from "./merge.ts";
 import { quoteYamlString, formatPortableYaml } from "./yaml.ts";
@@ -16,7 +16,7 @@ const withoutUndefined = (map: PlainMap): PlainMap =>
 
 const undefinedIfEmpty = (map: PlainMap): PlainMap | undefined => (Object.keys(map).length === 0 ? undefined : map);
 
-function apiSection(document: Document, addresses: RecordedAddresses): PlainMap {
+function apiSection(document: Document, addresses: RecordedNodeIps): PlainMap {
   const { endpoint, subjectAltNames } = document.cluster;
   const { ha } = document;
   const overlay = overlayNodeAddress(document);
@@ -53,7 +53,7 @@ function cniSection(document: Document): PlainMap {
   }
 }
 
-function loadBalancing(document: Document, addresses: RecordedAddresses): PlainMap | undefined {
+function loadBalancing(document: Document, addresses: RecordedNodeIps): PlainMap | undefined {
   const { ha } = document;
   if (!ha.enabled) return undefined;
   const isUnicast = ha.unicastPeers.length > 0;
@@ -68,7 +68,7 @@ function loadBalancing(document: Document, addresses: RecordedAddresses): PlainM
   return { enabled: true, type: "Keepalived", keepalived: { vrrpInstances: [instance] } };
 }
 
-function storageSection(document: Document, addresses: RecordedAddresses): PlainMap {
+function storageSection(document: Document, addresses: RecordedNodeIps): PlainMap {
   // kine without a dataSource is k0s's own SQLite file.
   if (document.storage.type === "sqlite") return { type: "kine" };
   const peerAddress = overlayNodeAddress(document) ?? addresses.peerAddress;
@@ -115,7 +115,7 @@ function extensionsSection(addons: readonly Addon[]): PlainMap | undefined {
 }
 
 /** Builds the k0s ClusterConfig from the document's fields, before `k0s.patch` is applied. */
-export function buildUnpatchedClusterConfig(document: Document, addresses: RecordedAddresses): PlainMap {
+export function buildUnpatchedClusterConfig(document: Document, addresses: RecordedNodeIps): PlainMap {
   const { network } = document;
   return {
     apiVersion: "k0s.k0sproject.io/v1beta1",
@@ -139,6 +139,6 @@ export function buildUnpatchedClusterConfig(document: Document, addresses: Recor
 }
 
 /** Builds the ClusterConfig that k0s gets, with `k0s.patch` merged last. Secrets appear as placeholders. */
-export function buildClusterConfig(document: Document, addresses: RecordedAddresses): PlainMap {
+export function buildClusterConfig(document: Document, addresses: RecordedNodeIps): PlainMap {
   return mergePatch(buildUnpatchedClusterConfig(document, addresses), document.k0s.patch) as PlainMap;
 }

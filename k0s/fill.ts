@@ -2,7 +2,7 @@ import { type AppError, fail } from "../lib/core/app-error.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
-import { K0S_CONFIG, K0S_JOIN_TOKEN } from "./paths.ts";
+import { K0S_CONFIG_PATH, K0S_JOIN_TOKEN_PATH } from "./paths.ts";
 import { quoteYamlString } from "./yaml.ts";
 
 /**
@@ -19,7 +19,7 @@ export function fillK0sSecrets(
   file: RenderedFile,
   secrets: ReadonlyMap<string, Secret>,
 ): Result<RenderedFile, AppError> {
-  if (file.path !== K0S_CONFIG && file.path !== K0S_JOIN_TOKEN) return ok(file);
+  if (file.path !== K0S_CONFIG_PATH && file.path !== K0S_JOIN_TOKEN_PATH) return ok(file);
   const missing: string[] = [];
   const replaceWith = (write: (secret: string) => string) => (placeholder: string, field: string) => {
     if (!SECRET_FIELDS.test(field)) return placeholder;
@@ -30,7 +30,7 @@ export function fillK0sSecrets(
   // A password may hold quotes and backslashes, so it is inserted as a whole YAML scalar. Whitespace is stripped from a
   // token: base64 has none, but mail programs wrap lines and files end in a newline.
   const content =
-    file.path === K0S_CONFIG
+    file.path === K0S_CONFIG_PATH
       ? file.content.replace(
           /"<secret:([^>]+)>"/g,
           replaceWith((pass) => quoteYamlString(pass.trim())),

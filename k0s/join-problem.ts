@@ -1,6 +1,6 @@
 /** A reason why a node cannot join its cluster, recognized in the k0s journal, with a hint on how to fix it. */
 
-export interface JoinProblem {
+export interface ClusterJoinProblem {
   readonly code: string;
   readonly message: string;
   readonly hint: string;
@@ -8,7 +8,7 @@ export interface JoinProblem {
   readonly isPassing?: true;
 }
 
-interface KnownProblem extends Omit<JoinProblem, "message"> {
+interface KnownProblem extends Omit<ClusterJoinProblem, "message"> {
   readonly says: RegExp;
   readonly message: string | ((found: readonly string[]) => string);
 }
@@ -98,7 +98,7 @@ const roleOf = (type: string): string => (type === "kubelet" ? "worker" : type);
 export function findJoinProblem(
   journal: readonly string[],
   before: readonly string[] = [],
-): (JoinProblem & { readonly line: string }) | undefined {
+): (ClusterJoinProblem & { readonly line: string }) | undefined {
   for (const line of journal.toReversed()) {
     if (before.includes(line)) continue;
     for (const { says, message, ...known } of KNOWN_PROBLEMS) {

@@ -5,7 +5,7 @@
  */
 import type { Document } from "../config/document.ts";
 import { parseMebibytes } from "../config/size.ts";
-import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { ok, type Result } from "../lib/core/result.ts";
@@ -13,7 +13,7 @@ import { k0sInstallArgv, k0sUnitNameOf } from "./argv.ts";
 import { k0sUnitFilePath } from "./paths.ts";
 import { formatExecStart, unitCommandFromInstallArgv } from "./unit.ts";
 
-export const KUBELET_DROP_IN = "60-corium-kubelet.conf";
+export const KUBELET_DROP_IN_NAME = "60-corium-kubelet.conf";
 const EXTRA_ARGS_FLAG = "kubelet-extra-args";
 const MIN_POD_MEMORY_MIB = 256;
 
@@ -36,14 +36,14 @@ function kubeletArgs({ role, node: { kubelet = {} } }: Document): readonly strin
   ];
 }
 
-export function renderKubeletDropIn(document: Document, addresses: RecordedAddresses): readonly RenderedFile[] {
+export function renderKubeletDropIn(document: Document, addresses: RecordedNodeIps): readonly RenderedFile[] {
   const [argv, args] = [k0sInstallArgv(document, addresses), kubeletArgs(document)];
   if (argv === null || args.length === 0) return [];
   const command = unitCommandFromInstallArgv(argv);
   const extra = [command.flags.get(EXTRA_ARGS_FLAG) ?? [], args].flat().join(" ");
   const line = formatExecStart({ ...command, flags: new Map([...command.flags, [EXTRA_ARGS_FLAG, extra]]) });
   const content = `# Written by corium from the node's document.\n[Service]\nExecStart=\n${line}\n`;
-  return [{ path: `${k0sUnitFilePath(k0sUnitNameOf(document))}.d/${KUBELET_DROP_IN}`, mode: 0o644, content }];
+  return [{ path: `${k0sUnitFilePath(k0sUnitNameOf(document))}.d/${KUBELET_DROP_IN_NAME}`, mode: 0o644, content }];
 }
 
 export interface MachineCapacity {

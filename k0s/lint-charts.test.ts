@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { makeDocument } from "../test/support/document-fixture.ts";
-import { renderK0s } from "./render.ts";
+import { renderK0sConfig } from "./render.ts";
 
 const listFindings = (document: ReturnType<typeof makeDocument>): readonly string[] =>
-  renderK0s({ document, addresses: {} }).findings.map(({ code, path }) => `${code} ${path}`);
+  renderK0sConfig({ document, addresses: {} }).findings.map(({ code, path }) => `${code} ${path}`);
 
 const addon = { name: "a", chart: "oci://r.example.com/a", namespace: "default" };
 const findingsForVersion = (version?: string) =>
@@ -26,7 +26,7 @@ test("warns with a hint about a patched chart version that k0s would not read as
   for (const version of ["1.10", "1", "1_0", ">=1.2", "*", "1.2.3: x"]) {
     expect([version, listFindings(patched({ version }))]).toEqual([version, [`chart-not-text ${at}.version`]]);
   }
-  const { findings } = renderK0s({ document: patched({ version: "1.10" }), addresses: {} });
+  const { findings } = renderK0sConfig({ document: patched({ version: "1.10" }), addresses: {} });
   expect(findings[0]?.hint).toContain(`'"1.10"'`);
   expect(listFindings(patched({ version: '"1.10"' }))).toEqual([`chart-version ${at}.version`]);
   expect(listFindings(patched({ version: "~" }))).toEqual([`chart-version ${at}.version`]);
@@ -46,7 +46,7 @@ test("warns about repository fields that k0s would not read as strings, without 
     withHelm({ charts: [CHART], repositories: [{ name: "r", url: "https://r.example.com", ...more }] });
   for (const key of ["username", "password", "caFile", "certFile", "keyfile"]) {
     for (const value of ["817263", "@817263", "*817263", "817263: x"]) {
-      const { findings } = renderK0s({ document: repository({ [key]: value }), addresses: {} });
+      const { findings } = renderK0sConfig({ document: repository({ [key]: value }), addresses: {} });
       expect(findings).toMatchObject([{ code: "chart-not-text", path: `${HELM}.repositories[0].${key}` }]);
       expect(JSON.stringify(findings)).not.toContain("817263");
     }

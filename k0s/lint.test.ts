@@ -1,11 +1,11 @@
 /** Tests the warnings about a k0s.patch that are reported before k0s reads it. */
 import { describe, expect, test } from "bun:test";
 import { makeDocument } from "../test/support/document-fixture.ts";
-import { renderK0s } from "./render.ts";
+import { renderK0sConfig } from "./render.ts";
 
 describe("warnings about a patch match what k0s does with it", () => {
   const warningsFor = (patch: Record<string, unknown>): readonly string[] =>
-    renderK0s({ document: makeDocument({ role: "controller", k0s: { patch } }), addresses: {} }).findings.map(
+    renderK0sConfig({ document: makeDocument({ role: "controller", k0s: { patch } }), addresses: {} }).findings.map(
       ({ path, message, hint }) => `${path}: ${message}${hint === undefined ? "" : `; ${hint}`}`,
     );
 
@@ -50,7 +50,7 @@ describe("warnings about a patch match what k0s does with it", () => {
 
 describe("a port that the patch changes", () => {
   const warningsFor = (spec: object): readonly string[] =>
-    renderK0s({ document: makeDocument({ k0s: { patch: { spec } } }), addresses: {} })
+    renderK0sConfig({ document: makeDocument({ k0s: { patch: { spec } } }), addresses: {} })
       .findings.filter(({ code }) => code === "port-taken")
       .map(({ path, message }) => `${path.replace("k0s.patch.spec.", "")}: ${message}`);
   const balancer = (envoyProxy?: object) => ({ network: { nodeLocalLoadBalancing: { enabled: true, envoyProxy } } });
@@ -86,7 +86,7 @@ test("warns when a patch turns off keepalived while ha is enabled", () => {
   const ha = { enabled: true, virtualIP: "192.0.2.9/24", authPass: "x" };
   const warningsFor = (controlPlaneLoadBalancing: object): readonly string[] => {
     const k0s = { patch: { spec: { network: { controlPlaneLoadBalancing } } } };
-    return renderK0s({ document: makeDocument({ role: "controller", ha, k0s }), addresses: {} }).findings.map(
+    return renderK0sConfig({ document: makeDocument({ role: "controller", ha, k0s }), addresses: {} }).findings.map(
       ({ code, path }) => `${code} ${path}`,
     );
   };

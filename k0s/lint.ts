@@ -4,7 +4,7 @@
  */
 import type { Document } from "../config/document.ts";
 import { findClosestWord } from "../config/names.ts";
-import { formatDocumentPath, getValueAtPath, type DocumentPath } from "../config/path.ts";
+import { formatDocumentPath, getValueAtPath, type DocumentFieldPath } from "../config/path.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import { joinsExistingCluster } from "./argv.ts";
 import { lintK0sPorts } from "./lint-ports.ts";
@@ -17,7 +17,7 @@ const VRRP = "spec.network.controlPlaneLoadBalancing.keepalived.vrrpInstances[0]
 const SECRET_SAMPLE = "xxxxxxxx";
 
 /** Maps paths in k0s.yaml to the document fields that they are rendered from. */
-const DOCUMENT_PATHS: readonly (readonly [string, DocumentPath])[] = [
+const DOCUMENT_PATHS: readonly (readonly [string, DocumentFieldPath])[] = [
   ["metadata.name", ["cluster", "name"]],
   ["spec.api.externalAddress", ["cluster", "endpoint"]],
   ["spec.api.sans", ["cluster", "subjectAltNames"]],
@@ -38,7 +38,7 @@ const DOCUMENT_PATHS: readonly (readonly [string, DocumentPath])[] = [
  * Translates a k0s.yaml path to a document path: in the patch if the patch sets it or its parent, otherwise the field
  * it is rendered from, and as a fallback in the patch.
  */
-function pathInDocument(patch: unknown, path: SchemaPath): DocumentPath {
+function pathInDocument(patch: unknown, path: SchemaPath): DocumentFieldPath {
   const inPatch = ["k0s", "patch", ...path];
   if (getValueAtPath(patch, path) !== undefined) return inPatch;
   if (path.length > 1 && getValueAtPath(patch, path.slice(0, -1)) !== undefined) return inPatch;

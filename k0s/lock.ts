@@ -10,10 +10,10 @@ const lockSchema = z.strictObject({
  * The k0s versions of this release, with the SHA-256 of each architecture's binary. The data is embedded in the
  * compiled program.
  */
-export const k0sLock: z.infer<typeof lockSchema> = lockSchema.parse(lockFile);
+export const k0sVersionLock: z.infer<typeof lockSchema> = lockSchema.parse(lockFile);
 
 /**
  * The versions that `kubernetes.version` may name without a warning. The list is the same on a workstation and on a
  * node.
  */
-export const listedK0sVersions: readonly string[] = Object.keys(k0sLock.versions);
+export const listedK0sVersions: readonly string[] = Object.keys(k0sVersionLock.versions);

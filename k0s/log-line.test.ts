@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { unwrapLogLine, type LogLineLevel } from "./log-line.ts";
+import { parseK0sLogLine, type LogLineLevel } from "./log-line.ts";
 
-const fold = (message: string) => unwrapLogLine({ unit: "k0scontroller.service", message, level: "info" });
+const fold = (message: string) => parseK0sLogLine({ unit: "k0scontroller.service", message, level: "info" });
 /** Wraps a line the way k0s logs the output of a program that it runs. */
 const wrapped = (part: string, line: string): string =>
   `time="2026-12-24 17:39:22" level=info msg=${JSON.stringify(line)} component=${part} stream=stderr`;
@@ -54,12 +54,12 @@ test.each<[string, string, LogLineLevel, string]>([
 
 test("lines from other units and systemd's own messages keep their text and level", () => {
   const message = 'level=error msg="x"';
-  expect(unwrapLogLine({ unit: "rauc.service", message, level: "info" })).toEqual({
+  expect(parseK0sLogLine({ unit: "rauc.service", message, level: "info" })).toEqual({
     part: "rauc",
     level: "info",
     text: message,
   });
-  expect(unwrapLogLine({ unit: "k0sworker.service", message: "Failed.", level: "warning" }).level).toBe("warning");
+  expect(parseK0sLogLine({ unit: "k0sworker.service", message: "Failed.", level: "warning" }).level).toBe("warning");
 });
 
 test.each<[string, LogLineLevel]>([
@@ -86,7 +86,7 @@ test("removes every wrapper, header and colour from a real k0s journal", async (
 
 test("a continuation line keeps the level that it came with", () => {
   const message = wrapped("kube-apiserver", "\tError updating APIService");
-  expect(unwrapLogLine({ unit: "k0scontroller.service", message, level: "error" })).toMatchObject({ level: "error" });
+  expect(parseK0sLogLine({ unit: "k0scontroller.service", message, level: "error" })).toMatchObject({ level: "error" });
 });
 
 test("any text from a component is unwrapped unchanged", () => {

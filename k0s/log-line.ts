@@ -8,7 +8,7 @@ import { parseJson } from "../lib/core/json.ts";
 export const LOG_LEVELS = ["debug", "info", "warning", "error"] as const;
 export type LogLineLevel = (typeof LOG_LEVELS)[number];
 
-export interface UnwrappedLogLine {
+export interface ParsedK0sLogLine {
   /**
    * The component that logged the line, such as `etcd`, `kubelet` or `k0s` itself. For other units it is the unit's
    * name without `.service`.
@@ -22,7 +22,7 @@ export interface UnwrappedLogLine {
 }
 
 type Fields = Map<string, string>;
-type LevelAndText = Pick<UnwrappedLogLine, "level" | "text">;
+type LevelAndText = Pick<ParsedK0sLogLine, "level" | "text">;
 
 const LEVEL_ALIASES: Readonly<Record<LogLineLevel, readonly string[]>> = {
   debug: ["debug", "trace", "debu", "trac"],
@@ -39,11 +39,11 @@ export const isLogLevelAtLeast = (level: LogLineLevel, minimum: LogLineLevel): b
   LOG_LEVELS.indexOf(level) >= LOG_LEVELS.indexOf(minimum);
 
 /** Extracts the component, level and text from a journal line. Only the lines of k0s units are unwrapped. */
-export function unwrapLogLine(line: {
+export function parseK0sLogLine(line: {
   readonly unit: string;
   readonly message: string;
   readonly level?: LogLineLevel;
-}): UnwrappedLogLine {
+}): ParsedK0sLogLine {
   const { unit, message, level } = line;
   if (!/^k0s(?:controller|worker)\.service$/.test(unit)) {
     return { part: unit.replace(/\.service$/, ""), level, text: message };

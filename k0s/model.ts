@@ -1,6 +1,6 @@
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import type { StepBase } from "../lib/core/step.ts";
-import type { K0sUnit } from "./paths.ts";
+import type { K0sUnitName } from "./paths.ts";
 
 /** The fields of `k0s status -o json` that Corium relies on. */
 export interface K0sStatus {
@@ -28,12 +28,12 @@ export interface K0sUnitCommand {
 export interface K0sTokenStep extends StepBase {
   readonly kind: "k0s:token";
   readonly file: RenderedFile;
-  readonly unit: K0sUnit;
+  readonly unit: K0sUnitName;
 }
 
 export interface K0sInstallStep extends StepBase {
   readonly kind: "k0s:install";
-  readonly unit: K0sUnit;
+  readonly unit: K0sUnitName;
   /** The arguments of k0s, starting with `install` and without `--force`. */
   readonly argv: readonly string[];
   /** Corium's drop-ins for the unit, which are written before the unit is installed. */
@@ -42,13 +42,13 @@ export interface K0sInstallStep extends StepBase {
 
 export interface K0sStartStep extends StepBase {
   readonly kind: "k0s:start";
-  readonly unit: K0sUnit;
+  readonly unit: K0sUnitName;
   readonly isJoining: boolean;
 }
 
 export interface K0sReadyStep extends StepBase {
   readonly kind: "k0s:ready";
-  readonly unit: K0sUnit;
+  readonly unit: K0sUnitName;
   /** True if the node joins with a token, which the cluster may refuse. */
   readonly isJoining: boolean;
   /** Set on a joining controller, which must end up in the same cluster as the controllers at these addresses. */

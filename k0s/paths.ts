@@ -2,23 +2,23 @@
 export const K0S_BINARY = "/usr/bin/k0s";
 /** Returns the k0s command line that a plan displays. The real call goes through call.ts. */
 export const k0sArgvForDisplay = (...args: readonly string[]): readonly string[] => [K0S_BINARY, ...args];
-export const K0S_CONFIG = "/etc/k0s/k0s.yaml";
-export const K0S_JOIN_TOKEN = "/etc/k0s/join-token";
-export const K0S_DATA = "/var/lib/k0s";
-export const K0S_MANIFESTS = `${K0S_DATA}/manifests`;
+export const K0S_CONFIG_PATH = "/etc/k0s/k0s.yaml";
+export const K0S_JOIN_TOKEN_PATH = "/etc/k0s/join-token";
+export const K0S_DATA_DIR = "/var/lib/k0s";
+export const K0S_MANIFESTS_DIR = `${K0S_DATA_DIR}/manifests`;
 /** k0s imports every image bundle in this directory, at its start and whenever one changes. */
-export const K0S_IMAGES = `${K0S_DATA}/images`;
-export const KUBELET_KUBECONFIG = `${K0S_DATA}/kubelet.conf`;
+export const K0S_IMAGES_DIR = `${K0S_DATA_DIR}/images`;
+export const KUBELET_KUBECONFIG_PATH = `${K0S_DATA_DIR}/kubelet.conf`;
 /** The cluster admin's kubeconfig, which exists only on controllers. */
-export const ADMIN_KUBECONFIG = `${K0S_DATA}/pki/admin.conf`;
+export const ADMIN_KUBECONFIG_PATH = `${K0S_DATA_DIR}/pki/admin.conf`;
 export const SYSTEMD_UNIT_DIRECTORY = "/etc/systemd/system";
 
-export type K0sUnit = "k0scontroller" | "k0sworker";
+export type K0sUnitName = "k0scontroller" | "k0sworker";
 
-export const k0sUnitFilePath = (unit: K0sUnit): string => `${SYSTEMD_UNIT_DIRECTORY}/${unit}.service`;
+export const k0sUnitFilePath = (unit: K0sUnitName): string => `${SYSTEMD_UNIT_DIRECTORY}/${unit}.service`;
 
 /** Returns the symlink that `systemctl enable` creates for the unit's WantedBy=multi-user.target. */
-export const k0sUnitWantsLinkPath = (unit: K0sUnit): string =>
+export const k0sUnitWantsLinkPath = (unit: K0sUnitName): string =>
   `${SYSTEMD_UNIT_DIRECTORY}/multi-user.target.wants/${unit}.service`;
 
 /**
@@ -29,13 +29,13 @@ export const K0S_VALIDATION_FILE = "/run/corium/k0s-validate.yaml";
 export const K0S_VALIDATE_ARGS = ["config", "validate", "--config", K0S_VALIDATION_FILE] as const;
 
 /** `k0s restore` unpacks its archive here. */
-export const K0S_RESTORE_STAGING_DIRECTORY = `${K0S_DATA}/restore-staging`;
+export const K0S_RESTORE_STAGING_DIRECTORY = `${K0S_DATA_DIR}/restore-staging`;
 
 /**
  * The directories into which `k0s backup` may copy the datastore. The first is used unless the datastore's own
  * directory is a mount point.
  */
-export const K0S_BACKUP_STAGING_DIRECTORIES = [K0S_DATA, `${K0S_DATA}/etcd`, `${K0S_DATA}/db`].map(
+export const K0S_BACKUP_STAGING_DIRECTORIES = [K0S_DATA_DIR, `${K0S_DATA_DIR}/etcd`, `${K0S_DATA_DIR}/db`].map(
   (path) => `${path}/backup-staging`,
 );
 

@@ -2,15 +2,15 @@ import type { Document } from "../config/document.ts";
 import { k0sUnitNameOf } from "./argv.ts";
 import { listControllerAddresses } from "./addresses.ts";
 import type { K0sStep } from "./model.ts";
-import { K0S_JOIN_TOKEN, SYSTEMD_UNIT_DIRECTORY } from "./paths.ts";
-import type { RenderedK0s } from "./render.ts";
+import { K0S_JOIN_TOKEN_PATH, SYSTEMD_UNIT_DIRECTORY } from "./paths.ts";
+import type { RenderedK0sConfig } from "./render.ts";
 
 /** Plans the steps that install and start the k0s service. A node without a role has none. */
-export function planK0s(document: Document, rendered: RenderedK0s): readonly K0sStep[] {
+export function planK0sSteps(document: Document, rendered: RenderedK0sConfig): readonly K0sStep[] {
   if (rendered.installArgv === null) return [];
   const unit = k0sUnitNameOf(document);
   const steps: K0sStep[] = [];
-  const token = rendered.files.find((file) => file.path === K0S_JOIN_TOKEN);
+  const token = rendered.files.find((file) => file.path === K0S_JOIN_TOKEN_PATH);
   if (token !== undefined) {
     steps.push({ kind: "k0s:token", id: "k0s:token", title: "store the join token", file: token, unit });
   }

@@ -3,36 +3,40 @@ import fc from "fast-check";
 import { parse } from "yaml";
 import { parseDocument } from "../config/load.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
-import { addressesToRecord } from "./addresses.ts";
-import { renderK0s } from "./render.ts";
+import { chooseAddressesToRecord } from "./addresses.ts";
+import { renderK0sConfig } from "./render.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const config = (files: ReturnType<typeof renderK0s>["files"]): string =>
+const config = (files: ReturnType<typeof renderK0sConfig>["files"]): string =>
   files.find((file) => file.path === "/etc/k0s/k0s.yaml")?.content ?? "";
 
 const addon = { name: "ingress", chart: "oci://registry.example.com/ingress", version: "1.2.3", namespace: "default" };
 
 test("a node without a role has nothing to render yet", () => {
   const { role: _, ...undecided } = makeDocument();
-  expect(renderK0s({ document: undecided, addresses: {} })).toEqual({ files: [], installArgv: null, findings: [] });
+  expect(renderK0sConfig({ document: undecided, addresses: {} })).toEqual({
+    files: [],
+    installArgv: null,
+    findings: [],
+  });
 });
 
 test("a worker has a token file but no k0s.yaml", () => {
   const document = makeDocument({ role: "worker", join: { tokenFrom: { file: "/run/token" } } });
-  const { files } = renderK0s({ document, addresses: {} });
+  const { files } = renderK0sConfig({ document, addresses: {} });
   expect(files).toEqual([{ path: "/etc/k0s/join-token", mode: 0o600, content: "<secret:join.tokenFrom>\n" }]);
 });
 
 test("quotes an add-on version such as 1.10, because k0s pastes it into YAML", () => {
   const document = makeDocument({ addons: [{ ...addon, version: "1.10" }] });
-  expect(config(renderK0s({ document, addresses: {} }).files)).toContain(String.raw`version: "\"1.10\""`);
+  expect(config(renderK0sConfig({ document, addresses: {} }).files)).toContain(String.raw`version: "\"1.10\""`);
 });
 
 test('values: enabled "false" stays a string and false stays a boolean', () => {
   const document = makeDocument({ addons: [{ ...addon, values: { a: "false", b: false, c: "no" } }] });
-  const rendered = parse(config(renderK0s({ document, addresses: {} }).files)) as {
+  const rendered = parse(config(renderK0sConfig({ document, addresses: {} }).files)) as {
     spec: { extensions: { helm: { charts: { values: string }[] } } };
   };
   const values = rendered.spec.extensions.helm.charts[0]?.values ?? "";
@@ -40,8 +44,8 @@ test('values: enabled "false" stays a string and false stays a boolean', () => {
 });
 
 describe("k0s waits for the addresses that the node was bootstrapped with", () => {
-  const hold = (document: Parameters<typeof renderK0s>[0]["document"], addresses: object) =>
-    renderK0s({ document, addresses }).files.find(({ path }) => path.startsWith("/etc/systemd/system/"));
+  const hold = (document: Parameters<typeof renderK0sConfig>[0]["document"], addresses: object) =>
+    renderK0sConfig({ document, addresses }).files.find(({ path }) => path.startsWith("/etc/systemd/system/"));
 
   test("through a drop-in that lists each address once", () => {
     const file = hold(makeDocument({ role: "controller" }), { apiAddress: "192.0.2.2", nodeIp: "192.0.2.2" });
@@ -77,7 +81,10 @@ describe("addresses", () => {
       cluster: { name: "c", endpoint: "192.0.2.100" },
       ha,
     });
-    const { files, installArgv } = renderK0s({ document, addresses: addressesToRecord(document, "192.0.2.11") });
+    const { files, installArgv } = renderK0sConfig({
+      document,
+      addresses: chooseAddressesToRecord(document, "192.0.2.11"),
+    });
     expect(config(files)).toContain('address: "192.0.2.11"');
     expect(config(files)).toContain('peerAddress: "192.0.2.11"');
     expect(installArgv).toContain("--node-ip=192.0.2.11");
@@ -90,7 +97,7 @@ describe("addresses", () => {
       ha,
       wireguard,
     });
-    expect(addressesToRecord(document, "192.0.2.11")).toEqual({
+    expect(chooseAddressesToRecord(document, "192.0.2.11")).toEqual({
       apiAddress: "10.9.0.7",
       peerAddress: "10.9.0.7",
       nodeIp: "10.9.0.7",
@@ -100,7 +107,7 @@ describe("addresses", () => {
 
   test("a worker records no control plane address", () => {
     const document = makeDocument({ role: "worker", wireguard });
-    expect(addressesToRecord(document, undefined)).toEqual({ nodeIp: "10.9.0.7" });
+    expect(chooseAddressesToRecord(document, undefined)).toEqual({ nodeIp: "10.9.0.7" });
   });
 });
 
@@ -113,7 +120,7 @@ describe("names in the API server's certificate", () => {
       node: { name: node },
       ha,
     });
-    const text = config(renderK0s({ document, addresses: addressesToRecord(document, own) }).files);
+    const text = config(renderK0sConfig({ document, addresses: chooseAddressesToRecord(document, own) }).files);
     return (parse(text) as { spec: { api: { address: string; sans: string[] } } }).spec.api;
   };
 
@@ -134,7 +141,7 @@ describe("names in the API server's certificate", () => {
   test("an external address in the patch turns off node-local load balancing under ha", () => {
     const ofPatch = (patch: Record<string, unknown>) => {
       const cluster = { name: "c", endpoint: "192.0.2.100" };
-      const { files, findings } = renderK0s({
+      const { files, findings } = renderK0sConfig({
         document: makeDocument({ role: "controller", cluster, ha, k0s: { patch } }),
         addresses: { apiAddress: "192.0.2.11" },
       });
@@ -154,14 +161,14 @@ describe("names in the API server's certificate", () => {
 
 test("rendered output never contains the VRRP password", () => {
   const ha = { enabled: true, virtualIP: "192.0.2.100/24", authPass: "hunter22" };
-  const rendered = renderK0s({ document: makeDocument({ role: "controller", ha }), addresses: {} });
+  const rendered = renderK0sConfig({ document: makeDocument({ role: "controller", ha }), addresses: {} });
   expect(JSON.stringify(rendered)).not.toContain("hunter22");
   expect(config(rendered.files)).toContain('authPass: "<secret:ha.authPass>"');
 });
 
 test("warns about a misspelled key and suggests the nearest one", () => {
   const document = makeDocument({ k0s: { patch: { spec: { api: { extrnalAddress: "a.example.net" } } } } });
-  expect(renderK0s({ document, addresses: {} }).findings).toEqual([
+  expect(renderK0sConfig({ document, addresses: {} }).findings).toEqual([
     {
       severity: "warning",
       code: "k0s-unknown-key",
@@ -179,7 +186,7 @@ describe("a dual-stack cluster", () => {
   test("gives the kubelet both of the node's addresses, also on an overlay", () => {
     const worker = makeDocument({ role: "worker", ...dual });
     const nodeIp = (document: typeof worker, own?: string, second?: string) =>
-      renderK0s({ document, addresses: addressesToRecord(document, own, second) }).installArgv?.at(-1);
+      renderK0sConfig({ document, addresses: chooseAddressesToRecord(document, own, second) }).installArgv?.at(-1);
     expect(nodeIp(worker, "192.0.2.7", "2001:db8::7")).toBe("--node-ip=192.0.2.7,2001:db8::7");
     expect(nodeIp(worker, "192.0.2.7")).toBe("--node-ip=192.0.2.7");
     expect(nodeIp(makeDocument({ role: "worker" }), "192.0.2.7", "2001:db8::7")).toBe("--node-ip=192.0.2.7");
@@ -195,7 +202,7 @@ describe("a dual-stack cluster", () => {
     const podRangeFindings = (IPv6podCIDR: string, more = {}) => {
       const { patch } = patchOf({ enabled: true, IPv6podCIDR, IPv6serviceCIDR: "fd00:1::/108" }).k0s;
       const document = makeDocument({ role: "controller", k0s: { patch: { spec: { ...patch.spec, ...more } } } });
-      return renderK0s({ document, addresses: {} }).findings.filter(({ code }) => code === "pod-range");
+      return renderK0sConfig({ document, addresses: {} }).findings.filter(({ code }) => code === "pod-range");
     };
     expect(podRangeFindings("fd00:2::/56")).toMatchObject([{ path: "k0s.patch.spec.network.dualStack.IPv6podCIDR" }]);
     expect(podRangeFindings("fd00:2::/56")[0]?.hint).toContain("from /101 to /117, e.g. fd00:2::/108");
@@ -208,7 +215,7 @@ describe("a dual-stack cluster", () => {
 
 test("a patch with __proto__ as a key changes no prototype", () => {
   const patch = JSON.parse('{"spec": {"__proto__": {"polluted": true}}}') as Record<string, unknown>;
-  renderK0s({ document: makeDocument({ k0s: { patch } }), addresses: {} });
+  renderK0sConfig({ document: makeDocument({ k0s: { patch } }), addresses: {} });
   expect(({} as { polluted?: boolean }).polluted).toBeUndefined();
 });
 
@@ -236,10 +243,10 @@ test("the config rendered without a patch passes k0s's schema and is determinist
           ? [{ name: "wg0", address: ["10.9.0.1/24"], nodeAddress: true, generateKey: true, peers: [] }]
           : [],
       });
-      const addresses = addressesToRecord(document, "192.0.2.7");
-      const rendered = renderK0s({ document, addresses });
+      const addresses = chooseAddressesToRecord(document, "192.0.2.7");
+      const rendered = renderK0sConfig({ document, addresses });
       expect(rendered.findings).toEqual([]);
-      expect(renderK0s({ document: structuredClone(document), addresses })).toEqual(rendered);
+      expect(renderK0sConfig({ document: structuredClone(document), addresses })).toEqual(rendered);
     }),
   );
 });
@@ -247,7 +254,7 @@ test("the config rendered without a patch passes k0s's schema and is determinist
 describe("several controllers", () => {
   const joining = makeDocument({ role: "controller+worker", join: { tokenFrom: { file: "/t" } } });
   const codes = (document: typeof joining): readonly string[] =>
-    renderK0s({ document, addresses: {} }).findings.map(({ code, path }) => `${code} ${path}`);
+    renderK0sConfig({ document, addresses: {} }).findings.map(({ code, path }) => `${code} ${path}`);
 
   test("cause a warning when no load balancer is in front of them", () => {
     expect(codes(joining)).toEqual(["no-balancer cluster.endpoint"]);

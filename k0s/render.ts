@@ -1,5 +1,5 @@
 import type { Document } from "../config/document.ts";
-import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { k0sInstallArgv, joinsExistingCluster } from "./argv.ts";
@@ -7,10 +7,10 @@ import { buildClusterConfig } from "./cluster-config.ts";
 import { renderAddressWaitDropIn } from "./address-wait.ts";
 import { lintHelmCharts, lintHelmRepositories } from "./lint-charts.ts";
 import { lintClusterConfig, lintControllerLoadBalancing } from "./lint.ts";
-import { K0S_CONFIG, K0S_JOIN_TOKEN, K0S_MANIFESTS } from "./paths.ts";
+import { K0S_CONFIG_PATH, K0S_JOIN_TOKEN_PATH, K0S_MANIFESTS_DIR } from "./paths.ts";
 import { formatPortableYaml } from "./yaml.ts";
 
-export interface RenderedK0s {
+export interface RenderedK0sConfig {
   readonly files: readonly RenderedFile[];
   /** The arguments of k0s, starting with `install`, or null if the node has no role. */
   readonly installArgv: readonly string[] | null;
@@ -23,7 +23,7 @@ const PRIVATE_MODE = 0o600;
 export function renderManifests(document: Document): readonly RenderedFile[] {
   return document.manifests.flatMap((stack) =>
     stack.files.map((file) => ({
-      path: `${K0S_MANIFESTS}/${stack.name}/${file.name}`,
+      path: `${K0S_MANIFESTS_DIR}/${stack.name}/${file.name}`,
       mode: PRIVATE_MODE,
       content: file.content,
     })),
@@ -34,7 +34,10 @@ export function renderManifests(document: Document): readonly RenderedFile[] {
  * Renders everything that k0s reads on this node. The same document and addresses give the same bytes on a workstation
  * and on the node. A worker gets no k0s.yaml, and a node without a role gets nothing.
  */
-export function renderK0s(input: { readonly document: Document; readonly addresses: RecordedAddresses }): RenderedK0s {
+export function renderK0sConfig(input: {
+  readonly document: Document;
+  readonly addresses: RecordedNodeIps;
+}): RenderedK0sConfig {
   const { document, addresses } = input;
   const lint = (config: unknown): readonly Finding[] =>
     lintClusterConfig(config, document.k0s.patch, addresses.unicastSourceIp !== undefined);
@@ -47,7 +50,7 @@ export function renderK0s(input: { readonly document: Document; readonly address
   const findings: Finding[] = [];
   if (document.role !== "worker") {
     const config = buildClusterConfig(document, addresses);
-    files.push({ path: K0S_CONFIG, mode: PRIVATE_MODE, content: formatPortableYaml(config) });
+    files.push({ path: K0S_CONFIG_PATH, mode: PRIVATE_MODE, content: formatPortableYaml(config) });
     findings.push(
       ...lint(config),
       ...lintControllerLoadBalancing(document, config),
@@ -57,7 +60,7 @@ export function renderK0s(input: { readonly document: Document; readonly address
   }
   if (joinsExistingCluster(document)) {
     const field = document.join?.tokenFrom === undefined ? "join.token" : "join.tokenFrom";
-    files.push({ path: K0S_JOIN_TOKEN, mode: PRIVATE_MODE, content: `<secret:${field}>\n` });
+    files.push({ path: K0S_JOIN_TOKEN_PATH, mode: PRIVATE_MODE, content: `<secret:${field}>\n` });
   }
   files.push(...renderManifests(document), ...renderAddressWaitDropIn(document, addresses));
   return { files, installArgv: k0sInstallArgv(document, addresses), findings };

@@ -6,10 +6,10 @@ import { fakeHost, type FakeHost, MachineDied } from "../test/support/fake-host.
 import { type FakeCluster, NEWER_CLUSTER, ORIGINAL_CLUSTER, serveClusters } from "../test/support/fake-clusters.ts";
 import { type FakeK0s, fakeK0s } from "../test/support/fake-k0s.ts";
 import { withDocumentOverrides, makeDocument } from "../test/support/document-fixture.ts";
-import { k0sExecutors } from "./run-steps.ts";
+import { k0sStepExecutors } from "./run-steps.ts";
 import type { K0sStep } from "./model.ts";
-import { planK0s } from "./plan.ts";
-import { renderK0s } from "./render.ts";
+import { planK0sSteps } from "./plan.ts";
+import { renderK0sConfig } from "./render.ts";
 import type { ConfigPartStep } from "../provision/parts/model.ts";
 import { createConfigPartStepExecutor } from "../provision/parts/change.ts";
 import { listConfigPartsForFiles, planConfigPartStep } from "../provision/parts/table.ts";
@@ -24,12 +24,12 @@ const secrets = new Map([["ha.authPass", new Secret("ha.authPass", 'a"b\\c')]]);
 
 /** Returns the k0s steps of a first boot: the two parts that write its files, then its service. */
 function stepsOf(document: Document, addresses = {}): readonly (K0sStep | ConfigPartStep)[] {
-  const rendered = renderK0s({ document, addresses });
+  const rendered = renderK0sConfig({ document, addresses });
   const read = listConfigPartsForFiles(rendered.files).filter(({ name }) => name !== "k0s-service");
-  return [...read.map((part) => planConfigPartStep(part, rendered.files, "n1")), ...planK0s(document, rendered)];
+  return [...read.map((part) => planConfigPartStep(part, rendered.files, "n1")), ...planK0sSteps(document, rendered)];
 }
 
-const executors = { ...k0sExecutors, "node:part": createConfigPartStepExecutor(() => {}) };
+const executors = { ...k0sStepExecutors, "node:part": createConfigPartStepExecutor(() => {}) };
 
 async function run(steps: readonly (K0sStep | ConfigPartStep)[], context: StepContext): Promise<string | undefined> {
   for (const step of steps) {

@@ -8,7 +8,7 @@ import { ok, type Result } from "../lib/core/result.ts";
 import type { StepExecutorsByKind, StepContext, StepState } from "../lib/core/step.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import {
-  adviseOnClusterSplit,
+  formatClusterSplitHint,
   type ClusterSplit,
   describeClusterSplit,
   findClusterSplit,
@@ -18,9 +18,9 @@ import { escapeSystemdArgument } from "./exec-start.ts";
 import { fillK0sSecrets, redactKnownSecrets } from "./fill.ts";
 import type { K0sInstallStep, K0sReadyStep, K0sStep, K0sStartStep, K0sTokenStep } from "./model.ts";
 import { parseK0sUnitCommand } from "./parse.ts";
-import { callK0s } from "./call.ts";
+import { runK0sCommand } from "./call.ts";
 import {
-  type K0sUnit,
+  type K0sUnitName,
   k0sArgvForDisplay,
   k0sUnitFilePath,
   k0sUnitWantsLinkPath,
@@ -54,7 +54,7 @@ export async function validateK0sConfig(
 ): Promise<Result<void, AppError>> {
   const written = await host.files.write(K0S_VALIDATION_FILE, content, { mode: 0o600 });
   if (!written.ok) return written;
-  const result = await callK0s(host, K0S_VALIDATE_ARGS, { timeoutMs: VALIDATE_TIMEOUT_MS });
+  const result = await runK0sCommand(host, K0S_VALIDATE_ARGS, { timeoutMs: VALIDATE_TIMEOUT_MS });
   const removed = await host.files.remove(K0S_VALIDATION_FILE);
   if (result.exitCode === 0) return removed;
   if (result.exitCode === null) return fail("k0s-validate", `k0s config validate: ${describeK0sFailure(result)}`);
@@ -137,7 +137,7 @@ async function install(step: K0sInstallStep, context: StepContext): Promise<Resu
   }
   // --force is only for replacing a unit, because on a first install k0s would warn that the unit is missing.
   const force = found.value === "other" ? ["--force"] : [];
-  const result = await callK0s(host, [...step.argv.map(escapeSystemdArgument), ...force], {
+  const result = await runK0sCommand(host, [...step.argv.map(escapeSystemdArgument), ...force], {
     timeoutMs: INSTALL_TIMEOUT_MS,
   });
   if (result.exitCode !== 0) return fail("k0s-install", `k0s install: ${describeK0sFailure(result)}`);
@@ -145,7 +145,7 @@ async function install(step: K0sInstallStep, context: StepContext): Promise<Resu
 }
 
 /** Persists the unit files that k0s wrote itself, because anything else in /etc is lost at the next boot. */
-async function persistUnit(unit: K0sUnit, host: Host): Promise<Result<void, AppError>> {
+async function persistUnit(unit: K0sUnitName, host: Host): Promise<Result<void, AppError>> {
   for (const path of [k0sUnitFilePath(unit), k0sUnitWantsLinkPath(unit)]) {
     const kept = await host.files.keep(path);
     if (!kept.ok) return kept;
@@ -216,10 +216,10 @@ async function waitUntilReady(step: K0sReadyStep, context: StepContext): Promise
   // A running k0s could take over the virtual IP and serve its empty cluster there.
   const stopped = await context.host.systemd.stop(k0sServiceName(step.unit));
   const details = [stopped.ok ? "k0s was stopped" : `failed to stop k0s: ${stopped.error.message}`];
-  return fail("join-split", describeClusterSplit(split), { details, hint: adviseOnClusterSplit(split) });
+  return fail("join-split", describeClusterSplit(split), { details, hint: formatClusterSplitHint(split) });
 }
 
-export const k0sExecutors: StepExecutorsByKind<K0sStep> = {
+export const k0sStepExecutors: StepExecutorsByKind<K0sStep> = {
   "k0s:token": {
     argv: () => [],
     check: checkToken,

@@ -1,12 +1,12 @@
 import { EXEC_START_PATTERN, escapeSystemdArgument } from "./exec-start.ts";
 import type { K0sUnitCommand } from "./model.ts";
 import { parseK0sFlags } from "./parse.ts";
-import { K0S_BINARY, K0S_DATA } from "./paths.ts";
+import { K0S_BINARY, K0S_DATA_DIR } from "./paths.ts";
 
 /** The default values that k0s may write into its unit although they were not passed. */
 const DEFAULT_FLAGS: ReadonlyMap<string, string> = new Map([
-  ["data-dir", K0S_DATA],
-  ["kubelet-root-dir", `${K0S_DATA}/kubelet`],
+  ["data-dir", K0S_DATA_DIR],
+  ["kubelet-root-dir", `${K0S_DATA_DIR}/kubelet`],
   ["status-socket", "/run/k0s/status.sock"],
   ["config", "/etc/k0s/k0s.yaml"],
 ]);

@@ -2,7 +2,7 @@
 import { type Finding, errorFinding } from "../lib/core/finding.ts";
 import type { TpmFacts } from "./model.ts";
 
-export const PCR7_KERNEL_ARGUMENT = "corium.luks-pcr7";
+export const PCR7_CONSENT_KERNEL_ARGUMENT = "corium.luks-pcr7";
 export const PCR7_ACKNOWLEDGED_VALUE = "acknowledged";
 
 /**
@@ -19,7 +19,7 @@ export function lintTpmBinding(name: string, path: string, facts: TpmFacts): rea
   const reason = facts.isEfi ? "Secure Boot is off" : "this machine booted in BIOS mode";
   const message = `${reason}, so the TPM (PCR 7) would unlock volume ${name} for any software that is booted on this machine`;
   if (!facts.isAcknowledged) {
-    const hint = `boot with Secure Boot enabled; or, to accept that the data is protected only if the disk is removed from the machine, add the kernel argument ${PCR7_KERNEL_ARGUMENT}=${PCR7_ACKNOWLEDGED_VALUE}`;
+    const hint = `boot with Secure Boot enabled; or, to accept that the data is protected only if the disk is removed from the machine, add the kernel argument ${PCR7_CONSENT_KERNEL_ARGUMENT}=${PCR7_ACKNOWLEDGED_VALUE}`;
     return [errorFinding("pcr7-unmeasured", path, message, hint)];
   }
   return [

@@ -16,7 +16,7 @@ export interface LuksBackingDevice {
  * A step that stores the document's passphrase on the state partition, after checking it against the header if one
  * already exists.
  */
-export interface LuksKeyStep extends StepBase {
+export interface LuksStorePassphraseStep extends StepBase {
   readonly kind: "luks:key";
   readonly name: string;
   readonly device: LuksBackingDevice;
@@ -40,7 +40,7 @@ export interface LuksFormatStep extends StepBase {
 }
 
 /** A step that binds the volume to the TPM and then removes the bootstrap key. */
-export interface LuksEnrollStep extends StepBase {
+export interface LuksEnrollTpmStep extends StepBase {
   readonly kind: "luks:enroll";
   readonly name: string;
   readonly device: LuksBackingDevice;
@@ -61,7 +61,7 @@ export interface LuksOpenStep extends StepBase {
   readonly unlock: Unlock;
 }
 
-export type LuksStep = LuksKeyStep | LuksFormatStep | LuksEnrollStep | LuksCrypttabStep | LuksOpenStep;
+export type LuksStep = LuksStorePassphraseStep | LuksFormatStep | LuksEnrollTpmStep | LuksCrypttabStep | LuksOpenStep;
 
 /** The kind of credential that unlocks a key slot. Any slot without a LUKS token counts as `password`. */
 export type LuksKeySlotKind = "password" | "tpm2" | "recovery" | "other";

@@ -2,9 +2,9 @@ import type { DiskIdentity } from "../lib/core/disk.ts";
 import { luksBootstrapKeyPath, luksPassphrasePath } from "./argv.ts";
 import type {
   LuksCrypttabStep,
-  LuksEnrollStep,
+  LuksEnrollTpmStep,
   LuksFormatStep,
-  LuksKeyStep,
+  LuksStorePassphraseStep,
   LuksOpenStep,
   Unlock,
   LuksBackingDevice,
@@ -27,7 +27,7 @@ export interface LuksVolumeSpec {
 const keyFileOf = ({ name, unlock }: Pick<LuksVolumeSpec, "name" | "unlock">): string =>
   unlock === "tpm2" ? luksBootstrapKeyPath(name) : luksPassphrasePath(name);
 
-export const planLuksKeyStep = (volume: LuksVolumeSpec, field: string): LuksKeyStep => ({
+export const planStorePassphraseStep = (volume: LuksVolumeSpec, field: string): LuksStorePassphraseStep => ({
   kind: "luks:key",
   id: `luks:${volume.name}:key`,
   title: `store the passphrase of volume ${volume.name}`,
@@ -51,7 +51,7 @@ export const planLuksFormatStep = (volume: LuksVolumeSpec): LuksFormatStep => ({
   destroys: volume.disks,
 });
 
-export const planLuksEnrollStep = (volume: LuksVolumeSpec): LuksEnrollStep => ({
+export const planLuksEnrollTpmStep = (volume: LuksVolumeSpec): LuksEnrollTpmStep => ({
   kind: "luks:enroll",
   id: `luks:${volume.name}:enroll`,
   title: `bind volume ${volume.name} to the TPM`,

@@ -23,7 +23,7 @@ import {
 } from "./argv.ts";
 import { isLuksVolumeOpen, readLuksHeader, readLuksUuidAndLabel } from "./volumes.ts";
 import { CRYPTSETUP_WRONG_KEY_EXIT_CODE, luksCommandError } from "./errors.ts";
-import type { LuksEnrollStep, LuksFormatStep, LuksKeyStep, LuksOpenStep, LuksStep } from "./model.ts";
+import type { LuksEnrollTpmStep, LuksFormatStep, LuksStorePassphraseStep, LuksOpenStep, LuksStep } from "./model.ts";
 import { hasLuksKeySlot, isBoundToTpm } from "./parse.ts";
 import { CRYPTTAB_PATH, withCrypttabLine } from "./render.ts";
 
@@ -70,9 +70,13 @@ async function readCrypttab(host: Host): Promise<string> {
   return text.ok ? text.value : "";
 }
 
-const secretOf = ({ field }: LuksKeyStep, secrets: StepContext["secrets"]): Secret | undefined => secrets.get(field);
+const secretOf = ({ field }: LuksStorePassphraseStep, secrets: StepContext["secrets"]): Secret | undefined =>
+  secrets.get(field);
 
-async function checkKey(step: LuksKeyStep, { host, secrets }: StepContext): Promise<Result<StepState, AppError>> {
+async function checkKey(
+  step: LuksStorePassphraseStep,
+  { host, secrets }: StepContext,
+): Promise<Result<StepState, AppError>> {
   const storedKey = await host.files.readText(step.keyFile);
   return ok(storedKey.ok && storedKey.value === secretOf(step, secrets)?.reveal().trim() ? "done" : "todo");
 }
@@ -81,7 +85,10 @@ async function checkKey(step: LuksKeyStep, { host, secrets }: StepContext): Prom
  * Stores the passphrase in its key file. If the volume's header already exists, the passphrase must unlock it, or the
  * volume would stay locked at the next boot.
  */
-async function storePassphrase(step: LuksKeyStep, { host, secrets }: StepContext): Promise<Result<void, AppError>> {
+async function storePassphrase(
+  step: LuksStorePassphraseStep,
+  { host, secrets }: StepContext,
+): Promise<Result<void, AppError>> {
   const secret = secretOf(step, secrets);
   if (secret === undefined) return fail("secret-missing", `no value was found for the secret ${step.field}`);
   const text = secret.reveal().trim();
@@ -144,7 +151,7 @@ async function formatVolume(step: LuksFormatStep, { host, report }: StepContext)
 }
 
 /** Enrollment is complete once the TPM key slot exists, no password slot remains and the bootstrap key is deleted. */
-async function checkEnroll(step: LuksEnrollStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
+async function checkEnroll(step: LuksEnrollTpmStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
   const key = await host.files.stat(step.keyFile);
   if (!key.ok) return key;
   if (key.value !== null) return ok("todo");
@@ -153,7 +160,7 @@ async function checkEnroll(step: LuksEnrollStep, { host }: StepContext): Promise
   return ok(isBoundToTpm(header.value) && !hasLuksKeySlot(header.value, "password") ? "done" : "todo");
 }
 
-async function enrollTpm(step: LuksEnrollStep, { host }: StepContext): Promise<Result<void, AppError>> {
+async function enrollTpm(step: LuksEnrollTpmStep, { host }: StepContext): Promise<Result<void, AppError>> {
   const { path } = step.device;
   const failureMessage = `failed to bind volume ${step.name} to the TPM`;
   const run = async (argv: readonly string[]): Promise<Result<void, AppError>> => {

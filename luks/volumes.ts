@@ -24,7 +24,7 @@ import {
   luksWipeTpmSlotsArgv,
 } from "./argv.ts";
 import { CRYPTSETUP_WRONG_KEY_EXIT_CODE, luksCommandError } from "./errors.ts";
-import { PCR7_ACKNOWLEDGED_VALUE, PCR7_KERNEL_ARGUMENT } from "./lint.ts";
+import { PCR7_ACKNOWLEDGED_VALUE, PCR7_CONSENT_KERNEL_ARGUMENT } from "./lint.ts";
 import type { LuksHeader, RecordedLuksVolume, ProbedLuksVolume, TpmFacts, VolumeReport } from "./model.ts";
 import { hasLuksKeySlot, parseLuksHeader, parseDeviceMappings } from "./parse.ts";
 
@@ -46,7 +46,7 @@ export async function readTpmFacts(host: Host): Promise<TpmFacts> {
     isSecureBoot: secureBoot.ok && secureBoot.value[4] === 1,
     isAcknowledged:
       cmdline.ok &&
-      findKernelArgumentValue(parseCmdline(cmdline.value), PCR7_KERNEL_ARGUMENT) === PCR7_ACKNOWLEDGED_VALUE,
+      findKernelArgumentValue(parseCmdline(cmdline.value), PCR7_CONSENT_KERNEL_ARGUMENT) === PCR7_ACKNOWLEDGED_VALUE,
   };
 }
 

@@ -55,7 +55,7 @@ export interface RaidRebuildStep extends StepBase {
 }
 
 /** Erases the md superblock from a disk that has left the array. */
-export interface RaidRetireStep extends StepBase {
+export interface RaidZeroSuperblockStep extends StepBase {
   readonly kind: "raid:retire";
   readonly name: string;
   readonly uuid: string;
@@ -63,7 +63,7 @@ export interface RaidRetireStep extends StepBase {
   readonly destroys: readonly DiskIdentity[];
 }
 
-export type RaidReplaceStep = RaidAddStep | RaidRebuildStep | RaidRetireStep;
+export type RaidReplaceStep = RaidAddStep | RaidRebuildStep | RaidZeroSuperblockStep;
 
 export type RaidStep = RaidCreateStep | RaidAssembleStep | RaidConfigStep;
 

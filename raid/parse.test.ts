@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { parseMdadmDetailExport, parseMdstat } from "./parse.ts";
-import type { ArrayReport, RunningArray } from "./report.ts";
+import type { RaidArrayStatus, RunningArray } from "./report.ts";
 import { buildArrayReports } from "./report.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -78,7 +78,7 @@ describe("buildArrayReports", () => {
       detached: [],
       ...more,
     }));
-  const short = (reports: readonly ArrayReport[]): string[] =>
+  const short = (reports: readonly RaidArrayStatus[]): string[] =>
     reports.map((each) => `${each.name} ${each.state} ${each.active}/${each.expected}`);
 
   test("reports each array's state and member counts", () => {

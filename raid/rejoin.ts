@@ -8,7 +8,7 @@ export interface MemberSuperblockState {
   readonly role?: number;
 }
 
-export type RejoinVerdict = "ours" | "diverged";
+export type RaidRejoinVerdict = "ours" | "diverged";
 
 export function parseMemberSuperblockState(stdout: string): MemberSuperblockState | undefined {
   const events = /^\s*Events : (\d+)$/m.exec(stdout)?.[1];
@@ -34,7 +34,7 @@ export function parseArrayEventCount(stdout: string): number | undefined {
 export function checkMemberCanRejoin(
   member: MemberSuperblockState,
   running: { readonly events: number; readonly activeRoles: readonly number[] },
-): RejoinVerdict {
+): RaidRejoinVerdict {
   if (member.events > running.events) return "diverged";
   if (member.role === undefined) return "ours";
   // Ignore the member's own slot: a spare may have taken it, and that spare may only know the other half's history.

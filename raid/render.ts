@@ -1,6 +1,6 @@
 import type { RenderedFile } from "../lib/core/rendered.ts";
 
-export interface RecordedArray {
+export interface MdadmConfigArray {
   readonly name: string;
   /** The array UUID in mdadm's format: four groups of eight hex digits, separated by colons. */
   readonly uuid: string;
@@ -12,7 +12,7 @@ export interface RecordedArray {
  * Renders the file that makes an array start at boot. `corium-arrays.service` reads both the member count and the ARRAY
  * line.
  */
-export function renderArrayConfig(array: RecordedArray): RenderedFile {
+export function renderArrayConfig(array: MdadmConfigArray): RenderedFile {
   return {
     path: `/etc/mdadm/mdadm.conf.d/corium-${array.name}.conf`,
     mode: 0o644,

@@ -7,12 +7,12 @@ import { ok } from "../lib/core/result.ts";
 import type { StepExecutorsByKind, StepContext, StepState } from "../lib/core/step.ts";
 import { pollUntil } from "../lib/wait/poll.ts";
 import { readRunningArrays } from "./run-steps.ts";
-import type { RaidAddStep, RaidRebuildStep, RaidReplaceStep, RaidRetireStep } from "./model.ts";
+import type { RaidAddStep, RaidRebuildStep, RaidReplaceStep, RaidZeroSuperblockStep } from "./model.ts";
 import { runMdadm } from "./mdadm.ts";
 import { parseMemberArrayUuid } from "./parse.ts";
 import type { RunningArray } from "./report.ts";
 import { isArrayWorking } from "./report.ts";
-import { stopArrayCheck } from "./scrub/control.ts";
+import { stopRaidScrub } from "./scrub/control.ts";
 
 const POLL_MS = 2_000;
 const RETIRE_ATTEMPTS = 10;
@@ -116,7 +116,7 @@ async function rebuild(step: RaidRebuildStep, { host, report }: StepContext): Pr
     // Stop a running check. md gives the new disk no slot during one, and its progress would be reported as rebuild
     // progress.
     if (array.value.mdstat.action === "check") {
-      const stopped = await stopArrayCheck(host, array.value.mdstat.device);
+      const stopped = await stopRaidScrub(host, array.value.mdstat.device);
       if (!stopped.ok) return stopped;
       await host.clock.sleep(POLL_MS);
       continue;
@@ -158,12 +158,12 @@ async function advanceReplacement(
  * Clears the old disk's superblock. It retries because udev probes a disk that has just left an array, and mdadm needs
  * exclusive access.
  */
-async function retire(step: RaidRetireStep, host: Host): Promise<Result<void, AppError>> {
+async function retire(step: RaidZeroSuperblockStep, host: Host): Promise<Result<void, AppError>> {
   const clear = () => runMdadm(host, ["--zero-superblock", step.member.path]);
   return pollUntil(host.clock, { maxAttempts: RETIRE_ATTEMPTS, intervalMs: POLL_MS }, clear, (cleared) => cleared.ok);
 }
 
-async function checkRetired(step: RaidRetireStep, host: Host): Promise<Result<StepState, AppError>> {
+async function checkRetired(step: RaidZeroSuperblockStep, host: Host): Promise<Result<StepState, AppError>> {
   return ok((await readArrayUuid(host, step.member.path)) === step.uuid ? "todo" : "done");
 }
 

@@ -3,7 +3,7 @@ import { isSameDisk } from "../lib/core/disk.ts";
 import type { MdadmArrayDetail, MdstatArray } from "./model.ts";
 
 /** One entry of `NodeAnswer.storage.arrays[]`. */
-export interface ArrayReport {
+export interface RaidArrayStatus {
   readonly name: string;
   readonly level: string;
   /** `healthy`, `degraded`, `rebuilding`, `resyncing`, `checking`, `reshaping`, `failed`, `inactive`, `missing`. */
@@ -19,7 +19,7 @@ export interface ArrayReport {
  * Formats a count such as `1 of 2 members`. `expected` is 0 if a stopped array does not report how many members it
  * should have.
  */
-export const formatMemberCount = ({ active, expected }: Pick<ArrayReport, "active" | "expected">): string =>
+export const formatRaidMemberCount = ({ active, expected }: Pick<RaidArrayStatus, "active" | "expected">): string =>
   expected === 0 ? "no active members" : `${active} of ${expected} members`;
 
 export interface ArrayMember {
@@ -74,8 +74,8 @@ export function buildArrayReports(
   wanted: readonly ExpectedArray[],
   running: readonly RunningArray[],
   identities: DiskIdentitiesByKernelName = noIdentities,
-): readonly ArrayReport[] {
-  const ours = wanted.map((array): ArrayReport => {
+): readonly RaidArrayStatus[] {
+  const ours = wanted.map((array): RaidArrayStatus => {
     const found = running.find((each) => each.detail.uuid === array.uuid);
     if (found !== undefined) return buildArrayReport(found, array.name, identities, array.disks);
     return {
@@ -96,7 +96,7 @@ function buildArrayReport(
   name: string,
   identities: DiskIdentitiesByKernelName,
   recorded?: readonly DiskIdentity[],
-): ArrayReport {
+): RaidArrayStatus {
   const { mdstat, detail, arrayState, detached } = running;
   const working = mdstat.members.filter(
     (member) => !member.isFailed && !member.isSpare && !detached.includes(member.device),

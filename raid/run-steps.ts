@@ -7,9 +7,9 @@ import type { StepExecutorsByKind, StepContext, StepState } from "../lib/core/st
 import { arrayDevicePath, mdadmAssembleArgv, mdadmCreateArgv } from "./argv.ts";
 import type { RaidAssembleStep, RaidCreateStep, RaidStep } from "./model.ts";
 import { parseMdadmDetailExport, parseMemberArrayUuid, parseMdstat } from "./parse.ts";
-import type { ArrayReport, DiskIdentitiesByKernelName, RunningArray, ExpectedArray } from "./report.ts";
+import type { RaidArrayStatus, DiskIdentitiesByKernelName, RunningArray, ExpectedArray } from "./report.ts";
 import { isArrayWorking, buildArrayReports } from "./report.ts";
-import type { ExaminedMember } from "./start.ts";
+import type { ExaminedRaidMember } from "./start.ts";
 import { parseParitySuperblock, planArrayStart, formatArrayStartHint } from "./start.ts";
 import { checkFilesUpToDate, writeFiles } from "../lib/files/write.ts";
 import { pathExists, waitForDevice } from "../lib/wait/device.ts";
@@ -43,7 +43,7 @@ export async function readArrayReports(
   host: Host,
   wanted: readonly ExpectedArray[],
   identities?: DiskIdentitiesByKernelName,
-): Promise<readonly ArrayReport[]> {
+): Promise<readonly RaidArrayStatus[]> {
   return buildArrayReports(wanted, await readRunningArrays(host), identities);
 }
 
@@ -137,8 +137,8 @@ async function addStartHint(host: Host, step: RaidAssembleStep | RaidCreateStep,
 export async function examineParityMembers(
   host: Host,
   uuid: string,
-  disks: readonly Pick<ExaminedMember, "device" | "label">[],
-): Promise<readonly ExaminedMember[]> {
+  disks: readonly Pick<ExaminedRaidMember, "device" | "label">[],
+): Promise<readonly ExaminedRaidMember[]> {
   const found = await Promise.all(
     disks.map(async (disk) => {
       const examined = await host.exec({ argv: ["mdadm", "--examine", disk.device] });

@@ -17,7 +17,7 @@ export interface ParitySuperblock extends MemberSuperblockState {
   readonly isSpare: boolean;
 }
 
-export interface ExaminedMember extends ParitySuperblock {
+export interface ExaminedRaidMember extends ParitySuperblock {
   readonly device: string;
   /** The name shown to the operator, for example `serial S6PNNJ0W`. */
   readonly label: string;
@@ -32,11 +32,11 @@ export interface ArrayStartPlan {
   readonly level: 5 | 6;
   readonly expected: number;
   /** The members that are fully built and up to date, one per role. */
-  readonly current: readonly ExaminedMember[];
+  readonly current: readonly ExaminedRaidMember[];
   /** The members passed to mdadm: the current ones, those being rebuilt, and spares. */
-  readonly used: readonly ExaminedMember[];
+  readonly used: readonly ExaminedRaidMember[];
   /** The members that are out of date because the array kept running without them. */
-  readonly stale: readonly ExaminedMember[];
+  readonly stale: readonly ExaminedRaidMember[];
 }
 
 /**
@@ -69,7 +69,7 @@ const isComplete = ({ role, isPartial }: ParitySuperblock): boolean => role !== 
  * between the superblock writes of one update, so md accepts a member that is one event behind, unless that event was
  * its own failure (drivers/md/md.c, super_1_validate).
  */
-export function planArrayStart(members: readonly ExaminedMember[]): ArrayStartPlan | undefined {
+export function planArrayStart(members: readonly ExaminedRaidMember[]): ArrayStartPlan | undefined {
   const [newest] = members.filter(({ role }) => role !== undefined).toSorted((a, b) => b.events - a.events);
   if (newest === undefined) return undefined;
   const used = members.filter(
@@ -86,7 +86,7 @@ export function planArrayStart(members: readonly ExaminedMember[]): ArrayStartPl
   return { start, level, expected, current, used, stale: members.filter((each) => !used.includes(each)) };
 }
 
-const formatLabels = (members: readonly ExaminedMember[]): string => members.map(({ label }) => label).join(", ");
+const formatLabels = (members: readonly ExaminedRaidMember[]): string => members.map(({ label }) => label).join(", ");
 
 /**
  * Returns the explanation that an operator reads before confirming a start. `absent` lists the recorded disks on which
@@ -121,7 +121,7 @@ export function explainArrayStart(name: string, plan: ArrayStartPlan, absent: re
  * Builds a token that changes whenever the members, their event counts or the risk change, so that a confirmation
  * applies only to what was shown.
  */
-export const buildStartConfirmationToken = ({ start, used, stale }: ArrayStartPlan): string =>
+export const buildArrayStartConfirmToken = ({ start, used, stale }: ArrayStartPlan): string =>
   [start, ...[...used, ...stale].map(({ label, events }) => `${label}@${events}`).toSorted()].join(",");
 
 /** Explains why an array is waiting to be started, and gives the command that starts it. */

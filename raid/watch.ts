@@ -2,11 +2,11 @@
  * Compares two snapshots of the node's arrays and decides which actions to take and which events to emit. The code is
  * pure.
  */
-import { type ArrayMember, type ArrayReport, formatMemberCount } from "./report.ts";
-import type { RejoinVerdict } from "./rejoin.ts";
+import { type ArrayMember, type RaidArrayStatus, formatRaidMemberCount } from "./report.ts";
+import type { RaidRejoinVerdict } from "./rejoin.ts";
 
 /** One of the node's own arrays, as found in a snapshot. */
-export interface WatchedArray extends ArrayReport {
+export interface WatchedArray extends RaidArrayStatus {
   readonly uuid: string;
   /** The device path, such as `/dev/md127`. It is absent while the array is not running. */
   readonly path?: string;
@@ -21,7 +21,7 @@ export interface ReconnectedRaidDisk {
   readonly serial?: string;
   /** Identifies this appearance of the disk. It changes each time the disk is plugged in. */
   readonly sequence: string;
-  readonly judgement: RejoinVerdict;
+  readonly judgement: RaidRejoinVerdict;
 }
 
 export interface RaidArrayObservation {
@@ -164,7 +164,7 @@ function changeEvents(before: WatchedArray, current: WatchedArray, leaving: read
   const usedSpare = events.some(({ kind }) => kind === "array-spare-used");
   const wasPartial = before.active < before.expected || DOWN_STATES.has(before.state) || usedSpare;
   if (wasPartial && current.active >= current.expected) {
-    const message = `array ${current.name} has recovered: ${formatMemberCount(current)}`;
+    const message = `array ${current.name} has recovered: ${formatRaidMemberCount(current)}`;
     events.push({ kind: "array-recovered", severity: "info", message });
   }
   return events;
@@ -197,12 +197,12 @@ function progressEvents(before: WatchedArray | undefined, current: WatchedArray)
 const failedEvent = (current: WatchedArray): RaidArrayEvent => ({
   kind: "array-failed",
   severity: "error",
-  message: `array ${current.name} is ${current.state}: ${formatMemberCount(current)}`,
+  message: `array ${current.name} is ${current.state}: ${formatRaidMemberCount(current)}`,
 });
 
 function degradedEvent(current: WatchedArray, missing: readonly ArrayMember[]): RaidArrayEvent {
   const names = missing.length === 0 ? "" : `, missing ${missing.map(describeMember).join(", ")}`;
-  const message = `array ${current.name} is degraded: ${formatMemberCount(current)}${names}`;
+  const message = `array ${current.name} is degraded: ${formatRaidMemberCount(current)}${names}`;
   return { kind: "array-degraded", severity: "warning", message };
 }
 

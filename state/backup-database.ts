@@ -1,9 +1,9 @@
 /** Reads another node's database from a backup. It is opened in memory only and never used as this node's state. */
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import { ok, type Result } from "../lib/core/result.ts";
-import { createHandoverRepository } from "./handover.ts";
+import { createCniHandoverRepository } from "./handover.ts";
 import { createKeyValueRepository } from "./meta.ts";
-import type { CompletedHandover } from "./model.ts";
+import type { CompletedCniHandover } from "./model.ts";
 import { isSqliteError, loadSqlite } from "./sqlite.ts";
 
 /**
@@ -12,12 +12,12 @@ import { isSqliteError, loadSqlite } from "./sqlite.ts";
  */
 const JOURNAL_BYTES = [18, 20] as const;
 
-export function readHandoverFromDatabaseImage(image: Uint8Array): Result<CompletedHandover | undefined, AppError> {
+export function readCniHandoverFromBackup(image: Uint8Array): Result<CompletedCniHandover | undefined, AppError> {
   const copy = Buffer.from(image);
   copy.subarray(...JOURNAL_BYTES).fill(1);
   const database = new (loadSqlite())(copy);
   try {
-    return ok(createHandoverRepository(createKeyValueRepository(database)).done());
+    return ok(createCniHandoverRepository(createKeyValueRepository(database)).done());
   } catch (thrown) {
     if (!isSqliteError(thrown)) throw thrown;
     return fail("backup-changed", `failed to read the database in the backup (${thrown.code})`);

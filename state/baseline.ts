@@ -1,16 +1,16 @@
-import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { DocumentRow } from "./documents.ts";
 import { rowToStoredDocument } from "./documents.ts";
-import type { Baseline, RenderedFileDigests } from "./model.ts";
+import type { AppliedConfigBaseline, RenderedFileDigests } from "./model.ts";
 import type { Database } from "./sqlite.ts";
 
 /**
  * Stores the baseline, the configuration that the node currently runs. It is a single row that is replaced as a whole.
  */
 export interface ConfigBaselineRepository {
-  get(): Baseline | undefined;
+  get(): AppliedConfigBaseline | undefined;
   /** Replaces the baseline. Its document must already be stored in `documents`. */
-  set(baseline: Baseline): void;
+  set(baseline: AppliedConfigBaseline): void;
 }
 
 interface Row extends Omit<DocumentRow, "at_ms"> {
@@ -59,17 +59,17 @@ export function createConfigBaselineRepository(database: Database): ConfigBaseli
   };
 }
 
-function toBaseline(row: Row): Baseline {
+function toBaseline(row: Row): AppliedConfigBaseline {
   return {
     document: rowToStoredDocument({ ...row, id: row.document_id, at_ms: row.document_at_ms }),
     hostname: row.hostname,
     machineId: row.machine_id,
-    addresses: JSON.parse(row.addresses) as RecordedAddresses,
+    addresses: JSON.parse(row.addresses) as RecordedNodeIps,
     k0sVersion: row.k0s_version,
     inputHash: row.input_hash,
     renderVersion: row.render_version,
     rendered: JSON.parse(row.rendered) as RenderedFileDigests,
-    secretFingerprints: JSON.parse(row.secret_fingerprints) as Baseline["secretFingerprints"],
+    secretFingerprints: JSON.parse(row.secret_fingerprints) as AppliedConfigBaseline["secretFingerprints"],
     atMs: row.at_ms,
   };
 }

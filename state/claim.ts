@@ -9,7 +9,7 @@ import type { Database } from "./sqlite.ts";
  * Stores the operator CA that owns the node, and revoked certificates. The claim is replaced only when an operator of a
  * new CA is accepted, and removed by re-keying in the rescue menu.
  */
-export interface ClaimRepository {
+export interface NodeClaimRepository {
   get(): NodeClaim | undefined;
   /** Records the first claim. Fails with `claimed` if one exists, so exactly one of two concurrent claims succeeds. */
   record(claim: NodeClaim): Result<void, AppError>;
@@ -36,7 +36,7 @@ interface Row {
   readonly claimed_by: NodeClaim["by"];
 }
 
-export function createClaimRepository(database: Database): ClaimRepository {
+export function createNodeClaimRepository(database: Database): NodeClaimRepository {
   const select = database.prepare<[], Row>("SELECT * FROM claim");
   const insert = database.prepare(
     "INSERT INTO claim (id, operator_ca, fingerprint, at_ms, claimed_by) VALUES (1, ?, ?, ?, ?) ON CONFLICT DO NOTHING",

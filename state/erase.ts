@@ -6,7 +6,7 @@ import { rmSync } from "node:fs";
 
 import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
-import type { Paths } from "../lib/core/paths.ts";
+import type { NodePaths } from "../lib/core/paths.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
 import { migrateDatabase } from "./migrate.ts";
@@ -23,7 +23,7 @@ const PRESERVED_META_KEYS = ["schema", "installation", "time-floor-ms"];
  */
 const DISK_TABLES = ["owned", "volumes", "replacements"];
 
-export interface EraseOptions {
+export interface StateEraseOptions {
   readonly atMs: number;
   readonly isKeepingDisks: boolean;
   /** The message of the first event after the reset. */
@@ -35,7 +35,7 @@ export interface ErasableState {
   readonly state?: NodeStateStore;
   readonly isErased: () => boolean;
   /** Erases the database durably, so that the old content cannot be recovered from the file. */
-  readonly erase: (options: EraseOptions) => Result<void, AppError>;
+  readonly erase: (options: StateEraseOptions) => Result<void, AppError>;
   readonly close: () => void;
 }
 
@@ -43,7 +43,7 @@ export interface ErasableState {
  * Opens the database for a reset, whatever its condition, because a reset is also how a lost or damaged database is
  * recovered.
  */
-export function openErasableState(paths: Pick<Paths, "database">): ErasableState {
+export function openErasableState(paths: Pick<NodePaths, "database">): ErasableState {
   const recreate = (): Database => {
     for (const suffix of ["-wal", "-shm", "-journal", ""]) rmSync(`${paths.database}${suffix}`, { force: true });
     const fresh = openDatabase(paths.database);
@@ -104,7 +104,7 @@ const isErased = (database: Database): boolean => {
   return isUnclaimed && meta.get("held") !== undefined && meta.get("in-service-at-ms") === undefined;
 };
 
-function eraseDatabase(database: Database, { atMs, isKeepingDisks, message }: EraseOptions): void {
+function eraseDatabase(database: Database, { atMs, isKeepingDisks, message }: StateEraseOptions): void {
   // Overwrite deleted content, because documents may contain secrets.
   database.pragma("secure_delete = ON");
   const work = database.transaction(() => {

@@ -1,6 +1,6 @@
 import type { Database } from "./sqlite.ts";
 
-export type MetaKey =
+export type StateMetadataKey =
   /** The ID of the installation on the system disk. */
   | "installation"
   /** Recorded once the bootstrap marker and the baseline both exist. From then on, a missing marker means damage. */
@@ -65,9 +65,9 @@ export type MetaKey =
   | "told-certificates";
 
 export interface KeyValueRepository {
-  get(key: MetaKey): string | undefined;
-  set(key: MetaKey, value: string): void;
-  remove(key: MetaKey): void;
+  get(key: StateMetadataKey): string | undefined;
+  set(key: StateMetadataKey, value: string): void;
+  remove(key: StateMetadataKey): void;
   /** Returns the earliest plausible time, or 0 if none is recorded. */
   timeFloorMs(): number;
   /** Raises the time floor. A lower value is ignored. */

@@ -1,5 +1,5 @@
 /** Defines the node's persistent records, as the rest of the program sees the database rows. */
-import type { RecordedAddresses } from "../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { DiskIdentity } from "../lib/core/disk.ts";
 import type { OperatorRole } from "../lib/core/operator-role.ts";
 import type { StepBase } from "../lib/core/step.ts";
@@ -129,11 +129,11 @@ export type RenderedFileDigests = Readonly<Record<string, string>>;
  * The record of what the node currently runs: the applied document, the facts it was rendered with, and digests of the
  * generated files.
  */
-export interface Baseline {
+export interface AppliedConfigBaseline {
   readonly document: StoredDocument;
   readonly hostname: string;
   readonly machineId: string;
-  readonly addresses: RecordedAddresses;
+  readonly addresses: RecordedNodeIps;
   readonly k0sVersion: string;
   readonly inputHash: string;
   readonly renderVersion: number;
@@ -147,7 +147,7 @@ export interface Baseline {
 }
 
 /** The progress of the CNI handover to GitOps, in the form of a Kubernetes condition. */
-export interface HandoverCondition {
+export interface CniHandoverCondition {
   /**
    * `True` once GitOps manages the CNI or has shown that it can, so that the bootstrap stack is no longer needed on
    * this node.
@@ -168,7 +168,7 @@ export interface HandoverCondition {
   readonly atMs: number;
 }
 
-export interface CompletedHandover {
+export interface CompletedCniHandover {
   /** The name of the `manifests[]` entry that k0s no longer applies. */
   readonly stack: string;
   /** The directory where the stack's files are kept. */

@@ -2,22 +2,22 @@ import { existsSync, statSync } from "node:fs";
 
 import type { AppError } from "../lib/core/app-error.ts";
 import { appError, fail } from "../lib/core/app-error.ts";
-import type { Paths } from "../lib/core/paths.ts";
+import type { NodePaths } from "../lib/core/paths.ts";
 import type { Result } from "../lib/core/result.ts";
 import { err, ok } from "../lib/core/result.ts";
 import type { AuditRepository } from "./audit.ts";
 import { createAuditRepository } from "./audit.ts";
 import type { ConfigBaselineRepository } from "./baseline.ts";
 import { createConfigBaselineRepository } from "./baseline.ts";
-import type { ClaimRepository } from "./claim.ts";
-import { createClaimRepository } from "./claim.ts";
+import type { NodeClaimRepository } from "./claim.ts";
+import { createNodeClaimRepository } from "./claim.ts";
 import type { DocumentRepository } from "./documents.ts";
 import { createDocumentRepository } from "./documents.ts";
 import { createHistoryEntryRepository } from "./entries.ts";
 import type { EventRepository } from "./events.ts";
 import { createEventRepository } from "./events.ts";
-import type { HandoverRepository } from "./handover.ts";
-import { createHandoverRepository } from "./handover.ts";
+import type { CniHandoverRepository } from "./handover.ts";
+import { createCniHandoverRepository } from "./handover.ts";
 import type { StepJournalRepository } from "./journal.ts";
 import { createStepJournalRepository } from "./journal.ts";
 import type { KeyValueRepository } from "./meta.ts";
@@ -28,11 +28,11 @@ import { createOperationRepository } from "./operations.ts";
 import type { OwnedStorageRepository } from "./owned.ts";
 import { createOwnedStorageRepository } from "./owned.ts";
 import { createProcessIdentityTracker, readBootId } from "./owners.ts";
-import { type PruneOptions, pruneHistoryEntries } from "./prune.ts";
+import { type HistoryPruneOptions, pruneHistoryEntries } from "./prune.ts";
 import type { DiskReplacementRepository } from "./replacements.ts";
 import { createDiskReplacementRepository } from "./replacements.ts";
 import type { Database } from "./sqlite.ts";
-import { isSqliteError, openDatabase, createRevisionReader } from "./sqlite.ts";
+import { isSqliteError, openDatabase, createDbRevisionReader } from "./sqlite.ts";
 
 /**
  * The node's persistent state. Every call is synchronous and is durable when it returns. A disk failure throws an error
@@ -45,10 +45,10 @@ export interface NodeStateStore {
   readonly journal: StepJournalRepository;
   readonly documents: DocumentRepository;
   readonly baseline: ConfigBaselineRepository;
-  readonly claim: ClaimRepository;
+  readonly claim: NodeClaimRepository;
   readonly owned: OwnedStorageRepository;
   readonly replacements: DiskReplacementRepository;
-  readonly handover: HandoverRepository;
+  readonly handover: CniHandoverRepository;
   readonly meta: KeyValueRepository;
   readonly bootId: string;
   /** Returns a number that changes whenever the database does. Data that was read stays valid while it is unchanged. */
@@ -59,7 +59,7 @@ export interface NodeStateStore {
    * Deletes some of the oldest events, audit records and operations if there are too many. Returns the number of
    * entries deleted.
    */
-  prune(pruning: PruneOptions): number;
+  prune(pruning: HistoryPruneOptions): number;
   /** Writes a consistent copy of the database for a backup. Never copy the database, WAL and shm files directly. */
   snapshotTo(path: string): void;
   /** Checks that the database is readable. A failure makes the API return `503` and the status `degraded`. */
@@ -75,7 +75,7 @@ export interface NodeStateStore {
  * - `state-unmarked`: the database says in service but the marker is missing
  * - `state-corrupt` and `state-unreadable`
  */
-export function openState(paths: Pick<Paths, "database" | "marker">): Result<NodeStateStore, AppError> {
+export function openState(paths: Pick<NodePaths, "database" | "marker">): Result<NodeStateStore, AppError> {
   const isMarked = existsSync(paths.marker);
   // Check this before SQLite creates a new file, because an empty database would let anyone claim a node that is still
   // a cluster member.
@@ -124,7 +124,7 @@ export function openState(paths: Pick<Paths, "database" | "marker">): Result<Nod
  * Opens a database for which `openState` returns `no-baseline`, only for `baseline adopt`. The node's existing claim
  * still applies.
  */
-export function openStateWithoutBaseline(paths: Pick<Paths, "database" | "marker">): NodeStateStore | undefined {
+export function openStateWithoutBaseline(paths: Pick<NodePaths, "database" | "marker">): NodeStateStore | undefined {
   const opened = openState(paths);
   if (opened.ok) opened.value.close();
   if (opened.ok || opened.error.code !== "no-baseline") return undefined;
@@ -154,13 +154,13 @@ export function createStateStore(database: Database): NodeStateStore {
     journal: createStepJournalRepository(database),
     documents: createDocumentRepository(database),
     baseline: createConfigBaselineRepository(database),
-    claim: createClaimRepository(database),
+    claim: createNodeClaimRepository(database),
     owned: createOwnedStorageRepository(database),
     replacements: createDiskReplacementRepository(database),
-    handover: createHandoverRepository(meta),
+    handover: createCniHandoverRepository(meta),
     meta,
     bootId,
-    revision: createRevisionReader(database),
+    revision: createDbRevisionReader(database),
     transaction: (work) => database.transaction(work).immediate(),
     prune: (pruning) => pruneHistoryEntries(database, pruning),
     snapshotTo: (path) => void database.prepare("VACUUM INTO ?").run(path),
@@ -181,7 +181,11 @@ export function createStateStore(database: Database): NodeStateStore {
  * `in-service-at-ms`. A power loss in between is recoverable: without the marker bootstrap continues, and a missing
  * `in-service-at-ms` is recorded now. Any other mismatch is damage.
  */
-function checkMarker(paths: Pick<Paths, "marker">, state: NodeStateStore, isMarked: boolean): Result<void, AppError> {
+function checkMarker(
+  paths: Pick<NodePaths, "marker">,
+  state: NodeStateStore,
+  isMarked: boolean,
+): Result<void, AppError> {
   const inService = state.meta.get("in-service-at-ms");
   if (!isMarked) {
     return inService === undefined

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { migrateDatabase } from "./migrate.ts";
 import type { OperationKind } from "./model.ts";
 import { createStateStore } from "./open.ts";
-import { RETENTION_LIMITS, type PruneOptions } from "./prune.ts";
+import { HISTORY_RETENTION_LIMITS, type HistoryPruneOptions } from "./prune.ts";
 import { openDatabase } from "./sqlite.ts";
 
 const DAY = 86_400_000;
@@ -26,7 +26,7 @@ function node() {
       if (phase !== undefined) state.operations.end(begun.value.id, { phase }, 1);
       return begun.value.id;
     },
-    prune: (more: Partial<PruneOptions> = {}): void => {
+    prune: (more: Partial<HistoryPruneOptions> = {}): void => {
       while (state.prune({ nowMs: NOW, named: [], ...more }) > 0);
     },
   };
@@ -61,7 +61,7 @@ test("a flood of refused requests does not evict successful ones", () => {
   const { state, asked, prune } = node();
   asked("POST /v1/config", 200, NOW);
   for (let count = 0; count < 100; count += 1) asked("POST /v1/config", 403, NOW);
-  prune(all({ ...RETENTION_LIMITS.audit, bytes: 2_000 }));
+  prune(all({ ...HISTORY_RETENTION_LIMITS.audit, bytes: 2_000 }));
   const statuses = state.audit.last().map(({ status }) => status);
   expect([statuses[0], statuses.length < 20]).toEqual([200, true]);
 });

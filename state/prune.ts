@@ -23,16 +23,16 @@ const BATCH_SIZE = 2_000;
  * The retention limits per kind of record. Refused requests have their own quota, so that a read-only user cannot evict
  * other users' audit records by flooding the API.
  */
-export const RETENTION_LIMITS = {
+export const HISTORY_RETENTION_LIMITS = {
   events: { days: 400, bytes: 16 * MiB, newest: 1_000 },
   audit: { days: 400, bytes: 32 * MiB, newest: 1_000 },
   refusals: { days: 90, bytes: 8 * MiB, newest: 1_000 },
   operations: { days: 400, bytes: 32 * MiB, newest: 50 },
 } as const satisfies Record<string, RetentionLimit>;
 
-type Kind = keyof typeof RETENTION_LIMITS;
+type Kind = keyof typeof HISTORY_RETENTION_LIMITS;
 
-export interface PruneOptions {
+export interface HistoryPruneOptions {
   readonly nowMs: number;
   /** The IDs of operations that undo records refer to, which must not be deleted. */
   readonly named: readonly string[];
@@ -75,7 +75,7 @@ const PRUNABLE_QUERIES: Readonly<Record<Kind, string>> = {
  */
 export function pruneHistoryEntries(
   database: Database,
-  { nowMs, named, bounds = RETENTION_LIMITS }: PruneOptions,
+  { nowMs, named, bounds = HISTORY_RETENTION_LIMITS }: HistoryPruneOptions,
 ): number {
   const findOverLimit = (kind: Kind): readonly (string | number)[] => {
     const { days, bytes, newest } = bounds[kind];

@@ -1,5 +1,5 @@
 import type { KeyValueRepository } from "./meta.ts";
-import type { CompletedHandover } from "./model.ts";
+import type { CompletedCniHandover } from "./model.ts";
 
 /** The record of the last restore onto this node. A reset erases it. */
 export interface RestoreRecord {
@@ -14,12 +14,12 @@ export interface RestoreRecord {
    */
   readonly former: readonly { readonly name: string; readonly address: string }[];
   /** Present only for a restore at first boot, which continues from the backup's data instead of creating a cluster. */
-  readonly firstBoot?: { readonly isUnpacked: boolean; readonly handedOver?: CompletedHandover };
+  readonly firstBoot?: { readonly isUnpacked: boolean; readonly handedOver?: CompletedCniHandover };
   /** Absent in records from older releases, which did not wait for workloads. */
-  readonly workload?: WorkloadRecovery;
+  readonly workload?: PostRestoreWorkloadStatus;
 }
 
-export interface WorkloadRecovery {
+export interface PostRestoreWorkloadStatus {
   /** When the restore began. Any Kubernetes status older than this comes from the backup. */
   readonly sinceMs: number;
   /** The Nodes and workloads that were already down when the backup was made. */

@@ -55,7 +55,7 @@ export function openDatabase(path: string): Database {
  * Returns a function whose result changes after every write by any connection. Inside a transaction it returns NaN,
  * because the transaction may still roll back.
  */
-export function createRevisionReader(database: Database): () => number {
+export function createDbRevisionReader(database: Database): () => number {
   const dataVersion = database.prepare<[], number>("PRAGMA data_version").pluck();
   const ownChanges = database.prepare<[], number>("SELECT total_changes()").pluck();
   return () => (database.inTransaction ? Number.NaN : Number(dataVersion.get()) + Number(ownChanges.get()));

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { nodePaths } from "../lib/core/paths.ts";
-import type { Paths } from "../lib/core/paths.ts";
+import type { NodePaths } from "../lib/core/paths.ts";
 import type { Requester } from "./model.ts";
 import type { NodeStateStore } from "./open.ts";
 import { openState, openStateWithoutBaseline } from "./open.ts";
@@ -14,7 +14,7 @@ import { openDatabase } from "./sqlite.ts";
 setDefaultTimeout(120_000);
 
 let directory = "";
-let paths: Paths;
+let paths: NodePaths;
 const opened: NodeStateStore[] = [];
 
 beforeEach(async () => {

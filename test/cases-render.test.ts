@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { parse } from "yaml";
 import { parseDocument } from "../config/load.ts";
-import { addressesToRecord } from "../k0s/addresses.ts";
+import { chooseAddressesToRecord } from "../k0s/addresses.ts";
 import { findClusterConfigViolations } from "../k0s/schema.ts";
 import { renderNodeConfig } from "../provision/parts/render.ts";
 import { readCaseTable } from "./support/cases.ts";
@@ -43,7 +43,7 @@ for (const testCase of cases) {
     expect(findings.filter(({ severity }) => severity === "error")).toEqual([]);
     if (document === undefined) throw new Error("no document");
     const { hostname } = testCase;
-    const addresses = addressesToRecord(document, testCase.address ?? undefined);
+    const addresses = chooseAddressesToRecord(document, testCase.address ?? undefined);
     const rendered = renderNodeConfig({ document, hostname, machineId: "0123", addresses });
     const text = rendered.files.find(({ path }) => path === "/etc/k0s/k0s.yaml")?.content;
     if (testCase.k0sYaml === null) expect(text).toBeUndefined();

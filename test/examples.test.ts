@@ -5,7 +5,7 @@ import type { Document } from "../config/document.ts";
 import { listReferencedSecretFiles } from "../config/secret-files.ts";
 import { listSecretFields } from "../config/secrets.ts";
 import { realRandom } from "../lib/host/random.ts";
-import type { Command, CommandIo } from "../lib/core/command.ts";
+import type { CliCommandHandler, CommandIo } from "../lib/core/command.ts";
 import { diffCommand } from "../supervisor/offline/diff.main.ts";
 import { validateCommand } from "../supervisor/offline/offline.main.ts";
 import { renderCommand } from "../supervisor/offline/render.main.ts";
@@ -26,7 +26,10 @@ const listSecretFiles = (document: Document): readonly string[] =>
     [source?.file, source?.authFile].flatMap((path) => path ?? []),
   );
 
-async function run(command: Command, argv: readonly string[]): Promise<{ status: number; out: string; err: string }> {
+async function run(
+  command: CliCommandHandler,
+  argv: readonly string[],
+): Promise<{ status: number; out: string; err: string }> {
   let [out, err] = ["", ""];
   const io: CommandIo = {
     out: (text) => (out += text),

@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { Ajv2020 } from "ajv/dist/2020.js";
 import { parse } from "yaml";
 import { explainAllFields } from "../config/explain.ts";
-import { documentJsonSchema } from "../config/json-schema.ts";
+import { buildDocumentJsonSchema } from "../config/json-schema.ts";
 import { documentSchema } from "../config/schema/root.ts";
 import { testSeed } from "./support/seed.ts";
 import { generateValidDocument } from "./fuzz/grammar.ts";
@@ -16,7 +16,7 @@ interface Case {
   readonly valid: boolean;
 }
 const cases = readCaseTable<Case>("config");
-const schema = documentJsonSchema();
+const schema = buildDocumentJsonSchema();
 /** In strict mode, an unknown or ineffective JSON Schema keyword is an error. */
 const ajv = new Ajv2020({ strict: true, allErrors: true, allowUnionTypes: true });
 const validate = ajv.compile(schema);

@@ -9,7 +9,7 @@ import { explainAllFields } from "../config/explain.ts";
 import { getFieldMeta } from "../config/schema/meta.ts";
 import { parseDocument } from "../config/load.ts";
 import { FINDING_CODES, type FindingCode } from "../config/messages/codes.ts";
-import { getValueAtPath, isSecretPath } from "../config/path.ts";
+import { getValueAtPath, isSecretFieldPath } from "../config/path.ts";
 import { documentSchema } from "../config/schema/root.ts";
 import { listSchemaFields } from "../config/schema/walk.ts";
 import { nodePaths } from "../lib/core/paths.ts";
@@ -126,7 +126,7 @@ describe("every field of the schema", () => {
   });
 
   test("that is a secret by its name is masked", () => {
-    const texts = fields.filter(({ shape, pattern }) => shape.kind === "text" && isSecretPath(pattern.split(".")));
+    const texts = fields.filter(({ shape, pattern }) => shape.kind === "text" && isSecretFieldPath(pattern.split(".")));
     const names = texts.map(({ pattern }) => pattern).filter((pattern) => pattern !== "api.operatorCA");
     expect(names.toSorted()).toEqual([...SECRET_FIELD_PATTERNS].toSorted());
   });

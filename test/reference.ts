@@ -11,7 +11,7 @@ import { MAX_DOCUMENT_BODY_BYTES, MAX_SMALL_BODY_BYTES } from "../supervisor/ser
 import { formatCommandHelp, formatHelpOverview } from "../cctl/cli/help.ts";
 import { cctlCommands } from "../cctl/command-table.ts";
 import { offlineCommandUsages } from "../cctl/commands/offline.ts";
-import { ALL_ROUTES } from "../supervisor/server/routes/all.ts";
+import { AUTHENTICATED_ROUTES } from "../supervisor/server/routes/all.ts";
 import { explainAllFields, type FieldDocumentation } from "../config/explain.ts";
 import { FINDING_CODES } from "../config/messages/codes.ts";
 import { PLANNING_FINDING_CODES } from "../provision/machine/finding-codes.ts";
@@ -179,7 +179,7 @@ ${sections.join("\n\n")}
 }
 
 function apiPage(): string {
-  const rows = ALL_ROUTES.map((route) => [
+  const rows = AUTHENTICATED_ROUTES.map((route) => [
     `${route.method} \`${route.path.replaceAll(/:(\w+)/g, "{$1}")}\``,
     route.role,
     route.summary,

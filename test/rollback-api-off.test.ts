@@ -11,7 +11,7 @@ import { nodePaths } from "../lib/core/paths.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 import { openState } from "../state/open.ts";
 import { beginOperation } from "../state/runner.ts";
-import { k0sHoldFilePath } from "../supervisor/node/k0s-hold.ts";
+import { k0sStartBlockerPath } from "../supervisor/node/k0s-hold.ts";
 import { type TrialBootRecord, writeTrialRecord } from "../supervisor/upgrade/records.ts";
 import { testNeeding } from "./runner/needs.ts";
 import { createDaemonHarness, writeBootstrappedState } from "./support/daemon.ts";
@@ -38,7 +38,7 @@ const SYSTEMCTL = `#!/bin/sh
 case "$*" in
   *show*var-lib-k0s.mount) echo look >>/run/looks; [ -e /run/disk ] && echo ActiveState=active || echo ActiveState=inactive ;;
   *show*) echo ActiveState=inactive ;;
-  *start*k0scontroller.service) [ -e ${k0sHoldFilePath("/var/lib/corium/run")} ] || cat ${MANIFEST} >/run/k0s-read ;;
+  *start*k0scontroller.service) [ -e ${k0sStartBlockerPath("/var/lib/corium/run")} ] || cat ${MANIFEST} >/run/k0s-read ;;
 esac
 `;
 
@@ -106,7 +106,7 @@ testNeeding(
     using _ = { [Symbol.dispose]: () => daemon.kill("SIGKILL") };
     const countPolls = (): number => read("/run/looks")?.split("\n").length ?? 0;
     await until("three looks for the disk", async () => countPolls() > 3 || daemon.exitCode !== null);
-    expect([daemon.exitCode, read(k0sHoldFilePath("/var/lib/corium/run")), read("/run/k0s-read")]).toEqual([
+    expect([daemon.exitCode, read(k0sStartBlockerPath("/var/lib/corium/run")), read("/run/k0s-read")]).toEqual([
       null,
       "/var/lib/k0s is not mounted, but it holds files that a trial boot may change\n",
       undefined,

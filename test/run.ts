@@ -1,7 +1,7 @@
 /** The test runner behind `./dev test`; docs/development/testing.md describes it. */
 import { dirname, join } from "node:path";
-import { buildContainerImage } from "../sandbox/container/image.ts";
-import { chooseTestK0s, toK0sEnvironment, type TestK0s } from "../sandbox/container/k0s.ts";
+import { buildContainerNodeRootfs } from "../sandbox/container/image.ts";
+import { chooseTestK0s, toK0sEnvironment, type TestK0sChoice } from "../sandbox/container/k0s.ts";
 import { buildTestImage } from "./qemu/harness/image.ts";
 import { getInstalledBaseDisk } from "./qemu/harness/installed.ts";
 import { type TestSelection, parseTestSelection, TEST_RUNNER_USAGE } from "./runner/choose.ts";
@@ -30,7 +30,7 @@ async function main(argv: readonly string[]): Promise<number> {
     return 0;
   }
   let choice: TestSelection;
-  let k0s: TestK0s | undefined;
+  let k0s: TestK0sChoice | undefined;
   try {
     choice = parseTestSelection(repository, argv);
     // A listing downloads nothing, but checks a k0s that was named, so that ./dev reports a wrong one early.
@@ -56,8 +56,8 @@ async function main(argv: readonly string[]): Promise<number> {
     print,
     signal: stop.signal,
     k0s,
-    buildContainerImage: async () =>
-      k0s === undefined ? {} : { CORIUM_CONTAINER_ROOT: await buildContainerImage(k0s) },
+    buildContainerNodeRootfs: async () =>
+      k0s === undefined ? {} : { CORIUM_CONTAINER_ROOT: await buildContainerNodeRootfs(k0s) },
     buildVmImage,
   });
 }

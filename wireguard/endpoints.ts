@@ -12,7 +12,7 @@ import type { WireguardInterfaceStatus } from "./model.ts";
  */
 export const STALE_HANDSHAKE_SECONDS = 150;
 
-export interface StaleEndpoint {
+export interface StaleWireguardEndpoint {
   readonly name: string;
   readonly publicKey: string;
   /** The endpoint's DNS name from the document. */
@@ -33,13 +33,13 @@ export function splitEndpoint(endpoint: string): { readonly host: string; readon
  * Finds the peers with a DNS name whose last handshake is too old. Peers whose name never resolved are left out,
  * because networkd retries those.
  */
-export function findStaleEndpoints(
+export function findStaleWireguardEndpoints(
   specs: readonly Pick<WireguardSpec, "name" | "peers">[],
   interfaces: readonly WireguardInterfaceStatus[],
   nowSeconds: number,
-): readonly StaleEndpoint[] {
+): readonly StaleWireguardEndpoint[] {
   return specs.flatMap(({ name, peers }) =>
-    peers.flatMap(({ publicKey, endpoint }): StaleEndpoint[] => {
+    peers.flatMap(({ publicKey, endpoint }): StaleWireguardEndpoint[] => {
       const status = interfaces.find((each) => each.name === name)?.peers.find((peer) => peer.publicKey === publicKey);
       const wanted = splitEndpoint(endpoint ?? "");
       const current = splitEndpoint(status?.endpoint ?? "");
@@ -56,7 +56,7 @@ const addressKey = (text: string): string => {
 };
 
 /** Returns true if the name no longer resolves to the current address. An empty DNS result does not count as a move. */
-export const hasEndpointMoved = (current: string, resolved: readonly string[]): boolean =>
+export const hasEndpointIpChanged = (current: string, resolved: readonly string[]): boolean =>
   resolved.length > 0 && !resolved.some((address) => addressKey(address) === addressKey(current));
 
 /** Returns the next address to try, cycling through the resolved ones, or undefined if there is no other. */
@@ -75,7 +75,7 @@ export function parseAhosts(stdout: string): readonly string[] {
   return [...new Set(addresses.filter((address) => parseIp(address) !== undefined))];
 }
 
-export function setEndpointArgv(stale: StaleEndpoint, address: string): string[] {
+export function buildWgSetEndpointArgv(stale: StaleWireguardEndpoint, address: string): string[] {
   const host = address.includes(":") ? `[${address}]` : address;
   return ["wg", "set", stale.name, "peer", stale.publicKey, "endpoint", `${host}:${stale.port}`];
 }

@@ -38,7 +38,7 @@ export function parseWgDump(stdout: string): readonly WireguardInterfaceStatus[]
  * Returns true if an interface in `wg show all dump` uses these keys, or if the dump does not show otherwise. `shared`
  * holds the preshared keys by peer public key. No key from the dump is returned.
  */
-export function interfaceUsesKeys(
+export function wgInterfaceUsesKeys(
   stdout: string,
   name: string,
   { publicKey, shared }: { readonly publicKey?: string; readonly shared: ReadonlyMap<string, string> },

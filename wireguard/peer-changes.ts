@@ -36,7 +36,7 @@ const sorted = (ranges: readonly string[]): string => ranges.map(clearCidrHostBi
  * Returns the arguments for `wg set NAME peer KEY`, except the endpoint. Unchanged allowed IPs are not set again,
  * because the kernel removes them all before adding the new ones.
  */
-export function peerSettingArgs(
+export function buildWgSetPeerArgs(
   peer: NetdevPeer,
   old: NetdevPeer | undefined,
   running: WireguardPeerStatus | undefined,

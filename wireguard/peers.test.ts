@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { WireguardPeerStatus } from "./model.ts";
 import { parseWgDump } from "./parse.ts";
 import type { WireguardPeerHistory, PeerState } from "./peers.ts";
-import { isPeerProblemState, diagnosePeer, formatPeerLabel, mtuProbeTarget } from "./peers.ts";
+import { isPeerProblemState, diagnoseWireguardPeer, formatPeerLabel, selectMtuProbeAddress } from "./peers.ts";
 
 const key = "STD2rTn0C9aHb+DNkcYnXFbNPo2gHX9/sCGGnafboTE=";
 const now = 1_800_000_000;
@@ -17,7 +17,7 @@ const status = (more: Partial<WireguardPeerStatus> = {}): WireguardPeerStatus =>
 });
 const at = (ageSeconds: number) => ({ latestHandshake: now - ageSeconds, receivedBytes: 9, sentBytes: 900 });
 const evaluate = (seen: WireguardPeerStatus | undefined, history: WireguardPeerHistory = {}, endpoint?: string) =>
-  diagnosePeer({}, { publicKey: key, ...(endpoint === undefined ? {} : { endpoint }) }, seen, history, now);
+  diagnoseWireguardPeer({}, { publicKey: key, ...(endpoint === undefined ? {} : { endpoint }) }, seen, history, now);
 
 describe("diagnosing a peer's state", () => {
   const cases: readonly (readonly [why: string, PeerState, RegExp, ReturnType<typeof evaluate>])[] = [
@@ -81,7 +81,7 @@ describe("diagnosing a peer's state", () => {
       "a peer with this node's own key is missing, and the cause says so",
       "missing",
       /the peer's public key is this node's own key/,
-      diagnosePeer({ ownKey: key }, { publicKey: key }, undefined, {}, now),
+      diagnoseWireguardPeer({ ownKey: key }, { publicKey: key }, undefined, {}, now),
     ],
     [
       "a peer removed from the interface is missing",
@@ -107,18 +107,20 @@ test("a captured peer is up right after its handshake and stale an hour later", 
   const [found] = parseWgDump(readFileSync(join(import.meta.dir, "testdata/wg-show-all-dump-up.txt"), "utf8"));
   const [peer] = found?.peers ?? [];
   if (peer?.latestHandshake === undefined) throw new Error("no handshake in the sample");
-  expect(diagnosePeer({}, { publicKey: key }, peer, {}, peer.latestHandshake + 5).state).toBe("up");
-  expect(diagnosePeer({}, { publicKey: key }, peer, { sentAtLoss: 0 }, peer.latestHandshake + 3600).state).toBe(
-    "stale",
-  );
+  expect(diagnoseWireguardPeer({}, { publicKey: key }, peer, {}, peer.latestHandshake + 5).state).toBe("up");
+  expect(
+    diagnoseWireguardPeer({}, { publicKey: key }, peer, { sentAtLoss: 0 }, peer.latestHandshake + 3600).state,
+  ).toBe("stale");
 });
 
 test("a full-size probe goes to an address that belongs to this peer alone", () => {
   const overlay = { address: ["10.10.0.1/24", "fd10::1/64"] };
-  expect(mtuProbeTarget(overlay, { allowedIPs: ["10.244.1.0/24", "192.0.2.7/32", "10.10.0.2/32"] })).toBe("10.10.0.2");
-  expect(mtuProbeTarget(overlay, { allowedIPs: ["fd10::2/128"] })).toBe("fd10::2");
-  expect(mtuProbeTarget(overlay, { allowedIPs: ["192.0.2.7/32"] })).toBe("192.0.2.7");
-  expect(mtuProbeTarget(overlay, { allowedIPs: ["10.10.0.0/24", "0.0.0.0/0"] })).toBeUndefined();
+  expect(selectMtuProbeAddress(overlay, { allowedIPs: ["10.244.1.0/24", "192.0.2.7/32", "10.10.0.2/32"] })).toBe(
+    "10.10.0.2",
+  );
+  expect(selectMtuProbeAddress(overlay, { allowedIPs: ["fd10::2/128"] })).toBe("fd10::2");
+  expect(selectMtuProbeAddress(overlay, { allowedIPs: ["192.0.2.7/32"] })).toBe("192.0.2.7");
+  expect(selectMtuProbeAddress(overlay, { allowedIPs: ["10.10.0.0/24", "0.0.0.0/0"] })).toBeUndefined();
 });
 
 test("a peer is labelled with the start of its key and its endpoint", () => {

@@ -46,7 +46,7 @@ export interface WireguardPeerHistory {
   readonly takesFullSize?: boolean;
 }
 
-export interface PeerDiagnosis {
+export interface WireguardPeerDiagnosis {
   readonly state: PeerState;
   /** A human-readable explanation of the state. Absent if there is nothing to explain. */
   readonly cause?: string;
@@ -64,23 +64,23 @@ const PROBLEM_STATES = new Set<PeerState>([
 ]);
 export const isPeerProblemState = (state: PeerState): boolean => PROBLEM_STATES.has(state);
 
-export const findPeerStatus = (
+export const findWireguardPeerStatus = (
   interfaces: readonly WireguardInterfaceStatus[],
   name: string,
   publicKey: string,
 ): WireguardPeerStatus | undefined =>
   interfaces.find((each) => each.name === name)?.peers.find((peer) => peer.publicKey === publicKey);
 
-export const hasLiveSession = (status: WireguardPeerStatus | undefined, nowSeconds: number): boolean =>
+export const hasWireguardSession = (status: WireguardPeerStatus | undefined, nowSeconds: number): boolean =>
   status?.latestHandshake !== undefined && nowSeconds - status.latestHandshake < SESSION_SECONDS;
 
-export function diagnosePeer(
+export function diagnoseWireguardPeer(
   { mtu, ownKey }: Pick<WireguardSpec, "mtu"> & { readonly ownKey?: string | undefined },
   peer: Pick<WireguardPeer, "endpoint" | "publicKey">,
   status: WireguardPeerStatus | undefined,
   history: WireguardPeerHistory,
   nowSeconds: number,
-): PeerDiagnosis {
+): WireguardPeerDiagnosis {
   if (status === undefined) {
     // The kernel silently ignores a peer that has the interface's own key.
     const cause =
@@ -89,7 +89,7 @@ export function diagnosePeer(
         : "the peer is not configured on the interface: the netdev file was edited, or wg was run manually";
     return { state: "missing", cause };
   }
-  if (hasLiveSession(status, nowSeconds)) {
+  if (hasWireguardSession(status, nowSeconds)) {
     if (history.takesFullSize !== false) return { state: "up" };
     const cause = `small packets reach the peer, but packets of ${mtu ?? WIREGUARD_DEFAULT_MTU} bytes do not: the path MTU is too low; set a smaller mtu for the overlay on both sides`;
     return { state: "narrow", cause };
@@ -108,7 +108,7 @@ function diagnoseWithoutHandshake(
   { endpoint }: Pick<WireguardPeer, "endpoint">,
   status: WireguardPeerStatus,
   history: WireguardPeerHistory,
-): PeerDiagnosis {
+): WireguardPeerDiagnosis {
   if (status.receivedBytes > 0) {
     const cause =
       "packets arrive from the peer, but no handshake completes: the preshared keys differ, or packets to the peer are lost";
@@ -136,7 +136,7 @@ function pingSuffix({ answersPing }: WireguardPeerHistory): string {
  * Returns an address for probing a peer with full-size packets: a single-host entry of its allowed IPs, preferably in
  * the overlay's own network.
  */
-export function mtuProbeTarget(
+export function selectMtuProbeAddress(
   { address }: Pick<WireguardSpec, "address">,
   { allowedIPs }: Pick<WireguardPeer, "allowedIPs">,
 ): string | undefined {

@@ -1,15 +1,15 @@
 /** Inspects and probes WireGuard peers, and updates the endpoints whose DNS names have changed. */
 import type { Host } from "../lib/core/ports.ts";
 import {
-  hasEndpointMoved,
+  hasEndpointIpChanged,
   nextEndpointAddress,
   parseAhosts,
-  setEndpointArgv,
-  findStaleEndpoints,
+  buildWgSetEndpointArgv,
+  findStaleWireguardEndpoints,
 } from "./endpoints.ts";
 import type { WireguardInterfaceStatus } from "./model.ts";
 import { parseWgDump } from "./parse.ts";
-import { findPeerStatus } from "./peers.ts";
+import { findWireguardPeerStatus } from "./peers.ts";
 import type { OverlayWatchState, WireguardPeerProbe, WatchedOverlay } from "./watch.ts";
 import { hasUnansweredTraffic, pingArgv, findPeerWatchState } from "./watch.ts";
 
@@ -23,7 +23,7 @@ export async function readWireguardInterfaces(host: Host): Promise<readonly Wire
  * Pings a peer and returns whether it replied, in about ten seconds at most. Returns undefined if the result is
  * inconclusive, as when small packets get no reply either.
  */
-export async function runPeerProbe(
+export async function pingWireguardPeer(
   host: Host,
   { kind, target, overlay, bytes }: WireguardPeerProbe,
 ): Promise<boolean | undefined> {
@@ -50,16 +50,16 @@ export async function refreshPeerEndpoints(
   memory: OverlayWatchState = [],
 ): Promise<readonly string[]> {
   const moves: string[] = [];
-  for (const stale of findStaleEndpoints(specs, interfaces, host.clock.nowMs() / 1000)) {
-    const status = findPeerStatus(interfaces, stale.name, stale.publicKey);
+  for (const stale of findStaleWireguardEndpoints(specs, interfaces, host.clock.nowMs() / 1000)) {
+    const status = findWireguardPeerStatus(interfaces, stale.name, stale.publicKey);
     const resolved = await host.exec({ argv: ["getent", "ahosts", stale.host], timeoutMs: 10_000 });
     const addresses = resolved.exitCode === 0 ? parseAhosts(resolved.stdout) : [];
     const next = nextEndpointAddress(stale.address, addresses);
     if (next === undefined || status === undefined) continue;
-    const hasMoved = hasEndpointMoved(stale.address, addresses);
+    const hasMoved = hasEndpointIpChanged(stale.address, addresses);
     // An idle peer is left alone. One that does not respond is tried at its next address.
     if (!hasMoved && !hasUnansweredTraffic(findPeerWatchState(memory, stale.name, stale.publicKey), status)) continue;
-    const set = await host.exec({ argv: setEndpointArgv(stale, next), timeoutMs: 10_000 });
+    const set = await host.exec({ argv: buildWgSetEndpointArgv(stale, next), timeoutMs: 10_000 });
     if (set.exitCode === 0 && hasMoved)
       moves.push(`overlay ${stale.name}: peer ${stale.host} moved from ${stale.address} to ${next}`);
   }

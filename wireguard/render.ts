@@ -29,7 +29,7 @@ export const overlayNameOfNetdevPath = (path: string): string | undefined =>
 
 export function listOverlayKeyFiles(spec: WireguardSpec): readonly WireguardKeyFile[] {
   const field = `wireguard[${spec.name}].privateKey`;
-  const base = { path: overlayPrivateKeyPath(spec.name), madeMark: generatedKeyMarkerPath(spec.name) };
+  const base = { path: overlayPrivateKeyPath(spec.name), madeMark: generatedWgKeyMarkerPath(spec.name) };
   const own: WireguardKeyFile =
     spec.privateKey !== undefined
       ? { ...base, field }
@@ -51,7 +51,7 @@ export const overlayPrivateKeyPath = (name: string): string => `${WIREGUARD_KEY_
  * Returns the path of an empty marker file that exists while the overlay's private key is one that this node generated,
  * and not one from an earlier document.
  */
-export const generatedKeyMarkerPath = (name: string): string => `${WIREGUARD_KEY_DIRECTORY.path}/${name}.made`;
+export const generatedWgKeyMarkerPath = (name: string): string => `${WIREGUARD_KEY_DIRECTORY.path}/${name}.made`;
 
 /**
  * The file is named after the peer's key and not its list position, so that reordering peers does not rewrite the
@@ -73,15 +73,15 @@ export const overlayNameOfKeyPath = (path: string): string | undefined =>
   /\/([^/]+)(?:-[\da-f]{12}\.psk|\.key)$/.exec(path)?.[1];
 
 /** Returns the document field whose secret belongs in a rendered key file, or undefined for any other file. */
-export const overlayKeyFieldOf = (file: RenderedFile): string | undefined =>
+export const findOverlayKeyField = (file: RenderedFile): string | undefined =>
   file.path.startsWith(`${WIREGUARD_KEY_DIRECTORY.path}/`) ? findSecretPlaceholderField(file) : undefined;
 
 /** Replaces the placeholder in a key file with its key. Any other file is returned unchanged. */
-export function fillOverlayKey(
+export function fillOverlayKeyPlaceholder(
   file: RenderedFile,
   secrets: ReadonlyMap<string, Secret>,
 ): Result<RenderedFile, AppError> {
-  const field = overlayKeyFieldOf(file);
+  const field = findOverlayKeyField(file);
   if (field === undefined) return ok(file);
   const key = secrets.get(field)?.reveal().trim();
   return key === undefined

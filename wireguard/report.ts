@@ -1,12 +1,12 @@
 import { parseCidr } from "../config/ip.ts";
 import type { WireguardInterfaceStatus, NetworkctlLinkStatus, WireguardPeerStatus } from "./model.ts";
-import type { PeerDiagnosis } from "./peers.ts";
-import { diagnosePeer, findPeerStatus } from "./peers.ts";
+import type { WireguardPeerDiagnosis } from "./peers.ts";
+import { diagnoseWireguardPeer, findWireguardPeerStatus } from "./peers.ts";
 import type { OverlayWatchState, WatchedOverlay } from "./watch.ts";
 import { findPeerWatchState } from "./watch.ts";
 
 /** A WireGuard peer as the node's status reports it, in `NodeAnswer.overlay[].peers[]`. */
-export interface PeerReport extends PeerDiagnosis {
+export interface WireguardPeerReport extends WireguardPeerDiagnosis {
   readonly publicKey: string;
   readonly endpoint?: string;
   /** The time of the last handshake, in ISO 8601 format. */
@@ -22,7 +22,7 @@ export interface OverlayReport {
   readonly addresses: readonly string[];
   readonly publicKey?: string;
   readonly listenPort?: number;
-  readonly peers: readonly PeerReport[];
+  readonly peers: readonly WireguardPeerReport[];
 }
 
 /**
@@ -60,12 +60,12 @@ export function buildOverlayReport(wanted: WatchedOverlay, observation: OverlayO
     status === undefined
       ? []
       : wanted.peers.map((peer) => {
-          const found = findPeerStatus([status], wanted.name, peer.publicKey);
+          const found = findWireguardPeerStatus([status], wanted.name, peer.publicKey);
           const history = findPeerWatchState(memory, wanted.name, peer.publicKey);
           return reportPeer(
             peer.publicKey,
             found,
-            diagnosePeer({ ...wanted, ownKey: publicKey }, peer, found, history, nowSeconds),
+            diagnoseWireguardPeer({ ...wanted, ownKey: publicKey }, peer, found, history, nowSeconds),
           );
         });
   const undeclared = (status?.peers ?? [])
@@ -86,7 +86,11 @@ export function buildOverlayReport(wanted: WatchedOverlay, observation: OverlayO
   };
 }
 
-function reportPeer(publicKey: string, status: WireguardPeerStatus | undefined, diagnosis: PeerDiagnosis): PeerReport {
+function reportPeer(
+  publicKey: string,
+  status: WireguardPeerStatus | undefined,
+  diagnosis: WireguardPeerDiagnosis,
+): WireguardPeerReport {
   const handshake = status?.latestHandshake;
   return {
     publicKey,

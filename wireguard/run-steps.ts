@@ -12,7 +12,7 @@ import type {
   WireguardKeyStep,
   WireguardStep,
 } from "./model.ts";
-import { parseNetworkctl, interfaceUsesKeys } from "./parse.ts";
+import { parseNetworkctl, wgInterfaceUsesKeys } from "./parse.ts";
 import { WIREGUARD_KEY_DIRECTORY, WIREGUARD_KEY_MODE, NETWORKD_FILE_OWNER, overlayPrivateKeyPath } from "./render.ts";
 import type { OverlayReport } from "./report.ts";
 import { isLinkUpWithAddresses, buildOverlayReport } from "./report.ts";
@@ -148,7 +148,7 @@ async function usesKeysOnDisk({ name, sharedKeyPaths }: WireguardInterfaceStep, 
     const text = await host.files.readText(path);
     if (text.ok) shared.set(peer, text.value.trim());
   }
-  return interfaceUsesKeys(dump.stdout, name, { shared, ...(publicKey === undefined ? {} : { publicKey }) });
+  return wgInterfaceUsesKeys(dump.stdout, name, { shared, ...(publicKey === undefined ? {} : { publicKey }) });
 }
 
 async function bringUp(step: WireguardInterfaceStep, { host, report }: StepContext): Promise<Result<void, AppError>> {

@@ -9,11 +9,11 @@ import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { parseAhosts, splitEndpoint } from "./endpoints.ts";
 import { deriveWireguardPublicKey } from "./key.ts";
-import { parseWgDump, interfaceUsesKeys } from "./parse.ts";
+import { parseWgDump, wgInterfaceUsesKeys } from "./parse.ts";
 import {
   type NetdevPeer,
   parseNetdevPeers,
-  peerSettingArgs,
+  buildWgSetPeerArgs,
   planPeerRouteChanges,
   findPeerByKey,
 } from "./peer-changes.ts";
@@ -80,7 +80,7 @@ async function syncOverlay(
   const publicKey = deriveWireguardPublicKey(
     files.find(({ path }) => path === overlayPrivateKeyPath(name))?.next ?? "",
   );
-  const isRekeyed = publicKey !== undefined && !interfaceUsesKeys(dump.value, name, { publicKey, shared: new Map() });
+  const isRekeyed = publicKey !== undefined && !wgInterfaceUsesKeys(dump.value, name, { publicKey, shared: new Map() });
   const rekey = isRekeyed ? [["wg", "set", name, "private-key", overlayPrivateKeyPath(name)]] : [];
   for (const argv of [...rekey, ...commands.value]) {
     const done = await run(host, argv);
@@ -117,7 +117,7 @@ async function planSyncCommands(
     if (!key.ok) return key;
     // The peer is removed and added again, because a session outlives its preshared key by minutes, long enough to
     // confirm a wrong key.
-    const isRekeyed = !interfaceUsesKeys(dump, name, { shared: new Map([[publicKey, key.value.trim()]]) });
+    const isRekeyed = !wgInterfaceUsesKeys(dump, name, { shared: new Map([[publicKey, key.value.trim()]]) });
     if (isRekeyed) commands.push(set(publicKey, "remove"));
     let endpoint = isRekeyed ? found?.endpoint : undefined;
     // A peer whose configured endpoint is unchanged keeps the address that it has roamed to.
@@ -134,7 +134,7 @@ async function planSyncCommands(
       }
       isUnresolved ||= endpoint === undefined;
     }
-    const words = peerSettingArgs(peer, before, isRekeyed ? undefined : found);
+    const words = buildWgSetPeerArgs(peer, before, isRekeyed ? undefined : found);
     if (endpoint !== undefined) words.push("endpoint", endpoint);
     if (words.length > 0) commands.push(set(publicKey, ...words));
   }

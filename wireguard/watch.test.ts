@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { WireguardPeerStatus } from "./model.ts";
 import type { OverlayWatchState, WireguardPeerProbe, WatchedOverlay } from "./watch.ts";
-import { updateOverlayWatch, hasUnansweredTraffic, pingArgv, withProbeResult } from "./watch.ts";
+import { evaluateOverlayPoll, hasUnansweredTraffic, pingArgv, withProbeResult } from "./watch.ts";
 
 const key = "STD2rTn0C9aHb+DNkcYnXFbNPo2gHX9/sCGGnafboTE=";
 const start = 1_800_000_000;
@@ -36,7 +36,7 @@ function runWatch(
       receivedBytes: heardAt === undefined ? 0 : 92,
       sentBytes: sent,
     };
-    const update = updateOverlayWatch(memory, specs, [{ name: "wg0", peers: [peer] }], start + atSeconds);
+    const update = evaluateOverlayPoll(memory, specs, [{ name: "wg0", peers: [peer] }], start + atSeconds);
     memory = update.memory;
     events.push(...update.events.map(({ severity, message }) => `${atSeconds} ${severity}: ${message}`));
     for (const probe of update.probes) {
@@ -102,7 +102,7 @@ describe("peer events", () => {
   });
 
   test("no events are emitted before the interface exists", () => {
-    expect(updateOverlayWatch([], [spec], [], start)).toEqual({ memory: [], probes: [], events: [] });
+    expect(evaluateOverlayPoll([], [spec], [], start)).toEqual({ memory: [], probes: [], events: [] });
   });
 });
 
@@ -122,7 +122,7 @@ describe("peer probes", () => {
         peers: peers.map((peer) => ({ ...peer, latestHandshake: start, receivedBytes: 1, sentBytes: 1 })),
       },
     ];
-    expect(updateOverlayWatch([], [{ ...spec, peers }], interfaces, start).probes).toHaveLength(4);
+    expect(evaluateOverlayPoll([], [{ ...spec, peers }], interfaces, start).probes).toHaveLength(4);
   });
 
   test("are inconclusive about large packets if small ones get no reply either", () => {

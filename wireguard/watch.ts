@@ -5,17 +5,17 @@ import type { WireguardInterfaceStatus, WireguardPeerStatus } from "./model.ts";
 import type { WireguardPeerHistory, PeerState } from "./peers.ts";
 import {
   WIREGUARD_DEFAULT_MTU,
-  hasLiveSession,
+  hasWireguardSession,
   isPeerProblemState,
-  diagnosePeer,
-  findPeerStatus,
+  diagnoseWireguardPeer,
+  findWireguardPeerStatus,
   formatPeerLabel,
-  mtuProbeTarget,
+  selectMtuProbeAddress,
 } from "./peers.ts";
 
 export type WatchedOverlay = Pick<WireguardSpec, "name" | "address" | "mtu" | "peers">;
 
-export interface PeerWatchState extends WireguardPeerHistory {
+export interface WireguardPeerWatchState extends WireguardPeerHistory {
   readonly overlay: string;
   readonly publicKey: string;
   /** The peer's state at the last poll. A problem is reported only when two consecutive polls agree. */
@@ -27,7 +27,7 @@ export interface PeerWatchState extends WireguardPeerHistory {
 }
 
 /** The state of the WireGuard watch for all peers. It survives daemon restarts but not reboots. */
-export type OverlayWatchState = readonly PeerWatchState[];
+export type OverlayWatchState = readonly WireguardPeerWatchState[];
 
 /** A request to ping a peer with two packets: small ones (`ping`) or ones of the overlay's full MTU (`size`). */
 export interface WireguardPeerProbe {
@@ -56,7 +56,7 @@ const MAX_PROBES_PER_POLL = 4;
  * Processes one poll of the WireGuard interfaces, and returns the new watch state, the probes that are due and the
  * events to emit.
  */
-export function updateOverlayWatch(
+export function evaluateOverlayPoll(
   memory: OverlayWatchState,
   specs: readonly WatchedOverlay[],
   interfaces: readonly WireguardInterfaceStatus[],
@@ -72,12 +72,12 @@ export function updateOverlayWatch(
     // Skip an interface that does not exist yet or that networkd has dropped, because nothing is known about its peers.
     .filter(({ name }) => interfaces.some((each) => each.name === name))
     .flatMap((spec) => spec.peers.map((peer) => ({ spec, peer })));
-  const next = peers.map(({ spec, peer }): PeerWatchState => {
-    const status = findPeerStatus(interfaces, spec.name, peer.publicKey);
+  const next = peers.map(({ spec, peer }): WireguardPeerWatchState => {
+    const status = findWireguardPeerStatus(interfaces, spec.name, peer.publicKey);
     const before = findPeerWatchState(memory, spec.name, peer.publicKey);
     const now = dropStaleFacts(before, status, nowSeconds);
     const ownKey = interfaces.find(({ name }) => name === spec.name)?.publicKey;
-    const { state, cause } = diagnosePeer({ ...spec, ownKey }, peer, status, now, nowSeconds);
+    const { state, cause } = diagnoseWireguardPeer({ ...spec, ownKey }, peer, status, now, nowSeconds);
     const probe = dueProbe(spec, peer, status, { ...now, seen: state }, nowSeconds);
     if (probe !== undefined) probes.push(probe);
     const shouldReport =
@@ -112,7 +112,11 @@ export function withProbeResult(
   });
 }
 
-export const findPeerWatchState = (memory: OverlayWatchState, overlay: string, publicKey: string): PeerWatchState =>
+export const findPeerWatchState = (
+  memory: OverlayWatchState,
+  overlay: string,
+  publicKey: string,
+): WireguardPeerWatchState =>
   memory.find((peer) => peer.overlay === overlay && peer.publicKey === publicKey) ?? { overlay, publicKey };
 
 /** Returns true if data is sent to the peer without a response. Only then are its other addresses tried. */
@@ -124,12 +128,12 @@ export function hasUnansweredTraffic({ sentAtLoss }: WireguardPeerHistory, statu
 
 /** Drops the probe results that no longer apply once a session has started or ended. */
 function dropStaleFacts(
-  before: PeerWatchState,
+  before: WireguardPeerWatchState,
   status: WireguardPeerStatus | undefined,
   nowSeconds: number,
-): PeerWatchState {
+): WireguardPeerWatchState {
   if (status === undefined) return before;
-  if (hasLiveSession(status, nowSeconds)) {
+  if (hasWireguardSession(status, nowSeconds)) {
     const { sentAtLoss: _, answersPing: __, pingedAt: ___, ...rest } = before;
     return rest;
   }
@@ -143,7 +147,7 @@ function dueProbe(
   spec: WatchedOverlay,
   peer: WatchedOverlay["peers"][number],
   status: WireguardPeerStatus | undefined,
-  { seen, pingedAt, sizedAt }: PeerWatchState,
+  { seen, pingedAt, sizedAt }: WireguardPeerWatchState,
   nowSeconds: number,
 ): WireguardPeerProbe | undefined {
   const base = { overlay: spec.name, publicKey: peer.publicKey, bytes: spec.mtu ?? WIREGUARD_DEFAULT_MTU };
@@ -156,7 +160,7 @@ function dueProbe(
       : undefined;
   }
   if (seen !== "up" && seen !== "narrow") return undefined;
-  const target = mtuProbeTarget(spec, peer);
+  const target = selectMtuProbeAddress(spec, peer);
   const intervalSeconds = seen === "narrow" ? NARROW_PROBE_INTERVAL_SECONDS : MTU_PROBE_INTERVAL_SECONDS;
   return target !== undefined && isDue(sizedAt, intervalSeconds) ? { ...base, kind: "size", target } : undefined;
 }

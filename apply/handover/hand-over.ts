@@ -8,7 +8,7 @@ import { type AppError, appError, fail, formatError } from "../../lib/core/app-e
 import { ok, type Result } from "../../lib/core/result.ts";
 import { listMountPoints } from "../../config/mount-points.ts";
 import { waitForEtcdMembers } from "../../k0s/cluster/query.ts";
-import { publishHandoverRecord } from "../../k0s/cluster/handover-record.ts";
+import { createHandoverConfigMap } from "../../k0s/cluster/handover-record.ts";
 import { waitForHelmIdle } from "../../k0s/charts/query.ts";
 import { isUnitActiveOrStarting, k0sServiceName, waitUntilK0sReady } from "../../k0s/service/control.ts";
 import type { Requester } from "../../state/model.ts";
@@ -26,10 +26,10 @@ import { baselineAfterHandover } from "./baseline.ts";
 import {
   type HandoverDependencies,
   type HandoverPlan,
-  readRecordedNode,
+  readBaselineWithHandover,
   readStackDirectoryMoveState,
 } from "./inspect.ts";
-import { handedOverStackDirectory, stackDirectory } from "./model.ts";
+import { handedOverStackDirectory, manifestStackDirectory } from "./model.ts";
 
 const UNIT = "k0scontroller";
 const STEPS = {
@@ -74,7 +74,7 @@ async function executeHandover(handover: HandoverContext, plan: HandoverPlan): P
   const done = await runHandoverSteps(handover, plan);
   if (done.ok) {
     // If publishing fails, the daemon's watch retries it.
-    if (plan.controlPlane !== undefined) await publishHandoverRecord(host, plan.stack);
+    if (plan.controlPlane !== undefined) await createHandoverConfigMap(host, plan.stack);
     const message = `${plan.stack} was handed over to GitOps; its files are kept in ${plan.to}`;
     return run.succeed({ kind: "handed-over", severity: "info", message });
   }
@@ -143,7 +143,7 @@ function recordHandover(
   { host, state, parse }: HandoverDependencies,
   { stack, to }: Pick<HandoverPlan, "stack" | "to">,
 ): Result<void, AppError> {
-  const node = readRecordedNode({ state, parse });
+  const node = readBaselineWithHandover({ state, parse });
   if (node === undefined) return fail("state", "this release cannot parse the node's recorded document");
   const atMs = host.clock.nowMs();
   return runStateTransaction(state, () => {
@@ -183,10 +183,10 @@ async function rollBackHandover(
 export async function recoverHandover(dependencies: HandoverDependencies): Promise<Result<void, AppError>> {
   const { host, state } = dependencies;
   const interrupted = listInterruptedOperations(state).find(({ settledBy }) => settledBy === "stack-folder");
-  const node = readRecordedNode(dependencies);
+  const node = readBaselineWithHandover(dependencies);
   const stack = state.handover.done()?.stack ?? (node?.wish?.mode === "disabled" ? undefined : node?.wish?.stack);
   if (interrupted === undefined || node === undefined || stack === undefined) return ok(undefined);
-  const [from, to] = [stackDirectory(stack), handedOverStackDirectory(stack)];
+  const [from, to] = [manifestStackDirectory(stack), handedOverStackDirectory(stack)];
   const missing = await findMissingMount(host, [from], listMountPoints(node.document));
   if (!missing.ok) return missing;
   if (missing.value !== undefined) {

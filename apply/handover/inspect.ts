@@ -4,17 +4,17 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Document } from "../../config/document.ts";
 import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
-import { readControlPlane } from "../../k0s/cluster/query.ts";
-import type { ControlPlane } from "../../k0s/cluster/model.ts";
+import { readControlPlaneMembers } from "../../k0s/cluster/query.ts";
+import type { ControlPlaneMembers } from "../../k0s/cluster/model.ts";
 import { readClusterObject } from "../../k0s/objects/query.ts";
-import type { Baseline, CompletedHandover } from "../../state/model.ts";
+import type { AppliedConfigBaseline, CompletedCniHandover } from "../../state/model.ts";
 import { canHaveMultipleControllers, controllerIdentityOf } from "../cluster-content.ts";
 import type { ApplyDependencies } from "../service/model.ts";
 import {
   evaluateArgoApplication,
   handedOverStackDirectory,
   handoverConditionForMode,
-  stackDirectory,
+  manifestStackDirectory,
   type HandoverConditionState,
   type HandoverSettings,
   handoverSettingsOf,
@@ -26,16 +26,16 @@ export type HandoverDependencies = Pick<ApplyDependencies, "host" | "state" | "v
 const QUERY_TIMEOUT_MS = 20_000;
 
 /** The node's baseline, its parsed document and the document's handover settings. */
-export interface RecordedNode {
-  readonly baseline: Baseline;
+export interface BaselineWithHandover {
+  readonly baseline: AppliedConfigBaseline;
   readonly document: Document;
   readonly wish: HandoverSettings | undefined;
 }
 
-export function readRecordedNode({
+export function readBaselineWithHandover({
   state,
   parse,
-}: Pick<HandoverDependencies, "state" | "parse">): RecordedNode | undefined {
+}: Pick<HandoverDependencies, "state" | "parse">): BaselineWithHandover | undefined {
   const baseline = state.baseline.get();
   const document = baseline && parse(baseline.document.text, ALREADY_APPLIED_TIME).document;
   return baseline === undefined || document === undefined
@@ -51,7 +51,7 @@ export async function refreshHandoverCondition(
   dependencies: HandoverDependencies,
 ): Promise<HandoverConditionState | undefined> {
   const { host, state } = dependencies;
-  const node = readRecordedNode(dependencies);
+  const node = readBaselineWithHandover(dependencies);
   if (node?.wish === undefined || state.handover.done() !== undefined) return state.handover.condition();
   const condition = await readCondition(host, node, node.wish);
   const before = state.handover.condition();
@@ -75,11 +75,11 @@ export async function refreshHandoverCondition(
  */
 export const hasAutomaticHandoverFailed = (dependencies: HandoverDependencies): boolean =>
   dependencies.state.handover.condition()?.reason === "Failed" &&
-  readRecordedNode(dependencies)?.wish?.mode === "automatic";
+  readBaselineWithHandover(dependencies)?.wish?.mode === "automatic";
 
 async function readCondition(
   host: Host,
-  { baseline, document }: RecordedNode,
+  { baseline, document }: BaselineWithHandover,
   settings: HandoverSettings,
 ): Promise<HandoverConditionState> {
   if (settings.mode !== "automatic") return handoverConditionForMode(settings.mode);
@@ -88,7 +88,7 @@ async function readCondition(
     await readClusterObject(host, settings.application, QUERY_TIMEOUT_MS),
   );
   if (condition.status !== "True" || !canHaveMultipleControllers(document)) return condition;
-  const controlPlaneResult = await readControlPlane(host, controllerIdentityOf(baseline));
+  const controlPlaneResult = await readControlPlaneMembers(host, controllerIdentityOf(baseline));
   if (!controlPlaneResult.ok) return { status: "False", reason: "NoAnswer", message: controlPlaneResult.error.message };
   const { members } = controlPlaneResult.value;
   if (members.length < 2) return condition;
@@ -106,12 +106,12 @@ export interface HandoverPlan {
   readonly from: string;
   readonly to: string;
   /** The cluster's controllers. Set only if the cluster can have more than one. */
-  readonly controlPlane?: ControlPlane;
+  readonly controlPlane?: ControlPlaneMembers;
 }
 
 export type HandoverPlanResult =
   | { readonly kind: "planned"; readonly plan: HandoverPlan }
-  | { readonly kind: "done"; readonly done: CompletedHandover; readonly controlPlane?: ControlPlane }
+  | { readonly kind: "done"; readonly done: CompletedCniHandover; readonly controlPlane?: ControlPlaneMembers }
   | { readonly kind: "refused"; readonly status: 409 | 503; readonly reason: string; readonly error: string };
 
 const refused = (status: 409 | 503, reason: string, error: string): HandoverPlanResult => ({
@@ -130,10 +130,10 @@ export async function planHandover(
   knownCondition?: HandoverConditionState,
 ): Promise<HandoverPlanResult> {
   const { host, state } = dependencies;
-  const node = readRecordedNode(dependencies);
+  const node = readBaselineWithHandover(dependencies);
   if (node === undefined) return refused(409, "not-in-service", "this node is not part of a cluster yet");
   const controlPlaneResult = canHaveMultipleControllers(node.document)
-    ? await readControlPlane(host, controllerIdentityOf(node.baseline))
+    ? await readControlPlaneMembers(host, controllerIdentityOf(node.baseline))
     : undefined;
   const controlPlane = controlPlaneResult?.ok === true ? { controlPlane: controlPlaneResult.value } : {};
   const done = state.handover.done();
@@ -166,7 +166,7 @@ export async function planHandover(
       return refused(409, "not-synced", `${message}; to hand over anyway, set network.handover.mode to manual`);
     }
   }
-  const [from, to] = [stackDirectory(wish.stack), handedOverStackDirectory(wish.stack)];
+  const [from, to] = [manifestStackDirectory(wish.stack), handedOverStackDirectory(wish.stack)];
   const location = await readStackDirectoryMoveState(host, from, to);
   if (!location.ok) return refused(503, location.error.code, location.error.message);
   if (location.value === "both") {

@@ -7,7 +7,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { NodeStepDependencies } from "../../provision/first-boot/steps.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { readStackDirectoryMoveState } from "./inspect.ts";
-import { handedOverStackDirectory, stackDirectory } from "./model.ts";
+import { handedOverStackDirectory, manifestStackDirectory } from "./model.ts";
 
 export function createJoinHandoverDependencies(
   host: Host,
@@ -23,7 +23,7 @@ export function createJoinHandoverDependencies(
     async setStackAside() {
       const stack = handover.done()?.stack;
       if (stack === undefined) return ok(undefined);
-      const [from, to] = [stackDirectory(stack), handedOverStackDirectory(stack)];
+      const [from, to] = [manifestStackDirectory(stack), handedOverStackDirectory(stack)];
       const location = await readStackDirectoryMoveState(host, from, to);
       if (!location.ok) return location;
       if (location.value === "out" || location.value === "neither") return ok(undefined);
@@ -33,7 +33,7 @@ export function createJoinHandoverDependencies(
     },
     isSetAside(path) {
       const stack = handover.done()?.stack;
-      return stack !== undefined && path.startsWith(`${stackDirectory(stack)}/`);
+      return stack !== undefined && path.startsWith(`${manifestStackDirectory(stack)}/`);
     },
   };
 }

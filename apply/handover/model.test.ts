@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { parseObjectLookup } from "../../k0s/objects/parse.ts";
+import { parseKubectlGet } from "../../k0s/objects/parse.ts";
 import { evaluateArgoApplication } from "./model.ts";
 
 const ref = { resource: "applications.argoproj.io", namespace: "argocd", name: "cni" };
@@ -9,10 +9,7 @@ const conditionFromKubectl = (more: {
   stderr?: string;
   timedOut?: boolean;
 }) =>
-  evaluateArgoApplication(
-    ref,
-    parseObjectLookup(ref, { exitCode: 1, stdout: "", stderr: "", timedOut: false, ...more }),
-  );
+  evaluateArgoApplication(ref, parseKubectlGet(ref, { exitCode: 1, stdout: "", stderr: "", timedOut: false, ...more }));
 const application = (
   sync: string,
   health: string,

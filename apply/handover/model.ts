@@ -4,11 +4,11 @@
  */
 import type { Document } from "../../config/document.ts";
 import { isMap, valueAt } from "../../k0s/merge.ts";
-import type { ObjectLookupResult, KubernetesObjectRef } from "../../k0s/objects/parse.ts";
-import { K0S_DATA, K0S_MANIFESTS } from "../../k0s/paths.ts";
-import type { HandoverCondition } from "../../state/model.ts";
+import type { KubectlGetResult, KubernetesObjectRef } from "../../k0s/objects/parse.ts";
+import { K0S_DATA_DIR, K0S_MANIFESTS_DIR } from "../../k0s/paths.ts";
+import type { CniHandoverCondition } from "../../state/model.ts";
 
-export type HandoverConditionState = Pick<HandoverCondition, "status" | "reason" | "message">;
+export type HandoverConditionState = Pick<CniHandoverCondition, "status" | "reason" | "message">;
 
 /** The handover settings from a document's `network.handover`. */
 export type HandoverSettings =
@@ -26,12 +26,12 @@ export function handoverSettingsOf({ network: { handover } }: Document): Handove
 }
 
 /** Returns the directory from which k0s reads a stack's manifests. */
-export const stackDirectory = (stack: string): string => `${K0S_MANIFESTS}/${stack}`;
+export const manifestStackDirectory = (stack: string): string => `${K0S_MANIFESTS_DIR}/${stack}`;
 /**
  * Returns the directory where a stack is kept after its handover. It is on the same filesystem as k0s's manifests, so
  * one atomic rename moves the stack.
  */
-export const handedOverStackDirectory = (stack: string): string => `${K0S_DATA}/handed-over/${stack}`;
+export const handedOverStackDirectory = (stack: string): string => `${K0S_DATA_DIR}/handed-over/${stack}`;
 
 export const handoverConditionForMode = (mode: "disabled" | "manual"): HandoverConditionState =>
   mode === "disabled"
@@ -55,7 +55,7 @@ const MAX_STATUS_LENGTH = 60;
  */
 export function evaluateArgoApplication(
   { namespace, name }: KubernetesObjectRef,
-  found: ObjectLookupResult,
+  found: KubectlGetResult,
 ): HandoverConditionState {
   const label = `Application ${namespace}/${name}`;
   const notReady = (reason: HandoverConditionState["reason"], message: string): HandoverConditionState => ({

@@ -3,7 +3,7 @@ import type { Document } from "../../config/document.ts";
 import { kubeletNodeIps } from "../../k0s/addresses.ts";
 import { joinsExistingCluster, k0sUnitNameOf } from "../../k0s/argv.ts";
 import { readEtcdMembers } from "../../k0s/cluster/query.ts";
-import { readOwnEtcdMember } from "../../k0s/cluster/peer-url.ts";
+import { readEtcdMemberIdAndCount } from "../../k0s/cluster/peer-url.ts";
 import { readClusterNodes } from "../../k0s/nodes/drain.ts";
 import { parseK0sUnitCommand } from "../../k0s/parse.ts";
 import { k0sUnitFilePath } from "../../k0s/paths.ts";
@@ -12,16 +12,16 @@ import { probeAddressOwners } from "../../k0s/vip/probe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { isSameAddress } from "../../provision/machine/addresses.ts";
+import { isSameIpAddress } from "../../provision/machine/addresses.ts";
 import type { NetworkState } from "../../provision/machine/facts.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import { predictNetworkState } from "../../provision/network/predict.ts";
-import type { Baseline } from "../../state/model.ts";
+import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { canHaveMultipleControllers } from "../cluster-content.ts";
 import {
   MOVE_BY_REJOIN_HINT,
   MOVE_BY_RESTORE_HINT,
-  CANNOT_MOVE_CODE,
+  ADDRESS_MOVE_REFUSED_CODE,
   controllerEndpointOf,
   hasLocalAddress,
   type AddressMove,
@@ -35,7 +35,7 @@ import {
  */
 export async function prepareAddressMove(
   host: Host,
-  { hostname, addresses: recorded }: Baseline,
+  { hostname, addresses: recorded }: AppliedConfigBaseline,
   request: Pick<AddressMoveInput, "running" | "proposal" | "address">,
 ): Promise<Result<AddressMove | undefined, AppError>> {
   const { running, proposal } = request;
@@ -64,7 +64,7 @@ export async function prepareAddressMove(
 type MoveCheckResult = Promise<Result<never, AppError> | undefined>;
 
 export const multiControllerMoveFailure = (what: string): Result<never, AppError> =>
-  fail(CANNOT_MOVE_CODE, `${what}, and the other controllers would keep using its old address`, {
+  fail(ADDRESS_MOVE_REFUSED_CODE, `${what}, and the other controllers would keep using its old address`, {
     hint: MOVE_BY_REJOIN_HINT,
   });
 
@@ -87,9 +87,9 @@ async function checkEtcdAllowsMove(host: Host, document: Document, { isHeld }: A
       `this node is one of several controllers (${members.value.map(({ name }) => name).join(", ")})`,
     );
   }
-  const own = await readOwnEtcdMember(host);
+  const own = await readEtcdMemberIdAndCount(host);
   if (own.ok) return undefined;
-  return fail(CANNOT_MOVE_CODE, "cannot update the peer address in etcd", {
+  return fail(ADDRESS_MOVE_REFUSED_CODE, "cannot update the peer address in etcd", {
     cause: own.error,
     hint: MOVE_BY_RESTORE_HINT,
   });
@@ -108,14 +108,18 @@ async function checkWorkersAllowMove(
   const { from, to, isHeld } = move;
   if (document.role === "worker" || document.role === "single" || controllerEndpointOf(document) !== undefined)
     return undefined;
-  if (isHeld || from === undefined || isSameAddress(from, to)) return undefined;
+  if (isHeld || from === undefined || isSameIpAddress(from, to)) return undefined;
   const nodes = await readClusterNodes(host);
   if (!nodes.ok) return fail("kubernetes", "failed to check whether the cluster has workers", { cause: nodes.error });
   const others = nodes.value.map(({ name }) => name).filter((name) => name !== hostname.toLowerCase());
   if (others.length === 0) return undefined;
-  return fail(CANNOT_MOVE_CODE, `these workers can reach this controller only at ${from}: ${others.join(", ")}`, {
-    hint: "reset the workers (their data disks are kept), delete their Node objects, move the controller, then rejoin the workers",
-  });
+  return fail(
+    ADDRESS_MOVE_REFUSED_CODE,
+    `these workers can reach this controller only at ${from}: ${others.join(", ")}`,
+    {
+      hint: "reset the workers (their data disks are kept), delete their Node objects, move the controller, then rejoin the workers",
+    },
+  );
 }
 
 /** Checks that no other machine uses the new address. A bond or VLAN that does not exist yet cannot be probed. */
@@ -131,5 +135,7 @@ async function checkAddressIsFree(
   );
   const [other] = (link && (await probeAddressOwners(host, { device: link.name, address: to }))) ?? [];
   if (other === undefined) return undefined;
-  return fail(CANNOT_MOVE_CODE, `${to} is already in use by the machine ${other}`, { hint: "choose another address" });
+  return fail(ADDRESS_MOVE_REFUSED_CODE, `${to} is already in use by the machine ${other}`, {
+    hint: "choose another address",
+  });
 }

@@ -2,18 +2,18 @@
  * The steps of an address change beyond writing files: waiting until the cluster sees the new address, and updating
  * etcd.
  */
-import { readOwnEtcdMember, setEtcdPeerAddress } from "../../k0s/cluster/peer-url.ts";
+import { readEtcdMemberIdAndCount, setEtcdPeerAddress } from "../../k0s/cluster/peer-url.ts";
 import { queryNodeAddresses } from "../../k0s/membership/query.ts";
 import { waitForCondition, type K0sWaitContext } from "../../k0s/service/control.ts";
 import type { Document } from "../../config/document.ts";
-import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { isSameAddress } from "../../provision/machine/addresses.ts";
+import { isSameIpAddress } from "../../provision/machine/addresses.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { canHaveMultipleControllers } from "../cluster-content.ts";
-import type { ChangeAwaitingBaseline } from "../undo/model.ts";
+import type { UnrecordedChange } from "../undo/model.ts";
 import { multiControllerMoveFailure } from "./check.ts";
 
 const NEW_ADDRESS_TIMEOUT_MS = 5 * 60_000;
@@ -28,7 +28,7 @@ export async function waitForNewNodeAddress(
 ): Promise<Result<void, AppError>> {
   const { host } = context;
   if (canHaveMultipleControllers(document)) {
-    const own = await readOwnEtcdMember(host);
+    const own = await readEtcdMemberIdAndCount(host);
     if (!own.ok) return own;
     if (own.value.count > 1) return multiControllerMoveFailure(`etcd has ${own.value.count} members`);
   }
@@ -39,7 +39,7 @@ export async function waitForNewNodeAddress(
     probe: async () => {
       const found = await queryNodeAddresses(host, hostname.toLowerCase());
       if (!found.ok) return ok(found.error.message);
-      const hasNewAddress = found.value.some((address) => isSameAddress(address, to));
+      const hasNewAddress = found.value.some((address) => isSameIpAddress(address, to));
       return ok(hasNewAddress ? undefined : `the Node reports ${found.value.join(", ") || "no address"}`);
     },
   });
@@ -51,8 +51,8 @@ export async function waitForNewNodeAddress(
  */
 export function recordAddressMove(
   { meta, events }: Pick<NodeStateStore, "meta" | "events">,
-  before: RecordedAddresses,
-  { addresses: { nodeIp, peerAddress }, hasPeerAddress }: NonNullable<ChangeAwaitingBaseline["moved"]>,
+  before: RecordedNodeIps,
+  { addresses: { nodeIp, peerAddress }, hasPeerAddress }: NonNullable<UnrecordedChange["moved"]>,
   atMs: number,
 ): void {
   if (hasPeerAddress && peerAddress !== undefined) meta.set("peer-address-due", peerAddress);

@@ -1,6 +1,6 @@
 /** Tests moving a bootstrapped node to another address. */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { K0S_CONFIG } from "../../k0s/paths.ts";
+import { K0S_CONFIG_PATH } from "../../k0s/paths.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import {
@@ -201,7 +201,7 @@ describe("a node whose DHCP lease has changed", () => {
     const one = await createNodeWithChangedLease(LONE_CONTROLLER);
     one.k0s.controlPlane.members = ["n1", "n2"];
     expect(errorOf(await one.move(""))).toMatch(/rolled back.*etcd has 2 members/);
-    expect(one.fake.text(K0S_CONFIG)).not.toContain(NEW_NODE_ADDRESS);
+    expect(one.fake.text(K0S_CONFIG_PATH)).not.toContain(NEW_NODE_ADDRESS);
     const k0sCalls = one.fake.calls.filter((call) => /^systemd\.(?:start|stop|restart) k0s/.test(call));
     expect(k0sCalls.slice(1).map((call) => call.split(/[. ]/)[1])).toEqual(["restart", "stop", "start"]);
   });

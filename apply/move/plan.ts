@@ -4,15 +4,15 @@ import { parseIp } from "../../config/ip.ts";
 import type { FieldChange } from "../../api/wire.ts";
 import { isDualStack, overlayNodeAddress } from "../../k0s/addresses.ts";
 import { valueAt } from "../../k0s/merge.ts";
-import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import {
   deriveNodeAddresses,
   getIpFamily,
-  isSameAddress,
-  rangesOverlap,
+  isSameIpAddress,
+  ipRangesOverlap,
   selectNodeAddresses,
 } from "../../provision/machine/addresses.ts";
 import {
@@ -31,7 +31,7 @@ export interface AddressMove {
   readonly from: string | undefined;
   readonly to: string;
   /** The addresses to record in the baseline after the move. */
-  readonly addresses: RecordedAddresses;
+  readonly addresses: RecordedNodeIps;
   /** True if a recorded address is on no interface. k0s then does not start before the move or after a rollback. */
   readonly isHeld: boolean;
   readonly isLeased: boolean;
@@ -44,7 +44,7 @@ export interface AddressMove {
 export interface AddressMoveInput {
   readonly running: Document;
   readonly proposal: Document;
-  readonly recorded: RecordedAddresses;
+  readonly recorded: RecordedNodeIps;
   readonly network: NetworkState;
   /**
    * The target address. Defaults to the recorded address if the node keeps it, and otherwise to the one a first boot
@@ -53,15 +53,15 @@ export interface AddressMoveInput {
   readonly address?: string | undefined;
 }
 
-export const CANNOT_MOVE_CODE = "cannot-move";
+export const ADDRESS_MOVE_REFUSED_CODE = "cannot-move";
 export const MOVE_BY_RESTORE_HINT = "make a backup, reset the node, and restore the backup onto it with --config";
 export const MOVE_BY_REJOIN_HINT = "reset the node (its data disks are kept) and rejoin it at the new address";
 
 const refuseMove = (message: string, hint: string): Result<never, AppError> =>
-  fail(CANNOT_MOVE_CODE, message, { hint });
+  fail(ADDRESS_MOVE_REFUSED_CODE, message, { hint });
 
 const findAddress = (addresses: readonly LinkAddress[], wanted: string | undefined): LinkAddress | undefined =>
-  addresses.find(({ address }) => wanted !== undefined && isSameAddress(address, wanted));
+  addresses.find(({ address }) => wanted !== undefined && isSameIpAddress(address, wanted));
 
 export const hasLocalAddress = ({ links }: NetworkState, wanted: string | undefined): boolean =>
   links.some(({ addresses }) => findAddress(addresses, wanted) !== undefined);
@@ -108,7 +108,7 @@ export function planAddressMove(input: AddressMoveInput): Result<AddressMove | u
  */
 function withoutStaticAddresses({ links: entries = [] }: Document, { links, routes }: NetworkState): NetworkState {
   const fixed = entries.flatMap(({ addresses }) => addresses.map((cidr) => cidr.split("/")[0] ?? cidr));
-  const stays = ({ address }: LinkAddress): boolean => !fixed.some((one) => isSameAddress(one, address));
+  const stays = ({ address }: LinkAddress): boolean => !fixed.some((one) => isSameIpAddress(one, address));
   return { links: links.map((link) => ({ ...link, addresses: link.addresses.filter(stays) })), routes };
 }
 
@@ -152,12 +152,13 @@ function checkTargetAddress(
       "add such an address to the link",
     );
   }
-  const range = (["podCIDR", "serviceCIDR"] as const).find((field) => rangesOverlap(document.network[field], to));
+  const range = (["podCIDR", "serviceCIDR"] as const).find((field) => ipRangesOverlap(document.network[field], to));
   if (range !== undefined)
     return refuseMove(`${to} is inside network.${range}`, "choose an address outside that range");
   const endpoint = controllerEndpointOf(document);
-  const isEndpoint = from !== undefined && parseIp(endpoint ?? "") !== undefined && isSameAddress(endpoint ?? "", from);
-  if (!isEndpoint || isSameAddress(from, to)) return undefined;
+  const isEndpoint =
+    from !== undefined && parseIp(endpoint ?? "") !== undefined && isSameIpAddress(endpoint ?? "", from);
+  if (!isEndpoint || isSameIpAddress(from, to)) return undefined;
   return refuseMove(`the current address ${from} is cluster.endpoint, which cannot be changed`, MOVE_BY_RESTORE_HINT);
 }
 
@@ -175,7 +176,7 @@ export function controllerEndpointOf({ role, cluster, k0s }: Document): string |
 export const addressMoveToFieldChange = ({ from, to }: AddressMove): FieldChange => ({
   path: "address",
   class: "guarded",
-  ...(from === undefined || isSameAddress(from, to) ? {} : { old: from }),
+  ...(from === undefined || isSameIpAddress(from, to) ? {} : { old: from }),
   new: to,
 });
 

@@ -8,7 +8,7 @@ import { readK0sVersion } from "../../k0s/service/control.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { ensureFingerprintKey } from "../fingerprint-key.ts";
 import { hashRenderInputs } from "../input-hash.ts";
-import { normalizeK0sVersion } from "../same-meaning.ts";
+import { stripSimulatorSuffix } from "../same-meaning.ts";
 import type { ApplyDependencies } from "../service/model.ts";
 import { runStateTransaction } from "../transaction.ts";
 
@@ -23,7 +23,7 @@ export async function recordChangedK0sVersion({ host, state, parse }: ApplyDepen
   // Checking the image's release file first spares a normal boot from running the large k0s binary.
   const text = await host.files.readText(RELEASE_METADATA_FILE);
   const image = text.ok ? imageReleaseSchema.safeParse(parseJson(text.value)).data : undefined;
-  if (image === undefined || normalizeK0sVersion(image.k0sVersion) === normalizeK0sVersion(recorded)) return;
+  if (image === undefined || stripSimulatorSuffix(image.k0sVersion) === stripSimulatorSuffix(recorded)) return;
   if (k0sMinorDistance({ k0sVersion: recorded }, image) < 0) return;
   const version = await readK0sVersion(host);
   const baseline = state.baseline.get();

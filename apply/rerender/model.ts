@@ -25,7 +25,7 @@ export interface RerenderRecord {
  * Returns the value that a re-render stores in its undo record instead of a document hash, because its document is
  * already the baseline's.
  */
-export const rerenderMarker = (operation: string): string => `render:${operation}`;
+export const rerenderUndoMarker = (operation: string): string => `render:${operation}`;
 
 export function parseRerenderRecord(text: string | undefined): RerenderRecord | undefined {
   return text === undefined ? undefined : (JSON.parse(text) as RerenderRecord);

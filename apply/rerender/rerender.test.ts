@@ -3,7 +3,7 @@ import { parseDocument } from "../../config/load.ts";
 import { k0sInstallArgv } from "../../k0s/argv.ts";
 import { parseK0sUnitCommand } from "../../k0s/parse.ts";
 import { isSameUnitCommand, unitCommandFromInstallArgv } from "../../k0s/unit.ts";
-import type { Baseline } from "../../state/model.ts";
+import type { AppliedConfigBaseline } from "../../state/model.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
@@ -69,7 +69,7 @@ function createUpgradedNode(changed: readonly string[], document = DOCUMENT): Up
   return { ...node, now, run: () => rerenderIfNeeded({ ...node.dependencies, state: node.state() }) };
 }
 
-const baselineOf = (node: Pick<ApplyTestNode, "state">): Baseline => {
+const baselineOf = (node: Pick<ApplyTestNode, "state">): AppliedConfigBaseline => {
   const baseline = node.state().baseline.get();
   if (baseline === undefined) throw new Error("no baseline");
   return baseline;

@@ -10,12 +10,12 @@ import { listMountPoints } from "../../config/mount-points.ts";
 import { validateK0sConfig } from "../../k0s/run-steps.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
 import type { K0sUnitCommand } from "../../k0s/model.ts";
-import { K0S_CONFIG, k0sUnitFilePath } from "../../k0s/paths.ts";
+import { K0S_CONFIG_PATH, k0sUnitFilePath } from "../../k0s/paths.ts";
 import { isUnitActiveOrStarting, readK0sVersion, k0sServiceName } from "../../k0s/service/control.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import type { Baseline, NewEvent } from "../../state/model.ts";
+import type { AppliedConfigBaseline, NewEvent } from "../../state/model.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import { findHandEdits, backUpHandEditedFiles } from "../keep-hand-edits.ts";
 import { withStoredVrrpPassword } from "../vrrp-password.ts";
@@ -39,7 +39,7 @@ import {
   planRerender,
   planK0sUnitChange,
   RERENDER_STEPS,
-  rerenderMarker,
+  rerenderUndoMarker,
   type RerenderRecord,
   type RerenderPlan,
   type K0sUnitChange,
@@ -50,7 +50,7 @@ import type { FileChangeContext, FileChangeReason } from "../../lib/core/change-
 import { applyConfigPartFiles, fillSecretPlaceholders } from "../../provision/parts/change.ts";
 import { findSecretPlaceholderField } from "../../lib/core/rendered.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
-import { withStoredPasswords } from "../passwords.ts";
+import { loadStoredOutboundPasswords } from "../passwords.ts";
 
 export interface RerenderDependencies extends ApplyDependencies {
   /** The render version of this release. Tests override it. */
@@ -115,7 +115,7 @@ export async function rerenderOnTrialBoot(
   if (renderVersion !== baseline.renderVersion)
     state.events.add({ atMs: host.clock.nowMs(), ...renderedEvent(done.value) });
   if (document.role === "worker") return ok(undefined);
-  const config = await host.files.readText(K0S_CONFIG);
+  const config = await host.files.readText(K0S_CONFIG_PATH);
   if (!config.ok) return config;
   const secrets = await withStoredVrrpPassword(host, collectInlineSecrets(document));
   return secrets.ok ? validateK0sConfig(host, config.value, secrets.value) : secrets;
@@ -133,7 +133,7 @@ function renderedEvent(left: readonly string[]): NewEvent {
 interface RerenderContext {
   readonly dependencies: RerenderDependencies;
   readonly run: OperationHandle;
-  readonly baseline: Baseline;
+  readonly baseline: AppliedConfigBaseline;
   readonly document: Document;
   readonly renderVersion: number;
   /** True if this release has already re-rendered the node, and another release has applied a document since. */
@@ -165,7 +165,7 @@ async function executeRerender(context: RerenderContext): Promise<Result<readonl
         files: write.map((file): PlannedFileChange => ({ action: "write", path: file.path, file, diff: "" })),
       },
       restarts: [],
-      documentSha256: rerenderMarker(run.id),
+      documentSha256: rerenderUndoMarker(run.id),
     });
     if (!record.ok) return record;
     const all = await applyConfigPartFiles(noticeContextOf(context, "re-render"), write);
@@ -201,11 +201,11 @@ async function prepareRerender({
   const keyFiles = files.filter((file) => findSecretPlaceholderField(file) !== undefined);
   const untouched = new Set(keyFiles.map(({ path }) => path));
   const others = files.filter(({ path }) => !untouched.has(path));
-  const filled = fillSecretPlaceholders(others, await withStoredPasswords(host, document, secrets.value));
+  const filled = fillSecretPlaceholders(others, await loadStoredOutboundPasswords(host, document, secrets.value));
   if (!filled.ok) return filled;
   const known = Object.entries(baseline.rendered).filter(([path]) => !untouched.has(path));
   const plan = planRerender(filled.value, Object.fromEntries(known), sha256Of);
-  const config = plan.write.find(({ path }) => path === K0S_CONFIG);
+  const config = plan.write.find(({ path }) => path === K0S_CONFIG_PATH);
   const valid = config === undefined ? ok(undefined) : await validateK0sConfig(host, config.content, secrets.value);
   if (!valid.ok) return valid;
   const unit = await changedUnit(host, k0sUnitFilePath(k0sUnitNameOf(document)), expected.k0s);
@@ -291,7 +291,7 @@ function recordRerender(
     isHandedOver: state.handover.done() !== undefined,
     renderVersion: recorded,
   });
-  const next: Baseline = {
+  const next: AppliedConfigBaseline = {
     ...baseline,
     k0sVersion,
     rendered: Object.fromEntries([...digests].toSorted(([a], [b]) => (a < b ? -1 : 1))),

@@ -2,16 +2,21 @@
 import type { ApplyAnswer, ErrorBody } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import type { Finding } from "../../lib/core/finding.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { type Baseline, formatOperationBusyMessage, type Operation, type Requester } from "../../state/model.ts";
+import {
+  type AppliedConfigBaseline,
+  formatOperationBusyMessage,
+  type Operation,
+  type Requester,
+} from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { ApplyPlan } from "../plan.ts";
 import type { PendingOperatorCa } from "../undo/model.ts";
 
 export interface ApplyDependencies {
   readonly host: Host;
-  readonly paths: Pick<Paths, "stateDir" | "config">;
+  readonly paths: Pick<NodePaths, "stateDir" | "config">;
   readonly state: NodeStateStore;
   /** The version of the running Corium release. */
   readonly version: string;
@@ -83,7 +88,7 @@ export const busyApplyRefusal = (running: Pick<Operation, "id" | "kind" | "phase
 
 /** An apply request that passed all checks, together with its plan. */
 export interface PlannedApply extends ApplyRequest {
-  readonly baseline: Baseline;
+  readonly baseline: AppliedConfigBaseline;
   readonly proposal: Document;
   readonly plan: ApplyPlan;
   readonly answer: ApplyAnswer;

@@ -5,11 +5,11 @@ import type { Document } from "../../config/document.ts";
 import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
-import { readControlPlane } from "../../k0s/cluster/query.ts";
-import type { ControlPlane } from "../../k0s/cluster/model.ts";
+import { readControlPlaneMembers } from "../../k0s/cluster/query.ts";
+import type { ControlPlaneMembers } from "../../k0s/cluster/model.ts";
 import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
 import { checkConfigPartsAgainstMachine } from "../../provision/parts/change.ts";
-import { readOperatorCa } from "../../provision/first-boot/read-operator-ca.ts";
+import { resolveOperatorCa } from "../../provision/first-boot/read-operator-ca.ts";
 import { changesClusterContent, canHaveMultipleControllers, controllerIdentityOf } from "../cluster-content.ts";
 import { ensureFingerprintKey } from "../fingerprint-key.ts";
 import { checkUnicastPeersChange } from "../ha.ts";
@@ -17,7 +17,7 @@ import { findSecretChanges } from "../new-secrets.ts";
 import { lintOutdatedK0sVersion } from "../k0s-version.ts";
 import { checkLinkChanges } from "../links.ts";
 import { prepareAddressMove } from "../move/check.ts";
-import { CANNOT_MOVE_CODE } from "../move/plan.ts";
+import { ADDRESS_MOVE_REFUSED_CODE } from "../move/plan.ts";
 import { planApplyOnNode, addHandEditsToPlan } from "../plan-live.ts";
 import { runApplyOperation } from "../operation.ts";
 import type { ApplyPlan } from "../plan.ts";
@@ -72,7 +72,7 @@ export async function handleApplyRequest(
   if (moveResult?.ok === false) {
     const { code } = moveResult.error;
     return applyRefusal(
-      code === CANNOT_MOVE_CODE ? 409 : 503,
+      code === ADDRESS_MOVE_REFUSED_CODE ? 409 : 503,
       code,
       `nothing was changed: ${formatError(moveResult.error)}`,
     );
@@ -96,7 +96,7 @@ export async function handleApplyRequest(
   if (planRefusal !== undefined) return planRefusal;
   if (request.move !== undefined && move === undefined && basePlan.diff.result !== "unchanged") {
     const error = `this document does not change the node's address ${baseline.addresses.nodeIp}: apply it with \`cctl apply\`, or choose another of the node's addresses with --address; nothing was changed`;
-    return applyRefusal(409, CANNOT_MOVE_CODE, error);
+    return applyRefusal(409, ADDRESS_MOVE_REFUSED_CODE, error);
   }
   const linksRefusal = await checkLinkChanges(host, running, proposal, move?.addresses ?? baseline.addresses);
   if (linksRefusal !== undefined) return linksRefusal;
@@ -169,7 +169,7 @@ async function withCurrentLeader({ host, state }: ApplyDependencies, outcome: Ap
   if (outcome.kind === "refused") return outcome;
   const { controlPlane: _old, ...answer } = outcome.answer;
   const baseline = state.baseline.get();
-  const now = baseline === undefined ? undefined : await readControlPlane(host, controllerIdentityOf(baseline));
+  const now = baseline === undefined ? undefined : await readControlPlaneMembers(host, controllerIdentityOf(baseline));
   return { kind: "answer", answer: { ...answer, ...(now?.ok === true ? { controlPlane: now.value } : {}) } };
 }
 
@@ -180,7 +180,7 @@ async function readNewCa(
   { diff }: ApplyPlan,
 ): Promise<{ readonly newCa?: PendingOperatorCa } | ApplyRefusal> {
   if (!diff.fields.some(({ path }) => path.startsWith("api.operatorCA"))) return {};
-  const pem = await readOperatorCa(host, proposal);
+  const pem = await resolveOperatorCa(host, proposal);
   if (!pem.ok) return applyRefusal(503, pem.error.code, `nothing was changed: ${formatError(pem.error)}`);
   if (pem.value === undefined) return {};
   const checked = validateNewOperatorCa(pem.value, host.clock.nowMs());
@@ -195,7 +195,7 @@ async function readNewCa(
   return fingerprint === claim.fingerprint ? {} : { newCa: { operatorCA, fingerprint } };
 }
 
-type CoordinationCheck = { readonly kind: "several"; readonly controlPlane?: ControlPlane } | ApplyRefusal;
+type CoordinationCheck = { readonly kind: "several"; readonly controlPlane?: ControlPlaneMembers } | ApplyRefusal;
 
 /**
  * Refuses a change that must be made on all controllers when it was sent to only one. The k0s leader applies its own
@@ -213,7 +213,7 @@ async function checkControllerCoordination(
   const isMultiNode = isCoordinated || isInTurn;
   if (!canHaveMultipleControllers(proposal) || !(isMultiNode || isUncoordinatedContentChange || isVrrpPasswordChange))
     return { kind: "several" };
-  const found = await readControlPlane(host, controllerIdentityOf(baseline));
+  const found = await readControlPlaneMembers(host, controllerIdentityOf(baseline));
   if (!(isUncoordinatedContentChange || isVrrpPasswordChange) || (found.ok && found.value.members.length < 2)) {
     return { kind: "several", ...(found.ok && isMultiNode ? { controlPlane: found.value } : {}) };
   }

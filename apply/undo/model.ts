@@ -4,8 +4,8 @@
  */
 import type { ChartState } from "../../k0s/charts/parse.ts";
 import type { KubernetesObjectId } from "../../k0s/objects/batch.ts";
-import type { K0sUnit } from "../../k0s/paths.ts";
-import type { Baseline, NodeClaim, Requester } from "../../state/model.ts";
+import type { K0sUnitName } from "../../k0s/paths.ts";
+import type { AppliedConfigBaseline, NodeClaim, Requester } from "../../state/model.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 
 export interface UndoFileEntry {
@@ -17,11 +17,11 @@ export interface UndoFileEntry {
 }
 
 /** A change whose files are in place, with the data needed to record it and to wait for Helm. */
-export interface ChangeAwaitingBaseline extends Pick<Baseline, "rendered" | "inputHash" | "secretFingerprints"> {
+export interface UnrecordedChange extends Pick<AppliedConfigBaseline, "rendered" | "inputHash" | "secretFingerprints"> {
   /** The document's text as submitted. */
   readonly text: string;
   /** For an address change, the new addresses to record and whether etcd's peer URL must be updated. */
-  readonly moved?: { readonly addresses: Baseline["addresses"]; readonly hasPeerAddress: boolean };
+  readonly moved?: { readonly addresses: AppliedConfigBaseline["addresses"]; readonly hasPeerAddress: boolean };
   readonly charts: { readonly names: readonly string[]; readonly before: readonly (readonly [string, ChartState])[] };
 }
 
@@ -32,7 +32,7 @@ export type PendingOperatorCa = Pick<NodeClaim, "operatorCA" | "fingerprint">;
  * An applied change that rolls back unless it is confirmed. It holds enough data for a restarted daemon to resume the
  * wait.
  */
-export interface UnconfirmedChange extends ChangeAwaitingBaseline {
+export interface UnconfirmedChange extends UnrecordedChange {
   readonly requester: Requester;
   readonly bootId: string;
   /** The confirmation deadline, on the monotonic clock of the boot `bootId`. */
@@ -61,7 +61,7 @@ export interface UndoRecord {
    * older releases.
    */
   readonly newStacks?: readonly { readonly folder: string; readonly objects: readonly KubernetesObjectId[] }[];
-  readonly restarts: readonly K0sUnit[];
+  readonly restarts: readonly K0sUnitName[];
   /**
    * Set if k0s was waiting for a missing address. It will wait again with the old files, so a rollback does not wait
    * for it to start.

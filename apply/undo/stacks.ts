@@ -3,11 +3,11 @@
  * files.
  */
 import { parseManifestObjects } from "../../k0s/objects/batch.ts";
-import { K0S_MANIFESTS } from "../../k0s/paths.ts";
+import { K0S_MANIFESTS_DIR } from "../../k0s/paths.ts";
 import type { PlannedFileChange } from "../plan.ts";
 import type { UndoRecord } from "./model.ts";
 
-export const isStackDirectory = (directory: string): boolean => directory.startsWith(`${K0S_MANIFESTS}/`);
+export const isStackDirectory = (directory: string): boolean => directory.startsWith(`${K0S_MANIFESTS_DIR}/`);
 
 /**
  * Lists each new stack directory with its objects. Only the objects' identities are kept, because their content may be

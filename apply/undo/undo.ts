@@ -6,7 +6,7 @@
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import type { K0sUnit } from "../../k0s/paths.ts";
+import type { K0sUnitName } from "../../k0s/paths.ts";
 import { k0sServiceName } from "../../k0s/service/control.ts";
 import { escapeSystemdPath } from "../../lib/core/unit-escape.ts";
 import { backUpHandEditedFiles } from "../keep-hand-edits.ts";
@@ -35,7 +35,7 @@ interface SnapshotInput {
   readonly stateDir: string;
   readonly operation: string;
   readonly plan: Pick<ApplyPlan, "files" | "move">;
-  readonly restarts: readonly K0sUnit[];
+  readonly restarts: readonly K0sUnitName[];
   readonly documentSha256: string;
   readonly sourceSha256?: string;
   readonly baselineId?: number;
@@ -237,7 +237,7 @@ export async function restoreUndoSnapshotWithRetry(
   }
 }
 
-export interface ApplyRecovery {
+export interface ApplyRecoveryResult {
   readonly operation: string;
   /** How the operation that a crash or power loss interrupted was resolved. */
   readonly outcome: "undone" | "finished";
@@ -268,11 +268,11 @@ export interface UndoRecoveryDependencies {
  */
 export async function recoverOpenUndoRecords(
   ports: UndoRecoveryDependencies,
-): Promise<Result<readonly ApplyRecovery[], AppError>> {
+): Promise<Result<readonly ApplyRecoveryResult[], AppError>> {
   const { host, stateDir } = ports;
   const records = await readUndoRecords(host, stateDir);
   if (!records.ok) return records;
-  const recoveries: ApplyRecovery[] = [];
+  const recoveries: ApplyRecoveryResult[] = [];
   for (const record of records.value) {
     if (record.state !== "open") continue;
     const isRecorded = ports.isRecorded(record.documentSha256, record.baselineId);
@@ -351,7 +351,7 @@ async function rollBackRecord(
 }
 
 /** Restarts k0s without waiting for it to come up, because it starts only when its address is back. */
-export async function restartK0sWithoutWaiting({ systemd }: Host, unit: K0sUnit): Promise<Result<void, AppError>> {
+export async function restartK0sWithoutWaiting({ systemd }: Host, unit: K0sUnitName): Promise<Result<void, AppError>> {
   const stopped = await systemd.stop(k0sServiceName(unit));
   return stopped.ok ? systemd.start(k0sServiceName(unit), { noBlock: true }) : stopped;
 }

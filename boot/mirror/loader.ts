@@ -7,7 +7,7 @@ import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import { BOOT_ENV_PATH } from "../bootenv.ts";
 import type { BootEnv } from "../bootenv.ts";
-import { runBootCommand, readEspBootEnv, withMountedEsp, writeEspBootEnv } from "../esp.ts";
+import { runBootloaderTool, readEspBootEnv, withMountedEsp, writeEspBootEnv } from "../esp.ts";
 import type { BootloaderHost } from "../esp.ts";
 import { SYSTEM_PARTITIONS } from "../layout.ts";
 import { MBR_BOOT_CODE_BYTES } from "../loader.ts";
@@ -86,7 +86,11 @@ async function haveSameBytes(host: BootloaderHost, from: string, to: string, byt
 const formatEsp = (host: BootloaderHost, _from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> => {
   const path = partitionPath(to, "esp");
   const argv = ["mkfs.vfat", "-F", "32", "-S", String(to.sectorBytes), "-i", to.espPartUuid.slice(0, 8)];
-  return runBootCommand(host, [...argv, "-n", "CORIUM-ESP", path], `failed to format the EFI system partition ${path}`);
+  return runBootloaderTool(
+    host,
+    [...argv, "-n", "CORIUM-ESP", path],
+    `failed to format the EFI system partition ${path}`,
+  );
 };
 
 const copyCoreImage = (host: BootloaderHost, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
@@ -102,13 +106,13 @@ const copyBytes = (
   size: readonly string[],
 ): Promise<Result<void, AppError>> => {
   const argv = ["dd", `if=${from}`, `of=${to}`, ...size, "conv=notrunc,fsync", "status=none"];
-  return runBootCommand(host, argv, `failed to write the boot loader to ${to}`);
+  return runBootloaderTool(host, argv, `failed to write the boot loader to ${to}`);
 };
 
 function copyEspFiles(host: BootloaderHost, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> {
   const fill = async (): Promise<Result<void, AppError>> => {
     // Plain mkdir avoids a chmod, which FAT refuses for modes that it does not support.
-    const created = await runBootCommand(
+    const created = await runBootloaderTool(
       host,
       ["mkdir", "-p", `${TARGET_MOUNT}/${ENV_DIRECTORY}`],
       `failed to copy files to the EFI system partition of ${to.path}`,
@@ -130,10 +134,14 @@ function copyEspFiles(host: BootloaderHost, from: MirrorDisk, to: MirrorDisk): P
         `${SOURCE_MOUNT}/${entry}`,
         `${TARGET_MOUNT}/${entry}`,
       ];
-      const copied = await runBootCommand(host, argv, `failed to copy files to the EFI system partition of ${to.path}`);
+      const copied = await runBootloaderTool(
+        host,
+        argv,
+        `failed to copy files to the EFI system partition of ${to.path}`,
+      );
       if (!copied.ok) return copied;
     }
-    return runBootCommand(
+    return runBootloaderTool(
       host,
       ["sync", "--file-system", TARGET_MOUNT],
       `failed to flush writes to the EFI system partition of ${to.path}`,

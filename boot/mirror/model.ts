@@ -1,5 +1,5 @@
 /** Types for the two disks of a mirrored system and the kernel's current view of their RAID arrays. */
-import type { MirroredRole } from "../uuids.ts";
+import type { MirroredPartitionRole } from "../uuids.ts";
 
 /**
  * The state of a RAID member. `joining` means that data is being copied onto it. `gone` means that its device has
@@ -14,7 +14,7 @@ export interface MirrorMember {
 }
 
 export interface MirrorArray {
-  readonly role: MirroredRole;
+  readonly role: MirroredPartitionRole;
   /** The array's device path, such as `/dev/md127`. */
   readonly path: string;
   /** True from assembly until the first write to the array. In this state the kernel does not rebuild members. */
@@ -32,7 +32,7 @@ export interface MirrorDisk {
   /** True if every array has a fully synced member on this disk. Only then may the disk's ESP be written. */
   readonly isInSync: boolean;
   /** The roles of the arrays that have no member on this disk. */
-  readonly lacking: readonly MirroredRole[];
+  readonly lacking: readonly MirroredPartitionRole[];
 }
 
 export interface SystemMirror {

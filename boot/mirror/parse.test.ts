@@ -1,13 +1,13 @@
 import { describe, expect, test } from "bun:test";
-import type { ArrayReport } from "../../raid/report.ts";
-import { deriveSystemArrayUuid, MIRRORED_ROLES } from "../uuids.ts";
-import { parseMirrorMemberState, hasRunWithoutPeer, findSystemArrayRole } from "./parse.ts";
+import type { RaidArrayStatus } from "../../raid/report.ts";
+import { deriveSystemArrayUuid, MIRRORED_PARTITION_ROLES } from "../uuids.ts";
+import { parseMirrorMemberState, hasRaidMemberRunAlone, findSystemArrayRole } from "./parse.ts";
 import { combineSystemArrayReports, listExpectedSystemArrays } from "./report.ts";
 
 const id = "0123456789abcdef0123456789abcdef";
 
 test("recognises an array by its UUID in either notation, and ignores arrays of another installation", () => {
-  for (const role of MIRRORED_ROLES) {
+  for (const role of MIRRORED_PARTITION_ROLES) {
     const uuid = deriveSystemArrayUuid(id, role);
     expect(uuid).toMatch(/^[0-9a-f]{8}(:[0-9a-f]{8}){3}$/);
     const hex = uuid.replaceAll(":", "");
@@ -27,12 +27,12 @@ test("reports a member as in sync only if the kernel does, and as gone if its de
 
 test("detects from its superblock that a member ran without its peer", () => {
   const line = (state: string): string => `   Array State : ${state} ('A' == active, '.' == missing, 'R' == replacing)`;
-  expect(hasRunWithoutPeer(line("AA"))).toBe(false);
-  for (const state of ["A.", ".A"]) expect(hasRunWithoutPeer(line(state))).toBe(true);
+  expect(hasRaidMemberRunAlone(line("AA"))).toBe(false);
+  for (const state of ["A.", ".A"]) expect(hasRaidMemberRunAlone(line(state))).toBe(true);
 });
 
 describe("the combined report of the system arrays", () => {
-  const report = (overrides: Partial<ArrayReport> = {}): ArrayReport => ({
+  const report = (overrides: Partial<RaidArrayStatus> = {}): RaidArrayStatus => ({
     name: "corium-data",
     level: "raid1",
     state: "healthy",

@@ -1,9 +1,9 @@
 /** Pure functions that build the state of the system mirror from sysfs and lsblk output. */
-import type { BlockNode } from "../../disks/model.ts";
+import type { LsblkDevice } from "../../disks/model.ts";
 import { listDiskAndPartitions, findPhysicalDisks } from "../../disks/inventory.ts";
 import { SYSTEM_PARTITIONS } from "../layout.ts";
-import type { MirroredRole } from "../uuids.ts";
-import { deriveSystemArrayUuid, stripUuidDashes, MIRRORED_ROLES } from "../uuids.ts";
+import type { MirroredPartitionRole } from "../uuids.ts";
+import { deriveSystemArrayUuid, stripUuidDashes, MIRRORED_PARTITION_ROLES } from "../uuids.ts";
 import type { MirrorMemberState, SystemMirror, MirrorArray, MirrorDisk } from "./model.ts";
 import { MIRROR_DISK_COUNT } from "./model.ts";
 
@@ -11,8 +11,8 @@ import { MIRROR_DISK_COUNT } from "./model.ts";
 const uuidDigits = (uuid: string): string => stripUuidDashes(uuid.replaceAll(":", "").trim());
 
 /** Returns the role of the array with this UUID, or undefined if it does not belong to this installation. */
-export const findSystemArrayRole = (installation: string, uuid: string): MirroredRole | undefined =>
-  MIRRORED_ROLES.find((role) => uuidDigits(deriveSystemArrayUuid(installation, role)) === uuidDigits(uuid));
+export const findSystemArrayRole = (installation: string, uuid: string): MirroredPartitionRole | undefined =>
+  MIRRORED_PARTITION_ROLES.find((role) => uuidDigits(deriveSystemArrayUuid(installation, role)) === uuidDigits(uuid));
 
 /**
  * Parses `md/dev-NAME/state`, a comma-separated list of flags. `in_sync` is absent while the member is being rebuilt.
@@ -24,7 +24,7 @@ export function parseMirrorMemberState(text: string, isDevicePresent: boolean): 
   return words.includes("in_sync") ? "in-sync" : "joining";
 }
 
-export const partitionNumberForRole = (role: MirroredRole): number =>
+export const partitionNumberForRole = (role: MirroredPartitionRole): number =>
   SYSTEM_PARTITIONS.find((each) => each.role === role)?.number ?? 0;
 
 const ESP_NUMBER = SYSTEM_PARTITIONS.find(({ role }) => role === "esp")?.number ?? 2;
@@ -33,23 +33,23 @@ const ESP_NUMBER = SYSTEM_PARTITIONS.find(({ role }) => role === "esp")?.number 
  * Checks that every partition has its expected name. The state partition is exempt, because it may still have the name
  * that marks an unfinished installation (install/table.ts).
  */
-const hasCoriumPartitionTable = (diskNode: BlockNode): boolean =>
+const hasCoriumPartitionTable = (diskNode: LsblkDevice): boolean =>
   SYSTEM_PARTITIONS.every(({ role, number, name }) =>
     listDiskAndPartitions(diskNode).some(
       (node) => node.partitionNumber === number && (role === "state" || node.partLabel === name),
     ),
   );
 
-export function buildSystemMirror(arrays: readonly MirrorArray[], tree: readonly BlockNode[]): SystemMirror {
+export function buildSystemMirror(arrays: readonly MirrorArray[], tree: readonly LsblkDevice[]): SystemMirror {
   const disks = findPhysicalDisks({ tree, diskTypes: ["disk"] })
     .filter(({ top: diskNode }) => hasCoriumPartitionTable(diskNode))
     .map(({ top: diskNode }) => toDisk(diskNode, arrays));
   return { arrays, disks };
 }
 
-function toDisk(diskNode: BlockNode, arrays: readonly MirrorArray[]): MirrorDisk {
+function toDisk(diskNode: LsblkDevice, arrays: readonly MirrorArray[]): MirrorDisk {
   const nodes = listDiskAndPartitions(diskNode).slice(1);
-  const memberStateOf = (role: MirroredRole): MirrorMemberState | undefined => {
+  const memberStateOf = (role: MirroredPartitionRole): MirrorMemberState | undefined => {
     const name = nodes.find((node) => node.partitionNumber === partitionNumberForRole(role))?.kernelName;
     return arrays.find((array) => array.role === role)?.members.find((member) => member.kernelName === name)?.state;
   };
@@ -58,8 +58,8 @@ function toDisk(diskNode: BlockNode, arrays: readonly MirrorArray[]): MirrorDisk
     partitions: new Map(nodes.map((node) => [node.partitionNumber ?? 0, node.path])),
     espPartUuid: nodes.find((node) => node.partitionNumber === ESP_NUMBER)?.partUuid ?? "",
     sectorBytes: diskNode.logicalSectorBytes,
-    isInSync: MIRRORED_ROLES.every((role) => memberStateOf(role) === "in-sync"),
-    lacking: MIRRORED_ROLES.filter((role) => memberStateOf(role) === undefined),
+    isInSync: MIRRORED_PARTITION_ROLES.every((role) => memberStateOf(role) === "in-sync"),
+    lacking: MIRRORED_PARTITION_ROLES.filter((role) => memberStateOf(role) === undefined),
   };
 }
 
@@ -67,7 +67,8 @@ function toDisk(diskNode: BlockNode, arrays: readonly MirrorArray[]): MirrorDisk
  * Detects "Array State : A." in a member's `mdadm --examine` output. Such a member ran without its peer, so its data
  * has diverged and is not merely out of date.
  */
-export const hasRunWithoutPeer = (examineOutput: string): boolean => /^\s*Array State : [A-Z]*\./m.test(examineOutput);
+export const hasRaidMemberRunAlone = (examineOutput: string): boolean =>
+  /^\s*Array State : [A-Z]*\./m.test(examineOutput);
 
 /**
  * Returns the ESPs that may be written, which are those on fully synced disks. The device paths are valid for this boot

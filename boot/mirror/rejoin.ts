@@ -7,7 +7,7 @@ import { appError } from "../../lib/core/app-error.ts";
 import type { BootloaderHost } from "../esp.ts";
 import type { SystemMirror, MirrorArray, MirrorDisk } from "./model.ts";
 import { MIRROR_DISK_COUNT } from "./model.ts";
-import { partitionNumberForRole, hasRunWithoutPeer, findSystemArrayRole } from "./parse.ts";
+import { partitionNumberForRole, hasRaidMemberRunAlone, findSystemArrayRole } from "./parse.ts";
 
 export interface MirrorRejoinResult {
   /** The partitions that were added back to their arrays. */
@@ -64,7 +64,7 @@ async function readdMember(
     return undefined;
   const examined = await host.exec({ argv: ["mdadm", "--examine", path], timeoutMs });
   if (examined.exitCode !== 0) return undefined;
-  if (hasRunWithoutPeer(examined.stdout)) {
+  if (hasRaidMemberRunAlone(examined.stdout)) {
     return appError(
       "mirror-parted",
       `${path} on ${disk.path} was not re-added to the system mirror: it ran separately and its data has diverged`,

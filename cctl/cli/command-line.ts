@@ -5,7 +5,12 @@
 import { findClosestWord } from "../../config/names.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type ParsedArguments, type FlagSpec, UNKNOWN_FLAG_PREFIX, parseArguments } from "../../lib/core/arguments.ts";
+import {
+  type ParsedArguments,
+  type FlagSpec,
+  UNKNOWN_FLAG_ERROR_PREFIX,
+  parseArguments,
+} from "../../lib/core/arguments.ts";
 import { type OutputFormat, type CommandUsage, globalFlags, operandCountRange } from "./context.ts";
 import { formatCommandHelp, formatCommandList, formatHelpOverview } from "./help.ts";
 
@@ -56,8 +61,8 @@ export function parseCommandLine<C extends CommandUsage>(
   const { meant, specs } = resolveFlagSpecs(argv, commands);
   const parsed = parseArguments(argv, specs);
   if (!parsed.ok) {
-    const flag = parsed.error.startsWith(UNKNOWN_FLAG_PREFIX)
-      ? parsed.error.slice(UNKNOWN_FLAG_PREFIX.length)
+    const flag = parsed.error.startsWith(UNKNOWN_FLAG_ERROR_PREFIX)
+      ? parsed.error.slice(UNKNOWN_FLAG_ERROR_PREFIX.length)
       : undefined;
     return fail("usage", parsed.error, { hint: flag === undefined ? helpCommandFor(meant) : flagHint(flag, meant) });
   }

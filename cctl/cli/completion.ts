@@ -91,7 +91,7 @@ export function findDirFlagValue(typed: readonly string[]): string | undefined {
  * Returns one completion candidate per line, with an optional description after a tab. The last element of `typed` is
  * the word under the cursor.
  */
-export async function completeWords(
+export async function formatShellCompletions(
   typed: readonly string[],
   commands: readonly CommandUsage[],
   store: CctlStore | undefined,

@@ -1,7 +1,7 @@
 /** Defines the shape of a cctl command and the context that every command receives. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { CommandIo } from "../../lib/core/command.ts";
-import type { Clock, Files, LargeFiles, Random } from "../../lib/core/ports.ts";
+import type { Clock, Files, LargeFiles, RandomSource } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { Colorizer } from "../output/printable.ts";
@@ -17,7 +17,7 @@ export interface CctlContext {
   readonly files: Files;
   readonly largeFiles: LargeFiles;
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: RandomSource;
   readonly store: CctlStore;
   readonly output: OutputFormat;
   /** True with `--yes`, which answers confirmation prompts in advance. */
@@ -26,7 +26,7 @@ export interface CctlContext {
 }
 
 /** The exit codes of cctl. Scripts depend on them; see docs/guides/use-cctl.md. */
-export const exitStatus = {
+export const cctlExitCodes = {
   done: 0,
   failed: 1,
   usage: 2,
@@ -82,12 +82,12 @@ export function operandCountRange(operands: string): { readonly min: number; rea
 export function exitStatusForError(error: AppError): number {
   switch (error.code) {
     case "usage":
-      return exitStatus.usage;
+      return cctlExitCodes.usage;
     case "unreachable":
-      return exitStatus.unreachable;
+      return cctlExitCodes.unreachable;
     case "not-authorised":
-      return exitStatus.notAuthorised;
+      return cctlExitCodes.notAuthorised;
     default:
-      return exitStatus.failed;
+      return cctlExitCodes.failed;
   }
 }

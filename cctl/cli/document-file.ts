@@ -1,7 +1,7 @@
 /** Reads a document file and validates it with the same code that a node uses, before cctl sends anything. */
 import { dirname } from "node:path";
 import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
-import { type SecretFile, listReferencedSecretFiles } from "../../config/secret-files.ts";
+import { type SecretFileRef, listReferencedSecretFiles } from "../../config/secret-files.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -15,7 +15,7 @@ export interface DocumentFile {
   /** `cluster.name`, if the document has a role. A file with only add-ons belongs to no cluster. */
   readonly cluster?: string;
   /** The files that the document references in the node's secrets directory. */
-  readonly secretFiles: readonly SecretFile[];
+  readonly secretFiles: readonly SecretFileRef[];
   /** The directory that contains the file. Absent for standard input. */
   readonly folder?: string;
 }

@@ -13,11 +13,11 @@ import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { ErrorBody } from "../../api/wire.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { type NodeHttpRequest, openNodeConnection } from "../../lib/client/connection.ts";
-import { requestAndYieldResponseBody } from "../../lib/client/stream-response.ts";
+import { streamCallResponse } from "../../lib/client/stream-response.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { createRevocationSyncHook } from "./send-revocations.ts";
-import { insertNodeNameInResponse, insertNodeNameInJsonLine } from "./insert-node-name.ts";
+import { fillNodeNameInResponse, fillNodeNameInJsonLine } from "./insert-node-name.ts";
 import { printRefusalUnlessText } from "./print-response.ts";
 import { formatNodeLabel, unknownNodeError, nodeNameOrAddress } from "../store/pins.ts";
 
@@ -123,7 +123,7 @@ export async function createNodeClient(
       }),
     download(path, limitBytes) {
       // The long timeout allows for the node having to fetch the file first.
-      const body = requestAndYieldResponseBody((onStream) =>
+      const body = streamCallResponse((onStream) =>
         call({ method: "GET", path, onStream, idleTimeoutMs: responseTimeoutMs }),
       );
       return limitStreamSize(body, limitBytes, appError("protocol", `the file from ${label} exceeds the size limit`));
@@ -131,7 +131,7 @@ export async function createNodeClient(
     stream(path, onLine, idleTimeoutMs = responseTimeoutMs) {
       // The node's local name is inserted only into text output, and never into journal lines.
       const isVerbatim = context.output !== "text" || path.startsWith("/v1/logs");
-      const named = (line: string): void => onLine(insertNodeNameInJsonLine(line, name));
+      const named = (line: string): void => onLine(fillNodeNameInJsonLine(line, name));
       return call({ method: "GET", path, onLine: isVerbatim ? onLine : named, idleTimeoutMs });
     },
     async post(path, body, headers = {}) {
@@ -218,7 +218,7 @@ function parseResponse(
       return fail("protocol", `${nodeName} sent a response that is not valid JSON`);
     }
   }
-  const named = response.body.includes("cctl ") ? insertNodeNameInResponse(json, nodeName) : json;
+  const named = response.body.includes("cctl ") ? fillNodeNameInResponse(json, nodeName) : json;
   if (response.status < 300) return ok({ ...response, json: context.output === "text" ? named : json });
   if (response.body !== "") printRefusalUnlessText(context, { body: response.body, json });
   const error = errorFromResponse(nodeName, response.status, named);

@@ -6,13 +6,13 @@ import { type Operation, isOperationFinished } from "../../state/model.ts";
 import { printResponse, printJsonOrYaml } from "./print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "./client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { isYesReply } from "./fingerprint.ts";
 import { type ApiWriteOutcome, operationToResult, sendConfirmWithProgress } from "./follow.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { reconnectTimeoutMs, reconnectIntervalMs } from "./read-stream.ts";
 
-export const confirmCommands: readonly CctlCommand[] = [
+export const confirmAndCancelCommands: readonly CctlCommand[] = [
   {
     words: ["confirm"],
     operands: "ADDR [ID]",
@@ -97,14 +97,14 @@ export async function confirmPendingChange(
   const answer = confirmed.value;
   if (context.output !== "text") {
     printJsonOrYaml(context, answer ?? { operation: id });
-    return ok(exitStatus.done);
+    return ok(cctlExitCodes.done);
   }
   const restarted = answer?.restarted ?? [];
   const restartSummary =
     restarted.length === 0 ? "nothing restarted" : `restarted ${escapeControlChars(restarted.join(", "))}`;
   context.io.out(`confirmed: ${restartSummary}\n`);
   if (isApiOff(answer)) context.io.out(`the API of ${client.label} is now disabled; only its console is available\n`);
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 const isApiOff = (answer: ApplyAnswer | undefined): boolean =>
@@ -135,7 +135,7 @@ export async function rollBackPendingChange(
   const answer = await client.post(pathOf(id, "cancel"), {});
   if (!answer.ok) return answer;
   printResponse(context, answer.value, () => "rolled back: the previous configuration is restored\n");
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 /**
@@ -157,7 +157,7 @@ export async function promptToKeepChange(
   if (isNewCa)
     print("FOLDER must hold the new CA and a client certificate issued by it; the old certificates cannot confirm\n");
   const { ask } = context.io;
-  if (isNewCa || context.isAgreed || ask === undefined || context.output !== "text") return ok(exitStatus.done);
+  if (isNewCa || context.isAgreed || ask === undefined || context.output !== "text") return ok(cctlExitCodes.done);
   const health = await client.get("/v1/health");
   const interruptedError = fail(
     "interrupted",
@@ -183,7 +183,7 @@ export async function promptToKeepChange(
 }
 
 /** Polls an apply whose response was lost, until its operation awaits confirmation or has finished. */
-export async function waitUntilPendingOrFinished(
+export async function waitForApplyPendingOrDone(
   context: CctlContext,
   client: NodeClient,
   id: string,

@@ -6,7 +6,7 @@ import { isYesReply } from "./fingerprint.ts";
 import { escapeControlChars } from "../output/printable.ts";
 
 /** Asks a yes/no question, and returns an error unless the operator answers yes or passed `--yes`. */
-export async function confirmWithOperator(
+export async function requireUserConfirmation(
   { io, isAgreed }: CctlContext,
   question: string,
 ): Promise<Result<void, AppError>> {

@@ -1,9 +1,9 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { createNodeClient } from "./client.ts";
-import { confirmWithOperator } from "./confirmation-prompt.ts";
+import { requireUserConfirmation } from "./confirmation-prompt.ts";
 import { printResponse } from "./print-response.ts";
 
 interface ConfirmedAction {
@@ -20,10 +20,10 @@ export async function confirmAndPost(
 ): Promise<Result<number, AppError>> {
   const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
-  const agreed = await confirmWithOperator(context, question(client.value.label));
+  const agreed = await requireUserConfirmation(context, question(client.value.label));
   if (!agreed.ok) return agreed;
   const response = await client.value.post(path, {});
   if (!response.ok) return response;
   printResponse(context, response.value, () => `${successMessage}\n`);
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }

@@ -4,11 +4,11 @@
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { confirmWithOperator } from "./confirmation-prompt.ts";
+import { requireUserConfirmation } from "./confirmation-prompt.ts";
 import { printResponse } from "./print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "./client.ts";
-import { type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { followOperation } from "./follow.ts";
 import { escapeControlChars } from "../output/printable.ts";
 
@@ -28,7 +28,7 @@ interface PlanRequest<P> {
   readonly head: (plan: P) => readonly string[];
 }
 
-export const confirmedPlanFlags: readonly FlagSpec[] = [
+export const dryRunAndPlanIdFlags: readonly FlagSpec[] = [
   { name: "dry-run", help: "Show the plan without executing it" },
   { name: "plan", value: "ID", help: "Run only if the plan still matches this ID from a dry run" },
 ];
@@ -48,11 +48,11 @@ export async function confirmAndRunPlan<P extends Plan>(
   if (!planned.ok) return planned;
   if (flags.has("dry-run")) {
     printResponse(context, planned.value, formatPlan);
-    return ok(exitStatus.done);
+    return ok(cctlExitCodes.done);
   }
   const plan = planned.value.json as P;
   (context.output === "text" ? context.io.out : context.io.err)(formatPlan(plan));
-  const agreed = await confirmWithOperator(context, `${question} ${client.value.label}`);
+  const agreed = await requireUserConfirmation(context, `${question} ${client.value.label}`);
   if (!agreed.ok) return agreed;
   const started = await client.value.post(path, { ...body, confirmation: flags.get("plan") ?? plan.confirmation });
   if (!started.ok) return started;
@@ -60,5 +60,5 @@ export async function confirmAndRunPlan<P extends Plan>(
   const followed = await followOperation(context, client.value, (started.value.json as P).operation ?? "");
   if (!followed.ok) return followed;
   if (context.output === "text") context.io.out("done\n");
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }

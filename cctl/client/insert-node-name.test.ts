@@ -1,7 +1,7 @@
 /** Tests that messages name a node only once, and that suggested commands can be pasted as they are. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { setUpCctlWithScriptedNode } from "../../test/support/one-node.ts";
-import { insertNodeNameInResponse, insertNodeName } from "./insert-node-name.ts";
+import { fillNodeNameInResponse, fillNodeNamePlaceholders } from "./insert-node-name.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -33,15 +33,17 @@ test("replaces NODE with the node's name in hints, but not in JSON, YAML or jour
 });
 
 test("does not insert the name into a document or into a command meant for another node", () => {
-  expect(
-    insertNodeNameInResponse({ document: `# ${WITH_PLACEHOLDER}`, plan: { hint: WITH_PLACEHOLDER } }, "n1"),
-  ).toEqual({
-    document: `# ${WITH_PLACEHOLDER}`,
-    plan: { hint: WITH_NAME },
-  });
+  expect(fillNodeNameInResponse({ document: `# ${WITH_PLACEHOLDER}`, plan: { hint: WITH_PLACEHOLDER } }, "n1")).toEqual(
+    {
+      document: `# ${WITH_PLACEHOLDER}`,
+      plan: { hint: WITH_NAME },
+    },
+  );
   const other =
     "`cctl remove-unfinished-member CONTROLLER`, restart k0s on that controller (`cctl restart NODE k0scontroller`)";
-  expect(insertNodeName(`${other}, and \`cctl retry\` here`, "n1")).toBe(`${other}, and \`cctl retry n1\` here`);
+  expect(fillNodeNamePlaceholders(`${other}, and \`cctl retry\` here`, "n1")).toBe(
+    `${other}, and \`cctl retry n1\` here`,
+  );
 });
 
 test.each([

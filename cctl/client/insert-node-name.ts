@@ -13,7 +13,7 @@ const COMMAND_WITHOUT_NODE = /`(cctl (?:services|operations|disks|events|diff|re
  * Replaces NODE or ADDR in suggested cctl commands with `name`. The placeholders CONTROLLER and WORKER mean other nodes
  * and are kept.
  */
-export const insertNodeName = (text: string, name: string): string =>
+export const fillNodeNamePlaceholders = (text: string, name: string): string =>
   text
     .replace(NODE_PLACEHOLDER, (_, command: string) => `${command}${name}`)
     .replace(COMMAND_WITHOUT_NODE, (_, command: string) => `\`${command} ${name}\``);
@@ -25,17 +25,17 @@ export const insertNodeName = (text: string, name: string): string =>
 const MESSAGE_FIELDS = /^(error|failureReason|hint|message|problems?|reasons|renewal|warnings?)$/;
 
 /** Inserts the node's name into the suggested commands in all message fields of a response. */
-export function insertNodeNameInResponse(value: unknown, name: string, field = ""): unknown {
-  if (typeof value === "string") return MESSAGE_FIELDS.test(field) ? insertNodeName(value, name) : value;
-  if (Array.isArray(value)) return value.map((each) => insertNodeNameInResponse(each, name, field));
+export function fillNodeNameInResponse(value: unknown, name: string, field = ""): unknown {
+  if (typeof value === "string") return MESSAGE_FIELDS.test(field) ? fillNodeNamePlaceholders(value, name) : value;
+  if (Array.isArray(value)) return value.map((each) => fillNodeNameInResponse(each, name, field));
   if (typeof value !== "object" || value === null) return value;
   return Object.fromEntries(
-    Object.entries(value).map(([key, inner]) => [key, insertNodeNameInResponse(inner, name, key)]),
+    Object.entries(value).map(([key, inner]) => [key, fillNodeNameInResponse(inner, name, key)]),
   );
 }
 
 /** Inserts the node's name into the suggested commands in one line of NDJSON. */
-export function insertNodeNameInJsonLine(line: string, name: string): string {
+export function fillNodeNameInJsonLine(line: string, name: string): string {
   const value = line.includes("cctl ") ? parseJson(line) : undefined;
-  return value === undefined ? line : JSON.stringify(insertNodeNameInResponse(value, name));
+  return value === undefined ? line : JSON.stringify(fillNodeNameInResponse(value, name));
 }

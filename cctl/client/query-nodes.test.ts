@@ -4,7 +4,7 @@ import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { enrollScriptedNode } from "../../test/support/scripted-apply.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { noColor } from "../output/printable.ts";
+import { plainColorizer } from "../output/printable.ts";
 import { openCctlStore } from "../store/store.ts";
 import { queryNodeStatuses } from "./query-nodes.ts";
 
@@ -54,7 +54,7 @@ test("queries all known nodes in parallel, lists each once and prints nothing", 
     store,
     output: "json",
     isAgreed: false,
-    paint: noColor,
+    paint: plainColorizer,
   };
   const results = await queryNodeStatuses(context);
   if (!results.ok) throw new Error(results.error.message);

@@ -7,7 +7,7 @@ import { ok } from "../../lib/core/result.ts";
 import { fakeApi } from "../../test/support/fake-api.ts";
 import { fakeJournal } from "../../test/support/fake-journal.ts";
 import type { NodeClient } from "./client.ts";
-import { readResumableStream, streamIdleTimeoutMs, type StreamRequest } from "./read-stream.ts";
+import { readResumableStream, streamIdleTimeoutMs, type LogStreamRequest } from "./read-stream.ts";
 
 const OK_RESPONSE = ok({ status: 200, headers: new Map<string, string>(), body: "", json: undefined });
 
@@ -48,7 +48,7 @@ async function createFlakyNode(dropAfterLines: number, onDrop: () => void = () =
     return OK_RESPONSE;
   };
   /** Reads until the stream ends or `maxLines` lines have arrived. */
-  async function read(request: Omit<StreamRequest, "onLine">, maxLines = Infinity): Promise<readonly string[]> {
+  async function read(request: Omit<LogStreamRequest, "onLine">, maxLines = Infinity): Promise<readonly string[]> {
     const messages: string[] = [];
     const onLine = (line: string): void => {
       if (messages.push((JSON.parse(line) as { message: string }).message) === maxLines) stop.abort();
@@ -123,7 +123,7 @@ test("following the current boot across a reboot includes the last lines of the 
 describe("unreachable or older nodes", () => {
   async function readFromScriptedNode(
     respond: (path: string, count: number) => readonly string[] | string,
-    request: Partial<StreamRequest>,
+    request: Partial<LogStreamRequest>,
   ) {
     const events: string[] = [];
     let count = 0;

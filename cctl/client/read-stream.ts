@@ -23,7 +23,7 @@ const FIRST_RETRY_MS = 250;
  */
 export const streamIdleTimeoutMs = 30_000;
 
-export interface StreamRequest {
+export interface LogStreamRequest {
   readonly path: "/v1/logs" | "/v1/events" | "/v1/audit";
   /** The route's query parameters, without `follow` and `heartbeat`. */
   readonly query: Readonly<Record<string, string>>;
@@ -53,7 +53,7 @@ const PERMANENT_ERROR_CODES = ["not-authorised", "wrong-peer", "protocol", "inva
  */
 export async function readResumableStream(
   reader: ReaderContext,
-  request: StreamRequest,
+  request: LogStreamRequest,
 ): Promise<Result<void, AppError>> {
   const { client, clock, signal } = reader;
   const progress: Progress = { isCaughtUp: false };
@@ -124,7 +124,7 @@ type ConnectionOutcome =
 
 async function readOneConnection(
   client: ReaderContext["client"],
-  request: StreamRequest,
+  request: LogStreamRequest,
   progress: Progress,
   onActivity: (hasAdvanced: boolean) => void,
 ): Promise<ConnectionOutcome> {
@@ -155,7 +155,7 @@ async function readOneConnection(
  * Builds the query for the next connection. `since` and `lines` only select the start; after that, the last position
  * replaces them.
  */
-function buildResumeQuery({ query }: StreamRequest, { after, isCaughtUp }: Progress): StreamRequest["query"] {
+function buildResumeQuery({ query }: LogStreamRequest, { after, isCaughtUp }: Progress): LogStreamRequest["query"] {
   const { since: _since, lines: _lines, limit: _limit, ...filters } = query;
   return {
     ...(after === undefined ? query : { ...filters, after }),
@@ -164,13 +164,13 @@ function buildResumeQuery({ query }: StreamRequest, { after, isCaughtUp }: Progr
   };
 }
 
-const pathOf = ({ path }: StreamRequest, query: StreamRequest["query"]): string =>
+const pathOf = ({ path }: LogStreamRequest, query: LogStreamRequest["query"]): string =>
   `${path}?${new URLSearchParams(query).toString()}`;
 
 /** Reads from a first-release node, which can be followed only for as long as one connection lasts. */
 async function readFromFirstReleaseNode(
   client: ReaderContext["client"],
-  request: StreamRequest,
+  request: LogStreamRequest,
   { lines }: { readonly lines: readonly string[] },
 ): Promise<Result<void, AppError>> {
   const unsupportedParam = Object.keys(request.query).find((name) => !FIRST_RELEASE_QUERY_PARAMS.includes(name));

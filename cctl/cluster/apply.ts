@@ -7,11 +7,11 @@ import { extractClusterWideBlocks } from "../../config/with-blocks.ts";
 import { type AppError, appError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ApplyAnswer, ApplyBody, NodeAnswer } from "../../api/wire.ts";
-import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
 import { refuseIfChangePending } from "../client/confirm.ts";
 import { sendConfirmWithProgress } from "../client/follow.ts";
@@ -66,12 +66,12 @@ export async function applyToControllers(
   }
   if (flags.has("dry-run") || changed.length === 0) {
     printPlans(context, nodes);
-    return ok(exitStatus.done);
+    return ok(cctlExitCodes.done);
   }
   if (context.output === "text") context.io.out(formatPlans(context, nodes));
   else if (context.io.ask !== undefined && !context.isAgreed) context.io.err(formatPlans(context, nodes));
   const names = changed.map(({ hostname }) => escapeControlChars(hostname)).join(", ");
-  const agreed = await confirmWithOperator(context, `Apply this to ${names}`);
+  const agreed = await requireUserConfirmation(context, `Apply this to ${names}`);
   if (!agreed.ok) return agreed;
   const written = await writeAll(changed, body);
   if (!written.ok) return written;
@@ -288,7 +288,7 @@ async function restartAll(
       context,
       nodes.map((node) => ({ node: node.label, answer: done.find((one) => one.node === node)?.answer ?? node.plan })),
     );
-    return ok(exitStatus.done);
+    return ok(cctlExitCodes.done);
   }
   for (const { node, answer } of done) {
     const restarted =
@@ -297,7 +297,7 @@ async function restartAll(
         : `restarted ${escapeControlChars(answer.restarted.join(", "))}`;
     context.io.out(`${escapeControlChars(node.label)}: applied, ${escapeControlChars(restarted)}\n`);
   }
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 const NODE_STATE_BY_ERROR: Readonly<Record<string, string>> = {

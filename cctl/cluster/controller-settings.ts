@@ -3,7 +3,7 @@
  * VRRP password.
  */
 import { parseIp } from "../../config/ip.ts";
-import type { DocumentPath } from "../../config/path.ts";
+import type { DocumentFieldPath } from "../../config/path.ts";
 import { withDocumentField } from "../../config/with-field.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -77,7 +77,7 @@ function parseListChange({ repeated }: ParsedArguments): Result<ListChange, AppE
 
 function buildListSteps(
   members: readonly RolloutController[],
-  path: DocumentPath,
+  path: DocumentFieldPath,
   changeOf: (member: RolloutController) => ListChange & { readonly list: readonly string[] },
 ): Result<readonly RolloutStep[], AppError> {
   const steps: RolloutStep[] = [];
@@ -162,7 +162,7 @@ export async function readNewSecretFromFileFlag(
 interface SecretField {
   /** The field's name in a rotation request, such as `ha.authPass`. */
   readonly field: string;
-  readonly path: DocumentPath;
+  readonly path: DocumentFieldPath;
   readonly isInline: boolean;
 }
 

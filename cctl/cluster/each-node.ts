@@ -5,7 +5,7 @@
 import type { ConfigAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { refuseIfChangePending } from "../client/confirm.ts";
 import type { CctlContext } from "../cli/context.ts";
@@ -133,7 +133,7 @@ export async function confirmAndChangeEachNode(
   }
   const pending = changes.filter(({ make }) => make !== undefined);
   const agreed =
-    pending.length === 0 ? ok(undefined) : await confirmWithOperator(context, question(joinNodeLabels(pending)));
+    pending.length === 0 ? ok(undefined) : await requireUserConfirmation(context, question(joinNodeLabels(pending)));
   if (!agreed.ok) return agreed;
   for (const [at, { node, make }] of changes.entries()) {
     const result = (await make?.()) ?? ok(undefined);

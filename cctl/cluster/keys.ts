@@ -10,7 +10,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { wireguardPrivateKeyFromBytes, deriveWireguardPublicKey } from "../../wireguard/key.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
-import { selectOverlayFromFlags, peerNotFoundError, overlayFlag } from "./overlay-peers.ts";
+import { selectOverlayFromFlags, overlayPeerNotFoundFailure, wireguardOverlayFlag } from "./overlay-peers.ts";
 import { createFileFlag, readNewSecretFromFileFlag, buildSecretRotationStep } from "./controller-settings.ts";
 import {
   type RolloutHooks,
@@ -29,7 +29,7 @@ export const overlayKeyCommands: readonly CctlCommand[] = [
     example: "cctl cluster private-key node1 node2 node3",
     flags: [
       createFileFlag("Read the new key from this file (omit if the node generates its key)"),
-      overlayFlag,
+      wireguardOverlayFlag,
       ...ROLLOUT_FLAGS,
     ],
     run: changePrivateKey,
@@ -39,7 +39,7 @@ export const overlayKeyCommands: readonly CctlCommand[] = [
     operands: "ADDR PEER",
     summary: "Rotate the preshared key between two nodes of an overlay",
     example: "cctl cluster preshared-key node1 node2",
-    flags: [createFileFlag("Read the new key from this file"), overlayFlag, ...ROLLOUT_FLAGS],
+    flags: [createFileFlag("Read the new key from this file"), wireguardOverlayFlag, ...ROLLOUT_FLAGS],
     run: changePresharedKey,
   },
 ];
@@ -92,7 +92,7 @@ function findPeerLink(member: RolloutNode, keys: readonly (string | undefined)[]
     const peer = overlayStatusOf(member.node, end.spec)?.peers.find(({ publicKey }) => keys.includes(publicKey));
     if (peerAt !== -1) return ok({ ...end, peerAt, wasUp: peer?.state === "up" || peer?.state === "narrow" });
   }
-  return peerNotFoundError(member, keys[0]);
+  return overlayPeerNotFoundFailure(member, keys[0]);
 }
 
 /** Polls the node's overlay status until `find` returns a value or the handshake timeout passes. */

@@ -1,7 +1,7 @@
 /** Implements `cctl peer`, which adds, removes or changes the endpoint of a WireGuard peer on each listed node. */
 import { isSameJson } from "../../apply/canonical.ts";
 import type { WireguardSpec } from "../../config/document.ts";
-import type { DocumentPath } from "../../config/path.ts";
+import type { DocumentFieldPath } from "../../config/path.ts";
 import { isWireguardKey } from "../../config/schema/wireguard.ts";
 import { withDocumentField } from "../../config/with-field.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -10,7 +10,7 @@ import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { type RolloutNode, loadRolloutNodes, runRollout, type RolloutStep, ROLLOUT_FLAGS } from "./rollout.ts";
 
-export const overlayFlag: FlagSpec = {
+export const wireguardOverlayFlag: FlagSpec = {
   name: "overlay",
   value: "NAME",
   help: "Select the overlay, if a node has more than one",
@@ -34,7 +34,7 @@ export const overlayPeerCommands: readonly CctlCommand[] = [
       },
       endpointFlag,
       { name: "keepalive", value: "SECONDS", help: "Send keepalives at this interval (for a node behind NAT)" },
-      overlayFlag,
+      wireguardOverlayFlag,
       ...ROLLOUT_FLAGS,
     ],
     run: addPeer,
@@ -44,13 +44,13 @@ export const overlayPeerCommands: readonly CctlCommand[] = [
     operands: "ADDR…",
     summary: "Change the endpoint of an overlay peer on these nodes",
     example: 'cctl peer endpoint node1 node2 --key "$(cat node3.pub)" --endpoint 203.0.113.7:51820',
-    flags: [keyFlag, endpointFlag, overlayFlag, ...ROLLOUT_FLAGS],
+    flags: [keyFlag, endpointFlag, wireguardOverlayFlag, ...ROLLOUT_FLAGS],
     async run(context, args) {
       const endpoint = args.flags.get("endpoint");
       if (endpoint === undefined) return fail("usage", "peer endpoint requires --endpoint HOST:PORT");
       return changePeer(context, args, ({ member, key, path }) =>
         path === undefined
-          ? peerNotFoundError(member, key)
+          ? overlayPeerNotFoundFailure(member, key)
           : withDocumentField(member.text, [...path, "endpoint"], endpoint),
       );
     },
@@ -60,10 +60,10 @@ export const overlayPeerCommands: readonly CctlCommand[] = [
     operands: "ADDR…",
     summary: "Remove a peer from the overlay on these nodes",
     example: 'cctl peer remove node1 node2 --key "$(cat laptop.pub)"',
-    flags: [keyFlag, overlayFlag, ...ROLLOUT_FLAGS],
+    flags: [keyFlag, wireguardOverlayFlag, ...ROLLOUT_FLAGS],
     run: (context, args) =>
       changePeer(context, args, ({ member, key, path }) =>
-        path === undefined ? peerNotFoundError(member, key) : withDocumentField(member.text, path, undefined),
+        path === undefined ? overlayPeerNotFoundFailure(member, key) : withDocumentField(member.text, path, undefined),
       ),
   },
 ];
@@ -91,14 +91,14 @@ export function selectOverlayFromFlags(
   );
 }
 
-export const peerNotFoundError = ({ label }: RolloutNode, key: string | undefined): Result<never, AppError> =>
+export const overlayPeerNotFoundFailure = ({ label }: RolloutNode, key: string | undefined): Result<never, AppError> =>
   fail("no-peer", `${label} has no peer with the key ${key}; nothing was changed on any node`);
 
 interface PeerLocation extends SelectedOverlay {
   readonly member: RolloutNode;
   readonly key: string;
   /** The peer's path in the document. Undefined if the node does not have this peer. */
-  readonly path: DocumentPath | undefined;
+  readonly path: DocumentFieldPath | undefined;
 }
 
 /** Rolls out a peer change. `edit` returns each node's new document, which that node then validates. */

@@ -6,13 +6,13 @@ import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import type { ApplyAnswer, JoinTokenAnswer, NodeAnswer, RemoveNodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { isSameAddress } from "../../provision/machine/addresses.ts";
+import { isSameIpAddress } from "../../provision/machine/addresses.ts";
 import { isOperationFinished } from "../../state/model.ts";
-import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
 import { followOperation, listOperations, waitForNewBootstrap } from "../client/follow.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
@@ -66,7 +66,7 @@ async function replaceNode(context: CctlContext, args: ParsedArguments): Promise
   if (context.output === "text") context.io.out(text);
   else if (!isDryRun && !context.isAgreed) context.io.err(text);
   if (!isDryRun) {
-    const agreed = await confirmWithOperator(
+    const agreed = await requireUserConfirmation(
       context,
       `Replace ${old} with ${client.label} (${old} must never start again with its current data)`,
     );
@@ -76,7 +76,7 @@ async function replaceNode(context: CctlContext, args: ParsedArguments): Promise
     if (hasPeers) return updateUnicastPeers(context, args);
   }
   if (context.output !== "text") printJsonOrYaml(context, { steps, status: isDryRun ? "planned" : "replaced" });
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 /** Runs every check that could refuse the replacement, before the old node is removed. */
@@ -216,7 +216,7 @@ async function updateUnicastPeers(context: CctlContext, args: ParsedArguments): 
   const all = members.ok ? members.value : [];
   const add = all.flatMap(({ unicastSourceIp }) => unicastSourceIp ?? []);
   const listed = all.flatMap(({ document }) => document.ha.unicastPeers);
-  const remove = listed.filter((peer) => !add.some((own) => isSameAddress(own, peer)));
+  const remove = listed.filter((peer) => !add.some((own) => isSameIpAddress(own, peer)));
   const result = members.ok ? await rollOutUnicastPeers(context, args, all, { add, remove }) : members;
   if (result.ok) return result;
   return fail(

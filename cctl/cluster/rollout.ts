@@ -7,13 +7,13 @@ import type { Document } from "../../config/document.ts";
 import type { ApplyAnswer, ApplyBody, ConfigAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { pendingChangeFromOutcome } from "../client/confirm.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { refuseIfChangePending, waitUntilPendingOrFinished } from "../client/confirm.ts";
-import { type CctlContext, exitStatus } from "../cli/context.ts";
+import { refuseIfChangePending, waitForApplyPendingOrDone } from "../client/confirm.ts";
+import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { listOperations, sendConfirmWithProgress, sendWriteWithProgress } from "../client/follow.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -145,7 +145,7 @@ export async function runRollout(
   if (context.output === "text") context.io.out(text);
   else if (shouldExecute && context.io.ask !== undefined && !context.isAgreed) context.io.err(text);
   if (shouldExecute) {
-    const agreed = await confirmWithOperator(
+    const agreed = await requireUserConfirmation(
       context,
       `Change ${changed.map(({ member }) => member.node.hostname).join(", ")}`,
     );
@@ -162,7 +162,7 @@ export async function runRollout(
     }));
     printJsonOrYaml(context, answers);
   }
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 /** Runs `work` for one node at a time, in the order that the hooks choose, until it returns false. */
@@ -253,7 +253,7 @@ async function applyStep(
   const result = await sendWriteWithProgress(context, client, {
     kind: "apply",
     write,
-    follow: waitUntilPendingOrFinished,
+    follow: waitForApplyPendingOrDone,
   });
   if (!result.ok) return result;
   const id = pendingChangeFromOutcome(result.value, plan)?.id;

@@ -14,7 +14,7 @@ import type { ConfigAnswer, JoinTokenAnswer, JoinTokenBody, KubeconfigAnswer } f
 import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 
 const fileFlags: readonly FlagSpec[] = [
@@ -226,11 +226,11 @@ async function writeCredential(
   if (file === undefined) {
     if (answer === undefined) context.io.out(escapeControlChars(text, "line-feeds"));
     else printResponse(context, answer, () => escapeControlChars(text, "line-feeds"));
-    return ok(exitStatus.done);
+    return ok(cctlExitCodes.done);
   }
   const shouldOverwrite = args.flags.has("force");
   const written = await context.files.write(file, text, { mode: 0o600, ...(shouldOverwrite ? {} : { isNew: true }) });
   if (!written.ok) return written.error.code === "EEXIST" ? fileExistsError(file) : written;
   context.io.err(`written to ${file}\n`);
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }

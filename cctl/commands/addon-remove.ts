@@ -1,6 +1,6 @@
 /** Implements `cctl addon remove`, which uninstalls an add-on after showing what happens to its volumes. */
 import type { RemoveAddonAnswer } from "../../api/cluster.ts";
-import { confirmedPlanFlags, confirmAndRunPlan } from "../client/confirmed-plan.ts";
+import { dryRunAndPlanIdFlags, confirmAndRunPlan } from "../client/confirmed-plan.ts";
 import type { CctlCommand } from "../cli/context.ts";
 
 export const addonRemoveCommand: CctlCommand = {
@@ -8,7 +8,7 @@ export const addonRemoveCommand: CctlCommand = {
   operands: "ADDR NAME",
   summary: "Uninstall an add-on so that it can be removed from the document",
   example: "cctl addon remove node1 metallb --dry-run",
-  flags: confirmedPlanFlags,
+  flags: dryRunAndPlanIdFlags,
   async run(context, args) {
     const name = args.positionals[1] ?? "";
     return confirmAndRunPlan<RemoveAddonAnswer>(context, args, {

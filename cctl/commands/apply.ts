@@ -5,13 +5,13 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ApplyAnswer, ApplyBody, ConfigStatusAnswer, PreviousAnswer } from "../../api/wire.ts";
-import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
-import { promptToKeepChange, refuseIfChangePending, waitUntilPendingOrFinished } from "../client/confirm.ts";
+import { promptToKeepChange, refuseIfChangePending, waitForApplyPendingOrDone } from "../client/confirm.ts";
 import { followOperation, sendWriteWithProgress } from "../client/follow.ts";
 import {
   explainIfSecretsUnsupported,
@@ -119,7 +119,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   const plan = planned.value.json as ApplyAnswer;
   if (isDryRun || (plan.status === "unchanged" && names.length === 0)) {
     printResponse<ApplyAnswer>(context, planned.value, (answer) => formatApplyPlan(answer, label, context.paint));
-    return ok(exitStatus.done);
+    return ok(cctlExitCodes.done);
   }
   const guarded = listGuardedFieldPaths(plan);
   if (guarded.length > 0 && confirmWithin === undefined) {
@@ -136,12 +136,12 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
     context.io.err(formatApplyPlan(plan, label, context.paint));
   }
   const secretsNote = names.length === 0 ? "" : `, with the secrets ${names.join(", ")},`;
-  const agreed = await confirmWithOperator(context, `Apply this plan${secretsNote} to ${label}`);
+  const agreed = await requireUserConfirmation(context, `Apply this plan${secretsNote} to ${label}`);
   if (!agreed.ok) return agreed;
   const etag = quoteEtag(args.flags.get("if-match")) ?? planned.value.headers.get("etag") ?? plan.etag;
   const headers: Readonly<Record<string, string>> = etag === undefined ? {} : { "If-Match": etag };
   const write = () => client.value.post("/v1/config", withSecrets(secrets), headers);
-  const follow = confirmWithin === undefined ? followOperation : waitUntilPendingOrFinished;
+  const follow = confirmWithin === undefined ? followOperation : waitForApplyPendingOrDone;
   const result = await sendWriteWithProgress(context, client.value, { kind: "apply", write, follow });
   if (!result.ok) return result;
   const pending = pendingChangeFromOutcome(result.value, plan);
@@ -159,7 +159,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   context.io.err("cctl: the response was lost, but the operation succeeded\n");
   if (context.output === "text") context.io.out(formatOperationDetails(operation));
   else printJsonOrYaml(context, operation);
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 /** Restores the double quotes around an ETag, which a shell strips. */
@@ -178,9 +178,9 @@ async function applySecrets(context: CctlContext, args: ParsedArguments): Promis
   const names = Object.keys(secrets.value).join(", ");
   if (args.flags.has("dry-run")) {
     context.io.out(`would send these secrets to ${label}: ${names}\n`);
-    return ok(exitStatus.done);
+    return ok(cctlExitCodes.done);
   }
-  const agreed = await confirmWithOperator(context, `Send the secrets ${names} to ${label}`);
+  const agreed = await requireUserConfirmation(context, `Send the secrets ${names} to ${label}`);
   if (!agreed.ok) return agreed;
   const body: ApplyBody = { secrets: secrets.value };
   const result = await client.value.post("/v1/config", body);
@@ -190,7 +190,7 @@ async function applySecrets(context: CctlContext, args: ParsedArguments): Promis
       ? `secrets stored: ${names}; the node now continues with them\n`
       : `secrets stored: ${names}\n`,
   );
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 async function fetchPreviousDocument(client: NodeClient): Promise<Result<string, AppError>> {
@@ -207,7 +207,7 @@ async function followAndPrintResult(
   const outcome = operation === undefined ? undefined : await followOperation(context, client, operation);
   if (outcome !== undefined && !outcome.ok) return outcome;
   printResponse(context, result, formatApplyResult);
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 async function diff(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
@@ -221,7 +221,7 @@ async function diff(context: CctlContext, args: ParsedArguments): Promise<Result
     if (!status.ok) return status;
     printResponse<ConfigStatusAnswer>(context, status.value, (answer) => formatConfigStatus(answer, context.paint));
     const isInSync = (status.value.json as ConfigStatusAnswer).state === "in-sync";
-    return ok(isInSync ? exitStatus.done : exitStatus.notWished);
+    return ok(isInSync ? cctlExitCodes.done : cctlExitCodes.notWished);
   }
   const body: ApplyBody = {
     document: document.value.text,
@@ -234,5 +234,5 @@ async function diff(context: CctlContext, args: ParsedArguments): Promise<Result
   );
   const plan = planned.value.json as ApplyAnswer;
   const isSame = plan.status === "unchanged" && findChangedSecretWarnings(plan).length === 0;
-  return ok(isSame ? exitStatus.done : exitStatus.notWished);
+  return ok(isSame ? cctlExitCodes.done : cctlExitCodes.notWished);
 }

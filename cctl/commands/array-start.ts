@@ -5,11 +5,11 @@
 import type { ArrayStartAnswer, StoppedArraysAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 
 export const arrayStartCommand: CctlCommand = {
@@ -42,9 +42,9 @@ async function startArray(
     return fail("too-few-members", `cannot start array ${name}: too few usable members`);
   if (flags.has("dry-run")) {
     if (context.output !== "text") printJsonOrYaml(context, array);
-    return ok(exitStatus.done);
+    return ok(cctlExitCodes.done);
   }
-  const agreed = await confirmWithOperator(context, `Start array ${name} on ${client.value.label}`);
+  const agreed = await requireUserConfirmation(context, `Start array ${name} on ${client.value.label}`);
   if (!agreed.ok) return agreed;
   const { confirmation } = array;
   const response = await client.value.post(`/v1/arrays/${encodeURIComponent(name)}/start`, { confirmation });
@@ -53,5 +53,5 @@ async function startArray(
   printResponse(context, response.value, () =>
     formatLines([message, next, ...problems.map((text) => `warning: ${text}`)]),
   );
-  return ok(problems.length === 0 ? exitStatus.done : exitStatus.failed);
+  return ok(problems.length === 0 ? cctlExitCodes.done : cctlExitCodes.failed);
 }

@@ -18,7 +18,7 @@ import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { readOrCreateBackupKey, readBackupKey } from "../cli/backup-key.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
 import { requireParentDirectory } from "../cli/output-file.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -106,7 +106,7 @@ async function printKey(context: CctlContext): CommandResult {
   if (!recipients.ok) return recipients;
   if (context.output === "text") context.io.out(`${recipients.value.join("\n")}\n`);
   else printJsonOrYaml(context, { recipients: recipients.value });
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 /** Creates a backup on the node, waits for it to finish and returns its name. */
@@ -129,7 +129,7 @@ async function runScheduled(context: CctlContext, { positionals: [node = ""] }: 
   if (context.output === "text")
     context.io.out(`backup ${escapeControlChars(name.value)} was stored and verified by reading it back\n`);
   else printJsonOrYaml(context, { name: name.value });
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 async function createAndFetch(
@@ -164,7 +164,7 @@ async function listBackups(context: CctlContext, { positionals: [node = ""] }: P
   const response = client.ok ? await client.value.get("/v1/backup") : client;
   if (!response.ok) return response;
   printResponse(context, response.value, formatBackupList);
-  return ok((response.value.json as BackupsAnswer).problems.length === 0 ? exitStatus.done : exitStatus.failed);
+  return ok((response.value.json as BackupsAnswer).problems.length === 0 ? cctlExitCodes.done : cctlExitCodes.failed);
 }
 
 async function findNewestBackup(client: NodeClient, sender: string | undefined): Promise<Result<string, AppError>> {
@@ -201,7 +201,7 @@ async function fetchStored(
   context.io.err(`cctl: warning: the backup was downloaded but not verified: ${key.error.message}\n`);
   if (context.output === "text") context.io.out(`${saved.value}\n`);
   else printJsonOrYaml(context, { file: saved.value });
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 async function refuseExistingFile(context: CctlContext, file: string): Promise<Result<void, AppError>> {
@@ -246,5 +246,5 @@ async function verifyBackup(context: CctlContext, file: string, key: Secret): Co
     context.io.out(
       `${escapeControlChars(file)} (${formatSize(sizeBytes)}) is a valid backup\n${formatBackupManifest(manifest)}`,
     );
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }

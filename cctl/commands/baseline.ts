@@ -9,10 +9,10 @@ import type { AdoptAnswer, AdoptBaselineBody } from "../../api/wire.ts";
 import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
 
-export const baselineCommand: CctlCommand = {
+export const baselineAdoptCommand: CctlCommand = {
   words: ["baseline", "adopt"],
   operands: "ADDR",
   summary: "Restore a node's lost record of the document that it runs",
@@ -45,5 +45,5 @@ async function adoptBaseline(context: CctlContext, args: ParsedArguments): Promi
       ? "the node's files match this document\n"
       : "baseline recorded: the node's files match this document\n",
   );
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }

@@ -12,7 +12,7 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
 import { refuseIfChangePending } from "../client/confirm.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { operationToResult } from "../client/follow.ts";
 import { type KnownNode, sortNamedPinsFirst, stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -105,7 +105,7 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
   const allReached = checkAllNodesWereReached(queried.value, "still using the old CA, so keep the old CA's directory");
   if (!allReached.ok) return allReached;
   if (isText) context.io.out(`Next: ${["cctl --dir", directory, "status", ...args.positionals].join(" ")}\n`);
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 /** Prints the results as JSON or YAML. If exactly one node was named, prints only its response. */

@@ -4,7 +4,7 @@
  */
 import type { AddStorageAnswer } from "../../api/arrays.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import { confirmedPlanFlags, confirmAndRunPlan } from "../client/confirmed-plan.ts";
+import { dryRunAndPlanIdFlags, confirmAndRunPlan } from "../client/confirmed-plan.ts";
 import type { CctlCommand } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
 
@@ -20,7 +20,7 @@ export const diskAddCommand: CctlCommand = {
       value: "FILE",
       help: "Read the document with the new entries from FILE (- for standard input)",
     },
-    ...confirmedPlanFlags,
+    ...dryRunAndPlanIdFlags,
     { name: "wipe-own", help: "Also erase Corium's data on new disks whose entry allows wiping" },
   ],
   async run(context, args) {

@@ -9,7 +9,7 @@ import { type NodeAddress, formatNodeAddress, isFingerprint } from "../../lib/co
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type ApiResponse, responseTimeoutMs, connectTimeoutMs, errorFromResponse } from "../client/client.ts";
 import { type NodeHttpResponse, openNodeConnection } from "../../lib/client/connection.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
 import { printRefusalUnlessText, printResponse } from "../client/print-response.ts";
 import { isYesReply, obtainVerifiedFingerprint } from "../client/fingerprint.ts";
@@ -138,7 +138,7 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
         : `the node accepted the document from ${file === "-" ? "standard input" : escapeControlChars(file)}\n`;
     return `claimed ${formattedAddress} with fingerprint ${fingerprint.value}\n${sent}Next: ${next}\n`;
   });
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 /**

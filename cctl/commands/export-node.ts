@@ -10,7 +10,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { connectTimeoutMs } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readOwnCertificateEntry } from "../store/revocation-ledger.ts";
 import { queryEachNode, resolveTargetNodes, checkAllNodesWereReached } from "../cluster/each-node.ts";
@@ -64,7 +64,7 @@ async function exportNodes(context: CctlContext, args: ParsedArguments): Promise
     io.out(escapeControlChars(`${files}\n# curl\n${curl.join("\n")}\n\n# Prometheus\n${yaml}`, "line-feeds"));
   } else printJsonOrYaml(context, { nodes: exported.map((node, at) => ({ ...node, curl: curl[at] })), prometheus });
   const allReached = checkAllNodesWereReached(queried.value, "not exported");
-  return allReached.ok ? ok(exitStatus.done) : allReached;
+  return allReached.ok ? ok(cctlExitCodes.done) : allReached;
 }
 
 /**

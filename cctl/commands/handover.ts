@@ -5,11 +5,11 @@
 import type { HandoverAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -47,10 +47,10 @@ async function handover(context: CctlContext, args: ParsedArguments): Promise<Re
   if (context.output === "text") context.io.out(nodes.map(formatHandoverPlan).join(""));
   if (args.flags.has("dry-run") || pending.length === 0) {
     printResults(context, nodes);
-    return ok(exitStatus.done);
+    return ok(cctlExitCodes.done);
   }
   const names = pending.map(({ hostname }) => escapeControlChars(hostname)).join(", then ");
-  const agreed = await confirmWithOperator(context, `Stop managing the CNI on ${names}`);
+  const agreed = await requireUserConfirmation(context, `Stop managing the CNI on ${names}`);
   return agreed.ok ? handOverAll(context, nodes, pending) : agreed;
 }
 
@@ -115,7 +115,7 @@ async function handOverAll(
     context,
     nodes.map((node) => done.find(({ label }) => label === node.label) ?? node),
   );
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 const isDone = ({ answer }: PlannedController): boolean => answer.status === "unchanged";

@@ -6,15 +6,15 @@ import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type ImageBundle, MAX_IMAGE_BUNDLE_BYTES, notTarError } from "../../provision/images/model.ts";
-import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { hasTarMagic } from "../../lib/archive/tar.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { uploadWithResume, type UploadProgressCallback } from "../client/resumable-upload.ts";
 import { formatAlignedTable } from "../output/printable.ts";
-import { UPLOAD_SLICE_BYTES } from "../upgrade/slices.ts";
+import { MAX_UPLOAD_REQUEST_BYTES } from "../upgrade/slices.ts";
 
 export const imagesCommands: readonly CctlCommand[] = [
   {
@@ -81,7 +81,7 @@ async function push(context: CctlContext, { positionals, flags }: ParsedArgument
   if (context.output === "text")
     context.io.out(`${client.value.label} has the bundle ${name}; ${stateText}\nsha256: ${sha256}\n`);
   else printJsonOrYaml(context, { name, sha256, sizeBytes, state, sentBytes: sent.value });
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 async function hashFile(
@@ -92,12 +92,12 @@ async function hashFile(
   const hash = createHash("sha256");
   let sizeBytes = 0;
   for (let isAtEnd = false; !isAtEnd && sizeBytes <= MAX_IMAGE_BUNDLE_BYTES;) {
-    const read = await largeFiles.readAt(path, sizeBytes, UPLOAD_SLICE_BYTES);
+    const read = await largeFiles.readAt(path, sizeBytes, MAX_UPLOAD_REQUEST_BYTES);
     if (!read.ok) return fail("bundle", "failed to read the image bundle", { cause: read.error });
     if (sizeBytes === 0 && !hasTarMagic(read.value)) return notTarError(path);
     hash.update(read.value);
     sizeBytes += read.value.length;
-    isAtEnd = read.value.length < UPLOAD_SLICE_BYTES;
+    isAtEnd = read.value.length < MAX_UPLOAD_REQUEST_BYTES;
   }
   if (sizeBytes > MAX_IMAGE_BUNDLE_BYTES)
     return fail("bundle", `${path} is larger than ${formatSize(MAX_IMAGE_BUNDLE_BYTES)}`);
@@ -118,7 +118,7 @@ async function uploadRemainder(
       return fail("protocol", `${client.label} lost the part of the bundle that was already uploaded`, {
         hint: "upload one bundle at a time",
       });
-    const length = Math.min(UPLOAD_SLICE_BYTES, sizeBytes - reached);
+    const length = Math.min(MAX_UPLOAD_REQUEST_BYTES, sizeBytes - reached);
     const read = await context.largeFiles.readAt(path, reached, length);
     if (!read.ok) return fail("bundle", "failed to read the image bundle", { cause: read.error });
     if (read.value.length < length) return fail("bundle", `${path} was truncated during the upload`);
@@ -154,7 +154,7 @@ async function list(
   printResponse<ImagesAnswer>(context, response.value, (body) =>
     body.bundles.length === 0 ? "no image bundles\n" : formatBundleTable(body),
   );
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 async function remove(
@@ -163,9 +163,9 @@ async function remove(
 ): Promise<Result<number, AppError>> {
   const client = await createNodeClient(context, node);
   if (!client.ok) return client;
-  const agreed = await confirmWithOperator(context, `Remove the image bundle ${name} from ${client.value.label}`);
+  const agreed = await requireUserConfirmation(context, `Remove the image bundle ${name} from ${client.value.label}`);
   const response = agreed.ok ? await client.value.post(`/v1/images/${encodeURIComponent(name)}/remove`, {}) : agreed;
   if (!response.ok) return response;
   printResponse<ImagesAnswer>(context, response.value, (body) => `removed:\n${formatBundleTable(body)}`);
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }

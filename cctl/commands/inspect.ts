@@ -5,7 +5,7 @@ import type { DiskAnswer, HealthAnswer, ServiceAnswer } from "../../api/wire.ts"
 import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatDiskTable, formatServiceTable } from "../output/lists.ts";
 
@@ -53,7 +53,7 @@ async function fetchAndPrint<T>(
   const response = await client.value.get(path);
   if (!response.ok) return response;
   printResponse(context, response.value, toText);
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 /** Shows the node's verdict, or its status where its release has no verdict. */
@@ -69,5 +69,5 @@ async function health(context: CctlContext, args: ParsedArguments): Promise<Resu
     () => `${escapeControlChars(verdict === "healthy" ? apiStatus : verdict)}\n`,
   );
   if (context.output === "text") for (const problem of problems) context.io.err(`${escapeControlChars(problem)}\n`);
-  return ok(verdict === "healthy" && apiStatus !== "degraded" ? exitStatus.done : exitStatus.notWished);
+  return ok(verdict === "healthy" && apiStatus !== "degraded" ? cctlExitCodes.done : cctlExitCodes.notWished);
 }

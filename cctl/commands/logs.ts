@@ -6,9 +6,9 @@ import type { AuditLine, EventsLine, LogLine } from "../../api/wire.ts";
 import { printNdjsonLine } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { readResumableStream, type StreamRequest } from "../client/read-stream.ts";
+import { readResumableStream, type LogStreamRequest } from "../client/read-stream.ts";
 import { formatAuditLine, formatEventLine } from "../output/lists.ts";
 import { formatCompactLogLine, formatRawLogLine } from "../output/log-line.ts";
 import { K0S_UNITS, NON_K0S_LOG_SOURCES, withLogUnitSuggestion } from "../client/units.ts";
@@ -86,7 +86,7 @@ async function logs(context: CctlContext, args: ParsedArguments): Promise<Result
   };
 }
 
-function logQuery({ positionals, flags }: ParsedArguments): Result<StreamRequest["query"], AppError> {
+function logQuery({ positionals, flags }: ParsedArguments): Result<LogStreamRequest["query"], AppError> {
   const named = [positionals[1], flags.get("unit"), flags.has("kernel") ? "kernel" : undefined];
   const [unit, other] = new Set(named.filter((name) => name !== undefined));
   if (other !== undefined) return fail("usage", `logs can show only one unit, but got ${unit} and ${other}`);
@@ -112,7 +112,7 @@ function logQuery({ positionals, flags }: ParsedArguments): Result<StreamRequest
 async function streamLines<T>(
   context: CctlContext,
   args: ParsedArguments,
-  { path, query }: Pick<StreamRequest, "path" | "query">,
+  { path, query }: Pick<LogStreamRequest, "path" | "query">,
   toText: (row: T) => string,
 ): Promise<Result<number, AppError>> {
   const when = args.flags.get("since");
@@ -139,11 +139,11 @@ async function streamLines<T>(
       },
     },
   );
-  if (read.ok) return ok(exitStatus.done);
+  if (read.ok) return ok(cctlExitCodes.done);
   if (read.error.code === "unknown-unit")
     return err(await withLogUnitSuggestion(client.value, query["unit"] ?? "", read.error));
   // Ctrl-C is the normal way to stop following, so it is not an error.
-  return read.error.code === "interrupted" ? ok(exitStatus.done) : read;
+  return read.error.code === "interrupted" ? ok(cctlExitCodes.done) : read;
 }
 
 /**

@@ -8,7 +8,7 @@ import type { RecoveryAnswer, UnlockAnswer } from "../../api/wire.ts";
 import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 
 export const luksCommands: readonly CctlCommand[] = [
@@ -42,7 +42,7 @@ async function createRecoveryKey(context: CctlContext, args: ParsedArguments): P
   printResponse<RecoveryAnswer>(context, response.value, ({ recoveryKey }) => `${escapeControlChars(recoveryKey)}\n`);
   if (context.output === "text")
     context.io.err("Store this key away from the machine: it unlocks the volume and cannot be shown again.\n");
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 async function unlockVolume(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
@@ -72,5 +72,5 @@ async function unlockVolume(context: CctlContext, args: ParsedArguments): Promis
       .join(""),
   );
   const { problems } = response.value.json as UnlockAnswer;
-  return ok(problems.length === 0 ? exitStatus.done : exitStatus.failed);
+  return ok(problems.length === 0 ? cctlExitCodes.done : cctlExitCodes.failed);
 }

@@ -7,14 +7,14 @@ import { parseIp } from "../../config/ip.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatNodeAddress, type NodeAddress, parseNodeAddress } from "../../lib/core/node-address.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { isSameAddress } from "../../provision/machine/addresses.ts";
+import { isSameIpAddress } from "../../provision/machine/addresses.ts";
 import { isOperationFinished, type Operation } from "../../state/model.ts";
-import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
 import { refuseIfChangePending } from "../client/confirm.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
 import {
   formatOperationProgress,
@@ -85,8 +85,8 @@ async function move(
   if (context.output === "text") context.io.out(text);
   else if (!shouldExecute) printJsonOrYaml(context, plan);
   else if (!context.isAgreed) context.io.err(text);
-  if (!shouldExecute) return ok(exitStatus.done);
-  const agreed = await confirmWithOperator(context, `Move ${client.value.label} to ${plan.move?.to}`);
+  if (!shouldExecute) return ok(cctlExitCodes.done);
+  const agreed = await requireUserConfirmation(context, `Move ${client.value.label} to ${plan.move?.to}`);
   if (!agreed.ok) return agreed;
   const moved = await executeMove(context, { target: target.value, place, here: client.value, body, plan });
   if (!moved.ok) return moved;
@@ -95,7 +95,7 @@ async function move(
   const reached = `${name.value === undefined ? "the node" : name.value} is reachable at ${formatNodeAddress(place)}`;
   if (context.output === "text") context.io.out(`${escapeControlChars(`moved to ${plan.move?.to}; ${reached}`)}\n`);
   else printJsonOrYaml(context, { ...plan, status: "reconciled", operation: moved.value });
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 async function loadDocumentText(
@@ -114,7 +114,7 @@ async function loadDocumentText(
 }
 
 const isOldAddress = ({ host }: NodeAddress, { move }: ApplyAnswer): boolean =>
-  move?.from !== undefined && parseIp(host) !== undefined && isSameAddress(host, move.from);
+  move?.from !== undefined && parseIp(host) !== undefined && isSameIpAddress(host, move.from);
 
 /**
  * Returns where the node is reached after the move. A DNS name, a forwarded port or another interface's address is

@@ -2,11 +2,11 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { CordonAnswer, FreeMemberAnswer, OperationsAnswer, ReplaceAnswer } from "../../api/wire.ts";
-import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { printResponse, printResponseUnlessText } from "../client/print-response.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { checkUnitRestartable, K0S_UNITS } from "../client/units.ts";
@@ -138,7 +138,7 @@ async function cordon(context: CctlContext, args: ParsedArguments, isUndo: boole
     const stateText = cordoned ? "cordoned" : "schedulable";
     return `${escapeControlChars(node)} is ${stateText}${changed ? "" : " (unchanged)"}\n`;
   });
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 /** Removes half-joined etcd members without a prompt, because a working member is never removed. */
@@ -152,13 +152,13 @@ async function freeMember(context: CctlContext, args: ParsedArguments): Promise<
       ? "etcd has no half-joined members\n"
       : `removed half-joined ${escapeControlChars(freed.join(", "))} from etcd; the join restarts automatically\n`,
   );
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 async function drain(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
-  const agreed = await confirmWithOperator(
+  const agreed = await requireUserConfirmation(
     context,
     `Drain ${args.flags.get("node") ?? "the node itself"} through ${client.value.label}`,
   );
@@ -224,9 +224,9 @@ async function replaceDisk(context: CctlContext, args: ParsedArguments): Promise
   }
   if (flags.has("dry-run")) {
     printResponseUnlessText(context, planned.value);
-    return ok(exitStatus.done);
+    return ok(cctlExitCodes.done);
   }
-  const agreed = await confirmWithOperator(context, `Replace the disk on ${client.value.label}`);
+  const agreed = await requireUserConfirmation(context, `Replace the disk on ${client.value.label}`);
   if (!agreed.ok) return agreed;
   const response = await client.value.post("/v1/disks/replace", body);
   if (!response.ok) return response;
@@ -253,7 +253,7 @@ async function confirmAndPost(
   path: string,
   question: string,
 ): Promise<Result<number, AppError>> {
-  const agreed = await confirmWithOperator(context, `${question} ${client.label}`);
+  const agreed = await requireUserConfirmation(context, `${question} ${client.label}`);
   if (!agreed.ok) return agreed;
   const response = await client.post(path, {});
   if (!response.ok) return response;
@@ -275,7 +275,7 @@ async function followToCompletion(
 
 function printOutcome(context: CctlContext, word: string): Result<number, AppError> {
   if (context.output === "text") context.io.out(`${word}\n`);
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 function operationIdOf(json: unknown): string | undefined {

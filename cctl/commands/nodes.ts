@@ -3,7 +3,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import {
   LOCAL_NODE_NAME_RULE,
   NO_KNOWN_NODES_ERROR,
@@ -96,7 +96,7 @@ function printNodeTable(
   if (context.output !== "text") printJsonOrYaml(context, { nodes });
   else if (rows.length > 0) context.io.out(formatAlignedTable(headers, rows));
   else context.io.err(`${NO_KNOWN_NODES_ERROR.message}; ${NO_KNOWN_NODES_ERROR.hint}\n`);
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 async function findPinnedNode({ store }: CctlContext, text: string): Promise<Result<PinnedNode, AppError>> {
@@ -128,7 +128,7 @@ async function rename(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (!renamed.ok) return renamed;
   if (context.output !== "text") printJsonOrYaml(context, { address, fingerprint, name });
   else context.io.out(`renamed ${escapeControlChars(formatNodeLabel(node.value))} to ${name}\n`);
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 async function forget(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
@@ -144,5 +144,5 @@ async function forget(context: CctlContext, args: ParsedArguments): Promise<Resu
   context.io.out(
     `removed ${escapeControlChars(formatNodeLabel(node.value))} from the local node list\nTo undo: ${escapeControlChars(undoCommand)}\n`,
   );
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }

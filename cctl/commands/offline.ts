@@ -2,10 +2,10 @@
  * The offline commands, which run the node's own code under the same names. They need neither the cctl store nor a
  * node.
  */
-import type { Command, CommandIo } from "../../lib/core/command.ts";
+import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
 import type { CommandUsage } from "../cli/context.ts";
 
-const offlineLoaders: Readonly<Record<string, () => Promise<Command>>> = {
+const offlineLoaders: Readonly<Record<string, () => Promise<CliCommandHandler>>> = {
   validate: async () => (await import("../../supervisor/offline/offline.main.ts")).validateCommand,
   render: async () => (await import("../../supervisor/offline/render.main.ts")).renderCommand,
   schema: async () => (await import("../../supervisor/offline/offline.main.ts")).schemaCommand,

@@ -5,7 +5,7 @@ import type { OperationsAnswer } from "../../api/wire.ts";
 import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatOperationDetails, formatOperationTable } from "../output/lists.ts";
@@ -59,12 +59,12 @@ async function printOperationList(
   printResponse(context, response.value, formatOperationTable);
   if (next !== undefined && context.output === "text")
     context.io.err(`to list older operations, pass --after ${escapeControlChars(next)}\n`);
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 async function showOperation(context: CctlContext, client: NodeClient, id: string): Promise<Result<number, AppError>> {
   const response = await client.get(`/v1/operations/${encodeURIComponent(id)}`);
   if (!response.ok) return response;
   printResponse(context, response.value, formatOperationDetails);
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }

@@ -7,15 +7,15 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { CLIENT_CERTIFICATE_LIFETIME_MS, issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
-import type { KeyPair } from "../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 import { OPERATOR_ROLES, type OperatorRole } from "../../lib/core/operator-role.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
-import { formatColumns, labelLines } from "../../lib/core/columns.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { formatColumns, toLabeledRows } from "../../lib/core/columns.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { ledgerEntryFromPem } from "../store/revocation-entry.ts";
 import { readCertificateLedger, updateCertificateLedger } from "../store/revocation-ledger.ts";
-import { listRevokedCertificates, withCertificatesListed } from "../store/revocation-model.ts";
+import { listRevokedCertificates, withLedgerEntriesAdded } from "../store/revocation-model.ts";
 import { buildCertificateReport, formatCertificateReport } from "./revocation/report.ts";
 import { openCctlStore } from "../store/store.ts";
 
@@ -89,7 +89,7 @@ async function init(context: CctlContext, args: ParsedArguments): Promise<Result
       `Back up ${store.path("caKey")}. Anyone with this key has full control of your nodes. If you lose it, you need console access to each node.\n` +
       "Next: cctl enroll ADDRESS\n",
   );
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 async function issue(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
@@ -117,7 +117,7 @@ async function issue(context: CctlContext, args: ParsedArguments): Promise<Resul
     const issued = await issueInto(context, store, authority, request.value);
     if (!issued.ok) return issued;
     context.io.out(`certificate   ${request.value.name} (${request.value.role}), expires ${issued.value}\n`);
-    return ok(exitStatus.done);
+    return ok(cctlExitCodes.done);
   }
   const other = openCctlStore(context.files, directory);
   for (const file of ["certificate", "key", "ca", "caKey"] as const) {
@@ -149,7 +149,7 @@ async function issue(context: CctlContext, args: ParsedArguments): Promise<Resul
     `certificate   ${request.value.name} (${request.value.role}), expires ${issued.value}\n` +
       `stored in     ${directory}\n\nTransfer the whole directory over a secure channel: it contains the private key.\n`,
   );
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 async function show(context: CctlContext): Promise<Result<number, AppError>> {
@@ -181,14 +181,14 @@ async function show(context: CctlContext): Promise<Result<number, AppError>> {
       `${fingerprint}  ${address}  ${name ?? ""}`.trimEnd(),
     );
     const rows = [
-      ...labelLines("store", [store.dir]),
-      ...labelLines("operator CA", describe(ca.value)),
-      ...labelLines("certificate", describe(ownCertificate.value)),
-      ...labelLines("nodes", pins.length === 0 ? ["none"] : pins),
+      ...toLabeledRows("store", [store.dir]),
+      ...toLabeledRows("operator CA", describe(ca.value)),
+      ...toLabeledRows("certificate", describe(ownCertificate.value)),
+      ...toLabeledRows("nodes", pins.length === 0 ? ["none"] : pins),
     ];
     context.io.out(formatColumns(rows, { width: 14 }) + formatCertificateReport(listed));
   }
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 interface CertificateRequest {
@@ -221,7 +221,7 @@ function readRequest(context: CctlContext, args: ParsedArguments): Result<Certif
 async function issueInto(
   context: CctlContext,
   store: CctlContext["store"],
-  authority: KeyPair,
+  authority: CertificateAndKey,
   request: CertificateRequest,
 ): Promise<Result<string, AppError>> {
   const pair = await issueClientCertificate({
@@ -239,7 +239,7 @@ async function issueInto(
   });
   const written = await writeAll([
     // Update the ledger first, because a certificate missing from it could not be revoked by name.
-    () => updateCertificateLedger(context, (ledger) => withCertificatesListed(ledger, entries)),
+    () => updateCertificateLedger(context, (ledger) => withLedgerEntriesAdded(ledger, entries)),
     () => store.write("key", pair.privateKey),
     () => store.write("certificate", pair.certificate),
   ]);

@@ -7,7 +7,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { ResetAnswer, ResetBody } from "../../api/wire.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { followOperationUntilGone } from "../client/follow.ts";
 import { printResponseUnlessText } from "../client/print-response.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -53,7 +53,7 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (isText) context.io.out(formatResetPlan(client.value.label, plan));
   if (isDryRun) {
     printResponseUnlessText(context, planned.value);
-    return ok(exitStatus.done);
+    return ok(cctlExitCodes.done);
   }
   const typed =
     confirmed ?? (await context.io.ask?.(`Type ${escapeControlChars(plan.hostname)} to confirm the reset: `));
@@ -77,7 +77,7 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
     context.io.out(
       "reset: the node reboots unclaimed, with a new fingerprint; its console shows the claim code to claim it\n",
     );
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 /** Maps a refusal's reason code to the request options that override it, and the matching command-line wording. */

@@ -4,7 +4,7 @@ import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { NO_KNOWN_NODES_ERROR } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { type NodeStatusResult, queryNodeStatuses } from "../client/query-nodes.ts";
@@ -43,7 +43,7 @@ async function showOnce(context: CctlContext, args: ParsedArguments): Promise<Re
   if (failure !== undefined) return err(failure);
   const isGood =
     !args.flags.has("check") || (differences.length === 0 && reachableNodes(results.value).every(isHealthyAndInSync));
-  return ok(isGood ? exitStatus.done : exitStatus.notWished);
+  return ok(isGood ? cctlExitCodes.done : cctlExitCodes.notWished);
 }
 
 /** Repeats the status for as long as any node responds or may become reachable again. */
@@ -69,7 +69,7 @@ async function watch(context: CctlContext, args: ParsedArguments): Promise<Resul
     }
     await clock.sleep(watchIntervalMs, io.signal);
   }
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 /**

@@ -7,7 +7,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { createProgressLine } from "../client/follow.ts";
 import { requireParentDirectory } from "../cli/output-file.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -71,5 +71,5 @@ async function support(
       `${formatSize(sizeBytes)}; contains names and addresses but no secrets; CONTENTS.txt in the archive lists what could not be read\n`,
     );
   }
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }

@@ -5,11 +5,11 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { TimeAnswer } from "../../api/wire.ts";
-import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 
 export const timeCommands: readonly CctlCommand[] = [
@@ -42,7 +42,7 @@ async function showTime(context: CctlContext, args: ParsedArguments): Promise<Re
     const syncText = synchronized ? "synchronized by NTP" : "not synchronized by NTP";
     return `node   ${escapeControlChars(now).replace(/\.\d+Z$/, "Z")}, ${syncText}\nlocal  ${iso(context.clock.nowMs())}\n`;
   });
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 async function setTime(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
@@ -60,7 +60,7 @@ async function setTime(context: CctlContext, args: ParsedArguments): Promise<Res
   if (!before.ok) return before;
   const { now } = before.value.json as TimeAnswer;
   const targetTime = (): string => iso(requestedMs ?? context.clock.nowMs());
-  const agreed = await confirmWithOperator(
+  const agreed = await requireUserConfirmation(
     context,
     `Set the clock of ${client.value.label} from ${now} to ${targetTime()}`,
   );
@@ -72,7 +72,7 @@ async function setTime(context: CctlContext, args: ParsedArguments): Promise<Res
     response.value,
     (set) => `the node's clock is now ${escapeControlChars(set.now)}\n`,
   );
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 /** Parses an ISO 8601 time. The zone is required, because the operator's and the node's may differ. */

@@ -6,7 +6,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { formatNodeAddress, isFingerprint } from "../../lib/core/node-address.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { obtainVerifiedFingerprint } from "../client/fingerprint.ts";
 import { pinAndNameNode } from "../client/naming.ts";
 import { nodeHasName, nodeNameOrAddress } from "../store/pins.ts";
@@ -55,5 +55,5 @@ async function trust(context: CctlContext, args: ParsedArguments): Promise<Resul
   context.io.out(
     `trusted ${formattedAddress} with fingerprint ${fingerprint.value}\nNext: cctl status ${displayName}\n`,
   );
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }

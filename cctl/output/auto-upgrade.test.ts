@@ -10,7 +10,7 @@ import {
   createAutoUpgradeNode,
   onUpgradeRetryWait,
 } from "../../test/support/auto-upgrade-node.ts";
-import { noColor } from "./printable.ts";
+import { plainColorizer } from "./printable.ts";
 import { formatNodeStatus } from "./status.ts";
 
 test("the status shows the last index, the available and withheld releases, and why the upgrade is postponed", async () => {
@@ -23,7 +23,7 @@ test("the status shows the last index, the available and withheld releases, and 
     upgrades,
     boot: { mode: "disk", slot: "A", rootHash: running.digest },
   });
-  expect(formatNodeStatus(await status.node(), noColor)).toContain(
+  expect(formatNodeStatus(await status.node(), plainColorizer)).toContain(
     "upgrades     staged automatically, no index fetched yet\n",
   );
 
@@ -33,7 +33,7 @@ test("the status shows the last index, the available and withheld releases, and 
   await runAutoUpgrade({ ...node.automatic, signal: stopping.signal });
   const answer = await status.node();
   const url = "https://releases.example.net/corium/corium-1.1.0-amd64.raucb";
-  expect(formatNodeStatus(answer, noColor)).toContain(
+  expect(formatNodeStatus(answer, plainColorizer)).toContain(
     [
       "upgrades     staged automatically, index fetched 2026-01-01T00:00:00Z, expires 2026-01-31T00:00:00Z",
       `available: 1.1.0, k0s v1.36.3+k0s.2, ${url}`,

@@ -6,7 +6,7 @@ import type { AuditLine, DiskAnswer, EventsLine, OperationsAnswer, ServiceAnswer
 import type { Operation, Requester } from "../../state/model.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { escapeControlChars, formatAlignedTable } from "./printable.ts";
-import { formatColumns, labelLines } from "../../lib/core/columns.ts";
+import { formatColumns, toLabeledRows } from "../../lib/core/columns.ts";
 
 export const formatTimestamp = (atMs: number): string => new Date(atMs).toISOString().replace(/\.\d+Z$/, "Z");
 
@@ -27,7 +27,7 @@ export function formatServiceTable(services: readonly ServiceAnswer[]): string {
   return formatAlignedTable(["UNIT", "STATE", "RESTARTS", "RESTARTABLE"], rows);
 }
 
-export const DISK_COLUMNS = ["DISK", "SIZE", "KIND", "MODEL", "SERIAL", "USABLE", "REASON"];
+export const DISK_TABLE_HEADERS = ["DISK", "SIZE", "KIND", "MODEL", "SERIAL", "USABLE", "REASON"];
 
 export const formatDiskCells = (disk: DiskAnswer): readonly string[] => [
   disk.path,
@@ -40,7 +40,7 @@ export const formatDiskCells = (disk: DiskAnswer): readonly string[] => [
 ];
 
 export const formatDiskTable = (disks: readonly DiskAnswer[]): string =>
-  formatAlignedTable(DISK_COLUMNS, disks.map(formatDiskCells));
+  formatAlignedTable(DISK_TABLE_HEADERS, disks.map(formatDiskCells));
 
 /**
  * Formats the operations list. A failure reason can span many lines (such as one per disk), so only the newest
@@ -76,7 +76,7 @@ export function formatOperationDetails(operation: Operation): string {
     ["version", operation.version],
   ];
   const rows = head.flatMap(([label, text]) =>
-    text === undefined ? [] : labelLines(label, escapeControlChars(text, "line-feeds").split("\n")),
+    text === undefined ? [] : toLabeledRows(label, escapeControlChars(text, "line-feeds").split("\n")),
   );
   let output = formatColumns(rows, { width: 11 });
   const marks = { pending: " ", running: ">", done: "+", skipped: "=", failed: "!" } as const;

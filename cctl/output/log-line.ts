@@ -1,6 +1,6 @@
 /** Formats a journal line as text. All values come from a node, so they must be escaped. */
 import type { LogLine } from "../../api/wire.ts";
-import { unwrapLogLine } from "../../k0s/log-line.ts";
+import { parseK0sLogLine } from "../../k0s/log-line.ts";
 import { type Colorizer, escapeControlChars } from "./printable.ts";
 
 /**
@@ -14,7 +14,7 @@ export const formatRawLogLine = ({ at, unit, message }: LogLine): string =>
 
 /** Formats a log line as columns: time, component, level and message. */
 export function formatCompactLogLine(line: LogLine, paint: Colorizer): string {
-  const { part, level = "", text } = unwrapLogLine(line);
+  const { part, level = "", text } = parseK0sLogLine(line);
   const word = escapeControlChars(level).padEnd("warning".length);
   const painted = level === "error" ? paint(word, "red") : level === "warning" ? paint(word, "yellow") : word;
   return `${escapeControlChars(line.at)}  ${escapeControlChars(part).padEnd(PART_WIDTH)}  ${painted}  ${escapeControlChars(text)}\n`;

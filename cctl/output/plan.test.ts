@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { noColor } from "./printable.ts";
+import { plainColorizer } from "./printable.ts";
 import { formatApplyPlan } from "./plan.ts";
 
 test("shows a changed map or list without values, and a changed scalar with both", () => {
@@ -8,7 +8,7 @@ test("shows a changed map or list without values, and a changed scalar with both
     { path: "api.enabled", class: "guarded", old: true, new: false },
   ] as const;
   const rest = { files: [], restarted: [], consequences: [], warnings: [] };
-  expect(formatApplyPlan({ status: "planned", fields, ...rest }, "n1", noColor)).toContain(
+  expect(formatApplyPlan({ status: "planned", fields, ...rest }, "n1", plainColorizer)).toContain(
     "  ~ node.sysctls (guarded)\n  ~ api.enabled (guarded) true → false\n",
   );
 });

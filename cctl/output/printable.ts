@@ -44,8 +44,8 @@ export type Colorizer = (text: string, colour: "red" | "green" | "yellow" | "dim
 
 const codes = { red: 31, green: 32, yellow: 33, dim: 2, bold: 1 } as const;
 
-export const noColor: Colorizer = (text) => text;
-export const ansiColor: Colorizer = (text, colour) => `\u001b[${codes[colour]}m${text}\u001b[0m`;
+export const plainColorizer: Colorizer = (text) => text;
+export const ansiColorizer: Colorizer = (text, colour) => `\u001b[${codes[colour]}m${text}\u001b[0m`;
 
 /**
  * Returns the text's width in terminal columns. The library is loaded lazily, because that takes milliseconds and most

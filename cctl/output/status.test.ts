@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { NodeAnswer } from "../../api/wire.ts";
-import { ansiColor, noColor } from "./printable.ts";
+import { ansiColorizer, plainColorizer } from "./printable.ts";
 import { isHealthyAndInSync, formatNodeStatus } from "./status.ts";
 
 const node: NodeAnswer = {
@@ -43,7 +43,7 @@ const node: NodeAnswer = {
 
 describe("status text", () => {
   test("formats a healthy node", () => {
-    expect(formatNodeStatus(node, noColor)).toBe(`node         node1, single, cluster shop, in-service
+    expect(formatNodeStatus(node, plainColorizer)).toBe(`node         node1, single, cluster shop, in-service
 health       healthy, up 2h1m
 kubernetes   v1.36.4+k0s.1, k0scontroller active, node ready
 endpoint     k8s.example
@@ -68,11 +68,14 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
     } as const;
     const check = { name: "node", ok: false, message };
     const health = { ...node.health, verdict: "degraded" } as const;
-    const text = formatNodeStatus({ ...node, kubernetes: starting, health: { ...health, checks: [check] } }, noColor);
+    const text = formatNodeStatus(
+      { ...node, kubernetes: starting, health: { ...health, checks: [check] } },
+      plainColorizer,
+    );
     expect(text).toContain("health       starting, up 2h1m\n             node: starting for the first time: waiting");
     expect(text).toContain("k0scontroller active, node starting\n");
     const more = { ...health, checks: [check, { name: "array data", ok: false }] };
-    expect(formatNodeStatus({ ...node, kubernetes: starting, health: more }, noColor)).toContain(
+    expect(formatNodeStatus({ ...node, kubernetes: starting, health: more }, plainColorizer)).toContain(
       "health       degraded",
     );
   });
@@ -82,7 +85,10 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
     const peers = [
       { ...silent, state: "silent", cause: "no handshake has ever completed with 1.2.3.4:51820" } as const,
     ];
-    const text = formatNodeStatus({ ...node, overlay: node.overlay.map((link) => ({ ...link, peers })) }, noColor);
+    const text = formatNodeStatus(
+      { ...node, overlay: node.overlay.map((link) => ({ ...link, peers })) },
+      plainColorizer,
+    );
     expect(text.slice(text.indexOf("             peer")))
       .toBe(`             peer PEER=, at 1.2.3.4:51820, no handshake yet, received 0 B, sent 296 B
                silent: no handshake has ever completed with 1.2.3.4:51820
@@ -91,7 +97,7 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
 
   test("labels the simulator so that it is not mistaken for Kubernetes", () => {
     const kubernetes = { version: "v1.36.4+k0s.1-sim", service: "k0scontroller", active: true, standIn: true } as const;
-    expect(formatNodeStatus({ ...node, kubernetes }, noColor)).toContain(
+    expect(formatNodeStatus({ ...node, kubernetes }, plainColorizer)).toContain(
       "active, SIMULATOR for tests, not Kubernetes\n",
     );
   });
@@ -132,7 +138,7 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
         ],
         operation: { id: "op1", kind: "apply", message: "waiting for k0s" },
       },
-      noColor,
+      plainColorizer,
     );
     for (const line of [
       "health       degraded, up 1s\n             state: not mounted\n",
@@ -151,8 +157,10 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
 
   test("color adds only escape codes and does not change the text", () => {
     // oxlint-disable-next-line no-control-regex
-    expect(formatNodeStatus(node, ansiColor).replace(/\u001b\[\d+m/g, "")).toBe(formatNodeStatus(node, noColor));
-    expect(formatNodeStatus(node, ansiColor)).not.toBe(formatNodeStatus(node, noColor));
+    expect(formatNodeStatus(node, ansiColorizer).replace(/\u001b\[\d+m/g, "")).toBe(
+      formatNodeStatus(node, plainColorizer),
+    );
+    expect(formatNodeStatus(node, ansiColorizer)).not.toBe(formatNodeStatus(node, plainColorizer));
   });
 });
 
@@ -167,7 +175,8 @@ test("shows the running, previous and failed releases, and escapes the failure r
   const release = (version: string) => ({ version, digest: "0123456789abcdef", k0sVersion: "v1.36.3+k0s.2" });
   const failed = [{ ...release("1.2.0"), at: "TIME", reason: "k0s\u001b[2J looped" }];
   const upgrade = { running: release("1.1.0"), previous: release("1.0.0"), failed, snapshots: [] };
-  expect(formatNodeStatus({ ...node, upgrade }, noColor)).toContain(`running      1.1.0 (01234567), k0s v1.36.3+k0s.2
+  expect(formatNodeStatus({ ...node, upgrade }, plainColorizer))
+    .toContain(`running      1.1.0 (01234567), k0s v1.36.3+k0s.2
 previous     1.0.0 (01234567), k0s v1.36.3+k0s.2
 failed       1.2.0 (01234567), TIME: k0s\\x1b[2J looped
 `);
@@ -183,7 +192,11 @@ describe("next-step hints", () => {
     const checks = [{ name: "array data", ok: false, message }];
     const health = { verdict: "degraded", uptimeSeconds: 1, checks } as const;
     const config = { state: "drifted", reasons: ["array data is degraded with 1 of 2 members"] } as const;
-    return formatNodeStatus({ ...node, health, config, storage: { arrays: [array], mounts: [] } }, noColor, "n1");
+    return formatNodeStatus(
+      { ...node, health, config, storage: { arrays: [array], mounts: [] } },
+      plainColorizer,
+      "n1",
+    );
   };
 
   test("reports a degraded array once, with the command to repair it", () => {
@@ -209,7 +222,7 @@ describe("next-step hints", () => {
   test("tells the operator to apply a document to a claimed node that has none", () => {
     const { role: _, ...rest } = node;
     const empty: NodeAnswer = { ...rest, phase: "provisioning", config: { state: "unconfigured", reasons: [] } };
-    expect(formatNodeStatus(empty, noColor, "n1")).toEndWith(
+    expect(formatNodeStatus(empty, plainColorizer, "n1")).toEndWith(
       "next         the node has no document yet; run cctl apply n1 --file FILE\n",
     );
     const failed = { ...empty.health, checks: [{ name: "bootstrap", ok: false }] };
@@ -219,7 +232,7 @@ describe("next-step hints", () => {
       { ...empty, health: failed },
       { ...empty, config: { ...empty.config, givenRole: "single" as const } },
     ]) {
-      expect(formatNodeStatus(other, noColor, "n1")).not.toContain("no document");
+      expect(formatNodeStatus(other, plainColorizer, "n1")).not.toContain("no document");
     }
   });
 });

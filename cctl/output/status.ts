@@ -4,12 +4,17 @@ import { formatSize } from "../../disks/describe.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import { formatColumns, type LabeledRow } from "../../lib/core/columns.ts";
 import { type Colorizer, formatShortDuration, escapeControlChars, escapeControlCharsDeep } from "./printable.ts";
-import { formatArrayRepairHint, formatInactiveMembers, formatPercent, withArrayLevelAndProgress } from "./arrays.ts";
+import {
+  formatArrayRepairHint,
+  formatInactiveRaidMembers,
+  formatPercent,
+  withArrayLevelAndProgress,
+} from "./arrays.ts";
 import { formatAutoUpgradeRows } from "./auto-upgrade.ts";
 import { formatBackupStatus } from "./backup.ts";
 import { formatDiskHealthRows } from "./disk-health.ts";
 import { formatResourceUsageRows } from "./usage.ts";
-import { formatMemberCount } from "../../raid/report.ts";
+import { formatRaidMemberCount } from "../../raid/report.ts";
 import { describeEtcdQuorum } from "../../supervisor/status/etcd-health.ts";
 import { formatReleaseLines } from "../../supervisor/status/upgrade-lines.ts";
 
@@ -66,7 +71,7 @@ export function buildStatusRows(
       paint(escapeControlChars(array === undefined ? message : withArrayLevelAndProgress(message, array)), colour),
     );
     if (array === undefined) continue;
-    for (const line of [...formatInactiveMembers(array), formatArrayRepairHint(array, localName)])
+    for (const line of [...formatInactiveRaidMembers(array), formatArrayRepairHint(array, localName)])
       add("", line === undefined ? "" : `  ${line}`);
   }
   const { kubernetes } = node;
@@ -133,14 +138,14 @@ export function buildStatusRows(
   for (const array of node.storage.arrays) {
     // A failed array is fully described among the health checks.
     if (failed.some((check) => check.name === `array ${array.name}`)) continue;
-    const members = formatMemberCount(array);
+    const members = formatRaidMemberCount(array);
     add(
       "array",
       `${escapeControlChars(array.name)} ${escapeControlChars(array.level)} ${escapeControlChars(array.state)}`,
       array.active < array.expected ? paint(members, "red") : members,
       formatPercent(array.progressPercent),
     );
-    for (const line of formatInactiveMembers(array)) add("", line);
+    for (const line of formatInactiveRaidMembers(array)) add("", line);
   }
   for (const { name: volume, unlock, state, hasRecoveryKey } of node.storage.volumes ?? []) {
     add(
@@ -188,7 +193,7 @@ export function buildStatusRows(
       add("", `peer ${escapeControlChars(peer.publicKey)}`, at, handshakeText, traffic);
       if (peer.cause !== undefined) {
         const text = `${escapeControlChars(peer.state ?? "no contact")}: ${escapeControlChars(peer.cause)}`;
-        add("", `  ${isBenignPeerState(peer.state) ? text : paint(text, "red")}`);
+        add("", `  ${isWireguardPeerIdle(peer.state) ? text : paint(text, "red")}`);
       }
     }
   }
@@ -263,7 +268,7 @@ function formatVipHolder(
  * Checks whether a WireGuard peer's silence is expected: there is no traffic for it, or it has to initiate the
  * connection.
  */
-export const isBenignPeerState = (state: string | undefined): boolean => state === "idle" || state === "waiting";
+export const isWireguardPeerIdle = (state: string | undefined): boolean => state === "idle" || state === "waiting";
 
 function formatNodeReadiness(
   { nodeReady, nodeStarting }: NonNullable<NodeAnswer["kubernetes"]>,

@@ -27,7 +27,7 @@ else {
  * Recreates the directory with the bundle, whose entry point is `cctl.js`. Returns the license texts of everything in
  * it.
  */
-export function writeNodeBundle(directory: string, version: string): string {
+export function writeCctlJsBundle(directory: string, version: string): string {
   rmSync(directory, { recursive: true, force: true });
   const metafile = join(directory, "meta.json");
   const flags = ["--target=node", "--splitting", "--minify-syntax", `--outdir=${directory}`, `--metafile=${metafile}`];
@@ -65,4 +65,4 @@ function collectLicenses(files: readonly string[]): string {
 }
 
 // This supports installing from git: `bin` in package.json points to this directory.
-if (import.meta.main) writeNodeBundle(join(REPOSITORY_ROOT_DIR, "out/npm"), await readBuildVersion(false));
+if (import.meta.main) writeCctlJsBundle(join(REPOSITORY_ROOT_DIR, "out/npm"), await readBuildVersion(false));

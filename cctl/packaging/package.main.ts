@@ -7,7 +7,7 @@ import { BuildError, logBuildProgress, sha256File } from "../../iso/build/run.ts
 import { readBuildVersion } from "../../iso/compile.ts";
 import { buildDebianPackage } from "./debian.ts";
 import { type PackageBuildOptions, isCctlPlatform, CCTL_PLATFORMS, REPOSITORY_ROOT_DIR } from "./model.ts";
-import { writeNodeBundle } from "./node-bundle.ts";
+import { writeCctlJsBundle } from "./node-bundle.ts";
 import { buildNpmPackage } from "./npm.ts";
 import { buildSingleFileBinary } from "./single-file.ts";
 
@@ -22,7 +22,7 @@ const USAGE = `usage: ./dev package [--release] [--out DIR] [KIND…]
 
 function buildPackages(kinds: readonly string[], build: PackageBuildOptions): void {
   const bundle = join(build.work, "npm");
-  const notices = writeNodeBundle(bundle, build.version);
+  const notices = writeCctlJsBundle(bundle, build.version);
   const artifacts: string[] = [];
   const recordArtifact = (path: string): string => {
     logBuildProgress(path);

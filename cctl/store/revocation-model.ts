@@ -46,7 +46,7 @@ const mapEntries = (
   certificates: ledger.certificates.map((entry) => (isAmong(entries, entry) ? change(entry) : entry)),
 });
 
-export const withCertificatesListed = (
+export const withLedgerEntriesAdded = (
   ledger: CertificateLedger,
   entries: readonly CertificateLedgerEntry[],
 ): CertificateLedger => ({
@@ -59,7 +59,7 @@ export const withCertificatesRevoked = (
   entries: readonly CertificateLedgerEntry[],
   at: string,
 ): CertificateLedger =>
-  mapEntries(withCertificatesListed(ledger, entries), entries, (entry) => ({ ...entry, revoked: entry.revoked ?? at }));
+  mapEntries(withLedgerEntriesAdded(ledger, entries), entries, (entry) => ({ ...entry, revoked: entry.revoked ?? at }));
 
 export const withRevocationsDelivered = (
   ledger: CertificateLedger,
@@ -68,7 +68,7 @@ export const withRevocationsDelivered = (
 ): CertificateLedger =>
   mapEntries(ledger, entries, (entry) => ({ ...entry, heardBy: [...new Set([...(entry.heardBy ?? []), ...nodes])] }));
 
-export const withNodeDeliveriesCleared = (ledger: CertificateLedger, node: string): CertificateLedger =>
+export const withRevocationsUndelivered = (ledger: CertificateLedger, node: string): CertificateLedger =>
   mapEntries(ledger, listRevokedCertificates(ledger), (entry) => ({
     ...entry,
     heardBy: (entry.heardBy ?? []).filter((one) => one !== node),

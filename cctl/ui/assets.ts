@@ -1,5 +1,5 @@
 /** The static files of the `cctl ui` page. They contain no node data, so they are served without a session. */
-import { bundlePageFile } from "./bundle.ts" with { type: "macro" };
+import { bundleUiAsset } from "./bundle.ts" with { type: "macro" };
 
 const html = `<!doctype html>
 <html lang="en">
@@ -18,6 +18,6 @@ const icon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16"><path 
 export const uiStaticAssets: ReadonlyMap<string, { readonly type: string; readonly text: string }> = new Map([
   ["/", { type: "text/html", text: html }],
   ["/icon.svg", { type: "image/svg+xml", text: icon }],
-  ["/page.css", { type: "text/css", text: bundlePageFile("style.css") }],
-  ["/page.js", { type: "text/javascript", text: bundlePageFile("main.tsx") }],
+  ["/page.css", { type: "text/css", text: bundleUiAsset("style.css") }],
+  ["/page.js", { type: "text/javascript", text: bundleUiAsset("main.tsx") }],
 ]);

@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 
 /** Bundles a file in page/ with all its imports for the browser, and returns the result as text. */
-export function bundlePageFile(entry: string): string {
+export function bundleUiAsset(entry: string): string {
   const options = { cwd: join(import.meta.dirname, "page"), encoding: "utf8" } as const;
   return execFileSync(process.execPath, ["build", "--production", "--target=browser", entry], options);
 }

@@ -13,11 +13,11 @@ import { createUiChangeHandlers } from "./changes.ts";
 import type { NodeStatusCache } from "./fleet.ts";
 import { type UiRpcMethods, type LogFeedLine, NODE_VIEW_NAMES } from "./model.ts";
 import {
-  type NodeCallContext,
-  streamNodeFeed,
+  type UiNodeRequestContext,
+  streamNodeLogsOrEvents,
   fetchNodeDocument,
   readLogUnitNames,
-  readNodeView,
+  fetchNodeTabSections,
 } from "./read-node.ts";
 import { createSilentContext } from "./silent-context.ts";
 import { buildUiOverview } from "./views/overview.ts";
@@ -51,7 +51,7 @@ export function createUiBackend(context: CctlContext, fleet: NodeStatusCache): U
   const visit = async <T>(
     address: string,
     abortSignal: AbortSignal | undefined,
-    handler: (visit: NodeCallContext) => AsyncResult<T>,
+    handler: (visit: UiNodeRequestContext) => AsyncResult<T>,
   ) => {
     const all = await fleet.known();
     if (!all.ok) return all;
@@ -62,11 +62,14 @@ export function createUiBackend(context: CctlContext, fleet: NodeStatusCache): U
     return client.ok ? handler({ context: requestContext, client: client.value, seen, all: all.value }) : client;
   };
   /** Runs a call that requires the admin role. It continues even if the browser tab is closed. */
-  const asAdmin = async <T>(address: string, handler: (visit: NodeCallContext) => AsyncResult<T>): AsyncResult<T> =>
+  const asAdmin = async <T>(
+    address: string,
+    handler: (visit: UiNodeRequestContext) => AsyncResult<T>,
+  ): AsyncResult<T> =>
     (await readRole()) === "admin"
       ? visit(address, undefined, handler)
       : fail("not-authorised", "this action requires a certificate with the admin role");
-  const write = <T>(address: string, handler: (visit: NodeCallContext) => AsyncResult<T>): AsyncResult<T> =>
+  const write = <T>(address: string, handler: (visit: UiNodeRequestContext) => AsyncResult<T>): AsyncResult<T> =>
     asAdmin(address, (found) => {
       fleet.markActive(address);
       return handler(found).finally(() => fleet.markActive(address));
@@ -79,7 +82,7 @@ export function createUiBackend(context: CctlContext, fleet: NodeStatusCache): U
       return seen.ok ? ok(buildUiOverview(seen.value, await readRole(), fleet.warning())) : seen;
     }),
     view: withValidatedBody({ node, view: z.enum(NODE_VIEW_NAMES) }, (request, abortSignal) =>
-      visit(request.node, abortSignal, (found) => readNodeView(found, request.view)),
+      visit(request.node, abortSignal, (found) => fetchNodeTabSections(found, request.view)),
     ),
     units: withValidatedBody({ node }, (request, abortSignal) => visit(request.node, abortSignal, readLogUnitNames)),
     document: withValidatedBody({ node, which: z.enum(["running", "previous"]) }, (request) =>
@@ -105,7 +108,7 @@ export function createUiBackend(context: CctlContext, fleet: NodeStatusCache): U
         : fail("not-offered", "unknown call"),
     feed: (body, onLine, abortSignal) =>
       withValidatedBody({ node, of: z.enum(["logs", "events"]), unit: text }, (request) =>
-        visit(request.node, abortSignal, (found) => streamNodeFeed(found, request, onLine)),
+        visit(request.node, abortSignal, (found) => streamNodeLogsOrEvents(found, request, onLine)),
       )(body, abortSignal),
   };
 }

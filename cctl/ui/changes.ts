@@ -12,21 +12,21 @@ import { pendingChangeFromOutcome } from "../client/confirm.ts";
 import {
   confirmPendingChange,
   refuseIfChangePending,
-  waitUntilPendingOrFinished,
+  waitForApplyPendingOrDone,
   rollBackPendingChange,
 } from "../client/confirm.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { followOperation, sendWriteWithProgress } from "../client/follow.ts";
-import { ansiColor } from "../output/printable.ts";
+import { ansiColorizer } from "../output/printable.ts";
 import { formatApplyResult, listGuardedFieldPaths, formatApplyPlan } from "../output/plan.ts";
 import type { UiApplyResult, UiRpcMethods, UiApplyPlan } from "./model.ts";
-import type { NodeCallContext } from "./read-node.ts";
+import type { UiNodeRequestContext } from "./read-node.ts";
 import { attachSourceLines } from "./views/findings.ts";
 import { ansiToStyledLines } from "./views/lines.ts";
 
 type ChangeHandlers = {
   readonly [Name in "plan" | "apply" | "keep" | "undo"]: (
-    visit: NodeCallContext,
+    visit: UiNodeRequestContext,
     request: UiRpcMethods[Name]["asks"],
   ) => Promise<Result<UiRpcMethods[Name]["gets"], AppError>>;
 };
@@ -63,7 +63,7 @@ export function createUiChangeHandlers(): ChangeHandlers {
       );
       const plan: UiApplyPlan = {
         findings,
-        listing: ansiToStyledLines(formatApplyPlan({ ...answer, warnings }, client.label, ansiColor)),
+        listing: ansiToStyledLines(formatApplyPlan({ ...answer, warnings }, client.label, ansiColorizer)),
       };
       if (answer.status === "unchanged") {
         const noPendingChange = await refuseIfChangePending(client);
@@ -98,17 +98,17 @@ export function createUiChangeHandlers(): ChangeHandlers {
 
 const CHOOSE_TIME = 'select a time under "Confirm within" and plan again';
 
-function checkTypedNodeName({ seen: { name } }: NodeCallContext, typed: string): Result<void, AppError> {
+function checkTypedNodeName({ seen: { name } }: UiNodeRequestContext, typed: string): Result<void, AppError> {
   if (typed.trim().toLowerCase() === name.toLowerCase()) return ok(undefined);
   return fail("declined", `the text you typed does not match the node's name, ${name}; nothing was changed`);
 }
 
 async function applyShownPlan(
-  { context, client }: NodeCallContext,
+  { context, client }: UiNodeRequestContext,
   { body, answer }: ShownPlan,
 ): Promise<Result<UiApplyResult, AppError>> {
   const write = () => client.post("/v1/config", body, answer.etag === undefined ? {} : { "If-Match": answer.etag });
-  const follow = body.confirmWithin === undefined ? followOperation : waitUntilPendingOrFinished;
+  const follow = body.confirmWithin === undefined ? followOperation : waitForApplyPendingOrDone;
   const written = await sendWriteWithProgress(context, client, { kind: "apply", write, follow });
   if (!written.ok) {
     return written.error.code === "needs-confirmation"

@@ -4,7 +4,7 @@
  */
 import { timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
-import type { Random } from "../../lib/core/ports.ts";
+import type { RandomSource } from "../../lib/core/ports.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { UI_SESSION_KEY_HEADER } from "./model.ts";
 
@@ -42,7 +42,7 @@ const secretsMatch = (presented: string, secret: string): boolean =>
  * servers may learn it. A session therefore also needs a key, which the page keeps in storage that is scoped to its
  * origin, including the port.
  */
-export function createUiAccessGuards(port: number, random: Random): UiAccessGuards {
+export function createUiAccessGuards(port: number, random: RandomSource): UiAccessGuards {
   const secret = (): string => Buffer.from(random.bytes(32)).toString("base64url");
   const { origin, host } = new URL(`http://${UI_LOOPBACK_ADDRESS}:${port}`);
   const cookie = `cctl-ui-${port}=${secret()}`;

@@ -29,7 +29,7 @@ import {
 } from "./views/sections.ts";
 
 /** The context of a web UI request that targets one node: the node's client and its cached status. */
-export interface NodeCallContext {
+export interface UiNodeRequestContext {
   readonly context: CctlContext;
   readonly client: NodeClient;
   readonly seen: CachedNodeStatus;
@@ -50,8 +50,8 @@ async function fetchAndMap<Answer, T>(
  * Builds the sections of a node's tab. The node is queried only for data that its cached status lacks, and, except for
  * its disks, not at all while it has no status.
  */
-export async function readNodeView(
-  { client, seen, all }: NodeCallContext,
+export async function fetchNodeTabSections(
+  { client, seen, all }: UiNodeRequestContext,
   view: NodeViewName,
 ): Promise<Result<readonly PageSection[], AppError>> {
   if (view === "disks")
@@ -79,14 +79,14 @@ export async function readNodeView(
   }
 }
 
-export const readLogUnitNames = ({ client }: NodeCallContext): Promise<Result<readonly string[], AppError>> =>
+export const readLogUnitNames = ({ client }: UiNodeRequestContext): Promise<Result<readonly string[], AppError>> =>
   fetchAndMap(client, "/v1/services", ({ services }: ServicesAnswer) => [
     ...services.map(({ unit }) => escapeControlChars(unit)),
     KERNEL_LOG_SOURCE,
   ]);
 
 export const fetchNodeDocument = (
-  { client }: NodeCallContext,
+  { client }: UiNodeRequestContext,
   which: "running" | "previous",
 ): Promise<Result<string, AppError>> =>
   fetchAndMap(
@@ -96,8 +96,8 @@ export const fetchNodeDocument = (
   );
 
 /** Streams a node's logs or events until the browser disconnects, across node restarts. */
-export function streamNodeFeed(
-  { context: { clock, io }, client }: NodeCallContext,
+export function streamNodeLogsOrEvents(
+  { context: { clock, io }, client }: UiNodeRequestContext,
   { of, unit }: LogFeedRequest,
   onLine: (line: LogFeedLine) => void,
 ): Promise<Result<void, AppError>> {

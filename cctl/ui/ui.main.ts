@@ -10,7 +10,7 @@ import { resolve } from "node:path";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type CctlContext, exitStatus } from "../cli/context.ts";
+import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { createUiBackend } from "./calls.ts";
 import { type UiServerContext, handleUiRequest, sendJsonResponse } from "./handle-request.ts";
 import { createNodeStatusCache } from "./fleet.ts";
@@ -51,7 +51,7 @@ export async function serveUi(
     );
     if (!flags.has("no-open")) openInBrowser(context, file);
     if (!io.signal.aborted) await once(io.signal, "abort");
-    return ok(exitStatus.done);
+    return ok(cctlExitCodes.done);
   } finally {
     server.close();
     server.closeAllConnections();

@@ -90,7 +90,7 @@ export async function waitForRunningUpgrade(
  * Gets an upgrade plan from every node, and fails if any refuses. `targets` are the digests that the nodes had staged
  * or on trial at the start; without a bundle, a node that runs one of them is done.
  */
-export async function checkNodesAcceptRelease(
+export async function planUpgradeOnEachNode(
   context: CctlContext,
   nodes: readonly UpgradeNode[],
   {

@@ -24,7 +24,7 @@ const PREPARE_SECONDS = 30 * 60;
 /** Error codes that may clear up soon, and are therefore retried. */
 const TRANSIENT_ERROR_CODES = ["unreachable", "busy", "kubernetes", "etcd", "members-silent", "address-unheld"];
 
-export interface UpgradeCluster {
+export interface ClusterUpgradeContext {
   readonly context: CctlContext;
   readonly wish: UpgradeCommandOptions;
   /** The controllers named on the command line, either for upgrade or with `--via`. There is at least one. */
@@ -43,11 +43,11 @@ export interface UpgradeCluster {
  * Finds the nodes' cluster, or returns undefined if there is none to coordinate with. Refuses nodes from several
  * clusters, and a cluster that someone else is upgrading.
  */
-export async function findUpgradeCluster(
+export async function loadClusterUpgradeContext(
   context: CctlContext,
   options: UpgradeCommandOptions,
   { nodes, via }: { readonly nodes: readonly UpgradeNode[]; readonly via: readonly UpgradeNode[] },
-): Promise<Result<UpgradeCluster | undefined, AppError>> {
+): Promise<Result<ClusterUpgradeContext | undefined, AppError>> {
   const nonController = via.find((one) => !isControllerNode(one));
   if (nonController !== undefined)
     return fail("not-a-controller", `--via ${nonController.client.label} is not a cluster controller`);
@@ -95,7 +95,7 @@ export async function findUpgradeCluster(
 
 /** Tries each controller in turn, and all of them again while the cluster may still be recovering. */
 async function callAnyController<T>(
-  { context, controllers }: UpgradeCluster,
+  { context, controllers }: ClusterUpgradeContext,
   call: (client: NodeClient) => Promise<Result<T, AppError>>,
   retryForMs = RECOVERY_TIMEOUT_MS,
 ): Promise<Result<T, AppError>> {
@@ -121,7 +121,7 @@ async function callAnyController<T>(
 }
 
 const post = (
-  cluster: UpgradeCluster,
+  cluster: ClusterUpgradeContext,
   path: string,
   body: object,
   retryForMs?: number,
@@ -129,7 +129,7 @@ const post = (
   callAnyController(cluster, (client) => client.post(path, body), retryForMs);
 
 export async function fetchUpgradeClusterState(
-  cluster: UpgradeCluster,
+  cluster: ClusterUpgradeContext,
 ): Promise<Result<UpgradeClusterAnswer, AppError>> {
   const response = await callAnyController(cluster, (client) => client.get("/v1/upgrade/cluster"));
   return response.ok ? ok(response.value.json as UpgradeClusterAnswer) : response;
@@ -139,7 +139,7 @@ export async function fetchUpgradeClusterState(
  * Takes or renews the upgrade Lease for the longest time that one node can need, because nobody could renew it while
  * the only controller reboots.
  */
-export const acquireUpgradeLease = (cluster: UpgradeCluster): Promise<Result<unknown, AppError>> =>
+export const acquireUpgradeLease = (cluster: ClusterUpgradeContext): Promise<Result<unknown, AppError>> =>
   post(cluster, "/v1/upgrade/lease", {
     run: cluster.run,
     seconds: PREPARE_SECONDS + trialBootTimeoutMs(cluster.wish) / 1000,
@@ -149,13 +149,16 @@ export const acquireUpgradeLease = (cluster: UpgradeCluster): Promise<Result<unk
  * Checks that the cluster can do without this controller. `retryForMs` is how long to wait for the other controllers.
  */
 export const checkControllerCanReboot = (
-  cluster: UpgradeCluster,
+  cluster: ClusterUpgradeContext,
   one: UpgradeNode,
   retryForMs?: number,
 ): Promise<Result<unknown, AppError>> =>
   post(cluster, "/v1/upgrade/spare", { controller: one.node.hostname }, retryForMs);
 
-export async function drainForUpgrade(cluster: UpgradeCluster, one: UpgradeNode): Promise<Result<unknown, AppError>> {
+export async function drainForUpgrade(
+  cluster: ClusterUpgradeContext,
+  one: UpgradeNode,
+): Promise<Result<unknown, AppError>> {
   const { context } = cluster;
   const body = { node: kubernetesNodeNameOf(one) };
   printNodeMessage(context, one.client, "draining");
@@ -170,7 +173,7 @@ export async function drainForUpgrade(cluster: UpgradeCluster, one: UpgradeNode)
 }
 
 /** Waits until a controller holds the virtual IP or has seen another machine respond for it. */
-export function waitForVipHolder(cluster: UpgradeCluster, vip: string): Promise<Result<void, AppError>> {
+export function waitForVipHolder(cluster: ClusterUpgradeContext, vip: string): Promise<Result<void, AppError>> {
   return callAnyController(cluster, async (client) => {
     const response = await client.get("/v1/node");
     if (!response.ok) return response;
@@ -185,7 +188,7 @@ export function waitForVipHolder(cluster: UpgradeCluster, vip: string): Promise<
 
 /** Removes the cordons that upgrades set, including those left by an earlier run. The caller must hold the Lease. */
 export async function removeUpgradeCordons(
-  cluster: UpgradeCluster,
+  cluster: ClusterUpgradeContext,
   nodes: readonly UpgradeNode[],
 ): Promise<Result<void, AppError>> {
   const now = await fetchUpgradeClusterState(cluster);
@@ -204,8 +207,8 @@ export async function removeUpgradeCordons(
  * Uncordons the nodes and releases the Lease. If a node in `possiblyInTrial` may still be in its trial boot, both are
  * kept to protect it.
  */
-export async function releaseClusterAfterUpgrade(
-  cluster: UpgradeCluster,
+export async function uncordonAndReleaseLease(
+  cluster: ClusterUpgradeContext,
   possiblyInTrial: readonly UpgradeNode[],
 ): Promise<Result<unknown, AppError>> {
   for (const { client } of possiblyInTrial) {
@@ -221,7 +224,7 @@ export async function releaseClusterAfterUpgrade(
 }
 
 /** Checks whether an earlier upgrade run left its Lease or a cordon behind. */
-export const hasLeftoverLeaseOrCordon = ({ first, members }: UpgradeCluster): boolean =>
+export const hasLeftoverLeaseOrCordon = ({ first, members }: ClusterUpgradeContext): boolean =>
   first.lease !== undefined ||
   first.nodes.some(
     ({ name, cordon }) => cordon === "upgrade" && members.some((one) => kubernetesNodeNameOf(one) === name),

@@ -2,11 +2,11 @@
 import { parseDuration } from "../../config/duration.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { TRIAL_SETTLE_SECONDS } from "../../supervisor/upgrade/model.ts";
+import { TRIAL_HEALTH_TIMEOUT_SECONDS } from "../../supervisor/upgrade/model.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus, globalFlags } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes, globalFlags } from "../cli/context.ts";
 import { formatUpgradeStatus } from "./output.ts";
 import { fetchUpgradeStatus } from "./check.ts";
 import type { UpgradeCommandOptions } from "./model.ts";
@@ -66,7 +66,7 @@ async function changeRelease(
 ): Promise<Result<number, AppError>> {
   const options = parseUpgradeOptions(args, way);
   const result = options.ok ? await runUpgradeRollout(context, options.value) : options;
-  return result.ok ? ok(exitStatus.done) : result;
+  return result.ok ? ok(cctlExitCodes.done) : result;
 }
 
 function parseUpgradeOptions(
@@ -85,7 +85,7 @@ function parseUpgradeOptions(
   const flagWithoutBundle = STAGE_FLAGS.find(({ name }) => bundle === undefined && flags.has(name));
   if (flagWithoutBundle !== undefined) return fail("usage", `--${flagWithoutBundle.name} requires a bundle`, { hint });
   const settle = flags.get("settle");
-  const { least, usual, most } = TRIAL_SETTLE_SECONDS;
+  const { least, usual, most } = TRIAL_HEALTH_TIMEOUT_SECONDS;
   const settleSeconds = settle === undefined ? usual : (parseDuration(settle) ?? 0) / 1000;
   if (settleSeconds < least || settleSeconds > most) {
     return fail(
@@ -131,7 +131,7 @@ async function printUpgradeStatus(
     else printJsonOrYaml(context, response.value);
   }
   const [first, ...others] = errors;
-  if (first === undefined) return ok(exitStatus.done);
+  if (first === undefined) return ok(cctlExitCodes.done);
   return {
     ok: false,
     error: { ...first, details: [...(first.details ?? []), ...others.map(({ message }) => message)] },

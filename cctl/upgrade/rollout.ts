@@ -4,7 +4,7 @@
  */
 import { type AppError, appError, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -12,19 +12,19 @@ import { formatUpgradeRolloutPlan } from "./output.ts";
 import { reportPreUpgradeBackup, withPreUpgradeBackup, withoutPreUpgradeBackup } from "./backup.ts";
 import {
   waitForRunningUpgrade,
-  checkNodesAcceptRelease,
+  planUpgradeOnEachNode,
   isBundleUrl,
   loadUpgradeNodes,
   printNodeMessage,
 } from "./check.ts";
 import {
-  type UpgradeCluster,
+  type ClusterUpgradeContext,
   waitForVipHolder,
   checkControllerCanReboot,
-  findUpgradeCluster,
+  loadClusterUpgradeContext,
   hasLeftoverLeaseOrCordon,
   acquireUpgradeLease,
-  releaseClusterAfterUpgrade,
+  uncordonAndReleaseLease,
   fetchUpgradeClusterState,
   removeUpgradeCordons,
 } from "./cluster.ts";
@@ -106,7 +106,7 @@ async function executeRollout(
   const waited = await waitForRunningOperations(context, options, progress);
   // After a failed trial boot, continue anyway, because a cordon and the Lease may need releasing.
   if (!waited.ok && waited.error.code !== "rolled-back") return waited;
-  const found = await findUpgradeCluster(context, options, { nodes: progress.nodes, via: via.value });
+  const found = await loadClusterUpgradeContext(context, options, { nodes: progress.nodes, via: via.value });
   if (!found.ok) return waited.ok ? found : waited;
   const cluster = found.value;
   progress.hasHold =
@@ -117,7 +117,7 @@ async function executeRollout(
   if (cluster === undefined || !progress.hasHold) return result;
   const mayBeInTrial = ({ client, status }: UpgradeNode): boolean =>
     status.operation !== undefined || ["unknown", "failed"].includes(progress.outcomes.get(client.label) ?? "");
-  const released = await releaseClusterAfterUpgrade(cluster, cluster.members.filter(mayBeInTrial));
+  const released = await uncordonAndReleaseLease(cluster, cluster.members.filter(mayBeInTrial));
   if (released.ok) return result;
   const cleanupError = appError(
     released.error.code,
@@ -151,7 +151,7 @@ async function waitForRunningOperations(
 interface Rollout {
   readonly context: CctlContext;
   readonly wish: UpgradeCommandOptions;
-  readonly cluster: UpgradeCluster | undefined;
+  readonly cluster: ClusterUpgradeContext | undefined;
   readonly progress: RolloutProgress;
 }
 
@@ -160,7 +160,7 @@ async function planAndUpgrade(
   source: { readonly file: UpgradeBundleFile | undefined; readonly targets: readonly string[] },
 ): Promise<Result<void, AppError>> {
   const { context, wish, cluster, progress } = rollout;
-  const checked = await checkNodesAcceptRelease(context, progress.nodes, { wish, ...source });
+  const checked = await planUpgradeOnEachNode(context, progress.nodes, { wish, ...source });
   if (!checked.ok) return checked;
   progress.nodes = checked.value;
   for (const { client } of checked.value.filter(({ plan }) => plan === undefined)) {
@@ -179,7 +179,10 @@ async function planAndUpgrade(
   else if (context.io.ask !== undefined && !context.isAgreed && !wish.isDryRun) context.io.err(text);
   if (wish.isDryRun) return ok(undefined);
   const verb = wish.way === "rollback" ? "Roll back" : wish.isStageOnly ? "Stage this release on" : "Upgrade";
-  const agreed = await confirmWithOperator(context, `${verb} ${order.map(({ client }) => client.label).join(", ")}`);
+  const agreed = await requireUserConfirmation(
+    context,
+    `${verb} ${order.map(({ client }) => client.label).join(", ")}`,
+  );
   return agreed.ok
     ? upgradeEachNode(wish.isStageOnly ? { ...rollout, cluster: undefined } : rollout, order, makers)
     : agreed;

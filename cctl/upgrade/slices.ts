@@ -4,12 +4,12 @@ import type { Range } from "../../api/upgrade.ts";
 /**
  * The maximum size of one upload request. Each request is its own TLS connection, and a failed one is resent in full.
  */
-export const UPLOAD_SLICE_BYTES = 4 * 1024 * 1024;
+export const MAX_UPLOAD_REQUEST_BYTES = 4 * 1024 * 1024;
 /** Ranges this close are merged, because sending the gap is faster than opening another connection. */
 export const UPLOAD_MERGE_GAP_BYTES = 32 * 1024;
 
 /** Returns sorted byte ranges that cover everything missing. Nearby ranges are merged and long ones are split. */
-export function planUploadSlices(missing: readonly Range[]): readonly Range[] {
+export function planUploadRanges(missing: readonly Range[]): readonly Range[] {
   const joined: { start: number; end: number }[] = [];
   for (const [start, length] of missing.toSorted(([a], [b]) => a - b)) {
     const last = joined.at(-1);
@@ -18,7 +18,8 @@ export function planUploadSlices(missing: readonly Range[]): readonly Range[] {
   }
   const slices: Range[] = [];
   for (const { start, end } of joined) {
-    for (let at = start; at < end; at += UPLOAD_SLICE_BYTES) slices.push([at, Math.min(UPLOAD_SLICE_BYTES, end - at)]);
+    for (let at = start; at < end; at += MAX_UPLOAD_REQUEST_BYTES)
+      slices.push([at, Math.min(MAX_UPLOAD_REQUEST_BYTES, end - at)]);
   }
   return slices;
 }

@@ -5,7 +5,7 @@ import { describeRelease } from "../../supervisor/status/upgrade-lines.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { fetchUpgradePlan, fetchUpgradeStatus, printNodeMessage } from "./check.ts";
 import {
-  type UpgradeCluster,
+  type ClusterUpgradeContext,
   checkControllerCanReboot,
   drainForUpgrade,
   acquireUpgradeLease,
@@ -26,7 +26,7 @@ export async function upgradeOneNode(
   {
     wish,
     cluster: knownCluster,
-  }: { readonly wish: UpgradeCommandOptions; readonly cluster: UpgradeCluster | undefined },
+  }: { readonly wish: UpgradeCommandOptions; readonly cluster: ClusterUpgradeContext | undefined },
 ): Promise<{ readonly outcome: NodeUpgradeOutcome; readonly error?: AppError }> {
   const cluster = isClusteredNode(one) ? knownCluster : undefined;
   const staged = await stage(context, one, wish, cluster !== undefined);
@@ -48,7 +48,10 @@ export function upgradeOutcomeFromError({ code }: AppError): NodeUpgradeOutcome 
 /**
  * Drains the node first, which takes minutes, and only then runs the checks that must hold at the moment of the reboot.
  */
-async function prepareForReboot(cluster: UpgradeCluster, one: PlannedUpgradeNode): Promise<Result<unknown, AppError>> {
+async function prepareForReboot(
+  cluster: ClusterUpgradeContext,
+  one: PlannedUpgradeNode,
+): Promise<Result<unknown, AppError>> {
   const drained =
     decideDrain(one, cluster.first, cluster.wish) === true ? await drainForUpgrade(cluster, one) : ok(undefined);
   const spared = drained.ok && isControllerNode(one) ? await checkControllerCanReboot(cluster, one) : drained;

@@ -2,8 +2,8 @@
  * Uploads an upgrade bundle to a node. Only the chunks that the node is missing are sent, so an interrupted upload
  * resumes.
  */
-import { MAX_BUNDLE_BYTES, type Chunk, totalChunkBytes } from "../../lib/bundle/chunks.ts";
-import { readChunks } from "../../lib/bundle/read-chunks.ts";
+import { MAX_BUNDLE_BYTES, type ChunkDigest, totalChunkBytes } from "../../lib/bundle/chunks.ts";
+import { computeFileChunks } from "../../lib/bundle/read-chunks.ts";
 import type { OfferAnswer } from "../../api/upgrade.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -11,16 +11,16 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { uploadWithResume, type UploadProgressCallback } from "../client/resumable-upload.ts";
-import { planUploadSlices } from "./slices.ts";
+import { planUploadRanges } from "./slices.ts";
 
 export interface UpgradeBundleFile {
   readonly path: string;
-  readonly pieces: readonly Chunk[];
+  readonly pieces: readonly ChunkDigest[];
 }
 
 export async function readBundleFile(context: CctlContext, path: string): Promise<Result<UpgradeBundleFile, AppError>> {
   // The size limit keeps a device that was named by mistake from being read to its end.
-  const chunks = await readChunks(context.largeFiles, path, MAX_BUNDLE_BYTES + 1);
+  const chunks = await computeFileChunks(context.largeFiles, path, MAX_BUNDLE_BYTES + 1);
   if (!chunks.ok) return fail("bundle", "failed to read the bundle", { cause: chunks.error });
   const size = totalChunkBytes(chunks.value);
   if (size > 0 && size <= MAX_BUNDLE_BYTES) return ok({ path, pieces: chunks.value });
@@ -49,7 +49,7 @@ async function sendMissing(
   if (!missing.every(([offset, length]) => offset >= 0 && offset + length <= size)) {
     return fail("protocol", `${client.label} requested a byte range outside the bundle`);
   }
-  const slices = planUploadSlices(missing);
+  const slices = planUploadRanges(missing);
   let remainingBytes = slices.reduce((sum, [, length]) => sum + length, 0);
   for (const [offset, length] of slices) {
     const read = await context.largeFiles.readAt(path, offset, length);

@@ -3,7 +3,7 @@ import type { UpgradeBegun } from "../../api/upgrade.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type Operation, isOperationFinished } from "../../state/model.ts";
-import { TRIAL_SETTLE_SECONDS } from "../../supervisor/upgrade/model.ts";
+import { TRIAL_HEALTH_TIMEOUT_SECONDS } from "../../supervisor/upgrade/model.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import {
@@ -28,7 +28,7 @@ const STREAM_IDLE_TIMEOUT_MS = 20_000;
  * second boot.
  */
 export const trialBootTimeoutMs = ({ trial }: UpgradeCommandOptions): number =>
-  (trial.settleSeconds ?? TRIAL_SETTLE_SECONDS.usual) * 1000 + 2 * reconnectTimeoutMs;
+  (trial.settleSeconds ?? TRIAL_HEALTH_TIMEOUT_SECONDS.usual) * 1000 + 2 * reconnectTimeoutMs;
 
 /**
  * Follows an upgrade operation over a stream. Polling would cost a TLS handshake each time, which slows the upgrade on

@@ -1,7 +1,7 @@
 import { quoteUserText } from "./codes.ts";
 
 /** Reasons why an OnCalendar expression is invalid. Each is printed after "not an OnCalendar expression:". */
-export const calendarValidationMessages = {
+export const onCalendarErrorMessages = {
   empty: "the value is empty",
   timeZone: (text: string): string => `${quoteUserText(text)} is not a known time zone`,
   word: (text: string): string => `${quoteUserText(text)} is neither a weekday nor a shorthand such as daily`,

@@ -76,7 +76,7 @@ export interface ValidationProblem {
   readonly hint?: string;
 }
 
-export const problem = (code: FindingCode, message: string, hint?: string): ValidationProblem =>
+export const validationProblem = (code: FindingCode, message: string, hint?: string): ValidationProblem =>
   hint === undefined ? { code, message } : { code, message, hint };
 
 /**
@@ -110,5 +110,5 @@ const isEncoded = (word: string): boolean =>
 /** Returns true if the text contains a word that looks like an encoded key, which messages must not show. */
 export const looksLikeSecretKey = (text: string): boolean => (text.match(ENCODED_WORD) ?? []).some(isEncoded);
 
-export const formatAlternatives = (values: readonly (string | number)[]): string =>
+export const joinWithOr = (values: readonly (string | number)[]): string =>
   values.length < 2 ? values.join("") : `${values.slice(0, -1).join(", ")} or ${values.at(-1)}`;

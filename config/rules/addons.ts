@@ -1,11 +1,11 @@
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { invalidValueMessages } from "../messages/values.ts";
-import type { DocumentPath } from "../path.ts";
+import type { DocumentFieldPath } from "../path.ts";
 import { isStringInYaml11 } from "../yaml11.ts";
 import { checkFreeFormMap } from "./free.ts";
-import { definedEntriesWithIndex, checkUniqueNames, type RuleContext } from "./rule.ts";
+import { definedEntriesWithIndex, checkUniqueNames, type ValidationRuleContext } from "./rule.ts";
 
-export function checkAddons(context: RuleContext): void {
+export function validateAddonsConfig(context: ValidationRuleContext): void {
   const { addons = [], role } = context.draft;
   if (role === "worker" && addons.length > 0)
     context.report(["addons"], crossFieldValidationMessages.notOnWorker("addons"));
@@ -21,7 +21,7 @@ export function checkAddons(context: RuleContext): void {
 }
 
 /** Checks Helm repositories. Any add-on may declare one for all the others, and each name must have a single URL. */
-export function checkRepositories(context: RuleContext): void {
+export function validateHelmRepositories(context: ValidationRuleContext): void {
   const { addons } = context.draft;
   const urls = new Map<string, string | undefined>();
   let isComplete = true;
@@ -47,7 +47,12 @@ export function checkRepositories(context: RuleContext): void {
 const TEXT_MAPS = /(?:annotations|labels|selector|env|args|data)$/i;
 
 /** Warns about quoted booleans, because a chart's `if` treats `enabled: "false"` as true, which is rarely intended. */
-function checkQuotedBooleans(context: RuleContext, path: DocumentPath, value: unknown, depth: number): void {
+function checkQuotedBooleans(
+  context: ValidationRuleContext,
+  path: DocumentFieldPath,
+  value: unknown,
+  depth: number,
+): void {
   if (depth > 30) return;
   if (value === "true" || value === "false") context.report(path, invalidValueMessages.quotedBoolean(value));
   if (typeof value !== "object" || value === null) return;

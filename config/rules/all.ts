@@ -1,63 +1,63 @@
-import { checkAddons, checkRepositories } from "./addons.ts";
-import { checkApi } from "./api.ts";
-import { checkBackup, checkBackupStore } from "./backup.ts";
-import { checkDiskClaims } from "./claims.ts";
-import { checkHa } from "./ha.ts";
-import { checkHandover } from "./handover.ts";
-import { checkImages } from "./images.ts";
+import { validateAddonsConfig, validateHelmRepositories } from "./addons.ts";
+import { validateApiConfig } from "./api.ts";
+import { validateBackupConfig, validateBackupStoreConfig } from "./backup.ts";
+import { validateNoDiskUsedTwice } from "./claims.ts";
+import { validateHaConfig } from "./ha.ts";
+import { validateHandoverConfig } from "./handover.ts";
+import { validateImageBundlesConfig } from "./images.ts";
 import { checkHostSettings } from "./host.ts";
-import { checkJoin } from "./join.ts";
+import { validateJoinConfig } from "./join.ts";
 import { checkK0sPatch } from "./k0s.ts";
 import { checkKubernetesVersion } from "./kubernetes.ts";
-import { checkNetworkLinks } from "./links.ts";
-import { checkLuks } from "./luks.ts";
-import { checkManifests } from "./manifests.ts";
-import { checkMountPoints } from "./mounts.ts";
+import { validateLinksConfig } from "./links.ts";
+import { validateLuksConfig } from "./luks.ts";
+import { validateManifests } from "./manifests.ts";
+import { validateMountPoints } from "./mounts.ts";
 import { checkNodeLabels, checkNodeTaints } from "./node.ts";
 import { checkUnimplementedFields } from "./not-implemented.ts";
-import { checkProxy, checkRegistries } from "./outbound.ts";
-import { checkRaid } from "./raid.ts";
-import { checkIpRangeOverlaps, checkVirtualIp } from "./ranges.ts";
-import { checkRole } from "./role.ts";
+import { validateProxyConfig, validateRegistriesConfig } from "./outbound.ts";
+import { validateRaidConfig } from "./raid.ts";
+import { checkIpRangeOverlaps, validateVipOutsideRanges } from "./ranges.ts";
+import { requireRoleIfApiDisabled } from "./role.ts";
 import { type ValidationRule, checkUniqueNames } from "./rule.ts";
 import { checkDatastoreType } from "./storage.ts";
-import { checkTunnelRoutes } from "./tunnel.ts";
-import { checkUpgrades } from "./upgrades.ts";
-import { checkWireguard } from "./wireguard.ts";
-import { checkZfs } from "./zfs.ts";
+import { validateWireguardAllowedIps } from "./tunnel.ts";
+import { validateUpgradesConfig } from "./upgrades.ts";
+import { validateWireguardConfig } from "./wireguard.ts";
+import { validateZfsConfig } from "./zfs.ts";
 
 /** Lists all cross-field validation rules. Their order decides the order of findings at the same position. */
 export const VALIDATION_RULES: readonly ValidationRule[] = [
-  checkRole,
+  requireRoleIfApiDisabled,
   checkIpRangeOverlaps,
-  checkVirtualIp,
-  checkHandover,
-  checkHa,
+  validateVipOutsideRanges,
+  validateHandoverConfig,
+  validateHaConfig,
   checkDatastoreType,
-  checkBackup,
-  checkBackupStore,
-  checkUpgrades,
+  validateBackupConfig,
+  validateBackupStoreConfig,
+  validateUpgradesConfig,
   checkUnimplementedFields,
-  checkJoin,
-  checkApi,
-  checkProxy,
-  checkRegistries,
+  validateJoinConfig,
+  validateApiConfig,
+  validateProxyConfig,
+  validateRegistriesConfig,
   checkNodeLabels,
   checkNodeTaints,
   checkHostSettings,
-  checkAddons,
-  checkRepositories,
-  checkManifests,
-  checkImages,
+  validateAddonsConfig,
+  validateHelmRepositories,
+  validateManifests,
+  validateImageBundlesConfig,
   checkK0sPatch,
   checkKubernetesVersion,
   (context) => checkUniqueNames(context, ["disks"], context.draft.disks, "disks"),
-  checkRaid,
-  checkLuks,
-  checkZfs,
-  checkDiskClaims,
-  checkMountPoints,
-  checkNetworkLinks,
-  checkWireguard,
-  checkTunnelRoutes,
+  validateRaidConfig,
+  validateLuksConfig,
+  validateZfsConfig,
+  validateNoDiskUsedTwice,
+  validateMountPoints,
+  validateLinksConfig,
+  validateWireguardConfig,
+  validateWireguardAllowedIps,
 ];

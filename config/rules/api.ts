@@ -1,10 +1,10 @@
 import { hasPrivateKey, parsePemCertificates } from "../certificate.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
-import type { DocumentPath } from "../path.ts";
-import { checkMutuallyExclusive, checkSecretSource, checkSecretNotBlank, type RuleContext } from "./rule.ts";
+import type { DocumentFieldPath } from "../path.ts";
+import { checkMutuallyExclusive, checkSecretSource, checkSecretNotBlank, type ValidationRuleContext } from "./rule.ts";
 
 /** Validates the `api` block, which determines who may manage the node. */
-export function checkApi(context: RuleContext): void {
+export function validateApiConfig(context: ValidationRuleContext): void {
   const { api } = context.draft;
   if (api === undefined) return;
   checkSecretSource(context, ["api", "operatorCAFrom"], api.operatorCAFrom);
@@ -14,7 +14,7 @@ export function checkApi(context: RuleContext): void {
   if (!context.isSound(["api", "enabled"])) return;
   const authorities = ["operatorCA", "operatorCAFrom"].filter((field) => context.given(["api", field]));
   if (api.enabled === false) {
-    const later = (field: string): DocumentPath => context.later(["api", "enabled"], ["api", field]);
+    const later = (field: string): DocumentFieldPath => context.later(["api", "enabled"], ["api", field]);
     for (const field of authorities) context.report(later(field), crossFieldValidationMessages.apiOffWith(field));
     if (api.insecure === true) context.report(later("insecure"), crossFieldValidationMessages.insecureOutside());
     if (api.awaitConfig === true)
@@ -34,7 +34,7 @@ export function checkApi(context: RuleContext): void {
 }
 
 /** Requires exactly one currently valid PEM certificate of a CA that can sign certificates, and no private key. */
-function checkOperatorCa(context: RuleContext, pem: string): void {
+function checkOperatorCa(context: ValidationRuleContext, pem: string): void {
   const path = ["api", "operatorCA"];
   const date = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
   const { nowMs } = context;

@@ -5,14 +5,14 @@ import {
   checkMutuallyExclusive,
   checkSecretSource,
   definedEntriesWithIndex,
-  type RuleContext,
+  type ValidationRuleContext,
   checkUniqueNames,
 } from "./rule.ts";
 
 const FIELDS = ["recipients", "schedule", "path", "s3", "receiver", "keep"];
 const S3 = ["backup", "s3"];
 
-export function checkBackup(context: RuleContext): void {
+export function validateBackupConfig(context: ValidationRuleContext): void {
   const { backup, role } = context.draft;
   if (backup === undefined || !context.isSound(["backup", "enabled"])) return;
   if (backup.enabled !== true) {
@@ -39,7 +39,7 @@ export function checkBackup(context: RuleContext): void {
   }
 }
 
-export function checkBackupStore(context: RuleContext): void {
+export function validateBackupStoreConfig(context: ValidationRuleContext): void {
   const path = ["backupStore", "senders"];
   const senders = context.draft.backupStore?.senders ?? [];
   if (senders.length > MAX_BACKUP_SENDERS)

@@ -2,11 +2,11 @@ import { deviceComparisonKey, formatDeviceRef, isUnstableDeviceName, parseSize }
 import type { DeviceRef } from "../document.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { hasTemplatePlaceholder } from "../paste-artifacts.ts";
-import { formatDocumentPath, type DocumentPath } from "../path.ts";
-import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
+import { formatDocumentPath, type DocumentFieldPath } from "../path.ts";
+import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
 interface DiskClaim {
-  readonly path: DocumentPath;
+  readonly path: DocumentFieldPath;
   readonly device: DeviceRef;
 }
 
@@ -14,7 +14,7 @@ interface DiskClaim {
  * Checks that no disk is used twice. This offline check compares paths and selectors; the node repeats it with the real
  * disks.
  */
-export function checkDiskClaims(context: RuleContext): void {
+export function validateNoDiskUsedTwice(context: ValidationRuleContext): void {
   const seen = new Map<string, DiskClaim>();
   const claims = collectClaims(context);
   for (const claim of [...claims].sort((a, b) => (context.later(a.path, b.path) === a.path ? 1 : -1))) {
@@ -37,7 +37,7 @@ export function checkDiskClaims(context: RuleContext): void {
   }
 }
 
-function checkSizes(context: RuleContext, { path, device }: DiskClaim): void {
+function checkSizes(context: ValidationRuleContext, { path, device }: DiskClaim): void {
   if (typeof device === "string" || device.minSize === undefined || device.maxSize === undefined) return;
   const [min, max] = [parseSize(device.minSize), parseSize(device.maxSize)];
   if (min === undefined || max === undefined || min <= max) return;
@@ -46,7 +46,7 @@ function checkSizes(context: RuleContext, { path, device }: DiskClaim): void {
 }
 
 /** The disk inventory reports type nvme exactly when the bus is nvme, so the two must agree. */
-function checkTypeMatchesBus(context: RuleContext, { path, device }: DiskClaim): void {
+function checkTypeMatchesBus(context: ValidationRuleContext, { path, device }: DiskClaim): void {
   if (typeof device === "string" || device.bus === undefined || device.type === undefined) return;
   if ((device.bus === "nvme") === (device.type === "nvme")) return;
   const at = context.later([...path, "bus"], [...path, "type"]);
@@ -54,21 +54,21 @@ function checkTypeMatchesBus(context: RuleContext, { path, device }: DiskClaim):
 }
 
 /** Warns about an unrendered template in a selector. If it is quoted, YAML accepts it as an ordinary string. */
-function checkTemplates(context: RuleContext, { path, device }: DiskClaim): void {
+function checkTemplates(context: ValidationRuleContext, { path, device }: DiskClaim): void {
   for (const [key, value] of Object.entries(device)) {
     if (typeof value === "string" && hasTemplatePlaceholder(value))
       context.report([...path, key], crossFieldValidationMessages.diskTemplate(value));
   }
 }
 
-function collectClaims(context: RuleContext): readonly DiskClaim[] {
+function collectClaims(context: ValidationRuleContext): readonly DiskClaim[] {
   const { install, disks, raid, luks, zfs } = context.draft;
-  const list = (path: DocumentPath, devices: readonly unknown[] | undefined): readonly DiskClaim[] =>
+  const list = (path: DocumentFieldPath, devices: readonly unknown[] | undefined): readonly DiskClaim[] =>
     definedEntriesWithIndex(devices).map(([index, device]) => ({
       path: [...path, index],
       device: device as DeviceRef,
     }));
-  const one = (path: DocumentPath, device: unknown): readonly DiskClaim[] =>
+  const one = (path: DocumentFieldPath, device: unknown): readonly DiskClaim[] =>
     device === undefined ? [] : [{ path, device: device as DeviceRef }];
   const all = [
     ...one(["install", "disk"], install?.disk),

@@ -1,14 +1,14 @@
 import { yamlErrorMessages } from "../messages/decode.ts";
 import { invalidValueMessages } from "../messages/values.ts";
-import type { DocumentPath } from "../path.ts";
-import type { RuleContext } from "./rule.ts";
+import type { DocumentFieldPath } from "../path.ts";
+import type { ValidationRuleContext } from "./rule.ts";
 
 /**
  * Checks a free-form map that is passed through unchanged. Integers above 2^53 are refused, because JavaScript and the
  * JSON handling in Helm and Kubernetes would alter their last digits. Merge keys are refused, because `<<` would arrive
  * as a literal key and the merged values would be lost.
  */
-export function checkFreeFormMap(context: RuleContext, path: DocumentPath, value: unknown): void {
+export function checkFreeFormMap(context: ValidationRuleContext, path: DocumentFieldPath, value: unknown): void {
   if (typeof value === "number" && Number.isInteger(value) && !Number.isSafeInteger(value)) {
     context.report(path, invalidValueMessages.inexact());
   }

@@ -1,11 +1,16 @@
 import { parseCidr, parseIp } from "../ip.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
-import { checkMutuallyExclusive, checkSecretSource, definedEntriesWithIndex, type RuleContext } from "./rule.ts";
+import {
+  checkMutuallyExclusive,
+  checkSecretSource,
+  definedEntriesWithIndex,
+  type ValidationRuleContext,
+} from "./rule.ts";
 
 const FIELDS = ["virtualIP", "interface", "virtualRouterID", "unicastPeers", "authPass", "authPassFrom"];
 
 /** Validates the `ha` block, which shares one virtual IP between several controllers. */
-export function checkHa(context: RuleContext): void {
+export function validateHaConfig(context: ValidationRuleContext): void {
   const { ha, role } = context.draft;
   if (ha === undefined) return;
   checkSecretSource(context, ["ha", "authPassFrom"], ha.authPassFrom);
@@ -29,7 +34,7 @@ export function checkHa(context: RuleContext): void {
 /**
  * VRRP peers must be the controllers' own addresses, not the virtual IP, and of the same IP family as the virtual IP.
  */
-function checkPeers(context: RuleContext): void {
+function checkPeers(context: ValidationRuleContext): void {
   const { virtualIP, unicastPeers } = context.draft.ha ?? {};
   const virtual = virtualIP === undefined ? undefined : parseCidr(virtualIP)?.ip;
   for (const [index, text] of definedEntriesWithIndex(unicastPeers)) {
@@ -41,7 +46,7 @@ function checkPeers(context: RuleContext): void {
   }
 }
 
-function checkRequiredFields(context: RuleContext): void {
+function checkRequiredFields(context: ValidationRuleContext): void {
   const isGiven = (field: string): boolean => context.given(["ha", field]);
   if (!context.given(["cluster", "endpoint"]) && context.isSound(["cluster"])) {
     context.report(["cluster", "endpoint"], crossFieldValidationMessages.haEndpointMissing());
@@ -57,7 +62,7 @@ function checkRequiredFields(context: RuleContext): void {
  * The virtual IP cannot be an IPv4 network or broadcast address, or an IPv6 subnet's first address, which is the
  * routers' anycast address.
  */
-function checkNotNetworkOrBroadcast(context: RuleContext): void {
+function checkNotNetworkOrBroadcast(context: ValidationRuleContext): void {
   const virtualIP = context.draft.ha?.virtualIP;
   const cidr = virtualIP === undefined ? undefined : parseCidr(virtualIP);
   if (virtualIP === undefined || cidr === undefined || context.isRunning) return;
@@ -72,7 +77,7 @@ function checkNotNetworkOrBroadcast(context: RuleContext): void {
  * An endpoint that is an IP address must equal the virtual IP. A hostname is accepted, because only the node can
  * resolve it.
  */
-function checkEndpoint(context: RuleContext): void {
+function checkEndpoint(context: ValidationRuleContext): void {
   const endpoint = context.draft.cluster?.endpoint;
   const virtualIP = context.draft.ha?.virtualIP;
   const address = virtualIP === undefined ? undefined : parseCidr(virtualIP)?.ip;

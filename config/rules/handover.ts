@@ -1,8 +1,8 @@
 import { crossFieldValidationMessages } from "../messages/rules.ts";
-import type { RuleContext } from "./rule.ts";
+import type { ValidationRuleContext } from "./rule.ts";
 
 /** Validates `network.handover`, which hands a custom CNI over to GitOps. */
-export function checkHandover(context: RuleContext): void {
+export function validateHandoverConfig(context: ValidationRuleContext): void {
   const { network, manifests } = context.draft;
   const handover = network?.handover;
   if (handover === undefined) return;

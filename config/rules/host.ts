@@ -3,7 +3,7 @@ import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import { getValueAtPath } from "../path.ts";
 import { normalizeKernelModuleName } from "../schema/host.ts";
-import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
+import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
 /** The image loads these kernel modules for k0s at every boot. */
 const K0S_KERNEL_MODULES = ["overlay", "br_netfilter", "nf_conntrack"];
@@ -12,7 +12,7 @@ const K0S_KERNEL_MODULES = ["overlay", "br_netfilter", "nf_conntrack"];
 const KUBELET_PROFILE_KEYS = { maxPods: "maxPods", reserved: "systemReserved", eviction: "evictionHard" };
 
 /** Checks kernel modules, kubelet settings, API access lists and sysctls against the rest of the document. */
-export function checkHostSettings(context: RuleContext): void {
+export function checkHostSettings(context: ValidationRuleContext): void {
   for (const [index, name] of definedEntriesWithIndex(context.draft.node?.modules)) {
     if (K0S_KERNEL_MODULES.includes(normalizeKernelModuleName(name)))
       context.report(["node", "modules", index], hostValidationMessages.moduleLoaded(name));
@@ -22,7 +22,7 @@ export function checkHostSettings(context: RuleContext): void {
   if (!context.isRunning) checkSysctls(context);
 }
 
-function checkKubelet(context: RuleContext): void {
+function checkKubelet(context: ValidationRuleContext): void {
   const path = ["node", "kubelet"];
   if (!context.given(path)) return;
   if (context.draft.role === "controller") {
@@ -39,7 +39,7 @@ function checkKubelet(context: RuleContext): void {
   }
 }
 
-function checkApiAccessLists(context: RuleContext): void {
+function checkApiAccessLists(context: ValidationRuleContext): void {
   const { api } = context.draft;
   for (const field of ["listen", "allowFrom"] as const) {
     const path = ["api", field];
@@ -55,7 +55,7 @@ const isNumber = (word: string): boolean => /^-?(?:0x[\da-f]+|\d+)$/i.test(word)
  * These checks are not in the schema, because zod never passes the key `__proto__` to a check, and because a node that
  * already runs with such a value must keep working.
  */
-function checkSysctls(context: RuleContext): void {
+function checkSysctls(context: ValidationRuleContext): void {
   const path = ["node", "sysctls"];
   if (context.given([...path, "__proto__"])) context.report([...path, "__proto__"], invalidValueMessages.sysctlName());
   for (const [name, value] of Object.entries(context.draft.node?.sysctls ?? {})) {

@@ -1,10 +1,15 @@
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { getValueAtPath } from "../path.ts";
-import { checkMutuallyExclusive, definedEntriesWithIndex, type RuleContext, checkUniqueNames } from "./rule.ts";
+import {
+  checkMutuallyExclusive,
+  definedEntriesWithIndex,
+  type ValidationRuleContext,
+  checkUniqueNames,
+} from "./rule.ts";
 
 const PULL_POLICY = ["spec", "images", "default_pull_policy"];
 
-export function checkImages(context: RuleContext): void {
+export function validateImageBundlesConfig(context: ValidationRuleContext): void {
   const { images = [], role, k0s } = context.draft;
   if (images.length === 0) return;
   checkUniqueNames(context, ["images"], images, "bundles");

@@ -2,9 +2,9 @@ import { yamlErrorMessages } from "../messages/decode.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { decodeJoinToken, TOKEN_WITHOUT_CA_REASON, checkTokenServerMatchesEndpoint } from "../token.ts";
 import { parsePemCertificates } from "../certificate.ts";
-import { checkMutuallyExclusive, checkSecretSource, type RuleContext } from "./rule.ts";
+import { checkMutuallyExclusive, checkSecretSource, type ValidationRuleContext } from "./rule.ts";
 
-export function checkJoin(context: RuleContext): void {
+export function validateJoinConfig(context: ValidationRuleContext): void {
   const { join, role } = context.draft;
   const hasToken = context.given(["join", "token"]);
   const hasSource = context.given(["join", "tokenFrom"]);
@@ -23,7 +23,7 @@ export function checkJoin(context: RuleContext): void {
  * Refuses a controller that has a `join` block but no token. The user meant to join a cluster, and the controller would
  * create a second one instead.
  */
-function checkJoinWithoutToken(context: RuleContext): void {
+function checkJoinWithoutToken(context: ValidationRuleContext): void {
   const { role } = context.draft;
   if (context.isRunning || (role !== "controller" && role !== "controller+worker")) return;
   const path = ["join"];
@@ -42,7 +42,7 @@ function checkJoinWithoutToken(context: RuleContext): void {
  * Checks what can be verified offline: the token's format, its role, its server, and whether its CA certificate has
  * expired.
  */
-function checkToken(context: RuleContext, text: string): void {
+function checkToken(context: ValidationRuleContext, text: string): void {
   const path = ["join", "token"];
   const token = decodeJoinToken(text);
   if ("why" in token) {

@@ -1,6 +1,6 @@
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { checkFreeFormMap } from "./free.ts";
-import type { RuleContext } from "./rule.ts";
+import type { ValidationRuleContext } from "./rule.ts";
 
 /**
  * Returns true if the patch sets only `spec.network.dualStack`, which a worker uses to give its kubelet both node
@@ -16,7 +16,7 @@ function isOnlyDualStack(patch: unknown): boolean {
   return true;
 }
 
-export function checkK0sPatch(context: RuleContext): void {
+export function checkK0sPatch(context: ValidationRuleContext): void {
   const patch = context.draft.k0s?.patch;
   const path = ["k0s", "patch"];
   if (context.draft.role === "worker" && Object.keys(patch ?? {}).length > 0 && !isOnlyDualStack(patch)) {

@@ -1,17 +1,17 @@
 import { cidrContains, isLinkLocal, isUsableHostInSubnet, parseCidr, parseIp } from "../ip.ts";
 import { networkValidationMessages } from "../messages/links.ts";
-import { formatDocumentPath, type DocumentPath } from "../path.ts";
+import { formatDocumentPath, type DocumentFieldPath } from "../path.ts";
 import { ETHERNET_MTU, normalizeInterfaceMatch, normalizeNetworkCidr, DEFAULT_ROUTE_METRIC } from "../schema/links.ts";
 import type { DocumentDraft } from "../schema/root.ts";
-import { checkMutuallyExclusive, definedEntriesWithIndex, type RuleContext } from "./rule.ts";
+import { checkMutuallyExclusive, definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
 type LinkDraft = NonNullable<NonNullable<DocumentDraft["links"]>[number]>;
-type ValueAtPath = readonly [path: DocumentPath, text: string];
+type ValueAtPath = readonly [path: DocumentFieldPath, text: string];
 
 /** Checks that physical interfaces, bonds and VLANs are consistent with each other and with the virtual IP. */
-export function checkNetworkLinks(context: RuleContext): void {
+export function validateLinksConfig(context: ValidationRuleContext): void {
   const links = definedEntriesWithIndex(context.draft.links).map(
-    ([index, link]) => [["links", index] as DocumentPath, link] as const,
+    ([index, link]) => [["links", index] as DocumentFieldPath, link] as const,
   );
   for (const [at, link] of links) {
     checkKind(context, at);
@@ -59,7 +59,7 @@ export function checkNetworkLinks(context: RuleContext): void {
 }
 
 /** Warns if no DNS server is set, because static addresses replace DHCP and the DNS servers that it supplied. */
-function checkDns(context: RuleContext, links: readonly LinkDraft[]): void {
+function checkDns(context: ValidationRuleContext, links: readonly LinkDraft[]): void {
   const hasFixedAddress = links.some(({ addresses = [] }) => addresses.length > 0);
   const usesDhcp = links.some(({ dhcp4, dhcp6 }) => dhcp4 === true || dhcp6 === true);
   const hasServer = (context.draft.dns?.servers ?? []).length > 0;
@@ -70,31 +70,31 @@ function checkDns(context: RuleContext, links: readonly LinkDraft[]): void {
 
 /** Returns each value with its path, for a field that holds either one string or a list of strings. */
 const valuesWithPaths = (
-  path: DocumentPath,
+  path: DocumentFieldPath,
   value: string | readonly (string | undefined)[] | undefined,
 ): readonly ValueAtPath[] =>
   typeof value === "string"
     ? [[path, value]]
     : definedEntriesWithIndex(value).map(([index, text]) => [[...path, index], text]);
 
-const vlanKeys = ([at, { vlan }]: readonly [DocumentPath, LinkDraft]): readonly ValueAtPath[] =>
+const vlanKeys = ([at, { vlan }]: readonly [DocumentFieldPath, LinkDraft]): readonly ValueAtPath[] =>
   vlan?.link === undefined || vlan.id === undefined
     ? []
     : [[[...at, "vlan", "id"], `${vlan.id} on ${normalizeInterfaceMatch(vlan.link)}`]];
 
 const routeName = (to: string, metric: number): string => `${normalizeNetworkCidr(to)}, metric ${metric}`;
 
-const routeKeys = ([at, { routes }]: readonly [DocumentPath, LinkDraft]): readonly ValueAtPath[] =>
+const routeKeys = ([at, { routes }]: readonly [DocumentFieldPath, LinkDraft]): readonly ValueAtPath[] =>
   definedEntriesWithIndex(routes).flatMap(([index, { to, metric = DEFAULT_ROUTE_METRIC }]) =>
     valuesWithPaths([...at, "routes", index, "to"], to && routeName(to, metric)),
   );
 
 function checkNoDuplicates(
-  context: RuleContext,
+  context: ValidationRuleContext,
   all: readonly ValueAtPath[],
   keyOf = (text: string): string => text,
 ): void {
-  const seen = new Map<string, DocumentPath>();
+  const seen = new Map<string, DocumentFieldPath>();
   for (const [path, text] of all) {
     const first = seen.get(keyOf(text));
     if (first === undefined) seen.set(keyOf(text), path);
@@ -102,7 +102,7 @@ function checkNoDuplicates(
   }
 }
 
-function checkKind(context: RuleContext, at: DocumentPath): void {
+function checkKind(context: ValidationRuleContext, at: DocumentFieldPath): void {
   const [kind, other] = ["match", "bond", "vlan"].filter((field) => context.given([...at, field]));
   const hasName = context.given([...at, "name"]);
   if (kind === undefined) context.report([...at, "match"], networkValidationMessages.kindMissing());
@@ -111,7 +111,7 @@ function checkKind(context: RuleContext, at: DocumentPath): void {
   else if (kind !== "match" && !hasName) context.report([...at, "name"], networkValidationMessages.nameMissing());
 }
 
-function checkParent(context: RuleContext, at: DocumentPath, { vlan, mtu }: LinkDraft): void {
+function checkParent(context: ValidationRuleContext, at: DocumentFieldPath, { vlan, mtu }: LinkDraft): void {
   if (vlan?.link === undefined) return;
   const parentName = normalizeInterfaceMatch(vlan.link);
   const links = definedEntriesWithIndex(context.draft.links);
@@ -128,7 +128,7 @@ function checkParent(context: RuleContext, at: DocumentPath, { vlan, mtu }: Link
   }
 }
 
-function checkRouters(context: RuleContext, at: DocumentPath, link: LinkDraft): void {
+function checkRouters(context: ValidationRuleContext, at: DocumentFieldPath, link: LinkDraft): void {
   const routers = [...valuesWithPaths([...at, "gateway"], link.gateway)];
   for (const [index, { to, via }] of definedEntriesWithIndex(link.routes)) {
     if (to === undefined || via === undefined) continue;
@@ -156,7 +156,10 @@ function checkRouters(context: RuleContext, at: DocumentPath, link: LinkDraft): 
 /**
  * Returns the default route for the first gateway of each IP family, and reports any further gateway of that family.
  */
-function collectDefaultRoutes(context: RuleContext, gateways: readonly ValueAtPath[]): readonly ValueAtPath[] {
+function collectDefaultRoutes(
+  context: ValidationRuleContext,
+  gateways: readonly ValueAtPath[],
+): readonly ValueAtPath[] {
   return [...Map.groupBy(gateways, ([, text]) => (text.includes(":") ? 6 : 4))].map(([family, [first, ...more]]) => {
     const at = first?.[0] ?? [];
     for (const [path] of more)

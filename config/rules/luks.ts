@@ -1,21 +1,21 @@
 import { parseRaidArrayName } from "../device.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
-import type { DocumentPath } from "../path.ts";
+import type { DocumentFieldPath } from "../path.ts";
 import {
   checkMutuallyExclusive,
   checkSecretSource,
   definedEntriesWithIndex,
   checkUniqueNames,
-  type RuleContext,
+  type ValidationRuleContext,
 } from "./rule.ts";
 
-export function checkLuks(context: RuleContext): void {
+export function validateLuksConfig(context: ValidationRuleContext): void {
   const { luks, raid } = context.draft;
   const arrays = new Map(definedEntriesWithIndex(raid).map((entry) => [entry[1].name, entry]));
   const isKnown = context.isSound(["raid"]) || (raid ?? []).every((entry) => entry?.name !== undefined);
   checkUniqueNames(context, ["luks"], luks, "volumes");
   for (const [index, volume] of definedEntriesWithIndex(luks)) {
-    const path: DocumentPath = ["luks", index];
+    const path: DocumentFieldPath = ["luks", index];
     checkSecretSource(context, [...path, "passphraseFrom"], volume.passphraseFrom);
     checkPassphrase(context, path, volume.unlock);
     const name = typeof volume.device === "string" ? parseRaidArrayName(volume.device) : undefined;
@@ -31,7 +31,7 @@ export function checkLuks(context: RuleContext): void {
   }
 }
 
-function checkPassphrase(context: RuleContext, path: DocumentPath, unlock: string | undefined): void {
+function checkPassphrase(context: ValidationRuleContext, path: DocumentFieldPath, unlock: string | undefined): void {
   const fields = ["passphrase", "passphraseFrom"].filter((field) => context.given([...path, field]));
   if (!checkMutuallyExclusive(context, path, "passphrase", "passphraseFrom")) return;
   if (!context.isSound([...path, "unlock"])) return;

@@ -3,10 +3,10 @@ import { isNamespacedKind } from "../namespaced.ts";
 import { quoteUserText } from "../messages/codes.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
-import { getValueAtPath, type DocumentPath } from "../path.ts";
-import { definedEntriesWithIndex, checkUniqueNames, type RuleContext } from "./rule.ts";
+import { getValueAtPath, type DocumentFieldPath } from "../path.ts";
+import { definedEntriesWithIndex, checkUniqueNames, type ValidationRuleContext } from "./rule.ts";
 
-export function checkManifests(context: RuleContext): void {
+export function validateManifests(context: ValidationRuleContext): void {
   const stacks = context.draft.manifests ?? [];
   if (context.draft.role === "worker" && stacks.length > 0) {
     context.report(["manifests"], crossFieldValidationMessages.notOnWorker("manifests"));
@@ -26,7 +26,7 @@ export function checkManifests(context: RuleContext): void {
  * Checks that each YAML document parses and has an apiVersion and a kind. Empty documents are allowed if the file has
  * at least one object.
  */
-function checkContent(context: RuleContext, path: DocumentPath, content: string): void {
+function checkContent(context: ValidationRuleContext, path: DocumentFieldPath, content: string): void {
   const manifest = parseManifest(content);
   if (manifest.kind === "broken")
     return context.report(path, crossFieldValidationMessages.manifestBroken(manifest.line));

@@ -1,25 +1,25 @@
 import { crossFieldValidationMessages } from "../messages/rules.ts";
-import { formatDocumentPath, type DocumentPath } from "../path.ts";
+import { formatDocumentPath, type DocumentFieldPath } from "../path.ts";
 import { valueTypeNames } from "../messages/kinds.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
 import { findMountPointProblem } from "../schema/storage.ts";
-import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
+import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
 /** Checks that mount points are unique across disks, arrays, volumes and pools, and that each has a filesystem. */
-export function checkMountPoints(context: RuleContext): void {
+export function validateMountPoints(context: ValidationRuleContext): void {
   const { disks, raid, luks, zfs } = context.draft;
   const kinds = { disks, raid, luks, zfs };
   const mounts = Object.entries(kinds).flatMap(([kind, list]) =>
     definedEntriesWithIndex<{ readonly mountPoint?: string | undefined; readonly filesystem?: string | undefined }>(
       list,
     ).flatMap(([index, entry]) => {
-      const path: DocumentPath = [kind, index, "mountPoint"];
+      const path: DocumentFieldPath = [kind, index, "mountPoint"];
       if (entry.filesystem === "none" && context.given(path))
         context.report(path, crossFieldValidationMessages.mountWithoutFilesystem());
       return entry.mountPoint === undefined ? [] : [{ path, mountPoint: entry.mountPoint }];
     }),
   );
-  const seen = new Map<string, DocumentPath>();
+  const seen = new Map<string, DocumentFieldPath>();
   const all = [...mounts, ...zfsMounts(context)];
   for (const { path, mountPoint } of all.sort((a, b) => (context.later(a.path, b.path) === a.path ? 1 : -1))) {
     const first = seen.get(mountPoint);
@@ -30,12 +30,12 @@ export function checkMountPoints(context: RuleContext): void {
 }
 
 interface Mount {
-  readonly path: DocumentPath;
+  readonly path: DocumentFieldPath;
   readonly mountPoint: string;
 }
 
 /** Collects the mount points set through ZFS properties. The values `none` and `legacy` mean that there is none. */
-function zfsMounts(context: RuleContext): readonly Mount[] {
+function zfsMounts(context: ValidationRuleContext): readonly Mount[] {
   return definedEntriesWithIndex(context.draft.zfs).flatMap(([index, { filesystemOptions, datasets }]) => [
     ...propertyMounts(context, ["zfs", index, "filesystemOptions"], filesystemOptions, ["mountpoint"]),
     ...definedEntriesWithIndex(datasets).flatMap(([at, dataset]) =>
@@ -45,8 +45,8 @@ function zfsMounts(context: RuleContext): readonly Mount[] {
 }
 
 function propertyMounts(
-  context: RuleContext,
-  path: DocumentPath,
+  context: ValidationRuleContext,
+  path: DocumentFieldPath,
   map: unknown,
   names: readonly string[],
 ): readonly Mount[] {

@@ -1,12 +1,12 @@
 import { invalidValueMessages } from "../messages/values.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { isForbiddenNodeLabel, isKubernetesQualifiedName } from "../names.ts";
-import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
+import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
 /** Matches values that are strings in YAML 1.2, but booleans, dates or numbers in YAML 1.1, which cloud-init uses. */
 const AMBIGUOUS = /^(?:y|n|yes|no|on|off|\d{4}-\d\d?-\d\d?|\d[\d_]*_[\d_]*|0b[01_]+|0o?[0-7]+)$/i;
 
-export function checkNodeLabels(context: RuleContext): void {
+export function checkNodeLabels(context: ValidationRuleContext): void {
   for (const [key, value] of Object.entries(context.draft.node?.labels ?? {})) {
     const path = ["node", "labels", key];
     if (!isKubernetesQualifiedName(key)) context.report(path, invalidValueMessages.labelKey(key));
@@ -17,7 +17,7 @@ export function checkNodeLabels(context: RuleContext): void {
   }
 }
 
-export function checkNodeTaints(context: RuleContext): void {
+export function checkNodeTaints(context: ValidationRuleContext): void {
   const seen = new Set<string>();
   for (const [index, { key, value, effect }] of definedEntriesWithIndex(context.draft.node?.taints)) {
     const path = ["node", "taints", index, "value"];

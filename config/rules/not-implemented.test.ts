@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { diskByIdPath, testRuleCases } from "../../test/support/rule-cases.ts";
 import { explainField } from "../explain.ts";
-import { documentJsonSchema } from "../json-schema.ts";
+import { buildDocumentJsonSchema } from "../json-schema.ts";
 
 const pool = `zfs: [{name: p, vdevs: [{devices: [${diskByIdPath("a")}]}]}]`;
 
@@ -18,6 +18,6 @@ describe("fields that this release does not implement", () => {
     const found = explainField(field);
     const description = "description" in found ? found.description : "";
     expect(description).toContain("Not implemented yet: this release ");
-    expect(JSON.stringify(documentJsonSchema())).toContain(description);
+    expect(JSON.stringify(buildDocumentJsonSchema())).toContain(description);
   });
 });

@@ -1,9 +1,9 @@
 import { crossFieldValidationMessages } from "../messages/rules.ts";
-import { getValueAtPath, type DocumentPath } from "../path.ts";
+import { getValueAtPath, type DocumentFieldPath } from "../path.ts";
 import { getFieldMeta } from "../schema/meta.ts";
 import { documentSchema } from "../schema/root.ts";
 import { getSchemaShape } from "../schema/walk.ts";
-import type { RuleContext } from "./rule.ts";
+import type { ValidationRuleContext } from "./rule.ts";
 
 const isOff = (value: unknown): boolean =>
   value === undefined || value === false || value === "none" || (Array.isArray(value) && value.length === 0);
@@ -12,9 +12,9 @@ const isOff = (value: unknown): boolean =>
  * Warns about fields that this release does not implement. No such field is inside a list, so lists are not searched.
  */
 export function checkUnimplementedFields(
-  context: RuleContext,
+  context: ValidationRuleContext,
   shape = getSchemaShape(documentSchema),
-  parentPath: DocumentPath = [],
+  parentPath: DocumentFieldPath = [],
 ): void {
   if (shape.kind !== "map") return;
   for (const [key, field] of Object.entries(shape.fields)) {

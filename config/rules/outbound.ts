@@ -1,18 +1,23 @@
-import { outboundValidationMessages } from "../messages/outbound.ts";
+import { proxyRegistryTrustMessages } from "../messages/outbound.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
-import type { DocumentPath } from "../path.ts";
-import { checkMutuallyExclusive, checkSecretSource, definedEntriesWithIndex, type RuleContext } from "./rule.ts";
+import type { DocumentFieldPath } from "../path.ts";
+import {
+  checkMutuallyExclusive,
+  checkSecretSource,
+  definedEntriesWithIndex,
+  type ValidationRuleContext,
+} from "./rule.ts";
 
-export function checkProxy(context: RuleContext): void {
+export function validateProxyConfig(context: ValidationRuleContext): void {
   const { proxy } = context.draft;
   if (proxy === undefined) return;
   if (!context.given(["proxy", "http"]) && !context.given(["proxy", "https"])) {
-    context.report(["proxy", "https"], outboundValidationMessages.proxyMissing());
+    context.report(["proxy", "https"], proxyRegistryTrustMessages.proxyMissing());
   }
   checkLogin(context, ["proxy"]);
 }
 
-export function checkRegistries(context: RuleContext): void {
+export function validateRegistriesConfig(context: ValidationRuleContext): void {
   const registries = definedEntriesWithIndex(context.draft.registries);
   const withUser = new Set(registries.flatMap(([, { host, user }]) => (user && host?.toLowerCase()) ?? []));
   const seen = new Set<string>();
@@ -23,23 +28,23 @@ export function checkRegistries(context: RuleContext): void {
     for (const [at, mirror] of definedEntriesWithIndex(registry.mirrors)) {
       const { protocol, host } = new URL(mirror);
       if (protocol === "http:" && withUser.has(host)) {
-        context.report([...path, "mirrors", at], outboundValidationMessages.plainMirror(host));
+        context.report([...path, "mirrors", at], proxyRegistryTrustMessages.plainMirror(host));
       }
     }
     const host = registry.host?.toLowerCase();
     if (host === undefined) continue;
-    if (seen.has(host)) context.report([...path, "host"], outboundValidationMessages.duplicateHost(host));
+    if (seen.has(host)) context.report([...path, "host"], proxyRegistryTrustMessages.duplicateHost(host));
     seen.add(host);
   }
 }
 
 /** Requires either a user with exactly one password field, or no credentials at all. */
-function checkLogin(context: RuleContext, block: DocumentPath): void {
+function checkLogin(context: ValidationRuleContext, block: DocumentFieldPath): void {
   const fields = ["password", "passwordFrom"] as const;
   checkMutuallyExclusive(context, block, ...fields);
   const hasPassword = fields.some((field) => context.given([...block, field]));
   const hasUser = context.given([...block, "user"]);
   if (hasUser && !hasPassword)
     context.report([...block, "password"], crossFieldValidationMessages.secretMissing(...fields));
-  if (hasPassword && !hasUser) context.report([...block, "user"], outboundValidationMessages.userMissing());
+  if (hasPassword && !hasUser) context.report([...block, "user"], proxyRegistryTrustMessages.userMissing());
 }

@@ -1,5 +1,5 @@
 import { crossFieldValidationMessages } from "../messages/rules.ts";
-import { definedEntriesWithIndex, checkUniqueNames, type RuleContext } from "./rule.ts";
+import { definedEntriesWithIndex, checkUniqueNames, type ValidationRuleContext } from "./rule.ts";
 
 const MIN_DEVICES = { 0: 2, 1: 2, 5: 3, 6: 4, 10: 4 } as const;
 
@@ -15,7 +15,7 @@ const SYSTEM_ARRAY = /^(?:system|corium-(?:(?:boot|root)-[ab]|state|data))$/;
  */
 const DEVICE_NUMBER = /^d?[0-9]+$/;
 
-export function checkRaid(context: RuleContext): void {
+export function validateRaidConfig(context: ValidationRuleContext): void {
   const { raid, install } = context.draft;
   checkUniqueNames(context, ["raid"], raid, "arrays");
   for (const [index, { name, level, devices, spares }] of definedEntriesWithIndex(raid)) {

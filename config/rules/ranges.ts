@@ -1,18 +1,18 @@
-import { NETWORK_DEFAULTS } from "../schema/cluster.ts";
+import { POD_NETWORK_DEFAULTS } from "../schema/cluster.ts";
 import { cidrContains, isLinkLocal, cidrsOverlap, parseCidr, type Cidr } from "../ip.ts";
 import { ipRangeLabelsForMessages, crossFieldValidationMessages } from "../messages/rules.ts";
-import type { DocumentPath } from "../path.ts";
-import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
+import type { DocumentFieldPath } from "../path.ts";
+import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
 interface NamedRange {
-  readonly path: DocumentPath;
+  readonly path: DocumentFieldPath;
   readonly name: string;
   readonly text: string;
   readonly cidr: Cidr;
 }
 
 /** Checks that the pod range, service range, overlay subnets and link subnets do not overlap. */
-export function checkIpRangeOverlaps(context: RuleContext): void {
+export function checkIpRangeOverlaps(context: ValidationRuleContext): void {
   const cluster = clusterRanges(context);
   for (const [index, range] of cluster.entries()) {
     const others = [...cluster.slice(index + 1), ...overlays(context)];
@@ -29,7 +29,7 @@ export function checkIpRangeOverlaps(context: RuleContext): void {
  * Checks that the virtual IP is outside the cluster ranges and is not an overlay address. Only the address is compared,
  * because its subnet may legitimately contain those ranges.
  */
-export function checkVirtualIp(context: RuleContext): void {
+export function validateVipOutsideRanges(context: ValidationRuleContext): void {
   const virtual = context.draft.ha?.virtualIP;
   const address = virtual === undefined ? undefined : parseCidr(virtual);
   if (virtual === undefined || address === undefined) return;
@@ -48,19 +48,19 @@ export function checkVirtualIp(context: RuleContext): void {
   }
 }
 
-function clusterRanges(context: RuleContext): readonly NamedRange[] {
+function clusterRanges(context: ValidationRuleContext): readonly NamedRange[] {
   return (["podCIDR", "serviceCIDR"] as const).flatMap((field) => {
     const path = ["network", field];
     if (!context.isSound(path)) return [];
-    const text = context.draft.network?.[field] ?? NETWORK_DEFAULTS[field];
+    const text = context.draft.network?.[field] ?? POD_NETWORK_DEFAULTS[field];
     const cidr = parseCidr(text);
     return cidr === undefined ? [] : [{ path, name: ipRangeLabelsForMessages[field], text, cidr }];
   });
 }
 
-function overlays(context: RuleContext): readonly (NamedRange & { readonly overlay: string | undefined })[] {
+function overlays(context: ValidationRuleContext): readonly (NamedRange & { readonly overlay: string | undefined })[] {
   return definedEntriesWithIndex(context.draft.wireguard).flatMap(([index, { name, address }]) => {
-    const base: DocumentPath = ["wireguard", index, "address"];
+    const base: DocumentFieldPath = ["wireguard", index, "address"];
     const list =
       typeof address === "string"
         ? [[base, address] as const]
@@ -74,7 +74,7 @@ function overlays(context: RuleContext): readonly (NamedRange & { readonly overl
   });
 }
 
-function linkRanges(context: RuleContext): readonly NamedRange[] {
+function linkRanges(context: ValidationRuleContext): readonly NamedRange[] {
   return definedEntriesWithIndex(context.draft.links).flatMap(([index, { addresses }]) =>
     definedEntriesWithIndex(addresses).flatMap(([at, text]) => {
       const cidr = parseCidr(text);
@@ -86,7 +86,7 @@ function linkRanges(context: RuleContext): readonly NamedRange[] {
   );
 }
 
-function reportOverlap(context: RuleContext, a: NamedRange, b: NamedRange): void {
+function reportOverlap(context: ValidationRuleContext, a: NamedRange, b: NamedRange): void {
   const [first, second] = context.later(a.path, b.path) === b.path ? [a, b] : [b, a];
   context.report(second.path, crossFieldValidationMessages.overlap(second.name, second.text, first.name, first.text));
 }

@@ -1,8 +1,8 @@
 import { crossFieldValidationMessages } from "../messages/rules.ts";
-import type { RuleContext } from "./rule.ts";
+import type { ValidationRuleContext } from "./rule.ts";
 
 /** Requires a role if the API is disabled, because a node without a role waits to receive one over the API. */
-export function checkRole(context: RuleContext): void {
+export function requireRoleIfApiDisabled(context: ValidationRuleContext): void {
   if (context.given(["role"]) || context.draft.api?.enabled !== false) return;
   context.report(["role"], crossFieldValidationMessages.roleMissing());
 }

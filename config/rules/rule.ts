@@ -1,14 +1,14 @@
 import type { ValidationProblem } from "../messages/codes.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
-import type { DocumentPath } from "../path.ts";
+import type { DocumentFieldPath } from "../path.ts";
 import type { DocumentDraft } from "../schema/root.ts";
 
 /**
  * The input to a cross-field validation rule. Rules run even if other fields are invalid, as long as their own inputs
  * are valid.
  */
-export interface RuleContext {
+export interface ValidationRuleContext {
   /** The document with all invalid values removed. List indexes are preserved. */
   readonly draft: DocumentDraft;
   /** The caller's current time, used to check certificate validity. */
@@ -18,25 +18,25 @@ export interface RuleContext {
   /** The k0s versions that this release supports, if the caller knows them. */
   readonly k0sVersions?: readonly string[];
   /** Returns true if the document sets this path, whether or not the value is valid. */
-  given(path: DocumentPath): boolean;
+  given(path: DocumentFieldPath): boolean;
   /** Returns true if the key is present with a null value, as an unset template variable leaves it. */
-  isNull(path: DocumentPath): boolean;
+  isNull(path: DocumentFieldPath): boolean;
   /** Returns true if the key is present with no value at all, not even an explicit `null`, which suggests a mistake. */
-  isBlank(path: DocumentPath): boolean;
+  isBlank(path: DocumentFieldPath): boolean;
   /** Returns the text of any comment that is written in place of the value. */
-  commentAt(path: DocumentPath): string;
+  commentAt(path: DocumentFieldPath): string;
   /** Returns true if an indented comment follows this key. */
-  readonly hasCommentBelow: (path: DocumentPath) => boolean;
+  readonly hasCommentBelow: (path: DocumentFieldPath) => boolean;
   /** Returns true if this path, its ancestors and its descendants have no errors. */
-  isSound(path: DocumentPath): boolean;
+  isSound(path: DocumentFieldPath): boolean;
   /** Returns whichever path comes later in the document. A path that is not set counts as first. */
-  later(a: DocumentPath, b: DocumentPath): DocumentPath;
+  later(a: DocumentFieldPath, b: DocumentFieldPath): DocumentFieldPath;
   /** Returns true if the value is an unquoted scalar, which YAML 1.1 parsers may read as another type. */
-  isPlain(path: DocumentPath): boolean;
-  report(path: DocumentPath, found: ValidationProblem): void;
+  isPlain(path: DocumentFieldPath): boolean;
+  report(path: DocumentFieldPath, found: ValidationProblem): void;
 }
 
-export type ValidationRule = (context: RuleContext) => void;
+export type ValidationRule = (context: ValidationRuleContext) => void;
 
 /** Returns `[index, item]` for each list item, skipping the holes left by invalid items. */
 export function definedEntriesWithIndex<T>(
@@ -47,8 +47,8 @@ export function definedEntriesWithIndex<T>(
 
 /** Reports a `conflict` at each list entry whose name was already used. */
 export function checkUniqueNames(
-  context: RuleContext,
-  path: DocumentPath,
+  context: ValidationRuleContext,
+  path: DocumentFieldPath,
   list: readonly ({ readonly name?: string | undefined } | undefined)[] | undefined,
   kind: string,
 ): void {
@@ -68,7 +68,11 @@ interface SourceDraft {
 }
 
 /** Checks that a secret source has exactly one of url and file, and has authFile only together with url. */
-export function checkSecretSource(context: RuleContext, path: DocumentPath, source: SourceDraft | undefined): void {
+export function checkSecretSource(
+  context: ValidationRuleContext,
+  path: DocumentFieldPath,
+  source: SourceDraft | undefined,
+): void {
   if (source === undefined) return;
   const hasUrl = context.given([...path, "url"]);
   const hasFile = context.given([...path, "file"]);
@@ -86,8 +90,8 @@ export function checkSecretSource(context: RuleContext, path: DocumentPath, sour
 
 /** Reports the later of two mutually exclusive fields if both are set. Returns true if there is no conflict. */
 export function checkMutuallyExclusive(
-  context: RuleContext,
-  block: DocumentPath,
+  context: ValidationRuleContext,
+  block: DocumentFieldPath,
   first: string,
   second: string,
 ): boolean {
@@ -101,7 +105,11 @@ export function checkMutuallyExclusive(
 }
 
 /** Refuses an optional secret whose key is present but has no value, because that is almost certainly a mistake. */
-export function checkSecretNotBlank(context: RuleContext, block: DocumentPath, fields: readonly string[]): void {
+export function checkSecretNotBlank(
+  context: ValidationRuleContext,
+  block: DocumentFieldPath,
+  fields: readonly string[],
+): void {
   if (context.isRunning || fields.some((field) => context.given([...block, field]))) return;
   for (const field of fields.filter((name) => context.isBlank([...block, name]))) {
     context.report([...block, field], yamlErrorMessages.valueless(field, "refused"));

@@ -1,8 +1,8 @@
 import { crossFieldValidationMessages } from "../messages/rules.ts";
-import type { RuleContext } from "./rule.ts";
+import type { ValidationRuleContext } from "./rule.ts";
 
 /** Allows sqlite only where the cluster will never have more than one controller. */
-export function checkDatastoreType(context: RuleContext): void {
+export function checkDatastoreType(context: ValidationRuleContext): void {
   const { storage, role, ha } = context.draft;
   if (storage?.type !== "sqlite") return;
   const path = ["storage", "type"];

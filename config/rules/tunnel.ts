@@ -1,7 +1,7 @@
-import { NETWORK_DEFAULTS } from "../schema/cluster.ts";
+import { POD_NETWORK_DEFAULTS } from "../schema/cluster.ts";
 import { cidrContains, cidrsOverlap, parseCidr, parseIp, type Cidr, type IpAddress } from "../ip.ts";
 import { ipRangeLabelsForMessages, crossFieldValidationMessages } from "../messages/rules.ts";
-import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
+import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
 interface ExcludedAddress {
   readonly what: string;
@@ -12,7 +12,7 @@ interface ExcludedAddress {
  * Each `allowedIPs` range becomes a route into the tunnel, so it must not contain a peer's endpoint, the virtual IP or
  * the service range.
  */
-export function checkTunnelRoutes(context: RuleContext): void {
+export function validateWireguardAllowedIps(context: ValidationRuleContext): void {
   if (context.isRunning) return;
   const outside = [...endpoints(context), ...virtualIp(context)];
   const services = serviceRange(context);
@@ -36,7 +36,7 @@ export function checkTunnelRoutes(context: RuleContext): void {
   }
 }
 
-function endpoints({ draft }: RuleContext): readonly ExcludedAddress[] {
+function endpoints({ draft }: ValidationRuleContext): readonly ExcludedAddress[] {
   return definedEntriesWithIndex(draft.wireguard).flatMap(([, { peers }]) =>
     definedEntriesWithIndex(peers).flatMap(([, { endpoint }]) => {
       const host = endpoint?.replace(/:\d+$/, "").replace(/^\[|\]$/g, "") ?? "";
@@ -46,13 +46,13 @@ function endpoints({ draft }: RuleContext): readonly ExcludedAddress[] {
   );
 }
 
-function virtualIp({ draft }: RuleContext): readonly ExcludedAddress[] {
+function virtualIp({ draft }: ValidationRuleContext): readonly ExcludedAddress[] {
   const text = draft.ha?.virtualIP;
   const ip = text === undefined ? undefined : parseCidr(text)?.ip;
   return text === undefined || ip === undefined ? [] : [{ what: ipRangeLabelsForMessages.virtualIP(text), ip }];
 }
 
-function serviceRange(context: RuleContext): Cidr | undefined {
+function serviceRange(context: ValidationRuleContext): Cidr | undefined {
   if (!context.isSound(["network", "serviceCIDR"])) return undefined;
-  return parseCidr(context.draft.network?.serviceCIDR ?? NETWORK_DEFAULTS.serviceCIDR);
+  return parseCidr(context.draft.network?.serviceCIDR ?? POD_NETWORK_DEFAULTS.serviceCIDR);
 }

@@ -1,8 +1,8 @@
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { DEFAULT_UPGRADE_SCHEDULE } from "../schema/upgrades.ts";
-import type { RuleContext } from "./rule.ts";
+import type { ValidationRuleContext } from "./rule.ts";
 
-export function checkUpgrades(context: RuleContext): void {
+export function validateUpgradesConfig(context: ValidationRuleContext): void {
   const { upgrades } = context.draft;
   if (upgrades === undefined || !["automatic", "mode"].every((key) => context.isSound(["upgrades", key]))) return;
   const { automatic = "none", mode, schedule } = upgrades;

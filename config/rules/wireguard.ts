@@ -2,7 +2,7 @@ import { loadNodeCrypto } from "../../lib/core/builtin.ts";
 import { cidrKey, isLinkLocal, clearCidrHostBits, parseCidr } from "../ip.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { invalidValueMessages } from "../messages/values.ts";
-import type { DocumentPath } from "../path.ts";
+import type { DocumentFieldPath } from "../path.ts";
 import type { DeepPartial, DocumentInput } from "../schema/root.ts";
 import {
   checkMutuallyExclusive,
@@ -10,17 +10,17 @@ import {
   checkSecretNotBlank,
   definedEntriesWithIndex,
   checkUniqueNames,
-  type RuleContext,
+  type ValidationRuleContext,
 } from "./rule.ts";
 
 type Interface = DeepPartial<NonNullable<DocumentInput["wireguard"]>[number]>;
 
-export function checkWireguard(context: RuleContext): void {
+export function validateWireguardConfig(context: ValidationRuleContext): void {
   const { wireguard } = context.draft;
   checkUniqueNames(context, ["wireguard"], wireguard, "interfaces");
   let first: Interface | undefined;
   for (const [index, overlay] of definedEntriesWithIndex(wireguard)) {
-    const path: DocumentPath = ["wireguard", index];
+    const path: DocumentFieldPath = ["wireguard", index];
     checkName(context, path, overlay);
     checkKeySource(context, path, overlay);
     checkAddresses(context, path, overlay);
@@ -36,12 +36,12 @@ export function checkWireguard(context: RuleContext): void {
 }
 
 /** Refuses an all-digit name, because networkd reads it as an interface index and does not create the interface. */
-function checkName(context: RuleContext, path: DocumentPath, { name = "" }: Interface): void {
+function checkName(context: ValidationRuleContext, path: DocumentFieldPath, { name = "" }: Interface): void {
   if (/^\d+$/.test(name) && !context.isRunning)
     context.report([...path, "name"], invalidValueMessages.interfaceName(name));
 }
 
-function checkNodeAddress(context: RuleContext, path: DocumentPath, { address }: Interface): void {
+function checkNodeAddress(context: ValidationRuleContext, path: DocumentFieldPath, { address }: Interface): void {
   if (context.isRunning) return;
   const list = definedEntriesWithIndex(typeof address === "string" ? [address] : address).flatMap(
     ([, text]) => text ?? [],
@@ -59,7 +59,7 @@ function checkNodeAddress(context: RuleContext, path: DocumentPath, { address }:
  * Checks that ports and addresses are unique. A second socket on the same port fails to open, and packets for a shared
  * address reach only one interface.
  */
-function checkUnique(context: RuleContext): void {
+function checkUnique(context: ValidationRuleContext): void {
   const ports = new Map<number, string | undefined>();
   const addresses = new Map<string, string | undefined>();
   for (const [index, { name, listenPort, address }] of definedEntriesWithIndex(context.draft.wireguard)) {
@@ -93,7 +93,7 @@ function derivePublicKey(privateKey: string): string {
 }
 
 /** Requires exactly one of privateKey, privateKeyFrom and generateKey. `generateKey: false` counts as absent. */
-function checkKeySource(context: RuleContext, path: DocumentPath, overlay: Interface): void {
+function checkKeySource(context: ValidationRuleContext, path: DocumentFieldPath, overlay: Interface): void {
   checkSecretSource(context, [...path, "privateKeyFrom"], overlay.privateKeyFrom);
   const fields = ["privateKey", "privateKeyFrom", "generateKey"].filter((field) =>
     field === "generateKey" && overlay.generateKey === false ? false : context.given([...path, field]),
@@ -109,7 +109,11 @@ function checkKeySource(context: RuleContext, path: DocumentPath, overlay: Inter
   }
 }
 
-function checkAddresses(context: RuleContext, path: DocumentPath, { address, mtu, peers }: Interface): void {
+function checkAddresses(
+  context: ValidationRuleContext,
+  path: DocumentFieldPath,
+  { address, mtu, peers }: Interface,
+): void {
   const list = typeof address === "string" ? [address] : (address ?? []);
   if (Array.isArray(address) && address.length === 0)
     context.report([...path, "address"], invalidValueMessages.empty());
@@ -123,7 +127,7 @@ function checkAddresses(context: RuleContext, path: DocumentPath, { address, mtu
     context.report([...path, "mtu"], crossFieldValidationMessages.mtuIpv6(mtu));
 }
 
-function checkPeers(context: RuleContext, path: DocumentPath, { privateKey, peers }: Interface): void {
+function checkPeers(context: ValidationRuleContext, path: DocumentFieldPath, { privateKey, peers }: Interface): void {
   const keys = new Set<string>();
   const ownPublicKey = privateKey === undefined ? undefined : derivePublicKey(privateKey);
   const ranges = new Map<string, number>();
@@ -145,8 +149,8 @@ function checkPeers(context: RuleContext, path: DocumentPath, { privateKey, peer
 }
 
 function checkRanges(
-  context: RuleContext,
-  path: DocumentPath,
+  context: ValidationRuleContext,
+  path: DocumentFieldPath,
   peer: number,
   allowed: readonly (string | undefined)[] | undefined,
   ranges: Map<string, number>,

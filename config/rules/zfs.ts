@@ -2,16 +2,16 @@ import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { valueTypeNames } from "../messages/kinds.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
 import { invalidValueMessages } from "../messages/values.ts";
-import type { DocumentPath } from "../path.ts";
-import { definedEntriesWithIndex, checkUniqueNames, type RuleContext } from "./rule.ts";
+import type { DocumentFieldPath } from "../path.ts";
+import { definedEntriesWithIndex, checkUniqueNames, type ValidationRuleContext } from "./rule.ts";
 
 const MIN_DEVICES = { stripe: 1, mirror: 2, raidz: 2, raidz2: 3, raidz3: 4 } as const;
 
-export function checkZfs(context: RuleContext): void {
+export function validateZfsConfig(context: ValidationRuleContext): void {
   const { zfs } = context.draft;
   checkUniqueNames(context, ["zfs"], zfs, "pools");
   for (const [index, { vdevs, datasets }] of definedEntriesWithIndex(zfs)) {
-    const path: DocumentPath = ["zfs", index, "vdevs"];
+    const path: DocumentFieldPath = ["zfs", index, "vdevs"];
     if (vdevs?.length === 0) context.report(path, crossFieldValidationMessages.noVdevs());
     for (const [at, { type = "stripe", devices }] of definedEntriesWithIndex(vdevs)) {
       if (devices === undefined || !context.isSound([...path, at, "type"])) continue;
@@ -32,7 +32,11 @@ export function checkZfs(context: RuleContext): void {
 const isDatasetName = (name: string): boolean =>
   name.length <= 200 && name.split("/").every((part) => /^[A-Za-z0-9][A-Za-z0-9_.:-]*$/.test(part));
 
-function checkDatasets(context: RuleContext, path: DocumentPath, datasets: readonly unknown[] | undefined): void {
+function checkDatasets(
+  context: ValidationRuleContext,
+  path: DocumentFieldPath,
+  datasets: readonly unknown[] | undefined,
+): void {
   const seen = new Set<string>();
   for (const [index, dataset] of definedEntriesWithIndex(datasets)) {
     const at = [...path, index, "name"];

@@ -140,7 +140,7 @@ export const podNetworkSchema = z
     examples: [{ podCIDR: "10.200.0.0/16", serviceCIDR: "10.201.0.0/16", cni: "calico" }],
   });
 
-export const NETWORK_DEFAULTS = podNetworkSchema.parse({});
+export const POD_NETWORK_DEFAULTS = podNetworkSchema.parse({});
 
 export const datastoreSchema = z
   .strictObject({

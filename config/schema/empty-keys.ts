@@ -1,11 +1,11 @@
 /** Finds keys that are present but have no value, as an unset template variable leaves them. */
 import type * as z from "zod";
-import type { DocumentPath } from "../path.ts";
+import type { DocumentFieldPath } from "../path.ts";
 import { getFieldMeta, type EmptyValuePolicy } from "./meta.ts";
 import { getChildSchema, selectUnionBranch, getSchemaShape } from "./walk.ts";
 
 export interface KeyWithoutValue {
-  readonly path: DocumentPath;
+  readonly path: DocumentFieldPath;
   /** The name to use in messages. A user-chosen key could contain a secret, so it appears only in the path. */
   readonly name: string;
   readonly is: EmptyValuePolicy;
@@ -14,7 +14,7 @@ export interface KeyWithoutValue {
 export function findKeysWithoutValue(
   schema: z.core.$ZodType,
   value: unknown,
-  path: DocumentPath = [],
+  path: DocumentFieldPath = [],
 ): readonly KeyWithoutValue[] {
   if (typeof value !== "object" || value === null) return [];
   const shape = selectUnionBranch(getSchemaShape(schema), value);

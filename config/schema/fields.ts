@@ -1,7 +1,7 @@
 import * as z from "zod";
 import { FINGERPRINT_PATTERN, isFingerprint } from "../../lib/core/node-address.ts";
-import { findCalendarProblem } from "../calendar.ts";
-import { cronToCalendar, looksLikeCron } from "../cron.ts";
+import { findOnCalendarProblem } from "../calendar.ts";
+import { cronToOnCalendar, looksLikeCron } from "../cron.ts";
 import { parseDuration } from "../duration.ts";
 import { parseIp } from "../ip.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
@@ -96,9 +96,9 @@ export const fingerprintSchema = checkedStringSchema(
 );
 
 export const onCalendarSchema = checkedStringSchema((value) => {
-  const why = findCalendarProblem(value);
+  const why = findOnCalendarProblem(value);
   if (why === undefined) return undefined;
-  return looksLikeCron(value) ? invalidValueMessages.cron(cronToCalendar(value)) : invalidValueMessages.calendar(why);
+  return looksLikeCron(value) ? invalidValueMessages.cron(cronToOnCalendar(value)) : invalidValueMessages.calendar(why);
 });
 
 export const httpsUrlSchema = checkedStringSchema(

@@ -198,7 +198,7 @@ const link = z.strictObject({
     }),
 });
 
-export const linksSchema = boundedListSchema(64, link)
+export const networkLinksSchema = boundedListSchema(64, link)
   .optional()
   .meta({
     class: "guarded",

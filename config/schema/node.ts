@@ -14,7 +14,7 @@ const labelValue = z
   })
   .meta({ pattern: "^([A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?)?$", maxLength: 63 });
 
-export const nodeSchema = z
+export const nodeBlockSchema = z
   .strictObject({
     name: dnsLabelSchema.optional().meta({
       valueless: "told",

@@ -3,7 +3,7 @@ import * as z from "zod";
 import { canonicalCertificates, hasPrivateKey, parsePemCertificates } from "../certificate.ts";
 import { clearCidrHostBits, parseCidr, parseIp, normalizeIp } from "../ip.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
-import { outboundValidationMessages } from "../messages/outbound.ts";
+import { proxyRegistryTrustMessages } from "../messages/outbound.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { isDnsName } from "../names.ts";
 import {
@@ -37,14 +37,14 @@ VwZmMh5m9eyL
 `;
 
 const certificates = checkedStringSchema((pem) => {
-  if (hasPrivateKey(pem)) return outboundValidationMessages.privateKey();
+  if (hasPrivateKey(pem)) return proxyRegistryTrustMessages.privateKey();
   const found = parsePemCertificates(pem);
-  if (found.length === 0) return outboundValidationMessages.noCertificate();
+  if (found.length === 0) return proxyRegistryTrustMessages.noCertificate();
   const areAllComplete = found.length === pem.split("-----BEGIN CERTIFICATE-----").length - 1;
   return areAllComplete && !found.includes(undefined) ? undefined : crossFieldValidationMessages.caBroken();
 });
 
-export const trustSchema = z
+export const caTrustSchema = z
   .strictObject({
     certificates: boundedListSchema(MAX_LIST_ENTRIES, certificates)
       .optional()
@@ -67,14 +67,14 @@ export const trustSchema = z
 const url = (isValid: (value: string) => boolean, createProblem: () => ValidationProblem) =>
   checkedStringSchema(
     (value) => {
-      if (value.includes("@")) return outboundValidationMessages.passwordInUrl();
+      if (value.includes("@")) return proxyRegistryTrustMessages.passwordInUrl();
       return isValid(value) ? undefined : createProblem();
     },
     { pattern: "^[Hh][Tt][Tt][Pp][Ss]?:\\S+$" },
   );
 
 const proxyUrl = (scheme: string) =>
-  url((value) => isSimpleHttpUrl(value) && new URL(value).pathname === "/", outboundValidationMessages.proxyUrl)
+  url((value) => isSimpleHttpUrl(value) && new URL(value).pathname === "/", proxyRegistryTrustMessages.proxyUrl)
     .optional()
     .meta({
       class: "safe",
@@ -101,7 +101,7 @@ const normalizeMirror = (written: string): string | undefined =>
  */
 const login = (where: string) => ({
   user: checkedStringSchema((value) =>
-    /^[^:\p{Cc}]{1,255}$/u.test(value) ? undefined : outboundValidationMessages.user(),
+    /^[^:\p{Cc}]{1,255}$/u.test(value) ? undefined : proxyRegistryTrustMessages.user(),
   )
     .optional()
     .meta({
@@ -111,7 +111,7 @@ const login = (where: string) => ({
       examples: ["harbour"],
     }),
   password: checkedStringSchema((value) =>
-    value.length <= MAX_PASSWORD_LENGTH ? undefined : outboundValidationMessages.longPassword(MAX_PASSWORD_LENGTH),
+    value.length <= MAX_PASSWORD_LENGTH ? undefined : proxyRegistryTrustMessages.longPassword(MAX_PASSWORD_LENGTH),
   )
     .optional()
     .meta({
@@ -130,7 +130,7 @@ export const proxySchema = z
     https: proxyUrl("https"),
     exceptions: boundedListSchema(
       MAX_LIST_ENTRIES,
-      checkedStringSchema((value) => (isException(value) ? undefined : outboundValidationMessages.exception(value))),
+      checkedStringSchema((value) => (isException(value) ? undefined : proxyRegistryTrustMessages.exception(value))),
     )
       .optional()
       .meta({
@@ -172,7 +172,7 @@ function isRegistryHost(value: string): boolean {
 
 const registry = z.strictObject({
   host: checkedStringSchema((value) =>
-    isRegistryHost(value) ? undefined : outboundValidationMessages.registryHost(value),
+    isRegistryHost(value) ? undefined : proxyRegistryTrustMessages.registryHost(value),
   ).meta({
     class: "safe",
     normal: (value: string) => value.toLowerCase(),
@@ -180,7 +180,7 @@ const registry = z.strictObject({
     rule: "a host name or IPv4 address with an optional port; must be unique",
     examples: ["docker.io", "registry.example.net:5000"],
   }),
-  mirrors: boundedListSchema(MAX_MIRRORS, url(isSimpleHttpUrl, outboundValidationMessages.mirrorUrl))
+  mirrors: boundedListSchema(MAX_MIRRORS, url(isSimpleHttpUrl, proxyRegistryTrustMessages.mirrorUrl))
     .optional()
     .meta({
       class: "safe",

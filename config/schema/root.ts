@@ -2,14 +2,14 @@ import * as z from "zod";
 import { backupSchema } from "./backup.ts";
 import { backupStoreSchema } from "./backup-store.ts";
 import { clusterSchema, joinSchema, podNetworkSchema, roleSchema, datastoreSchema } from "./cluster.ts";
-import { dnsSchema, linksSchema, timeSyncSchema } from "./links.ts";
+import { dnsSchema, networkLinksSchema, timeSyncSchema } from "./links.ts";
 import { imageBundlesSchema } from "./images.ts";
 import { sshAccessSchema, logsSchema } from "./host.ts";
-import { nodeSchema } from "./node.ts";
-import { proxySchema, registriesSchema, trustSchema } from "./outbound.ts";
+import { nodeBlockSchema } from "./node.ts";
+import { proxySchema, registriesSchema, caTrustSchema } from "./outbound.ts";
 import { apiSchema, haSchema } from "./service.ts";
 import { upgradesSchema } from "./upgrades.ts";
-import { dataDisksSchema, installSchema, luksSchema, raidSchema, zfsSchema } from "./storage.ts";
+import { dataDisksSchema, installBlockSchema, luksSchema, raidSchema, zfsSchema } from "./storage.ts";
 import { wireguardSchema } from "./wireguard.ts";
 import { addonsSchema, k0sSchema, kubernetesSchema, manifestsSchema } from "./workloads.ts";
 
@@ -24,7 +24,7 @@ export const documentSchema = z.strictObject({
   network: podNetworkSchema.prefault({}),
   storage: datastoreSchema.prefault({}),
   join: joinSchema.optional(),
-  node: nodeSchema.prefault({}),
+  node: nodeBlockSchema.prefault({}),
   addons: addonsSchema,
   manifests: manifestsSchema,
   images: imageBundlesSchema,
@@ -36,11 +36,11 @@ export const documentSchema = z.strictObject({
   luks: luksSchema,
   disks: dataDisksSchema,
   zfs: zfsSchema,
-  links: linksSchema,
+  links: networkLinksSchema,
   dns: dnsSchema,
   time: timeSyncSchema,
   wireguard: wireguardSchema,
-  trust: trustSchema,
+  trust: caTrustSchema,
   proxy: proxySchema,
   registries: registriesSchema,
   api: apiSchema.optional(),
@@ -48,7 +48,7 @@ export const documentSchema = z.strictObject({
   logs: logsSchema,
   k0s: k0sSchema.prefault({}),
   kubernetes: kubernetesSchema.prefault({}),
-  install: installSchema.optional(),
+  install: installBlockSchema.optional(),
 });
 
 /**

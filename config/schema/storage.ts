@@ -8,7 +8,7 @@ import {
 } from "../device.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { invalidValueMessages } from "../messages/values.ts";
-import { RESERVED_STATE_NAMES } from "../../lib/core/paths.ts";
+import { RESERVED_STATE_DIR_ENTRIES } from "../../lib/core/paths.ts";
 import { isStorageName } from "../names.ts";
 import type { EmptyValuePolicy } from "./meta.ts";
 import { nonEmptyStringSchema, freeFormMapSchema, secretSourceSchema, checkedStringSchema } from "./fields.ts";
@@ -131,7 +131,7 @@ const filesystem = z
  */
 const RESERVED_PATH = /^\/var\/(?:corium|run|lock)(?:\/|$)|^\/var\/(?:lib|log|lib\/corium)$/;
 const isReservedPath = (path: string): boolean =>
-  RESERVED_PATH.test(path) || RESERVED_STATE_NAMES.includes(/^\/var\/lib\/corium\/([^/]+)/.exec(path)?.[1] ?? "");
+  RESERVED_PATH.test(path) || RESERVED_STATE_DIR_ENTRIES.includes(/^\/var\/lib\/corium\/([^/]+)/.exec(path)?.[1] ?? "");
 
 /**
  * Checks that each path component fits NAME_MAX, and so does the unit name `ESCAPED.mount`, in which systemd writes
@@ -317,7 +317,7 @@ export const zfsSchema = z
     ],
   });
 
-export const installSchema = z
+export const installBlockSchema = z
   .strictObject({
     disk: device.meta(disk("The disk that the live system installs Corium to.", "0001")),
     mirror: device

@@ -24,14 +24,14 @@ const COUNTERPART_PAIRS = [
  * Returns a sysctl together with its counterpart, if it has one (such as vm.dirty_bytes and vm.dirty_ratio). Setting
  * one zeroes the other, and only setting the other undoes that.
  */
-export const sysctlWithCounterpart = (name: string): readonly string[] =>
+export const listCoupledSysctls = (name: string): readonly string[] =>
   COUNTERPART_PAIRS.find((pair) => pair.includes(name)) ?? [name];
 
 function findSysctlProblem(name: string, value: string, all: object): ValidationProblem | undefined {
   if (name.length > 200 || !NAME.test(name)) return invalidValueMessages.sysctlName();
   if (MANAGED_SYSCTLS.test(name)) return invalidValueMessages.sysctlTaken(name);
   if (IRREVERSIBLE_SETTINGS.test(`${name}=${value}`)) return invalidValueMessages.sysctlOneWay(name);
-  const [first = name] = sysctlWithCounterpart(name);
+  const [first = name] = listCoupledSysctls(name);
   if (first !== name && Object.hasOwn(all, first)) return invalidValueMessages.sysctlTwin(first);
   return /^[ -~]{1,1024}$/.test(value) && value.trim() === value ? undefined : invalidValueMessages.sysctlValue();
 }

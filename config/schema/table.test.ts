@@ -4,7 +4,7 @@ import { documentSchema } from "./root.ts";
 import { DOCUMENT_FIELDS, buildFieldTable, findFieldPatterns, SECRET_FIELD_PATTERNS } from "./table.ts";
 import { findFieldSchema } from "./walk.ts";
 import { UNSUPPORTED_STORAGE_SECTIONS } from "../../provision/storage/plan.ts";
-import { isSecretPath } from "../path.ts";
+import { isSecretFieldPath } from "../path.ts";
 
 const tableOf = (field: z.ZodType) => buildFieldTable(z.strictObject({ node: z.strictObject({ field }) }));
 const named = z.array(z.strictObject({ name: z.string().meta({ class: "immutable" }) }));
@@ -26,7 +26,7 @@ test("every secret source belongs to a hidden field whose value messages never s
   );
   const secret = sources.filter((pattern) => pattern !== "api.operatorCAFrom");
   expect(secret).toEqual(SECRET_FIELD_PATTERNS.map((pattern) => `${pattern}From`));
-  expect(SECRET_FIELD_PATTERNS.filter((pattern) => !isSecretPath(pattern.split(".")))).toEqual([]);
+  expect(SECRET_FIELD_PATTERNS.filter((pattern) => !isSecretFieldPath(pattern.split(".")))).toEqual([]);
 });
 
 test("a node refuses exactly the lists that the schema marks as not implemented", () => {

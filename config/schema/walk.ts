@@ -1,5 +1,5 @@
 import * as z from "zod";
-import type { DocumentPath } from "../path.ts";
+import type { DocumentFieldPath } from "../path.ts";
 
 /** Describes the structure of a zod schema (map, list, string and so on), ignoring optional and default wrappers. */
 export type SchemaShape =
@@ -57,7 +57,11 @@ export function selectUnionBranch(shape: SchemaShape, value: unknown): SchemaSha
 }
 
 /** Returns the schema shape for a path within a value, or `undefined` if the schema has no such path. */
-export function findShapeAtPath(root: z.core.$ZodType, value: unknown, path: DocumentPath): SchemaShape | undefined {
+export function findSchemaShapeAtPath(
+  root: z.core.$ZodType,
+  value: unknown,
+  path: DocumentFieldPath,
+): SchemaShape | undefined {
   let shape: SchemaShape | undefined = getSchemaShape(root);
   let at = value;
   for (const part of path) {

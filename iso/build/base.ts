@@ -14,7 +14,7 @@ import { runCachedStage, computeCacheKey, runBuildTool } from "./run.ts";
 
 const PACKAGE_LIST_PATH = "/usr/share/corium-packages";
 
-export interface DebianBase {
+export interface DebianBaseArchive {
   readonly key: string;
   /** The path of the tar.zst archive of the installed system. */
   readonly archive: string;
@@ -23,7 +23,7 @@ export interface DebianBase {
 export function buildDebianBase(
   cache: string,
   options: { readonly hasSimulator: boolean; readonly epoch: number },
-): DebianBase {
+): DebianBaseArchive {
   const packages = [...IMAGE_PACKAGES, ...BUILD_PACKAGES, ...(options.hasSimulator ? SIMULATOR_PACKAGES : [])];
   const key = computeCacheKey({
     SUITE: DEBIAN_SUITE,
@@ -59,7 +59,7 @@ export function buildDebianBase(
   return { key, archive };
 }
 
-export function unpackDebianBase(base: DebianBase, directory: string): void {
+export function unpackDebianBase(base: DebianBaseArchive, directory: string): void {
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
   runBuildTool([
@@ -114,7 +114,7 @@ export function findInstalledKernel(root: string): { readonly release: string; r
  * Copies a tree into the root and normalizes its permissions, because `cp -a` would keep the builder's owner and umask.
  * Directories become 755, and files 755 or 644 depending on their x bit.
  */
-export function copyTreeIntoRoot(root: string, tree: string): void {
+export function copyTreeIntoRootfs(root: string, tree: string): void {
   if (!existsSync(tree)) return;
   runBuildTool(["cp", "-a", "--no-preserve=ownership", `${tree}/.`, root]);
   const paths = [...new Glob("**/*").scanSync({ cwd: tree, onlyFiles: false, dot: true, followSymlinks: false })];

@@ -2,16 +2,21 @@
 import { mkdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { raucSlotLinkPath } from "../../boot/slot-links.ts";
-import { BUNDLE_KEYRING_FILE, type ImageRelease, type Release, RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
+import {
+  BUNDLE_KEYRING_FILE,
+  type ImageRelease,
+  type ReleaseMetadata,
+  RELEASE_METADATA_FILE,
+} from "../../lib/bundle/model.ts";
 import { encodeBundleManifest } from "../../lib/bundle/parse.ts";
-import { splitIntoChunks } from "../../lib/bundle/chunks.ts";
-import { minimalDocumentJsonSchema } from "../../config/json-schema.ts";
+import { computeChunkDigests } from "../../lib/bundle/chunks.ts";
+import { buildMinimalJsonSchema } from "../../config/json-schema.ts";
 import { GRUB_COMPATIBLE_EXT4_OPTIONS } from "../../boot/layout.ts";
 import type { RootImage } from "./image.ts";
-import type { BootFiles } from "./initrd.ts";
+import type { BootFilesArtifact } from "./initrd.ts";
 import { hardLinkOrCopy } from "./media.ts";
-import { runCachedStage, hashTrees, computeCacheKey, runBuildTool } from "./run.ts";
-import type { BundleSigner } from "./signing.ts";
+import { runCachedStage, hashDirectoryTrees, computeCacheKey, runBuildTool } from "./run.ts";
+import type { BundleSigningKeyPair } from "./signing.ts";
 
 const MIB = 1024 * 1024;
 
@@ -60,11 +65,11 @@ interface BundleOptions {
   readonly work: string;
   readonly epoch: number;
   readonly release: ImageRelease;
-  readonly signer: BundleSigner;
+  readonly signer: BundleSigningKeyPair;
 }
 
 /** Builds a filesystem image just large enough for the kernel, the initramfs and `slot.env`. */
-function buildBootImage(boot: BootFiles, path: string, { work, epoch }: BundleOptions): void {
+function buildBootImage(boot: BootFilesArtifact, path: string, { work, epoch }: BundleOptions): void {
   const tree = join(work, "boot-tree");
   mkdirSync(tree);
   const names = ["vmlinuz", "initrd"];
@@ -94,11 +99,11 @@ function buildBootImage(boot: BootFiles, path: string, { work, epoch }: BundleOp
   );
 }
 
-const raucManifest = (release: Release): string => `[update]
+const raucManifest = (release: ReleaseMetadata): string => `[update]
 compatible=${release.compatible}
 version=${release.version}
 description=Corium ${release.version} with k0s ${release.k0sVersion}
-build=${encodeBundleManifest({ release, documentSchema: minimalDocumentJsonSchema() })}
+build=${encodeBundleManifest({ release, documentSchema: buildMinimalJsonSchema() })}
 
 [bundle]
 format=verity
@@ -114,13 +119,18 @@ filename=boot.img
  * Writes the bundle to `path`, plus two files beside it: `path.pieces` lets nodes download only the chunks they are
  * missing, and `path.json` is used for a release index.
  */
-export function buildUpgradeBundle(boot: BootFiles, image: RootImage, path: string, options: BundleOptions): void {
+export function buildUpgradeBundle(
+  boot: BootFilesArtifact,
+  image: RootImage,
+  path: string,
+  options: BundleOptions,
+): void {
   const { signer } = options;
   const key = computeCacheKey({
     image: image.key,
     boot: boot.key,
-    schema: minimalDocumentJsonSchema(),
-    recipe: hashTrees([signer.certificate, import.meta.path, join(import.meta.dir, "../../lib/bundle")]),
+    schema: buildMinimalJsonSchema(),
+    recipe: hashDirectoryTrees([signer.certificate, import.meta.path, join(import.meta.dir, "../../lib/bundle")]),
   });
   const directory = runCachedStage(options.cache, "bundle", key, (target) => {
     mkdirSync(target);
@@ -128,7 +138,7 @@ export function buildUpgradeBundle(boot: BootFiles, image: RootImage, path: stri
     mkdirSync(content);
     hardLinkOrCopy(image.file, join(content, "root.img"));
     buildBootImage(boot, join(content, "boot.img"), options);
-    const release: Release = {
+    const release: ReleaseMetadata = {
       ...options.release,
       digest: image.rootHash,
       hashOffsetBytes: image.hashOffsetBytes,
@@ -149,7 +159,7 @@ export function buildUpgradeBundle(boot: BootFiles, image: RootImage, path: stri
       file,
     ]);
     rmSync(content, { recursive: true });
-    writeFileSync(`${file}.pieces`, JSON.stringify(splitIntoChunks(readFileSync(file), true)));
+    writeFileSync(`${file}.pieces`, JSON.stringify(computeChunkDigests(readFileSync(file), true)));
     writeFileSync(`${file}.json`, `${JSON.stringify(release, null, 2)}\n`);
   });
   for (const suffix of ["", ".pieces", ".json"]) hardLinkOrCopy(join(directory, `bundle${suffix}`), `${path}${suffix}`);

@@ -16,8 +16,8 @@ import {
 import { dirname, join } from "node:path";
 import { buildChunkListTrailer } from "../../lib/bundle/chunks.ts";
 import type { K0sArtifact } from "./k0s.ts";
-import { runCachedStage, hashTrees, computeCacheKey, runBuildTool, sha256File } from "./run.ts";
-import type { Rootfs } from "./rootfs.ts";
+import { runCachedStage, hashDirectoryTrees, computeCacheKey, runBuildTool, sha256File } from "./run.ts";
+import type { RootfsArtifact } from "./rootfs.ts";
 import { DEV_SHELL_FILES } from "./dev-shell-files.ts";
 
 export interface RootImage {
@@ -78,7 +78,7 @@ const filesOfRelease = (options: RootImageOptions): Readonly<Record<string, stri
 });
 
 /** Writes the contents of the root image to the directory `root`. Most files are hard links into the cache. */
-export function assembleRootTree(rootfs: Rootfs, options: RootImageOptions, root: string): void {
+export function assembleRootTree(rootfs: RootfsArtifact, options: RootImageOptions, root: string): void {
   rmSync(root, { recursive: true, force: true });
   mkdirSync(dirname(root), { recursive: true });
   runBuildTool(["cp", "-al", rootfs.folder, root]);
@@ -102,19 +102,19 @@ export function assembleRootTree(rootfs: Rootfs, options: RootImageOptions, root
   if (options.added !== undefined) copyOverRoot(options.added);
 }
 
-export function buildRootImage(rootfs: Rootfs, options: RootImageOptions): RootImage {
+export function buildRootImage(rootfs: RootfsArtifact, options: RootImageOptions): RootImage {
   const key = computeCacheKey({
     rootfs: rootfs.key,
     binary: sha256File(options.binary),
-    k0s: hashTrees([options.k0s]),
+    k0s: hashDirectoryTrees([options.k0s]),
     k0sName: options.k0sName,
     version: options.version,
     releaseFiles: options.releaseFiles,
-    added: options.added && hashTrees([options.added]),
+    added: options.added && hashDirectoryTrees([options.added]),
     epoch: options.epoch,
     shell: options.hasDevShell && DEV_SHELL_FILES,
     level: options.zstdLevel,
-    recipe: hashTrees([import.meta.path, join(import.meta.dir, "../../lib/bundle/chunks.ts")]),
+    recipe: hashDirectoryTrees([import.meta.path, join(import.meta.dir, "../../lib/bundle/chunks.ts")]),
   });
   const directory = runCachedStage(
     options.cache,

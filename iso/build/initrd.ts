@@ -5,18 +5,18 @@ import { Glob } from "bun";
 import { GRUB_BIOS_MODULES, installedGrubPrefix } from "../grub.ts";
 import { checkInitrdContents, findMissingMicrocode } from "../initrd-content.ts";
 import {
-  copyTreeIntoRoot,
+  copyTreeIntoRootfs,
   runInChroot,
   findInstalledKernel,
   listInstalledPackages,
   copyBootloaderFiles,
   unpackDebianBase,
 } from "./base.ts";
-import type { DebianBase } from "./base.ts";
-import { BuildError, runCachedStage, hashTrees, computeCacheKey } from "./run.ts";
+import type { DebianBaseArchive } from "./base.ts";
+import { BuildError, runCachedStage, hashDirectoryTrees, computeCacheKey } from "./run.ts";
 import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
 
-export interface BootFiles {
+export interface BootFilesArtifact {
   readonly key: string;
   /**
    * The directory with vmlinuz, initrd, initrd-net, the package list, and the output of copyBootloaderFiles and
@@ -54,17 +54,17 @@ function validateInitrd(root: string, name: string): void {
   rmSync(join(root, "unpacked"), { recursive: true, force: true });
 }
 
-export function buildBootFiles(base: DebianBase, options: InitrdOptions): BootFiles {
+export function buildBootFiles(base: DebianBaseArchive, options: InitrdOptions): BootFilesArtifact {
   const { repository, cache, work, epoch } = options;
   const sources = [join(repository, "iso/initramfs"), join(repository, "iso/rootfs-storage")];
   const key = computeCacheKey({
     base: base.key,
-    sources: hashTrees(sources),
+    sources: hashDirectoryTrees(sources),
     KEPT_ETC: PERSISTENT_ETC_PATHS,
     BIOS_MODULES: GRUB_BIOS_MODULES,
     installedCorePrefix: installedGrubPrefix,
     epoch,
-    recipe: hashTrees([import.meta.path]),
+    recipe: hashDirectoryTrees([import.meta.path]),
   });
   const directory = runCachedStage(cache, "boot", key, (target) => {
     const root = join(work, "initrd-root");
@@ -72,7 +72,7 @@ export function buildBootFiles(base: DebianBase, options: InitrdOptions): BootFi
     mkdirSync(target);
     copyBootloaderFiles(root, target);
     writeFileSync(join(target, "packages"), `${listInstalledPackages(root).join("\n")}\n`);
-    copyTreeIntoRoot(root, join(repository, "iso/rootfs-storage"));
+    copyTreeIntoRootfs(root, join(repository, "iso/rootfs-storage"));
 
     const conf = join(root, "etc/initramfs-tools");
     cpSync(join(repository, "iso/initramfs"), conf, { recursive: true });

@@ -4,11 +4,11 @@
  */
 import { chmodSync, copyFileSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { k0sLock } from "../../k0s/lock.ts";
+import { k0sVersionLock } from "../../k0s/lock.ts";
 import {
   BuildError,
   runCachedStage,
-  hashTrees,
+  hashDirectoryTrees,
   computeCacheKey,
   runBuildTool,
   logBuildProgress,
@@ -39,7 +39,7 @@ interface K0sOptions {
 }
 
 function lockedHash(version: string): string {
-  const hash = k0sLock.versions[version]?.["amd64"];
+  const hash = k0sVersionLock.versions[version]?.["amd64"];
   if (hash === undefined) throw new BuildError(`k0s ${version} for amd64 is not in k0s/k0s.lock.json`);
   return hash;
 }
@@ -69,9 +69,9 @@ function download(file: string, version: string, { releases = RELEASES, limitSec
 }
 
 /** Returns the version in the form that `k0s version` prints. */
-export function getK0sArtifactVersion({ name, tree }: K0sArtifact, version = k0sLock.default): string {
+export function getK0sArtifactVersion({ name, tree }: K0sArtifact, version = k0sVersionLock.default): string {
   if (name === "unlocked") return runBuildTool([join(tree, "usr/bin/k0s"), "version"]).trim();
-  return { release: version, sim: `${k0sLock.default}-sim`, none: "none" }[name];
+  return { release: version, sim: `${k0sVersionLock.default}-sim`, none: "none" }[name];
 }
 
 export function formatSimulatorBanner(): string {
@@ -90,7 +90,7 @@ export function formatSimulatorBanner(): string {
  */
 export function prepareK0sArtifact(options: K0sOptions): K0sArtifact {
   const { repository, cache, work, source } = options;
-  const version = options.version ?? k0sLock.default;
+  const version = options.version ?? k0sVersionLock.default;
   if (source === "none") {
     const tree = join(work, "k0s-none");
     mkdirSync(tree, { recursive: true });
@@ -100,9 +100,14 @@ export function prepareK0sArtifact(options: K0sOptions): K0sArtifact {
     const builder = join(repository, "test/qemu/k0s-sim/build.ts");
     if (!existsSync(builder)) throw new BuildError("the k0s simulator (test/qemu/k0s-sim/build.ts) was not found");
     const sources = [join(repository, "test/qemu/k0s-sim"), join(repository, "bun.lock")];
-    const tree = runCachedStage(cache, "k0s-sim", computeCacheKey({ sources: hashTrees(sources) }), (target) => {
-      runBuildTool([process.execPath, builder, target], { cwd: repository });
-    });
+    const tree = runCachedStage(
+      cache,
+      "k0s-sim",
+      computeCacheKey({ sources: hashDirectoryTrees(sources) }),
+      (target) => {
+        runBuildTool([process.execPath, builder, target], { cwd: repository });
+      },
+    );
     return { tree, name: "sim" };
   }
   if (source === "download") {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { renderIpxeScript, renderMediaEarlyGrubConfig, renderMediaGrubConfig } from "../grub.ts";
 import { buildEmbeddedConfigCpio } from "../baked.ts";
 import { INSTALLED_BOOTLOADER_FILES } from "./base.ts";
-import type { BootFiles } from "./initrd.ts";
+import type { BootFilesArtifact } from "./initrd.ts";
 import type { RootImage } from "./image.ts";
 import { runBuildTool } from "./run.ts";
 
@@ -30,7 +30,7 @@ export function hardLinkOrCopy(from: string, to: string): void {
 }
 
 /** Builds a FAT image with shim, GRUB and MokManager at the paths where firmware looks on removable media. */
-function buildEspImage(boot: BootFiles, path: string, config: string, options: BootMediaOptions): void {
+function buildEspImage(boot: BootFilesArtifact, path: string, config: string, options: BootMediaOptions): void {
   const env = { SOURCE_DATE_EPOCH: String(options.epoch), MTOOLS_SKIP_CHECK: "1" };
   writeFileSync(path, "");
   truncateSync(path, 8 * 1024 * 1024);
@@ -45,7 +45,7 @@ function buildEspImage(boot: BootFiles, path: string, config: string, options: B
   runBuildTool(["mcopy", "-i", path, `${path}.cfg`, "::EFI/debian/grub.cfg"], { env });
 }
 
-export function buildIso(boot: BootFiles, image: RootImage, iso: string, options: BootMediaOptions): void {
+export function buildIso(boot: BootFilesArtifact, image: RootImage, iso: string, options: BootMediaOptions): void {
   const tree = join(options.work, "iso");
   rmSync(tree, { recursive: true, force: true });
   mkdirSync(join(tree, "corium/id"), { recursive: true });
@@ -112,7 +112,12 @@ export function buildIso(boot: BootFiles, image: RootImage, iso: string, options
   rmSync(tree, { recursive: true, force: true });
 }
 
-export function buildPxeFiles(boot: BootFiles, image: RootImage, directory: string, options: BootMediaOptions): void {
+export function buildPxeFiles(
+  boot: BootFilesArtifact,
+  image: RootImage,
+  directory: string,
+  options: BootMediaOptions,
+): void {
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
   for (const name of ["vmlinuz", "initrd", "initrd-net"])
@@ -128,7 +133,7 @@ export function buildPxeFiles(boot: BootFiles, image: RootImage, directory: stri
  * Exports the bootloader files that an installation writes to disk, for tools and tests outside the image. They cannot
  * use the cache, which evicts old entries.
  */
-export function exportBootloaderFiles(boot: BootFiles, directory: string): string {
+export function exportBootloaderFiles(boot: BootFilesArtifact, directory: string): string {
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
   for (const name of INSTALLED_BOOTLOADER_FILES) hardLinkOrCopy(join(boot.folder, name), join(directory, name));

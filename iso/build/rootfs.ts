@@ -21,21 +21,21 @@ import { MASKED_GENERATORS, MASKED_UNITS, RESCUE_TARGET_ALIASES } from "../masks
 import {
   PRUNED_IMAGE_PATHS,
   PRUNED_KERNEL_MODULES,
-  PRUNED_WITHOUT_KEEPALIVED,
+  KEEPALIVED_ONLY_PATHS,
   INITIAL_VAR_DIRECTORIES,
 } from "../packages.ts";
 import {
   INSTALLED_BOOTLOADER_FILES,
-  copyTreeIntoRoot,
+  copyTreeIntoRootfs,
   runInChroot,
   findInstalledKernel,
   unpackDebianBase,
 } from "./base.ts";
-import type { DebianBase } from "./base.ts";
-import type { BootFiles } from "./initrd.ts";
-import { BuildError, runCachedStage, hashTrees, computeCacheKey, sha256File } from "./run.ts";
+import type { DebianBaseArchive } from "./base.ts";
+import type { BootFilesArtifact } from "./initrd.ts";
+import { BuildError, runCachedStage, hashDirectoryTrees, computeCacheKey, sha256File } from "./run.ts";
 
-export interface Rootfs {
+export interface RootfsArtifact {
   readonly key: string;
   readonly folder: string;
 }
@@ -64,7 +64,7 @@ function replaceFile(root: string, path: string, content: string, mode = 0o644):
   chmodSync(full, mode);
 }
 
-function configure(root: string, boot: BootFiles): void {
+function configure(root: string, boot: BootFilesArtifact): void {
   for (const unit of MASKED_UNITS) replaceWithLink(root, `etc/systemd/system/${unit}`, "/dev/null");
   for (const generator of MASKED_GENERATORS) {
     replaceWithLink(root, `etc/systemd/system-generators/${generator}`, "/dev/null");
@@ -116,27 +116,31 @@ function checkLibraries(root: string): void {
     throw new BuildError(`programs in the image need libraries that iso/packages.ts removes:\n${missing}`);
 }
 
-export function buildRootfs(base: DebianBase, boot: BootFiles, options: { repository: string; cache: string }): Rootfs {
+export function buildRootfs(
+  base: DebianBaseArchive,
+  boot: BootFilesArtifact,
+  options: { repository: string; cache: string },
+): RootfsArtifact {
   const trees = ["iso/rootfs", "iso/rootfs-storage"].map((path) => join(options.repository, path));
   const key = computeCacheKey({
     base: base.key,
     boot: boot.key,
-    trees: hashTrees(trees),
+    trees: hashDirectoryTrees(trees),
     grub: renderInstalledGrubConfig(),
     lists: [
       MASKED_UNITS,
       MASKED_GENERATORS,
       RESCUE_TARGET_ALIASES,
       PRUNED_IMAGE_PATHS,
-      PRUNED_WITHOUT_KEEPALIVED,
+      KEEPALIVED_ONLY_PATHS,
       PRUNED_KERNEL_MODULES,
       INITIAL_VAR_DIRECTORIES,
     ],
-    recipe: hashTrees([import.meta.path]),
+    recipe: hashDirectoryTrees([import.meta.path]),
   });
   const directory = runCachedStage(options.cache, "rootfs", key, (root) => {
     unpackDebianBase(base, root);
-    for (const tree of trees) copyTreeIntoRoot(root, tree);
+    for (const tree of trees) copyTreeIntoRootfs(root, tree);
     configure(root, boot);
     const kernel = findInstalledKernel(root).release;
     // `/boot` is removed below. k0s also looks for the kernel config here when it checks for the kernel features it
@@ -145,7 +149,7 @@ export function buildRootfs(base: DebianBase, boot: BootFiles, options: { reposi
     removeMatchingPaths(join(root, "usr/lib/modules", kernel, "kernel"), PRUNED_KERNEL_MODULES);
     runInChroot(root, ["depmod", kernel]);
     removeMatchingPaths(root, PRUNED_IMAGE_PATHS);
-    if (!existsSync(join(root, "usr/sbin/keepalived"))) removeMatchingPaths(root, PRUNED_WITHOUT_KEEPALIVED);
+    if (!existsSync(join(root, "usr/sbin/keepalived"))) removeMatchingPaths(root, KEEPALIVED_ONLY_PATHS);
     checkLibraries(root);
     const paths = new Glob("**").scanSync({ cwd: root, onlyFiles: false, followSymlinks: false });
     const problems = findForbiddenImageFiles([...paths]);

@@ -57,7 +57,7 @@ export const sha256File = (path: string): string => {
 };
 
 /** Hashes the names, executable bits and contents of the given files and directories, in a stable order. */
-export function hashTrees(paths: readonly string[]): string {
+export function hashDirectoryTrees(paths: readonly string[]): string {
   const hash = createHash("sha256");
   const visit = (path: string, name: string): void => {
     const stat = lstatSync(path, { throwIfNoEntry: false });

@@ -4,14 +4,14 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } 
 import { dirname, join } from "node:path";
 import { BuildError, runBuildTool, logBuildProgress } from "./run.ts";
 
-export interface BundleSigner {
+export interface BundleSigningKeyPair {
   readonly key: string;
   readonly certificate: string;
 }
 
 export interface BundleSigningConfig {
   /** If there is no signer, no bundle is built. */
-  readonly signer?: BundleSigner;
+  readonly signer?: BundleSigningKeyPair;
   /** The trusted certificates, in PEM format. */
   readonly keyring: string;
 }
@@ -32,8 +32,8 @@ const DEVELOPMENT_SUBJECT = "CN=Corium development build";
  * Returns the development signing key, generating it once per checkout so that its builds can upgrade each other. If
  * two builds generate one at the same time, the first wins.
  */
-export function ensureDevelopmentSigner(directory: string): BundleSigner {
-  const signerIn = (path: string): BundleSigner => ({
+export function ensureDevelopmentSigner(directory: string): BundleSigningKeyPair {
+  const signerIn = (path: string): BundleSigningKeyPair => ({
     key: join(path, "key.pem"),
     certificate: join(path, "cert.pem"),
   });

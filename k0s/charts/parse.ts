@@ -5,7 +5,7 @@ import type { Secret } from "../../lib/core/secret.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { redactKnownSecrets } from "../fill.ts";
 import { isMap, valueAt } from "../merge.ts";
-import type { ObjectLookupResult, KubernetesObjectRef } from "../objects/parse.ts";
+import type { KubectlGetResult, KubernetesObjectRef } from "../objects/parse.ts";
 import { findSecretLikeValues } from "../secret-like.ts";
 
 export interface ChartState {
@@ -59,7 +59,7 @@ export type ChartPresence =
   /** `leaving` means that the chart is deleted but its uninstall has not finished. */
   { readonly is: "gone" | "there" | "leaving" } | { readonly is: "unknown"; readonly why: string };
 
-export function chartPresenceOf(found: ObjectLookupResult): ChartPresence {
+export function chartPresenceOf(found: KubectlGetResult): ChartPresence {
   switch (found.is) {
     case "there":
       return { is: valueAt(found.object, ["metadata", "deletionTimestamp"]) === undefined ? "there" : "leaving" };

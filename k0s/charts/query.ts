@@ -3,9 +3,9 @@ import { parse } from "yaml";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { callK0s } from "../call.ts";
+import { runK0sCommand } from "../call.ts";
 import { requestWithKubeconfig } from "../membership/query.ts";
-import { ADMIN_KUBECONFIG, K0S_CONFIG } from "../paths.ts";
+import { ADMIN_KUBECONFIG_PATH, K0S_CONFIG_PATH } from "../paths.ts";
 import { describeK0sFailure, k0sServiceName, waitForCondition, type K0sWaitContext } from "../service/control.ts";
 import { clearAbandonedHelmOperation, unblockChartDeletion, readPendingHelmOperations } from "./repair.ts";
 import { type ChartState, chartObjectRef, isChartDeletionStuck, parseChartStates } from "./parse.ts";
@@ -30,7 +30,7 @@ const PRE_RESTART_WAIT_MS = 2 * 60_000;
 /** Reads the state of every add-on's Chart object by name. The map is empty while the API has no charts yet. */
 export async function readChartStates(host: Host): Promise<Result<ReadonlyMap<string, ChartState>, AppError>> {
   const { resource, namespace } = chartObjectRef("");
-  const result = await callK0s(host, ["kubectl", "get", resource, "-n", namespace, "-o", "json"]);
+  const result = await runK0sCommand(host, ["kubectl", "get", resource, "-n", namespace, "-o", "json"]);
   if (result.exitCode !== 0) return fail("charts", `k0s kubectl get charts: ${describeK0sFailure(result)}`);
   const charts = parseChartStates(result.stdout);
   return charts === undefined ? fail("charts", "failed to parse the output of k0s kubectl get charts") : ok(charts);
@@ -42,7 +42,7 @@ export async function readChartStates(host: Host): Promise<Result<ReadonlyMap<st
  */
 export async function pollChartStates(host: Host): ReturnType<typeof readChartStates> {
   const path = `/apis/helm.k0sproject.io/v1beta1/namespaces/${chartObjectRef("").namespace}/charts`;
-  const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG, path, {
+  const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, path, {
     timeoutMs: 10_000,
     maxBytes: 8 * 1024 * 1024,
   });
@@ -59,7 +59,7 @@ export async function readChartRejection(host: Host): Promise<ChartRejection | u
 
 /** Reads the charts that the node's k0s.yaml configures, by name. */
 export async function readConfiguredCharts(host: Host): Promise<ReadonlyMap<string, ConfiguredChartSpec>> {
-  const text = await host.files.readText(K0S_CONFIG);
+  const text = await host.files.readText(K0S_CONFIG_PATH);
   if (!text.ok) return new Map();
   try {
     return parseConfiguredCharts(parse(text.value, { uniqueKeys: false }));

@@ -5,7 +5,7 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { callK0s } from "../call.ts";
+import { runK0sCommand } from "../call.ts";
 import { readEtcdMembers } from "../cluster/query.ts";
 import { describeK0sFailure, readK0sStatus, k0sServiceName } from "../service/control.ts";
 import { type ChartState, chartObjectRef } from "./parse.ts";
@@ -19,7 +19,8 @@ import {
   type PendingHelmOperation,
 } from "./pending.ts";
 
-const kubectl = (host: Host, ...args: readonly string[]): Promise<ExecResult> => callK0s(host, ["kubectl", ...args]);
+const kubectl = (host: Host, ...args: readonly string[]): Promise<ExecResult> =>
+  runK0sCommand(host, ["kubectl", ...args]);
 
 async function patchChart(
   host: Host,

@@ -2,7 +2,7 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { callK0s } from "../call.ts";
+import { runK0sCommand } from "../call.ts";
 import { describeK0sFailure, waitForCondition, type K0sWaitContext } from "../service/control.ts";
 import { HELM_WAIT_TIMEOUT_MS, readChartStates } from "./query.ts";
 import { unblockChartDeletion } from "./repair.ts";
@@ -14,7 +14,7 @@ async function listObjects(
   kind: string,
   ...extraArgs: readonly string[]
 ): Promise<Result<readonly unknown[], AppError>> {
-  const result = await callK0s(host, ["kubectl", "get", kind, ...extraArgs, "-o", "json"]);
+  const result = await runK0sCommand(host, ["kubectl", "get", kind, ...extraArgs, "-o", "json"]);
   if (result.exitCode !== 0) return fail("kubernetes", `k0s kubectl get ${kind}: ${describeK0sFailure(result)}`);
   const items = parseKubectlListItems(result.stdout);
   return items === undefined ? fail("kubernetes", `failed to parse the output of k0s kubectl get ${kind}`) : ok(items);
@@ -34,10 +34,10 @@ export async function readHelmReleaseVolumes(
  * Deletes an add-on's Chart object without waiting. A finalizer keeps the object until Helm has finished, even across a
  * k0s restart.
  */
-export async function deleteChart(host: Host, name: string): Promise<Result<void, AppError>> {
+export async function deleteChartObject(host: Host, name: string): Promise<Result<void, AppError>> {
   const { resource, namespace, name: object } = chartObjectRef(name);
   const args = ["kubectl", "delete", resource, object, "-n", namespace, "--wait=false", "--ignore-not-found"];
-  const result = await callK0s(host, args);
+  const result = await runK0sCommand(host, args);
   return result.exitCode === 0
     ? ok(undefined)
     : fail("charts", `k0s kubectl delete chart ${name}: ${describeK0sFailure(result)}`);

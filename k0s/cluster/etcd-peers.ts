@@ -10,18 +10,18 @@ import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { K0S_DATA } from "../paths.ts";
+import { K0S_DATA_DIR } from "../paths.ts";
 import { type EtcdMember, hostOfPeerUrl } from "./members.ts";
 import { ETCD_PEER_PORT } from "./peer-url.ts";
 
 /** A voting member of etcd and whether it responded. */
-export interface EtcdPeerProbe {
+export interface EtcdPeerStatus {
   readonly name: string;
   readonly address: string;
   readonly isUp: boolean;
 }
 
-const ETCD_PKI = `${K0S_DATA}/pki/etcd`;
+const ETCD_PKI = `${K0S_DATA_DIR}/pki/etcd`;
 const TIMEOUT_MS = 5_000;
 
 const memberList = z
@@ -93,7 +93,7 @@ export async function readLocalEtcdMembers(host: Host): Promise<readonly EtcdMem
 export async function probeEtcdPeers(
   host: Host,
   ownAddress: string,
-): Promise<Result<readonly EtcdPeerProbe[], AppError>> {
+): Promise<Result<readonly EtcdPeerStatus[], AppError>> {
   const members = await requestMembers(host, peerUrl(ownAddress));
   if (!members.ok) return members;
   // A member that is still joining has no name or no vote yet.

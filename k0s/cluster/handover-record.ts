@@ -4,24 +4,27 @@ import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isDnsLabel } from "../../config/names.ts";
-import { callK0s } from "../call.ts";
+import { runK0sCommand } from "../call.ts";
 import { valueAt } from "../merge.ts";
 import { describeK0sFailure } from "../service/control.ts";
 
 const METADATA = { name: "corium-handover", namespace: "kube-system" } as const;
 
-export const HANDOVER_RECORD_PATH = `/api/v1/namespaces/${METADATA.namespace}/configmaps/${METADATA.name}`;
+export const HANDOVER_CONFIGMAP_API_PATH = `/api/v1/namespaces/${METADATA.namespace}/configmaps/${METADATA.name}`;
 
 /** Returns the name of the stack in the ConfigMap, or undefined if it has no valid one. */
-export function parseHandoverRecord(json: string): string | undefined {
+export function parseHandoverStackName(json: string): string | undefined {
   const stack = valueAt(parseJson(json), ["data", "stack"]);
   return typeof stack === "string" && isDnsLabel(stack) ? stack : undefined;
 }
 
 /** Creates the ConfigMap that records the handed-over stack, unless it already exists. */
-export async function publishHandoverRecord(host: Pick<Host, "exec">, stack: string): Promise<Result<void, AppError>> {
+export async function createHandoverConfigMap(
+  host: Pick<Host, "exec">,
+  stack: string,
+): Promise<Result<void, AppError>> {
   const stdin = JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: METADATA, data: { stack } });
-  const result = await callK0s(host, ["kubectl", "create", "-f", "-"], { stdin });
+  const result = await runK0sCommand(host, ["kubectl", "create", "-f", "-"], { stdin });
   if (result.exitCode === 0 || result.stderr.includes("(AlreadyExists)")) return ok(undefined);
   return fail("kubernetes", `failed to create the ConfigMap ${METADATA.name}: ${describeK0sFailure(result)}`);
 }

@@ -7,10 +7,10 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { callK0s } from "../call.ts";
+import { runK0sCommand } from "../call.ts";
 import { valueAt } from "../merge.ts";
 import { describeK0sFailure } from "../service/control.ts";
-import type { UpgradeLeaseRecord, FailedNodeTrial, UpgradeLease } from "./model.ts";
+import type { UpgradeLeaseRecord, FailedNodeTrialBoot, UpgradeLease } from "./model.ts";
 
 const NAME = "corium-upgrade";
 const NAMESPACE = "kube-system";
@@ -65,7 +65,7 @@ export async function acquireUpgradeLease(
 export async function releaseUpgradeLease(
   host: LeaseHost,
   holder: string,
-  failed?: FailedNodeTrial,
+  failed?: FailedNodeTrialBoot,
 ): Promise<Result<void, AppError>> {
   const annotations = failed === undefined ? {} : { [FAILED_ON[failed.role]]: `${failed.version} ${failed.node}` };
   const other = await compareAndSwap(host, holder, { annotations });
@@ -110,14 +110,14 @@ function writeLease(host: LeaseHost, resourceVersion: string | undefined, change
   if (resourceVersion === undefined) {
     const metadata = { name: NAME, namespace: NAMESPACE, annotations };
     const stdin = JSON.stringify({ apiVersion: "coordination.k8s.io/v1", kind: "Lease", metadata, spec });
-    return callK0s(host, ["kubectl", "create", "-f", "-"], { stdin });
+    return runK0sCommand(host, ["kubectl", "create", "-f", "-"], { stdin });
   }
   const patch = JSON.stringify({ metadata: { resourceVersion, annotations }, spec });
-  return callK0s(host, ["kubectl", "patch", "lease", NAME, "-n", NAMESPACE, "--type", "merge", "-p", patch]);
+  return runK0sCommand(host, ["kubectl", "patch", "lease", NAME, "-n", NAMESPACE, "--type", "merge", "-p", patch]);
 }
 
 export async function readUpgradeLeaseRecord(host: LeaseHost): Promise<Result<VersionedLeaseRecord, AppError>> {
-  const result = await callK0s(host, ["kubectl", "get", "lease", NAME, "-n", NAMESPACE, "-o", "json"]);
+  const result = await runK0sCommand(host, ["kubectl", "get", "lease", NAME, "-n", NAMESPACE, "-o", "json"]);
   if (result.exitCode !== 0) {
     const isAbsent = result.stderr.includes(`"${NAME}" not found`);
     return isAbsent

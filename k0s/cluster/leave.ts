@@ -1,6 +1,6 @@
 import { pollUntil } from "../../lib/wait/poll.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
-import { callK0s } from "../call.ts";
+import { runK0sCommand } from "../call.ts";
 
 const LEAVE_TIMEOUT_MS = 120_000;
 const RETRY = { timeoutMs: 30_000, intervalMs: 2_000 };
@@ -11,7 +11,7 @@ const RETRY = { timeoutMs: 30_000, intervalMs: 2_000 };
  */
 export function leaveEtcd(host: Host, peerAddress?: string, timeoutMs = LEAVE_TIMEOUT_MS): Promise<ExecResult> {
   const args = ["etcd", "leave", ...(peerAddress === undefined ? [] : ["--peer-address", peerAddress])];
-  const leave = (): Promise<ExecResult> => callK0s(host, args, { timeoutMs });
+  const leave = (): Promise<ExecResult> => runK0sCommand(host, args, { timeoutMs });
   return pollUntil(
     host.clock,
     RETRY,

@@ -1,5 +1,5 @@
 /** The controllers of a cluster, according to etcd's member list and k0s's leader Lease. */
-export interface ControlPlane {
+export interface ControlPlaneMembers {
   /** The sorted names of the etcd members. These are hostnames unless k0s.patch sets other names. */
   readonly members: readonly string[];
   /** The member name of this node. */
@@ -16,7 +16,7 @@ export interface UpgradeLease {
   readonly untilMs: number;
 }
 
-export interface FailedNodeTrial {
+export interface FailedNodeTrialBoot {
   readonly role: "controller" | "worker";
   readonly node: string;
   readonly version: string;
@@ -29,7 +29,7 @@ export interface UpgradeLeaseRecord {
   /** The current or most recent holder. */
   readonly last?: { readonly holder: string; readonly renewedMs: number };
   /** The most recent failed trial boots of automatic upgrades: at most one on a controller and one on a worker. */
-  readonly failed: readonly FailedNodeTrial[];
+  readonly failed: readonly FailedNodeTrialBoot[];
 }
 
 /** A worker's request for permission to upgrade. */

@@ -10,13 +10,13 @@ import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { K0S_DATA } from "../paths.ts";
+import { K0S_DATA_DIR } from "../paths.ts";
 
 export const LOCAL_ETCD_URL = "https://127.0.0.1:2379";
 export const ETCD_CLIENT_TLS_FILES = {
-  authority: `${K0S_DATA}/pki/etcd/ca.crt`,
-  certificate: `${K0S_DATA}/pki/apiserver-etcd-client.crt`,
-  key: `${K0S_DATA}/pki/apiserver-etcd-client.key`,
+  authority: `${K0S_DATA_DIR}/pki/etcd/ca.crt`,
+  certificate: `${K0S_DATA_DIR}/pki/apiserver-etcd-client.crt`,
+  key: `${K0S_DATA_DIR}/pki/apiserver-etcd-client.key`,
 } as const;
 export const ETCD_PEER_PORT = 2380;
 
@@ -54,7 +54,7 @@ async function callEtcdMemberApi(
 }
 
 /** Returns the ID of this node's etcd member and the total number of members. */
-export async function readOwnEtcdMember(
+export async function readEtcdMemberIdAndCount(
   host: Host,
 ): Promise<Result<{ readonly id: string; readonly count: number }, AppError>> {
   const response = await callEtcdMemberApi(host, "list", {});
@@ -66,7 +66,7 @@ export async function readOwnEtcdMember(
 
 /** Sets the peer URL of this node's etcd member. It is safe to run again. */
 export async function setEtcdPeerAddress(host: Host, address: string): Promise<Result<void, AppError>> {
-  const own = await readOwnEtcdMember(host);
+  const own = await readEtcdMemberIdAndCount(host);
   if (!own.ok) return own;
   const peerURLs = [`https://${formatNodeAddress({ host: address, port: ETCD_PEER_PORT })}`];
   const updated = await callEtcdMemberApi(host, "update", { ID: own.value.id, peerURLs });

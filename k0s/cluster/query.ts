@@ -2,10 +2,10 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { callK0s } from "../call.ts";
+import { runK0sCommand } from "../call.ts";
 import { describeK0sFailure, waitForCondition, type K0sWaitContext } from "../service/control.ts";
 import { leaveEtcd } from "./leave.ts";
-import type { ControlPlane } from "./model.ts";
+import type { ControlPlaneMembers } from "./model.ts";
 import { type EtcdMember, findOwnEtcdMember, parseEtcdMembers, hostOfPeerUrl } from "./members.ts";
 import { parseK0sLeader } from "./parse.ts";
 
@@ -46,7 +46,7 @@ export async function removeJoiningEtcdPeer(host: Host, peerAddress: string): Pr
 }
 
 async function listMembers(host: Host): Promise<Result<readonly EtcdMember[], AppError>> {
-  const result = await callK0s(host, ["etcd", "member-list"], { timeoutMs: QUERY_TIMEOUT_MS });
+  const result = await runK0sCommand(host, ["etcd", "member-list"], { timeoutMs: QUERY_TIMEOUT_MS });
   if (result.exitCode !== 0) return fail("etcd", `k0s etcd member-list: ${describeK0sFailure(result)}`);
   const members = parseEtcdMembers(result.stdout);
   return members === undefined ? fail("etcd", "failed to parse the output of k0s etcd member-list") : ok(members);
@@ -55,7 +55,7 @@ async function listMembers(host: Host): Promise<Result<readonly EtcdMember[], Ap
 /** Returns kubectl's JSON for the Leases of the controllers, their leader and the kubelets. */
 export async function readNodeLeasesJson(host: Host): Promise<Result<string, AppError>> {
   const args = ["kubectl", "get", "leases", "-n", "kube-node-lease", "-o", "json"];
-  const result = await callK0s(host, args, { timeoutMs: QUERY_TIMEOUT_MS });
+  const result = await runK0sCommand(host, args, { timeoutMs: QUERY_TIMEOUT_MS });
   return result.exitCode === 0
     ? ok(result.stdout)
     : fail("kubernetes", `k0s kubectl get leases: ${describeK0sFailure(result)}`);
@@ -64,10 +64,10 @@ export async function readNodeLeasesJson(host: Host): Promise<Result<string, App
 /**
  * Lists the controllers and identifies this node and the leader among them. An error may only mean that k0s is down.
  */
-export async function readControlPlane(
+export async function readControlPlaneMembers(
   host: Host,
   own: { readonly hostname: string; readonly peerAddress?: string },
-): Promise<Result<ControlPlane, AppError>> {
+): Promise<Result<ControlPlaneMembers, AppError>> {
   const members = await readEtcdMembers(host);
   if (!members.ok) return members;
   const leases = await readNodeLeasesJson(host);

@@ -2,7 +2,7 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { callK0s } from "../call.ts";
+import { runK0sCommand } from "../call.ts";
 import { readClusterNodes } from "../nodes/drain.ts";
 import { describeK0sFailure } from "../service/control.ts";
 import { readNodeLeasesJson, readEtcdMembers } from "./query.ts";
@@ -83,7 +83,7 @@ export async function removeLostNode(
   const calls = hasNode ? [deleteArgs("node", name)] : [];
   if (member !== undefined) calls.push(deleteArgs("etcdmembers.etcd.k0sproject.io", name));
   for (const args of calls) {
-    const result = await callK0s(host, args, { timeoutMs: 120_000 });
+    const result = await runK0sCommand(host, args, { timeoutMs: 120_000 });
     if (result.exitCode !== 0)
       return fail("kubernetes", `k0s ${args.slice(0, 4).join(" ")}: ${describeK0sFailure(result)}`);
   }

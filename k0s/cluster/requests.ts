@@ -13,7 +13,7 @@ import { requestWithKubeconfig } from "../membership/query.ts";
 import { valueAt } from "../merge.ts";
 import { MAX_NODE_LIST_BYTES } from "../nodes/drain.ts";
 import { CORDONED_BY_ANNOTATION, isNodeReady } from "../nodes/parse.ts";
-import { ADMIN_KUBECONFIG, KUBELET_KUBECONFIG } from "../paths.ts";
+import { ADMIN_KUBECONFIG_PATH, KUBELET_KUBECONFIG_PATH } from "../paths.ts";
 import {
   type UpgradeRequestingNode,
   type UpgradeRequestUpdate,
@@ -95,7 +95,7 @@ export async function readUpgradeLockResponse(
   host: Host,
   node: string,
 ): Promise<Result<UpgradeLockResponse | undefined, AppError>> {
-  const found = await callNodesApi(host, KUBELET_KUBECONFIG, `/${node}`);
+  const found = await callNodesApi(host, KUBELET_KUBECONFIG_PATH, `/${node}`);
   return found.ok ? ok(parseRequestingNode(found.value).answer) : found;
 }
 
@@ -113,7 +113,7 @@ export function postUpgradeLockRequest(
     [RESPONSE_ANNOTATION]: null,
     [FAILED_ANNOTATION]: null,
   };
-  return callNodesApi(host, KUBELET_KUBECONFIG, `/${node}`, {
+  return callNodesApi(host, KUBELET_KUBECONFIG_PATH, `/${node}`, {
     metadata: { labels: { [REQUEST_LABEL]: "asked" }, annotations },
   });
 }
@@ -128,7 +128,7 @@ export async function withdrawUpgradeLockRequest(
   failed?: string,
 ): Promise<Result<void, AppError>> {
   const annotations = { [REQUEST_ANNOTATION]: null, [FAILED_ANNOTATION]: failed ?? null };
-  const patched = await callNodesApi(host, KUBELET_KUBECONFIG, `/${node}`, { metadata: { annotations } });
+  const patched = await callNodesApi(host, KUBELET_KUBECONFIG_PATH, `/${node}`, { metadata: { annotations } });
   return patched.ok || patched.error.code === "no-node" ? ok(undefined) : patched;
 }
 
@@ -138,7 +138,7 @@ export async function listUpgradeRequestingNodes(
 ): Promise<Result<readonly UpgradeRequestingNode[], AppError>> {
   const found = await callNodesApi(
     host,
-    ADMIN_KUBECONFIG,
+    ADMIN_KUBECONFIG_PATH,
     `?labelSelector=${encodeURIComponent(`${REQUEST_LABEL}=asked`)}`,
   );
   if (!found.ok) return found;
@@ -159,7 +159,7 @@ export function updateUpgradeRequestingNode(
     ...(answer && { [RESPONSE_ANNOTATION]: JSON.stringify(answer) }),
     ...(isUncordoned && { [CORDONED_BY_ANNOTATION]: null }),
   };
-  return callNodesApi(host, ADMIN_KUBECONFIG, `/${name}`, {
+  return callNodesApi(host, ADMIN_KUBECONFIG_PATH, `/${name}`, {
     metadata: { resourceVersion, annotations, ...(isSettled && { labels: { [REQUEST_LABEL]: null } }) },
     ...(isUncordoned && { spec: { unschedulable: null } }),
   });

@@ -9,7 +9,7 @@ import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { requestWithKubeconfig } from "../membership/query.ts";
-import { ADMIN_KUBECONFIG, K0S_JOIN_TOKEN } from "../paths.ts";
+import { ADMIN_KUBECONFIG_PATH, K0S_JOIN_TOKEN_PATH } from "../paths.ts";
 import { hostOfPeerUrl } from "./members.ts";
 
 /** Another controller that accepts this node's credentials but serves a different cluster. */
@@ -26,13 +26,13 @@ type ClusterIdentity = z.infer<typeof namespaceSchema>["metadata"];
 /** Queries this node's API server, or the one at `serverHost`. Returns undefined if it gives no valid response. */
 async function readClusterIdentity(host: Host, serverHost?: string): Promise<ClusterIdentity | undefined> {
   const options = { timeoutMs: TIMEOUT_MS, ...(serverHost === undefined ? {} : { serverHost }) };
-  const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG, "/api/v1/namespaces/kube-system", options);
+  const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, "/api/v1/namespaces/kube-system", options);
   if (response?.ok !== true) return undefined;
   return namespaceSchema.safeParse(parseJson(new TextDecoder().decode(response.value.body))).data?.metadata;
 }
 
 async function readJoinAddress(host: Host): Promise<readonly string[]> {
-  const text = await host.files.readText(K0S_JOIN_TOKEN);
+  const text = await host.files.readText(K0S_JOIN_TOKEN_PATH);
   const token = text.ok ? parseJoinToken(text.value) : undefined;
   return token === undefined ? [] : [hostOfPeerUrl(token.server)];
 }
@@ -65,7 +65,7 @@ export const isOwnClusterNewer = (split: ClusterSplit): boolean => split.ownCrea
 export const describeClusterSplit = ({ address, ownCreatedAt, otherCreatedAt }: ClusterSplit): string =>
   `this controller and the one at ${address} run separate clusters, created at ${ownCreatedAt} and ${otherCreatedAt}; the usual cause is a power loss during a join`;
 
-export const adviseOnClusterSplit = (split: ClusterSplit): string =>
+export const formatClusterSplitHint = (split: ClusterSplit): string =>
   isOwnClusterNewer(split)
     ? "this node has the newer cluster: save what you need from it, reset the node with `cctl reset NODE --destroy-cluster`, and join it again"
     : "this node has the original cluster, so do not reset it; find the other controller whose status shows a single etcd member, reset that one, and join it again";

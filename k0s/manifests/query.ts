@@ -13,7 +13,7 @@ import {
   formatObjectName,
   type ManifestObject,
 } from "../objects/batch.ts";
-import { K0S_MANIFESTS } from "../paths.ts";
+import { K0S_MANIFESTS_DIR } from "../paths.ts";
 import { waitForCondition, type K0sWaitContext } from "../service/control.ts";
 import { isManifestObjectApplied } from "./applied.ts";
 import {
@@ -27,7 +27,7 @@ const JOURNAL_TIMEOUT_MS = 20_000;
 const JOURNAL_LINES = 5_000;
 const MAX_FILE_BYTES = 2 * 1024 * 1024;
 
-export const manifestStackPath = (stack: string): string => `${K0S_MANIFESTS}/${stack}`;
+export const manifestStackPath = (stack: string): string => `${K0S_MANIFESTS_DIR}/${stack}`;
 
 /**
  * Reads each stack's latest rejection after `afterMs` from this boot's journal. Returns undefined if the journal cannot
@@ -57,7 +57,7 @@ export async function readManifestRejections(
 }
 
 /** Reads the objects in a stack's manifest files on disk. */
-export async function readStackObjects(host: Host, stack: string): Promise<readonly ManifestObject[]> {
+export async function readStackManifests(host: Host, stack: string): Promise<readonly ManifestObject[]> {
   const objects: ManifestObject[] = [];
   for (const path of await yamlFiles(host, stack)) {
     const text = await host.files.readText(path, { maxBytes: MAX_FILE_BYTES });
@@ -126,7 +126,7 @@ export async function waitForManifestStacks(
       const refusals = await readManifestRejections(host, afterMs);
       const unfinished: string[] = [];
       for (const stack of stacks) {
-        const wanted = await readStackObjects(host, stack);
+        const wanted = await readStackManifests(host, stack);
         const refusal = refusals?.get(stack);
         const rejectionMessage = refusal === undefined ? undefined : formatManifestRejection(refusal, wanted);
         if (refusal?.isLast === true) {

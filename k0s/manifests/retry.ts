@@ -16,7 +16,7 @@ const MAX_RETRY_DELAY_MS = 32 * 60_000;
 
 const reasonsKey = ({ reasons }: ManifestRejection): string => [...reasons].toSorted().join("\n");
 
-export function withLatestRejection(
+export function withStackRejection(
   before: RejectedStackState | undefined,
   refusal: ManifestRejection,
 ): RejectedStackState {

@@ -10,7 +10,7 @@ import { parseJson } from "../../lib/core/json.ts";
  * Whether the cluster still accepts this node. `deleted`: it has no Node of this name. `refused`: the kubelet
  * certificate has expired or is no longer trusted. `foreign`: a different cluster responds.
  */
-export type ClusterMembership = "known" | "deleted" | "refused" | "foreign";
+export type NodeMembershipStatus = "known" | "deleted" | "refused" | "foreign";
 
 /** PEM text, or the path of a file that holds it. */
 export type PemSource = { readonly text: string } | { readonly path: string };
@@ -68,7 +68,7 @@ export const extractPemBlock = (text: string, label: "CERTIFICATE" | "KEY"): str
  * Derives cluster membership from the HTTP status of the node's own `GET /api/v1/nodes/NAME`. Returns undefined for an
  * inconclusive status.
  */
-export function membershipFromHttpStatus(status: number): ClusterMembership | undefined {
+export function membershipFromHttpStatus(status: number): NodeMembershipStatus | undefined {
   if (status === 200) return "known";
   if (status === 404) return "deleted";
   return status === 401 ? "refused" : undefined;
@@ -98,7 +98,7 @@ const nodeObject = z.looseObject({
  * status with another boot ID does not count. A kubelet that stopped reporting has the condition `Unknown`, which is
  * not ready.
  */
-export function parseNodeReport(status: number, text: string, bootId: string): NodeReadinessReport {
+export function parseNodeReadiness(status: number, text: string, bootId: string): NodeReadinessReport {
   if (status === 404) {
     return { isReady: false, why: "the cluster has no Node with this name", isAbsent: true };
   }

@@ -11,7 +11,7 @@ export interface ContainerRun {
   readonly hasExited: boolean;
 }
 
-export interface NodeContainer {
+export interface PodContainerStatus {
   readonly image: string;
   readonly isRunning: boolean;
   readonly isReady: boolean;
@@ -38,8 +38,8 @@ export interface NodePod {
   readonly acceptedAtMs?: number;
   /** The time since which the pod's `Ready` condition has not been true. Absent while the pod is ready. */
   readonly notReadySinceMs?: number;
-  readonly initContainers: readonly NodeContainer[];
-  readonly containers: readonly NodeContainer[];
+  readonly initContainers: readonly PodContainerStatus[];
+  readonly containers: readonly PodContainerStatus[];
 }
 
 const time = z.string().nullish();
@@ -135,7 +135,13 @@ function ownerOf({ name, labels, ownerReferences }: z.infer<typeof podObject>["m
     : `${owner.kind}/${owner.name}`;
 }
 
-function toContainer({ image, ready, restartCount, state, lastState }: z.infer<typeof containerStatus>): NodeContainer {
+function toContainer({
+  image,
+  ready,
+  restartCount,
+  state,
+  lastState,
+}: z.infer<typeof containerStatus>): PodContainerStatus {
   const runs = [state.running, state.terminated, lastState.terminated].flatMap((each): readonly ContainerRun[] => {
     if (!each?.startedAt) return [];
     const startedAtMs = Date.parse(each.startedAt);

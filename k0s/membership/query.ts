@@ -4,12 +4,12 @@
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
-import type { Host, Http, HttpRequest } from "../../lib/core/ports.ts";
+import type { Host, HttpClient, HttpRequest } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { KUBELET_KUBECONFIG } from "../paths.ts";
+import { KUBELET_KUBECONFIG_PATH } from "../paths.ts";
 import {
-  type ClusterMembership,
+  type NodeMembershipStatus,
   type NodeReadinessReport,
   parseKubeconfigCredentials,
   type PemSource,
@@ -17,7 +17,7 @@ import {
   parseNodeInternalIps,
   parseLeaseExpiryMs,
   membershipFromHttpStatus,
-  parseNodeReport,
+  parseNodeReadiness,
 } from "./parse.ts";
 import { type NodePod, parsePodPage } from "./pods.ts";
 
@@ -31,7 +31,7 @@ const POD_PAGE_BYTES = 16 * 1024 * 1024;
 /** Terminated pods are listed too, and Kubernetes keeps up to 12,500 of them. */
 const MAX_POD_PAGES = 150;
 
-type ApiResponse = Awaited<ReturnType<Http>>;
+type ApiResponse = Awaited<ReturnType<HttpClient>>;
 interface KubeconfigRequest extends Pick<HttpRequest, "timeoutMs" | "post" | "isPatch"> {
   readonly maxBytes?: number;
   readonly serverHost?: string;
@@ -41,7 +41,7 @@ interface KubeconfigRequest extends Pick<HttpRequest, "timeoutMs" | "post" | "is
  * Asks the cluster whether it still accepts this node. Returns undefined if that is unknown: there is no kubelet here,
  * no response, or an unexpected one.
  */
-export async function queryClusterMembership(host: Host, node: string): Promise<ClusterMembership | undefined> {
+export async function queryClusterMembership(host: Host, node: string): Promise<NodeMembershipStatus | undefined> {
   const response = await requestAsKubelet(host, nodePath(node), MEMBERSHIP_TIMEOUT_MS);
   if (response === undefined) return undefined;
   if (response.ok) return membershipFromHttpStatus(response.value.status);
@@ -59,7 +59,7 @@ export async function queryNodeReadiness(
   const response = await requestAsKubelet(host, nodePath(node), READINESS_TIMEOUT_MS);
   if (response === undefined) return undefined;
   if (!response.ok) return { why: response.error.message };
-  const report = parseNodeReport(response.value.status, new TextDecoder().decode(response.value.body), bootId);
+  const report = parseNodeReadiness(response.value.status, new TextDecoder().decode(response.value.body), bootId);
   if (report.postedAtMs === undefined || host.clock.nowMs() - report.postedAtMs < RECENT_STATUS_MS) return report;
   // The Lease is checked because an unchanged status is posted only every five minutes, and nothing marks it stale
   // while no controller manager is the leader.
@@ -79,7 +79,7 @@ export async function queryNodePods(host: Host, node: string): Promise<readonly 
   const request = { timeoutMs: READINESS_TIMEOUT_MS, maxBytes: POD_PAGE_BYTES };
   const pods: NodePod[] = [];
   for (let pages = 0, path = first; pages < MAX_POD_PAGES; pages += 1) {
-    const response = await requestWithKubeconfig(host, KUBELET_KUBECONFIG, path, request);
+    const response = await requestWithKubeconfig(host, KUBELET_KUBECONFIG_PATH, path, request);
     if (response?.ok !== true) break;
     const page = parsePodPage(response.value.status, new TextDecoder().decode(response.value.body));
     if (page === undefined) break;
@@ -107,7 +107,7 @@ const nodePath = (node: string): string => `/api/v1/nodes/${node}`;
  * cluster.
  */
 export const requestAsKubelet = (host: Host, path: string, timeoutMs: number): Promise<ApiResponse | undefined> =>
-  requestWithKubeconfig(host, KUBELET_KUBECONFIG, path, { timeoutMs });
+  requestWithKubeconfig(host, KUBELET_KUBECONFIG_PATH, path, { timeoutMs });
 
 /**
  * Sends a request to the Kubernetes API with a kubeconfig's credentials. Returns undefined if the kubeconfig is missing

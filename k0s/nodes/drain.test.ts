@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { realExec } from "../../lib/host/exec.ts";
+import { createRealExec } from "../../lib/host/exec.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeKube } from "../../test/support/fake-kube.ts";
 import { drainNode, readClusterNodes } from "./drain.ts";
@@ -38,7 +38,7 @@ test("reads a list of five hundred nodes without truncating it", async () => {
   });
   writeFileSync(file, JSON.stringify({ kind: "List", items: Array.from({ length: 500 }, node) }, undefined, 4));
   try {
-    const exec = realExec();
+    const exec = createRealExec();
     const host = {
       ...fakeHost({}),
       exec: (request: Parameters<typeof exec>[0]) => exec({ ...request, argv: ["cat", file] }),

@@ -2,7 +2,7 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { callK0s } from "../call.ts";
+import { runK0sCommand } from "../call.ts";
 import { describeK0sFailure, type K0sWaitContext } from "../service/control.ts";
 import type { ClusterNode, DrainAttemptResult, UnevictedPod } from "./model.ts";
 import {
@@ -22,11 +22,11 @@ const DRAIN_ATTEMPT_SECONDS = 20;
 const DRAIN_TIMEOUT_MS = 10 * 60_000;
 
 const kubectl = (host: Host, argv: readonly string[], timeoutMs = QUERY_TIMEOUT_MS): Promise<ExecResult> =>
-  callK0s(host, ["kubectl", ...argv], { timeoutMs });
+  runK0sCommand(host, ["kubectl", ...argv], { timeoutMs });
 
 export async function readClusterNodes(host: Host): Promise<Result<readonly ClusterNode[], AppError>> {
   const args = ["kubectl", "get", "nodes", "-o", "json"];
-  const result = await callK0s(host, args, { timeoutMs: QUERY_TIMEOUT_MS, maxOutputBytes: MAX_NODE_LIST_BYTES });
+  const result = await runK0sCommand(host, args, { timeoutMs: QUERY_TIMEOUT_MS, maxOutputBytes: MAX_NODE_LIST_BYTES });
   if (result.exitCode !== 0) return fail("kubernetes", `k0s kubectl get nodes: ${describeK0sFailure(result)}`);
   const nodes = parseClusterNodes(result.stdout);
   return nodes === undefined ? fail("kubernetes", "failed to parse the output of k0s kubectl get nodes") : ok(nodes);

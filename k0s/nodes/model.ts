@@ -9,24 +9,24 @@ export interface ClusterNode {
   readonly isForUpgrade?: true;
 }
 
-export interface PodName {
+export interface NamespacedName {
   readonly namespace: string;
   readonly name: string;
 }
 
-export interface LabelledPod extends PodName {
+export interface LabelledPod extends NamespacedName {
   readonly labels: Readonly<Record<string, string>>;
 }
 
 /** A PodDisruptionBudget that currently allows no evictions. */
-export interface BlockingDisruptionBudget extends PodName {
+export interface BlockingDisruptionBudget extends NamespacedName {
   /** The budget's raw `spec.selector`. */
   readonly selector: unknown;
   /** A human-readable summary of the budget's counts, such as `2 of 2 healthy`. */
   readonly state: string;
 }
 
-export interface UnevictedPod extends PodName {
+export interface UnevictedPod extends NamespacedName {
   /** The Kubernetes error message, if something other than a budget forbids the eviction. */
   readonly why?: string;
 }

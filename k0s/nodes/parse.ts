@@ -7,7 +7,7 @@ import type {
   DrainAttemptResult,
   UnevictedPod,
   LabelledPod,
-  PodName,
+  NamespacedName,
 } from "./model.ts";
 
 /** The annotation on a Node that Corium cordoned. Its value names who requested the cordon. */
@@ -28,7 +28,7 @@ const textAt = (value: unknown, path: readonly string[]): string => {
   return typeof found === "string" ? found : "";
 };
 
-const nameOf = (item: unknown): PodName => ({
+const nameOf = (item: unknown): NamespacedName => ({
   namespace: textAt(item, ["metadata", "namespace"]),
   name: textAt(item, ["metadata", "name"]),
 });

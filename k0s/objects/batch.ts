@@ -46,7 +46,7 @@ export const formatObjectName = ({ kind, namespace, name }: KubernetesObjectId):
  * Formats the input for `kubectl get -f -`. Each object is its own YAML document, because in a List one unknown kind
  * hides all other results.
  */
-export const formatBatchQuery = (wanted: readonly KubernetesObjectId[]): string =>
+export const formatKubectlGetInput = (wanted: readonly KubernetesObjectId[]): string =>
   wanted
     .map(({ apiVersion, kind, namespace, name }) =>
       JSON.stringify({ apiVersion, kind, metadata: { name, ...(namespace === "" ? {} : { namespace }) } }),
@@ -60,7 +60,7 @@ const MAX_BATCH_CHARACTERS = 512 * 1024;
  * Splits objects into batches whose responses fit the output limit. A response holds each object twice, with
  * indentation.
  */
-export function splitIntoQueryBatches<T extends KubernetesObjectId>(wanted: readonly T[]): readonly (readonly T[])[] {
+export function splitIntoKubectlBatches<T extends KubernetesObjectId>(wanted: readonly T[]): readonly (readonly T[])[] {
   const batches: T[][] = [];
   let size = Infinity;
   for (const object of wanted) {
@@ -77,7 +77,7 @@ export function splitIntoQueryBatches<T extends KubernetesObjectId>(wanted: read
   return batches;
 }
 
-export interface BatchLookupResult {
+export interface KubectlBatchResult {
   readonly found: readonly unknown[];
   /** The kinds that the cluster does not know, each as `APIVERSION KIND`. */
   readonly unknownKinds: ReadonlySet<string>;
@@ -98,9 +98,9 @@ export const parseUnknownKinds = (text: string): readonly string[] =>
  * Parses `kubectl get -f - -o json --ignore-not-found`. Returns undefined for truncated or unexpected output, which is
  * inconclusive.
  */
-export function parseBatchLookup(
+export function parseKubectlBatch(
   result: Pick<ExecResult, "exitCode" | "stdout" | "stderr" | "truncated">,
-): BatchLookupResult | undefined {
+): KubectlBatchResult | undefined {
   const unknownKinds = new Set<string>();
   if (result.exitCode === null || result.truncated) return undefined;
   if (result.exitCode !== 0) {
@@ -118,7 +118,7 @@ export function parseBatchLookup(
 }
 
 /** Finds an object in a batch lookup's result, whichever version of its API group the cluster returned. */
-export function findLiveObject(wanted: KubernetesObjectId, { found }: BatchLookupResult): unknown {
+export function findLiveObject(wanted: KubernetesObjectId, { found }: KubectlBatchResult): unknown {
   const group = (apiVersion: string): string => (apiVersion.includes("/") ? (apiVersion.split("/")[0] ?? "") : "");
   return found.find((object) => {
     const namespace = textAt(object, "metadata", "namespace");

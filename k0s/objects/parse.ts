@@ -11,17 +11,17 @@ export interface KubernetesObjectRef {
 }
 
 /** The result of looking up one object. It is `absent` only if the API server says so. A failed query is `unknown`. */
-export type ObjectLookupResult =
+export type KubectlGetResult =
   | { readonly is: "there"; readonly object: unknown }
   | { readonly is: "absent" }
   /** The cluster does not know the kind, because its CustomResourceDefinition is not installed. */
   | { readonly is: "no-such-kind" }
   | { readonly is: "unknown"; readonly why: string };
 
-export function parseObjectLookup(
+export function parseKubectlGet(
   { resource, name }: KubernetesObjectRef,
   result: Pick<ExecResult, "exitCode" | "stdout" | "stderr" | "timedOut" | "failure">,
-): ObjectLookupResult {
+): KubectlGetResult {
   if (result.exitCode === 0) return parseFound(name, result.stdout);
   if (result.timedOut) return { is: "unknown", why: "kubectl timed out" };
   if (result.failure !== undefined) return { is: "unknown", why: `failed to run k0s (${result.failure})` };
@@ -42,7 +42,7 @@ export function parseObjectLookup(
 /** The reason is truncated because it is stored and shown on every console. */
 const MAX_REASON_LENGTH = 300;
 
-function parseFound(name: string, stdout: string): ObjectLookupResult {
+function parseFound(name: string, stdout: string): KubectlGetResult {
   const object = parseJson(stdout);
   if (object === undefined) return { is: "unknown", why: "kubectl did not print valid JSON" };
   // The name is checked because a proxy or a wrapper may have responded with something else.

@@ -3,15 +3,15 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { type ChartPresence, chartObjectRef, chartPresenceOf } from "../charts/parse.ts";
-import { callK0s } from "../call.ts";
+import { runK0sCommand } from "../call.ts";
 import { describeK0sFailure } from "../service/control.ts";
-import { type ObjectLookupResult, type KubernetesObjectRef, parseObjectLookup } from "./parse.ts";
+import { type KubectlGetResult, type KubernetesObjectRef, parseKubectlGet } from "./parse.ts";
 import {
-  type BatchLookupResult,
+  type KubectlBatchResult,
   type KubernetesObjectId,
-  parseBatchLookup,
-  splitIntoQueryBatches,
-  formatBatchQuery,
+  parseKubectlBatch,
+  splitIntoKubectlBatches,
+  formatKubectlGetInput,
   type ManifestObject,
 } from "./batch.ts";
 
@@ -21,10 +21,10 @@ export async function readClusterObject(
   host: Host,
   ref: KubernetesObjectRef,
   timeoutMs = QUERY_TIMEOUT_MS,
-): Promise<ObjectLookupResult> {
+): Promise<KubectlGetResult> {
   const { resource, namespace, name } = ref;
   const args = ["kubectl", "get", resource, name, "-n", namespace, "-o", "json"];
-  return parseObjectLookup(ref, await callK0s(host, args, { timeoutMs }));
+  return parseKubectlGet(ref, await runK0sCommand(host, args, { timeoutMs }));
 }
 
 const BATCH_TIMEOUT_MS = 30_000;
@@ -36,13 +36,16 @@ const BATCH_TIMEOUT_MS = 30_000;
 export async function findClusterObjects(
   host: Host,
   wanted: readonly (KubernetesObjectId | ManifestObject)[],
-): Promise<Result<BatchLookupResult, AppError>> {
+): Promise<Result<KubectlBatchResult, AppError>> {
   const args = ["kubectl", "get", "-f", "-", "-o", "json", "--ignore-not-found"];
   const found: unknown[] = [];
   const unknownKinds = new Set<string>();
-  for (const batch of splitIntoQueryBatches(wanted)) {
-    const result = await callK0s(host, args, { timeoutMs: BATCH_TIMEOUT_MS, stdin: formatBatchQuery(batch) });
-    const parsed = parseBatchLookup(result);
+  for (const batch of splitIntoKubectlBatches(wanted)) {
+    const result = await runK0sCommand(host, args, {
+      timeoutMs: BATCH_TIMEOUT_MS,
+      stdin: formatKubectlGetInput(batch),
+    });
+    const parsed = parseKubectlBatch(result);
     if (parsed === undefined) return fail("kubernetes", `k0s kubectl get: ${describeK0sFailure(result)}`);
     found.push(...parsed.found);
     for (const kind of parsed.unknownKinds) unknownKinds.add(kind);

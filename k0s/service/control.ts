@@ -8,9 +8,15 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { StepContext } from "../../lib/core/step.ts";
 import type { K0sStatus } from "../model.ts";
 import { parseK0sStatus, parseK0sVersion } from "../parse.ts";
-import { callK0s } from "../call.ts";
-import type { K0sUnit } from "../paths.ts";
-import { updateExitHistory, isAwaitingAutoRestart, isCrashLoop, findK0sExitReason, startExitHistory } from "./exits.ts";
+import { runK0sCommand } from "../call.ts";
+import type { K0sUnitName } from "../paths.ts";
+import {
+  updateK0sExitHistory,
+  isAwaitingAutoRestart,
+  isCrashLoop,
+  findK0sExitReason,
+  createK0sExitHistory,
+} from "./exits.ts";
 import { explainJoinError, findJoinProblem } from "../join-problem.ts";
 
 export const K0S_PROBE_TIMEOUT_MS = 10_000;
@@ -26,7 +32,7 @@ const JOIN_REFUSAL_GRACE_MS = 60_000;
 /** What a function needs in order to wait for something and report its progress. */
 export type K0sWaitContext = Pick<StepContext, "host" | "report">;
 
-export const k0sServiceName = (unit: K0sUnit): string => `${unit}.service`;
+export const k0sServiceName = (unit: K0sUnitName): string => `${unit}.service`;
 
 export const isUnitActiveOrStarting = (status: UnitStatus): boolean =>
   status.activeState === "active" || status.activeState === "activating";
@@ -53,13 +59,13 @@ export const describeK0sFailure = (result: ExecResult): string => {
 /** The reason why k0s gave up is in its last few lines. Older lines may be about an earlier token. */
 const LAST_LINES = 5;
 
-const readJournal = async (host: Host, unit: K0sUnit, lines = JOURNAL_LINES): Promise<readonly string[]> => {
+const readJournal = async (host: Host, unit: K0sUnitName, lines = JOURNAL_LINES): Promise<readonly string[]> => {
   const tail = await host.systemd.journalTail(k0sServiceName(unit), lines);
   return tail.ok ? tail.value : [];
 };
 
 /** Reads the error message of k0s's most recent exit from its journal. */
-export const readK0sExitReason = async (host: Host, unit: K0sUnit): Promise<string | undefined> =>
+export const readK0sExitReason = async (host: Host, unit: K0sUnitName): Promise<string | undefined> =>
   findK0sExitReason(await readJournal(host, unit, LAST_RUN_LINES));
 
 /**
@@ -68,7 +74,7 @@ export const readK0sExitReason = async (host: Host, unit: K0sUnit): Promise<stri
  */
 export async function failWithK0sExitReason(
   host: Host,
-  unit: K0sUnit,
+  unit: K0sUnitName,
   { how, reason, isJoining = false }: { readonly how: string; readonly reason?: string; readonly isJoining?: boolean },
 ): Promise<Result<never, AppError>> {
   const journal = await readJournal(host, unit, LAST_RUN_LINES);
@@ -83,14 +89,14 @@ export async function failWithK0sExitReason(
   });
 }
 
-const logsHint = (unit: K0sUnit): string => `see the full log with \`cctl logs NODE --unit ${unit}\``;
+const logsHint = (unit: K0sUnitName): string => `see the full log with \`cctl logs NODE --unit ${unit}\``;
 
 export interface WaitCondition {
   /** The text that completes "waiting for …". */
   readonly what: string;
   readonly timeoutMs: number;
   /** The unit whose logs the timeout error points to. */
-  readonly unit?: K0sUnit;
+  readonly unit?: K0sUnitName;
   /**
    * Returns undefined once the condition holds, or otherwise the reason why it does not yet. An error ends the wait.
    */
@@ -117,13 +123,13 @@ export async function waitForCondition(context: K0sWaitContext, wait: WaitCondit
 
 /** Runs `k0s status` with a timeout. An error may only mean that k0s is not up yet. */
 export async function readK0sStatus(host: Host): Promise<Result<K0sStatus, AppError>> {
-  const result = await callK0s(host, ["status", "-o", "json"], { timeoutMs: K0S_PROBE_TIMEOUT_MS });
+  const result = await runK0sCommand(host, ["status", "-o", "json"], { timeoutMs: K0S_PROBE_TIMEOUT_MS });
   if (result.exitCode !== 0) return fail("k0s-silent", `k0s status: ${describeK0sFailure(result)}`);
   return parseK0sStatus(result.stdout);
 }
 
 export async function readK0sVersion(host: Host): Promise<Result<string, AppError>> {
-  const result = await callK0s(host, ["version"], { timeoutMs: K0S_PROBE_TIMEOUT_MS });
+  const result = await runK0sCommand(host, ["version"], { timeoutMs: K0S_PROBE_TIMEOUT_MS });
   if (result.exitCode !== 0) return fail("k0s-version", `k0s version: ${describeK0sFailure(result)}`);
   return parseK0sVersion(result.stdout);
 }
@@ -136,7 +142,7 @@ export async function explainK0sNotReady(host: Host): Promise<string | undefined
     if (status.value.isConnected === true) return undefined;
     return `the kubelet has not reached an API server (${status.value.connectionMessage ?? "no reason given"})`;
   }
-  const api = await callK0s(host, ["kubectl", "get", "--raw", "/readyz"], { timeoutMs: K0S_PROBE_TIMEOUT_MS });
+  const api = await runK0sCommand(host, ["kubectl", "get", "--raw", "/readyz"], { timeoutMs: K0S_PROBE_TIMEOUT_MS });
   if (api.exitCode === 0) return undefined;
   // The API server lists all of its thirty or so checks, each as `[+]NAME ok` or `[-]NAME failed: …`.
   const failing = [...api.stderr.matchAll(/\[-\](?:poststarthook\/)?(\S+) failed/g)].map(([, name]) => name);
@@ -149,7 +155,7 @@ export async function explainK0sNotReady(host: Host): Promise<string | undefined
  */
 export async function waitUntilK0sReady(
   context: K0sWaitContext,
-  options: { readonly unit: K0sUnit; readonly timeoutMs?: number; readonly isJoining?: boolean },
+  options: { readonly unit: K0sUnitName; readonly timeoutMs?: number; readonly isJoining?: boolean },
 ): Promise<Result<void, AppError>> {
   const { host } = context;
   const { unit, isJoining = false } = options;
@@ -157,7 +163,7 @@ export async function waitUntilK0sReady(
   if (!first.ok) return first;
   const join = isJoining ? await watchJoin(host, unit) : undefined;
   const explain = (errorLine: string): string => (isJoining ? explainJoinError(errorLine) : errorLine);
-  let exits = startExitHistory(first.value, host.clock.monotonicMs());
+  let exits = createK0sExitHistory(first.value, host.clock.monotonicMs());
   /** The exit reason is read between two runs, before the next run fills the journal. */
   let reason: string | undefined;
   return waitForCondition(context, {
@@ -179,7 +185,7 @@ export async function waitUntilK0sReady(
         reason = isBetween ? errorLine : (errorLine ?? reason);
       }
       const atMs = host.clock.monotonicMs();
-      exits = updateExitHistory(exits, now.value, reason, atMs);
+      exits = updateK0sExitHistory(exits, now.value, reason, atMs);
       // A transient join problem is not a crash loop: k0s joins as soon as the cluster allows it.
       const mayJoin = isJoining && reason !== undefined && findJoinProblem([reason])?.isPassing === true;
       if (isCrashLoop(exits, atMs) && !mayJoin) {
@@ -201,7 +207,7 @@ export async function waitUntilK0sReady(
  * Creates a check for join problems that appear in the journal from now on. A permanent problem becomes an error after
  * a minute.
  */
-async function watchJoin(host: Host, unit: K0sUnit): Promise<() => Promise<Result<string, AppError> | undefined>> {
+async function watchJoin(host: Host, unit: K0sUnitName): Promise<() => Promise<Result<string, AppError> | undefined>> {
   const before = await readJournal(host, unit);
   let sinceMs: number | undefined;
   return async () => {
@@ -219,7 +225,7 @@ async function watchJoin(host: Host, unit: K0sUnit): Promise<() => Promise<Resul
 /** Restarts k0s with the current files and waits until it responds. */
 export async function restartK0sAndWait(
   context: K0sWaitContext,
-  options: { readonly unit: K0sUnit; readonly timeoutMs?: number },
+  options: { readonly unit: K0sUnitName; readonly timeoutMs?: number },
 ): Promise<Result<void, AppError>> {
   const { systemd } = context.host;
   const before = await systemd.status(k0sServiceName(options.unit));

@@ -1,15 +1,15 @@
 import { describe, expect, test } from "bun:test";
-import { updateExitHistory, isCrashLoop, findK0sExitReason, startExitHistory } from "./exits.ts";
+import { updateK0sExitHistory, isCrashLoop, findK0sExitReason, createK0sExitHistory } from "./exits.ts";
 
 const MINUTE = 60_000;
 
 /** Returns true if these exits count as a crash loop. Each is the minute in which it was observed and its reason. */
 function isCrashLoopAfter(exits: readonly (readonly [minute: number, reason: string | undefined])[]): boolean {
-  let memory = startExitHistory({ restarts: 4 }, 0);
+  let memory = createK0sExitHistory({ restarts: 4 }, 0);
   let restarts = 4;
   for (const [minute, reason] of exits) {
     restarts += 1;
-    memory = updateExitHistory(memory, { restarts }, reason, minute * MINUTE);
+    memory = updateK0sExitHistory(memory, { restarts }, reason, minute * MINUTE);
   }
   return isCrashLoop(memory, (exits.at(-1)?.[0] ?? 0) * MINUTE);
 }
@@ -79,10 +79,10 @@ describe("crash loop detection", () => {
   });
 
   test("a manual start resets systemd's counter and is not counted as an exit", () => {
-    const before = updateExitHistory(startExitHistory({ restarts: 0 }, 0), { restarts: 2 }, "a", 0);
-    const after = updateExitHistory(before, { restarts: 0 }, "a", 3 * MINUTE);
+    const before = updateK0sExitHistory(createK0sExitHistory({ restarts: 0 }, 0), { restarts: 2 }, "a", 0);
+    const after = updateK0sExitHistory(before, { restarts: 0 }, "a", 3 * MINUTE);
     expect(after.count).toBe(2);
-    expect(updateExitHistory(after, { restarts: 1 }, "a", 4 * MINUTE).count).toBe(3);
+    expect(updateK0sExitHistory(after, { restarts: 1 }, "a", 4 * MINUTE).count).toBe(3);
   });
 });
 

@@ -19,7 +19,7 @@ export interface K0sExitHistory {
 const LOOP_EXITS = 3;
 const LOOP_MS = 2 * 60_000;
 
-export const startExitHistory = ({ restarts }: Pick<UnitStatus, "restarts">, atMs: number): K0sExitHistory => ({
+export const createK0sExitHistory = ({ restarts }: Pick<UnitStatus, "restarts">, atMs: number): K0sExitHistory => ({
   restarts,
   count: 0,
   sinceMs: atMs,
@@ -51,7 +51,7 @@ const isSameReason = (one: string | undefined, other: string | undefined): boole
  * Adds the exits since the last poll to the history. `reason` is the latest exit's error, or undefined if k0s logged
  * none.
  */
-export function updateExitHistory(
+export function updateK0sExitHistory(
   before: K0sExitHistory,
   { restarts }: Pick<UnitStatus, "restarts">,
   reason: string | undefined,

@@ -79,18 +79,18 @@ const advertisementsSchema = z.array(
 const macListSchema = z.array(z.string().regex(/^[0-9a-f:]{17}$/));
 
 /** Parses the output of `corium link vrrp`. */
-export const parseLinkVrrpOutput = (stdout: string): readonly VrrpAdvertisement[] | undefined =>
+export const parseVrrpCaptureOutput = (stdout: string): readonly VrrpAdvertisement[] | undefined =>
   advertisementsSchema.safeParse(parseJson(stdout)).data;
 
 /** Parses the output of `corium link ask`. */
-export const parseLinkAskOutput = (stdout: string): readonly string[] | undefined =>
+export const parseNeighbourProbeMacs = (stdout: string): readonly string[] | undefined =>
   macListSchema.safeParse(parseJson(stdout)).data;
 
 /**
  * Returns true if the kernel lists the address as local. `text` is the content of /proc/net/if_inet6 for IPv6, or of
  * /proc/net/fib_trie for IPv4.
  */
-export function isAddressInKernelTable(address: string, text: string): boolean {
+export function isLocalIpInProcNet(address: string, text: string): boolean {
   if (address.includes(":")) {
     const wanted = hex(ipv6Bytes(address));
     return text.split("\n").some((line) => line.startsWith(wanted));

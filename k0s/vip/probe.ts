@@ -1,7 +1,7 @@
 /** Probes a network link for the virtual IP. Each probe sends a few packets and takes a few seconds. */
 import type { Host } from "../../lib/core/ports.ts";
 import type { VrrpAdvertisement } from "./parse.ts";
-import { isAddressInKernelTable, parseLinkAskOutput, parseArping, parseLinkVrrpOutput } from "./parse.ts";
+import { isLocalIpInProcNet, parseNeighbourProbeMacs, parseArping, parseVrrpCaptureOutput } from "./parse.ts";
 
 /** Probes that need raw sockets run as a separate program, the image's corium binary (supervisor/node/link.main.ts). */
 const CORIUM_BINARY = "/usr/bin/corium";
@@ -18,7 +18,7 @@ export async function probeAddressOwners(
 ): Promise<readonly string[] | undefined> {
   if (address.includes(":")) {
     const result = await host.exec({ argv: [CORIUM_BINARY, "link", "ask", device, address], timeoutMs: 30_000 });
-    return result.exitCode === 0 ? parseLinkAskOutput(result.stdout) : undefined;
+    return result.exitCode === 0 ? parseNeighbourProbeMacs(result.stdout) : undefined;
   }
   // Without its own address, arping uses duplicate address detection and reports only the first reply.
   const modeFlags = own === undefined ? ["-D"] : ["-b", "-s", own];
@@ -45,7 +45,7 @@ export async function captureVrrpAdvertisements(
 ): Promise<readonly VrrpAdvertisement[] | undefined> {
   const argv = [CORIUM_BINARY, "link", "vrrp", device, String(LISTEN_SECONDS)];
   const result = await host.exec({ argv, timeoutMs: (LISTEN_SECONDS + 20) * 1_000 });
-  return result.exitCode === 0 ? parseLinkVrrpOutput(result.stdout) : undefined;
+  return result.exitCode === 0 ? parseVrrpCaptureOutput(result.stdout) : undefined;
 }
 
 /**
@@ -54,5 +54,5 @@ export async function captureVrrpAdvertisements(
  */
 export async function isAddressAssignedHere(host: Host, address: string): Promise<boolean | undefined> {
   const text = await host.files.readText(address.includes(":") ? "/proc/net/if_inet6" : "/proc/net/fib_trie");
-  return text.ok ? isAddressInKernelTable(address, text.value) : undefined;
+  return text.ok ? isLocalIpInProcNet(address, text.value) : undefined;
 }

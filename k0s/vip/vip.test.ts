@@ -5,14 +5,14 @@ import { join } from "node:path";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { captureVrrpAdvertisements, isAddressAssignedHere, probeAddressOwners } from "./probe.ts";
 import {
-  isAddressInKernelTable,
+  isLocalIpInProcNet,
   parseVrrpAdvertisement,
   parseArping,
   parseNeighbourAdvertisement,
   buildNeighbourSolicitation,
 } from "./parse.ts";
 import type { VipWatchUpdate, VipObservation } from "./watch.ts";
-import { nextVipProbeDelayMs, updateVipFromProbe, updateVipHolding } from "./watch.ts";
+import { nextVipProbeDelayMs, updateVipFromProbe, recordVipOwnership } from "./watch.ts";
 
 const sample = (name: string): string => readFileSync(join(import.meta.dir, "testdata", name), "utf8");
 const bytes = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text.replaceAll(" ", ""), "hex"));
@@ -68,12 +68,12 @@ describe("parsing link probes", () => {
   test("finds a local address in the kernel's tables and does not match a prefix of it", () => {
     const trie = sample("fib-trie.txt");
     for (const address of ["10.0.0.50", "10.0.0.2", "127.0.0.1"])
-      expect([address, isAddressInKernelTable(address, trie)]).toEqual([address, true]);
+      expect([address, isLocalIpInProcNet(address, trie)]).toEqual([address, true]);
     for (const address of ["10.0.0.5", "10.0.0.0", "10.0.0.255", "10.0.0.51"])
-      expect([address, isAddressInKernelTable(address, trie)]).toEqual([address, false]);
+      expect([address, isLocalIpInProcNet(address, trie)]).toEqual([address, false]);
     const six = sample("if-inet6.txt");
-    expect(isAddressInKernelTable("fd00:0:0::50", six)).toBe(true);
-    expect(isAddressInKernelTable("fd00::5", six)).toBe(false);
+    expect(isLocalIpInProcNet("fd00:0:0::50", six)).toBe(true);
+    expect(isLocalIpInProcNet("fd00::5", six)).toBe(false);
   });
 });
 
@@ -114,7 +114,7 @@ function runWatch(...observations: readonly (VipObservation | boolean)[]): {
   for (const observation of observations) {
     last =
       typeof observation === "boolean"
-        ? updateVipHolding(last.memory, observation, vip)
+        ? recordVipOwnership(last.memory, observation, vip)
         : updateVipFromProbe(last.memory, observation, vip);
     kinds.push(...last.events.map(({ kind }) => kind));
   }

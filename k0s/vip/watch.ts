@@ -39,7 +39,7 @@ export interface VipWatchUpdate {
  * Records whether this node holds the virtual IP. This cheap check runs every few seconds, and a change brings the next
  * link probe forward.
  */
-export function updateVipHolding(memory: VipWatchState, isHeld: boolean, vip: string): VipWatchUpdate {
+export function recordVipOwnership(memory: VipWatchState, isHeld: boolean, vip: string): VipWatchUpdate {
   if (memory.isHeld === isHeld) return { memory, events: [] };
   const shouldReport = memory.isHeld !== undefined || isHeld;
   const event: VipEvent = isHeld

@@ -32,19 +32,19 @@ export interface PodSummary extends ObjectSummary {
 }
 
 /** The summary of a ReplicaSet, StatefulSet or DaemonSet. */
-export interface WorkloadSetSummary extends ObjectSummary {
+export interface PodControllerSummary extends ObjectSummary {
   readonly replicas: number;
 }
 
-export interface ClusterSnapshot {
+export interface ClusterWorkloadState {
   readonly nodes: readonly NodeSummary[];
   /** The last renewal time of each Node's Lease, by Node name. */
   readonly leases: ReadonlyMap<string, number>;
   readonly pods: readonly PodSummary[];
-  readonly sets: readonly WorkloadSetSummary[];
+  readonly sets: readonly PodControllerSummary[];
 }
 
-export interface WorkloadExpectation {
+export interface WorkloadCheckCriteria {
   /** A kubelet that has not reported after this time counts as down. */
   readonly sinceMs: number;
   /** Objects created after this time are ignored. */
@@ -67,7 +67,7 @@ export interface MissingWorkload {
   readonly silentNode?: Pick<NodeSummary, "name" | "address">;
 }
 
-/** Returns the key of a missing object for `WorkloadExpectation.ignored`. Backups store this text. */
+/** Returns the key of a missing object for `WorkloadCheckCriteria.ignored`. Backups store this text. */
 export const missingWorkloadKey = ({ id, isPartial }: MissingWorkload): string =>
   isPartial === true ? `${id} (partly)` : id;
 
@@ -132,10 +132,10 @@ export function summarizePod(pod: unknown): PodSummary {
   };
 }
 
-export function summarizeWorkloadSet(
+export function summarizePodController(
   kind: "ReplicaSet" | "StatefulSet" | "DaemonSet",
   set: unknown,
-): WorkloadSetSummary {
+): PodControllerSummary {
   const replicas = getValueAtPath(
     set,
     kind === "DaemonSet" ? ["status", "desiredNumberScheduled"] : ["spec", "replicas"],
@@ -149,8 +149,8 @@ export function summarizeWorkloadSet(
  * workloads after it.
  */
 export function findMissingWorkloads(
-  { nodes, leases, pods, sets }: ClusterSnapshot,
-  expected: WorkloadExpectation,
+  { nodes, leases, pods, sets }: ClusterWorkloadState,
+  expected: WorkloadCheckCriteria,
 ): readonly MissingWorkload[] {
   const { sinceMs, untilMs, ownNode } = expected;
   const ignored = new Set(expected.ignored);

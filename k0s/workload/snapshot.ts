@@ -5,14 +5,14 @@ import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { requestWithKubeconfig } from "../membership/query.ts";
-import { ADMIN_KUBECONFIG } from "../paths.ts";
+import { ADMIN_KUBECONFIG_PATH } from "../paths.ts";
 import {
-  type ClusterSnapshot,
-  type WorkloadSetSummary,
+  type ClusterWorkloadState,
+  type PodControllerSummary,
   summarizeLease,
   summarizeNode,
   summarizePod,
-  summarizeWorkloadSet,
+  summarizePodController,
 } from "./missing.ts";
 
 const PAGE = { timeoutMs: 10_000, maxBytes: 16 * 1024 * 1024 } as const;
@@ -24,8 +24,8 @@ async function listAllPages<T>(
 ): Promise<Result<T[], AppError>> {
   const summaries: T[] = [];
   for (let query = ""; ;) {
-    const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG, `${path}?limit=100${query}`, PAGE);
-    if (response === undefined) return fail("kubernetes", `${ADMIN_KUBECONFIG} is missing or invalid`);
+    const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, `${path}?limit=100${query}`, PAGE);
+    if (response === undefined) return fail("kubernetes", `${ADMIN_KUBECONFIG_PATH} is missing or invalid`);
     if (!response.ok) return response;
     const { status, body } = response.value;
     const page = parseJson(new TextDecoder().decode(body));
@@ -38,7 +38,7 @@ async function listAllPages<T>(
   }
 }
 
-export async function readClusterSnapshot(host: Host): Promise<Result<ClusterSnapshot, AppError>> {
+export async function readClusterWorkloads(host: Host): Promise<Result<ClusterWorkloadState, AppError>> {
   const nodes = await listAllPages(host, "/api/v1/nodes", summarizeNode);
   if (!nodes.ok) return nodes;
   const leases = await listAllPages(
@@ -47,10 +47,10 @@ export async function readClusterSnapshot(host: Host): Promise<Result<ClusterSna
     summarizeLease,
   );
   if (!leases.ok) return leases;
-  const sets: WorkloadSetSummary[][] = [];
+  const sets: PodControllerSummary[][] = [];
   for (const kind of ["ReplicaSet", "StatefulSet", "DaemonSet"] as const) {
     const listed = await listAllPages(host, `/apis/apps/v1/${kind.toLowerCase()}s`, (set) =>
-      summarizeWorkloadSet(kind, set),
+      summarizePodController(kind, set),
     );
     if (!listed.ok) return listed;
     sets.push(listed.value);

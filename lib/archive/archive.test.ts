@@ -24,7 +24,7 @@ import {
   type AgeDecryptionKey,
   deriveAgeRecipients,
 } from "./age.ts";
-import type { RestoringRelease } from "./compatibility.ts";
+import type { RestoreTargetRelease } from "./compatibility.ts";
 import { collectStream, rechunkStream, streamFromChunks } from "./stream.ts";
 import { type InMemoryTarFile, packTar } from "./tar.ts";
 
@@ -59,7 +59,7 @@ const sealed = unwrap(await encryptSampleBackup(SAMPLE_BACKUP_FACTS, content, [a
 async function describeOpenResult(
   bytes: Uint8Array,
   opener: AgeDecryptionKey = ann.key,
-  reader?: RestoringRelease,
+  reader?: RestoreTargetRelease,
 ): Promise<string> {
   const opened = await decryptSampleBackup({ name: "b.age", bytes }, opener, reader);
   return opened.ok ? "good" : `${opened.error.code}: ${opened.error.message}`;

@@ -17,7 +17,11 @@ import { parseJson } from "../core/json.ts";
 import { err, ok, type Result } from "../core/result.ts";
 import { sha256Of } from "../core/sha256.ts";
 import { decryptAgeStream, encryptAgeStream, type AgeDecryptionKey } from "./age.ts";
-import { checkBackupFormatVersion, checkBackupReleaseCompatibility, type RestoringRelease } from "./compatibility.ts";
+import {
+  checkBackupFormatVersion,
+  checkBackupReleaseCompatibility,
+  type RestoreTargetRelease,
+} from "./compatibility.ts";
 import { inspectK0sArchive } from "./k0s-archive.ts";
 import {
   type ValidatedBackup,
@@ -115,7 +119,7 @@ export async function createEncryptedBackup(
 export async function decryptAndValidateBackup(
   file: { readonly name: string; readonly chunks: ByteStream },
   decryptionKey: AgeDecryptionKey,
-  restoringRelease?: RestoringRelease,
+  restoringRelease?: RestoreTargetRelease,
 ): Promise<Result<ValidatedBackup, AppError>> {
   const opened = await validateDecryptedBackup(
     decryptAgeStream(limitStreamSize(file.chunks, MAX_BACKUP_BYTES, TOO_LARGE), decryptionKey),
@@ -201,7 +205,7 @@ async function verifyMembers(
   {
     inspectsK0s,
     reader: restoringRelease,
-  }: { readonly inspectsK0s: boolean; readonly reader?: RestoringRelease | undefined },
+  }: { readonly inspectsK0s: boolean; readonly reader?: RestoreTargetRelease | undefined },
 ): Promise<
   Result<{ readonly manifest: BackupManifest; readonly byName: ReadonlyMap<string, ScannedMember> }, AppError>
 > {
@@ -232,7 +236,7 @@ async function verifyMembers(
  */
 export async function validateDecryptedBackup(
   plain: ByteStream,
-  restoringRelease?: RestoringRelease,
+  restoringRelease?: RestoreTargetRelease,
 ): Promise<Result<ValidatedBackup, AppError>> {
   const verified = await verifyMembers(plain, { inspectsK0s: true, reader: restoringRelease });
   if (!verified.ok) return verified;

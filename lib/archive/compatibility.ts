@@ -8,7 +8,7 @@ import { ok, type Result } from "../core/result.ts";
 import { BACKUP_FORMAT_VERSION, type BackupManifest } from "./model.ts";
 
 /** The versions of the Corium release that will restore a backup, as far as they are known. */
-export type RestoringRelease = Pick<BackupManifest, "release"> &
+export type RestoreTargetRelease = Pick<BackupManifest, "release"> &
   Partial<Pick<BackupManifest, "k0sVersion" | "stateSchema">>;
 
 /** Manifests of every backup format version contain these fields. */
@@ -41,7 +41,7 @@ const isNewer = (one: string, other: string | undefined): boolean =>
  */
 export function checkBackupReleaseCompatibility(
   manifest: BackupManifest,
-  restoringRelease: RestoringRelease,
+  restoringRelease: RestoreTargetRelease,
 ): Result<void, AppError> {
   const { release, k0sVersion, stateSchema } = manifest;
   if (isNewer(release, restoringRelease.release))

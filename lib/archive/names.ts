@@ -23,7 +23,7 @@ export function parseBackupFileName(name: string): { readonly maker: string; rea
  * backup that was just verified, and it is kept regardless of its timestamp. Files from other nodes or programs are
  * never returned.
  */
-export function findExpiredBackups(names: readonly string[], verifiedName: string, keep: number): readonly string[] {
+export function findBackupsToPrune(names: readonly string[], verifiedName: string, keep: number): readonly string[] {
   const maker = parseBackupFileName(verifiedName)?.maker;
   const others = names.filter(
     (name) => name !== verifiedName && maker !== undefined && parseBackupFileName(name)?.maker === maker,

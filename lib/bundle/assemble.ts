@@ -2,12 +2,12 @@
  * Plans how to assemble a bundle from the chunks that a node already has, and which byte ranges remain to be
  * transferred.
  */
-import type { Chunk } from "./chunks.ts";
+import type { ChunkDigest } from "./chunks.ts";
 
 /** A file or device on the node whose chunks are known and can be copied from. */
 export interface BundleChunkSource {
   readonly path: string;
-  readonly pieces: readonly Chunk[];
+  readonly pieces: readonly ChunkDigest[];
 }
 
 export interface BundleByteRange {
@@ -25,7 +25,7 @@ export const totalRangeLength = (ranges: readonly BundleByteRange[]): number =>
 /** Each copy is limited in size because it is held in memory. */
 const MAX_COPY_BYTES = 4 * 1024 * 1024;
 
-function withOffsets(pieces: readonly Chunk[]): readonly (BundleByteRange & { readonly name: string })[] {
+function withOffsets(pieces: readonly ChunkDigest[]): readonly (BundleByteRange & { readonly name: string })[] {
   let end = 0;
   return pieces.map(([length, name]) => ({ offset: (end += length) - length, length, name }));
 }
@@ -35,8 +35,8 @@ function withOffsets(pieces: readonly Chunk[]): readonly (BundleByteRange & { re
  * file's current chunks. Those already at the right offset are left alone.
  */
 export function planBundleAssembly(
-  wanted: readonly Chunk[],
-  present: readonly Chunk[],
+  wanted: readonly ChunkDigest[],
+  present: readonly ChunkDigest[],
   sources: readonly BundleChunkSource[],
 ): { readonly copies: readonly ByteRangeCopy[]; readonly missing: readonly BundleByteRange[] } {
   const inPlace = new Map(withOffsets(present).map(({ offset, name }) => [offset, name]));

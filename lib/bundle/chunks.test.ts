@@ -6,15 +6,15 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeLargeFiles } from "../../test/support/fake-large-files.ts";
 import { testSeed } from "../../test/support/seed.ts";
 import { planBundleAssembly } from "./assemble.ts";
-import { splitIntoChunks, MAX_CHUNK_BYTES, type Chunk, chunkListSchema, totalChunkBytes } from "./chunks.ts";
-import { readChunks } from "./read-chunks.ts";
+import { computeChunkDigests, MAX_CHUNK_BYTES, type ChunkDigest, chunkListSchema, totalChunkBytes } from "./chunks.ts";
+import { computeFileChunks } from "./read-chunks.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const SEEDED = { seed: testSeed(601), numRuns: 25 };
 const NOISE = createHash("shake128", { outputLength: 9_000_000 }).update("noise").digest();
-const chunksOf = (bytes: Uint8Array): readonly Chunk[] => splitIntoChunks(bytes, true);
+const chunksOf = (bytes: Uint8Array): readonly ChunkDigest[] => computeChunkDigests(bytes, true);
 const upTo = (max: number) => fc.noBias(fc.nat(max));
 
 /** Generates files made of runs of random bytes, zeros and chunk markers. */
@@ -69,10 +69,10 @@ test("an insertion changes at most three chunks out of fifty", () => {
 test("the chunks do not depend on the read size", () => {
   fc.assert(
     fc.property(files, upTo(400_000), (file, more) => {
-      const chunks: Chunk[] = [];
+      const chunks: ChunkDigest[] = [];
       for (let at = 0; at < file.length; at = totalChunkBytes(chunks)) {
         const end = at + MAX_CHUNK_BYTES + more;
-        chunks.push(...splitIntoChunks(file.subarray(at, end), end >= file.length));
+        chunks.push(...computeChunkDigests(file.subarray(at, end), end >= file.length));
       }
       expect(chunks).toEqual([...chunksOf(file)]);
     }),
@@ -82,7 +82,7 @@ test("the chunks do not depend on the read size", () => {
 
 test.each([0, 1, 4 * 1024 * 1024, 4 * 1024 * 1024 + 1, undefined])("a device is read up to %p", async (limit) => {
   const large = fakeLargeFiles(fakeHost({ files: { "/dev/slot": NOISE } }), () => 0);
-  expect(await readChunks(large, "/dev/slot", limit)).toEqual(ok(chunksOf(NOISE.subarray(0, limit))));
+  expect(await computeFileChunks(large, "/dev/slot", limit)).toEqual(ok(chunksOf(NOISE.subarray(0, limit))));
 });
 
 test("no copy is longer than 4 MiB, since it is held in memory", () => {

@@ -11,7 +11,7 @@ import { z } from "zod";
 export const MAX_BUNDLE_BYTES = 4 * 1024 ** 3;
 
 /** A chunk of a file: its length in bytes and the first 128 bits of its SHA-256 in hex. */
-export type Chunk = readonly [number, string];
+export type ChunkDigest = readonly [number, string];
 
 const MARKER = Buffer.from([0xc0, 0x71]);
 const MIN_CHUNK_BYTES = 16 * 1024;
@@ -29,9 +29,9 @@ export const hashChunk = (bytes: Uint8Array): string => createHash("sha256").upd
  * Splits bytes into chunks. Unless `isEnd` is set, a remainder is left over, which the caller must pass again together
  * with the following bytes.
  */
-export function splitIntoChunks(bytes: Uint8Array, isEnd: boolean): readonly Chunk[] {
+export function computeChunkDigests(bytes: Uint8Array, isEnd: boolean): readonly ChunkDigest[] {
   const all = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  const chunks: Chunk[] = [];
+  const chunks: ChunkDigest[] = [];
   for (let at = 0; all.length - at >= (isEnd ? 1 : MAX_CHUNK_BYTES);) {
     const window = all.subarray(at, at + MAX_CHUNK_BYTES);
     const found = window.indexOf(MARKER, MIN_CHUNK_BYTES);
@@ -42,7 +42,8 @@ export function splitIntoChunks(bytes: Uint8Array, isEnd: boolean): readonly Chu
   return chunks;
 }
 
-export const totalChunkBytes = (chunks: readonly Chunk[]): number => chunks.reduce((sum, [length]) => sum + length, 0);
+export const totalChunkBytes = (chunks: readonly ChunkDigest[]): number =>
+  chunks.reduce((sum, [length]) => sum + length, 0);
 
 /** The size of the big-endian length field that follows a chunk list in an image. */
 export const CHUNK_LIST_LENGTH_BYTES = 4;
@@ -53,7 +54,7 @@ const BLOCK_BYTES = 4096;
  * does not have to compute them.
  */
 export function buildChunkListTrailer(squashfs: Uint8Array): Uint8Array {
-  const list = Buffer.from(JSON.stringify(splitIntoChunks(squashfs, true)));
+  const list = Buffer.from(JSON.stringify(computeChunkDigests(squashfs, true)));
   const length = Buffer.alloc(CHUNK_LIST_LENGTH_BYTES);
   length.writeUInt32BE(list.length);
   const rest = (squashfs.length + list.length + length.length) % BLOCK_BYTES;

@@ -4,14 +4,14 @@
  */
 import * as z from "zod";
 import { parseJson } from "../core/json.ts";
-import { type Release, releaseSchema } from "./model.ts";
+import { type ReleaseMetadata, releaseSchema } from "./model.ts";
 
 /** The file name of the release index, in the same directory as the bundles. */
 export const RELEASE_INDEX_FILE = "index.json";
 /** The size limit of a release index, which is enough for more than a thousand releases. */
-export const MAX_INDEX_BYTES = 1024 * 1024;
+export const MAX_RELEASE_INDEX_BYTES = 1024 * 1024;
 
-export interface IndexedRelease extends Release {
+export interface IndexedRelease extends ReleaseMetadata {
   /** The bundle's file name, in the same directory as the index. */
   readonly file: string;
 }
@@ -48,7 +48,7 @@ export const parseCachedReleaseIndex = (text: string | undefined): CachedRelease
   cachedSchema.safeParse(parseJson(text ?? "")).data;
 
 /** Returns the URL of a file in the directory `source`, which may or may not end in a slash. */
-export function sourceFileUrl(source: string, file: string): string {
+export function buildReleaseFileUrl(source: string, file: string): string {
   const { origin, pathname } = new URL(source);
   return `${origin}${pathname.replace(/\/$/, "")}/${encodeURIComponent(file)}`;
 }

@@ -4,7 +4,7 @@ import { gt, gte } from "semver";
 import { sampleListedRelease } from "../../test/support/releases.ts";
 import { testSeed } from "../../test/support/seed.ts";
 import type { IndexedRelease } from "./index-model.ts";
-import { selectRelease } from "./index-select.ts";
+import { selectUpgradeRelease } from "./index-select.ts";
 
 const SEEDED = { seed: testSeed(20), numRuns: 300 };
 
@@ -37,7 +37,7 @@ const isEligible = (one: IndexedRelease, { running, failed }: NodeState): boolea
 test("selects the newest eligible release", () => {
   let chosen = 0;
   const property = fc.property(index, nodeState, (releases, node) => {
-    const { release: choice, withheld } = selectRelease(releases, node);
+    const { release: choice, withheld } = selectUpgradeRelease(releases, node);
     const allowed = releases.filter((one) => isEligible(one, node));
     if (choice === undefined) return expect(allowed).toEqual([]);
     chosen += 1;
@@ -51,7 +51,7 @@ test("selects the newest eligible release", () => {
 
 test("the order of the index does not matter", () => {
   const property = fc.property(index, nodeState, (releases, node) =>
-    expect(selectRelease(releases.toReversed(), node)).toEqual(selectRelease(releases, node)),
+    expect(selectUpgradeRelease(releases.toReversed(), node)).toEqual(selectUpgradeRelease(releases, node)),
   );
   fc.assert(property, SEEDED);
 });
@@ -63,7 +63,7 @@ test("repeated selection reaches the newest release that any upgrade path can re
       for (const one of releases) if (isEligible(one, { ...node, running })) reachable.add(one);
     }
     let { running } = node;
-    for (let next; (next = selectRelease(releases, { ...node, running }).release);) running = next;
+    for (let next; (next = selectUpgradeRelease(releases, { ...node, running }).release);) running = next;
     expect([...reachable].filter((one) => gt(one.version, running.version))).toEqual([]);
   });
   fc.assert(property, SEEDED);
@@ -71,7 +71,7 @@ test("repeated selection reaches the newest release that any upgrade path can re
 
 test("a release that is too far ahead is reported along with the intermediate release", () => {
   const [step, far] = [sampleListedRelease("1.4.0"), sampleListedRelease("2.0.0", { minFrom: "1.3.0" })];
-  expect(selectRelease([step, far], { running: sampleListedRelease("1.0.0"), failed: [] })).toEqual({
+  expect(selectUpgradeRelease([step, far], { running: sampleListedRelease("1.0.0"), failed: [] })).toEqual({
     release: step,
     withheld: {
       version: "2.0.0",

@@ -46,7 +46,7 @@ export function listNewerReleases(
  * biggest step towards it. A failed version is skipped in every build, because an operator who rolled it back does not
  * want it reinstalled overnight.
  */
-export function selectRelease(
+export function selectUpgradeRelease(
   listed: readonly IndexedRelease[],
   { running, failed }: NodeReleaseState,
 ): ReleaseSelection {

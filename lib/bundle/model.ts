@@ -39,13 +39,13 @@ export const releaseSchema = imageReleaseSchema.extend({
 });
 
 export type ImageRelease = Readonly<z.output<typeof imageReleaseSchema>>;
-export type Release = Readonly<z.output<typeof releaseSchema>>;
+export type ReleaseMetadata = Readonly<z.output<typeof releaseSchema>>;
 
 /** A release that is installed on a disk, identified by its dm-verity root hash. */
-export type InstalledRelease = ImageRelease & Pick<Release, "digest">;
+export type InstalledRelease = ImageRelease & Pick<ReleaseMetadata, "digest">;
 
 export interface BundleManifest {
-  readonly release: Release;
+  readonly release: ReleaseMetadata;
   /** The JSON Schema of the node document, without descriptions. */
   readonly documentSchema: Readonly<Record<string, unknown>>;
 }
@@ -60,7 +60,10 @@ export function k0sMinorOf(k0sVersion: string): number | undefined {
 }
 
 /** Returns the number of k0s minor versions between two releases. It is negative if `to` has the older k0s. */
-export function k0sMinorDistance(from: Pick<Release, "k0sVersion">, to: Pick<Release, "k0sVersion">): number {
+export function k0sMinorDistance(
+  from: Pick<ReleaseMetadata, "k0sVersion">,
+  to: Pick<ReleaseMetadata, "k0sVersion">,
+): number {
   const [before, after] = [k0sMinorOf(from.k0sVersion), k0sMinorOf(to.k0sVersion)];
   return before === undefined || after === undefined ? 0 : after - before;
 }

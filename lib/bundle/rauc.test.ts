@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realLargeFiles } from "../host/large-files.ts";
-import { realHost } from "../host/real.ts";
+import { createRealHost } from "../host/real.ts";
 import type { Exec } from "../core/ports.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { parseRaucInfo, parseRaucError } from "./parse.ts";
@@ -58,7 +58,7 @@ async function checkOutcome(bytes: Buffer, veritysetup: Exec): Promise<string> {
 test.skipIf(Bun.which("veritysetup") === null)(
   "detects a flipped bit anywhere before the signature [needs veritysetup]",
   async () => {
-    const { exec } = realHost();
+    const { exec } = createRealHost();
     expect(await checkOutcome(BUNDLE, exec)).toBe("whole");
     // The offsets cover two payload blocks, the second mostly padding, and then the tree: two hashes followed by zeros.
     for (const at of [0, 4095, 4096, 8191, 8192, 8255, 8256, 12_287]) {

@@ -62,7 +62,7 @@ export async function installBundle(host: Pick<Host, "exec">, path: string): Pro
  * Verifies a written root partition against its dm-verity hash. It flushes the kernel's cache first, so that the data
  * really comes from the disk.
  */
-export async function verifyWrittenRoot(
+export async function verifyRootPartition(
   host: Pick<Host, "exec">,
   device: string,
   { hashOffsetBytes, digest }: { readonly hashOffsetBytes: number; readonly digest: string },

@@ -4,10 +4,10 @@ import { parseJson } from "../core/json.ts";
 import type { LargeFiles } from "../core/ports.ts";
 import { ok, type Result } from "../core/result.ts";
 import {
-  splitIntoChunks,
+  computeChunkDigests,
   CHUNK_LIST_LENGTH_BYTES,
   MAX_CHUNK_LIST_BYTES,
-  type Chunk,
+  type ChunkDigest,
   chunkListSchema,
   totalChunkBytes,
 } from "./chunks.ts";
@@ -15,17 +15,17 @@ import {
 const READ_BYTES = 4 * 1024 * 1024;
 
 /** Computes the chunks of a file or device. `limitBytes` is where a device's content ends. */
-export async function readChunks(
+export async function computeFileChunks(
   files: LargeFiles,
   path: string,
   limitBytes = Number.POSITIVE_INFINITY,
-): Promise<Result<readonly Chunk[], AppError>> {
-  const chunks: Chunk[] = [];
+): Promise<Result<readonly ChunkDigest[], AppError>> {
+  const chunks: ChunkDigest[] = [];
   for (let offset = 0; ;) {
     const read = await files.readAt(path, offset, Math.min(READ_BYTES, limitBytes - offset));
     if (!read.ok) return read;
     const isEnd = read.value.length < READ_BYTES;
-    const newChunks = splitIntoChunks(read.value, isEnd);
+    const newChunks = computeChunkDigests(read.value, isEnd);
     chunks.push(...newChunks);
     if (isEnd) return ok(chunks);
     offset += totalChunkBytes(newChunks);
@@ -40,7 +40,7 @@ export async function readStoredChunkList(
   files: LargeFiles,
   path: string,
   hashOffsetBytes: number,
-): Promise<readonly Chunk[] | undefined> {
+): Promise<readonly ChunkDigest[] | undefined> {
   const end = hashOffsetBytes - CHUNK_LIST_LENGTH_BYTES;
   const tail = await files.readAt(path, end, CHUNK_LIST_LENGTH_BYTES);
   if (!tail.ok || tail.value.length < CHUNK_LIST_LENGTH_BYTES) return undefined;

@@ -7,7 +7,7 @@ import { Secret } from "../core/secret.ts";
 import { issueClientCertificate, createOperatorCa } from "../pki/issue.ts";
 import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
 import { fingerprintOfPem } from "../pki/fingerprint.ts";
-import type { KeyPair } from "../pki/model.ts";
+import type { CertificateAndKey } from "../pki/model.ts";
 import type { NodeAddress } from "../core/node-address.ts";
 import { type NodeHttpResponse, type NodeHttpRequest, openNodeConnection } from "./connection.ts";
 import type { AppError } from "../core/app-error.ts";
@@ -17,9 +17,9 @@ import type { Result } from "../core/result.ts";
 setDefaultTimeout(120_000);
 
 const nowMs = Date.now();
-let node: KeyPair;
-let authority: KeyPair;
-let stranger: KeyPair;
+let node: CertificateAndKey;
+let authority: CertificateAndKey;
+let stranger: CertificateAndKey;
 
 beforeAll(async () => {
   node = await createLegacyServerCertificate({ hostname: "node1", nowMs, random: realRandom });
@@ -66,7 +66,7 @@ async function get(
 }
 
 const pinned = (): string => fingerprintOfPem(node.certificate) ?? "";
-const credentials = async (ca: KeyPair): Promise<{ certificate: string; key: Secret }> => {
+const credentials = async (ca: CertificateAndKey): Promise<{ certificate: string; key: Secret }> => {
   const pair = await issueClientCertificate({ authority: ca, name: "ann", role: "admin", nowMs, random: realRandom });
   return { certificate: pair.certificate, key: new Secret("client.key", pair.privateKey) };
 };

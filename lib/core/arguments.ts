@@ -25,7 +25,7 @@ export interface ParsedArguments {
   readonly repeated?: ReadonlyMap<string, readonly string[]>;
 }
 
-export const UNKNOWN_FLAG_PREFIX = "unknown flag: ";
+export const UNKNOWN_FLAG_ERROR_PREFIX = "unknown flag: ";
 
 /**
  * Splits argv into positionals and flags. An error holds only the reason; the caller adds the usage hint. If two flags
@@ -77,7 +77,7 @@ interface ParsedFlag {
 function parseLongFlag(word: string, specs: readonly FlagSpec[]): Result<readonly ParsedFlag[], string> {
   const [given = "", ...value] = word.split("=");
   const spec = specs.find(({ name }) => given === `--${name}`);
-  if (spec === undefined) return err(`${UNKNOWN_FLAG_PREFIX}${given}`);
+  if (spec === undefined) return err(`${UNKNOWN_FLAG_ERROR_PREFIX}${given}`);
   return ok([{ spec, given, ...(value.length === 0 ? {} : { attached: value.join("=") }) }]);
 }
 
@@ -88,11 +88,11 @@ function parseLongFlag(word: string, specs: readonly FlagSpec[]): Result<readonl
 function parseShortFlags(word: string, specs: readonly FlagSpec[]): Result<readonly ParsedFlag[], string> {
   const [whole = ""] = word.split("=");
   // `-file x` is `--file` with a missing dash, so it must not be read as `-f ile`.
-  if (specs.some(({ name }) => whole === `-${name}`)) return err(`${UNKNOWN_FLAG_PREFIX}${whole}`);
+  if (specs.some(({ name }) => whole === `-${name}`)) return err(`${UNKNOWN_FLAG_ERROR_PREFIX}${whole}`);
   const flags: ParsedFlag[] = [];
   for (let at = 1; at < word.length; at += 1) {
     const spec = specs.find(({ short }) => short === word[at]);
-    if (spec === undefined) return err(`${UNKNOWN_FLAG_PREFIX}${whole}`);
+    if (spec === undefined) return err(`${UNKNOWN_FLAG_ERROR_PREFIX}${whole}`);
     const flag = { spec, given: `-${word[at]}` };
     const rest = word.slice(at + 1);
     if (rest.startsWith("=")) return ok([...flags, { ...flag, attached: rest.slice(1) }]);

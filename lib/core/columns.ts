@@ -7,5 +7,5 @@ export function formatColumns(rows: readonly LabeledRow[], layout: { width?: num
 }
 
 /** Returns the rows of a value with several lines. Only the first row has the label. */
-export const labelLines = (label: string, lines: readonly string[]): readonly LabeledRow[] =>
+export const toLabeledRows = (label: string, lines: readonly string[]): readonly LabeledRow[] =>
   lines.map((line, at) => [at === 0 ? label : "", line]);

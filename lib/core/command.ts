@@ -22,7 +22,7 @@ export interface CommandIo {
 }
 
 /** A command's entry point. It receives the arguments after the command name and returns the exit status. */
-export type Command = (argv: readonly string[], io: CommandIo) => Promise<number>;
+export type CliCommandHandler = (argv: readonly string[], io: CommandIo) => Promise<number>;
 
 /** The abort reason that marks `signal` as aborted by SIGTERM. */
 export const SIGTERM_ABORT_REASON = new DOMException("The operation was aborted.", "AbortError");

@@ -2,7 +2,7 @@
  * The file locations on a node. Everything persistent is under the state directory and everything else under the run
  * directory, so that tests and `--state-dir` can relocate them together.
  */
-export interface Paths {
+export interface NodePaths {
   /** The directory for persistent state, on the corium partition. */
   readonly stateDir: string;
   /** The SQLite database, which uses WAL and synchronous=FULL. */
@@ -46,7 +46,7 @@ export interface Paths {
 export const RESERVED_STATE_DIRECTORIES = ["api", "by-hand", "etc", "luks", "ssh", "state", "tmp", "undo"] as const;
 
 /** All names that Corium uses in the state directory. Any other name is available to the user. */
-export const RESERVED_STATE_NAMES: readonly string[] = [
+export const RESERVED_STATE_DIR_ENTRIES: readonly string[] = [
   ...RESERVED_STATE_DIRECTORIES,
   "bootstrapped",
   "corium.db",
@@ -57,7 +57,7 @@ export const RESERVED_STATE_NAMES: readonly string[] = [
   "reset.json",
 ];
 
-export function nodePaths(stateDir = "/var/lib/corium", runDir = "/run/corium"): Paths {
+export function nodePaths(stateDir = "/var/lib/corium", runDir = "/run/corium"): NodePaths {
   return {
     stateDir,
     database: `${stateDir}/corium.db`,

@@ -134,7 +134,7 @@ export interface OutboundSettings {
   readonly proxy?: ProxySettings;
 }
 
-export type OpenS3Bucket = (
+export type S3BucketOpener = (
   where: OutboundSettings & {
     readonly endpoint: string;
     readonly region?: string;
@@ -152,7 +152,7 @@ export interface Clock {
   sleep(ms: number, signal?: AbortSignal): Promise<void>;
 }
 
-export interface Random {
+export interface RandomSource {
   bytes(count: number): Uint8Array;
   /** Returns a lower-case version 4 UUID (RFC 9562). */
   uuid(): string;
@@ -234,7 +234,7 @@ export interface HttpRequest extends OutboundSettings {
  * HTTP status counts as success. Error codes are `dns`, `refused`, `timeout`, `tls`, `tls-not-yet-valid`,
  * `tls-expired`, `too-large`, `redirect` and `protocol`.
  */
-export type Http = (request: HttpRequest) => Promise<Result<HttpClientResponse, AppError>>;
+export type HttpClient = (request: HttpRequest) => Promise<Result<HttpClientResponse, AppError>>;
 
 export interface HttpClientResponse {
   readonly status: number;
@@ -250,9 +250,9 @@ export interface Host {
   readonly exec: Exec;
   readonly files: Files;
   readonly large: LargeFiles;
-  readonly http: Http;
+  readonly http: HttpClient;
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: RandomSource;
   readonly systemd: Systemd;
 }
 
@@ -260,4 +260,4 @@ export interface Host {
  * Calls `onChange` soon after any of the paths, or one of their parent directories, is written, replaced, removed or
  * created. Spurious calls are possible. The paths must be absolute but do not have to exist.
  */
-export type WatchFileChanges = (paths: readonly string[], onChange: () => void) => { close(): void };
+export type FileWatcher = (paths: readonly string[], onChange: () => void) => { close(): void };

@@ -2,9 +2,9 @@ import { expect, test } from "bun:test";
 
 import type { ByteStream } from "../core/byte-stream.ts";
 import { Secret } from "../core/secret.ts";
-import { realExec } from "./exec.ts";
+import { createRealExec } from "./exec.ts";
 
-const exec = realExec();
+const exec = createRealExec();
 
 test("returns the same result shape for success, failure, a signal and a missing program", async () => {
   const fine = await exec({ argv: ["sh", "-c", "echo out; echo err >&2"] });
@@ -70,7 +70,7 @@ test("returns even if a leftover daemon keeps the pipes open", async () => {
 }, 15_000);
 
 test("returns even if SIGKILL cannot end the program, as when it waits for a dead disk", async () => {
-  const execWithoutKill = realExec({ kill: () => undefined });
+  const execWithoutKill = createRealExec({ kill: () => undefined });
   const result = await execWithoutKill({ argv: ["sh", "-c", "echo $$; exec sleep 60"], timeoutMs: 300 });
   expect(result).toMatchObject({ exitCode: null, signal: null, timedOut: true });
   process.kill(Number(result.stdout), "SIGKILL");

@@ -28,7 +28,7 @@ type Kill = (pid: number | undefined, signal: "SIGTERM" | "SIGKILL") => void;
  * Creates the Exec that runs real programs. They get a fixed environment and inherit nothing, so that no stray variable
  * can change what a tool prints or loads. `LC_ALL=C` is set because the output parsers expect English.
  */
-export function realExec(options: ExecOptions = {}): Exec {
+export function createRealExec(options: ExecOptions = {}): Exec {
   const base = { PATH: options.path ?? SYSTEM_PATH, HOME: "/root", LC_ALL: "C", TERM: "dumb" };
   return (request) => run(request, { ...base, ...request.env }, options.kill ?? killGroup);
 }

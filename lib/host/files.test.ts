@@ -5,10 +5,10 @@ import { join } from "node:path";
 
 import { collectStream } from "../archive/stream.ts";
 import { type ByteStream, StreamError } from "../core/byte-stream.ts";
-import { realFiles } from "./files.ts";
+import { createRealFiles } from "./files.ts";
 
 let directory = "";
-const files = realFiles();
+const files = createRealFiles();
 
 beforeAll(async () => {
   directory = await fs.mkdtemp(join(tmpdir(), "corium-files-"));
@@ -77,7 +77,7 @@ test("refuses to read a named pipe instead of hanging, unless pipes are allowed"
     error: { message: `${path} is a pipe, not a file` },
   });
   // A shell turns `--file <(…)` into such a pipe.
-  const pendingRead = realFiles({ takesPipes: true }).readText(path);
+  const pendingRead = createRealFiles({ takesPipes: true }).readText(path);
   await fs.writeFile(path, "role: single\n");
   expect(await pendingRead).toEqual({ ok: true, value: "role: single\n" });
 });

@@ -28,7 +28,7 @@ export interface RealFilesOptions {
   readonly takesPipes?: true;
 }
 
-export function realFiles(options: RealFilesOptions = {}): Files {
+export function createRealFiles(options: RealFilesOptions = {}): Files {
   const etc = options.etc ?? "/etc";
   /**
    * Returns the path of a file's persistent copy, or undefined if it has none. That copy is always changed before the

@@ -2,19 +2,19 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 
 import { Secret } from "../core/secret.ts";
 import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
-import type { KeyPair } from "../pki/model.ts";
-import { describeFetchError, realHttp } from "./http.ts";
+import type { CertificateAndKey } from "../pki/model.ts";
+import { fetchErrorToAppError, realHttp } from "./http.ts";
 import { realRandom } from "./random.ts";
 
 const DAY_MS = 86_400_000;
 const seen: { path: string; authorization: string | null; test: string | null }[] = [];
 const servers: Bun.Server<undefined>[] = [];
-let trusted: KeyPair;
+let trusted: CertificateAndKey;
 let https = "";
 let other = "";
 let http = "";
 
-function serve(tls?: KeyPair): string {
+function serve(tls?: CertificateAndKey): string {
   const server = Bun.serve({
     port: 0,
     hostname: "127.0.0.1",
@@ -107,7 +107,7 @@ test("returns distinct codes for an oversized body, a timeout, a refused connect
 test("describes a powered-off machine as unreachable, not as refusing the connection", () => {
   const url = new URL("https://192.0.2.77:6443/version");
   for (const code of ["EHOSTUNREACH", "ENETUNREACH"]) {
-    const { message, ...error } = describeFetchError(url, Object.assign(new TypeError(code), { code }));
+    const { message, ...error } = fetchErrorToAppError(url, Object.assign(new TypeError(code), { code }));
     // The code stays `refused`, because this failure is just as temporary.
     expect(error.code).toBe("refused");
     expect(message).toBe(`${url.href} is unreachable: the host is down or there is no route to it`);

@@ -2,7 +2,7 @@ import { rootCertificates } from "node:tls";
 
 import type { AppError } from "../core/app-error.ts";
 import { appError } from "../core/app-error.ts";
-import type { Http, HttpClientResponse, HttpRequest } from "../core/ports.ts";
+import type { HttpClient, HttpClientResponse, HttpRequest } from "../core/ports.ts";
 import type { Result } from "../core/result.ts";
 import { err, ok } from "../core/result.ts";
 import { selectProxyUrl } from "./http-proxy.ts";
@@ -13,7 +13,7 @@ const MAX_REDIRECTS = 5;
  * Sends real HTTP requests. TLS verification is never disabled globally; `isPinned` disables it for one request whose
  * content the caller verifies by hash.
  */
-export const realHttp: Http = async (request) => {
+export const realHttp: HttpClient = async (request) => {
   const timeout = new AbortController();
   const timer = setTimeout(() => timeout.abort(), request.timeoutMs);
   const { take } = request;
@@ -31,7 +31,7 @@ export const realHttp: Http = async (request) => {
   }
 };
 
-async function fetchFollowingRedirects(request: HttpRequest, signal: AbortSignal): ReturnType<Http> {
+async function fetchFollowingRedirects(request: HttpRequest, signal: AbortSignal): ReturnType<HttpClient> {
   let url: URL;
   try {
     url = new URL(request.url);
@@ -115,7 +115,7 @@ async function fetchOnce(
     const challenge = response.headers.get("www-authenticate");
     return ok({ status: response.status, body, ...(challenge === null ? {} : { challenge }) });
   } catch (thrown) {
-    return err(describeFetchError(url, thrown, proxy));
+    return err(fetchErrorToAppError(url, thrown, proxy));
   }
 }
 
@@ -161,7 +161,7 @@ function proxyError(url: URL, proxy: string, status: number): AppError {
  * Converts an exception from `fetch` to an AppError. With a proxy, the message names both it and the host, because
  * either could be at fault.
  */
-export function describeFetchError(url: URL, thrown: unknown, proxy?: string): AppError {
+export function fetchErrorToAppError(url: URL, thrown: unknown, proxy?: string): AppError {
   const error = errorByCode(url, thrown);
   if (proxy === undefined) return error;
   // An error with a status means that the proxy did not open the tunnel.

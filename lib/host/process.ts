@@ -2,13 +2,13 @@
  * Connects a command to its process under Bun or Node: arguments, environment, signals, terminal prompts and exit
  * status.
  */
-import { type Command, type CommandIo, SIGTERM_ABORT_REASON } from "../core/command.ts";
+import { type CliCommandHandler, type CommandIo, SIGTERM_ABORT_REASON } from "../core/command.ts";
 import { flushOutput, getOutputStream, writeOutput } from "./output.ts";
 
 const stopping = new AbortController();
 
 /** Runs a command with the process's arguments, and exits with the command's status. */
-export async function runCommandAndExit(program: string, command: Command): Promise<never> {
+export async function runCommandAndExit(program: string, command: CliCommandHandler): Promise<never> {
   for (const name of ["SIGTERM", "SIGINT"] as const) {
     // A second signal exits immediately, so that a command that ignores the abort signal can still be stopped.
     process.on(name, () => {

@@ -1,7 +1,7 @@
 import { loadNodeCrypto } from "../core/builtin.ts";
-import type { Random } from "../core/ports.ts";
+import type { RandomSource } from "../core/ports.ts";
 
-export const realRandom: Random = {
+export const realRandom: RandomSource = {
   bytes: (count) => new Uint8Array(loadNodeCrypto().randomBytes(count)),
   uuid: () => loadNodeCrypto().randomUUID(),
 };

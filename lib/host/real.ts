@@ -1,11 +1,11 @@
 import type { Host } from "../core/ports.ts";
 import { realClock } from "./clock.ts";
-import { realExec } from "./exec.ts";
-import { type RealFilesOptions, realFiles } from "./files.ts";
+import { createRealExec } from "./exec.ts";
+import { type RealFilesOptions, createRealFiles } from "./files.ts";
 import { realHttp } from "./http.ts";
 import { realLargeFiles } from "./large-files.ts";
 import { realRandom } from "./random.ts";
-import { realSystemd } from "./systemd.ts";
+import { createRealSystemd } from "./systemd.ts";
 
 /** The overlay directory in which the initramfs places the changes to the image's /etc. */
 const ETC_UPPER = "/run/corium/etc/upper";
@@ -15,9 +15,9 @@ export interface RealHostOptions extends Pick<RealFilesOptions, "keptEtc"> {
   readonly path?: string;
 }
 
-export function realHost(options: RealHostOptions = {}): Host {
-  const exec = realExec(options.path === undefined ? {} : { path: options.path });
-  const files = realFiles(options.keptEtc === undefined ? {} : { keptEtc: options.keptEtc, etcUpper: ETC_UPPER });
+export function createRealHost(options: RealHostOptions = {}): Host {
+  const exec = createRealExec(options.path === undefined ? {} : { path: options.path });
+  const files = createRealFiles(options.keptEtc === undefined ? {} : { keptEtc: options.keptEtc, etcUpper: ETC_UPPER });
   return {
     exec,
     files,
@@ -25,6 +25,6 @@ export function realHost(options: RealHostOptions = {}): Host {
     http: realHttp,
     clock: realClock,
     random: realRandom,
-    systemd: realSystemd(exec, files),
+    systemd: createRealSystemd(exec, files),
   };
 }

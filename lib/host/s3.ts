@@ -10,13 +10,13 @@ import { z } from "zod";
 
 import { type AppError, fail } from "../core/app-error.ts";
 import { type RereadablePayload, StreamError } from "../core/byte-stream.ts";
-import type { OpenS3Bucket } from "../core/ports.ts";
+import type { S3BucketOpener } from "../core/ports.ts";
 import { ok, type Result } from "../core/result.ts";
 import { sha256Of } from "../core/sha256.ts";
-import { describeFetchError, readResponseBodyCapped } from "./http.ts";
+import { fetchErrorToAppError, readResponseBodyCapped } from "./http.ts";
 import { selectProxyUrl } from "./http-proxy.ts";
 
-type BucketConfig = Parameters<OpenS3Bucket>[0];
+type BucketConfig = Parameters<S3BucketOpener>[0];
 
 interface S3Request {
   readonly method: "GET" | "PUT" | "DELETE";
@@ -40,7 +40,7 @@ const pageSchema = z.object({
 });
 const errorSchema = z.object({ Error: z.object({ Code: z.string(), Message: z.string().default("") }) });
 
-export const openS3Bucket: OpenS3Bucket = (config) => {
+export const openS3Bucket: S3BucketOpener = (config) => {
   const change = async (call: S3Request, timeoutMs: number): Promise<Result<void, AppError>> => {
     const result = await requestBody(config, call, AbortSignal.timeout(timeoutMs));
     return result.ok ? ok(undefined) : result;
@@ -69,7 +69,7 @@ export const openS3Bucket: OpenS3Bucket = (config) => {
       try {
         yield* response.value.body ?? [];
       } catch (thrown) {
-        throw new StreamError(describeFetchError(new URL(config.endpoint), thrown));
+        throw new StreamError(fetchErrorToAppError(new URL(config.endpoint), thrown));
       }
     },
     remove: (key, timeoutMs) => change({ method: "DELETE", key }, timeoutMs),
@@ -91,7 +91,7 @@ async function readBody({ endpoint }: BucketConfig, response: Response): Promise
     const body = await readResponseBodyCapped(response, { maxBytes: PAGE_BYTES });
     return body === undefined ? fail("s3", `${endpoint}: the response is larger than ${PAGE_BYTES} bytes`) : ok(body);
   } catch (thrown) {
-    return { ok: false, error: describeFetchError(new URL(endpoint), thrown) };
+    return { ok: false, error: fetchErrorToAppError(new URL(endpoint), thrown) };
   }
 }
 
@@ -124,7 +124,7 @@ async function send(config: BucketConfig, call: S3Request, signal: AbortSignal):
   } catch (thrown) {
     return {
       ok: false,
-      error: thrown instanceof StreamError ? thrown.error : describeFetchError(new URL(endpoint), thrown, proxy),
+      error: thrown instanceof StreamError ? thrown.error : fetchErrorToAppError(new URL(endpoint), thrown, proxy),
     };
   }
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { parseUnitStatus, realSystemd } from "./systemd.ts";
+import { parseUnitStatus, createRealSystemd } from "./systemd.ts";
 
 test("parses the status of a unit that does not exist", () => {
   const text =
@@ -32,7 +32,7 @@ test("enable persists the symlinks that systemctl created, but only on success",
       },
     },
   });
-  const systemd = realSystemd(fake.exec, fake.files);
+  const systemd = createRealSystemd(fake.exec, fake.files);
   expect((await systemd.enable("a.timer")).ok).toBe(true);
   expect(fake.text("/var/lib/corium/etc/systemd/system/timers.target.wants/a.timer")).toBe("");
   const refused = await systemd.enable("bad.timer");
@@ -42,7 +42,7 @@ test("enable persists the symlinks that systemctl created, but only on success",
 
 test("reports that systemctl is missing", async () => {
   const fake = fakeHost();
-  const result = await realSystemd(fake.exec, fake.files).restart("x.service");
+  const result = await createRealSystemd(fake.exec, fake.files).restart("x.service");
   expect(!result.ok && result.error.code).toBe("systemd-missing");
 });
 
@@ -50,6 +50,6 @@ test("reads a unit's journal from the current boot only", async () => {
   const fake = fakeHost({
     programs: { journalctl: ({ argv }) => `${argv.includes("--boot") ? "" : "Error: long ago\n"}Started k0s\n` },
   });
-  const tail = await realSystemd(fake.exec, fake.files).journalTail("k0scontroller.service", 300);
+  const tail = await createRealSystemd(fake.exec, fake.files).journalTail("k0scontroller.service", 300);
   expect(tail).toEqual({ ok: true, value: ["Started k0s"] });
 });

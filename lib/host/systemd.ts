@@ -9,7 +9,7 @@ const START_TIMEOUT_MS = 15 * 60_000;
 const PROPERTIES =
   "LoadState,ActiveState,SubState,UnitFileState,NRestarts,Result,MainPID,ExecMainStartTimestampMonotonic";
 
-export function realSystemd(exec: Exec, files: Pick<Files, "keep">): Systemd {
+export function createRealSystemd(exec: Exec, files: Pick<Files, "keep">): Systemd {
   const systemctl = async (args: readonly string[], timeoutMs = 60_000): Promise<Result<string, AppError>> => {
     const argv = ["systemctl", "--no-ask-password", "--no-pager", ...args];
     const result = await exec({ argv, timeoutMs });

@@ -2,7 +2,7 @@ import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { realFiles } from "./files.ts";
+import { createRealFiles } from "./files.ts";
 import { watchPaths } from "./watch.ts";
 
 /** This timeout catches a test that waits for an event that never comes. */
@@ -34,7 +34,7 @@ test("notifies when a file is overwritten, replaced, removed and recreated", asy
   writeFileSync(path, "1");
   const notified = await countNotifiedActions(path, [
     () => writeFileSync(path, "2"),
-    () => realFiles().write(path, "3", { mode: 0o600 }),
+    () => createRealFiles().write(path, "3", { mode: 0o600 }),
     () => rmSync(path),
     () => writeFileSync(path, "4"),
   ]);
@@ -82,7 +82,7 @@ test("survives a symlink loop, and notifies when a file replaces it", async () =
   const path = join(root, "loop");
   symlinkSync("loop2", path);
   symlinkSync("loop", join(root, "loop2"));
-  const notified = await countNotifiedActions(path, [() => realFiles().write(path, "1", { mode: 0o600 })]);
+  const notified = await countNotifiedActions(path, [() => createRealFiles().write(path, "1", { mode: 0o600 })]);
   expect(notified).toBe(1);
 });
 

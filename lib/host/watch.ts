@@ -1,13 +1,13 @@
 import { readlinkSync, watch, type FSWatcher } from "node:fs";
 import { dirname } from "node:path";
-import type { WatchFileChanges } from "../core/ports.ts";
+import type { FileWatcher } from "../core/ports.ts";
 
 /**
  * Watches paths with inotify on every directory from the root down, filtered by name, so that it also sees directories
  * that are created or moved and files that are replaced by rename. Symlinks are followed, because secret agents often
  * swap one far from the path. Changes in a directory that cannot be watched are left to polling.
  */
-export const watchPaths: WatchFileChanges = (paths, onChange) => {
+export const watchPaths: FileWatcher = (paths, onChange) => {
   const files = new Set(paths);
   let watchers: FSWatcher[] = [];
   let isClosed = false;

@@ -73,7 +73,7 @@ export function parseOperatorCa(pem: string): Result<OperatorCa, AppError> {
  * Formats an expiry message with both the expiry time and the node's clock, so that the reader can tell if the clock is
  * wrong.
  */
-export const formatExpiredMessage = (what: string, notAfterMs: number, nowMs: number): string =>
+export const formatCertExpiredMessage = (what: string, notAfterMs: number, nowMs: number): string =>
   `${what} expired at ${iso(notAfterMs)}; this node's clock says ${iso(nowMs)}`;
 
 export const SET_CLOCK_HINT = "set the clock by pressing s on the node's console";
@@ -84,7 +84,7 @@ const iso = (ms: number): string => new Date(ms).toISOString();
 export function validateNewOperatorCa(pem: string, nowMs: number): Result<OperatorCa, AppError> {
   const authority = parseOperatorCa(pem);
   if (authority.ok && authority.value.notAfterMs <= nowMs) {
-    return fail("ca-expired", formatExpiredMessage("the operator CA", authority.value.notAfterMs, nowMs), {
+    return fail("ca-expired", formatCertExpiredMessage("the operator CA", authority.value.notAfterMs, nowMs), {
       hint: `if the node's clock is correct, create a new CA; otherwise ${SET_CLOCK_HINT}`,
     });
   }

@@ -2,14 +2,14 @@ import { X509Certificate, generateKeyPairSync } from "node:crypto";
 import { expect, test } from "bun:test";
 import { realRandom } from "../host/random.ts";
 import { createOperatorCa } from "./issue.ts";
-import type { KeyPair } from "./model.ts";
+import type { CertificateAndKey } from "./model.ts";
 import { x509 } from "./x509.ts";
-import { issueTemporaryClusterClient, createKubeletCsr } from "./issue-joining.ts";
+import { issueTemporaryAdminCert, createKubeletCsr } from "./issue-joining.ts";
 
 const nowMs = Date.UTC(2026, 0, 1);
 
 /** Creates a CA like the one k0s generates: RSA, with the key in PKCS #1. */
-async function rsaAuthority(): Promise<KeyPair> {
+async function rsaAuthority(): Promise<CertificateAndKey> {
   const { privateKey, publicKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
   const algorithm = { name: "RSASSA-PKCS1-v1_5", hash: "SHA-256" };
   const read = (format: "pkcs8" | "spki", der: Buffer, use: "sign" | "verify") =>
@@ -31,7 +31,7 @@ test("issues a ten-minute client certificate from an RSA or ECDSA cluster CA", a
     await rsaAuthority(),
     await createOperatorCa({ commonName: "c", nowMs, random: realRandom }),
   ]) {
-    const { certificate } = await issueTemporaryClusterClient({
+    const { certificate } = await issueTemporaryAdminCert({
       authority,
       name: "corium:joining:n2",
       nowMs,

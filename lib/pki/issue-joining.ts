@@ -3,9 +3,9 @@
  * creates its own afterwards.
  */
 import { createPrivateKey } from "node:crypto";
-import type { Random } from "../core/ports.ts";
-import { generateP256KeyPair, generateCertificateSerial, exportPemKeyPair } from "./issue.ts";
-import type { KeyPair } from "./model.ts";
+import type { RandomSource } from "../core/ports.ts";
+import { generateP256KeyPair, generateCertificateSerial, exportCertificateAndKey } from "./issue.ts";
+import type { CertificateAndKey } from "./model.ts";
 import { x509 } from "./x509.ts";
 
 const LIFETIME_MS = 10 * 60_000;
@@ -16,13 +16,13 @@ const BACKDATE_MS = 60 * 60_000;
  * Issues a short-lived system:masters client certificate for reading the cluster. It is signed by the cluster CA, which
  * a controller token gives access to.
  */
-export async function issueTemporaryClusterClient(input: {
+export async function issueTemporaryAdminCert(input: {
   /** The k0s cluster CA. Its key may be RSA in PKCS #1, or another format that OpenSSL reads. */
-  readonly authority: KeyPair;
+  readonly authority: CertificateAndKey;
   readonly name: string;
   readonly nowMs: number;
-  readonly random: Random;
-}): Promise<KeyPair> {
+  readonly random: RandomSource;
+}): Promise<CertificateAndKey> {
   const keys = await generateP256KeyPair();
   const issuer = new x509.X509Certificate(input.authority.certificate);
   const certificate = await x509.X509CertificateGenerator.create({
@@ -38,7 +38,7 @@ export async function issueTemporaryClusterClient(input: {
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.clientAuth], false),
     ],
   });
-  return exportPemKeyPair(certificate, keys.privateKey);
+  return exportCertificateAndKey(certificate, keys.privateKey);
 }
 
 async function importAuthorityKey(pem: string): Promise<CryptoKey> {
@@ -64,6 +64,6 @@ export async function createKubeletCsr(
     keys,
     signingAlgorithm: { name: "ECDSA", hash: "SHA-256" },
   });
-  const { privateKey } = await exportPemKeyPair(request, keys.privateKey);
+  const { privateKey } = await exportCertificateAndKey(request, keys.privateKey);
   return { request: `${request.toString("pem")}\n`, privateKey };
 }

@@ -1,7 +1,7 @@
 import type { OperatorRole } from "../core/operator-role.ts";
 import { OPERATOR_ROLE_PREFIX } from "../core/operator-role.ts";
-import type { Random } from "../core/ports.ts";
-import type { KeyPair } from "./model.ts";
+import type { RandomSource } from "../core/ports.ts";
+import type { CertificateAndKey } from "./model.ts";
 import { x509 } from "./x509.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
@@ -18,8 +18,8 @@ export const CLIENT_CERTIFICATE_LIFETIME_MS = 90 * DAY_MS;
 export async function createOperatorCa(input: {
   readonly commonName: string;
   readonly nowMs: number;
-  readonly random: Random;
-}): Promise<KeyPair> {
+  readonly random: RandomSource;
+}): Promise<CertificateAndKey> {
   const keys = await generateP256KeyPair();
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     name: [{ CN: [input.commonName] }],
@@ -34,20 +34,20 @@ export async function createOperatorCa(input: {
       await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
     ],
   });
-  return exportPemKeyPair(certificate, keys.privateKey);
+  return exportCertificateAndKey(certificate, keys.privateKey);
 }
 
 export interface ClientCertificateOptions {
-  readonly authority: KeyPair;
+  readonly authority: CertificateAndKey;
   readonly name: string;
   readonly role: OperatorRole;
   readonly nowMs: number;
   readonly lifetimeMs?: number;
-  readonly random: Random;
+  readonly random: RandomSource;
 }
 
 /** Issues an operator's client certificate. Rejects if the CA was not created by `createOperatorCa`. */
-export async function issueClientCertificate(request: ClientCertificateOptions): Promise<KeyPair> {
+export async function issueClientCertificate(request: ClientCertificateOptions): Promise<CertificateAndKey> {
   const keys = await generateP256KeyPair();
   const issuer = new x509.X509Certificate(request.authority.certificate);
   const certificate = await x509.X509CertificateGenerator.create({
@@ -69,13 +69,13 @@ export async function issueClientCertificate(request: ClientCertificateOptions):
       await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
     ],
   });
-  return exportPemKeyPair(certificate, keys.privateKey);
+  return exportCertificateAndKey(certificate, keys.privateKey);
 }
 
 export interface ServerCertificateOptions {
   readonly hostname: string;
   readonly nowMs: number;
-  readonly random: Random;
+  readonly random: RandomSource;
 }
 
 /**
@@ -83,7 +83,7 @@ export interface ServerCertificateOptions {
  * is created once, before the node has a hostname, address or reliable clock, so it uses a random name and is valid
  * from the year 2000.
  */
-export function createNodeCertificate(input: ServerCertificateOptions): Promise<KeyPair> {
+export function createNodeCertificate(input: ServerCertificateOptions): Promise<CertificateAndKey> {
   const name = `${Buffer.from(input.random.bytes(8)).toString("hex")}.corium.internal`;
   return createSelfSignedServerCertificate(input, { name, also: [input.hostname], notBeforeMs: Date.UTC(2000, 0, 1) });
 }
@@ -95,7 +95,7 @@ export async function createSelfSignedServerCertificate(
     also,
     notBeforeMs,
   }: { readonly name: string; readonly also: readonly string[]; readonly notBeforeMs: number },
-): Promise<KeyPair> {
+): Promise<CertificateAndKey> {
   const keys = await generateP256KeyPair();
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     name: [{ CN: [name] }],
@@ -111,7 +111,7 @@ export async function createSelfSignedServerCertificate(
       new x509.SubjectAlternativeNameExtension([name, ...also].map((value) => ({ type: "dns", value }))),
     ],
   });
-  return exportPemKeyPair(certificate, keys.privateKey);
+  return exportCertificateAndKey(certificate, keys.privateKey);
 }
 
 /** Generates an exportable P-256 key pair. */
@@ -129,16 +129,16 @@ async function importKey(pem: string): Promise<CryptoKey> {
  * Generates a serial number of 16 random bytes. The first byte is 0x40–0x7f, so the number is positive and DER never
  * shortens it.
  */
-export function generateCertificateSerial(random: Random): string {
+export function generateCertificateSerial(random: RandomSource): string {
   const bytes = random.bytes(16);
   bytes[0] = 0x40 | ((bytes[0] ?? 0) & 0x3f);
   return Buffer.from(bytes).toString("hex");
 }
 
-export async function exportPemKeyPair(
+export async function exportCertificateAndKey(
   certificate: { toString(format: "pem"): string },
   key: CryptoKey,
-): Promise<KeyPair> {
+): Promise<CertificateAndKey> {
   const der = await crypto.subtle.exportKey("pkcs8", key);
   return {
     certificate: `${certificate.toString("pem")}\n`,

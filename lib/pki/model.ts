@@ -1,7 +1,7 @@
 import type { OperatorRole } from "../core/operator-role.ts";
 
 /** A certificate and its private key, both in PEM. The key is in PKCS #8. */
-export interface KeyPair {
+export interface CertificateAndKey {
   readonly certificate: string;
   readonly privateKey: string;
 }

@@ -9,15 +9,15 @@ import { validateNewOperatorCa, parseOperatorCa } from "./authority.ts";
 import { issueClientCertificate, createOperatorCa } from "./issue.ts";
 import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
 import { fingerprintOfPem } from "./fingerprint.ts";
-import type { KeyPair } from "./model.ts";
+import type { CertificateAndKey } from "./model.ts";
 import { checkExpiryAndRevocation, verifyClientCertificate } from "./verify.ts";
 import { x509 } from "./x509.ts";
 
 const NOW = Date.UTC(2026, 5, 1);
 const YEAR = 365.25 * 86_400_000;
-let ca: KeyPair;
-let other: KeyPair;
-let client: KeyPair;
+let ca: CertificateAndKey;
+let other: CertificateAndKey;
+let client: CertificateAndKey;
 
 beforeAll(async () => {
   ca = await createOperatorCa({ commonName: "operators", nowMs: NOW, random: realRandom });

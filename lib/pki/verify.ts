@@ -9,7 +9,7 @@ import { OPERATOR_ROLES, OPERATOR_ROLE_PREFIX } from "../core/operator-role.ts";
 import type { Result } from "../core/result.ts";
 import { ok } from "../core/result.ts";
 import type { OperatorCa } from "./authority.ts";
-import { formatExpiredMessage, SET_CLOCK_HINT } from "./authority.ts";
+import { formatCertExpiredMessage, SET_CLOCK_HINT } from "./authority.ts";
 import { fingerprintOfDer } from "./fingerprint.ts";
 import type { ClientCertificateIdentity } from "./model.ts";
 import { normalizeCertificateSerial } from "./serial.ts";
@@ -104,16 +104,20 @@ export function checkExpiryAndRevocation(
   if (identity.notAfterMs <= validity.nowMs) {
     return fail(
       "certificate-expired",
-      formatExpiredMessage("the client certificate", identity.notAfterMs, validity.nowMs),
+      formatCertExpiredMessage("the client certificate", identity.notAfterMs, validity.nowMs),
       {
         hint: `if the node's clock is correct, ${REISSUE_HINT}; otherwise ${SET_CLOCK_HINT}`,
       },
     );
   }
   if (authority.notAfterMs <= validity.nowMs) {
-    return fail("ca-expired", formatExpiredMessage("this node's operator CA", authority.notAfterMs, validity.nowMs), {
-      hint: `if the node's clock is correct, set a new CA on its console; otherwise ${SET_CLOCK_HINT}`,
-    });
+    return fail(
+      "ca-expired",
+      formatCertExpiredMessage("this node's operator CA", authority.notAfterMs, validity.nowMs),
+      {
+        hint: `if the node's clock is correct, set a new CA on its console; otherwise ${SET_CLOCK_HINT}`,
+      },
+    );
   }
   if (validity.isRevoked(identity.issuer, identity.serial)) {
     return fail("revoked", "the client certificate was revoked", {

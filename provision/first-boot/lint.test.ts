@@ -2,9 +2,9 @@ import { describe, expect, test } from "bun:test";
 import type { Document } from "../../config/document.ts";
 import { parseDocument } from "../../config/load.ts";
 import type { NetworkLink, LinkAddress, MachineFacts } from "../machine/facts.ts";
-import { renderK0s } from "../../k0s/render.ts";
+import { renderK0sConfig } from "../../k0s/render.ts";
 import { makeDocument } from "../../test/support/document-fixture.ts";
-import { findMissingAddresses, selectNodeAddresses } from "../machine/addresses.ts";
+import { findLostNodeAddresses, selectNodeAddresses } from "../machine/addresses.ts";
 import { lintBootstrap, type NetworkProbeResults } from "./lint.ts";
 
 const address = (cidr: string, isDynamic = false): LinkAddress => {
@@ -282,20 +282,20 @@ describe("recorded addresses", () => {
 
   test("finds recorded addresses that are no longer on any interface", () => {
     const recorded = { apiAddress: "192.168.1.10", peerAddress: "192.168.1.10", nodeIp: "fd00::10" };
-    expect(findMissingAddresses(recorded, ["192.168.1.10", "fd00:0:0::10"])).toEqual([]);
-    expect(findMissingAddresses(recorded, ["192.168.1.11", "fd00::10"])).toEqual(["192.168.1.10"]);
-    expect(findMissingAddresses({}, ["192.168.1.11"])).toEqual([]);
+    expect(findLostNodeAddresses(recorded, ["192.168.1.10", "fd00:0:0::10"])).toEqual([]);
+    expect(findLostNodeAddresses(recorded, ["192.168.1.11", "fd00::10"])).toEqual(["192.168.1.10"]);
+    expect(findLostNodeAddresses({}, ["192.168.1.11"])).toEqual([]);
   });
 
   test("pins the kubelet's address in its unit, so that an address added later has no effect", () => {
     const document = haDocument("192.168.1.50/24", { unicastPeers: ["192.168.1.11"] });
     const recorded = selectNodeAddresses(document, machineFacts());
     expect(recorded.nodeIp).toBe("192.168.1.10");
-    expect(renderK0s({ document, addresses: recorded }).installArgv).toContain("--node-ip=192.168.1.10");
+    expect(renderK0sConfig({ document, addresses: recorded }).installArgv).toContain("--node-ip=192.168.1.10");
     const later = machineFacts({ links: [nic("eth0", "10.0.0.99/24", "192.168.1.50/24", "192.168.1.10/24")] });
     // A node in service renders from the recorded addresses, not from those the machine has now.
     expect(
-      findMissingAddresses(
+      findLostNodeAddresses(
         recorded,
         later.links.flatMap(({ addresses }) => addresses.map((each) => each.address)),
       ),

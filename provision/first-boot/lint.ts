@@ -9,13 +9,13 @@ import type { Finding } from "../../lib/core/finding.ts";
 import type { VrrpAdvertisement } from "../../k0s/vip/parse.ts";
 import type { NetworkLink, MachineFacts } from "../machine/facts.ts";
 import type { PlanningFindingCode } from "../machine/finding-codes.ts";
-import { k0sSupportsRegistries } from "../outbound/render-registries.ts";
+import { k0sSupportsRegistryConfig } from "../outbound/render-registries.ts";
 import type { DnsLookupResult } from "../machine/secrets.ts";
 import {
   getSubnetBounds,
   getIpFamily,
-  isSameAddress,
-  rangesOverlap,
+  isSameIpAddress,
+  ipRangesOverlap,
   selectNodeAddresses,
   findVrrpLink,
   listVrrpLinkCandidates,
@@ -122,7 +122,7 @@ function lintMachine(document: Document, facts: MachineFacts): Finding[] {
       ),
     );
   }
-  if (found !== undefined && !k0sSupportsRegistries(found) && (document.registries ?? []).length > 0) {
+  if (found !== undefined && !k0sSupportsRegistryConfig(found) && (document.registries ?? []).length > 0) {
     const message = `registries require k0s 1.36 or later, but this image contains ${found}`;
     findings.push(
       error("k0s-too-old", "registries", message, "install a newer image, or remove registries from the document"),
@@ -185,7 +185,7 @@ function lintRanges(document: Document, facts: MachineFacts): Finding[] {
   for (const field of ["podCIDR", "serviceCIDR"] as const) {
     const cluster = document.network[field];
     for (const { what, range } of localRanges) {
-      if (!rangesOverlap(cluster, range)) continue;
+      if (!ipRangesOverlap(cluster, range)) continue;
       findings.push(
         error(
           "range-overlap",
@@ -235,7 +235,7 @@ export function lintOverlayAllowedIps(
     overlay.peers.forEach((peer, peerIndex) =>
       peer.allowedIPs.forEach((allowed, allowedIndex) => {
         for (const { what, range } of protectedRanges) {
-          if (!rangesOverlap(allowed, range)) continue;
+          if (!ipRangesOverlap(allowed, range)) continue;
           const path = `wireguard[${index}].peers[${peerIndex}].allowedIPs[${allowedIndex}]`;
           findings.push(
             error("overlay-swallows", path, `'${allowed}' would route ${what} (${range}) into the WireGuard tunnel`),
@@ -305,7 +305,7 @@ function lintHa({ document, facts, probes, hasK0sRecord }: BootstrapLintInput): 
     ];
   }
   const networks = listGlobalAddresses(link, getIpFamily(vip));
-  const network = networks.find(({ address, prefix }) => rangesOverlap(`${address}/${prefix}`, vip));
+  const network = networks.find(({ address, prefix }) => ipRangesOverlap(`${address}/${prefix}`, vip));
   if (network === undefined) {
     const found = networks.map(({ address, prefix }) => `${address}/${prefix}`).join(", ");
     findings.push(
@@ -322,7 +322,7 @@ function lintHa({ document, facts, probes, hasK0sRecord }: BootstrapLintInput): 
     // 2.6.1).
     const bits = getIpFamily(vip) === 4 ? 32 : 128;
     const taken = bits === 32 ? [first, last] : [first];
-    if (network.prefix < bits - 1 && taken.some((each) => isSameAddress(each, vip))) {
+    if (network.prefix < bits - 1 && taken.some((each) => isSameIpAddress(each, vip))) {
       findings.push(error("vip-boundary", path, `'${vip}' is the network or broadcast address of ${link.name}`));
     }
     const prefix = Number(ha.virtualIP.split("/")[1]);
@@ -332,24 +332,24 @@ function lintHa({ document, facts, probes, hasK0sRecord }: BootstrapLintInput): 
     }
   }
   ha.unicastPeers.forEach((peer, index) => {
-    if (!facts.links.some((each) => each.addresses.some(({ address }) => isSameAddress(address, peer)))) return;
+    if (!facts.links.some((each) => each.addresses.some(({ address }) => isSameIpAddress(address, peer)))) return;
     const message = `'${peer}' is this node's own address, which k0s does not accept as a peer`;
     findings.push(error("peer-own", `ha.unicastPeers[${index}]`, message, "list only the other controllers"));
   });
   // Once k0s has been started, keepalived on this node may itself hold the virtual IP.
   if (!hasK0sRecord) {
-    if (facts.links.some((each) => each.addresses.some(({ address }) => isSameAddress(address, vip)))) {
+    if (facts.links.some((each) => each.addresses.some(({ address }) => isSameIpAddress(address, vip)))) {
       findings.push(
         error("vip-own", path, `'${vip}' is already assigned to this node`, "the virtual IP must be an unused address"),
       );
     }
     findings.push(...lintNewCluster(document, vip, probes));
   }
-  if (facts.routes.some(({ gateway }) => gateway !== undefined && isSameAddress(gateway, vip))) {
+  if (facts.routes.some(({ gateway }) => gateway !== undefined && isSameIpAddress(gateway, vip))) {
     findings.push(error("vip-gateway", path, `virtual IP '${vip}' is the gateway's address`));
   }
   const resolved = probes.endpointAddresses;
-  if (resolved !== undefined && !resolved.some((address) => isSameAddress(address, vip))) {
+  if (resolved !== undefined && !resolved.some((address) => isSameIpAddress(address, vip))) {
     const resolution = resolved.length === 0 ? "does not resolve" : `resolves to ${resolved.join(", ")}`;
     findings.push(
       error(
@@ -402,7 +402,7 @@ function lintLease(document: Document, facts: MachineFacts): Finding[] {
   const leased = facts.links
     .filter((link) => recorded.nodeIp !== undefined || link.name === device)
     .flatMap((link) => listGlobalAddresses(link).filter((address) => address.isDynamic))
-    .find(({ address }) => recorded.nodeIp === undefined || isSameAddress(address, recorded.nodeIp));
+    .find(({ address }) => recorded.nodeIp === undefined || isSameIpAddress(address, recorded.nodeIp));
   if (leased === undefined) return [];
   return [
     warning(

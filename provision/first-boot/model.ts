@@ -2,7 +2,7 @@
  * The first-boot steps that concern the node as a whole; storage, WireGuard and k0s define their own. Steps are plain
  * data and never contain a secret.
  */
-import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type { JoiningNodeIdentity } from "./join/check.ts";
 import type { ConfigPartStep } from "../parts/model.ts";
@@ -43,12 +43,12 @@ export interface CheckNoExistingClusterStep extends StepBase {
  * A step that moves a manifest stack out of k0s's directory if the join step found that the cluster has handed it over
  * to GitOps.
  */
-export interface SkipHandedOverStackStep extends StepBase {
+export interface SkipGitOpsManifestsStep extends StepBase {
   readonly kind: "node:handover";
 }
 
 /** A step that removes what an earlier document wrote during this first boot and the current document does not want. */
-export interface RemoveLeftoversStep extends StepBase {
+export interface RemoveStaleConfigStep extends StepBase {
   readonly kind: "node:earlier";
   readonly files: readonly string[];
   /** The WireGuard interfaces that the removed files defined. */
@@ -64,7 +64,7 @@ export interface RecordAppliedConfigStep extends StepBase {
   readonly documentSha256: string;
   readonly hostname: string;
   readonly machineId: string;
-  readonly addresses: RecordedAddresses;
+  readonly addresses: RecordedNodeIps;
   readonly k0sVersion: string;
   /** The paths of all rendered files. Their digests are computed when the step runs. */
   readonly rendered: readonly string[];
@@ -81,8 +81,8 @@ export type FirstBootNodeStep =
   | ResolveSecretsStep
   | CheckJoinStep
   | CheckNoExistingClusterStep
-  | SkipHandedOverStackStep
-  | RemoveLeftoversStep
+  | SkipGitOpsManifestsStep
+  | RemoveStaleConfigStep
   | ConfigPartStep
   | RecordAppliedConfigStep
   | WriteBootstrapMarkerStep;

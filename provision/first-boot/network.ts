@@ -7,12 +7,12 @@ import { findOutdatedFiles } from "../../lib/files/write.ts";
 import { probeAddressOwners } from "../../k0s/vip/probe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { findOwnAddressOnLink } from "../machine/addresses.ts";
-import { findDocumentLeftovers } from "./earlier/remove.ts";
+import { findStaleConfigArtifacts } from "./earlier/remove.ts";
 import { findDefaultRoute, listGlobalAddresses, isPhysicalNic, type NetworkLink } from "../machine/facts.ts";
 import { readNetwork } from "../network/read.ts";
 import { applyConfigPartFiles } from "../parts/change.ts";
@@ -21,17 +21,17 @@ import { readUnmetLinkConditions, waitForNetworkConditions } from "../network/ho
 import { findLinkById, parseDesiredLinkState, type DesiredLinkState } from "../network/parse.ts";
 import {
   RESOLVED_CONFIG_FILE,
-  LINK_FILE_PREFIX,
+  NETWORKD_FILE_PREFIX,
   NETWORKD_DIRECTORY,
   renderDnsFiles,
-  renderLinkFiles,
+  renderNetworkdFiles,
   renderNtpFiles,
   TIMESYNCD_CONFIG_FILE,
 } from "../network/render.ts";
 
 export interface FirstBootNetworkDependencies {
   readonly host: Host;
-  readonly paths: Pick<Paths, "stateDir">;
+  readonly paths: Pick<NodePaths, "stateDir">;
   readonly report: (message: string) => void;
   readonly warn: (message: string) => void;
 }
@@ -46,7 +46,7 @@ const unverifiedMarkerPath = ({ paths }: FirstBootNetworkDependencies): string =
  * Removes link files that a power loss left unverified, because the document itself may be reachable only over the
  * network that the machine booted with.
  */
-export async function removeUnverifiedLinks(ports: FirstBootNetworkDependencies): AsyncResult {
+export async function removeUnverifiedNetworkFiles(ports: FirstBootNetworkDependencies): AsyncResult {
   const marker = await ports.host.files.stat(unverifiedMarkerPath(ports));
   if (!marker.ok || marker.value === null) return marker.ok ? ok(undefined) : marker;
   const dropped = await replaceLinkFiles(ports, []);
@@ -57,7 +57,7 @@ export async function removeUnverifiedLinks(ports: FirstBootNetworkDependencies)
  * Verifies the link files that a reset left in place and rolls them back if they fail, because the machine may have
  * moved to another site since.
  */
-export async function verifyLinksKeptByReset(ports: FirstBootNetworkDependencies): AsyncResult {
+export async function verifyKeptNetworkOrRevert(ports: FirstBootNetworkDependencies): AsyncResult {
   const paths = await listLinkFiles(ports.host);
   if (!paths.ok || paths.value.length === 0) return paths.ok ? ok(undefined) : paths;
   const files: RenderedFile[] = [];
@@ -78,7 +78,7 @@ export async function verifyLinksKeptByReset(ports: FirstBootNetworkDependencies
  */
 export async function applyFirstBootNetwork(ports: FirstBootNetworkDependencies, document: Document): AsyncResult {
   const { host, warn } = ports;
-  const links = renderLinkFiles(document);
+  const links = renderNetworkdFiles(document);
   const applied =
     links.length === 0 ? await replaceLinkFiles(ports, []) : await applyDocumentLinks(ports, document, links);
   if (!applied.ok) return applied;
@@ -86,7 +86,7 @@ export async function applyFirstBootNetwork(ports: FirstBootNetworkDependencies,
   const unwanted = [RESOLVED_CONFIG_FILE, TIMESYNCD_CONFIG_FILE].filter(
     (path) => !files.some((file) => file.path === path),
   );
-  const leftovers = await findDocumentLeftovers(host, { files: unwanted, volumes: [] });
+  const leftovers = await findStaleConfigArtifacts(host, { files: unwanted, volumes: [] });
   return applyConfigPartFiles({ host, reason: "first-boot", warn }, [
     ...files,
     ...leftovers.files.map((path) => ({ path })),
@@ -186,7 +186,7 @@ async function listLinkFiles({ files }: Host): Promise<Result<readonly string[],
   const names = await files.list(NETWORKD_DIRECTORY);
   if (!names.ok) return names.error.code === "ENOENT" ? ok([]) : names;
   return ok(
-    names.value.filter((name) => name.startsWith(LINK_FILE_PREFIX)).map((name) => `${NETWORKD_DIRECTORY}/${name}`),
+    names.value.filter((name) => name.startsWith(NETWORKD_FILE_PREFIX)).map((name) => `${NETWORKD_DIRECTORY}/${name}`),
   );
 }
 

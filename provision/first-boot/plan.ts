@@ -4,7 +4,7 @@
  */
 import { isIP } from "node:net";
 import type { Document, SecretSource } from "../../config/document.ts";
-import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import type { DiskInventory, OwnedStorage, ReplacedDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { StepBase } from "../../lib/core/step.ts";
@@ -15,24 +15,24 @@ import type { MachineFacts } from "../machine/facts.ts";
 import type { NetworkProbeResults } from "./lint.ts";
 import type { FirstBootNodeStep } from "./model.ts";
 import type { InstalledMountUnit } from "../storage/mount-plan.ts";
-import type { RenderedNode } from "../parts/render.ts";
+import type { RenderedNodeConfig } from "../parts/render.ts";
 import type { LuksVolumeProbeResults, StorageStep } from "../storage/entry-plan.ts";
 import type { WireguardStep } from "../../wireguard/model.ts";
 import { parseJoinToken } from "../../config/token.ts";
 import { valueAt } from "../../k0s/merge.ts";
-import { K0S_DATA } from "../../k0s/paths.ts";
-import { planK0s } from "../../k0s/plan.ts";
-import { renderK0s } from "../../k0s/render.ts";
+import { K0S_DATA_DIR } from "../../k0s/paths.ts";
+import { planK0sSteps } from "../../k0s/plan.ts";
+import { renderK0sConfig } from "../../k0s/render.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import { planWireguard } from "../../wireguard/plan.ts";
-import { isSameAddress, selectNodeAddresses, getVirtualIp } from "../machine/addresses.ts";
-import { type DocumentLeftovers, planLeftoverCleanup } from "./earlier/plan.ts";
+import { isSameIpAddress, selectNodeAddresses, getVirtualIp } from "../machine/addresses.ts";
+import { type StaleConfigArtifacts, planStaleConfigCleanup } from "./earlier/plan.ts";
 import { lintAgainstInstalledSystem } from "../storage/installed-lint.ts";
 import { lintBootstrap } from "./lint.ts";
 import { lintNetworkInterfaces } from "../network/lint.ts";
 import { hasNetworkSettings } from "../network/render.ts";
 import { renderNodeConfig } from "../parts/render.ts";
-import { isBehindOverlay } from "../machine/secrets.ts";
+import { isUrlBehindOverlay } from "../machine/secrets.ts";
 import {
   withRestoreSteps,
   lintJoinOnRestore,
@@ -69,7 +69,7 @@ export interface BootstrapInput {
   /** The mount units that this node's documents have created. */
   readonly written?: readonly InstalledMountUnit[];
   /** The leftovers of earlier documents in this first boot that still exist and that this document does not want. */
-  readonly earlier?: DocumentLeftovers;
+  readonly earlier?: StaleConfigArtifacts;
   /** The files in each of the document's mount points while nothing is mounted there, which a mount would hide. */
   readonly hidden?: ReadonlyMap<string, readonly string[]>;
   readonly uuid: () => string;
@@ -90,8 +90,8 @@ export interface BootstrapPlan {
   /** The steps are empty if any finding is an error. */
   readonly steps: readonly ProvisionStep[];
   readonly findings: readonly Finding[];
-  readonly rendered: RenderedNode;
-  readonly addresses: RecordedAddresses;
+  readonly rendered: RenderedNodeConfig;
+  readonly addresses: RecordedNodeIps;
   /** The storage ownership records to save once the storage steps have run. */
   readonly owned: readonly OwnedStorage[];
 }
@@ -99,7 +99,7 @@ export interface BootstrapPlan {
 export function planBootstrap(input: BootstrapInput): BootstrapPlan {
   const { document, probes, hasK0sRecord, restored } = input;
   const isReplaced = (name: string): boolean =>
-    restored !== undefined && K0S_PATHS_REPLACED_BY_RESTORE.includes(`${K0S_DATA}/${name}`);
+    restored !== undefined && K0S_PATHS_REPLACED_BY_RESTORE.includes(`${K0S_DATA_DIR}/${name}`);
   const facts = { ...input.facts, oldK0s: input.facts.oldK0s.filter((name) => !isReplaced(name)) };
   const addresses = selectNodeAddresses(document, facts);
   const handedOver = restored?.firstBoot?.handedOver?.stack ?? input.handedOver;
@@ -112,7 +112,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
   });
   const storage = planStorage(input);
   const overlays = planWireguard(document);
-  const leftovers = planLeftoverCleanup(input.earlier ?? { files: [], volumes: [] }, hasK0sRecord);
+  const leftovers = planStaleConfigCleanup(input.earlier ?? { files: [], volumes: [] }, hasK0sRecord);
   const findings = [
     ...lintRole(document),
     ...(restored === undefined ? [] : [...lintRestore(document, restored), ...lintJoinOnRestore(document)]),
@@ -130,7 +130,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
   const [direct, behindOverlay] = splitSecrets(input);
   const clusterChecks = [...joinSteps(input, rendered.hostname, addresses), ...existingClusterCheckSteps(input)];
   const needsOverlayForChecks = isClusterCheckedThroughOverlay(input);
-  const k0s = planK0s(document, renderK0s({ document, addresses }));
+  const k0s = planK0sSteps(document, renderK0sConfig({ document, addresses }));
   const stepsOf = (part: NodeConfigPart): readonly ProvisionStep[] => {
     const step = planConfigPartStep(part, rendered.files, rendered.hostname);
     // A part that is not listed here gets one generic step that writes its files and runs its hooks, or no step if it
@@ -187,7 +187,7 @@ function lintRole(document: Document): Finding[] {
 function lintLateSecrets({ document, secrets, probes }: BootstrapInput): Finding[] {
   return secrets
     .filter(({ path, source }) => path.startsWith("luks") && source.url !== undefined)
-    .filter(({ source }) => isBehindOverlay(source.url ?? "", document, probes.secretServers))
+    .filter(({ source }) => isUrlBehindOverlay(source.url ?? "", document, probes.secretServers))
     .map(({ path }) => ({
       severity: "error",
       code: "secret-too-late",
@@ -210,7 +210,7 @@ function splitSecrets({
   const needsOverlay = ({ path, source }: SecretReference): boolean =>
     source.url !== undefined &&
     !path.startsWith("wireguard") &&
-    isBehindOverlay(source.url, document, probes.secretServers);
+    isUrlBehindOverlay(source.url, document, probes.secretServers);
   return [secrets.filter((secret) => !needsOverlay(secret)), secrets.filter(needsOverlay)];
 }
 
@@ -231,7 +231,7 @@ function secretsStep(
 function joinSteps(
   { document, facts, hasK0sRecord }: BootstrapInput,
   hostname: string,
-  { peerAddress }: RecordedAddresses,
+  { peerAddress }: RecordedNodeIps,
 ): readonly FirstBootNodeStep[] {
   if (document.join === undefined || hasK0sRecord) return [];
   const { machineId, systemUuid, k0sVersion } = facts;
@@ -274,7 +274,7 @@ function existingClusterCheckSteps({ document, hasK0sRecord }: BootstrapInput): 
 function newClusterServerUrl({ cluster: { endpoint }, join, ha, k0s }: Document): string | undefined {
   if (endpoint === undefined || join !== undefined) return undefined;
   const vip = getVirtualIp(ha);
-  if (vip !== undefined && (isIP(endpoint) === 0 || isSameAddress(endpoint, vip))) return undefined;
+  if (vip !== undefined && (isIP(endpoint) === 0 || isSameIpAddress(endpoint, vip))) return undefined;
   const port = valueAt(k0s.patch, ["spec", "api", "port"]);
   const server = `https://${isIP(endpoint) === 6 ? `[${endpoint}]` : endpoint}:${typeof port === "number" ? port : 6443}`;
   return URL.canParse(server) ? server : undefined;
@@ -285,15 +285,15 @@ function isClusterCheckedThroughOverlay({ document }: BootstrapInput): boolean {
   if (document.wireguard.length === 0) return false;
   const token = document.join?.token;
   const server = token === undefined ? newClusterServerUrl(document) : parseJoinToken(token)?.server;
-  return server === undefined || !isIpUrl(server) || isBehindOverlay(server, document);
+  return server === undefined || !isIpUrl(server) || isUrlBehindOverlay(server, document);
 }
 
 const isIpUrl = (url: string): boolean => isIP(new URL(url).hostname.replace(/^\[|\]$/g, "")) !== 0;
 
 function finalSteps(
   input: BootstrapInput,
-  rendered: RenderedNode,
-  addresses: RecordedAddresses,
+  rendered: RenderedNodeConfig,
+  addresses: RecordedNodeIps,
 ): readonly FirstBootNodeStep[] {
   return [
     {

@@ -9,7 +9,7 @@ import type { Result } from "../../lib/core/result.ts";
 import type { SecretFetchAttempt } from "../machine/secrets.ts";
 import type { EarliestPlausibleTime } from "./clock.ts";
 import type { MachineFacts } from "../machine/facts.ts";
-import { callK0s } from "../../k0s/call.ts";
+import { runK0sCommand } from "../../k0s/call.ts";
 import { appError, fail } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
@@ -74,7 +74,7 @@ async function findOldK0sData(host: Host): Promise<readonly string[]> {
 }
 
 async function readK0sVersion(host: Host): Promise<string | undefined> {
-  const result = await callK0s(host, ["version"]);
+  const result = await runK0sCommand(host, ["version"]);
   return result.exitCode === 0 ? /v\d\S*/.exec(result.stdout)?.[0] : undefined;
 }
 

@@ -6,7 +6,7 @@ import { err, ok, type Result } from "../../lib/core/result.ts";
 import { resolveSecrets } from "./read-inputs.ts";
 
 /** Returns the operator CA as unvalidated PEM, or undefined if the document has none. */
-export async function readOperatorCa(
+export async function resolveOperatorCa(
   host: Host,
   document: Document,
   signal?: AbortSignal,

@@ -5,7 +5,7 @@
 import type { Document } from "../../config/document.ts";
 import { listMountPoints } from "../../config/mount-points.ts";
 import { joinsExistingCluster } from "../../k0s/argv.ts";
-import { K0S_DATA } from "../../k0s/paths.ts";
+import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type { RestoreRecord } from "../../state/restored.ts";
@@ -29,7 +29,7 @@ export type RestoreStep = RestoreUnpackStep | RestoreCleanupStep;
  * The whole `db` directory is replaced, because an old SQLite log would corrupt the restored database and k0s does not
  * detect that.
  */
-export const K0S_PATHS_REPLACED_BY_RESTORE = ["etcd", "db", "pki"].map((name) => `${K0S_DATA}/${name}`);
+export const K0S_PATHS_REPLACED_BY_RESTORE = ["etcd", "db", "pki"].map((name) => `${K0S_DATA_DIR}/${name}`);
 
 export const RESTORE_UNPACK_STEP = {
   id: "restore:unpack",
@@ -66,7 +66,7 @@ export function withRestoreSteps<S>(
  * disks.
  */
 export const isK0sDataOnDataDisk = (document: Document): boolean =>
-  listMountPoints(document).some((mountPoint) => `${K0S_DATA}/`.startsWith(`${mountPoint}/`));
+  listMountPoints(document).some((mountPoint) => `${K0S_DATA_DIR}/`.startsWith(`${mountPoint}/`));
 
 const restoreUnfitError = (path: string, message: string, hint: string): Finding => ({
   severity: "error",

@@ -15,7 +15,7 @@ import type { RecordAppliedConfigStep, FirstBootNodeStep } from "./model.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { resolveSecrets, waitForClock } from "./read-inputs.ts";
-import { leftoverCleanupExecutor } from "./earlier/remove.ts";
+import { staleConfigCleanupExecutor } from "./earlier/remove.ts";
 import { checkClusterAcceptsNode } from "./join/query.ts";
 import { isKubernetesApiResponding } from "./probe-network.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
@@ -135,7 +135,7 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
         return moved;
       },
     },
-    "node:earlier": leftoverCleanupExecutor,
+    "node:earlier": staleConfigCleanupExecutor,
     "node:part": createConfigPartStepExecutor(ports.warn),
     "node:baseline": {
       argv: () => [],

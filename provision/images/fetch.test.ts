@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { K0S_IMAGES } from "../../k0s/paths.ts";
+import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
 import type { FileChangeReason } from "../../lib/core/change-hooks.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
-import type { Http } from "../../lib/core/ports.ts";
+import type { HttpClient } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { fakeHost, type FakeHostOptions, MachineDied } from "../../test/support/fake-host.ts";
@@ -23,7 +23,7 @@ const SERVED = { name: "shop", sha256: shop.sha256, url: "http://depot.lan/shop.
 
 /** Serves content but drops each connection after 100 bytes. */
 const flakyServer =
-  (content: string): Http =>
+  (content: string): HttpClient =>
   async ({ url, range, take }) => {
     const rest = Buffer.from(content).subarray(range?.offset);
     if (rest.length === 0) return ok({ status: 416, body: rest, url });
@@ -116,7 +116,7 @@ test("fetches nothing on undo or boot, and keeps a bundle that the document no l
   const { change, filesIn, asked } = createMachine();
   await change([SEEDED]);
   for (const reason of ["undo", "recovery", "re-render"] as const) expect(await change([SERVED], reason)).toBe("done");
-  expect([await change([]), asked(), filesIn(K0S_IMAGES)]).toEqual(["done", [], [k0s.path]]);
+  expect([await change([]), asked(), filesIn(K0S_IMAGES_DIR)]).toEqual(["done", [], [k0s.path]]);
 });
 
 test("after a power loss at any call, k0s sees only complete bundles and the first boot installs all of them", async () => {
@@ -135,9 +135,9 @@ test("after a power loss at any call, k0s sees only complete bundles and the fir
     );
     host.boot();
     host.dieAt(Number.MAX_SAFE_INTEGER);
-    for (const path of filesIn(K0S_IMAGES)) expect(host.text(path)).toBe(contents.get(path));
+    for (const path of filesIn(K0S_IMAGES_DIR)) expect(host.text(path)).toBe(contents.get(path));
     expect(await change(wanted, "first-boot")).toBe("done");
-    expect(new Map(filesIn(K0S_IMAGES).map((path) => [path, host.text(path)]))).toEqual(contents);
+    expect(new Map(filesIn(K0S_IMAGES_DIR).map((path) => [path, host.text(path)]))).toEqual(contents);
     expect([...filesIn(INCOMING_IMAGES_DIRECTORY), ...filesIn(PENDING_IMAGES_DIRECTORY)]).toEqual([]);
   }
   expect(powerLosses).toBeGreaterThan(50);

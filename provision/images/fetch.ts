@@ -2,7 +2,7 @@
  * Fetches the image bundles that a document lists into the directory that k0s imports from. Either all of them are
  * installed or none.
  */
-import { K0S_IMAGES } from "../../k0s/paths.ts";
+import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { FileChangeHooks } from "../../lib/core/change-hooks.ts";
 import { type BootFacts, PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
@@ -19,13 +19,13 @@ import {
   type DeclaredImageBundle,
   imageBundlePath,
 } from "./model.ts";
-import { installImageBundle, prioritizeImageBundle } from "./order.ts";
+import { installImageBundle, moveBundleToImportLast } from "./order.ts";
 import { parseImageBundleList } from "./render.ts";
 import {
   copyImageBundle,
-  ensureSpaceForBundle,
+  prepareBundleDirectory,
   removeImageBundles,
-  verifyAndSyncBundle,
+  verifyAndSyncOrDeleteBundle,
   readFileSizeBytes,
 } from "./store.ts";
 
@@ -68,7 +68,7 @@ async function preferReaddedBundles(
   const without = (all: readonly ImageBundle[], others: readonly ImageBundle[]): readonly ImageBundle[] =>
     all.filter((bundle) => !others.some((other) => isSameBundle(other, bundle)));
   for (const bundle of without(wanted, before)) {
-    const preferred = await prioritizeImageBundle(host, bundle, without(before, wanted));
+    const preferred = await moveBundleToImportLast(host, bundle, without(before, wanted));
     if (!preferred.ok) return preferred;
   }
   return ok(undefined);
@@ -77,10 +77,10 @@ async function preferReaddedBundles(
 async function installAllBundles(host: Host, wanted: readonly DeclaredImageBundle[]): Promise<Result<void, AppError>> {
   const fetched: DeclaredImageBundle[] = [];
   for (const bundle of wanted) {
-    if ((await readFileSizeBytes(host, imageBundlePath(K0S_IMAGES, bundle))) !== undefined) continue;
+    if ((await readFileSizeBytes(host, imageBundlePath(K0S_IMAGES_DIR, bundle))) !== undefined) continue;
     const path = imageBundlePath(INCOMING_IMAGES_DIRECTORY, bundle, "fetch");
     const result = await fetchBundle(host, bundle, path);
-    const sealed = result.ok ? await verifyAndSyncBundle(host, path, bundle) : result;
+    const sealed = result.ok ? await verifyAndSyncOrDeleteBundle(host, path, bundle) : result;
     if (!sealed.ok) return bundleUnavailableError(bundle, sealed.error);
     fetched.push(bundle);
   }
@@ -142,7 +142,7 @@ async function download(host: Host, url: string, path: string): Promise<Result<v
     request,
     { offset: 0, length: MAX_IMAGE_BUNDLE_BYTES },
     async (offset, bytes) => {
-      const space = await ensureSpaceForBundle(host, INCOMING_IMAGES_DIRECTORY, offset + bytes.length, offset);
+      const space = await prepareBundleDirectory(host, INCOMING_IMAGES_DIRECTORY, offset + bytes.length, offset);
       return space.ok ? host.large.writeAt(path, offset, bytes) : space;
     },
   );

@@ -3,7 +3,7 @@
  * name only after that hash is verified.
  */
 import type { Document } from "../../config/document.ts";
-import { K0S_DATA } from "../../k0s/paths.ts";
+import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { fail } from "../../lib/core/app-error.ts";
 
 export interface ImageBundle {
@@ -19,7 +19,7 @@ export const MAX_IMAGE_BUNDLE_BYTES = 32 * 1024 ** 3;
  * The directory for bundles that are still being transferred. It is on the same filesystem as k0s's images, so a rename
  * moves a bundle into place, but k0s does not read it.
  */
-export const INCOMING_IMAGES_DIRECTORY = `${K0S_DATA}/incoming-images`;
+export const INCOMING_IMAGES_DIRECTORY = `${K0S_DATA_DIR}/incoming-images`;
 
 /**
  * The extension shows a bundle file's state: `tar` is complete, `part` is being pushed, and `fetch` is being fetched

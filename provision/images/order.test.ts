@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { K0S_IMAGES } from "../../k0s/paths.ts";
+import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
 import type { FileChangeReason } from "../../lib/core/change-hooks.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import { type FakeHost, fakeHost, MachineDied } from "../../test/support/fake-host.ts";
@@ -8,7 +8,7 @@ import { fakeImageBundlePrograms, sampleImageBundle } from "../../test/support/f
 import { applyConfigPartFiles } from "../parts/change.ts";
 import { imageBundlePath } from "./model.ts";
 import { removeDanglingBundleLinks, repairBundleImportOrder } from "./order.ts";
-import { advanceBundlePush, writeBundleChunk } from "./push.ts";
+import { checkOrFinishBundlePush, writeBundleChunk } from "./push.ts";
 import { IMAGE_BUNDLE_LIST_PATH } from "./render.ts";
 
 type Sample = ReturnType<typeof sampleImageBundle>;
@@ -27,8 +27,8 @@ const pathsOf = (bundles: readonly Sample[]): string[] => bundles.map(({ path })
  * follows links.
  */
 async function importOrder(host: FakeHost): Promise<string[]> {
-  const listed = await host.files.list(K0S_IMAGES);
-  const entries = (listed.ok ? listed.value : []).map((entry) => `${K0S_IMAGES}/${entry}`);
+  const listed = await host.files.list(K0S_IMAGES_DIR);
+  const entries = (listed.ok ? listed.value : []).map((entry) => `${K0S_IMAGES_DIR}/${entry}`);
   const targets = entries.map((path) => host.node(path)?.target ?? path);
   return targets.filter((path, index) => host.node(path) !== undefined && targets.lastIndexOf(path) === index);
 }
@@ -36,9 +36,9 @@ async function importOrder(host: FakeHost): Promise<string[]> {
 async function push(host: FakeHost, bundle: Sample): Promise<void> {
   const bytes = Buffer.from(bundle.content);
   const pushed = { ...bundle, sizeBytes: bytes.length, isInService: true };
-  const started = await advanceBundlePush(host, pushed);
+  const started = await checkOrFinishBundlePush(host, pushed);
   if (started.ok && started.value.state === "partial") await writeBundleChunk(host, pushed, 0, bytes);
-  expect(await advanceBundlePush(host, pushed)).toMatchObject({ value: { state: "in-place" } });
+  expect(await checkOrFinishBundlePush(host, pushed)).toMatchObject({ value: { state: "in-place" } });
 }
 
 async function declareBundle(host: FakeHost, bundle: Sample, reason: FileChangeReason): Promise<void> {
@@ -100,9 +100,9 @@ test("bundles that an earlier release left are ordered by age, also if the repai
 test("creates no link for bundles that already sort in order, and removes the link of a deleted bundle", async () => {
   const host = await nodeFromEarlierRelease([first]);
   await push(host, second);
-  expect(host.paths(`${K0S_IMAGES}/`)).toEqual(pathsOf([first, second]));
+  expect(host.paths(`${K0S_IMAGES_DIR}/`)).toEqual(pathsOf([first, second]));
   await push(host, first);
   await host.files.remove(first.path);
   await removeDanglingBundleLinks(host);
-  expect(host.paths(`${K0S_IMAGES}/`)).toEqual([second.path]);
+  expect(host.paths(`${K0S_IMAGES_DIR}/`)).toEqual([second.path]);
 });

@@ -4,7 +4,7 @@
  * numbered symbolic link that sorts after all files, so that k0s imports it once more. Bundles are never renamed,
  * because k0s would unpin their images.
  */
-import { K0S_IMAGES } from "../../k0s/paths.ts";
+import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -32,13 +32,13 @@ interface ImageDirectory {
 type AsyncResult = Promise<Result<void, AppError>>;
 
 async function readDirectory(host: Host): Promise<Result<ImageDirectory, AppError>> {
-  const listed = await host.files.list(K0S_IMAGES);
+  const listed = await host.files.list(K0S_IMAGES_DIR);
   if (!listed.ok) return listed.error.code === "ENOENT" ? ok({ files: [], links: [] }) : listed;
   const files: BundleFile[] = [];
   const links: BundleLink[] = [];
   for (const entry of listed.value) {
     const [, number, target = entry] = /^~(\d{9})-(.+)$/.exec(entry) ?? [];
-    const [bundle, path] = [parseBundleFileName(target), `${K0S_IMAGES}/${entry}`];
+    const [bundle, path] = [parseBundleFileName(target), `${K0S_IMAGES_DIR}/${entry}`];
     if (bundle?.ending !== "tar") continue;
     if (number !== undefined) {
       links.push({ ...bundle, path, number: Number(number) });
@@ -56,8 +56,8 @@ const includes = (bundles: readonly ImageBundle[], bundle: ImageBundle): boolean
 
 const addLink = (host: Host, bundle: ImageBundle, number: number): AsyncResult =>
   host.files.symlink(
-    imageBundlePath(K0S_IMAGES, bundle),
-    `${K0S_IMAGES}/~${number}-${bundle.name}-${bundle.sha256}.tar`,
+    imageBundlePath(K0S_IMAGES_DIR, bundle),
+    `${K0S_IMAGES_DIR}/~${number}-${bundle.name}-${bundle.sha256}.tar`,
   );
 
 async function removeLinks(host: Host, links: readonly BundleLink[]): AsyncResult {
@@ -103,7 +103,7 @@ export async function installImageBundle(host: Host, from: string, bundle: Image
   if (!directory.ok) return directory;
   const stat = await host.files.stat(from);
   if (!stat.ok) return stat;
-  const [to, mtimeMs] = [imageBundlePath(K0S_IMAGES, bundle), stat.value?.mtimeMs ?? 0];
+  const [to, mtimeMs] = [imageBundlePath(K0S_IMAGES_DIR, bundle), stat.value?.mtimeMs ?? 0];
   const { files, links } = directory.value;
   const sortsLast = links.length === 0 && files.every((file) => file.path < to && file.mtimeMs <= mtimeMs);
   const linked = sortsLast ? ok(undefined) : await linkLast(host, bundle, directory.value);
@@ -114,7 +114,7 @@ export async function installImageBundle(host: Host, from: string, bundle: Image
  * Makes an installed bundle the last to be imported, if one of `competitors` (by default any bundle) is imported after
  * it.
  */
-export async function prioritizeImageBundle(
+export async function moveBundleToImportLast(
   host: Host,
   bundle: ImageBundle,
   competitors?: readonly ImageBundle[],

@@ -3,14 +3,14 @@
  * bundle is pushed in between.
  */
 import type { PushAnswer } from "../../api/images.ts";
-import { K0S_IMAGES } from "../../k0s/paths.ts";
+import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { type ImageBundle, INCOMING_IMAGES_DIRECTORY, isSameBundle, imageBundlePath } from "./model.ts";
-import { installImageBundle, prioritizeImageBundle } from "./order.ts";
-import { ensureSpaceForBundle, removeImageBundles, verifyAndSyncBundle, readFileSizeBytes } from "./store.ts";
+import { installImageBundle, moveBundleToImportLast } from "./order.ts";
+import { prepareBundleDirectory, removeImageBundles, verifyAndSyncOrDeleteBundle, readFileSizeBytes } from "./store.ts";
 
 export interface ImageBundlePush extends ImageBundle {
   readonly sizeBytes: number;
@@ -19,18 +19,21 @@ export interface ImageBundlePush extends ImageBundle {
 
 const pushDirectories = ({ isInService }: ImageBundlePush) =>
   isInService
-    ? ({ partial: INCOMING_IMAGES_DIRECTORY, whole: K0S_IMAGES, state: "in-place" } as const)
+    ? ({ partial: INCOMING_IMAGES_DIRECTORY, whole: K0S_IMAGES_DIR, state: "in-place" } as const)
     : ({ partial: PENDING_IMAGES_DIRECTORY, whole: PENDING_IMAGES_DIRECTORY, state: "waiting" } as const);
 
 /**
  * Reports the progress of a push, and verifies and installs the bundle once all bytes have arrived. Refuses an
  * incomplete push if there is no space for the rest.
  */
-export async function advanceBundlePush(host: Host, push: ImageBundlePush): Promise<Result<PushAnswer, AppError>> {
+export async function checkOrFinishBundlePush(
+  host: Host,
+  push: ImageBundlePush,
+): Promise<Result<PushAnswer, AppError>> {
   const { partial, whole, state } = pushDirectories(push);
   const completed = ok({ reached: push.sizeBytes, state });
   if ((await readFileSizeBytes(host, imageBundlePath(whole, push))) !== undefined) {
-    const preferred = push.isInService ? await prioritizeImageBundle(host, push) : ok(undefined);
+    const preferred = push.isInService ? await moveBundleToImportLast(host, push) : ok(undefined);
     return preferred.ok ? completed : preferred;
   }
   const path = imageBundlePath(partial, push, "part");
@@ -42,10 +45,10 @@ export async function advanceBundlePush(host: Host, push: ImageBundlePush): Prom
   if (!cleared.ok) return cleared;
   const reached = (await readFileSizeBytes(host, path)) ?? 0;
   if (reached < push.sizeBytes) {
-    const space = await ensureSpaceForBundle(host, partial, push.sizeBytes, reached);
+    const space = await prepareBundleDirectory(host, partial, push.sizeBytes, reached);
     return space.ok ? ok({ reached, state: "partial" }) : space;
   }
-  const sealed = await verifyAndSyncBundle(host, path, push);
+  const sealed = await verifyAndSyncOrDeleteBundle(host, path, push);
   if (!sealed.ok) return sealed;
   const moved = await (push.isInService
     ? installImageBundle(host, path, push)

@@ -1,6 +1,6 @@
 /** Lists, verifies, copies and removes image bundle files, and checks for free space. */
 import { formatSize } from "../../disks/describe.ts";
-import { ONE_MINUTE_MS, checkExitStatus, runCommand } from "../../disks/tool.ts";
+import { ONE_MINUTE_MS, checkExitStatus, runOrFail } from "../../disks/tool.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -66,7 +66,7 @@ export async function removeImageBundles(
  * Creates the directory and fails unless it has space for a bundle of this size, of which `writtenBytes` are already
  * stored.
  */
-export async function ensureSpaceForBundle(
+export async function prepareBundleDirectory(
   host: Host,
   directory: string,
   sizeBytes: number,
@@ -108,13 +108,13 @@ export async function verifyImageBundle(
 }
 
 /** Verifies a bundle file and syncs it to disk. If either fails, the file is removed. */
-export async function verifyAndSyncBundle(
+export async function verifyAndSyncOrDeleteBundle(
   host: Host,
   path: string,
   bundle: ImageBundle,
 ): Promise<Result<void, AppError>> {
   const checked = await verifyImageBundle(host, path, bundle);
-  const synced = checked.ok ? await runCommand(host, ["sync", path], { timeoutMs: WHOLE_FILE_TIMEOUT_MS }) : checked;
+  const synced = checked.ok ? await runOrFail(host, ["sync", path], { timeoutMs: WHOLE_FILE_TIMEOUT_MS }) : checked;
   if (synced.ok) return ok(undefined);
   await host.files.remove(path);
   return synced;
@@ -127,9 +127,9 @@ export async function copyImageBundle(
   sizeBytes: number,
 ): Promise<Result<void, AppError>> {
   const removed = await host.files.remove(to);
-  const space = removed.ok ? await ensureSpaceForBundle(host, to.slice(0, to.lastIndexOf("/")), sizeBytes) : removed;
+  const space = removed.ok ? await prepareBundleDirectory(host, to.slice(0, to.lastIndexOf("/")), sizeBytes) : removed;
   const copied = space.ok
-    ? await runCommand(host, ["cp", "--no-preserve=mode", from, to], { timeoutMs: WHOLE_FILE_TIMEOUT_MS })
+    ? await runOrFail(host, ["cp", "--no-preserve=mode", from, to], { timeoutMs: WHOLE_FILE_TIMEOUT_MS })
     : space;
   return copied.ok ? ok(undefined) : copied;
 }

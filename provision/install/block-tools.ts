@@ -4,7 +4,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepState } from "../../lib/core/step.ts";
 import { ok } from "../../lib/core/result.ts";
-import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
+import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
 import { withTemporaryMount } from "../../disks/with-mount.ts";
 
 /** FAT does not store execute bits, and the kernel refuses a chmod that would clear them. */
@@ -22,13 +22,13 @@ export const ddFromStdinArgv = (to: string): readonly string[] => [
 
 export const partitionPathByUuid = (partUuid: string): string => `/dev/disk/by-partuuid/${partUuid}`;
 
-export async function haveEqualContents(host: Host, a: string, b: string, bytes?: number): Promise<boolean> {
+export async function filesHaveEqualContents(host: Host, a: string, b: string, bytes?: number): Promise<boolean> {
   const limit = bytes === undefined ? [] : [`--bytes=${bytes}`];
   return (await host.exec({ argv: ["cmp", "--silent", ...limit, a, b], timeoutMs: 30 * ONE_MINUTE_MS })).exitCode === 0;
 }
 
 /** Mounts a filesystem read-only to check whether a step is done. If it cannot be mounted, the step is not done. */
-export async function checkMountedFilesystem(
+export async function mountAndCheckStepDone(
   host: Host,
   device: string,
   type: "ext4" | "vfat",
@@ -45,7 +45,7 @@ export async function flushAndSettleDevice(host: Host, path: string): Promise<Re
     // Wait longer than udev's three-minute limit for one event, so that a slow machine does not fail the installation.
     ["udevadm", "settle", "--timeout=200"],
   ]) {
-    const result = await runCommand(host, argv, { timeoutMs: 4 * ONE_MINUTE_MS });
+    const result = await runOrFail(host, argv, { timeoutMs: 4 * ONE_MINUTE_MS });
     if (!result.ok) return result;
   }
   return ok(undefined);

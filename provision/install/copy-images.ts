@@ -9,7 +9,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { StepExecutor } from "../../lib/core/step.ts";
 import { imageBundlePath } from "../images/model.ts";
 import { withSeedBundleFile, bundleUnavailableError } from "../images/fetch.ts";
-import { verifyImageBundle, copyImageBundle, verifyAndSyncBundle, readFileSizeBytes } from "../images/store.ts";
+import { verifyImageBundle, copyImageBundle, verifyAndSyncOrDeleteBundle, readFileSizeBytes } from "../images/store.ts";
 import type { InstallerCopyImagesStep } from "./model.ts";
 
 /** `root` is the mount point of the partition that will become /var. */
@@ -52,7 +52,7 @@ export const createCopyImagesExecutor = (boot?: BootFacts): StepExecutor<Install
           (from, sizeBytes) => copyImageBundle(host, from, path, sizeBytes),
           boot,
         );
-        const sealed = copied.ok ? await verifyAndSyncBundle(host, path, bundle) : copied;
+        const sealed = copied.ok ? await verifyAndSyncOrDeleteBundle(host, path, bundle) : copied;
         const moved = sealed.ok ? await host.files.rename(path, finalPath) : sealed;
         if (!moved.ok) return bundleUnavailableError(bundle, moved.error);
       }

@@ -6,7 +6,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
-import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
+import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
 import type { InstallerCreateArraysStep, SystemArray } from "./model.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
 import { parseMdadmDetailExport, parseMemberArrayUuid } from "../../raid/parse.ts";
@@ -83,7 +83,7 @@ async function createArrays(
     const path = `/dev/md/${array.name}`;
     const commands = members.every(Boolean) ? [assembleSystemArrayArgv(array)] : createArrayCommands(array);
     for (const argv of commands) {
-      const result = await runCommand(host, argv, { timeoutMs: 5 * ONE_MINUTE_MS });
+      const result = await runOrFail(host, argv, { timeoutMs: 5 * ONE_MINUTE_MS });
       if (!result.ok) return result;
     }
     const settled = await flushAndSettleDevice(host, path);

@@ -3,7 +3,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
-import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
+import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
 import type { SystemFilesystem, InstallerFilesystemsStep } from "./model.ts";
 import { ok } from "../../lib/core/result.ts";
 
@@ -40,7 +40,7 @@ async function createFilesystems(
     if (await hasFilesystem(host, filesystem)) continue;
     const { path, label } = filesystem;
     for (const argv of [mkfsArgv(filesystem), ["e2label", path, label], ["blockdev", "--flushbufs", path]]) {
-      const result = await runCommand(host, argv, { timeoutMs: 30 * ONE_MINUTE_MS });
+      const result = await runOrFail(host, argv, { timeoutMs: 30 * ONE_MINUTE_MS });
       if (!result.ok) return result;
     }
   }

@@ -1,5 +1,5 @@
 /** Deals with what an interrupted installation left behind: markers on disks and mounts in the running system. */
-import { temporaryMountRoot } from "../../disks/with-mount.ts";
+import { temporaryMountDirectory } from "../../disks/with-mount.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { listMountedFilesystems } from "../../disks/read-inventory.ts";
@@ -25,7 +25,7 @@ export async function readInstallMarkers(host: Host, inventory: DiskInventory): 
  */
 export async function unmountInstallLeftovers(host: Host): Promise<void> {
   for (const { point } of (await listMountedFilesystems(host)).toReversed()) {
-    if (point === ESP_MOUNT_POINT || point.startsWith(`${temporaryMountRoot}/`))
+    if (point === ESP_MOUNT_POINT || point.startsWith(`${temporaryMountDirectory}/`))
       await host.exec({ argv: ["umount", point], timeoutMs: 10 * ONE_MINUTE_MS });
   }
 }

@@ -2,7 +2,7 @@
  * The steps that install Corium on a disk. Everything they create identifies itself, because a live system remembers
  * nothing across reboots.
  */
-import type { Slot } from "../../boot/bootenv.ts";
+import type { BootSlot } from "../../boot/bootenv.ts";
 import type { DiskLayout } from "../../boot/layout.ts";
 import type { DiskIdentity } from "../../lib/core/disk.ts";
 import type { StepBase } from "../../lib/core/step.ts";
@@ -41,7 +41,7 @@ export interface InstallerCreateArraysStep extends StepBase {
 
 export interface InstallerWriteSlotStep extends StepBase {
   readonly kind: "install:slot";
-  readonly slot: Slot;
+  readonly slot: BootSlot;
   readonly image: InstallImageSource;
   /** The path of the root partition, or of its array on a mirrored system. */
   readonly rootPath: string;

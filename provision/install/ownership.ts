@@ -5,7 +5,7 @@ import type { InstallerPartitionStep } from "./model.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import { stripUuidDashes, derivePartitionUuids } from "../../boot/uuids.ts";
 import { isSameDisk } from "../../lib/core/disk.ts";
-import { INSTALLING_PARTITION_NAME } from "./table.ts";
+import { UNFINISHED_STATE_PARTITION_NAME } from "./table.ts";
 
 export type DiskInstallState = "installed" | "half-made" | "other";
 
@@ -18,7 +18,7 @@ export function getDiskInstallState(disk: Disk): DiskInstallState {
   const state = SYSTEM_PARTITIONS.find(({ role }) => role === "state");
   const label = labels.get(state?.number ?? 0);
   if (label === state?.name) return "installed";
-  if (label !== INSTALLING_PARTITION_NAME) return "other";
+  if (label !== UNFINISHED_STATE_PARTITION_NAME) return "other";
   const expected = derivePartitionUuids(getDiskInstallationId(disk));
   const isDerived = SYSTEM_PARTITIONS.every(({ role, number }) =>
     disk.partitions.some((found) => found.number === number && found.partUuid?.toLowerCase() === expected[role]),

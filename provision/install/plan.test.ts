@@ -7,11 +7,11 @@ import type { InstallInput } from "./plan.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { minimumDiskSizeBytes, SYSTEM_PARTITIONS, getPartitionByRole } from "../../boot/layout.ts";
 import type { DiskLayout } from "../../boot/layout.ts";
-import { formatHexAsGuid, derivePartitionUuids, deriveMirrorTwinId } from "../../boot/uuids.ts";
+import { formatHexAsGuid, derivePartitionUuids, deriveSecondDiskId } from "../../boot/uuids.ts";
 import { selectPersistentKernelArguments, planInstall } from "./plan.ts";
 import { getDiskInstallState } from "./ownership.ts";
 import {
-  INSTALLING_PARTITION_NAME,
+  UNFINISHED_STATE_PARTITION_NAME,
   renderInstallingSfdiskScript,
   matchesDiskLayout,
   parseStatePartitionName,
@@ -155,7 +155,7 @@ describe("planInstall", () => {
   });
 
   test("resumes an interrupted installation with the same UUIDs and needs no consent", () => {
-    const { steps, findings } = plan(inventory(partitioned("a", id, INSTALLING_PARTITION_NAME)));
+    const { steps, findings } = plan(inventory(partitioned("a", id, UNFINISHED_STATE_PARTITION_NAME)));
     expect(findings).toEqual([]);
     const [first] = steps;
     expect(first?.kind === "install:partition" && first.layout.diskGuid).toBe("01234567-89ab-cdef-0123-456789abcdef");
@@ -163,7 +163,7 @@ describe("planInstall", () => {
   });
 
   test("does not treat a disk as its own because of a partition name alone", () => {
-    const forged = partitioned("a", id, INSTALLING_PARTITION_NAME);
+    const forged = partitioned("a", id, UNFINISHED_STATE_PARTITION_NAME);
     const partitions = forged.partitions.map((part) =>
       part.number === 8 ? { ...part, partUuid: "99999999-9999-4999-8999-999999999999" } : part,
     );
@@ -174,7 +174,7 @@ describe("planInstall", () => {
   test("refuses a disk that is in use, even with wipe or a partial installation", () => {
     const users = [{ kind: "mount" as const, name: "/srv", isBusy: true }];
     expect(codes(inventory(disk("a", { users })), { wipe: true })).toEqual(["in-use"]);
-    expect(codes(inventory({ ...partitioned("a", id, INSTALLING_PARTITION_NAME), users }))).toEqual(["in-use"]);
+    expect(codes(inventory({ ...partitioned("a", id, UNFINISHED_STATE_PARTITION_NAME), users }))).toEqual(["in-use"]);
   });
 
   test("never selects the boot media", () => {
@@ -207,7 +207,7 @@ describe("planInstall", () => {
         const uuids = Object.values(derivePartitionUuids(installation));
         expect(new Set(uuids).size).toBe(8);
         for (const uuid of uuids) expect(uuid).toMatch(/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/);
-        expect(getDiskInstallState(partitioned("a", installation, INSTALLING_PARTITION_NAME))).toBe("half-made");
+        expect(getDiskInstallState(partitioned("a", installation, UNFINISHED_STATE_PARTITION_NAME))).toBe("half-made");
       }),
     );
   });
@@ -314,14 +314,14 @@ describe("install.mirror", () => {
     fc.assert(
       fc.property(fc.stringMatching(/^[0-9a-f]{32}$/), (installation) => {
         const name = formatHexAsGuid(installation);
-        const first = partitioned("a", installation, INSTALLING_PARTITION_NAME);
-        const second = partitioned("b", deriveMirrorTwinId(installation), INSTALLING_PARTITION_NAME);
-        expect(deriveMirrorTwinId(deriveMirrorTwinId(installation))).toBe(installation);
+        const first = partitioned("a", installation, UNFINISHED_STATE_PARTITION_NAME);
+        const second = partitioned("b", deriveSecondDiskId(installation), UNFINISHED_STATE_PARTITION_NAME);
+        expect(deriveSecondDiskId(deriveSecondDiskId(installation))).toBe(installation);
         for (const found of [inventory(first, second), inventory(first, disk("b")), inventory(disk("a"), second)]) {
           expect(refusals(found)).toEqual([]);
           expect(layouts(found).map(({ diskGuid }) => diskGuid)).toEqual([
             name,
-            formatHexAsGuid(deriveMirrorTwinId(installation)),
+            formatHexAsGuid(deriveSecondDiskId(installation)),
           ]);
         }
       }),
@@ -331,7 +331,7 @@ describe("install.mirror", () => {
   test("refuses to install again once either disk is complete", () => {
     const installed = partitioned("a", id, "corium-state");
     expect(
-      refusals(inventory(installed, partitioned("b", deriveMirrorTwinId(id), INSTALLING_PARTITION_NAME)), true),
+      refusals(inventory(installed, partitioned("b", deriveSecondDiskId(id), UNFINISHED_STATE_PARTITION_NAME)), true),
     ).toEqual(["installed install.disk"]);
   });
 
@@ -363,18 +363,18 @@ describe("the partition table", () => {
     });
 
   test("is recognised whether or not the installation is complete, and other tables are not", () => {
-    for (const name of ["corium-state", INSTALLING_PARTITION_NAME])
+    for (const name of ["corium-state", UNFINISHED_STATE_PARTITION_NAME])
       expect(matchesDiskLayout(dump(name), layout)).toBe(true);
     expect(matchesDiskLayout(dump("data"), layout)).toBe(false);
-    expect(matchesDiskLayout(dump(INSTALLING_PARTITION_NAME, 1), layout)).toBe(false);
+    expect(matchesDiskLayout(dump(UNFINISHED_STATE_PARTITION_NAME, 1), layout)).toBe(false);
     for (const junk of ["", "{}", "[]", "null"]) expect(matchesDiskLayout(junk, layout)).toBe(false);
-    expect(parseStatePartitionName(dump(INSTALLING_PARTITION_NAME))).toBe(INSTALLING_PARTITION_NAME);
+    expect(parseStatePartitionName(dump(UNFINISHED_STATE_PARTITION_NAME))).toBe(UNFINISHED_STATE_PARTITION_NAME);
   });
 
   test("is written with the state partition named corium-installing", () => {
     const script = renderInstallingSfdiskScript(layout);
     expect(script).toContain(
-      `uuid=${getPartitionByRole(layout, "state").partUuid}, name="${INSTALLING_PARTITION_NAME}"`,
+      `uuid=${getPartitionByRole(layout, "state").partUuid}, name="${UNFINISHED_STATE_PARTITION_NAME}"`,
     );
     expect(script).not.toContain("corium-state");
   });

@@ -28,15 +28,15 @@ import { toStepDevice, planDiskWipeStep } from "../../disks/plan.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
 import { encodeSlotEnv } from "../../boot/bootenv.ts";
 import { getPartitionByRole, planDiskLayout } from "../../boot/layout.ts";
-import type { MirroredRole } from "../../boot/uuids.ts";
+import type { MirroredPartitionRole } from "../../boot/uuids.ts";
 import {
   getSystemArrayName,
   deriveSystemArrayUuid,
   stripUuidDashes,
   formatHexAsGuid,
-  MIRRORED_ROLES,
+  MIRRORED_PARTITION_ROLES,
   derivePartitionUuids,
-  deriveMirrorTwinId,
+  deriveSecondDiskId,
 } from "../../boot/uuids.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import { err, ok } from "../../lib/core/result.ts";
@@ -219,7 +219,7 @@ function planTargetLayouts(
   const smallest = disks.reduce((least, each) => (each.disk.sizeBytes < least.disk.sizeBytes ? each : least));
   const layouts: TargetWithLayout[] = [];
   for (const [index, { disk }] of disks.entries()) {
-    const name = index === 0 ? installation : deriveMirrorTwinId(installation);
+    const name = index === 0 ? installation : deriveSecondDiskId(installation);
     const layout = planDiskLayout({
       diskSizeBytes: smallest.disk.sizeBytes,
       sectorBytes: disk.logicalSectorBytes,
@@ -241,7 +241,7 @@ const listTargets = (targets: Targets): readonly Target[] => targets.filter((eac
 /** Returns the installation id of a partly installed target, from the first disk's id or the second disk's twin id. */
 function findResumedInstallationId([first, second]: Targets): string | undefined {
   if (first.name !== undefined) return first.name;
-  return second?.name === undefined ? undefined : deriveMirrorTwinId(second.name);
+  return second?.name === undefined ? undefined : deriveSecondDiskId(second.name);
 }
 
 const wipeSteps = (targets: Targets): readonly InstallStep[] =>
@@ -261,7 +261,7 @@ function installSteps(
   if (first === undefined) return [];
   const isMirror = layouts.length > 1;
   const uuidOf = (role: PartitionRole): string => getPartitionByRole(first.layout, role).partUuid;
-  const pathOf = (role: MirroredRole): string =>
+  const pathOf = (role: MirroredPartitionRole): string =>
     isMirror ? arrayDevicePath(deriveSystemArrayUuid(installation, role)) : `/dev/disk/by-partuuid/${uuidOf(role)}`;
   const slotEnv = encodeSlotEnv({ version, args, rootHash: image.rootHash, hashOffsetBytes: image.hashOffsetBytes });
   return [
@@ -333,7 +333,7 @@ const arraysStep = (layouts: readonly TargetWithLayout[], installation: string):
   kind: "install:arrays",
   id: "install:arrays",
   title: "create the RAID 1 arrays on both disks",
-  arrays: MIRRORED_ROLES.map((role) => ({
+  arrays: MIRRORED_PARTITION_ROLES.map((role) => ({
     name: getSystemArrayName(role),
     uuid: deriveSystemArrayUuid(installation, role),
     members: layouts.map(({ layout }) => getPartitionByRole(layout, role).partUuid),

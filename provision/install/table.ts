@@ -5,13 +5,13 @@ import { SYSTEM_PARTITIONS, renderSfdiskScript } from "../../boot/layout.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
 /** The name of the state partition until the installation is complete. */
-export const INSTALLING_PARTITION_NAME = "corium-installing";
+export const UNFINISHED_STATE_PARTITION_NAME = "corium-installing";
 
 export const STATE_PARTITION_NUMBER = SYSTEM_PARTITIONS.find(({ role }) => role === "state")?.number ?? 7;
 export const STATE_PARTITION_NAME = SYSTEM_PARTITIONS.find(({ role }) => role === "state")?.name ?? "corium-state";
 
 export const renderInstallingSfdiskScript = (layout: DiskLayout): string =>
-  renderSfdiskScript(layout).replace(`name="${STATE_PARTITION_NAME}"`, `name="${INSTALLING_PARTITION_NAME}"`);
+  renderSfdiskScript(layout).replace(`name="${STATE_PARTITION_NAME}"`, `name="${UNFINISHED_STATE_PARTITION_NAME}"`);
 
 const sfdiskDumpSchema = z.looseObject({
   partitiontable: z.looseObject({
@@ -43,7 +43,9 @@ export function matchesDiskLayout(json: string, layout: DiskLayout): boolean {
   return layout.partitions.every((expected, index) => {
     const found = table.partitions[index];
     const names =
-      expected.name === STATE_PARTITION_NAME ? [STATE_PARTITION_NAME, INSTALLING_PARTITION_NAME] : [expected.name];
+      expected.name === STATE_PARTITION_NAME
+        ? [STATE_PARTITION_NAME, UNFINISHED_STATE_PARTITION_NAME]
+        : [expected.name];
     return (
       found !== undefined &&
       found.start * table.sectorsize === expected.startBytes &&

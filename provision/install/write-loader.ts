@@ -6,7 +6,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
-import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
+import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
 import type { InstallBootloaderStep } from "./model.ts";
 import { verifyDeviceIdentities } from "../../disks/run-steps.ts";
 import type { BiosBootImages } from "../../boot/loader.ts";
@@ -14,11 +14,11 @@ import { patchBiosBootImages, GRUB_KERNEL_SECTOR_OFFSET } from "../../boot/loade
 import { ok } from "../../lib/core/result.ts";
 import {
   ddFromStdinArgv,
-  haveEqualContents,
+  filesHaveEqualContents,
   partitionPathByUuid,
   flushAndSettleDevice,
   vfatFileMode,
-  checkMountedFilesystem,
+  mountAndCheckStepDone,
 } from "./block-tools.ts";
 
 /** `bootFiles` is the directory in which the image build puts everything that the bootloader needs. */
@@ -126,9 +126,9 @@ async function checkLoader(
   const hasCode = await hasBootCode(host, step, bootFiles);
   if (!hasCode.ok) return hasCode;
   if (!hasCode.value) return ok("todo");
-  return checkMountedFilesystem(host, partitionPathByUuid(step.espPartUuid), "vfat", async (mountPoint) => {
+  return mountAndCheckStepDone(host, partitionPathByUuid(step.espPartUuid), "vfat", async (mountPoint) => {
     for (const [to, from] of Object.entries(espFiles)) {
-      if (!(await haveEqualContents(host, `${bootFiles}/${from}`, `${mountPoint}/${to}`))) return false;
+      if (!(await filesHaveEqualContents(host, `${bootFiles}/${from}`, `${mountPoint}/${to}`))) return false;
     }
     return hasId(host, step, mountPoint);
   });
@@ -171,9 +171,9 @@ async function writeBootCode(
     [core, partitionPathByUuid(step.biosPartUuid), offset === 0 ? [] : ["oflag=seek_bytes", `seek=${offset}`]],
     [bootCode, step.device.path, []],
   ] as const) {
-    const written = await runCommand(host, [...ddFromStdinArgv(path), ...seek], { stdin: bytes });
+    const written = await runOrFail(host, [...ddFromStdinArgv(path), ...seek], { stdin: bytes });
     if (!written.ok) return written;
-    const flushed = await runCommand(host, ["blockdev", "--flushbufs", path]);
+    const flushed = await runOrFail(host, ["blockdev", "--flushbufs", path]);
     if (!flushed.ok) return flushed;
   }
   // udev rereads the partition table after a write to the whole disk, and the partitions and their links disappear
@@ -198,15 +198,15 @@ async function refreshBootCode(
 }
 
 async function writeEsp(host: Host, step: InstallBootloaderStep, bootFiles: string): Promise<Result<void, AppError>> {
-  const formatted = await runCommand(host, formatEspArgv(step), { timeoutMs: 10 * ONE_MINUTE_MS });
+  const formatted = await runOrFail(host, formatEspArgv(step), { timeoutMs: 10 * ONE_MINUTE_MS });
   if (!formatted.ok) return formatted;
   return withTemporaryMount(host, partitionPathByUuid(step.espPartUuid), "vfat", "rw", async (mountPoint) => {
     for (const directory of ["EFI/BOOT", "EFI/debian", "corium"]) {
-      const created = await runCommand(host, ["mkdir", "-p", `${mountPoint}/${directory}`]);
+      const created = await runOrFail(host, ["mkdir", "-p", `${mountPoint}/${directory}`]);
       if (!created.ok) return created;
     }
     for (const [to, from] of Object.entries(espFiles)) {
-      const copied = await runCommand(host, ["cp", `${bootFiles}/${from}`, `${mountPoint}/${to}`]);
+      const copied = await runOrFail(host, ["cp", `${bootFiles}/${from}`, `${mountPoint}/${to}`]);
       if (!copied.ok) return copied;
     }
     return writeId(host, step, mountPoint);
@@ -225,7 +225,7 @@ async function refreshFiles(
   const idWritten = (await hasId(host, step, mountPoint)) ? ok(undefined) : await writeId(host, step, mountPoint);
   if (!idWritten.ok) return idWritten;
   for (const [to, from] of Object.entries(espFiles)) {
-    if (await haveEqualContents(host, `${bootFiles}/${from}`, `${mountPoint}/${to}`)) continue;
+    if (await filesHaveEqualContents(host, `${bootFiles}/${from}`, `${mountPoint}/${to}`)) continue;
     const bytes = await host.files.read(`${bootFiles}/${from}`);
     const written = bytes.ok
       ? await host.files.write(`${mountPoint}/${to}`, bytes.value, { mode: vfatFileMode })

@@ -5,11 +5,11 @@ import { withTemporaryMount } from "../../disks/with-mount.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
-import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
+import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
 import type { InstallerWriteSlotStep } from "./model.ts";
 import { GRUB_COMPATIBLE_EXT4_OPTIONS } from "../../boot/layout.ts";
 import { ok } from "../../lib/core/result.ts";
-import { haveEqualContents, checkMountedFilesystem } from "./block-tools.ts";
+import { filesHaveEqualContents, mountAndCheckStepDone } from "./block-tools.ts";
 
 export const writeSlotExecutor: StepExecutor<InstallerWriteSlotStep> = {
   argv: (step) => [ddArgv(`${step.image.directory}/root.img`, step.rootPath), formatBootPartitionArgv(step)],
@@ -40,11 +40,11 @@ const formatBootPartitionArgv = ({ slot, bootUuid, bootPath }: InstallerWriteSlo
 
 async function checkSlot(step: InstallerWriteSlotStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
   const { image, rootPath, bootPath, slotEnv } = step;
-  const isRootWritten = await haveEqualContents(host, `${image.directory}/root.img`, rootPath, image.rootBytes);
+  const isRootWritten = await filesHaveEqualContents(host, `${image.directory}/root.img`, rootPath, image.rootBytes);
   if (!isRootWritten) return ok("todo");
-  return checkMountedFilesystem(host, bootPath, "ext4", async (mountPoint) => {
+  return mountAndCheckStepDone(host, bootPath, "ext4", async (mountPoint) => {
     for (const name of ["vmlinuz", "initrd"]) {
-      if (!(await haveEqualContents(host, `${image.directory}/${name}`, `${mountPoint}/${name}`))) return false;
+      if (!(await filesHaveEqualContents(host, `${image.directory}/${name}`, `${mountPoint}/${name}`))) return false;
     }
     const env = await host.files.readText(`${mountPoint}/slot.env`);
     return env.ok && env.value === slotEnv;
@@ -54,18 +54,18 @@ async function checkSlot(step: InstallerWriteSlotStep, { host }: StepContext): P
 async function writeSlot(step: InstallerWriteSlotStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
   const { slot, image, rootPath, bootPath } = step;
   report(`writing ${Math.ceil(image.rootBytes / 1024 ** 2)} MiB to slot ${slot}`);
-  const written = await runCommand(host, ddArgv(`${image.directory}/root.img`, rootPath), {
+  const written = await runOrFail(host, ddArgv(`${image.directory}/root.img`, rootPath), {
     timeoutMs: 60 * ONE_MINUTE_MS,
   });
   if (!written.ok) return written;
-  const flushed = await runCommand(host, ["blockdev", "--flushbufs", rootPath]);
+  const flushed = await runOrFail(host, ["blockdev", "--flushbufs", rootPath]);
   if (!flushed.ok) return flushed;
   report("writing kernel and initramfs");
-  const formatted = await runCommand(host, formatBootPartitionArgv(step), { timeoutMs: 10 * ONE_MINUTE_MS });
+  const formatted = await runOrFail(host, formatBootPartitionArgv(step), { timeoutMs: 10 * ONE_MINUTE_MS });
   if (!formatted.ok) return formatted;
   const populated = await withTemporaryMount(host, bootPath, "ext4", "rw", async (mountPoint) => {
     for (const name of ["vmlinuz", "initrd"]) {
-      const copied = await runCommand(host, ["cp", `${image.directory}/${name}`, `${mountPoint}/${name}`], {
+      const copied = await runOrFail(host, ["cp", `${image.directory}/${name}`, `${mountPoint}/${name}`], {
         timeoutMs: 10 * ONE_MINUTE_MS,
       });
       if (!copied.ok) return copied;

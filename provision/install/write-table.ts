@@ -3,13 +3,13 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
-import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
+import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
 import type { MakeBootableStep, InstallerPartitionStep } from "./model.ts";
 import { verifyDeviceIdentities } from "../../disks/run-steps.ts";
 import { BOOT_ENV_PATH, decodeBootEnv, createInitialBootEnv } from "../../boot/bootenv.ts";
 import { writeEspBootEnv } from "../../boot/esp.ts";
 import { ok } from "../../lib/core/result.ts";
-import { ddFromStdinArgv, partitionPathByUuid, flushAndSettleDevice, checkMountedFilesystem } from "./block-tools.ts";
+import { ddFromStdinArgv, partitionPathByUuid, flushAndSettleDevice, mountAndCheckStepDone } from "./block-tools.ts";
 import { renderInstallMarker } from "./marker.ts";
 import {
   renderInstallingSfdiskScript,
@@ -53,11 +53,11 @@ async function writeTable(step: InstallerPartitionStep, { host }: StepContext): 
   const { device, layout } = step;
   const confirmed = await verifyDeviceIdentities(host, [device]);
   if (!confirmed.ok) return confirmed;
-  const marked = await runCommand(host, ddFromStdinArgv(device.path), {
+  const marked = await runOrFail(host, ddFromStdinArgv(device.path), {
     stdin: renderInstallMarker(layout.diskGuid.replaceAll("-", "")),
   });
   if (!marked.ok) return marked;
-  const partitioned = await runCommand(host, sfdiskArgv(device.path), { stdin: renderInstallingSfdiskScript(layout) });
+  const partitioned = await runOrFail(host, sfdiskArgv(device.path), { stdin: renderInstallingSfdiskScript(layout) });
   if (!partitioned.ok) return partitioned;
   return flushAndSettleDevice(host, device.path);
 }
@@ -87,7 +87,7 @@ async function checkBootable(step: MakeBootableStep, { host }: StepContext): Pro
   for (const { device, espPartUuid } of step.disks) {
     const dump = await host.exec({ argv: ["sfdisk", "--json", device.path], timeoutMs: ONE_MINUTE_MS });
     if (dump.exitCode !== 0 || !isComplete(dump)) return ok("todo");
-    const state = await checkMountedFilesystem(host, partitionPathByUuid(espPartUuid), "vfat", async (mountPoint) => {
+    const state = await mountAndCheckStepDone(host, partitionPathByUuid(espPartUuid), "vfat", async (mountPoint) => {
       // The file may exist but be empty, because FAT makes a file's name durable before its size.
       const bytes = await host.files.read(`${mountPoint}/${BOOT_ENV_PATH}`);
       const env = bytes.ok ? decodeBootEnv(bytes.value) : bytes;
@@ -121,7 +121,7 @@ async function makeBootable(step: MakeBootableStep, { host }: StepContext): Prom
   for (const { device } of step.disks) {
     const confirmed = await verifyDeviceIdentities(host, [device]);
     if (!confirmed.ok) return confirmed;
-    const renamed = await runCommand(
+    const renamed = await runOrFail(
       host,
       step.disks.length === 1 ? relabelArgv(device.path) : withoutKernelReread(relabelArgv(device.path)),
     );
@@ -150,6 +150,6 @@ export async function finishInterruptedInstall(
   // Finish the earlier work before the rename, or an unusable boot environment would never be repaired.
   const completed = await beforeRename();
   if (!completed.ok) return completed;
-  const renamed = await runCommand(host, withoutKernelReread(relabelArgv(`/dev/${parent}`)));
+  const renamed = await runOrFail(host, withoutKernelReread(relabelArgv(`/dev/${parent}`)));
   return renamed.ok ? ok(true) : renamed;
 }

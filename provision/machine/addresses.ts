@@ -2,9 +2,9 @@
 import { Address4, Address6 } from "ip-address";
 import type { Document } from "../../config/document.ts";
 import { isMacAddress } from "../../config/names.ts";
-import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import type { NetworkLink, LinkAddress, NetworkState } from "./facts.ts";
-import { addressesToRecord, isDualStack } from "../../k0s/addresses.ts";
+import { chooseAddressesToRecord, isDualStack } from "../../k0s/addresses.ts";
 import { findDefaultRoute, listGlobalAddresses, listUplinks } from "./facts.ts";
 
 /** Returns the virtual IP without its prefix length, or undefined if HA is off. */
@@ -18,7 +18,7 @@ export const getVirtualIp = (ha: Document["ha"] | undefined): string | undefined
  * also the default route's, or the first static address if there is no such route. The virtual IP is never chosen,
  * because it moves between nodes.
  */
-export function selectNodeAddresses(document: Document, facts: NetworkState): RecordedAddresses {
+export function selectNodeAddresses(document: Document, facts: NetworkState): RecordedNodeIps {
   const vip = document.ha.virtualIP?.split("/")[0];
   const nodeAddress = document.ha.enabled ? vrrpAddress(document, facts, vip) : multiHomedAddress(document, facts, vip);
   return deriveNodeAddresses(document, facts, nodeAddress);
@@ -29,13 +29,13 @@ export function deriveNodeAddresses(
   document: Document,
   facts: NetworkState,
   nodeAddress: string | undefined,
-): RecordedAddresses {
-  if (!isDualStack(document) || nodeAddress === undefined) return addressesToRecord(document, nodeAddress);
+): RecordedNodeIps {
+  if (!isDualStack(document) || nodeAddress === undefined) return chooseAddressesToRecord(document, nodeAddress);
   const link = facts.links.find(({ addresses }) =>
-    addresses.some(({ address }) => isSameAddress(address, nodeAddress)),
+    addresses.some(({ address }) => isSameIpAddress(address, nodeAddress)),
   );
   const other = link === undefined ? [] : listGlobalAddresses(link, getIpFamily(nodeAddress) === 4 ? 6 : 4);
-  return addressesToRecord(
+  return chooseAddressesToRecord(
     document,
     nodeAddress,
     pickStableAddress(other, document.ha.virtualIP?.split("/")[0])?.address,
@@ -84,7 +84,7 @@ function multiHomedAddress(document: Document, facts: NetworkState, vip: string 
   const fixed = (document.links ?? [])
     .flatMap(({ optional, addresses }) => (optional ? [] : addresses.map((cidr) => cidr.split("/")[0] ?? cidr)))
     .find((address) =>
-      nics.some((link) => listGlobalAddresses(link).some((own) => isSameAddress(own.address, address))),
+      nics.some((link) => listGlobalAddresses(link).some((own) => isSameIpAddress(own.address, address))),
     );
   if (fixed === undefined && nics.length < (isDualStack(document) ? 1 : 2)) return undefined;
   const route = findDefaultRoute(facts.routes);
@@ -93,21 +93,21 @@ function multiHomedAddress(document: Document, facts: NetworkState, vip: string 
 }
 
 /** Returns the recorded addresses, including overlay addresses, that are no longer on any interface. */
-export function findMissingAddresses(recorded: RecordedAddresses, present: readonly string[]): readonly string[] {
+export function findLostNodeAddresses(recorded: RecordedNodeIps, present: readonly string[]): readonly string[] {
   const expected = new Set(Object.values(recorded).filter((address): address is string => address !== undefined));
-  return [...expected].filter((address) => !present.some((other) => isSameAddress(address, other)));
+  return [...expected].filter((address) => !present.some((other) => isSameIpAddress(address, other)));
 }
 
 /** Prefers a stable address to a temporary one, and never picks the virtual IP. */
 function pickStableAddress(addresses: readonly LinkAddress[], vip: string | undefined): LinkAddress | undefined {
-  const candidates = addresses.filter((address) => vip === undefined || !isSameAddress(address.address, vip));
+  const candidates = addresses.filter((address) => vip === undefined || !isSameIpAddress(address.address, vip));
   return candidates.find(({ isPassing }) => isPassing !== true) ?? candidates[0];
 }
 
 export const getIpFamily = (addressOrCidr: string): 4 | 6 => (addressOrCidr.includes(":") ? 6 : 4);
 
 /** Compares two IP addresses regardless of notation, so `fd00::1` equals `fd00:0::1`. */
-export function isSameAddress(a: string, b: string): boolean {
+export function isSameIpAddress(a: string, b: string): boolean {
   if (getIpFamily(a) !== getIpFamily(b)) return false;
   return getIpFamily(a) === 4
     ? new Address4(a).correctForm() === new Address4(b).correctForm()
@@ -115,7 +115,7 @@ export function isSameAddress(a: string, b: string): boolean {
 }
 
 /** Returns true if two CIDRs or addresses have any address in common. Different families never overlap. */
-export function rangesOverlap(a: string, b: string): boolean {
+export function ipRangesOverlap(a: string, b: string): boolean {
   if (getIpFamily(a) !== getIpFamily(b)) return false;
   const [x, y] = getIpFamily(a) === 4 ? [new Address4(a), new Address4(b)] : [new Address6(a), new Address6(b)];
   return x.isInSubnet(y as never) || y.isInSubnet(x as never);

@@ -4,7 +4,7 @@ import { realHttp } from "../../lib/host/http.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
-import type { KeyPair } from "../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 import { type FakeHost, fakeHost } from "../../test/support/fake-host.ts";
 import { resolveSecrets } from "../first-boot/read-inputs.ts";
 
@@ -14,10 +14,10 @@ setDefaultTimeout(120_000);
 const DAY_MS = 86_400_000;
 const SYNCED = "/run/systemd/timesync/synchronized";
 const servers: Bun.Server<undefined>[] = [];
-let trusted: KeyPair;
-let untrusted: KeyPair;
-let future: KeyPair;
-let past: KeyPair;
+let trusted: CertificateAndKey;
+let untrusted: CertificateAndKey;
+let future: CertificateAndKey;
+let past: CertificateAndKey;
 
 type Handler = (request: Request, count: number) => Response | Promise<Response>;
 

@@ -6,7 +6,7 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { resolveSecrets } from "../first-boot/read-inputs.ts";
 import {
   secretRetryBackoffMs,
-  isBehindOverlay,
+  isUrlBehindOverlay,
   classifySecretHttpError,
   classifySecretResponse,
   classifySecretText,
@@ -50,11 +50,11 @@ describe("classifying an attempt to fetch a secret", () => {
         },
       ],
     });
-    expect(isBehindOverlay("https://10.20.1.1/token", document)).toBe(true);
-    expect(isBehindOverlay("https://192.0.2.1/token", document)).toBe(false);
-    expect(isBehindOverlay("https://vault.example/token", document)).toBe(false);
+    expect(isUrlBehindOverlay("https://10.20.1.1/token", document)).toBe(true);
+    expect(isUrlBehindOverlay("https://192.0.2.1/token", document)).toBe(false);
+    expect(isUrlBehindOverlay("https://vault.example/token", document)).toBe(false);
     const named = (...addresses: string[]) =>
-      isBehindOverlay("https://vault.example/token", document, [{ name: "vault.example", addresses }]);
+      isUrlBehindOverlay("https://vault.example/token", document, [{ name: "vault.example", addresses }]);
     expect([named("10.20.1.1"), named("10.20.1.1", "192.0.2.1"), named("192.0.2.1"), named()]).toEqual([
       true,
       false,

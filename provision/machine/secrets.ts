@@ -6,7 +6,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Document } from "../../config/document.ts";
 import { appError } from "../../lib/core/app-error.ts";
 import { formatSecretUploadCommand } from "../../config/secret-files.ts";
-import { rangesOverlap } from "./addresses.ts";
+import { ipRangesOverlap } from "./addresses.ts";
 
 export type SecretFetchAttempt =
   | { readonly kind: "value"; readonly text: string }
@@ -61,7 +61,7 @@ export interface DnsLookupResult {
  * after the overlay is up. A host name counts only if all its addresses are in the overlay; one that does not resolve
  * counts as outside.
  */
-export function isBehindOverlay(url: string, document: Document, names: readonly DnsLookupResult[] = []): boolean {
+export function isUrlBehindOverlay(url: string, document: Document, names: readonly DnsLookupResult[] = []): boolean {
   const host = (URL.parse(url)?.hostname ?? "").replace(/^\[|\]$/g, "");
   const isAddress = /^[0-9.]+$/.test(host) || host.includes(":");
   const addresses = isAddress ? [host] : (names.find(({ name }) => name === host)?.addresses ?? []);
@@ -70,6 +70,6 @@ export function isBehindOverlay(url: string, document: Document, names: readonly
     ...peers.flatMap(({ allowedIPs }) => allowedIPs),
   ]);
   const isInside = (address: string): boolean =>
-    ranges.some((range) => !range.endsWith("/0") && rangesOverlap(range, address));
+    ranges.some((range) => !range.endsWith("/0") && ipRangesOverlap(range, address));
   return addresses.length > 0 && addresses.every(isInside);
 }

@@ -10,7 +10,7 @@ import { pollUntil } from "../../lib/wait/poll.ts";
 import { isBondOrVlan } from "../machine/facts.ts";
 import { readNetwork } from "./read.ts";
 import { findLinkById, listUnmetLinkConditions, parseDesiredLinkState, type DesiredLinkState } from "./parse.ts";
-import { RESOLVED_CONFIG_FILE, LINK_FILE_PREFIX, NETWORKD_DIRECTORY, TIMESYNCD_CONFIG_FILE } from "./render.ts";
+import { RESOLVED_CONFIG_FILE, NETWORKD_FILE_PREFIX, NETWORKD_DIRECTORY, TIMESYNCD_CONFIG_FILE } from "./render.ts";
 
 const NETWORKD = "systemd-networkd.service";
 /** A switch with spanning tree blocks traffic for 30 s after a link comes up, and DHCP has backed off by then. */
@@ -69,7 +69,7 @@ export const networkLinkChangeHooks: FileChangeHooks = {
  */
 async function deleteDevices(host: Host, files: readonly ChangedFile[]): Promise<Result<void, AppError>> {
   for (const { path } of files.filter((file) => file.path.endsWith(".netdev"))) {
-    const name = path.slice(`${NETWORKD_DIRECTORY}/${LINK_FILE_PREFIX}`.length, -".netdev".length);
+    const name = path.slice(`${NETWORKD_DIRECTORY}/${NETWORKD_FILE_PREFIX}`.length, -".netdev".length);
     // Read the links again each time, because deleting a bond also deletes its VLANs.
     const network = await readNetwork(host);
     if (!network.ok) return network;

@@ -1,8 +1,8 @@
 /** Pure checks of the document's `links` against this machine. */
-import type { Document, LinkSpec } from "../../config/document.ts";
-import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import type { Document, NetworkLinkSpec } from "../../config/document.ts";
+import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { type Finding, errorFinding } from "../../lib/core/finding.ts";
-import { getIpFamily, isSameAddress } from "../machine/addresses.ts";
+import { getIpFamily, isSameIpAddress } from "../machine/addresses.ts";
 import {
   findDefaultRoute,
   listGlobalAddresses,
@@ -17,7 +17,7 @@ import { getLinkId } from "./render.ts";
 
 const error = errorFinding<PlanningFindingCode>;
 
-const interfaceIdsOf = ({ match, bond }: LinkSpec): readonly string[] =>
+const interfaceIdsOf = ({ match, bond }: NetworkLinkSpec): readonly string[] =>
   bond?.members ?? (match === undefined ? [] : [match]);
 
 /**
@@ -64,15 +64,15 @@ export function lintNetworkInterfaces(
 interface LinksChange {
   readonly running: Document;
   readonly proposal: Document;
-  readonly recorded: RecordedAddresses;
+  readonly recorded: RecordedNodeIps;
   readonly network: NetworkState;
 }
 
-const hasStaticAddress = ({ addresses }: LinkSpec, address: string): boolean =>
-  addresses.some((cidr) => isSameAddress(cidr.split("/")[0] ?? "", address));
+const hasStaticAddress = ({ addresses }: NetworkLinkSpec, address: string): boolean =>
+  addresses.some((cidr) => isSameIpAddress(cidr.split("/")[0] ?? "", address));
 
 /** Returns the `links` entry that configures a link or has it as a bond member. */
-const entryOf = ({ links = [] }: Document, link: NetworkLink): LinkSpec | undefined =>
+const entryOf = ({ links = [] }: Document, link: NetworkLink): NetworkLinkSpec | undefined =>
   links.find((entry) => [getLinkId(entry), ...interfaceIdsOf(entry)].some((id) => linkMatchesId(link, id)));
 
 /** Returns the address that k0s chooses for a node with no recorded address: the one on the default route's link. */
@@ -91,7 +91,7 @@ export function lintNodeAddressesKept(change: LinksChange): readonly Finding[] {
   const chosen = Object.keys(recorded).length === 0 ? findAddressChosenByK0s(network) : undefined;
   return [...new Set<string | undefined>([...Object.values(recorded), chosen])].flatMap((address) => {
     if (address === undefined) return [];
-    const link = network.links.find(({ addresses }) => addresses.some((own) => isSameAddress(own.address, address)));
+    const link = network.links.find(({ addresses }) => addresses.some((own) => isSameIpAddress(own.address, address)));
     const staticEntry = proposal.links?.find((entry) => hasStaticAddress(entry, address));
     const refuse = (reason: string, hint: string): Finding[] => [
       error("known-address", "links", `this node's address in the cluster is ${address}, ${reason}`, hint),
@@ -134,7 +134,7 @@ export function lintNodeAddressesKept(change: LinksChange): readonly Finding[] {
 function keepsUndeclaredAddress({ running, proposal }: LinksChange, link: NetworkLink, address: string): boolean {
   const [before, after] = [entryOf(running, link), entryOf(proposal, link)];
   if (before === undefined && after === undefined) return true;
-  if (!link.addresses.some((own) => own.isDynamic && isSameAddress(own.address, address))) return false;
+  if (!link.addresses.some((own) => own.isDynamic && isSameIpAddress(own.address, address))) return false;
   if (after === undefined) return isPhysicalNic(link);
   return linkMatchesId(link, getLinkId(after)) && (getIpFamily(address) === 4 ? after.dhcp4 : after.dhcp6);
 }

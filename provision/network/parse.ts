@@ -3,7 +3,7 @@
  * files, not documents.
  */
 import { DEFAULT_ROUTE_METRIC } from "../../config/schema/links.ts";
-import { isSameAddress } from "../machine/addresses.ts";
+import { isSameIpAddress } from "../machine/addresses.ts";
 import { listGlobalAddresses, isPhysicalNic, type NetworkLink, type NetworkState } from "../machine/facts.ts";
 
 export interface DesiredLinkState {
@@ -46,7 +46,7 @@ export function listUnmetLinkConditions(wanted: readonly DesiredLinkState[], net
     const isLeased = lease === undefined || listGlobalAddresses(link, lease).some(({ isDynamic }) => isDynamic);
     return [
       ...addresses
-        .filter((address) => !stable.some((other) => isSameAddress(address, other.address)))
+        .filter((address) => !stable.some((other) => isSameIpAddress(address, other.address)))
         .map((address) => `${id} does not have address ${address}`),
       ...(isLeased ? [] : [`${id} has no IPv${lease} lease`]),
     ];

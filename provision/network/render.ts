@@ -2,7 +2,7 @@
  * Renders `links`, `dns` and `time` as configuration files for systemd-networkd, systemd-resolved and
  * systemd-timesyncd.
  */
-import type { Document, LinkSpec } from "../../config/document.ts";
+import type { Document, NetworkLinkSpec } from "../../config/document.ts";
 import { isMacAddress } from "../../config/names.ts";
 import { DEFAULT_ROUTE_METRIC } from "../../config/schema/links.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
@@ -15,7 +15,7 @@ export const NETWORKD_DIRECTORY = "/etc/systemd/network";
  * networkd uses the first file that matches a link, so this prefix sorts before the files for `ip=` (70-) and DHCP
  * (80-).
  */
-export const LINK_FILE_PREFIX = "40-corium-";
+export const NETWORKD_FILE_PREFIX = "40-corium-";
 export const RESOLVED_CONFIG_FILE = "/etc/systemd/resolved.conf.d/90-corium.conf";
 export const TIMESYNCD_CONFIG_FILE = "/etc/systemd/timesyncd.conf.d/90-corium.conf";
 export const timeSyncDropInPath = (unit: string): string =>
@@ -25,7 +25,7 @@ export const timeSyncDropInPath = (unit: string): string =>
  * Returns the id by which the document refers to a link: an interface's name or MAC address, or the name of a bond or
  * VLAN.
  */
-export const getLinkId = ({ match, name }: LinkSpec): string => match ?? name ?? "";
+export const getLinkId = ({ match, name }: NetworkLinkSpec): string => match ?? name ?? "";
 
 type Section = readonly [name: string, ...lines: string[]];
 
@@ -35,7 +35,7 @@ function configFile(path: string, sections: readonly Section[]): RenderedFile {
   return { path, mode: 0o644, content };
 }
 
-const pathOf = (id: string, suffix: string): string => `${NETWORKD_DIRECTORY}/${LINK_FILE_PREFIX}${id}.${suffix}`;
+const pathOf = (id: string, suffix: string): string => `${NETWORKD_DIRECTORY}/${NETWORKD_FILE_PREFIX}${id}.${suffix}`;
 
 /** Matches on the permanent MAC address, because bond members and VLANs take on another link's MAC address. */
 const matchNicSection = (id: string): Section => [
@@ -49,11 +49,11 @@ const matchNicSection = (id: string): Section => [
  * `Description` therefore repeats the settings from other files that require this link to be reconfigured: a member
  * must rejoin a recreated bond, and a VLAN is created by its parent link.
  */
-export function renderLinkFiles({ links = [] }: Pick<Document, "links">): readonly RenderedFile[] {
+export function renderNetworkdFiles({ links = [] }: Pick<Document, "links">): readonly RenderedFile[] {
   return links.flatMap((link) => [...renderDevice(link), renderNetwork(link, links)]);
 }
 
-function renderDevice(link: LinkSpec): readonly RenderedFile[] {
+function renderDevice(link: NetworkLinkSpec): readonly RenderedFile[] {
   const { bond, vlan } = link;
   const name = getLinkId(link);
   if (vlan !== undefined) {
@@ -77,7 +77,7 @@ function renderDevice(link: LinkSpec): readonly RenderedFile[] {
   ];
 }
 
-function renderNetwork(link: LinkSpec, all: readonly LinkSpec[]): RenderedFile {
+function renderNetwork(link: NetworkLinkSpec, all: readonly NetworkLinkSpec[]): RenderedFile {
   const { addresses, dhcp4, dhcp6 } = link;
   const id = getLinkId(link);
   const mtu = link.mtu ?? all.find((other) => getLinkId(other) === link.vlan?.link)?.mtu;
@@ -145,4 +145,4 @@ export function renderNtpFiles(document: Document): readonly RenderedFile[] {
 }
 
 export const hasNetworkSettings = (document: Document): boolean =>
-  [renderLinkFiles, renderDnsFiles, renderNtpFiles].some((render) => render(document).length > 0);
+  [renderNetworkdFiles, renderDnsFiles, renderNtpFiles].some((render) => render(document).length > 0);

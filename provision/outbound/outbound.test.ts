@@ -18,9 +18,9 @@ import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/
 import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { SAMPLE_WIREGUARD_KEY } from "../../test/support/rule-cases.ts";
 import { registryHostsFilePath, PROXY_ENV_FILE } from "./passwords.ts";
-import { readOutboundSettings, readStoredPassword } from "./read.ts";
+import { readOutboundSettings, readProxyOrRegistryPassword } from "./read.ts";
 import { parseProxyEnvFile, renderProxyAndTrustFiles, TRUSTED_CERTIFICATES_FILE } from "./render.ts";
-import { renderRegistries } from "./render-registries.ts";
+import { renderRegistryFiles } from "./render-registries.ts";
 
 afterEach(cleanUpApplyTestNodes);
 
@@ -118,7 +118,7 @@ test("exempts the cluster's own ranges from the proxy, but not an overlay's defa
 });
 
 test("a registry's password is not sent to its mirrors", () => {
-  const files = renderRegistries(documentOf(withRegistry({ ...FROM_FILE, mirrors: ["https://m.net"] })));
+  const files = renderRegistryFiles(documentOf(withRegistry({ ...FROM_FILE, mirrors: ["https://m.net"] })));
   const [registrySection, mirrors] =
     files.find(({ path }) => path === registryHostsFilePath("r.net"))?.content.split("[host]") ?? [];
   expect([registrySection?.includes("Authorization"), mirrors?.includes("Authorization")]).toEqual([true, false]);
@@ -185,7 +185,7 @@ test("restarts k0s when the proxy's password file changes", async () => {
   await apply({ proxy: { ...proxy, ...FROM_FILE } });
   fake.put(SOURCE, 'a+b "@ö%');
   expect(await apply({ proxy: { ...proxy, ...FROM_FILE } })).toMatchObject({ restarted: ["k0scontroller"] });
-  expect((await readStoredPassword(fake, "proxy.passwordFrom"))?.reveal()).toBe('a+b "@ö%');
+  expect((await readProxyOrRegistryPassword(fake, "proxy.passwordFrom"))?.reveal()).toBe('a+b "@ö%');
 });
 
 test("changes nothing if a password is missing", async () => {
@@ -252,7 +252,7 @@ test("after a power loss at any call of a rotation, proxy and registry use the r
     fake.boot();
     expect((await recoverInterruptedApplies(reopen("another boot"))).ok).toBe(true);
     const recorded = state().baseline.get()?.inputHash === before ? "first" : "second";
-    const proxyPassword = await readStoredPassword(fake, "proxy.passwordFrom");
+    const proxyPassword = await readProxyOrRegistryPassword(fake, "proxy.passwordFrom");
     expect([call, loginOf(fake), proxyPassword?.reveal()]).toEqual([call, `me:${recorded}`, recorded]);
     seen.add(recorded);
   }

@@ -11,8 +11,8 @@ import type { Secret } from "../../lib/core/secret.ts";
 
 export const OUTBOUND_CONFIG_DIRECTORY = "/etc/corium/outbound";
 export const PROXY_ENV_FILE = `${OUTBOUND_CONFIG_DIRECTORY}/proxy.env`;
-export const REGISTRIES_DIRECTORY = "/etc/k0s/registries";
-export const registryHostsFilePath = (host: string): string => `${REGISTRIES_DIRECTORY}/${host}/hosts.toml`;
+export const REGISTRY_CONFIG_DIRECTORY = "/etc/k0s/registries";
+export const registryHostsFilePath = (host: string): string => `${REGISTRY_CONFIG_DIRECTORY}/${host}/hosts.toml`;
 
 type Login = Pick<NonNullable<Document["proxy"]>, "user" | "password">;
 
@@ -43,7 +43,7 @@ export const listOutboundPasswordFields = (document: Document): readonly SecretF
  * placeholder.
  */
 export const listPasswordPlaceholders = ({ path, content }: RenderedFile): readonly string[] =>
-  path === PROXY_ENV_FILE || path.startsWith(`${REGISTRIES_DIRECTORY}/`)
+  path === PROXY_ENV_FILE || path.startsWith(`${REGISTRY_CONFIG_DIRECTORY}/`)
     ? [...content.matchAll(PLACEHOLDER_PATTERN)].map(([, field = ""]) => field)
     : [];
 
@@ -72,7 +72,7 @@ export function passwordFileForField(field: string): string {
 }
 
 /** Extracts the password from the text of a proxy or registry file as it is on the node. */
-export function parseStoredPassword(path: string, text: string): string | undefined {
+export function parseProxyOrRegistryPassword(path: string, text: string): string | undefined {
   if (path === PROXY_ENV_FILE) {
     const encoded = /^HTTPS?_PROXY="\w+:\/\/[^:@]*:([^@]+)@/m.exec(text)?.[1];
     return encoded === undefined ? undefined : (new URLSearchParams(`=${encoded}`).get("") ?? undefined);
@@ -86,5 +86,5 @@ export function parseStoredPassword(path: string, text: string): string | undefi
 }
 
 /** Returns true if any change affects this password, its source, or the whole entry that contains it. */
-export const changesPassword = (changes: readonly { readonly path: string }[], field: string): boolean =>
+export const isPasswordAffected = (changes: readonly { readonly path: string }[], field: string): boolean =>
   changes.some(({ path }) => path === field || path.startsWith(`${field}.`) || field.startsWith(`${path}.`));

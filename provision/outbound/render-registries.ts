@@ -2,9 +2,9 @@
  * Renders `registries` for containerd, which reads the directory's location once and the `hosts.toml` of an image's
  * host at every pull.
  */
-import type { Document, Registry } from "../../config/document.ts";
+import type { Document, RegistrySpec } from "../../config/document.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import { renderBasicAuthPlaceholder, registryHostsFilePath, REGISTRIES_DIRECTORY } from "./passwords.ts";
+import { renderBasicAuthPlaceholder, registryHostsFilePath, REGISTRY_CONFIG_DIRECTORY } from "./passwords.ts";
 import { GENERATED_FILE_HEADER } from "./render.ts";
 
 /** k0s watches this directory and restarts containerd when a file is added or removed. Pods keep running. */
@@ -15,15 +15,15 @@ const DROP_IN_CONTENT = `${GENERATED_FILE_HEADER}
 version = 3
 
 [plugins."io.containerd.cri.v1.images".registry]
-config_path = "${REGISTRIES_DIRECTORY}"
+config_path = "${REGISTRY_CONFIG_DIRECTORY}"
 `;
 
-const caFile = (host: string): string => `${REGISTRIES_DIRECTORY}/${host}/ca.pem`;
+const caFile = (host: string): string => `${REGISTRY_CONFIG_DIRECTORY}/${host}/ca.pem`;
 
 export const registryServerUrl = (host: string): string =>
   `https://${host === "docker.io" ? "registry-1.docker.io" : host}`;
 
-export function renderRegistries({ registries = [] }: Document): readonly RenderedFile[] {
+export function renderRegistryFiles({ registries = [] }: Document): readonly RenderedFile[] {
   if (registries.length === 0) return [];
   const byHost = new Map(registries.map((registry) => [registry.host, registry]));
   return [
@@ -35,7 +35,7 @@ export function renderRegistries({ registries = [] }: Document): readonly Render
   ];
 }
 
-function renderHostsToml(registry: Registry, byHost: ReadonlyMap<string, Registry>): string {
+function renderHostsToml(registry: RegistrySpec, byHost: ReadonlyMap<string, RegistrySpec>): string {
   const { host, mirrors = [] } = registry;
   const tables = mirrors.flatMap((mirror) => {
     const url = new URL(mirror);
@@ -61,7 +61,7 @@ function renderHostsToml(registry: Registry, byHost: ReadonlyMap<string, Registr
 }
 
 /** A header is the only way to give containerd a password that it rereads at every pull. */
-const renderAccessLines = (registry: Registry): readonly string[] => [
+const renderAccessLines = (registry: RegistrySpec): readonly string[] => [
   ...(registry.ca === undefined ? [] : [`ca = "${caFile(registry.host)}"`]),
   ...(registry.user === undefined
     ? []
@@ -69,5 +69,5 @@ const renderAccessLines = (registry: Registry): readonly string[] => [
 ];
 
 /** Before 1.36, k0s has containerd 1, which can't read these files. */
-export const k0sSupportsRegistries = (k0sVersion: string): boolean =>
+export const k0sSupportsRegistryConfig = (k0sVersion: string): boolean =>
   Number(/^v1\.(\d+)\./.exec(k0sVersion)?.[1] ?? Infinity) >= 36;

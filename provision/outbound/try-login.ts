@@ -1,20 +1,23 @@
 /** Tests a registry login with the password that containerd currently has, using the node's proxy and CAs. */
-import type { Registry } from "../../config/document.ts";
+import type { RegistrySpec } from "../../config/document.ts";
 import type { LoginAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host, HttpClientResponse } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { readOutboundSettings, readStoredPassword } from "./read.ts";
+import { readOutboundSettings, readProxyOrRegistryPassword } from "./read.ts";
 import { registryServerUrl } from "./render-registries.ts";
 
 const LIMITS = { timeoutMs: 15_000, maxBytes: 1_048_576 };
 
 const unknown = (why: string): LoginAnswer => ({ verdict: "unknown", why });
 
-export async function testRegistryLogin(host: Pick<Host, "files" | "http">, registry: Registry): Promise<LoginAnswer> {
+export async function testRegistryLogin(
+  host: Pick<Host, "files" | "http">,
+  registry: RegistrySpec,
+): Promise<LoginAnswer> {
   const { user } = registry;
-  const password = await readStoredPassword(host, `registries[${registry.host}].password`);
+  const password = await readProxyOrRegistryPassword(host, `registries[${registry.host}].password`);
   if (user === undefined || password === undefined) return unknown("the node has no password for this registry");
   const outbound = await readOutboundSettings(host);
   const trust = [outbound.trust, registry.ca].filter((pem) => pem !== undefined).join("\n");

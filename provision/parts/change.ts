@@ -3,7 +3,7 @@
  * the files, reloads systemd and runs the `after` hooks.
  */
 import { checkFilesUpToDate, findOutdatedFiles, type DesiredFile, writeFiles } from "../../lib/files/write.ts";
-import { K0S_CONFIG, SYSTEMD_UNIT_DIRECTORY } from "../../k0s/paths.ts";
+import { K0S_CONFIG_PATH, SYSTEMD_UNIT_DIRECTORY } from "../../k0s/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { ChangedFile, FileChangeHooks, FileChangeContext } from "../../lib/core/change-hooks.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -24,7 +24,7 @@ import { sysctlChangeHooks } from "./set-sysctls.ts";
 import { fillK0sSecrets } from "../../k0s/fill.ts";
 import { validateK0sConfig } from "../../k0s/run-steps.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import { fillOverlayKey } from "../../wireguard/render.ts";
+import { fillOverlayKeyPlaceholder } from "../../wireguard/render.ts";
 import { registryConfigChangeHooks } from "../outbound/check-k0s.ts";
 import { fillPasswordPlaceholders } from "../outbound/passwords.ts";
 
@@ -53,14 +53,14 @@ type FilledFiles = Result<readonly RenderedFile[], AppError>;
  * Makes rendered files ready to write: fills in their secrets, checks the kubelet's limits against the machine, and has
  * k0s validate k0s.yaml.
  */
-export async function prepareRenderedFiles(
+export async function fillSecretsAndValidateFiles(
   { host, secrets }: Pick<StepContext, "host" | "secrets">,
   files: readonly RenderedFile[],
 ): Promise<FilledFiles> {
   const fits = await checkKubeletLimits(host, files);
   if (!fits.ok) return fits;
   const filled = fillSecretPlaceholders(files, secrets);
-  const config = filled.ok ? filled.value.find(({ path }) => path === K0S_CONFIG) : undefined;
+  const config = filled.ok ? filled.value.find(({ path }) => path === K0S_CONFIG_PATH) : undefined;
   const valid = config && (await validateK0sConfig(host, config.content, secrets));
   return valid?.ok === false ? valid : filled;
 }
@@ -68,7 +68,7 @@ export async function prepareRenderedFiles(
 export function fillSecretPlaceholders(files: readonly RenderedFile[], secrets: StepContext["secrets"]): FilledFiles {
   const all: RenderedFile[] = [];
   for (const file of files) {
-    const withKeys = fillOverlayKey(file, secrets);
+    const withKeys = fillOverlayKeyPlaceholder(file, secrets);
     const withPasswords = withKeys.ok ? fillPasswordPlaceholders(withKeys.value, secrets) : withKeys;
     const filled = withPasswords.ok ? fillK0sSecrets(withPasswords.value, secrets) : withPasswords;
     if (!filled.ok) return filled;
@@ -155,7 +155,7 @@ export function createConfigPartStepExecutor(warn: FileChangeContext["warn"]): S
       return ok(hooks === undefined || (await hooks.isInEffect?.(step.files, host)) === true ? "done" : "todo");
     },
     run: async (step, { host, secrets }) => {
-      const all = await prepareRenderedFiles({ host, secrets }, step.files);
+      const all = await fillSecretsAndValidateFiles({ host, secrets }, step.files);
       // Hooks need to see every file. Without hooks, correct files are not rewritten, because k0s reapplies a stack
       // whenever one of its files is written.
       const files = all.ok && hooksOf(step) === undefined ? await findOutdatedFiles(host, all.value) : all;

@@ -1,12 +1,12 @@
 /** Checks that the limits in `node.kubelet` fit this machine's CPUs and memory. */
-import { checkKubeletReservations, KUBELET_DROP_IN } from "../../k0s/kubelet.ts";
+import { checkKubeletReservations, KUBELET_DROP_IN_NAME } from "../../k0s/kubelet.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 
 export async function checkKubeletLimits(host: Host, files: readonly RenderedFile[]): Promise<Result<void, AppError>> {
-  const dropIn = files.find(({ path }) => path.endsWith(`.d/${KUBELET_DROP_IN}`));
+  const dropIn = files.find(({ path }) => path.endsWith(`.d/${KUBELET_DROP_IN_NAME}`));
   if (dropIn === undefined) return ok(undefined);
   const memory = await host.files.readText("/proc/meminfo");
   if (!memory.ok) return memory;

@@ -5,8 +5,8 @@
 import type { Document } from "../../config/document.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
 import { k0sArgvForDisplay } from "../../k0s/paths.ts";
-import { renderK0s } from "../../k0s/render.ts";
-import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import { renderK0sConfig } from "../../k0s/render.ts";
+import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { chooseHostname } from "./hostname.ts";
@@ -18,7 +18,7 @@ export interface NodeRenderInput {
   /** The machine's current hostname. node.name overrides it, and a generic one is replaced. */
   readonly hostname: string;
   readonly machineId: string;
-  readonly addresses: RecordedAddresses;
+  readonly addresses: RecordedNodeIps;
   /** The manifest stack that GitOps now owns. It is not rendered, even if the document still has it. */
   readonly handedOver?: string;
   /**
@@ -27,7 +27,7 @@ export interface NodeRenderInput {
   readonly uuids?: StorageUuidLookup;
 }
 
-export interface RenderedNode {
+export interface RenderedNodeConfig {
   readonly hostname: string;
   /**
    * The files, sorted by path. Secrets appear as `<secret:FIELD>`, and UUIDs that the node chooses as `<uuid:NAME>`.
@@ -40,11 +40,11 @@ export interface RenderedNode {
   readonly findings: readonly Finding[];
 }
 
-export function renderNodeConfig(input: NodeRenderInput): RenderedNode {
+export function renderNodeConfig(input: NodeRenderInput): RenderedNodeConfig {
   const { document, addresses } = input;
   const hostname = chooseHostname(document, input.hostname, input.machineId);
   const manifests = document.manifests.filter(({ name }) => name !== input.handedOver);
-  const k0s = renderK0s({ document: { ...document, manifests }, addresses });
+  const k0s = renderK0sConfig({ document: { ...document, manifests }, addresses });
   const files = NODE_CONFIG_PARTS.flatMap((part) => {
     const partFiles = part.render({ ...input, hostname, k0s });
     // A file outside the part's declared paths would be lost at the next boot, and no hook would run when it changes.

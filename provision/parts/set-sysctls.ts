@@ -2,7 +2,7 @@
  * Sets kernel parameters on a running node. The kernel does not remember defaults, so each original value is saved
  * before the parameter is first set.
  */
-import { sysctlWithCounterpart } from "../../config/schema/sysctls.ts";
+import { listCoupledSysctls } from "../../config/schema/sysctls.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { FileChangeHooks, FileChangeContext } from "../../lib/core/change-hooks.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -40,7 +40,7 @@ export const sysctlChangeHooks: FileChangeHooks = {
     const { host } = context;
     const originals = await readOriginals(host);
     if (!originals.ok) return originals;
-    for (const name of [...parseSysctls(file?.next).keys()].flatMap(sysctlWithCounterpart)) {
+    for (const name of [...parseSysctls(file?.next).keys()].flatMap(listCoupledSysctls)) {
       if (originals.value.has(name)) continue;
       const current = await host.files.readText(sysctlPath(name));
       if (current.ok) originals.value.set(name, current.value.trim());
@@ -54,9 +54,9 @@ export const sysctlChangeHooks: FileChangeHooks = {
     if (!originals.ok) return originals;
     const wanted = parseSysctls(file?.next);
     const isWanted = ([name]: readonly [string, string]): boolean =>
-      sysctlWithCounterpart(name).some((one) => wanted.has(one));
+      listCoupledSysctls(name).some((one) => wanted.has(one));
     for (const [name, value] of [...originals.value].filter((entry) => !isWanted(entry))) {
-      if (value === "0" && sysctlWithCounterpart(name).length > 1) continue;
+      if (value === "0" && listCoupledSysctls(name).length > 1) continue;
       const restored = await setSysctl(host, name, value);
       if (!restored.ok) warn(`${restored.error.message}; the parameter keeps its current value until the next boot`);
     }

@@ -4,7 +4,7 @@ import type { Document } from "../../config/document.ts";
 import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import { findFieldPatterns } from "../../config/schema/table.ts";
 import { isMap } from "../../k0s/merge.ts";
-import { renderK0s } from "../../k0s/render.ts";
+import { renderK0sConfig } from "../../k0s/render.ts";
 import { isPersistentPath } from "../../lib/core/paths.ts";
 import { renderNodeConfig } from "./render.ts";
 import { PERSISTENT_ETC_PATHS, findConfigPartForPath, NODE_CONFIG_PARTS } from "./table.ts";
@@ -20,7 +20,7 @@ const examples = await Array.fromAsync(new Bun.Glob("examples/*.yaml").scan(docs
 test("every file rendered from the examples maps back to its part and survives a reboot", () => {
   const seen = new Set<string>();
   for (const document of examples) {
-    const k0s = renderK0s({ document, addresses });
+    const k0s = renderK0sConfig({ document, addresses });
     for (const part of NODE_CONFIG_PARTS) {
       for (const { path } of part.render({ document, hostname: "n1", addresses, k0s })) {
         const survives = path.startsWith("/var/") || isPersistentPath(PERSISTENT_ETC_PATHS, path);

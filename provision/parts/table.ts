@@ -3,16 +3,16 @@
  * and re-render apply them.
  */
 import type { Document } from "../../config/document.ts";
-import { KUBELET_DROP_IN, renderKubeletDropIn } from "../../k0s/kubelet.ts";
+import { KUBELET_DROP_IN_NAME, renderKubeletDropIn } from "../../k0s/kubelet.ts";
 import {
-  K0S_CONFIG,
-  K0S_MANIFESTS,
+  K0S_CONFIG_PATH,
+  K0S_MANIFESTS_DIR,
   k0sArgvForDisplay,
   SYSTEMD_UNIT_DIRECTORY,
   K0S_VALIDATE_ARGS,
 } from "../../k0s/paths.ts";
-import type { RenderedK0s } from "../../k0s/render.ts";
-import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import type { RenderedK0sConfig } from "../../k0s/render.ts";
+import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { CRYPTTAB_PATH } from "../../luks/render.ts";
 import { renderWireguard } from "../../wireguard/render.ts";
@@ -31,10 +31,10 @@ import {
 } from "./host-files.ts";
 import { renderHostnameFiles } from "./hostname.ts";
 import {
-  LINK_FILE_PREFIX,
+  NETWORKD_FILE_PREFIX,
   NETWORKD_DIRECTORY,
   renderDnsFiles,
-  renderLinkFiles,
+  renderNetworkdFiles,
   renderNtpFiles,
   timeSyncDropInPath,
 } from "../network/render.ts";
@@ -42,17 +42,17 @@ import { type StorageUuidLookup, renderStorageFiles } from "../storage/render.ts
 import { renderUpgradeTimer } from "./timers.ts";
 import { renderSysctls } from "./sysctls.ts";
 import type { ConfigPartStep } from "./model.ts";
-import { OUTBOUND_CONFIG_DIRECTORY, REGISTRIES_DIRECTORY } from "../outbound/passwords.ts";
+import { OUTBOUND_CONFIG_DIRECTORY, REGISTRY_CONFIG_DIRECTORY } from "../outbound/passwords.ts";
 import { OUTBOUND_DROP_IN_NAME, renderProxyAndTrustFiles } from "../outbound/render.ts";
-import { CONTAINERD_REGISTRIES_DROP_IN, renderRegistries } from "../outbound/render-registries.ts";
+import { CONTAINERD_REGISTRIES_DROP_IN, renderRegistryFiles } from "../outbound/render-registries.ts";
 
 export interface ConfigPartRenderInput {
   readonly document: Document;
   readonly hostname: string;
-  readonly addresses: RecordedAddresses;
+  readonly addresses: RecordedNodeIps;
   readonly uuids?: StorageUuidLookup;
   /** The k0s files, which are rendered once and divided among three parts. */
-  readonly k0s: RenderedK0s;
+  readonly k0s: RenderedK0sConfig;
 }
 
 export interface NodeConfigPart {
@@ -99,8 +99,8 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
   {
     ...PART_DEFAULTS,
     name: "links",
-    render: ({ document }) => renderLinkFiles(document),
-    places: [`${NETWORKD_DIRECTORY}/${LINK_FILE_PREFIX}*`],
+    render: ({ document }) => renderNetworkdFiles(document),
+    places: [`${NETWORKD_DIRECTORY}/${NETWORKD_FILE_PREFIX}*`],
     notice: "links",
     canDisconnectNode: true,
     isRerendered: false,
@@ -179,8 +179,8 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
   {
     ...PART_DEFAULTS,
     name: "registries",
-    render: ({ document }) => renderRegistries(document),
-    places: [`${REGISTRIES_DIRECTORY}/*`, CONTAINERD_REGISTRIES_DROP_IN],
+    render: ({ document }) => renderRegistryFiles(document),
+    places: [`${REGISTRY_CONFIG_DIRECTORY}/*`, CONTAINERD_REGISTRIES_DROP_IN],
     notice: "registries",
   },
   {
@@ -219,7 +219,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
     name: "kubelet",
     shown: () => ({ title: "set the kubelet's limits" }),
     render: ({ document, addresses }) => renderKubeletDropIn(document, addresses),
-    places: [`${SYSTEMD_UNIT_DIRECTORY}/k0s*.d/${KUBELET_DROP_IN}`],
+    places: [`${SYSTEMD_UNIT_DIRECTORY}/k0s*.d/${KUBELET_DROP_IN_NAME}`],
     notice: "restart-k0s",
   },
   {
@@ -227,7 +227,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
     name: "manifests",
     shown: (count) => ({ id: "k0s:manifests", title: `write ${count} manifest ${count === 1 ? "file" : "files"}` }),
     render: ({ k0s }) => k0s.files.filter(isManifest),
-    places: [`${K0S_MANIFESTS}/*`],
+    places: [`${K0S_MANIFESTS_DIR}/*`],
   },
   {
     ...PART_DEFAULTS,
@@ -237,14 +237,14 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
       title: "write and validate k0s.yaml",
       argv: [k0sArgvForDisplay(...K0S_VALIDATE_ARGS)],
     }),
-    render: ({ k0s }) => k0s.files.filter(({ path }) => path === K0S_CONFIG),
-    places: [K0S_CONFIG],
+    render: ({ k0s }) => k0s.files.filter(({ path }) => path === K0S_CONFIG_PATH),
+    places: [K0S_CONFIG_PATH],
     notice: "restart-k0s",
   },
   {
     ...PART_DEFAULTS,
     name: "k0s-service",
-    render: ({ k0s }) => k0s.files.filter((file) => file.path !== K0S_CONFIG && !isManifest(file)),
+    render: ({ k0s }) => k0s.files.filter((file) => file.path !== K0S_CONFIG_PATH && !isManifest(file)),
     places: [
       "/etc/k0s/*-token",
       `${SYSTEMD_UNIT_DIRECTORY}/k0s*.service`,
@@ -262,7 +262,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
   },
 ];
 
-const isManifest = ({ path }: RenderedFile): boolean => path.startsWith(`${K0S_MANIFESTS}/`);
+const isManifest = ({ path }: RenderedFile): boolean => path.startsWith(`${K0S_MANIFESTS_DIR}/`);
 
 export const configPartMatchesPath = ({ places }: NodeConfigPart, path: string): boolean =>
   places.some((pattern) => new RegExp(`^${pattern.replaceAll(".", "\\.").replaceAll("*", ".*")}$`, "s").test(path));

@@ -13,7 +13,7 @@ import type { BootMediaRelease, InstalledNodeRecord } from "./model.ts";
  * Checks the boot media's release version, k0s version and document support against the node. `installedVersion` is the
  * node's release, if known.
  */
-export function checkRenewalRelease(
+export function checkOsRenewalRelease(
   medium: BootMediaRelease,
   installedVersion: string | undefined,
   { name, runs }: InstalledNodeRecord,

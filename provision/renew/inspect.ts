@@ -1,12 +1,12 @@
 /**
  * Inspects an installed system without changing a single byte: no array is started and nothing is mounted read-write.
  */
-import type { Slot, SlotEnv } from "../../boot/bootenv.ts";
+import type { BootSlot, SlotEnv } from "../../boot/bootenv.ts";
 import { decodeSlotEnv } from "../../boot/bootenv.ts";
 import { readEspBootEnv } from "../../boot/esp.ts";
 import { SLOT_PARTITION_ROLES } from "../../boot/layout.ts";
-import type { MirroredRole } from "../../boot/uuids.ts";
-import { MIRRORED_ROLES } from "../../boot/uuids.ts";
+import type { MirroredPartitionRole } from "../../boot/uuids.ts";
+import { MIRRORED_PARTITION_ROLES } from "../../boot/uuids.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Disk } from "../../lib/core/disk.ts";
@@ -24,7 +24,7 @@ import type {
 } from "./model.ts";
 import { parseMemberSuperblock } from "./parse.ts";
 import { planSlotWriteOnDisk } from "./plan.ts";
-import { checkSlotCopies } from "./run-steps.ts";
+import { checkSlotWrittenOnAllDisks } from "./run-steps.ts";
 import { selectUpToDateDisks, formatDiskList, findInstallationId, getSystemPartition } from "./select.ts";
 
 export interface InstallationInspectorOptions {
@@ -56,23 +56,23 @@ export async function inspectInstallation(
     const isOwn = env.ok && env.value.id === id;
     disks.push({ ...half, isCurrent: current.value.includes(half.disk), ...(isOwn && { env: env.value }) });
   }
-  const slots: Partial<Record<Slot, SlotEnv>> = {};
-  const fresh: Slot[] = [];
+  const slots: Partial<Record<BootSlot, SlotEnv>> = {};
+  const fresh: BootSlot[] = [];
   for (const slot of ["A", "B"] as const) {
     const env = await readSlotEnv(host, current.value, slot);
     if (env === undefined) continue;
     slots[slot] = env;
     if (env.rootHash !== image.rootHash) continue;
     const copies = current.value.map((disk) => planSlotWriteOnDisk(disk, id, slot, image, env));
-    const found = await checkSlotCopies({ copies }, { host, secrets: new Map(), report: () => undefined });
+    const found = await checkSlotWrittenOnAllDisks({ copies }, { host, secrets: new Map(), report: () => undefined });
     if (found.ok && found.value === "done") fresh.push(slot);
   }
   return ok({ id, isMirrored, disks, slots, fresh, node: node.value });
 }
 
 async function readMembers(host: Host, disk: Disk): Promise<DiskWithRaidMembers["members"]> {
-  const members: Partial<Record<MirroredRole, RaidMemberSuperblock>> = {};
-  for (const role of MIRRORED_ROLES) {
+  const members: Partial<Record<MirroredPartitionRole, RaidMemberSuperblock>> = {};
+  for (const role of MIRRORED_PARTITION_ROLES) {
     const member = parseMemberSuperblock(
       (await host.exec({ argv: ["mdadm", "--examine", getSystemPartition(disk, role).path] })).stdout,
     );
@@ -82,7 +82,7 @@ async function readMembers(host: Host, disk: Disk): Promise<DiskWithRaidMembers[
 }
 
 /** Reads `slot.env` with debugfs, so that the kernel does not have to mount a filesystem that may be corrupt. */
-async function readSlotEnv(host: Host, disks: readonly Disk[], slot: Slot): Promise<SlotEnv | undefined> {
+async function readSlotEnv(host: Host, disks: readonly Disk[], slot: BootSlot): Promise<SlotEnv | undefined> {
   for (const disk of disks) {
     const argv = ["debugfs", "-R", "cat /slot.env", getSystemPartition(disk, SLOT_PARTITION_ROLES[slot].boot).path];
     const env = decodeSlotEnv((await host.exec({ argv, maxOutputBytes: 65_536 })).stdout);

@@ -2,8 +2,8 @@
  * Types for a renewal, in which a live system replaces the OS of an installed node and leaves its state and data
  * untouched.
  */
-import type { BootEnv, Slot, SlotEnv } from "../../boot/bootenv.ts";
-import type { MirroredRole } from "../../boot/uuids.ts";
+import type { BootEnv, BootSlot, SlotEnv } from "../../boot/bootenv.ts";
+import type { MirroredPartitionRole } from "../../boot/uuids.ts";
 import type { Disk } from "../../lib/core/disk.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type {
@@ -42,7 +42,7 @@ export interface RaidMemberSuperblock {
 /** One system disk, with the superblocks of the RAID members on it. */
 export interface DiskWithRaidMembers {
   readonly disk: Disk;
-  readonly members: Readonly<Partial<Record<MirroredRole, RaidMemberSuperblock>>>;
+  readonly members: Readonly<Partial<Record<MirroredPartitionRole, RaidMemberSuperblock>>>;
 }
 
 /** The node's details as read from its state partition. `runs` is absent if the node is not in service yet. */
@@ -69,9 +69,9 @@ export interface InstallationInspection {
   readonly isMirrored: boolean;
   readonly disks: readonly InspectedDisk[];
   /** The `slot.env` of each slot for which it could be read. */
-  readonly slots: Readonly<Partial<Record<Slot, SlotEnv>>>;
+  readonly slots: Readonly<Partial<Record<BootSlot, SlotEnv>>>;
   /** The slots that already hold a complete copy of the boot media's image on every current disk. */
-  readonly fresh: readonly Slot[];
+  readonly fresh: readonly BootSlot[];
   readonly node: InstalledNodeRecord;
 }
 
@@ -96,12 +96,12 @@ export interface RenewSlotStep extends StepBase {
   readonly copies: readonly InstallerWriteSlotStep[];
 }
 
-export type RenewStep = WriteBootEnvStep | RenewSlotStep | InstallBootloaderStep;
+export type OsRenewalStep = WriteBootEnvStep | RenewSlotStep | InstallBootloaderStep;
 
-export interface RenewalPlan {
+export interface OsRenewalPlan {
   readonly installation: string;
   readonly node: string;
   /** The lines shown to the operator for confirmation: the node, its disks, and the old and new release. */
   readonly summary: readonly string[];
-  readonly steps: readonly RenewStep[];
+  readonly steps: readonly OsRenewalStep[];
 }

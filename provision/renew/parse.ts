@@ -1,4 +1,4 @@
-import { hasRunWithoutPeer } from "../../boot/mirror/parse.ts";
+import { hasRaidMemberRunAlone } from "../../boot/mirror/parse.ts";
 import type { RaidMemberSuperblock } from "./model.ts";
 
 /** Parses the output of `mdadm --examine PARTITION`. Returns undefined if it shows no superblock. */
@@ -10,6 +10,6 @@ export function parseMemberSuperblock(examineOutput: string): RaidMemberSuperblo
     events: Number(events),
     arrayBytes: Number(sizeKib) * 1024,
     isJoining: /^\s*Recovery Offset :/m.test(examineOutput) || !/^\s*Device Role : Active device/m.test(examineOutput),
-    ranAlone: hasRunWithoutPeer(examineOutput),
+    ranAlone: hasRaidMemberRunAlone(examineOutput),
   };
 }

@@ -8,7 +8,12 @@ import { join } from "node:path";
 import type { BootEnv, SlotEnv } from "../../boot/bootenv.ts";
 import { FIRST_BOOT_ENV_GENERATION, createInitialBootEnv, findNewestBootEnv } from "../../boot/bootenv.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
-import { deriveSystemArrayUuid, MIRRORED_ROLES, derivePartitionUuids, deriveMirrorTwinId } from "../../boot/uuids.ts";
+import {
+  deriveSystemArrayUuid,
+  MIRRORED_PARTITION_ROLES,
+  derivePartitionUuids,
+  deriveSecondDiskId,
+} from "../../boot/uuids.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import { getRecordedInventory } from "../../test/machines/machines.ts";
 import type {
@@ -19,7 +24,7 @@ import type {
   InspectedDisk,
 } from "./model.ts";
 import { parseMemberSuperblock } from "./parse.ts";
-import { planRenewal } from "./plan.ts";
+import { planOsRenewal } from "./plan.ts";
 import {
   checkDisksSafeToRenew,
   selectUpToDateDisks,
@@ -45,7 +50,7 @@ function disk(serial: string, name: string): Disk {
   return { ...blank, path, links: [], users: [], identity: { serial, sizeBytes: 1 }, partitions };
 }
 
-const [first, second, replacement] = [disk("a", ID), disk("b", deriveMirrorTwinId(ID)), disk("c", "cd".repeat(16))];
+const [first, second, replacement] = [disk("a", ID), disk("b", deriveSecondDiskId(ID)), disk("c", "cd".repeat(16))];
 
 const mirrorOf = (...disks: readonly Disk[]): DiskInventory => ({
   disks,
@@ -56,7 +61,7 @@ const mirrorOf = (...disks: readonly Disk[]): DiskInventory => ({
 const inSyncMember: RaidMemberSuperblock = { events: 10, arrayBytes: 1000, isJoining: false, ranAlone: false };
 const diskWithMembers = (systemDisk: Disk, overrides: DiskWithRaidMembers["members"] = {}): DiskWithRaidMembers => ({
   disk: systemDisk,
-  members: { ...Object.fromEntries(MIRRORED_ROLES.map((role) => [role, inSyncMember])), ...overrides },
+  members: { ...Object.fromEntries(MIRRORED_PARTITION_ROLES.map((role) => [role, inSyncMember])), ...overrides },
 });
 
 describe("the disks of a mirrored system", () => {
@@ -65,7 +70,7 @@ describe("the disks of a mirrored system", () => {
       findInstallations(mirrorOf(...disks)).map((each) => findInstallationId(each, recorded));
     for (const disks of [[first, second], [second], [replacement, second]])
       expect(idsOf(undefined, ...disks)).toEqual([ID]);
-    expect([idsOf(ID, replacement), idsOf(deriveMirrorTwinId(ID), replacement)]).toEqual([[ID], [undefined]]);
+    expect([idsOf(ID, replacement), idsOf(deriveSecondDiskId(ID), replacement)]).toEqual([[ID], [undefined]]);
     const all = findInstallations(mirrorOf(first, second));
     for (const name of ["a", "b", ID]) expect(selectInstallation(all, name).ok).toBe(true);
   });
@@ -121,7 +126,7 @@ const inspectedDisk = (systemDisk: Disk, isCurrent: boolean, env?: Partial<BootE
 
 function plan(disks: readonly InspectedDisk[], overrides: Partial<InstallationInspection> = {}, from = medium) {
   const slots = { A: slot("0.1.0"), B: slot("0.2.0") };
-  const planned = planRenewal(
+  const planned = planOsRenewal(
     { id: ID, isMirrored: true, disks, slots, fresh: [], node: { name: "n" }, ...overrides },
     from,
     NOW_MS,

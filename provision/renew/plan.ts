@@ -5,10 +5,10 @@
  * updated, and a single write of the boot environment makes the new slot the good one. No progress has to be stored,
  * because after a power loss a new inspection yields the remaining steps.
  */
-import type { BootEnv, Slot, SlotEnv } from "../../boot/bootenv.ts";
+import type { BootEnv, BootSlot, SlotEnv } from "../../boot/bootenv.ts";
 import { encodeSlotEnv, FIRST_BOOT_ENV_GENERATION, findNewestBootEnv, otherSlot } from "../../boot/bootenv.ts";
 import { PARTITION_ALIGNMENT_BYTES, SLOT_PARTITION_ROLES } from "../../boot/layout.ts";
-import type { MirroredRole } from "../../boot/uuids.ts";
+import type { MirroredPartitionRole } from "../../boot/uuids.ts";
 import { getSystemArrayName, deriveSystemArrayUuid, derivePartitionUuids } from "../../boot/uuids.ts";
 import { isOlderVersion } from "../../lib/bundle/upgrade-rules.ts";
 import { k0sMinorDistance } from "../../lib/bundle/model.ts";
@@ -21,28 +21,28 @@ import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
 import type { InstallImageSource, InstallBootloaderStep, InstallerWriteSlotStep } from "../install/model.ts";
-import { checkRenewalRelease } from "./check-release.ts";
+import { checkOsRenewalRelease } from "./check-release.ts";
 import type {
   WriteBootEnvStep,
   BootMediaRelease,
-  RenewalPlan,
+  OsRenewalPlan,
   RenewSlotStep,
-  RenewStep,
+  OsRenewalStep,
   InstallationInspection,
 } from "./model.ts";
 import { formatDiskList, getSystemPartition } from "./select.ts";
 
-export function planRenewal(
+export function planOsRenewal(
   inspection: InstallationInspection,
   medium: BootMediaRelease,
   nowMs: number,
-): Result<RenewalPlan, AppError> {
+): Result<OsRenewalPlan, AppError> {
   const { id, slots, node } = inspection;
   const disks = currentDisksOf(inspection);
   const before = currentBootEnv(inspection, nowMs);
   const [kept, other] = [before.good, otherSlot(before.good)];
   const installedVersion = slots[kept]?.version ?? node.version;
-  const releaseCheck = checkRenewalRelease(medium, installedVersion, node);
+  const releaseCheck = checkOsRenewalRelease(medium, installedVersion, node);
   if (!releaseCheck.ok) return releaseCheck;
   const isFresh = inspection.fresh.includes(kept);
   const slotSizeCheck = isFresh ? ok(undefined) : checkSlotSize(inspection, other, medium.image);
@@ -69,7 +69,7 @@ export function planRenewal(
     good: other,
     state: { ...before.state, [kept]: isOffered ? "good" : "fail", [other]: "good" },
   };
-  const steps: readonly RenewStep[] = isFresh
+  const steps: readonly OsRenewalStep[] = isFresh
     ? [...loaders, envStep("switch", `boot slot ${kept} from now on`, { ...before, generation: generation + 1 })]
     : [
         envStep("withdraw", `mark slot ${other} as not bootable`, {
@@ -119,7 +119,7 @@ function currentBootEnv({ id, disks, slots }: InstallationInspection, nowMs: num
 
 function checkSlotSize(
   { isMirrored, disks }: InstallationInspection,
-  slot: Slot,
+  slot: BootSlot,
   { rootBytes }: InstallImageSource,
 ): Result<void, AppError> {
   const { boot, root } = SLOT_PARTITION_ROLES[slot];
@@ -147,7 +147,7 @@ const REINSTALL_HINT = "this system must be reinstalled; its data disks can be k
 export const planSlotWriteOnDisk = (
   disk: Disk,
   id: string,
-  slot: Slot,
+  slot: BootSlot,
   image: InstallImageSource,
   env: SlotEnv,
 ): InstallerWriteSlotStep => ({
@@ -164,7 +164,7 @@ export const planSlotWriteOnDisk = (
 
 function slotStep(
   inspection: InstallationInspection,
-  slot: Slot,
+  slot: BootSlot,
   { version, image }: BootMediaRelease,
   args: string,
 ): RenewSlotStep {
@@ -175,9 +175,9 @@ function slotStep(
   const [first] = copies;
   if (first === undefined) throw new Error("cannot plan a renewal without a disk");
   const { boot, root } = SLOT_PARTITION_ROLES[slot];
-  const pathOf = (role: MirroredRole): string =>
+  const pathOf = (role: MirroredPartitionRole): string =>
     isMirrored ? arrayDevicePath(deriveSystemArrayUuid(id, role)) : `/dev/disk/by-partuuid/${membersOf(role)[0]}`;
-  const membersOf = (role: MirroredRole): readonly string[] =>
+  const membersOf = (role: MirroredPartitionRole): readonly string[] =>
     disks.map((disk) => getSystemPartition(disk, role).partUuid);
   return {
     kind: "renew:slot",

@@ -7,7 +7,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind, StepContext, StepState } from "../../lib/core/step.ts";
-import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
+import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
 import { partitionPathByUuid, flushAndSettleDevice } from "../install/block-tools.ts";
 import { assembleSystemArrayArgv } from "../install/create-arrays.ts";
@@ -15,11 +15,15 @@ import type { SystemArray } from "../install/model.ts";
 import { bootloaderFilesDirectory } from "../install/run-steps.ts";
 import { formatEspArgv, createBootloaderUpdateExecutor } from "../install/write-loader.ts";
 import { writeSlotExecutor } from "../install/write-slot.ts";
-import type { WriteBootEnvStep, RenewSlotStep, RenewStep } from "./model.ts";
+import type { WriteBootEnvStep, RenewSlotStep, OsRenewalStep } from "./model.ts";
 
-export const createRenewExecutors = (bootFiles = bootloaderFilesDirectory): StepExecutorsByKind<RenewStep> => ({
+export const createOsRenewalExecutors = (bootFiles = bootloaderFilesDirectory): StepExecutorsByKind<OsRenewalStep> => ({
   "renew:environment": { argv: () => [], check: checkEnv, run: writeEnvToEsps },
-  "renew:slot": { argv: ({ write }) => writeSlotExecutor.argv(write), check: checkSlotCopies, run: writeSlot },
+  "renew:slot": {
+    argv: ({ write }) => writeSlotExecutor.argv(write),
+    check: checkSlotWrittenOnAllDisks,
+    run: writeSlot,
+  },
   "install:loader": createBootloaderUpdateExecutor(bootFiles),
 });
 
@@ -56,15 +60,15 @@ async function prepareEspForEnv(host: Host, esp: WriteBootEnvStep["esps"][number
   const clear = (): Promise<Result<void, AppError>> =>
     withMountedEsp(host, partitionPathByUuid(esp.espPartUuid), "rw", async (mountPoint) => {
       const path = `${mountPoint}/${BOOT_ENV_PATH}`;
-      const result = await runCommand(host, ["mkdir", "-p", path.slice(0, path.lastIndexOf("/"))]);
+      const result = await runOrFail(host, ["mkdir", "-p", path.slice(0, path.lastIndexOf("/"))]);
       return result.ok ? host.files.remove(path) : result;
     });
   if ((await clear()).ok) return ok(undefined);
-  const result = await runCommand(host, formatEspArgv(esp), { timeoutMs: 10 * ONE_MINUTE_MS });
+  const result = await runOrFail(host, formatEspArgv(esp), { timeoutMs: 10 * ONE_MINUTE_MS });
   return result.ok ? clear() : result;
 }
 
-export async function checkSlotCopies(
+export async function checkSlotWrittenOnAllDisks(
   { copies }: Pick<RenewSlotStep, "copies">,
   context: StepContext,
 ): Promise<Result<StepState, AppError>> {
@@ -89,7 +93,7 @@ async function writeSlot({ arrays, write }: RenewSlotStep, context: StepContext)
 
 async function startArrays(host: Host, arrays: readonly SystemArray[]): Promise<Result<void, AppError>> {
   for (const array of arrays) {
-    const started = await runCommand(host, [...assembleSystemArrayArgv(array), "--run"], {
+    const started = await runOrFail(host, [...assembleSystemArrayArgv(array), "--run"], {
       timeoutMs: 5 * ONE_MINUTE_MS,
     });
     const settled = started.ok ? await flushAndSettleDevice(host, `/dev/md/${array.name}`) : started;
@@ -102,7 +106,7 @@ export async function stopSystemArrays(host: Host, paths: readonly string[]): Pr
   for (const path of paths) {
     // Wait for udev, which holds the device open while it probes what was just written.
     const settled = await flushAndSettleDevice(host, path);
-    const stopped = settled.ok ? await runCommand(host, ["mdadm", "--stop", path]) : settled;
+    const stopped = settled.ok ? await runOrFail(host, ["mdadm", "--stop", path]) : settled;
     if (!stopped.ok) return stopped;
   }
   return ok(undefined);

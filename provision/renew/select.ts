@@ -4,8 +4,13 @@
  */
 import type { PartitionRole } from "../../boot/layout.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
-import { deriveSystemArrayUuid, stripUuidDashes, MIRRORED_ROLES, deriveMirrorTwinId } from "../../boot/uuids.ts";
-import type { MirroredRole } from "../../boot/uuids.ts";
+import {
+  deriveSystemArrayUuid,
+  stripUuidDashes,
+  MIRRORED_PARTITION_ROLES,
+  deriveSecondDiskId,
+} from "../../boot/uuids.ts";
+import type { MirroredPartitionRole } from "../../boot/uuids.ts";
 import { describeDisk, describeDiskUser } from "../../disks/describe.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
@@ -52,7 +57,7 @@ export function findInstallations({ disks, arrays }: DiskInventory): readonly In
  */
 export function findInstallationId({ disks, stateArray }: InstalledSystemDisks, recorded?: string): string | undefined {
   if (stateArray === undefined) return getDiskInstallationId(disks[0]);
-  const candidates = disks.map(getDiskInstallationId).flatMap((id) => [id, deriveMirrorTwinId(id)]);
+  const candidates = disks.map(getDiskInstallationId).flatMap((id) => [id, deriveSecondDiskId(id)]);
   return [...candidates, recorded].find((id) => id !== undefined && deriveSystemArrayUuid(id, "state") === stateArray);
 }
 
@@ -122,7 +127,7 @@ export function checkDisksSafeToRenew(
  * Returns the disks that have the newest copy of every array. An array for which no disk has a superblock is ignored.
  */
 export function selectUpToDateDisks(halves: readonly DiskWithRaidMembers[]): Result<readonly Disk[], AppError> {
-  const current = halves.filter((half) => !MIRRORED_ROLES.some((role) => isBehind(half, halves, role)));
+  const current = halves.filter((half) => !MIRRORED_PARTITION_ROLES.some((role) => isBehind(half, halves, role)));
   if (current.length > 0) return ok(current.map(({ disk }) => disk));
   return fail(
     "mirror-parted",
@@ -137,7 +142,11 @@ export function selectUpToDateDisks(halves: readonly DiskWithRaidMembers[]): Res
  * A difference of one event does not make a member stale. Power may be lost between the superblock updates of two
  * members, and md tolerates that.
  */
-function isBehind(half: DiskWithRaidMembers, halves: readonly DiskWithRaidMembers[], role: MirroredRole): boolean {
+function isBehind(
+  half: DiskWithRaidMembers,
+  halves: readonly DiskWithRaidMembers[],
+  role: MirroredPartitionRole,
+): boolean {
   const member = half.members[role];
   const others = halves.flatMap((each) => (each === half ? [] : (each.members[role] ?? [])));
   if (member === undefined) return others.length > 0;

@@ -3,7 +3,7 @@
  * of no return.
  */
 import type { Role } from "../../config/document.ts";
-import { callK0s } from "../../k0s/call.ts";
+import { runK0sCommand } from "../../k0s/call.ts";
 import { k0sArgvForDisplay, k0sUnitFilePath } from "../../k0s/paths.ts";
 import { readEtcdMembers } from "../../k0s/cluster/query.ts";
 import { findOwnEtcdMember } from "../../k0s/cluster/members.ts";
@@ -15,7 +15,13 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind, StepContext, StepState } from "../../lib/core/step.ts";
-import type { ClusterExitStep, ResetDrainStep, ResetLeaveStep, ResetDependencies, ClusterMembership } from "./model.ts";
+import type {
+  ClusterExitStep,
+  ResetDrainStep,
+  ResetLeaveClusterStep,
+  ResetDependencies,
+  ClusterMembership,
+} from "./model.ts";
 import { leaveEtcd } from "../../k0s/cluster/leave.ts";
 
 const UNITS = ["k0scontroller", "k0sworker"] as const;
@@ -48,7 +54,7 @@ export function createLeaveClusterExecutors(ports: ResetDependencies): StepExecu
 const ETCD_LEAVE_ARGS = ["etcd", "leave"] as const;
 
 /** Builds the commands that delete a controller's objects: its Node, if it has a kubelet, and its k0s EtcdMember. */
-const deleteObjectCommands = ({ node, member }: ResetLeaveStep): readonly (readonly string[])[] =>
+const deleteObjectCommands = ({ node, member }: ResetLeaveClusterStep): readonly (readonly string[])[] =>
   [...(node === undefined ? [] : [["node", node]]), ["etcdmembers.etcd.k0sproject.io", member]].map((object) => [
     "kubectl",
     "delete",
@@ -83,7 +89,7 @@ async function tryDrain(name: string, context: StepContext, ports: ResetDependen
  * left.
  */
 async function hasLeft(
-  { member }: ResetLeaveStep,
+  { member }: ResetLeaveClusterStep,
   { host }: StepContext,
   ports: ResetDependencies,
 ): Promise<Result<StepState, AppError>> {
@@ -93,13 +99,13 @@ async function hasLeft(
 }
 
 async function leave(
-  step: ResetLeaveStep,
+  step: ResetLeaveClusterStep,
   { host, report }: StepContext,
   ports: ResetDependencies,
 ): Promise<Result<void, AppError>> {
   // Delete the objects first, because this node's API server has no etcd once the member has left.
   for (const args of deleteObjectCommands(step)) {
-    const result = await callK0s(host, args, { timeoutMs: TOOL_TIMEOUT_MS });
+    const result = await runK0sCommand(host, args, { timeoutMs: TOOL_TIMEOUT_MS });
     if (result.exitCode !== 0)
       ports.warn(
         `failed to ${args.slice(1, 4).join(" ")}: ${describeK0sFailure(result)}; delete the object from another controller`,

@@ -41,7 +41,7 @@ export interface ResetDrainStep extends StepBase {
   readonly node: string;
 }
 
-export interface ResetLeaveStep extends StepBase {
+export interface ResetLeaveClusterStep extends StepBase {
   readonly kind: "reset:leave";
   /** The name of the Node object. It is absent if the controller has no kubelet. */
   readonly node?: string;
@@ -49,7 +49,7 @@ export interface ResetLeaveStep extends StepBase {
 }
 
 /** A step that stops k0s and every pod. */
-export interface ResetStopStep extends StepBase {
+export interface ResetStopK0sStep extends StepBase {
   readonly kind: "reset:stop";
 }
 
@@ -66,7 +66,7 @@ export interface ResetK0sStep extends StepBase {
  * A step that erases what wiping the disks would leave inside one of the node's arrays or volumes, above all LUKS key
  * slots.
  */
-export interface ResetScrubStep extends StepBase {
+export interface ResetWipeHeadersStep extends StepBase {
   readonly kind: "reset:scrub";
   readonly path: string;
   /** The name and UUID of the encrypted volume, if the target is one. */
@@ -78,18 +78,24 @@ export interface ResetScrubStep extends StepBase {
  * A step that removes the overlay, units, timers, keys, the API's own key and the persistent part of /etc, including
  * document source 1.
  */
-export interface ResetFilesStep extends StepBase {
+export interface ResetRemoveFilesStep extends StepBase {
   readonly kind: "reset:files";
 }
 
 /** A step that erases the database and then the bootstrap marker. */
-export interface ResetStateStep extends StepBase {
+export interface ResetEraseDatabaseStep extends StepBase {
   readonly kind: "reset:state";
 }
 
-export type ClusterExitStep = ResetDrainStep | ResetLeaveStep;
+export type ClusterExitStep = ResetDrainStep | ResetLeaveClusterStep;
 export type ResetEraseStep =
-  ResetStopStep | ResetUnmountStep | ResetK0sStep | ResetScrubStep | DiskWipeStep | ResetFilesStep | ResetStateStep;
+  | ResetStopK0sStep
+  | ResetUnmountStep
+  | ResetK0sStep
+  | ResetWipeHeadersStep
+  | DiskWipeStep
+  | ResetRemoveFilesStep
+  | ResetEraseDatabaseStep;
 
 /** This node's membership in its cluster, as far as the node itself can determine it. */
 export type ClusterMembership =

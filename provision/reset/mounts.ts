@@ -1,8 +1,8 @@
 /** Determines what to unmount before anything is deleted, because `k0s reset` deletes across mount points. */
-import { K0S_DATA } from "../../k0s/paths.ts";
+import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 
 /** The directories in which k0s, its kubelet and its containers mount filesystems, and which `k0s reset` deletes. */
-export const K0S_MOUNT_DIRECTORIES = ["/run/k0s", K0S_DATA, "/var/lib/kubelet"] as const;
+export const K0S_MOUNT_DIRECTORIES = ["/run/k0s", K0S_DATA_DIR, "/var/lib/kubelet"] as const;
 
 /** A mount unit that this node's document created. */
 export interface DocumentMountUnit {

@@ -12,7 +12,7 @@ import type { Result } from "../../lib/core/result.ts";
 import { formatEtcdLeaveCommand } from "../../k0s/cluster/members.ts";
 import { luksDevicePathByUuid } from "../../luks/argv.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
-import type { ResetEraseStep, ClusterExitStep, ResetScrubStep, ClusterMembership } from "./model.ts";
+import type { ResetEraseStep, ClusterExitStep, ResetWipeHeadersStep, ClusterMembership } from "./model.ts";
 import type { DocumentMountUnit } from "./mounts.ts";
 import { K0S_MOUNT_DIRECTORIES } from "./mounts.ts";
 import { checkDisksWipeable } from "./check-wipe.ts";
@@ -95,11 +95,11 @@ export function planReset(input: ResetInput): ResetPlan {
 }
 
 /** Volumes are scrubbed before arrays, because a volume may be on an array. */
-function scrubSteps({ owned, inventory }: ResetInput): readonly ResetScrubStep[] {
+function scrubSteps({ owned, inventory }: ResetInput): readonly ResetWipeHeadersStep[] {
   return (["luks", "raid"] as const).flatMap((kind) =>
     owned
       .filter((each) => each.kind === kind)
-      .flatMap(({ name, uuid, disks }): ResetScrubStep[] => {
+      .flatMap(({ name, uuid, disks }): ResetWipeHeadersStep[] => {
         const destroys = disks.filter((disk) => inventory.disks.some((each) => isSameDisk(each.identity, disk)));
         if (destroys.length === 0) return [];
         const [noun, path] =

@@ -1,12 +1,12 @@
 /** Lists and removes the node's own files during a reset. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import { type Paths, UPGRADE_BUNDLE_DIRECTORY, PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
+import { type NodePaths, UPGRADE_BUNDLE_DIRECTORY, PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { StepContext } from "../../lib/core/step.ts";
-import { LINK_FILE_PREFIX, NETWORKD_DIRECTORY } from "../network/render.ts";
+import { NETWORKD_FILE_PREFIX, NETWORKD_DIRECTORY } from "../network/render.ts";
 import type { ResetDependencies } from "./model.ts";
 import { overlayNameOfNetdevPath } from "../../wireguard/render.ts";
 import { findBlockingMounts } from "./unmount.ts";
@@ -21,7 +21,7 @@ const FINAL_MESSAGE_DELAY_MS = 2_000;
  */
 export async function removeFiles(
   { host, report }: StepContext,
-  paths: Paths,
+  paths: NodePaths,
   ports: ResetDependencies,
 ): Promise<Result<void, AppError>> {
   const mounted = await findBlockingMounts(host, paths.stateDir);
@@ -57,7 +57,7 @@ export async function removeFiles(
  */
 export async function filesToRemove(
   host: Host,
-  paths: Paths,
+  paths: NodePaths,
   { isClone }: ResetDependencies,
 ): Promise<Result<readonly string[], AppError>> {
   const keptPaths = [
@@ -77,7 +77,7 @@ export async function filesToRemove(
   // The link files are kept so that the machine stays reachable and can be claimed again. A clone drops them, because
   // they are the original's.
   const linkFiles = links.value
-    .filter((name) => name.startsWith(LINK_FILE_PREFIX))
+    .filter((name) => name.startsWith(NETWORKD_FILE_PREFIX))
     .map((name) => `${NETWORKD_DIRECTORY}/${name}`);
   const kept = isClone ? [] : ["/etc/machine-id", ...linkFiles].map((path) => persistentCopyPath(path, paths));
   const etc = await listAllExcept(host, paths.keptEtc, kept);
@@ -124,7 +124,7 @@ export async function emptyDirectory(host: Host, directory: string): Promise<Res
   return ok(undefined);
 }
 
-export const persistentCopyPath = (path: string, paths: Paths): string =>
+export const persistentCopyPath = (path: string, paths: NodePaths): string =>
   `${paths.keptEtc}${path.slice("/etc".length)}`;
 
 export async function listDirectory(host: Host, directory: string): Promise<Result<readonly string[], AppError>> {

@@ -1,10 +1,10 @@
 /** Removes k0s, its data and its unit files during a reset. */
-import { callK0s } from "../../k0s/call.ts";
+import { runK0sCommand } from "../../k0s/call.ts";
 import { k0sUnitFilePath } from "../../k0s/paths.ts";
 import { describeK0sFailure } from "../../k0s/service/control.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -16,7 +16,7 @@ import { emptyDirectory, listDirectory, persistentCopyPath } from "./remove-file
 
 export const K0S_UNITS = ["k0scontroller", "k0sworker"] as const;
 
-export async function isK0sGone(host: Host, paths: Paths): Promise<Result<StepState, AppError>> {
+export async function isK0sGone(host: Host, paths: NodePaths): Promise<Result<StepState, AppError>> {
   for (const directory of [...K0S_MOUNT_DIRECTORIES, ...LEFT_BY_K0S]) {
     const names = await listDirectory(host, directory);
     if (!names.ok) return names;
@@ -33,7 +33,7 @@ export async function isK0sGone(host: Host, paths: Paths): Promise<Result<StepSt
 
 export async function removeK0s(
   { host, report }: StepContext,
-  paths: Paths,
+  paths: NodePaths,
   ports: ResetDependencies,
 ): Promise<Result<void, AppError>> {
   const mountCheck = await checkNothingMounted(host, paths);
@@ -41,7 +41,7 @@ export async function removeK0s(
   if (!ports.isClone) report("waiting for k0s reset");
   // A clone skips `k0s reset`, which tears pods down through their CNI plugin and could release the original's
   // addresses in the cluster.
-  const result = ports.isClone ? undefined : await callK0s(host, ["reset"], { timeoutMs: 10 * 60_000 });
+  const result = ports.isClone ? undefined : await runK0sCommand(host, ["reset"], { timeoutMs: 10 * 60_000 });
   if (result !== undefined && result.exitCode !== 0) {
     const reason = describeK0sFailure(result);
     if (/still running/.test(reason)) return fail("k0s-running", `k0s reset: ${reason}`);

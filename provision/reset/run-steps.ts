@@ -1,7 +1,7 @@
 /** Executes the steps of a reset. Every check inspects the machine, so any step can be restarted at any moment. */
 import { syncDeviceArgv, wipefsArgv } from "../../disks/argv.ts";
 import { probeDiskSignatures } from "../../disks/probe.ts";
-import { diskExecutors } from "../../disks/run-steps.ts";
+import { diskStepExecutors } from "../../disks/run-steps.ts";
 import { k0sArgvForDisplay } from "../../k0s/paths.ts";
 import {
   describeK0sFailure,
@@ -11,14 +11,14 @@ import {
 } from "../../k0s/service/control.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind, StepState } from "../../lib/core/step.ts";
 import { luksCloseArgv, luksMappingName } from "../../luks/argv.ts";
 import { isLuksVolumeOpen } from "../../luks/volumes.ts";
-import type { ResetEraseStep, ResetDependencies, ResetScrubStep } from "./model.ts";
+import type { ResetEraseStep, ResetDependencies, ResetWipeHeadersStep } from "./model.ts";
 import { filesToRemove, removeFiles } from "./remove-files.ts";
 import { isK0sGone, K0S_UNITS, removeK0s } from "./remove-k0s.ts";
 import { findMountsToUnmount, unmountAll } from "./unmount.ts";
@@ -44,12 +44,15 @@ const WAITING_UNITS = [
 const STOPPED_FIRST = [BOOTSTRAP_UNIT, DISK_HEALTH_UNIT, ...WAITING_UNITS, ...K0S_UNITS.map(k0sServiceName)];
 const TOOL_TIMEOUT_MS = 120_000;
 
-export function createResetEraseExecutors(paths: Paths, ports: ResetDependencies): StepExecutorsByKind<ResetEraseStep> {
+export function createResetEraseExecutors(
+  paths: NodePaths,
+  ports: ResetDependencies,
+): StepExecutorsByKind<ResetEraseStep> {
   // The unmount runs once in every process, even if nothing is mounted, because at boot a mount may still be waiting
   // for its disk.
   let hasUnmounted = false;
   return {
-    "disk:wipe": diskExecutors["disk:wipe"],
+    "disk:wipe": diskStepExecutors["disk:wipe"],
     "reset:stop": {
       argv: () => [...STOPPED_FIRST, PODS_UNIT].map((unit) => ["systemctl", "stop", unit]),
       check: async (_, { host }) => isStopped(host),
@@ -139,7 +142,7 @@ const scrubArgv = (path: string, isVolume: boolean): readonly (readonly string[]
 ];
 
 /** An array that is not running, or a volume that is not present, exposes no data and counts as scrubbed. */
-async function isScrubbed(host: Host, { path }: ResetScrubStep): Promise<Result<StepState, AppError>> {
+async function isScrubbed(host: Host, { path }: ResetWipeHeadersStep): Promise<Result<StepState, AppError>> {
   const device = await host.files.stat(path);
   if (!device.ok) return device;
   if (device.value === null) return ok("done");
@@ -147,7 +150,7 @@ async function isScrubbed(host: Host, { path }: ResetScrubStep): Promise<Result<
   return found.ok ? ok(found.value.length === 0 ? "done" : "todo") : found;
 }
 
-async function scrub(host: Host, { path, volume }: ResetScrubStep): Promise<Result<void, AppError>> {
+async function scrub(host: Host, { path, volume }: ResetWipeHeadersStep): Promise<Result<void, AppError>> {
   if (volume !== undefined && (await isLuksVolumeOpen(host, volume))) {
     const closed = await host.exec({ argv: luksCloseArgv(luksMappingName(volume.name)), timeoutMs: TOOL_TIMEOUT_MS });
     if (closed.exitCode !== 0)

@@ -3,7 +3,7 @@ import { unmountWithRetry } from "../../disks/with-mount.ts";
 import { describeK0sFailure } from "../../k0s/service/control.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -82,7 +82,7 @@ export async function unmountAll({ host, report }: StepContext): Promise<Result<
 /**
  * Refuses to delete through a mount, because neither k0s nor Corium may delete what is on a data disk or a file server.
  */
-export async function checkNothingMounted(host: Host, { stateDir }: Paths): Promise<Result<void, AppError>> {
+export async function checkNothingMounted(host: Host, { stateDir }: NodePaths): Promise<Result<void, AppError>> {
   const known = await findMountsToUnmount(host);
   if (!known.ok) return known;
   const others = await findBlockingMounts(host, stateDir);

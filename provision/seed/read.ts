@@ -4,7 +4,7 @@
  * with a timeout, so hung media block that program and never this process.
  */
 import type { SeedFile, SeedScanResult } from "../../config/source.ts";
-import { formatMisnamedFileHint, type SkippedMedia, describeWrongMediaLabel } from "../../config/search-hints.ts";
+import { formatMisnamedFileHint, type SkippedSeedMedia, describeWrongMediaLabel } from "../../config/search-hints.ts";
 import { IGNORED_NOCLOUD_FILES, formatIgnoredSeedFileNote } from "../../config/source.ts";
 import { readBlockDeviceTree } from "../../disks/read-inventory.ts";
 import { describeExecFailure } from "../../disks/probe.ts";
@@ -181,7 +181,7 @@ async function readAll(host: Host, mountPoint: string, devices: readonly SeedDev
   return { files, notes, passed };
 }
 
-type ProbeResult = Pick<SeedDevice, "label" | "filesystem"> & Pick<SkippedMedia, "bootSectorLabel">;
+type ProbeResult = Pick<SeedDevice, "label" | "filesystem"> & Pick<SkippedSeedMedia, "bootSectorLabel">;
 
 /**
  * Probes the device itself for its label and filesystem. If it cannot be read, udev's values are used, so that a seed

@@ -2,7 +2,7 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { BlockNode } from "../../disks/model.ts";
+import type { LsblkDevice } from "../../disks/model.ts";
 import { parseLsblk } from "../../disks/parse.ts";
 import { chooseSeedFile, parseFindListing, findSeedDevices, parseSeedLabel } from "./select.ts";
 
@@ -14,7 +14,7 @@ setDefaultTimeout(120_000);
  * seed label. udev in the image knows no labels for optical discs, so the disc itself has to be probed.
  */
 const captured = readFileSync(join(import.meta.dir, "testdata/lsblk-json-b-O-stick-disc-virtio.txt"), "utf8");
-const tree = ((): readonly BlockNode[] => {
+const tree = ((): readonly LsblkDevice[] => {
   const parsed = parseLsblk(captured);
   if (!parsed.ok) throw new Error("the captured output is read");
   return parsed.value;
@@ -47,8 +47,8 @@ describe("finding seed devices", () => {
   });
 
   test("changes the fingerprint only when removable media change", () => {
-    const fingerprintOf = (nodes: readonly BlockNode[]): string => findSeedDevices(nodes, medium).fingerprint;
-    const change = (path: string, more: Partial<BlockNode>): readonly BlockNode[] =>
+    const fingerprintOf = (nodes: readonly LsblkDevice[]): string => findSeedDevices(nodes, medium).fingerprint;
+    const change = (path: string, more: Partial<LsblkDevice>): readonly LsblkDevice[] =>
       tree.map((node) => (node.path === path ? { ...node, ...more } : node));
     expect(fingerprintOf(change("/dev/sr1", { sequence: "99" }))).not.toBe(fingerprintOf(tree));
     expect(fingerprintOf(tree.filter(({ path }) => path !== "/dev/sdb"))).not.toBe(fingerprintOf(tree));

@@ -1,6 +1,6 @@
 /** Pure functions that determine which devices may carry a seed and which file on them is the seed. */
 import { listDiskAndPartitions } from "../../disks/inventory.ts";
-import type { BlockNode } from "../../disks/model.ts";
+import type { LsblkDevice } from "../../disks/model.ts";
 
 export type SeedLabel = "CORIUM" | "CIDATA";
 
@@ -31,7 +31,7 @@ export function parseSeedLabel(label: string | undefined): SeedLabel | undefined
  * Finds the devices that may carry a seed. `bootMediaPaths` are the paths of the device that the live system runs from,
  * which is skipped because it is read at its existing mount point.
  */
-export function findSeedDevices(tree: readonly BlockNode[], bootMediaPaths: readonly string[]): SeedDeviceScan {
+export function findSeedDevices(tree: readonly LsblkDevice[], bootMediaPaths: readonly string[]): SeedDeviceScan {
   const candidates: SeedDevice[] = [];
   const fixed: { path: string; label: SeedLabel }[] = [];
   const fingerprintParts: unknown[] = [];
@@ -58,7 +58,7 @@ export function findSeedDevices(tree: readonly BlockNode[], bootMediaPaths: read
 }
 
 /** Optical drives, USB drives and memory cards are removable. A hypervisor's virtual disk (virtio, SCSI) is not. */
-const isRemovable = (diskNode: BlockNode): boolean =>
+const isRemovable = (diskNode: LsblkDevice): boolean =>
   diskNode.type === "rom" || diskNode.isRemovable || diskNode.isHotplug || diskNode.transport === "usb";
 
 export interface SeedFileListing {

@@ -4,7 +4,7 @@ import type { Document } from "../../config/document.ts";
 import { describeDisk } from "../../disks/describe.ts";
 import { diskMatchesRef } from "../../disks/select.ts";
 import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
-import { getSystemArrayName, MIRRORED_ROLES } from "../../boot/uuids.ts";
+import { getSystemArrayName, MIRRORED_PARTITION_ROLES } from "../../boot/uuids.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 
@@ -20,7 +20,7 @@ export function lintAgainstInstalledSystem(
   return [...onDisks, ...lintReservedArrayNames(raid, inventory)];
 }
 
-const SYSTEM_NAMES: readonly string[] = [SYSTEM_ARRAY_NAME, ...MIRRORED_ROLES.map(getSystemArrayName)];
+const SYSTEM_NAMES: readonly string[] = [SYSTEM_ARRAY_NAME, ...MIRRORED_PARTITION_ROLES.map(getSystemArrayName)];
 
 /**
  * Refuses the names of the system's own arrays. Document validation does this only if `install.mirror` is set, which a

@@ -13,7 +13,7 @@ import {
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { planMountStep } from "./mount-plan.ts";
 import { planStorage } from "./plan.ts";
-import { readMountPointContents } from "./run-steps.ts";
+import { listFilesHiddenByMounts } from "./run-steps.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -84,7 +84,7 @@ test("refuses a mount point that is not empty before any disk is wiped", async (
       findmnt: () => JSON.stringify({ filesystems: [{ target: "/srv/mounted", source: "/dev/md127", uuid: "u" }] }),
     },
   });
-  const hidden = await readMountPointContents(host, document);
+  const hidden = await listFilesHiddenByMounts(host, document);
   // The contents of a filesystem that is already mounted would not be hidden.
   expect([...hidden]).toEqual([["/var/lib/systemd", ["random-seed", "timers"]]]);
   const input = { document, inventory, owned: [], intents: [], uuid: createSequentialUuidGenerator() };

@@ -1,6 +1,6 @@
 import type { Role } from "../../config/document.ts";
 import type { DiskMountStep, DiskUnmountStep } from "../../disks/model.ts";
-import { compareMountDepth, isK0sMount } from "../../disks/mount.ts";
+import { compareMountDepth, overlapsK0sDirectory } from "../../disks/mount.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
@@ -63,7 +63,7 @@ export function planMountStep(spec: MountSpec): DiskMountStep {
       ]),
     },
   ];
-  const isNeededByK0s = isK0sMount(point);
+  const isNeededByK0s = overlapsK0sDirectory(point);
   if (isNeededByK0s) {
     const service = spec.role === "worker" ? "k0sworker.service" : "k0scontroller.service";
     files.push({
@@ -149,7 +149,7 @@ export const planUnmountSteps = (stale: readonly InstalledMountUnit[]): readonly
  */
 export const lintStaleK0sMounts = (stale: readonly InstalledMountUnit[], hasK0sRecord: boolean): readonly Finding[] =>
   stale
-    .filter(({ point }) => hasK0sRecord && isK0sMount(point))
+    .filter(({ point }) => hasK0sRecord && overlapsK0sDirectory(point))
     .map(({ point }) => ({
       severity: "error",
       code: "k0s-mount",

@@ -58,7 +58,7 @@ export function lintOwnedFilesystemType(
   ];
 }
 
-export function lintOwnedVolumeUnlock(
+export function lintOwnedLuksUnlockMethod(
   { name, unlock }: LuksSpec,
   field: string,
   uuid: string,

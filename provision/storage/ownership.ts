@@ -26,7 +26,7 @@ export interface StorageOwnership {
   readonly findings: readonly Finding[];
 }
 
-export interface StorageRecords {
+export interface StorageOwnershipInput {
   readonly inventory: DiskInventory;
   readonly owned: readonly OwnedStorage[];
   readonly intents: readonly StepIntent[];
@@ -34,7 +34,7 @@ export interface StorageRecords {
 }
 
 /** The journalled intent of a step that creates storage on specific disks, with the UUID that was chosen for it. */
-export interface JournalledCreation {
+export interface StorageCreationIntent {
   readonly uuid: string;
   readonly isOpen: boolean;
   readonly openedAtMs: number;
@@ -49,16 +49,16 @@ export interface JournalledCreation {
  */
 export const mayDestroyOwnData = (
   { wipe }: { readonly wipe: boolean },
-  creation: Pick<JournalledCreation, "isOpen" | "openedAtMs"> | undefined,
-  { ownLossSinceMs }: StorageRecords,
+  creation: Pick<StorageCreationIntent, "isOpen" | "openedAtMs"> | undefined,
+  { ownLossSinceMs }: StorageOwnershipInput,
 ): boolean =>
   wipe && ownLossSinceMs !== undefined && !(creation?.isOpen === false && creation.openedAtMs >= ownLossSinceMs);
 
-export function findJournalledCreation(
+export function findStorageCreationIntent(
   stepId: string,
   disks: readonly DiskIdentity[],
   intents: readonly StepIntent[],
-): JournalledCreation | undefined {
+): StorageCreationIntent | undefined {
   const intent = intents.find((each) => each.stepId === stepId && areSameDisks(each.disks, disks));
   const uuid = intent === undefined ? undefined : chosenUuid(intent);
   if (intent === undefined || uuid === undefined) return undefined;
@@ -83,11 +83,11 @@ const chosenUuid = (intent: StepIntent): string | undefined => getStepString(int
  * Returns the intent for a filesystem inside an array or volume, unless it is stale. If the array or volume was
  * recreated under `--wipe-own`, an older intent refers to a filesystem that no longer exists.
  */
-export const discardStaleInnerIntent = (
-  inner: JournalledCreation | undefined,
-  outer: JournalledCreation | undefined,
-  { ownLossSinceMs: since }: Pick<StorageRecords, "ownLossSinceMs">,
-): JournalledCreation | undefined =>
+export const filesystemIntentUnlessStale = (
+  inner: StorageCreationIntent | undefined,
+  outer: StorageCreationIntent | undefined,
+  { ownLossSinceMs: since }: Pick<StorageOwnershipInput, "ownLossSinceMs">,
+): StorageCreationIntent | undefined =>
   since !== undefined && (outer?.openedAtMs ?? 0) >= since && (inner?.openedAtMs ?? since) < since ? undefined : inner;
 
 const foreign = (findings: readonly Finding[], uuids: Partial<StorageOwnership> = {}): StorageOwnership => ({
@@ -117,7 +117,7 @@ export function determineDiskOwnership(
   spec: DiskSpec,
   field: string,
   disk: Disk,
-  records: StorageRecords,
+  records: StorageOwnershipInput,
 ): StorageOwnership {
   const { owned, intents } = records;
   const path = `${field}.device`;
@@ -138,7 +138,7 @@ export function determineDiskOwnership(
     if (record !== undefined && !mayDestroy) return adopted({ uuid: record.uuid }, []);
     return foreign(mayDestroy ? [] : lintOwnDataProtected([disk], records, path));
   }
-  const intent = findJournalledCreation(`disk:${spec.name}:filesystem`, [disk.identity], intents);
+  const intent = findStorageCreationIntent(`disk:${spec.name}:filesystem`, [disk.identity], intents);
   const mayDestroy = mayDestroyOwnData(spec, intent, records);
   if (
     intent?.isOpen === true &&
@@ -175,14 +175,14 @@ export function determineArrayOwnership(
   spec: RaidSpec,
   field: string,
   disks: readonly Disk[],
-  records: StorageRecords,
+  records: StorageOwnershipInput,
 ): StorageOwnership {
   const { inventory, owned, intents } = records;
   const identities = disks.map((disk) => disk.identity);
-  const create = findJournalledCreation(`raid:${spec.name}:create`, identities, intents);
+  const create = findStorageCreationIntent(`raid:${spec.name}:create`, identities, intents);
   const mayDestroy = mayDestroyOwnData(spec, create, records);
-  const filesystemCreation = discardStaleInnerIntent(
-    findJournalledCreation(`raid:${spec.name}:filesystem`, identities, intents),
+  const filesystemCreation = filesystemIntentUnlessStale(
+    findStorageCreationIntent(`raid:${spec.name}:filesystem`, identities, intents),
     create,
     records,
   );
@@ -235,7 +235,7 @@ export function determineArrayOwnership(
   return foreign(mayDestroy ? [] : lintOwnDataProtected(disks, records, field), kept);
 }
 
-const fromRecord = (record: OwnedStorage | undefined): JournalledCreation | undefined =>
+const fromRecord = (record: OwnedStorage | undefined): StorageCreationIntent | undefined =>
   record?.filesystemUuid === undefined ? undefined : { uuid: record.filesystemUuid, isOpen: false, openedAtMs: 0 };
 
 /** Determines the state of an array that this node owns. Its filesystem may still have to be created or recreated. */
@@ -243,7 +243,7 @@ function ownArray(
   spec: RaidSpec,
   field: string,
   array: MdArray,
-  filesystemCreation: JournalledCreation | undefined,
+  filesystemCreation: StorageCreationIntent | undefined,
 ): StorageOwnership {
   const existing = { isOurs: true, isThere: true, uuid: array.uuid };
   const found = array.filesystemUuid;
@@ -310,7 +310,7 @@ function wholeFilesystem(disk: Disk): Signature | undefined {
 }
 
 /** Lists the UUIDs of all storage that this node has a record of creating, normalised to one notation. */
-export const listOwnedUuids = (records: Pick<StorageRecords, "owned" | "intents">): readonly string[] =>
+export const listOwnedStorageUuids = (records: Pick<StorageOwnershipInput, "owned" | "intents">): readonly string[] =>
   [
     ...records.owned.flatMap((each) => [each.uuid, each.filesystemUuid ?? each.uuid]),
     ...records.intents.filter((each) => each.closedAtMs !== undefined).flatMap((each) => chosenUuid(each) ?? []),
@@ -323,8 +323,8 @@ export const WIPE_OWN_HINT = "choose another disk, or erase this data by using b
  * Refuses disks with data that this node created under another name or for other disks, because `wipe: true` alone does
  * not allow destroying it.
  */
-export function lintOwnDataProtected(disks: readonly Disk[], records: StorageRecords, path: string): Finding[] {
-  const ownedUuids = listOwnedUuids(records);
+export function lintOwnDataProtected(disks: readonly Disk[], records: StorageOwnershipInput, path: string): Finding[] {
+  const ownedUuids = listOwnedStorageUuids(records);
   const hint = WIPE_OWN_HINT;
   return disks.flatMap((disk): Finding[] => {
     const refusal = { severity: "error", code: "own-data", path, hint } as const;

@@ -30,7 +30,7 @@ import { maxArrayCapacityBytes, lintFilesystemCapacity } from "./capacity-lint.t
 import { buildDiskClaims, emptyStorageEntryPlan, resolveDeviceRefs, planWipeIfNeeded } from "./entry-plan.ts";
 import {
   determineArrayOwnership,
-  findJournalledCreation,
+  findStorageCreationIntent,
   determineDiskOwnership,
   incompleteStorageError,
 } from "./ownership.ts";
@@ -234,7 +234,7 @@ function planArray(spec: RaidSpec, field: string, input: StoragePlanInput): Stor
   const identities = disks.map((disk) => disk.identity);
   const record = { kind: "raid", name: spec.name, uuid, disks: identities } as const;
   const found = ownership.isThere ? findArrayByUuid(input.inventory, uuid) : undefined;
-  const created = findJournalledCreation(`raid:${spec.name}:create`, identities, input.intents);
+  const created = findStorageCreationIntent(`raid:${spec.name}:create`, identities, input.intents);
   const array = {
     name: spec.name,
     uuid,

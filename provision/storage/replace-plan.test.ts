@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { RaidSpec } from "../../config/document.ts";
 import type { Disk, DiskInventory, OwnedStorage, ReplacedDisk, Signature } from "../../lib/core/disk.ts";
-import type { ArrayMember, ArrayReport, MemberState } from "../../raid/report.ts";
+import type { ArrayMember, RaidArrayStatus, MemberState } from "../../raid/report.ts";
 import { createSequentialUuidGenerator, makeRaid1Spec, makeStorageDocument } from "../../test/machines/machines.ts";
 import type { DiskReplacementInput, DiskReplacementPlan } from "./replace-plan.ts";
 import { planArrayDiskReplacement } from "./replace-plan.ts";
@@ -56,7 +56,7 @@ const record: OwnedStorage = {
   disks: [disk("A").identity, disk("B").identity],
 };
 
-function report(states: Readonly<Record<string, MemberState>>, more: Partial<ArrayReport> = {}): ArrayReport {
+function report(states: Readonly<Record<string, MemberState>>, more: Partial<RaidArrayStatus> = {}): RaidArrayStatus {
   const members = Object.entries(states).map(([serial, state], role): ArrayMember => ({
     serial,
     state,

@@ -14,7 +14,7 @@ import { isSameDisk } from "../../lib/core/disk.ts";
 import { type Finding, errorFinding } from "../../lib/core/finding.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import type { RaidReplaceStep } from "../../raid/model.ts";
-import type { ArrayReport } from "../../raid/report.ts";
+import type { RaidArrayStatus } from "../../raid/report.ts";
 import type { StepIntent } from "../../state/model.ts";
 import type { SystemDiskReplacementStep } from "./mirror/model.ts";
 import { lintOwnDataProtected } from "./ownership.ts";
@@ -40,7 +40,7 @@ export interface DiskReplacementInput {
   readonly inventory: DiskInventory;
   readonly owned: readonly OwnedStorage[];
   readonly intents: readonly StepIntent[];
-  readonly arrays: readonly ArrayReport[];
+  readonly arrays: readonly RaidArrayStatus[];
 }
 
 export interface DiskReplacementPlan {
@@ -51,7 +51,7 @@ export interface DiskReplacementPlan {
 }
 
 const refused = (...findings: readonly Finding[]): DiskReplacementPlan => ({
-  findings: findings.map(withReplacementHint),
+  findings: findings.map(withDiskReplacementHint),
   steps: [],
 });
 
@@ -59,7 +59,7 @@ const refused = (...findings: readonly Finding[]): DiskReplacementPlan => ({
  * Rewrites a finding's hint for a disk replacement request, which has `--wipe` instead of `wipe: true` and no
  * `--wipe-own`.
  */
-export function withReplacementHint(finding: Finding): Finding {
+export function withDiskReplacementHint(finding: Finding): Finding {
   if (finding.code === "own-data")
     return {
       ...finding,
@@ -102,7 +102,7 @@ export function planArrayDiskReplacement(input: DiskReplacementInput): DiskRepla
 interface ResolvedReplacement {
   readonly spec: RaidSpec;
   readonly record: OwnedStorage;
-  readonly report: ArrayReport;
+  readonly report: RaidArrayStatus;
   readonly old: DiskIdentity;
   readonly ref: DeviceRef;
   readonly disk: Disk;
@@ -183,7 +183,7 @@ function lintOldDiskReadable(disk: Disk, { unknown }: DiskInventory): Finding[] 
   return [{ ...errorFinding("unreadable", "old", message, hint), severity: "warning" }];
 }
 
-function lintArrayState(spec: RaidSpec, { state }: ArrayReport): Finding | undefined {
+function lintArrayState(spec: RaidSpec, { state }: RaidArrayStatus): Finding | undefined {
   const { name } = spec;
   if (spec.level === 0)
     return errorFinding(

@@ -2,7 +2,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind, StepBase, StepContext, StepExecutor } from "../../lib/core/step.ts";
 import type { StepTargetDevice } from "../../disks/model.ts";
-import { verifyDeviceIdentities, diskExecutors } from "../../disks/run-steps.ts";
+import { verifyDeviceIdentities, diskStepExecutors } from "../../disks/run-steps.ts";
 import { listMountedFilesystems } from "../../disks/read-inventory.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
 import type { Document, LuksSpec } from "../../config/document.ts";
@@ -21,9 +21,9 @@ import { systemDiskReplacementExecutors } from "./mirror/replace-disk.ts";
 import type { InstalledMountUnit } from "./mount-plan.ts";
 import { parseInstalledMountUnit, systemdUnitDirectory } from "./mount-plan.ts";
 import type { DiskReplacementStep } from "./replace-plan.ts";
-import { listOwnedUuids } from "./ownership.ts";
-import type { StorageRecords } from "./ownership.ts";
-import { describeDiskAsLuksLocation } from "./volume-ownership.ts";
+import { listOwnedStorageUuids } from "./ownership.ts";
+import type { StorageOwnershipInput } from "./ownership.ts";
+import { diskToLuksLocation } from "./volume-ownership.ts";
 
 /** Wraps an executor so that it first verifies that each device path still leads to the disk that was planned. */
 function withDeviceCheck<S extends StepBase>(
@@ -41,7 +41,7 @@ function withDeviceCheck<S extends StepBase>(
 }
 
 export const storageStepExecutors: StepExecutorsByKind<StorageStep> = {
-  ...diskExecutors,
+  ...diskStepExecutors,
   ...raidExecutors,
   ...luksStepExecutors,
   "raid:create": withDeviceCheck(raidExecutors["raid:create"], (step) => [...step.members, ...step.spares]),
@@ -66,13 +66,13 @@ export const diskReplacementExecutors: StepExecutorsByKind<DiskReplacementStep> 
 export async function readLuksVolumeFacts(
   host: Host,
   document: Pick<Document, "luks">,
-  records: StorageRecords,
+  records: StorageOwnershipInput,
   keyOf: (spec: LuksSpec) => Promise<Secret | undefined>,
 ): Promise<Result<LuksVolumeProbeResults, AppError>> {
   const tpm = await readTpmFacts(host);
   const probed = new Map<string, ProbedLuksVolume>();
   for (const spec of document.luks) {
-    const path = findUnrecordedHeader(spec, records.inventory, listOwnedUuids(records));
+    const path = findUnrecordedHeader(spec, records.inventory, listOwnedStorageUuids(records));
     if (path === undefined) continue;
     const key = spec.unlock === "tpm2" ? "tpm2" : await keyOf(spec);
     if (key === undefined || (key === "tpm2" && tpm.versionMajor !== 2)) continue;
@@ -96,7 +96,7 @@ export async function readInstalledMountUnits(host: Host): Promise<readonly Inst
 }
 
 /** Lists the contents of each of the document's mount points that is not mounted yet, which a mount would hide. */
-export async function readMountPointContents(
+export async function listFilesHiddenByMounts(
   host: Host,
   { disks, raid, luks }: Pick<Document, "disks" | "raid" | "luks">,
 ): Promise<ReadonlyMap<string, readonly string[]>> {
@@ -119,6 +119,6 @@ function findUnrecordedHeader(
 ): string | undefined {
   const disk = resolveDiskRef(spec.device, inventory);
   if (!disk.ok || disk.value.users.length > 0) return undefined;
-  const uuid = describeDiskAsLuksLocation(disk.value).headerUuid;
+  const uuid = diskToLuksLocation(disk.value).headerUuid;
   return uuid === undefined || ownedUuids.includes(toMdadmUuid(uuid)) ? undefined : disk.value.path;
 }

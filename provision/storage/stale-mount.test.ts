@@ -3,7 +3,7 @@
  * completes.
  */
 import { describe, expect, test } from "bun:test";
-import { diskExecutors } from "../../disks/run-steps.ts";
+import { diskStepExecutors } from "../../disks/run-steps.ts";
 import type { DiskMountStep } from "../../disks/model.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { formatError } from "../../lib/core/app-error.ts";
@@ -149,7 +149,7 @@ describe("the unmount step", () => {
   async function executeUnmounts(host: FakeHost): Promise<void> {
     for (const each of await planned(host)) {
       if (each.kind !== "disk:unmount") throw new Error(`${each.id} was not to be planned`);
-      const executor = diskExecutors["disk:unmount"];
+      const executor = diskStepExecutors["disk:unmount"];
       if (unwrap(await executor.check(each, context(host))) === "done") continue;
       unwrap(await executor.run(each, context(host)));
       expect(unwrap(await executor.check(each, context(host)))).toBe("done");
@@ -192,7 +192,7 @@ describe("the unmount step", () => {
     const before = host.paths("/etc/systemd/system");
     const [first] = await planned(host);
     if (first?.kind !== "disk:unmount") throw new Error("nothing was planned");
-    expect(await diskExecutors["disk:unmount"].run(first, context(host))).toMatchObject({
+    expect(await diskStepExecutors["disk:unmount"].run(first, context(host))).toMatchObject({
       ok: false,
       error: { code: "mount-busy", message: "failed to unmount /var/lib/k0s/my data" },
     });

@@ -11,16 +11,16 @@ import type { ProbedLuksVolume } from "../../luks/model.ts";
 import { toMdadmUuid } from "../../raid/argv.ts";
 import { areSameDisks } from "../machine/disk-identity.ts";
 import type { PlannedArray, StoragePlanInput } from "./entry-plan.ts";
-import type { JournalledCreation } from "./ownership.ts";
-import { lintOwnedFilesystemType, lintOwnedVolumeUnlock } from "./own-lint.ts";
+import type { StorageCreationIntent } from "./ownership.ts";
+import { lintOwnedFilesystemType, lintOwnedLuksUnlockMethod } from "./own-lint.ts";
 import {
   adoptedStorageWarning,
-  findJournalledCreation,
+  findStorageCreationIntent,
   lintOwnDataProtected,
   incompleteStorageError,
-  discardStaleInnerIntent,
+  filesystemIntentUnlessStale,
   mayDestroyOwnData,
-  listOwnedUuids,
+  listOwnedStorageUuids,
   WIPE_OWN_HINT,
 } from "./ownership.ts";
 
@@ -64,7 +64,7 @@ export interface LuksVolumeLocation {
 /** The type that blkid reports for a LUKS header. */
 export const LUKS_SIGNATURE_TYPE = "crypto_LUKS";
 
-export function describeDiskAsLuksLocation(disk: Disk): LuksVolumeLocation {
+export function diskToLuksLocation(disk: Disk): LuksVolumeLocation {
   // LUKS 2 has two headers, and both are listed as signatures.
   const isHeader = (each: Signature): boolean => each.type === LUKS_SIGNATURE_TYPE && each.device === disk.path;
   const hasOnlyHeaders = disk.partitions.length === 0 && disk.signatures.length > 0 && disk.signatures.every(isHeader);
@@ -86,7 +86,7 @@ export function describeDiskAsLuksLocation(disk: Disk): LuksVolumeLocation {
  * Anything visible in an array that this node created is either its own or left over from before, because nothing else
  * writes there.
  */
-export function describeArrayAsLuksLocation({ name, disks, found, madeAtMs }: PlannedArray): LuksVolumeLocation {
+export function arrayToLuksLocation({ name, disks, found, madeAtMs }: PlannedArray): LuksVolumeLocation {
   const uuid = found?.filesystemUuid;
   return {
     name: `array ${name}`,
@@ -122,9 +122,9 @@ export function determineLuksVolumeOwnership(
   const { name } = spec;
   const { owned, intents } = records;
   const path = `${field}.device`;
-  const format = findJournalledCreation(`luks:${name}:format`, location.disks, intents);
-  const filesystemCreation = discardStaleInnerIntent(
-    findJournalledCreation(`luks:${name}:filesystem`, location.disks, intents),
+  const format = findStorageCreationIntent(`luks:${name}:format`, location.disks, intents);
+  const filesystemCreation = filesystemIntentUnlessStale(
+    findStorageCreationIntent(`luks:${name}:filesystem`, location.disks, intents),
     format,
     records,
   );
@@ -141,7 +141,7 @@ export function determineLuksVolumeOwnership(
   if (recorded !== undefined && !mayDestroy) {
     if (location.headerUuid === recorded) {
       const findings = [
-        ...lintOwnedVolumeUnlock(spec, field, recorded, format?.unlock),
+        ...lintOwnedLuksUnlockMethod(spec, field, recorded, format?.unlock),
         ...(filesystemCreation?.isOpen === false
           ? lintOwnedFilesystemType(
               `volume ${name} (${recorded})`,
@@ -166,7 +166,7 @@ export function determineLuksVolumeOwnership(
   return foreign(mayDestroy ? [] : lintOwnDataAtLocation(location, records, path), kept);
 }
 
-function ownVolume(uuid: string, filesystemCreation: JournalledCreation | undefined): LuksVolumeOwnership {
+function ownVolume(uuid: string, filesystemCreation: StorageCreationIntent | undefined): LuksVolumeOwnership {
   return {
     isOurs: true,
     isThere: true,
@@ -178,7 +178,7 @@ function ownVolume(uuid: string, filesystemCreation: JournalledCreation | undefi
   };
 }
 
-const fromRecord = (record: OwnedStorage | undefined): JournalledCreation | undefined =>
+const fromRecord = (record: OwnedStorage | undefined): StorageCreationIntent | undefined =>
   record?.filesystemUuid === undefined ? undefined : { uuid: record.filesystemUuid, isOpen: false, openedAtMs: 0 };
 
 /**
@@ -213,7 +213,7 @@ function lintOwnDataAtLocation(
   path: string,
 ): readonly Finding[] {
   if (location.disk !== undefined) return lintOwnDataProtected([location.disk], records, path);
-  if (location.contentUuid === undefined || !listOwnedUuids(records).includes(toMdadmUuid(location.contentUuid)))
+  if (location.contentUuid === undefined || !listOwnedStorageUuids(records).includes(toMdadmUuid(location.contentUuid)))
     return [];
   const message = `${location.name} contains data that this node created: ${location.contentUuid}`;
   return [{ severity: "error", code: "own-data", path, message, hint: WIPE_OWN_HINT }];

@@ -12,10 +12,10 @@ import type { TpmFacts } from "../../luks/model.ts";
 import type { LuksVolumeSpec } from "../../luks/plan.ts";
 import {
   planCrypttabStep,
-  planLuksEnrollStep,
+  planLuksEnrollTpmStep,
   planLuksFormatStep,
   luksHeaderLabel,
-  planLuksKeyStep,
+  planStorePassphraseStep,
   planLuksOpenStep,
 } from "../../luks/plan.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
@@ -27,8 +27,8 @@ import { buildDiskClaims, emptyStorageEntryPlan, resolveDeviceRefs, planWipeIfNe
 import { WIPE_OWN_HINT } from "./ownership.ts";
 import type { LuksVolumeLocation, LuksVolumeOwnership } from "./volume-ownership.ts";
 import {
-  describeArrayAsLuksLocation,
-  describeDiskAsLuksLocation,
+  arrayToLuksLocation,
+  diskToLuksLocation,
   LUKS_SIGNATURE_TYPE,
   determineLuksVolumeOwnership,
 } from "./volume-ownership.ts";
@@ -48,7 +48,7 @@ export function planLuksVolume(
     const array = arrays.find((each) => each.name === arrayNameInRef);
     // The array's own plan has already reported an error.
     if (array === undefined) return { ...emptyStorageEntryPlan, findings: tpm };
-    const location = describeArrayAsLuksLocation(array);
+    const location = arrayToLuksLocation(array);
     const ownership = determineLuksVolumeOwnership(spec, field, location, input);
     const device = { path: arrayDevicePath(array.uuid) };
     const findings = [...tpm, ...ownership.findings, ...lintVolumeCapacity(spec, path, array.sizeBytes, ownership)];
@@ -57,7 +57,7 @@ export function planLuksVolume(
   const resolved = resolveDeviceRefs([spec.device], path, () => path, input.inventory);
   const [disk] = resolved.disks;
   if (disk === undefined) return { ...emptyStorageEntryPlan, findings: [...tpm, ...resolved.findings] };
-  const location = describeDiskAsLuksLocation(disk);
+  const location = diskToLuksLocation(disk);
   const ownership = determineLuksVolumeOwnership(spec, field, location, input);
   return {
     ...emptyStorageEntryPlan,
@@ -121,10 +121,10 @@ function planVolumeSteps(
     disks: location.disks,
   };
   const volumes: StorageStep[] = [
-    ...(unlock === "passphrase" ? [planLuksKeyStep(volume, `luks[${name}].${keyField(spec)}`)] : []),
+    ...(unlock === "passphrase" ? [planStorePassphraseStep(volume, `luks[${name}].${keyField(spec)}`)] : []),
     ...(ownership.isThere ? [] : [planLuksFormatStep(volume)]),
     // An adopted volume is not enrolled again, so it keeps any other keys that its owner added.
-    ...(unlock === "tpm2" && !ownership.isFound ? [planLuksEnrollStep(volume)] : []),
+    ...(unlock === "tpm2" && !ownership.isFound ? [planLuksEnrollTpmStep(volume)] : []),
     planCrypttabStep(volume),
     planLuksOpenStep(volume),
   ];

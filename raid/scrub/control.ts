@@ -58,12 +58,12 @@ async function readSyncState(host: Host, device: string): Promise<ArraySyncState
  * Starts a `check` at the given sector. It never uses `repair`, because md cannot know which copy is correct and might
  * overwrite the good one.
  */
-export async function startArrayCheck(host: Host, device: string, position: number): Promise<Result<void, AppError>> {
+export async function startRaidScrub(host: Host, device: string, position: number): Promise<Result<void, AppError>> {
   const placed = await writeMdAttribute(host, device, "sync_min", String(position));
   return placed.ok ? writeMdAttribute(host, device, "sync_action", "check") : placed;
 }
 
-export const stopArrayCheck = (host: Host, device: string): Promise<Result<void, AppError>> =>
+export const stopRaidScrub = (host: Host, device: string): Promise<Result<void, AppError>> =>
   writeMdAttribute(host, device, "sync_action", "idle");
 
 async function writeMdAttribute(

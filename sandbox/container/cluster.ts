@@ -3,12 +3,12 @@ import type { ContainerLab } from "./lab.ts";
 import { formatBridgeAddress } from "./network.ts";
 import type { ContainerNode } from "./node.ts";
 
-export const VIRTUAL_IP = formatBridgeAddress(100);
-export const IN_SERVICE_TIMEOUT_MS = 600_000;
+export const TEST_CLUSTER_VIP = formatBridgeAddress(100);
+export const FIRST_BOOT_TIMEOUT_MS = 600_000;
 
 export type Role = "single" | "controller" | "controller+worker" | "worker";
 
-export interface ClusterMemberSpec {
+export interface TestClusterNodeSpec {
   readonly name: string;
   /** The last octet of the node's IP address. */
   readonly number: number;
@@ -21,15 +21,15 @@ export interface ClusterMemberSpec {
  * Renders a member's node document. The first of `members` creates the cluster. The endpoint is a virtual IP if there
  * are several controllers, and otherwise the only controller's address.
  */
-export function renderMemberDocument(
-  member: ClusterMemberSpec,
-  members: readonly ClusterMemberSpec[],
+export function renderTestNodeDocument(
+  member: TestClusterNodeSpec,
+  members: readonly TestClusterNodeSpec[],
   token?: string,
 ): string {
   const { name, number, role, fields = "" } = member;
   const controllers = members.filter((each) => each.role !== "worker");
   const isHighlyAvailable = controllers.length > 1;
-  const endpoint = isHighlyAvailable ? VIRTUAL_IP : formatBridgeAddress(controllers[0]?.number ?? number);
+  const endpoint = isHighlyAvailable ? TEST_CLUSTER_VIP : formatBridgeAddress(controllers[0]?.number ?? number);
   const lines = [
     `role: ${role}`,
     role === "single" ? "cluster: { name: demo }" : `cluster: { name: demo, endpoint: ${endpoint} }`,
@@ -37,12 +37,12 @@ export function renderMemberDocument(
     "api: { enabled: true }",
   ];
   if (isHighlyAvailable && role !== "worker")
-    lines.push(`ha: { enabled: true, virtualIP: ${VIRTUAL_IP}/24, authPass: s3gm3nt1 }`);
+    lines.push(`ha: { enabled: true, virtualIP: ${TEST_CLUSTER_VIP}/24, authPass: s3gm3nt1 }`);
   if (token !== undefined) lines.push(`join: { token: "${token.trim()}" }`);
   return `${lines.join("\n")}\n${fields}`;
 }
 
-export const joinTokenArguments = (founder: string, { role }: ClusterMemberSpec): readonly string[] => [
+export const joinTokenArguments = (founder: string, { role }: TestClusterNodeSpec): readonly string[] => [
   "join-token",
   founder,
   "--role",
@@ -53,17 +53,17 @@ export const joinTokenArguments = (founder: string, { role }: ClusterMemberSpec)
 
 interface ClusterBootOptions {
   readonly boot?: (name: string, number: number) => Promise<ContainerNode>;
-  readonly documentFor?: (member: ClusterMemberSpec, token?: string) => string;
+  readonly documentFor?: (member: TestClusterNodeSpec, token?: string) => string;
 }
 
 /** Boots the members and returns them, in the same order, once all are in service. */
 export async function bootContainerCluster(
   lab: ContainerLab,
-  members: readonly ClusterMemberSpec[],
+  members: readonly TestClusterNodeSpec[],
   options: ClusterBootOptions = {},
 ): Promise<readonly ContainerNode[]> {
   const boot = options.boot ?? ((name, number) => lab.boot(name, number));
-  const documentFor = options.documentFor ?? ((member, token) => renderMemberDocument(member, members, token));
+  const documentFor = options.documentFor ?? ((member, token) => renderTestNodeDocument(member, members, token));
   const founder = Promise.withResolvers<string>();
   return await Promise.all(
     members.map(async (member, index) => {
@@ -71,7 +71,7 @@ export async function bootContainerCluster(
       const token =
         index === 0 ? undefined : await lab.operator.must(joinTokenArguments(await founder.promise, member));
       await lab.enroll(node, documentFor(member, token));
-      await lab.operator.waitInService(member.name, IN_SERVICE_TIMEOUT_MS);
+      await lab.operator.waitInService(member.name, FIRST_BOOT_TIMEOUT_MS);
       if (index === 0) founder.resolve(member.name);
       return node;
     }),

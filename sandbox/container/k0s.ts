@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { type ChosenK0s, chooseK0s } from "../up/k0s.ts";
 
-export interface TestK0s extends ChosenK0s {
+export interface TestK0sChoice extends ChosenK0s {
   readonly isReal: boolean;
   /** An image bundle that every node starts with. */
   readonly images?: string;
@@ -19,7 +19,10 @@ export interface TestK0sOptions {
 const fromEnvironment = (name: string): string | undefined => process.env[name] || undefined;
 
 /** Chooses the k0s for container tests. If it falls back to the simulator, it reports the reason through `emit`. */
-export function chooseTestK0s(choice: TestK0sOptions = {}, emit: (text: string) => void = () => undefined): TestK0s {
+export function chooseTestK0s(
+  choice: TestK0sOptions = {},
+  emit: (text: string) => void = () => undefined,
+): TestK0sChoice {
   const images = choice.images ?? fromEnvironment("CORIUM_K0S_IMAGES");
   if (images !== undefined && !existsSync(images)) throw new Error(`image bundle ${images} not found`);
   let given = choice.k0s ?? fromEnvironment("CORIUM_K0S");
@@ -34,7 +37,7 @@ export function chooseTestK0s(choice: TestK0sOptions = {}, emit: (text: string) 
 }
 
 /** Returns the environment variables that make another process choose the same k0s without retrying the download. */
-export const toK0sEnvironment = ({ program, images }: TestK0s): Readonly<Record<string, string>> => ({
+export const toK0sEnvironment = ({ program, images }: TestK0sChoice): Readonly<Record<string, string>> => ({
   CORIUM_K0S: program ?? "sim",
   CORIUM_K0S_IMAGES: images ?? "",
 });

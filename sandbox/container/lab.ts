@@ -1,10 +1,10 @@
 /** A set of container nodes on one private bridge, with an operator whose cctl runs on that bridge. */
 import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { openTestOperator, type TestOperator } from "../qemu/node.ts";
-import { buildContainerImage } from "./image.ts";
-import { chooseTestK0s, type TestK0s } from "./k0s.ts";
-import { type BridgeNetwork, openBridgeNetwork } from "./network.ts";
+import { createTestCctlUser, type TestCctlUser } from "../qemu/node.ts";
+import { buildContainerNodeRootfs } from "./image.ts";
+import { chooseTestK0s, type TestK0sChoice } from "./k0s.ts";
+import { type BridgeNetwork, createBridgeNetwork } from "./network.ts";
 import { type ContainerNode, createContainerNode } from "./node.ts";
 import { runProgramOrThrow } from "./process.ts";
 
@@ -12,9 +12,9 @@ const out = join(import.meta.dir, "../../out");
 const ENROLL_TIMEOUT_MS = 180_000;
 
 export interface ContainerLab {
-  readonly k0s: TestK0s;
+  readonly k0s: TestK0sChoice;
   readonly network: BridgeNetwork;
-  readonly operator: TestOperator;
+  readonly operator: TestCctlUser;
   /** Creates a blank node at 10.0.2.NUMBER, with NUMBER from 10 to 99, and leaves it powered off. */
   create(name: string, number: number): ContainerNode;
   /** Creates a node and powers it on. */
@@ -49,14 +49,14 @@ async function saveLogs(node: ContainerNode): Promise<void> {
 
 export async function openContainerLab(): Promise<ContainerLab> {
   const k0s = chooseTestK0s();
-  const built = process.env["CORIUM_CONTAINER_ROOT"] ?? (await buildContainerImage(k0s));
+  const built = process.env["CORIUM_CONTAINER_ROOT"] ?? (await buildContainerNodeRootfs(k0s));
   const directory = createLabDirectory();
   // The next build replaces the built directory, so the nodes run from hard links to it.
   const root = join(directory, "root");
   await runProgramOrThrow(["cp", "-al", built, root]);
   const hasInternet = k0s.isReal && k0s.images === undefined;
-  const network = await openBridgeNetwork({ log: join(directory, "network.log"), hasInternet, isDetached: false });
-  const operator = await openTestOperator({ command: [...network.enter, join(root, "usr/bin/cctl")] });
+  const network = await createBridgeNetwork({ log: join(directory, "network.log"), hasInternet, isDetached: false });
+  const operator = await createTestCctlUser({ command: [...network.enter, join(root, "usr/bin/cctl")] });
   const nodes = new Set<ContainerNode>();
   const destroy = async (node: ContainerNode): Promise<void> => {
     nodes.delete(node);

@@ -5,14 +5,14 @@
 import { existsSync, mkdtempSync, readlinkSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { HOST_ADDRESS } from "../qemu/options.ts";
+import { QEMU_HOST_ADDRESS } from "../qemu/options.ts";
 import { connectUnix } from "../qemu/serial.ts";
 import { findFreePort } from "../qemu/vm.ts";
 import { until } from "../until.ts";
 import { runProgramOrThrow, startBackgroundProcess } from "./process.ts";
 
 export const BRIDGE_NAME = "br0";
-export const GATEWAY_ADDRESS = HOST_ADDRESS;
+export const GATEWAY_ADDRESS = QEMU_HOST_ADDRESS;
 export const DNS_SERVER = "10.0.2.3";
 /** libslirp derives the MAC addresses of the gateway and the DNS server from their IP addresses. */
 const UPLINK_MACS = ["52:55:0a:00:02:02", "52:55:0a:00:02:03"];
@@ -51,7 +51,7 @@ async function addForward(api: string, address: string, port: number): Promise<n
   return hostPort;
 }
 
-export async function openBridgeNetwork({
+export async function createBridgeNetwork({
   log,
   hasInternet,
   isDetached,

@@ -12,7 +12,7 @@ import {
   readChildPids,
   killIfPresent,
   runProgramOrThrow,
-  readIfPresent,
+  readFileOrEmpty,
   runProgram,
   startBackgroundProcess,
 } from "./process.ts";
@@ -118,7 +118,7 @@ function nspawnArguments({ directory, number, root, images }: ContainerNodeOptio
   ];
 }
 
-const readBootPid = (directory: string): number => Number(readIfPresent(join(directory, "boot.pid")));
+const readBootPid = (directory: string): number => Number(readFileOrEmpty(join(directory, "boot.pid")));
 
 /**
  * Simulates a power loss by killing the node. Between two boots there is no process to kill, so this retries until the
@@ -146,7 +146,7 @@ export function createContainerNode(options: ContainerNodeOptions): ContainerNod
   const initPid = (): number | undefined =>
     readChildPids(readBootPid(directory))
       .flatMap(readChildPids)
-      .find((pid) => readIfPresent(`/proc/${pid}/comm`) === "systemd\n");
+      .find((pid) => readFileOrEmpty(`/proc/${pid}/comm`) === "systemd\n");
   const inside = (argv: readonly string[]): readonly string[] => {
     const pid = initPid();
     if (pid === undefined) throw new Error(`${name} is not running`);
@@ -155,7 +155,7 @@ export function createContainerNode(options: ContainerNodeOptions): ContainerNod
   };
   const waitReady = async (limitMs: number): Promise<void> => {
     const isUp = async (): Promise<boolean> => {
-      if (launcherPid() === undefined) throw new Error(`${name} failed to boot:\n${readIfPresent(consoleLog)}`);
+      if (launcherPid() === undefined) throw new Error(`${name} failed to boot:\n${readFileOrEmpty(consoleLog)}`);
       if (initPid() === undefined) return false;
       return (await runProgram(inside(["systemctl", "is-active", "--quiet", "sysinit.target"]))).exitCode === 0;
     };

@@ -40,7 +40,7 @@ export function startBackgroundProcess(argv: readonly string[], log: string, isD
 }
 
 /** Returns an empty string for a file that is missing, such as one in /proc whose process has ended. */
-export function readIfPresent(path: string): string {
+export function readFileOrEmpty(path: string): string {
   try {
     return readFileSync(path, "utf8");
   } catch {
@@ -49,7 +49,7 @@ export function readIfPresent(path: string): string {
 }
 
 export const readChildPids = (pid: number): readonly number[] =>
-  readIfPresent(`/proc/${pid}/task/${pid}/children`).split(" ").filter(Boolean).map(Number);
+  readFileOrEmpty(`/proc/${pid}/task/${pid}/children`).split(" ").filter(Boolean).map(Number);
 
 export function killIfPresent(pid: number): void {
   try {

@@ -22,7 +22,7 @@ export const LAN_MULTICAST_GROUP = "230.7.7.7";
 /** Escapes a QEMU option value: a comma ends the value unless it is doubled. */
 const quote = (value: string): string => value.replaceAll(",", ",,");
 
-export const diskDeviceId = (index: number): string => `disk${index}`;
+export const qemuDiskDeviceId = (index: number): string => `disk${index}`;
 
 /**
  * Turns off two disk features that QEMU 7.2 cannot log correctly. A merged request can have more parts than one system
@@ -39,7 +39,7 @@ export function buildDiskDeviceProperties(
   disk: VmDiskOptions,
   index: number,
 ): Readonly<Record<string, string | number | boolean>> {
-  const id = diskDeviceId(index);
+  const id = qemuDiskDeviceId(index);
   const sector = disk.sectorBytes ?? 512;
   const common = {
     id,

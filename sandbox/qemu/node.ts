@@ -32,7 +32,7 @@ const apiAddressOf = (machine: EnrollableMachine): string =>
   "address" in machine ? machine.address : `127.0.0.1:${machine.port(7443)}`;
 
 /** A simulated operator who runs cctl with a private, temporary store. */
-export interface TestOperator {
+export interface TestCctlUser {
   readonly directory: string;
   /** Runs cctl without a terminal. Pass `--yes` to commands that would ask for confirmation. */
   cctl(argv: readonly string[], timeoutMs?: number, stdin?: string): Promise<CctlRunResult>;
@@ -76,13 +76,13 @@ async function waitWhileProvisioning(vm: EnrollableMachine | undefined): Promise
 }
 
 /** Creates an operator with a new CA. `command` is the argv that starts cctl, and defaults to out/cctl. */
-export async function openTestOperator({
+export async function createTestCctlUser({
   command,
-}: { readonly command?: readonly string[] } = {}): Promise<TestOperator> {
+}: { readonly command?: readonly string[] } = {}): Promise<TestCctlUser> {
   if (command === undefined && !existsSync(cctlPath))
     throw new Error("out/cctl does not exist; build it with: bun iso/compile.ts");
   const directory = mkdtempSync(join(tmpdir(), "corium-operator-"));
-  const cctl: TestOperator["cctl"] = async (argv, timeoutMs = 60_000, stdin) => {
+  const cctl: TestCctlUser["cctl"] = async (argv, timeoutMs = 60_000, stdin) => {
     const child = Bun.spawn([...(command ?? [cctlPath]), ...argv], {
       cwd: directory,
       env: { PATH: process.env["PATH"] ?? "", HOME: directory, CORIUM_DIR: join(directory, "store"), NO_COLOR: "1" },
@@ -94,7 +94,7 @@ export async function openTestOperator({
     const [stdout, stderr, exitCode] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
     return { exitCode, stdout, stderr };
   };
-  const must: TestOperator["must"] = async (argv, timeoutMs) => {
+  const must: TestCctlUser["must"] = async (argv, timeoutMs) => {
     const result = await cctl(argv, timeoutMs);
     if (result.exitCode !== 0)
       throw new Error(`cctl ${argv.join(" ")}: exit ${result.exitCode}\n${result.stdout}${result.stderr}`);
@@ -102,7 +102,7 @@ export async function openTestOperator({
   };
   const enrolled = new Map<string, EnrollableMachine>();
   const nextPollAtMs = new Map<string, number>();
-  const status: TestOperator["status"] = async (name) => {
+  const status: TestCctlUser["status"] = async (name) => {
     await Bun.sleep(Math.max(0, (nextPollAtMs.get(name) ?? 0) - performance.now()));
     const startedMs = performance.now();
     const result = await cctl(["status", name, "--output", "json"], 20_000);

@@ -109,4 +109,4 @@ export interface VmOptions {
 }
 
 /** The host's address as seen by a guest on QEMU's user network. */
-export const HOST_ADDRESS = "10.0.2.2";
+export const QEMU_HOST_ADDRESS = "10.0.2.2";

@@ -2,7 +2,7 @@
 import { closeSync, existsSync, openSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { QemuAccelerator } from "./accel.ts";
-import { openQmp, type Qmp } from "./qmp.ts";
+import { openQmp, type QmpClient } from "./qmp.ts";
 import { attachSerial, connectUnix, EMULATOR_FAULT_MESSAGE, type SerialConsole } from "./serial.ts";
 import type { SoftwareTpm } from "./tpm.ts";
 
@@ -28,7 +28,7 @@ export interface QemuLaunchOptions {
 
 export interface QemuProcess {
   readonly pid: number;
-  readonly qmp: Qmp;
+  readonly qmp: QmpClient;
   readonly console: SerialConsole;
   readonly shell?: SerialConsole;
   /** Resolves when QEMU has exited, after any call of `onBroken`. */

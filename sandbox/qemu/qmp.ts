@@ -6,7 +6,7 @@ export interface QmpEvent {
   readonly data: Readonly<Record<string, unknown>>;
 }
 
-export interface Qmp {
+export interface QmpClient {
   execute(command: string, args?: Readonly<Record<string, unknown>>, timeoutMs?: number): Promise<unknown>;
   /**
    * Runs a human monitor command that QMP lacks, such as `savevm` or `loadvm`. Throws if the monitor reports an error.
@@ -25,7 +25,7 @@ interface QmpMessage {
   readonly data?: Readonly<Record<string, unknown>>;
 }
 
-export async function openQmp(socket: Socket): Promise<Qmp> {
+export async function openQmp(socket: Socket): Promise<QmpClient> {
   const pending = new Map<
     number,
     { readonly resolve: (value: unknown) => void; readonly reject: (e: Error) => void }
@@ -67,7 +67,7 @@ export async function openQmp(socket: Socket): Promise<Qmp> {
     else waiting.reject(new Error(`qemu: ${message.error.class}: ${message.error.desc}`));
   }
 
-  const execute: Qmp["execute"] = (command, args, timeoutMs = 30_000) => {
+  const execute: QmpClient["execute"] = (command, args, timeoutMs = 30_000) => {
     if (isClosed) return Promise.reject(new Error(`cannot send ${command}: QEMU has exited`));
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     const id = ++lastId;

@@ -38,7 +38,7 @@ export const addRunOrThrowMethod = (name: string, shell: Omit<GuestShell, "must"
 /** The tty buffer holds 4096 bytes and there is no flow control, so longer scripts are sent in chunks. */
 const CHUNK_LENGTH = 1500;
 
-export function attachShell(serial: SerialConsole, name: string): GuestShell {
+export function attachGuestShell(serial: SerialConsole, name: string): GuestShell {
   let last: Promise<unknown> = Promise.resolve();
   let counter = 0;
 

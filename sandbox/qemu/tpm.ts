@@ -11,7 +11,7 @@ export interface SoftwareTpm {
 const START_TIMEOUT_MS = 10_000;
 
 /** Starts swtpm. Call this before each start of QEMU, because swtpm exits when QEMU does. */
-export async function startTpm(directory: string, runtimeDirectory: string): Promise<SoftwareTpm> {
+export async function startSoftwareTpm(directory: string, runtimeDirectory: string): Promise<SoftwareTpm> {
   // swtpm changes its working directory, so it needs absolute paths.
   const state = resolve(directory);
   mkdirSync(state, { recursive: true });

@@ -4,13 +4,13 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { chooseQemuAccelerator } from "./accel.ts";
-import { buildDiskDeviceProperties, diskDeviceId, buildQemuArgv } from "./argv.ts";
+import { buildDiskDeviceProperties, qemuDiskDeviceId, buildQemuArgv } from "./argv.ts";
 import type { VmDiskOptions, VmOptions } from "./options.ts";
 import { launchQemu } from "./qemu.ts";
-import type { Qmp } from "./qmp.ts";
+import type { QmpClient } from "./qmp.ts";
 import { EMULATOR_FAULT_MESSAGE, type SerialConsole } from "./serial.ts";
-import { attachShell, type GuestShell } from "./shell.ts";
-import { startTpm } from "./tpm.ts";
+import { attachGuestShell, type GuestShell } from "./shell.ts";
+import { startSoftwareTpm } from "./tpm.ts";
 
 export interface Vm {
   readonly name: string;
@@ -19,7 +19,7 @@ export interface Vm {
   readonly console: SerialConsole;
   /** The root shell on ttyS1. Accessing it throws if the VM was started with `shell: false`. */
   readonly shell: GuestShell;
-  readonly qmp: Qmp;
+  readonly qmp: QmpClient;
   readonly consoleLog: string;
   /** Returns the host port to which a guest port is forwarded. */
   port(guest: number): number;
@@ -77,7 +77,7 @@ export async function startVm(options: VmOptions): Promise<Vm> {
   if (sharedLog !== undefined) writeFileSync(sharedLog.log, "");
   const diskPaths = disks.map((disk, index) => sharedLog?.path ?? prepareDiskImage(disk, index, directory));
   const firmware = options.firmware === "ovmf" ? prepareOvmf(options, directory) : {};
-  const tpm = options.tpm === undefined ? undefined : await startTpm(options.tpm, directory);
+  const tpm = options.tpm === undefined ? undefined : await startSoftwareTpm(options.tpm, directory);
   const argv = buildQemuArgv(options, {
     accel,
     directory,
@@ -101,7 +101,7 @@ export async function startVm(options: VmOptions): Promise<Vm> {
     throw error;
   });
   const { qmp, console } = qemu;
-  const shell = qemu.shell === undefined ? undefined : attachShell(qemu.shell, options.name);
+  const shell = qemu.shell === undefined ? undefined : attachGuestShell(qemu.shell, options.name);
 
   const indexOf = (serial: string): number => {
     const index = disks.findIndex((disk) => disk.serial === serial);
@@ -130,7 +130,7 @@ export async function startVm(options: VmOptions): Promise<Vm> {
     },
     diskPath: (serial) => diskPaths[indexOf(serial)] ?? "",
     writeCount: async (serial) => {
-      const id = diskDeviceId(indexOf(serial));
+      const id = qemuDiskDeviceId(indexOf(serial));
       const rows = (await qmp.execute("query-blockstats")) as readonly BlockStats[];
       const row = rows.find((each) => each.qdev?.split("/").includes(id) === true);
       if (row === undefined) throw new Error(`QEMU has no counters for disk ${serial}; it may be unplugged`);
@@ -138,7 +138,7 @@ export async function startVm(options: VmOptions): Promise<Vm> {
     },
     pull: async (serial) => {
       const [disk, index] = withDisk(serial);
-      const id = diskDeviceId(index);
+      const id = qemuDiskDeviceId(index);
       if (disk.isPullable !== true && disk.bus !== "scsi")
         throw new Error(`disk ${serial} cannot be unplugged: isPullable is not set`);
       // virtio-blk sends a first DEVICE_DELETED without a device.

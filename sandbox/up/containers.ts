@@ -5,20 +5,20 @@ import { CLAIM_LINE_PATTERN } from "../qemu/node.ts";
 import { followFirstBoot } from "./in-service.ts";
 import { DEV_UP_KUBECONFIG } from "./kubernetes.ts";
 import { DEV_UP_DIRECTORY } from "./machine.ts";
-import { DEV_UP_CCTL_PATH, runDevCommandOrThrow, printProgress, DEV_UP_CCTL_STORE } from "./progress.ts";
+import { DEV_UP_CCTL_PATH, runDevCommandOrThrow, printProgress, DEV_UP_CCTL_DIRECTORY } from "./progress.ts";
 import { until } from "../until.ts";
 import {
-  renderMemberDocument,
-  IN_SERVICE_TIMEOUT_MS,
+  renderTestNodeDocument,
+  FIRST_BOOT_TIMEOUT_MS,
   joinTokenArguments,
-  type ClusterMemberSpec,
-  VIRTUAL_IP,
+  type TestClusterNodeSpec,
+  TEST_CLUSTER_VIP,
 } from "../container/cluster.ts";
-import { buildContainerImage } from "../container/image.ts";
-import { chooseTestK0s, type TestK0sOptions, type TestK0s } from "../container/k0s.ts";
-import { type BridgeNetwork, openBridgeNetwork } from "../container/network.ts";
+import { buildContainerNodeRootfs } from "../container/image.ts";
+import { chooseTestK0s, type TestK0sOptions, type TestK0sChoice } from "../container/k0s.ts";
+import { type BridgeNetwork, createBridgeNetwork } from "../container/network.ts";
 import { type ContainerNode, createContainerNode, cutContainerPower } from "../container/node.ts";
-import { killIfPresent, runProgramOrThrow, readIfPresent } from "../container/process.ts";
+import { killIfPresent, runProgramOrThrow, readFileOrEmpty } from "../container/process.ts";
 
 export const MAX_CONTAINER_NODES = 9;
 const directory = join(DEV_UP_DIRECTORY, "containers");
@@ -37,7 +37,7 @@ interface ContainerRecord {
 }
 
 function recordProcess(pid: number): RecordedProcess {
-  const [state, ...fields] = readIfPresent(`/proc/${pid}/stat`).split(") ").at(-1)?.split(" ") ?? [];
+  const [state, ...fields] = readFileOrEmpty(`/proc/${pid}/stat`).split(") ").at(-1)?.split(" ") ?? [];
   return { pid, startTime: state === "Z" ? "" : (fields[18] ?? "") };
 }
 
@@ -56,18 +56,18 @@ function writeContainerRecord(network: BridgeNetwork, nodes: readonly ContainerN
   writeFileSync(recordFile, JSON.stringify(running));
 }
 
-export const areContainersRunning = (): boolean => readContainerRecord()?.nodes.some(isAlive) === true;
+export const areDevContainersRunning = (): boolean => readContainerRecord()?.nodes.some(isAlive) === true;
 
 /** Stops the nodes and deletes their data. Returns whether any was running. */
-export async function stopContainers(): Promise<boolean> {
-  const [running, wasRunning] = [readContainerRecord(), areContainersRunning()];
+export async function destroyDevContainers(): Promise<boolean> {
+  const [running, wasRunning] = [readContainerRecord(), areDevContainersRunning()];
   if (running !== undefined) {
     const cut = running.nodes.map((node) =>
       cutContainerPower(node.directory, () => (isAlive(node) ? node.pid : undefined)),
     );
     await Promise.all(cut);
     for (const { pid } of running.network.filter(isAlive)) killIfPresent(pid);
-    for (const path of [running.sockets, DEV_UP_CCTL_STORE, DEV_UP_KUBECONFIG])
+    for (const path of [running.sockets, DEV_UP_CCTL_DIRECTORY, DEV_UP_KUBECONFIG])
       rmSync(path, { recursive: true, force: true });
   }
   await runProgramOrThrow(["rm", "-rf", directory], 600_000);
@@ -78,7 +78,7 @@ export async function stopContainers(): Promise<boolean> {
  * Assigns the roles. One node is a single-node cluster. Two nodes get one controller, because two controllers tolerate
  * no failure either. Larger clusters get three.
  */
-function planMembers(count: number): readonly ClusterMemberSpec[] {
+function planMembers(count: number): readonly TestClusterNodeSpec[] {
   const controllers = count < 3 ? 1 : 3;
   const controllerRole = count === 1 ? "single" : "controller+worker";
   return Array.from({ length: count }, (_, index) => ({
@@ -98,22 +98,22 @@ async function enroll(network: BridgeNetwork, node: ContainerNode, document: str
   const check = (): void => {
     if (node.launcherPid() === undefined) throw new Error(`${node.name} has stopped:\n${node.console.tail(20)}`);
   };
-  await followFirstBoot(node.name, IN_SERVICE_TIMEOUT_MS / 1000, { everyMs: 1000, check });
+  await followFirstBoot(node.name, FIRST_BOOT_TIMEOUT_MS / 1000, { everyMs: 1000, check });
   printProgress(`${node.name}: in service`);
 }
 
 async function provision(
   network: BridgeNetwork,
-  members: readonly ClusterMemberSpec[],
+  members: readonly TestClusterNodeSpec[],
   nodes: readonly ContainerNode[],
 ): Promise<void> {
   const [founder, ...joiners] = members.map((member, index) => ({ member, node: nodes[index] as ContainerNode }));
   if (founder === undefined) return;
-  await enroll(network, founder.node, renderMemberDocument(founder.member, members));
+  await enroll(network, founder.node, renderTestNodeDocument(founder.member, members));
   await Promise.all(
     joiners.map(async ({ member, node }) => {
       const token = await runDevCommandOrThrow([DEV_UP_CCTL_PATH, ...joinTokenArguments(founder.member.name, member)]);
-      await enroll(network, node, renderMemberDocument(member, members, token));
+      await enroll(network, node, renderTestNodeDocument(member, members, token));
     }),
   );
 }
@@ -125,10 +125,10 @@ async function waitUntilReady(founder: ContainerNode, count: number): Promise<st
     const table = await founder.kubectl(["get", "nodes"]).catch(() => "");
     return table.match(/^\S+ +Ready /gm)?.length === count ? table : undefined;
   };
-  return await until("every node is Ready", listReady, { limitMs: IN_SERVICE_TIMEOUT_MS, everyMs: 1000 });
+  return await until("every node is Ready", listReady, { limitMs: FIRST_BOOT_TIMEOUT_MS, everyMs: 1000 });
 }
 
-function formatSummary(k0s: TestK0s, table: string): string {
+function formatSummary(k0s: TestK0sChoice, table: string): string {
   const short = (path: string): string => relative(process.cwd(), path);
   const program = k0s.program?.startsWith(process.cwd()) === true ? short(k0s.program) : k0s.program;
   const kubectl =
@@ -139,7 +139,7 @@ ${table}
 The nodes run ${k0s.name}.
 
 Next:
-  export CORIUM_DIR=${DEV_UP_CCTL_STORE}
+  export CORIUM_DIR=${DEV_UP_CCTL_DIRECTORY}
   ${short(DEV_UP_CCTL_PATH)} nodes
   ${short(DEV_UP_CCTL_PATH)} status node1
 ${kubectl}  ./dev up --stop
@@ -148,17 +148,17 @@ Each node's document and console log are in ${short(directory)}/NAME.
 `;
 }
 
-export async function startContainers(count: number, k0sOptions: TestK0sOptions): Promise<void> {
+export async function startDevContainers(count: number, k0sOptions: TestK0sOptions): Promise<void> {
   const k0s = chooseTestK0s(k0sOptions, printProgress);
   printProgress(`building the image with ${k0s.name}`);
   await runDevCommandOrThrow([process.execPath, "iso/compile.ts"]);
-  const built = await buildContainerImage(k0s, "shown");
+  const built = await buildContainerNodeRootfs(k0s, "shown");
   mkdirSync(directory, { recursive: true });
   const root = join(directory, "root");
   await runProgramOrThrow(["cp", "-al", built, root]);
   printProgress(`the image is built; starting ${count === 1 ? "one node" : `${count} nodes`}`);
   const hasInternet = k0s.isReal && k0s.images === undefined;
-  const network = await openBridgeNetwork({ log: join(directory, "network.log"), hasInternet, isDetached: true });
+  const network = await createBridgeNetwork({ log: join(directory, "network.log"), hasInternet, isDetached: true });
   const members = planMembers(count);
   const nodes = members.map(({ name, number }) =>
     createContainerNode({
@@ -178,7 +178,7 @@ export async function startContainers(count: number, k0sOptions: TestK0sOptions)
   await provision(network, members, nodes);
   const [founder] = nodes as [ContainerNode];
   const table = await waitUntilReady(founder, count);
-  const server = `127.0.0.1:${await network.forward(count < 3 ? founder.address : VIRTUAL_IP, 6443)}`;
+  const server = `127.0.0.1:${await network.forward(count < 3 ? founder.address : TEST_CLUSTER_VIP, 6443)}`;
   await runDevCommandOrThrow([
     DEV_UP_CCTL_PATH,
     "kubeconfig",

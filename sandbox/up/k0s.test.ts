@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { prepareK0sArtifact } from "../../iso/build/k0s.ts";
 import { computeCacheKey } from "../../iso/build/run.ts";
-import { k0sLock } from "../../k0s/lock.ts";
+import { k0sVersionLock } from "../../k0s/lock.ts";
 import { formatDevUpSummary } from "./summary.ts";
 import { chooseK0s, REAL_K0S_MEMORY_MIB, type ChooseK0sOptions } from "./k0s.ts";
 
@@ -35,7 +35,7 @@ describe("an image", () => {
   });
 
   test("refuses a release whose hash differs from the lock file", () => {
-    const version = k0sLock.default;
+    const version = k0sVersionLock.default;
     mkdirSync(join(directory, "releases", version), { recursive: true });
     writeFileSync(join(directory, "releases", version, `k0s-${version}-amd64`), "something else");
     const releases = `file://${join(directory, "releases")}`;
@@ -89,7 +89,7 @@ describe("./dev up", () => {
   });
 
   test("reports a download with the wrong checksum as a checksum error", () => {
-    const version = k0sLock.default;
+    const version = k0sVersionLock.default;
     mkdirSync(join(directory, "altered", version), { recursive: true });
     writeFileSync(join(directory, "altered", version, `k0s-${version}-amd64`), "something else");
     const chosen = choose({ releases: `file://${join(directory, "altered")}` });
@@ -109,8 +109,8 @@ describe("./dev up", () => {
   });
 
   test("uses a release that is already cached", () => {
-    const hash = k0sLock.versions[k0sLock.default]?.["amd64"];
-    const tree = join(directory, "up", `k0s-${computeCacheKey({ version: k0sLock.default, hash })}`);
+    const hash = k0sVersionLock.versions[k0sVersionLock.default]?.["amd64"];
+    const tree = join(directory, "up", `k0s-${computeCacheKey({ version: k0sVersionLock.default, hash })}`);
     mkdirSync(tree, { recursive: true });
     expect(choose({})).toMatchObject({ source: "--k0s download", program: join(tree, "usr/bin/k0s"), told: "" });
   });

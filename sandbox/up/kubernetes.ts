@@ -10,7 +10,7 @@ const LIMIT_SECONDS = 900;
  * Returns the output of `kubectl get nodes`, or the reason why it failed; a failure does not stop the VM. Returns
  * undefined with the simulator.
  */
-export async function fetchNodeTable({ k0s, kubePort }: DevVm): Promise<string | undefined> {
+export async function runKubectlGetNodes({ k0s, kubePort }: DevVm): Promise<string | undefined> {
   const { program } = k0s;
   if (program === undefined) return undefined;
   const server = `127.0.0.1:${kubePort}`;

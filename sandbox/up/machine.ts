@@ -113,7 +113,7 @@ export async function waitForDevVmExit(machine: DevVm): Promise<void> {
 }
 
 /** Kills the VM and deletes its disks and credentials. Returns whether it was running. */
-export function stopDevVm(): boolean {
+export function destroyDevVm(): boolean {
   if (!existsSync(recordFile)) return false;
   const machine = JSON.parse(readFileSync(recordFile, "utf8")) as DevVm;
   const isRunning = isRecordedProcessAlive(machine);

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { DEV_UP_DIRECTORY } from "./machine.ts";
 
 export const REPOSITORY_ROOT = join(import.meta.dir, "../..");
-export const DEV_UP_CCTL_STORE = join(DEV_UP_DIRECTORY, "cctl");
+export const DEV_UP_CCTL_DIRECTORY = join(DEV_UP_DIRECTORY, "cctl");
 export const DEV_UP_CCTL_PATH = join(REPOSITORY_ROOT, "out/cctl");
 const startedMs = performance.now();
 
@@ -53,7 +53,7 @@ export async function runDevCommand(
     stdin: "ignore",
     stdout: "pipe",
     stderr: stderrMode === "shown" ? "inherit" : "ignore",
-    env: { ...process.env, CORIUM_DIR: DEV_UP_CCTL_STORE },
+    env: { ...process.env, CORIUM_DIR: DEV_UP_CCTL_DIRECTORY },
   });
   const out = await child.stdout.text();
   return { status: await child.exited, out };

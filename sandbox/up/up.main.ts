@@ -6,7 +6,12 @@ import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { freemem } from "node:os";
 import { join, relative } from "node:path";
 import { parseArgs } from "node:util";
-import { areContainersRunning, MAX_CONTAINER_NODES, startContainers, stopContainers } from "./containers.ts";
+import {
+  areDevContainersRunning,
+  MAX_CONTAINER_NODES,
+  startDevContainers,
+  destroyDevContainers,
+} from "./containers.ts";
 import { chooseQemuAccelerator } from "../qemu/accel.ts";
 import { CLAIM_LINE_PATTERN } from "../qemu/node.ts";
 import { EmulatorFaultError, retryOnEmulatorFault, type QemuProcess } from "../qemu/qemu.ts";
@@ -14,7 +19,7 @@ import { startNtpServer, NTP_SERVER_KERNEL_ARGUMENT } from "../qemu/ntp-server.t
 import { formatDevUpSummary } from "./summary.ts";
 import { followFirstBoot } from "./in-service.ts";
 import { type ChosenK0s, chooseK0s } from "./k0s.ts";
-import { DEV_UP_KUBECONFIG, fetchNodeTable } from "./kubernetes.ts";
+import { DEV_UP_KUBECONFIG, runKubectlGetNodes } from "./kubernetes.ts";
 import {
   type DevVm,
   type StartedDevVm,
@@ -23,7 +28,7 @@ import {
   DEV_UP_DIRECTORY,
   findRunningDevVm,
   startDevVm,
-  stopDevVm,
+  destroyDevVm,
 } from "./machine.ts";
 import {
   DEV_UP_CCTL_PATH,
@@ -31,7 +36,7 @@ import {
   REPOSITORY_ROOT,
   runDevCommand,
   printProgress,
-  DEV_UP_CCTL_STORE,
+  DEV_UP_CCTL_DIRECTORY,
   waitWithProgress,
 } from "./progress.ts";
 
@@ -84,7 +89,7 @@ async function up(k0sOption: string | undefined): Promise<void> {
     printProgress("the VM is already running; ./dev up --stop stops it");
     return printSummary(runningVm);
   }
-  stopDevVm();
+  destroyDevVm();
   const k0s = chooseK0s({ given: k0sOption, memoryMiB: Math.floor(freemem() / 1024 / 1024) }, printProgress);
   if (k0s.program !== undefined && (await chooseQemuAccelerator()) !== "kvm") {
     printProgress("KVM is not available, so the real k0s runs under emulation and takes about 20 minutes to start");
@@ -103,7 +108,7 @@ async function up(k0sOption: string | undefined): Promise<void> {
     isBroken: (outcome) => outcome instanceof EmulatorFaultError,
     again: () => {
       printProgress("the VM failed because of a QEMU emulation fault; retrying with a new VM");
-      stopDevVm();
+      destroyDevVm();
     },
   });
   if (machine instanceof EmulatorFaultError) throw machine;
@@ -203,10 +208,10 @@ async function claim({ apiPort }: DevVm, qemu: QemuProcess, code: string, finger
 
 async function printSummary(machine: DevVm): Promise<void> {
   const { out: status } = await runDevCommand([DEV_UP_CCTL_PATH, "status", "node1"]);
-  const nodes = await fetchNodeTable(machine);
+  const nodes = await runKubectlGetNodes(machine);
   const short = (path: string): string => relative(process.cwd(), path);
   const paths = {
-    store: DEV_UP_CCTL_STORE,
+    store: DEV_UP_CCTL_DIRECTORY,
     cctl: short(DEV_UP_CCTL_PATH),
     document: short(join(DEV_UP_DIRECTORY, "node.yaml")),
     kubectl: `${short(machine.k0s.program ?? "")} kubectl --kubeconfig ${short(DEV_UP_KUBECONFIG)}`,
@@ -249,29 +254,29 @@ const messageOf = (error: unknown): string => (error instanceof Error ? error.me
 async function upInContainers({ k0s, images, nodes = "1" }: Options): Promise<number> {
   if (!/^[1-9]\d*$/.test(nodes) || Number(nodes) > MAX_CONTAINER_NODES)
     refuseUsage(`invalid --nodes ${JSON.stringify(nodes)}: expected a number from 1 to ${MAX_CONTAINER_NODES}`);
-  if (areContainersRunning() || findRunningDevVm() !== undefined) {
+  if (areDevContainersRunning() || findRunningDevVm() !== undefined) {
     printProgress("nodes are already running; `./dev up --stop` stops them");
     return 1;
   }
-  stopDevVm();
-  await stopContainers();
+  destroyDevVm();
+  await destroyDevContainers();
   try {
-    await startContainers(Number(nodes), { k0s, images });
+    await startDevContainers(Number(nodes), { k0s, images });
     return 0;
   } catch (error) {
     printProgress(`failed: ${messageOf(error)}`);
-    await stopContainers();
+    await destroyDevContainers();
     return 1;
   }
 }
 
 async function upInVirtualMachine({ k0s, images, nodes }: Options): Promise<number> {
   if (nodes !== undefined || images !== undefined) refuseUsage("--nodes and --images need --container");
-  if (areContainersRunning()) {
+  if (areDevContainersRunning()) {
     printProgress("container nodes are already running; `./dev up --stop` stops them");
     return 1;
   }
-  await stopContainers();
+  await destroyDevContainers();
   try {
     await up(k0s);
     return 0;
@@ -279,8 +284,8 @@ async function upInVirtualMachine({ k0s, images, nodes }: Options): Promise<numb
     printProgress(`failed: ${messageOf(error)}`);
     if (existsSync(join(DEV_UP_DIRECTORY, "console.log")))
       printProgress(`full console log: ${join(DEV_UP_DIRECTORY, "console.log")}`);
-    stopDevVm();
-    rmSync(DEV_UP_CCTL_STORE, { recursive: true, force: true });
+    destroyDevVm();
+    rmSync(DEV_UP_CCTL_DIRECTORY, { recursive: true, force: true });
     return 1;
   }
 }
@@ -288,7 +293,7 @@ async function upInVirtualMachine({ k0s, images, nodes }: Options): Promise<numb
 async function main(argv: readonly string[]): Promise<number> {
   const options = parse(argv);
   if (options.stop === true) {
-    const wasRunning = [stopDevVm(), await stopContainers()].includes(true);
+    const wasRunning = [destroyDevVm(), await destroyDevContainers()].includes(true);
     process.stderr.write(wasRunning ? "stopped\n" : "nothing is running\n");
     return 0;
   }

@@ -1,6 +1,6 @@
 import type { Migration } from "./model.ts";
 
-export const first: Migration = {
+export const initialSchemaMigration: Migration = {
   number: 1,
   sql: `
     CREATE TABLE entries (

@@ -1,7 +1,7 @@
 import type { Migration } from "./model.ts";
 
 /** Encrypted volumes get their own table, because older releases rely on the check constraint on `owned.kind`. */
-export const volumes: Migration = {
+export const volumesMigration: Migration = {
   number: 2,
   sql: `
     CREATE TABLE volumes (

@@ -1,6 +1,6 @@
 import type { Migration } from "./model.ts";
 
-export const replacements: Migration = {
+export const replacementsMigration: Migration = {
   number: 3,
   sql: `
     CREATE TABLE replacements (

@@ -1,7 +1,7 @@
-import { first } from "./0001-first.ts";
-import { volumes } from "./0002-volumes.ts";
-import { replacements } from "./0003-replacements.ts";
-import { secretFingerprints } from "./0004-secret-fingerprints.ts";
+import { initialSchemaMigration } from "./0001-first.ts";
+import { volumesMigration } from "./0002-volumes.ts";
+import { replacementsMigration } from "./0003-replacements.ts";
+import { secretFingerprintsMigration } from "./0004-secret-fingerprints.ts";
 import type { Migration } from "./model.ts";
 
 /**
@@ -9,4 +9,9 @@ import type { Migration } from "./model.ts";
  * rename or retype, so that an older release can still read the database after a rollback. Never reuse the number of a
  * published migration, because a node that rolled back from a trial boot has already run it.
  */
-export const MIGRATIONS: readonly Migration[] = [first, volumes, replacements, secretFingerprints];
+export const MIGRATIONS: readonly Migration[] = [
+  initialSchemaMigration,
+  volumesMigration,
+  replacementsMigration,
+  secretFingerprintsMigration,
+];

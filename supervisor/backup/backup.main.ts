@@ -1,21 +1,21 @@
 /** Entry point and composition root of `corium backup`, which corium-backup.timer starts. */
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { openS3Bucket } from "../../lib/host/s3.ts";
 import { formatError } from "../../lib/core/app-error.ts";
-import type { Command } from "../../lib/core/command.ts";
+import type { CliCommandHandler } from "../../lib/core/command.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
 import { openState } from "../../state/open.ts";
 import { tryReadBootFacts } from "../node/machine.ts";
 import { runScheduledBackup } from "./operation.ts";
 
-export const backupCommand: Command = async (argv, io) => {
+export const backupCommand: CliCommandHandler = async (argv, io) => {
   const reportError = (text: string, status: number): number => {
     io.err(`corium backup: ${text}\n`);
     return status;
   };
   if (argv.length > 0) return reportError("usage: corium backup", 2);
-  const [host, paths] = [realHost(), nodePaths()];
+  const [host, paths] = [createRealHost(), nodePaths()];
   if ((await tryReadBootFacts(host, paths))?.mode !== "disk")
     return reportError("this machine is not an installed Corium node", 1);
   const opened = openState(paths);

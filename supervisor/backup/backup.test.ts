@@ -5,7 +5,7 @@ import { K0S_BACKUP_UNIT } from "../../k0s/backup.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { SITE_CA_PATH } from "../../lib/core/paths.ts";
 import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
-import type { KeyPair } from "../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 import { beginOperation } from "../../state/runner.ts";
 import {
   buildFakeK0sArchive,
@@ -18,7 +18,7 @@ import { TEST_S3_CREDENTIALS, type FakeS3Server, startFakeS3Server } from "../..
 import { decryptSampleBackup, generateBackupKeyPair } from "../../test/support/sample-backup.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
-import { removeStaleStagingFiles } from "./staging-cleanup.ts";
+import { removeStaleBackupStaging } from "./staging-cleanup.ts";
 import { createBackupWithinOperation } from "./create.ts";
 import { ON_DEMAND_BACKUP_DIR } from "./model.ts";
 import { SCHEDULED_BACKUP_MAX_WAIT_MS, runScheduledBackup } from "./operation.ts";
@@ -163,11 +163,11 @@ describe("a scheduled backup", () => {
     const path = "/var/lib/k0s/backup-staging/k0s.tar.gz";
     host.put(path, PLAINTEXT_MARKER);
     beginOperation(ports, "backup", { kind: "document" });
-    await removeStaleStagingFiles(ports);
+    await removeStaleBackupStaging(ports);
     expect(host.text(path)).toBe(PLAINTEXT_MARKER);
     const { operations } = ports.state;
     const abandoned = () => [operations.running() ?? []].flat();
-    await removeStaleStagingFiles({ host, state: { ...ports.state, operations: { ...operations, abandoned } } });
+    await removeStaleBackupStaging({ host, state: { ...ports.state, operations: { ...operations, abandoned } } });
     expect([host.text(path), host.calls.includes(`systemd.stop ${K0S_BACKUP_UNIT}`)]).toEqual([undefined, true]);
   });
 
@@ -295,7 +295,7 @@ describe("an S3 bucket", () => {
   afterEach(() => s3.close());
   function createNodeWithBucket(
     secret = "secretAccessKeyFrom: {file: /etc/corium/secrets/s3}",
-    keys?: KeyPair,
+    keys?: CertificateAndKey,
   ): FakeBackups {
     s3 = startFakeS3Server(keys);
     const store = `{endpoint: "${s3.endpoint}", bucket: shop, folder: a/b, accessKeyId: ${TEST_S3_CREDENTIALS.id}, ${secret}}`;

@@ -1,7 +1,7 @@
 /** Checks whether a directory is a safe location for backups and has enough free space. */
 import { formatSize } from "../../disks/describe.ts";
 import type { MountedFilesystem } from "../../disks/mounts.ts";
-import { K0S_DATA, K0S_STAGING_DIRECTORIES } from "../../k0s/paths.ts";
+import { K0S_DATA_DIR, K0S_STAGING_DIRECTORIES } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import {
   RESTORE_UPLOAD_DIRECTORY,
@@ -47,7 +47,7 @@ export function checkBackupDirectory(facts: BackupDirectoryFacts): Result<Mounte
     UPGRADE_BUNDLE_DIRECTORY,
     RESTORE_UPLOAD_DIRECTORY,
     ...K0S_STAGING_DIRECTORIES,
-    ...["etcd", "db", "pki", "manifests", "helmhome", "images"].map((name) => `${K0S_DATA}/${name}`),
+    ...["etcd", "db", "pki", "manifests", "helmhome", "images"].map((name) => `${K0S_DATA_DIR}/${name}`),
   ].find((own) => isWithin(folder, own));
   if (reservedDirectory !== undefined)
     return fail("backup-folder", `${reservedDirectory} is reserved and cannot hold backups`, {
@@ -76,7 +76,8 @@ export function checkBackupFreeSpace(
   if (!containingMount.ok) return containingMount;
   const { point, sizeBytes = 0, availableBytes = 0 } = containingMount.value;
   const isState = point === facts.stateDir;
-  const sharesK0sFilesystem = facts.isForOther && containingMount.value === findContainingMount(K0S_DATA, facts.mounts);
+  const sharesK0sFilesystem =
+    facts.isForOther && containingMount.value === findContainingMount(K0S_DATA_DIR, facts.mounts);
   const reserve = Math.floor(
     isState ? sizeBytes / 2 : sharesK0sFilesystem ? sizeBytes / 5 : Math.min(sizeBytes / 10, GIB),
   );
@@ -96,7 +97,7 @@ export function checkBackupFreeSpace(
  * its archive, then the archive and the encrypted backup, and the archive may be as large as the datastore. The running
  * datastore shares this filesystem, so staging must never fill it.
  */
-export function checkStagingFreeSpace(
+export function checkBackupStagingSpace(
   directory: string,
   datastoreBytes: number,
   filesystem: { readonly sizeBytes: number; readonly freeBytes: number },

@@ -5,7 +5,7 @@
 import type { BackupManifest } from "../../lib/archive/model.ts";
 import { readChartStates } from "../../k0s/charts/query.ts";
 import { findMissingWorkloads, missingWorkloadKey } from "../../k0s/workload/missing.ts";
-import { readClusterSnapshot } from "../../k0s/workload/snapshot.ts";
+import { readClusterWorkloads } from "../../k0s/workload/snapshot.ts";
 import type { Host } from "../../lib/core/ports.ts";
 
 /** A kubelet renews its lease every 10 seconds. The rest of this limit allows for clock skew. */
@@ -21,7 +21,7 @@ export async function readClusterStateForBackup(host: Host): Promise<Pick<Backup
 
 async function listNotRunning(host: Host): Promise<string[] | undefined> {
   const sinceMs = host.clock.nowMs() - LEASE_STALE_AFTER_MS;
-  const snapshot = await readClusterSnapshot(host);
+  const snapshot = await readClusterWorkloads(host);
   if (!snapshot.ok) return undefined;
   const find = (ignored: readonly string[]): readonly string[] =>
     findMissingWorkloads(snapshot.value, { sinceMs, untilMs: Infinity, ignored }).map(missingWorkloadKey);

@@ -6,31 +6,31 @@ import { createHash } from "node:crypto";
 import type { AgeDecryptionKey } from "../../lib/archive/age.ts";
 import { computeClusterId, createEncryptedBackup, verifyStoredBackup } from "../../lib/archive/archive.ts";
 import type { BackupContent, BackupMetadata } from "../../lib/archive/model.ts";
-import { formatBackupFileName, findExpiredBackups } from "../../lib/archive/names.ts";
+import { formatBackupFileName, findBackupsToPrune } from "../../lib/archive/names.ts";
 import { tapStream } from "../../lib/archive/stream.ts";
 import { usableAgeRecipients } from "../../config/age-key.ts";
 import { listMountPoints } from "../../config/mount-points.ts";
 import {
-  type Datastore,
+  type DatastoreKind,
   K0S_ARCHIVE_NAME,
-  readDatastoreBytes,
+  estimateDatastoreBytes,
   removeK0sBackupStaging,
   k0sBackupStagingDirectory,
 } from "../../k0s/backup.ts";
-import { K0S_DATA } from "../../k0s/paths.ts";
+import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { type AppError, appError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import type { RereadablePayload } from "../../lib/core/byte-stream.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import type { OperationHandle } from "../../state/runner.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { collectBackupContent, type BackupSourceInfo } from "./gather.ts";
-import { checkStagingFreeSpace } from "./check-space.ts";
+import { checkBackupStagingSpace } from "./check-space.ts";
 import {
   ON_DEMAND_BACKUP_DIR,
   ON_DEMAND_BACKUPS_TO_KEEP,
   type BackupOptions,
   type BackupDependencies,
-  NO_BACKUP_RECIPIENTS_PROBLEM,
+  NO_BACKUP_KEY_ERROR,
   type BackupDestination,
 } from "./model.ts";
 import { createOnDemandBackupDestination, createScheduledBackupDestinations } from "./destinations.ts";
@@ -41,7 +41,7 @@ export interface BackupPlan {
   readonly maker: BackupSourceInfo;
   readonly recipients: readonly string[];
   readonly places: readonly BackupDestination[];
-  readonly datastore: Datastore;
+  readonly datastore: DatastoreKind;
   /** The directory that holds plaintext while the backup is being created. */
   readonly staging: string;
   readonly keep: number;
@@ -99,8 +99,8 @@ export async function planBackup(
     });
   }
   const recipients = usableAgeRecipients([...(backup?.recipients ?? []), ...(options.recipients ?? [])]);
-  if (recipients.length === 0) return err({ code: "no-recipients", ...NO_BACKUP_RECIPIENTS_PROBLEM });
-  const caCertificate = await host.files.readText(`${K0S_DATA}/pki/ca.crt`, { maxBytes: 64 * 1024 });
+  if (recipients.length === 0) return err({ code: "no-recipients", ...NO_BACKUP_KEY_ERROR });
+  const caCertificate = await host.files.readText(`${K0S_DATA_DIR}/pki/ca.crt`, { maxBytes: 64 * 1024 });
   if (!caCertificate.ok) return caCertificate;
   const cluster = { name: document.cluster.name, id: computeClusterId(caCertificate.value) };
   const datastore = document.storage.type;
@@ -157,13 +157,13 @@ async function prepareStaging(
   { staging, datastore }: BackupPlan,
 ): Promise<Result<void, AppError>> {
   const removed = await removeK0sBackupStaging(host, staging);
-  const datastoreBytes = removed.ok ? await readDatastoreBytes(host, datastore) : removed;
+  const datastoreBytes = removed.ok ? await estimateDatastoreBytes(host, datastore) : removed;
   if (!datastoreBytes.ok) return datastoreBytes;
   const parent = staging.slice(0, staging.lastIndexOf("/"));
   const [size, free] = [await host.large.sizeBytes(parent), await host.large.freeBytes(parent)];
   if (!size.ok) return size;
   if (!free.ok) return free;
-  return checkStagingFreeSpace(parent, datastoreBytes.value, { sizeBytes: size.value, freeBytes: free.value });
+  return checkBackupStagingSpace(parent, datastoreBytes.value, { sizeBytes: size.value, freeBytes: free.value });
 }
 
 type EncryptedFile = RereadablePayload & { readonly opener: AgeDecryptionKey };
@@ -251,7 +251,7 @@ async function deleteExpiredBackups(
   const listed = await destination.list();
   if (!listed.ok) return listed;
   const names = listed.value.map(({ name }) => name);
-  for (const name of findExpiredBackups(names, verifiedName, keep)) {
+  for (const name of findBackupsToPrune(names, verifiedName, keep)) {
     const removed = await destination.remove(name);
     if (!removed.ok) return removed;
   }

@@ -18,7 +18,7 @@ import {
   type BackupDestination,
   backupTransferTimeoutMs,
 } from "./model.ts";
-import { createNodeBackupDestination } from "./node-destination.ts";
+import { createPeerBackupDestination } from "./node-destination.ts";
 import { resolveOutboundSettings } from "../../provision/outbound/read.ts";
 
 type S3 = NonNullable<NonNullable<Document["backup"]>["s3"]>;
@@ -35,7 +35,7 @@ export function createScheduledBackupDestinations(
   const { backup } = document;
   if (backup === undefined) return [];
   const bucket = backup.s3 === undefined ? [] : [createBucketDestination(ports, document, backup.s3)];
-  const node = backup.receiver === undefined ? [] : [createNodeBackupDestination(ports, backup.receiver)];
+  const node = backup.receiver === undefined ? [] : [createPeerBackupDestination(ports, backup.receiver)];
   return [createDirectoryBackupDestination(ports, document, backup.path), ...bucket, ...node];
 }
 

@@ -16,13 +16,15 @@ import { isTemporaryFileName } from "../../lib/core/temporary.ts";
 import { findDefaultRouteAddress } from "../../provision/machine/addresses.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import { MIGRATIONS } from "../../state/migrations/list.ts";
-import type { Baseline } from "../../state/model.ts";
+import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 import { readClusterStateForBackup } from "./cluster-facts.ts";
 import type { BackupDependencies } from "./model.ts";
 
 /** The backup metadata that is known before `k0s backup` runs. */
-export type BackupSourceInfo = Pick<BackupMetadata, "at" | "role" | "cluster"> & { readonly baseline: Baseline };
+export type BackupSourceInfo = Pick<BackupMetadata, "at" | "role" | "cluster"> & {
+  readonly baseline: AppliedConfigBaseline;
+};
 
 type CollectResult = Result<{ readonly facts: BackupMetadata; readonly content: BackupContent }, AppError>;
 
@@ -115,7 +117,7 @@ async function snapshotDatabase(
  */
 async function readControllers(
   { host }: BackupDependencies,
-  { hostname, addresses }: Baseline,
+  { hostname, addresses }: AppliedConfigBaseline,
   datastore: BackupMetadata["datastore"],
 ): Promise<Result<BackupMetadata["controllers"], AppError>> {
   if (datastore === "sqlite") {

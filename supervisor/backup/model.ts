@@ -1,17 +1,17 @@
 /** Defines the dependencies, options and destinations used to create a backup. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { ByteStream, RereadablePayload } from "../../lib/core/byte-stream.ts";
-import type { Paths } from "../../lib/core/paths.ts";
-import type { Host, OpenS3Bucket } from "../../lib/core/ports.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
+import type { Host, S3BucketOpener } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
 export interface BackupDependencies {
   readonly host: Host;
   readonly state: NodeStateStore;
-  readonly paths: Pick<Paths, "stateDir" | "keptEtc" | "apiDir">;
+  readonly paths: Pick<NodePaths, "stateDir" | "keptEtc" | "apiDir">;
   readonly version: string;
-  readonly openBucket: OpenS3Bucket;
+  readonly openBucket: S3BucketOpener;
 }
 
 export interface BackupOptions {
@@ -50,7 +50,7 @@ export interface BackupDestination {
   remove(name: string): Promise<Result<void, AppError>>;
 }
 
-export const NO_BACKUP_RECIPIENTS_PROBLEM = {
+export const NO_BACKUP_KEY_ERROR = {
   message: "cannot create a backup: no encryption key is configured",
   hint: "add the public key from `cctl backup key` to backup.recipients, replacing the example key if it is there",
 } as const;

@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import { type NodeHttpRequest, openNodeConnection } from "../../lib/client/connection.ts";
-import { requestAndYieldResponseBody } from "../../lib/client/stream-response.ts";
+import { streamCallResponse } from "../../lib/client/stream-response.ts";
 import type { Document } from "../../config/document.ts";
 import { BACKUP_STORE_ROUTE } from "../../api/backup.ts";
 import { API_PORT } from "../../api/wire.ts";
@@ -29,7 +29,7 @@ const CONNECT_TIMEOUT_MS = 10_000;
 const listSchema = z.object({ backups: z.array(z.object({ name: z.string(), sizeBytes: z.int() })) });
 const errorBodySchema = z.object({ error: z.string() });
 
-export function createNodeBackupDestination(ports: BackupDependencies, receiver: Receiver): BackupDestination {
+export function createPeerBackupDestination(ports: BackupDependencies, receiver: Receiver): BackupDestination {
   const sendChange = async (call: Call, timeoutMs: number): Promise<Result<void, AppError>> => {
     const response = await requestReceiver(ports, receiver, call, timeoutMs);
     return response.ok ? ok(undefined) : response;
@@ -58,7 +58,7 @@ export function createNodeBackupDestination(ports: BackupDependencies, receiver:
       );
     },
     get: (name, sizeBytes) =>
-      requestAndYieldResponseBody((onStream) =>
+      streamCallResponse((onStream) =>
         requestReceiver(
           ports,
           receiver,

@@ -11,7 +11,7 @@ import {
   listInterruptedOperations,
   getOperationHandle,
 } from "../../state/runner.ts";
-import { removeStaleStagingFiles } from "./staging-cleanup.ts";
+import { removeStaleBackupStaging } from "./staging-cleanup.ts";
 import { type BackupPlan, executeBackupPlan, planBackup, listBackupSteps } from "./create.ts";
 import type { BackupDependencies } from "./model.ts";
 import { recordBackupFailure } from "./records.ts";
@@ -56,7 +56,7 @@ export async function runScheduledBackup(
   }
   // Remove leftover plaintext now, because the wait below may take an hour. If the removal fails, the backup retries it
   // and reports the error.
-  await removeStaleStagingFiles(ports);
+  await removeStaleBackupStaging(ports);
   const isReady = async () =>
     state.operations.running() === undefined && (await explainK0sNotReady(host)) === undefined;
   const deadlineMs = host.clock.monotonicMs() + SCHEDULED_BACKUP_MAX_WAIT_MS;

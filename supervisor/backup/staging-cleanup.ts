@@ -12,7 +12,7 @@ import type { BackupDependencies } from "./model.ts";
  * Deletes the staging directories and returns any errors. Does nothing while a live process has an operation running,
  * because that process may be using the files.
  */
-export async function removeStaleStagingFiles({
+export async function removeStaleBackupStaging({
   host,
   state,
 }: Pick<BackupDependencies, "host" | "state">): Promise<readonly AppError[]> {

@@ -3,7 +3,7 @@ import { usableAgeRecipients } from "../../config/age-key.ts";
 import type { Document } from "../../config/document.ts";
 import type { BackupStanding } from "../../api/backup.ts";
 import { BACKUP_TIMER_PATH } from "../../provision/parts/backup-timer.ts";
-import { type BackupDependencies, NO_BACKUP_RECIPIENTS_PROBLEM } from "./model.ts";
+import { type BackupDependencies, NO_BACKUP_KEY_ERROR } from "./model.ts";
 import { readScheduledBackupRecord } from "./records.ts";
 
 /** This grace period is longer than a scheduled backup can wait for other operations and then take to run. */
@@ -36,7 +36,7 @@ export function createBackupStatusReader({ host, state, paths }: Pick<BackupDepe
     const { good, failed } = readScheduledBackupRecord(state);
     const status = { schedule, ...(good && { good }) };
     if (usableAgeRecipients(recipients).length === 0) {
-      return { ...status, problem: `${NO_BACKUP_RECIPIENTS_PROBLEM.message}; ${NO_BACKUP_RECIPIENTS_PROBLEM.hint}` };
+      return { ...status, problem: `${NO_BACKUP_KEY_ERROR.message}; ${NO_BACKUP_KEY_ERROR.hint}` };
     }
     // The modification time of the persisted timer file shows when the schedule last changed.
     const timer = await host.files.stat(BACKUP_TIMER_PATH.replace("/etc", paths.keptEtc));

@@ -20,7 +20,7 @@ const SENDER_DIR_PREFIX = "from-";
 /** This limit fits the longest hostname and leaves room for the temporary name of a partly written file. */
 const MAX_NAME_LENGTH = 128;
 
-export const createSenderBackupDestination = (
+export const openReceivedBackupDirectory = (
   ports: BackupDependencies,
   document: DocumentWithBackupStore,
   sender: string,
@@ -36,7 +36,7 @@ export const createSenderBackupDestination = (
  * Returns a destination for every sender directory, including senders that were removed from the document, because a
  * dead node's backups are the ones most needed.
  */
-export async function listSenderBackupDestinations(
+export async function listReceivedBackupDirectories(
   ports: BackupDependencies,
   document: DocumentWithBackupStore,
 ): Promise<readonly BackupDestination[]> {
@@ -44,9 +44,7 @@ export async function listSenderBackupDestinations(
   const listed = await listBackupDirectory(ports, document, path);
   if (!listed.ok) return [{ ...createDirectoryBackupDestination(ports, document, path), list: async () => listed }];
   const directories = listed.value.filter((name) => name.startsWith(SENDER_DIR_PREFIX));
-  return directories.map((name) =>
-    createSenderBackupDestination(ports, document, name.slice(SENDER_DIR_PREFIX.length)),
-  );
+  return directories.map((name) => openReceivedBackupDirectory(ports, document, name.slice(SENDER_DIR_PREFIX.length)));
 }
 
 export function validateBackupFileName(name: string): Result<void, AppError> {
@@ -89,7 +87,7 @@ export async function receiveBackupFromSender(
 ): Promise<Result<void, AppError>> {
   const { ports, document, sender, transfers } = context;
   if (backup.sizeBytes > MAX_BACKUP_BYTES) return backupTooLargeFailure(backup.sizeBytes);
-  const destination = createSenderBackupDestination(ports, document, sender);
+  const destination = openReceivedBackupDirectory(ports, document, sender);
   const reservedBytes = [...transfers.values()].reduce((sum, size) => sum + size, 0);
   const endTransfer = beginTransfer(context, backup.sizeBytes);
   if (!endTransfer.ok) return endTransfer;
@@ -118,7 +116,7 @@ export async function streamBackupToSender(
   name: string,
   requestDone: AbortSignal,
 ): Promise<Result<SizedStream, AppError>> {
-  const destination = createSenderBackupDestination(context.ports, context.document, context.sender);
+  const destination = openReceivedBackupDirectory(context.ports, context.document, context.sender);
   const listed = await destination.list();
   if (!listed.ok) return listed;
   const found = listed.value.find((each) => each.name === name);

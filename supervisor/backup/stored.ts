@@ -9,7 +9,7 @@ import type { Result } from "../../lib/core/result.ts";
 import { openBackupDownload } from "./download.ts";
 import type { BackupDependencies, BackupDestination } from "./model.ts";
 import { createOnDemandBackupDestination, createScheduledBackupDestinations } from "./destinations.ts";
-import { hasBackupStore, createSenderBackupDestination, listSenderBackupDestinations } from "./store.ts";
+import { hasBackupStore, openReceivedBackupDirectory, listReceivedBackupDirectories } from "./store.ts";
 
 /** Returns the node's own destinations, nearest first, or only the given sender's directory. */
 function selectDestinations(
@@ -19,7 +19,7 @@ function selectDestinations(
 ): readonly BackupDestination[] {
   if (sender === undefined)
     return [createOnDemandBackupDestination(ports, document), ...createScheduledBackupDestinations(ports, document)];
-  return hasBackupStore(document) && isDnsLabel(sender) ? [createSenderBackupDestination(ports, document, sender)] : [];
+  return hasBackupStore(document) && isDnsLabel(sender) ? [openReceivedBackupDirectory(ports, document, sender)] : [];
 }
 
 async function listDestination(destination: BackupDestination): Promise<BackupsAnswer> {
@@ -34,7 +34,7 @@ async function listDestination(destination: BackupDestination): Promise<BackupsA
 }
 
 export async function listStoredBackups(ports: BackupDependencies, document: Document): Promise<BackupsAnswer> {
-  const others = hasBackupStore(document) ? await listSenderBackupDestinations(ports, document) : [];
+  const others = hasBackupStore(document) ? await listReceivedBackupDirectories(ports, document) : [];
   const all = await Promise.all([...selectDestinations(ports, document), ...others].map(listDestination));
   return {
     backups: all.flatMap(({ backups }) => backups).toSorted((a, b) => b.at.localeCompare(a.at)),

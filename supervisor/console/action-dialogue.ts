@@ -5,7 +5,7 @@
 import type { OperationsAnswer } from "../../api/wire.ts";
 import type { DialogueInput, DialogueStep } from "./dialogue.ts";
 import {
-  formatTypePrompt,
+  formatConfirmationPrompt,
   isCancelInput,
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
@@ -127,5 +127,5 @@ const promptForConfirmation = (
   done: string,
 ): PowerOrRetryDialogueStep => ({
   state: { at: "confirm", name, words, path, done },
-  lines: formatForTerminal([`this will ${effect}`, formatTypePrompt(words), "(or q to go back)"]),
+  lines: formatForTerminal([`this will ${effect}`, formatConfirmationPrompt(words), "(or q to go back)"]),
 });

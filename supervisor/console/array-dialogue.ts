@@ -5,7 +5,7 @@
 import type { ArrayStartAnswer, StoppedArrayAnswer, StoppedArraysAnswer } from "../../api/wire.ts";
 import type { DialogueResponse, DialogueInput, DialogueStep } from "./dialogue.ts";
 import {
-  formatTypePrompt,
+  formatConfirmationPrompt,
   isCancelInput,
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
@@ -83,6 +83,10 @@ function explainRiskAndConfirm(array: StoppedArrayAnswer): ArrayStartDialogueSte
   if (array.start === "impossible") return endDialogue(...array.explanation, NOTHING_CHANGED_MESSAGE);
   return {
     state: { at: "confirm", array },
-    lines: formatForTerminal([...array.explanation, formatTypePrompt(`start ${array.name}`), "(or q to go back)"]),
+    lines: formatForTerminal([
+      ...array.explanation,
+      formatConfirmationPrompt(`start ${array.name}`),
+      "(or q to go back)",
+    ]),
   };
 }

@@ -2,8 +2,8 @@
  * `corium console TTY` shows the node's status screen on one terminal. The screen holds only what anyone at the machine
  * may see. Changes go through the API, after the operator has typed a name to confirm.
  */
-import type { Command, CommandIo } from "../../lib/core/command.ts";
-import { realHost } from "../../lib/host/real.ts";
+import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
 import { startPowerDialogue, startRetryDialogue, advancePowerOrRetryDialogue } from "./action-dialogue.ts";
@@ -24,11 +24,11 @@ import { isNodeIdle, pauseWhileIdle, readDatabaseChangeStamp } from "./idle.ts";
 import { startInstallDialogue, advanceInstallDialogue } from "./install-dialogue.ts";
 import type { ConsoleView } from "./model.ts";
 import {
-  createAddressReader,
+  createNodeAddressReader,
   createRecentEventReader,
   collectConsoleView,
   createSocketApiCaller,
-  createSocketGetter,
+  createLocalApiGetter,
 } from "./gather.ts";
 import { startPreviousDocumentDialogue, advancePreviousDocumentDialogue } from "./previous-dialogue.ts";
 import { type QueuedTerminal, createQueuedTerminal } from "./terminal.ts";
@@ -48,7 +48,7 @@ const pollMs = 2_000;
 const pauseToPollDurationRatio = 4;
 const maxPauseMs = 10_000;
 
-export const consoleCommand: Command = async (argv, io) => {
+export const consoleCommand: CliCommandHandler = async (argv, io) => {
   const [name] = argv;
   if (name === undefined || argv.length > 1 || (name.startsWith("-") && name !== "--once")) {
     io.err(usage);
@@ -65,11 +65,11 @@ export const consoleCommand: Command = async (argv, io) => {
   return runWithTty(name, io, (tty) => runConsoleLoop(tty, io));
 };
 
-const host = realHost();
+const host = createRealHost();
 const paths = nodePaths();
-const get = createSocketGetter(paths.socket);
+const get = createLocalApiGetter(paths.socket);
 const call = createSocketApiCaller(paths.socket, (ms) => host.clock.sleep(ms));
-const addresses = createAddressReader(host);
+const addresses = createNodeAddressReader(host);
 const events = createRecentEventReader(get);
 const collectView = () => collectConsoleView({ host, paths, get, addresses, events, version });
 

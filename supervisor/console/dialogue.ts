@@ -65,4 +65,4 @@ export const formatForTerminal = (lines: readonly string[]): readonly string[] =
   lines.flatMap((line) => wrapConsoleLine(toPrintableAscii(line), TERMINAL_COLUMNS));
 
 /** Formats the line that tells the operator which confirmation phrase to type. */
-export const formatTypePrompt = (words: string): string => `type: ${words}`;
+export const formatConfirmationPrompt = (words: string): string => `type: ${words}`;

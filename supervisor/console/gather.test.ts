@@ -4,10 +4,10 @@ import { fakeHost, type FakeHost } from "../../test/support/fake-host.ts";
 import { serializeBootstrapStatus } from "../node/bootstrap-status.ts";
 import { renderStatusLines } from "./frame.ts";
 import {
-  createAddressReader,
+  createNodeAddressReader,
   createRecentEventReader,
   collectConsoleView,
-  hasStartedOperation,
+  didRequestStartOperation,
   type LocalApiGetter,
 } from "./gather.ts";
 import { loadDetailView } from "./views.ts";
@@ -30,24 +30,23 @@ const collectView = (host: FakeHost, get: LocalApiGetter) =>
     host,
     paths: nodePaths(),
     get,
-    addresses: createAddressReader(host),
+    addresses: createNodeAddressReader(host),
     events: createRecentEventReader(get),
     version: "0.1.0",
   });
 
 test("treats an error that names an operation as started, unless the reason is busy", () => {
   const error = "the document is applied, but helm failed";
-  expect(hasStartedOperation({ error, reason: "chart-failed", operation: "op1" })).toBe(true);
-  expect(hasStartedOperation({ error: "wait for it", reason: "busy", operation: "op1" })).toBe(false);
-  expect([hasStartedOperation({ error: "refused", reason: "immutable" }), hasStartedOperation(null)]).toEqual([
-    false,
-    false,
-  ]);
+  expect(didRequestStartOperation({ error, reason: "chart-failed", operation: "op1" })).toBe(true);
+  expect(didRequestStartOperation({ error: "wait for it", reason: "busy", operation: "op1" })).toBe(false);
+  expect([didRequestStartOperation({ error: "refused", reason: "immutable" }), didRequestStartOperation(null)]).toEqual(
+    [false, false],
+  );
 });
 
 test("keeps the last known addresses when ip times out", async () => {
   const responses = [addresses, { exitCode: null }, "[]"];
-  const read = createAddressReader(fakeHost({ programs: { ip: () => responses.shift() ?? "" } }));
+  const read = createNodeAddressReader(fakeHost({ programs: { ip: () => responses.shift() ?? "" } }));
   const eth0 = [{ link: "eth0", address: "10.0.2.15/24" }];
   expect([await read(), await read(), await read()]).toEqual([eth0, eth0, []]);
 });

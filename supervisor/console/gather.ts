@@ -3,7 +3,7 @@
  * unreachable.
  */
 import type { ErrorBody, NodeAnswer } from "../../api/wire.ts";
-import type { BootFacts, Paths } from "../../lib/core/paths.ts";
+import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { EventRecord } from "../../state/model.ts";
 import type { DialogueResponse } from "./dialogue.ts";
@@ -20,7 +20,7 @@ import { parseJson } from "../../lib/core/json.ts";
  */
 export type LocalApiGetter = (path: string) => Promise<{ readonly text: string } | { readonly problem: string }>;
 
-export const createSocketGetter =
+export const createLocalApiGetter =
   (socket: string): LocalApiGetter =>
   async (path) => {
     try {
@@ -62,7 +62,7 @@ export const createSocketApiCaller =
       return {
         ok: false,
         lines: formatApiErrorLines(json, response.status),
-        ...(response.status >= 500 || hasStartedOperation(json) ? { isBegun: true } : {}),
+        ...(response.status >= 500 || didRequestStartOperation(json) ? { isBegun: true } : {}),
       };
     };
     const pendingResponse = send().catch((error: unknown): DialogueResponse => ({
@@ -87,7 +87,7 @@ const LONG_REQUEST_TIMEOUT_MS = 3_600_000;
  * Returns true if an error response shows that the request had already started an operation. A plain refusal names no
  * operation, except that `busy` names the one that blocks it.
  */
-export function hasStartedOperation(json: unknown): boolean {
+export function didRequestStartOperation(json: unknown): boolean {
   const { operation, reason } = (typeof json === "object" && json !== null ? json : {}) as Partial<ErrorBody>;
   return operation !== undefined && reason !== "busy";
 }
@@ -122,7 +122,7 @@ export type InterfaceAddresses = ConsoleView["addresses"];
  * Returns a reader for the addresses of the node's own network interfaces. If `ip` fails, the reader returns the
  * previous result instead of an empty list.
  */
-export function createAddressReader(host: Host): () => Promise<InterfaceAddresses> {
+export function createNodeAddressReader(host: Host): () => Promise<InterfaceAddresses> {
   let known: InterfaceAddresses = [];
   return async () => {
     const result = await host.exec({ argv: ["ip", "-j", "-d", "addr"], timeoutMs: 5_000 });
@@ -143,7 +143,7 @@ export function createAddressReader(host: Host): () => Promise<InterfaceAddresse
 export interface ConsoleViewSources {
   readonly host: Host;
   readonly addresses: () => Promise<InterfaceAddresses>;
-  readonly paths: Paths;
+  readonly paths: NodePaths;
   readonly get: LocalApiGetter;
   readonly events: () => Promise<readonly EventRecord[]>;
   readonly version: string;

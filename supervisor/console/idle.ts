@@ -3,7 +3,7 @@
  * watches together.
  */
 import type { NodeAnswer } from "../../api/wire.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { QueuedTerminal } from "./terminal.ts";
 
@@ -16,7 +16,7 @@ export const isNodeIdle = (node: NodeAnswer | undefined): boolean =>
 /** Returns a value that changes with each write to the database, and so with each event and each step of an operation. */
 export async function readDatabaseChangeStamp(
   { files }: Pick<Host, "files">,
-  paths: Pick<Paths, "database">,
+  paths: Pick<NodePaths, "database">,
 ): Promise<string> {
   const stat = await files.stat(`${paths.database}-wal`);
   return stat.ok ? String(stat.value?.mtimeMs) : "";

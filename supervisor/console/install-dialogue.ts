@@ -7,7 +7,7 @@ import { formatSize } from "../../disks/describe.ts";
 import { TERMINAL_COLUMNS, toPrintableAscii, wrapConsoleLine } from "./frame.ts";
 import type { DialogueInput, DialogueStep } from "./dialogue.ts";
 import {
-  formatTypePrompt,
+  formatConfirmationPrompt,
   isCancelInput,
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
@@ -161,7 +161,7 @@ function promptForConfirmation(state: InstallDialogueState & { readonly at: "con
       ...(lost.length === 0 ? ["no data will be lost"] : ["all of this data will be lost:"]),
       ...lost.map((disk) => `  ${disk.path}: ${describeDiskContents(disk)}`),
       "the machine then reboots into the installed system",
-      formatTypePrompt(installConfirmationPhrase(state)),
+      formatConfirmationPrompt(installConfirmationPhrase(state)),
       "(or q to go back)",
     ]),
   };

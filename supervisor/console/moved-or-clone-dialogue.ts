@@ -4,7 +4,7 @@
  */
 import type { DialogueInput, DialogueStep } from "./dialogue.ts";
 import {
-  formatTypePrompt,
+  formatConfirmationPrompt,
   isCancelInput,
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
@@ -85,5 +85,5 @@ const promptForConfirmation = (
   lines: readonly string[],
 ): MovedOrCloneDialogueStep => ({
   state: { at: "confirm", words, request },
-  lines: formatForTerminal([...lines, formatTypePrompt(words), "(or q to go back)"]),
+  lines: formatForTerminal([...lines, formatConfirmationPrompt(words), "(or q to go back)"]),
 });

@@ -3,17 +3,17 @@
  * directly on the machine if the API is turned off.
  */
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { recordMoveToNewMachine, rebootAfterMove } from "../node/machine-change.ts";
+import { recordMoveToNewMachine, rebootAfterDiskMove } from "../node/machine-change.ts";
 import { RESET_UNIT, writeResetIntent } from "../node/reset-files.ts";
 import type { MovedOrCloneDecision } from "./moved-or-clone-dialogue.ts";
 import type { DialogueResponse } from "./dialogue.ts";
 import type { ConsoleApiRequest } from "./request.ts";
 
 export const createMovedOrCloneExecutor =
-  (host: Host, paths: Paths, call: (request: ConsoleApiRequest) => Promise<DialogueResponse>) =>
+  (host: Host, paths: NodePaths, call: (request: ConsoleApiRequest) => Promise<DialogueResponse>) =>
   async (request: MovedOrCloneDecision): Promise<DialogueResponse> => {
     // The probe uses a route that needs the database, because an API without its database refuses both the moved and
     // the reset request.
@@ -31,12 +31,12 @@ function toApiRequest(request: MovedOrCloneDecision): ConsoleApiRequest {
 
 async function executeWithoutApi(
   host: Host,
-  paths: Paths,
+  paths: NodePaths,
   request: MovedOrCloneDecision,
 ): Promise<Result<void, AppError>> {
   if (request.is === "moved") {
     const recorded = await recordMoveToNewMachine(host, paths);
-    return recorded.ok ? rebootAfterMove(host) : recorded;
+    return recorded.ok ? rebootAfterDiskMove(host) : recorded;
   }
   const written = await writeResetIntent(host, paths, {
     version: 1,

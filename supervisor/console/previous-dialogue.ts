@@ -5,7 +5,7 @@
 import type { ApplyAnswer, PreviousAnswer } from "../../api/wire.ts";
 import type { DialogueInput, DialogueStep } from "./dialogue.ts";
 import {
-  formatTypePrompt,
+  formatConfirmationPrompt,
   isCancelInput,
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
@@ -113,7 +113,7 @@ function promptForConfirmation(
     lines: [
       ...formatForTerminal([head]),
       ...(omittedLines > 0 ? [...changes.slice(0, MAX_PLAN_LINES), `  and ${omittedLines} more lines`] : changes),
-      ...formatForTerminal([formatTypePrompt(name), "(or q to go back)"]),
+      ...formatForTerminal([formatConfirmationPrompt(name), "(or q to go back)"]),
     ],
   };
 }

@@ -1,22 +1,22 @@
 import { expect, test } from "bun:test";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import type { RenewalCandidate } from "../first-boot/renew-system.ts";
+import type { OsRenewalCandidate } from "../first-boot/renew-system.ts";
 import type { DialogueInput } from "./dialogue.ts";
 import { startRenewDialogue, type RenewDialogueRequest, advanceRenewDialogue } from "./renew-dialogue.ts";
 import { parseTypedLine } from "./typed-line.ts";
 
-const offer = (node: string): RenewalCandidate => ({
+const offer = (node: string): OsRenewalCandidate => ({
   disks: `the disk of ${node}`,
   plan: ok({ installation: `id-${node}`, node, summary: [`node: ${node}`, "from: 1", "to: 2"] }),
 });
-const refused: RenewalCandidate = {
+const refused: OsRenewalCandidate = {
   disks: "/dev/sdc",
   plan: fail("older", "it is older", { hint: "take a later one" }),
 };
 const responseInput = (json: unknown): DialogueInput => ({ kind: "answer", answer: { ok: true, json } });
 
-function playDialogue(offers: readonly RenewalCandidate[], ...inputs: readonly (string | DialogueInput)[]) {
+function playDialogue(offers: readonly OsRenewalCandidate[], ...inputs: readonly (string | DialogueInput)[]) {
   const requests: RenewDialogueRequest[] = [];
   let turn = startRenewDialogue();
   for (const each of [responseInput(offers), ...inputs]) {

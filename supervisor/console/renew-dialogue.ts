@@ -3,10 +3,10 @@
  * renew (replace its system and keep its data), sees the old and new release, and confirms.
  */
 import { formatError } from "../../lib/core/app-error.ts";
-import type { RenewalCandidate, RenewalResult } from "../first-boot/renew-system.ts";
+import type { OsRenewalCandidate, OsRenewalResult } from "../first-boot/renew-system.ts";
 import type { DialogueInput, DialogueStep } from "./dialogue.ts";
 import {
-  formatTypePrompt,
+  formatConfirmationPrompt,
   isCancelInput,
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
@@ -19,7 +19,7 @@ export type RenewDialogueRequest =
 
 type RenewDialogueState =
   | { readonly at: "looking" }
-  | { readonly at: "choosing"; readonly offers: readonly RenewalCandidate[] }
+  | { readonly at: "choosing"; readonly offers: readonly OsRenewalCandidate[] }
   | { readonly at: "confirm"; readonly words: string; readonly request: RenewDialogueRequest }
   | { readonly at: "sent" };
 
@@ -36,8 +36,8 @@ export function advanceRenewDialogue(state: RenewDialogueState, input: DialogueI
     const { answer } = input;
     if (!answer.ok) return endDialogue(...answer.lines);
     return state.at === "looking"
-      ? promptForInstallation(answer.json as readonly RenewalCandidate[])
-      : reportOutcome(answer.json as RenewalResult);
+      ? promptForInstallation(answer.json as readonly OsRenewalCandidate[])
+      : reportOutcome(answer.json as OsRenewalResult);
   }
   if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   switch (state.at) {
@@ -55,7 +55,7 @@ export function advanceRenewDialogue(state: RenewDialogueState, input: DialogueI
   }
 }
 
-function promptForInstallation(offers: readonly RenewalCandidate[]): RenewDialogueStep {
+function promptForInstallation(offers: readonly OsRenewalCandidate[]): RenewDialogueStep {
   const [first, ...more] = offers;
   if (first === undefined) return endDialogue("no Corium installation found", NOTHING_CHANGED_MESSAGE);
   if (more.length === 0) return promptForConfirmation(first);
@@ -69,7 +69,7 @@ function promptForInstallation(offers: readonly RenewalCandidate[]): RenewDialog
   };
 }
 
-function promptForConfirmation({ disks, plan }: RenewalCandidate): RenewDialogueStep {
+function promptForConfirmation({ disks, plan }: OsRenewalCandidate): RenewDialogueStep {
   if (!plan.ok)
     return endDialogue(
       `cannot renew the installation on ${disks}:`,
@@ -83,13 +83,13 @@ function promptForConfirmation({ disks, plan }: RenewalCandidate): RenewDialogue
     lines: formatForTerminal([
       "this will replace the system; the claim, state and data are kept",
       ...summary,
-      formatTypePrompt(words),
+      formatConfirmationPrompt(words),
       "(or q to go back)",
     ]),
   };
 }
 
-const reportOutcome = ({ node, isChanged }: RenewalResult): RenewDialogueStep =>
+const reportOutcome = ({ node, isChanged }: OsRenewalResult): RenewDialogueStep =>
   isChanged
     ? endDialogue(`${node} was renewed; remove the boot media and reboot the machine`)
     : endDialogue(`${node} already has this release`, NOTHING_CHANGED_MESSAGE);

@@ -1,6 +1,6 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import type { RescueFilesystem, InstalledSystem, RescueInspection } from "../operations/rescue.ts";
+import type { RescueFilesystem, RescueTargetSystem, RescueInspection } from "../operations/rescue.ts";
 import type { DialogueInput } from "./dialogue.ts";
 import type { RescueMenuRequest, RescueMenuStep } from "./rescue-dialogue.ts";
 import { startRescueMenu, advanceRescueMenu } from "./rescue-dialogue.ts";
@@ -10,7 +10,7 @@ import { parseTypedLine } from "./typed-line.ts";
 setDefaultTimeout(120_000);
 
 const disk = "/dev/vda (no model, serial S1, 6 GiB)";
-const system = (name: string, more: Partial<InstalledSystem> = {}): InstalledSystem => ({
+const system = (name: string, more: Partial<RescueTargetSystem> = {}): RescueTargetSystem => ({
   name,
   disk,
   device: "/dev/vda7",

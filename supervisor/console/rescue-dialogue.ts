@@ -2,11 +2,11 @@
  * Pure state machine for the rescue menu. The menu offers no shell, and the operator confirms a change by typing a
  * displayed name.
  */
-import type { RescueFilesystem, InstalledSystem, RescueInspection } from "../operations/rescue.ts";
+import type { RescueFilesystem, RescueTargetSystem, RescueInspection } from "../operations/rescue.ts";
 import type { DialogueResponse, DialogueInput, DialogueStep } from "./dialogue.ts";
 import { formatVolumeKeyPrompt } from "./unlock-dialogue.ts";
 import {
-  formatTypePrompt,
+  formatConfirmationPrompt,
   isCancelInput,
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
@@ -31,10 +31,10 @@ export type RescueMenuState =
   | {
       readonly at: "systems";
       readonly sight: RescueInspection;
-      readonly systems: readonly InstalledSystem[];
+      readonly systems: readonly RescueTargetSystem[];
       readonly to: "re-key" | "reset";
     }
-  | { readonly at: "disks"; readonly sight: RescueInspection; readonly system: InstalledSystem }
+  | { readonly at: "disks"; readonly sight: RescueInspection; readonly system: RescueTargetSystem }
   | { readonly at: "seeking" }
   /** Waits for systemd to stop the menu. The menu reappears only if that does not happen. */
   | { readonly at: "leaving"; readonly done: string }
@@ -186,7 +186,7 @@ function handleMenuKey(sight: RescueInspection, input: DialogueInput): RescueMen
 
 function chooseSystem(
   sight: RescueInspection,
-  systems: readonly InstalledSystem[],
+  systems: readonly RescueTargetSystem[],
   to: "re-key" | "reset",
 ): RescueMenuStep {
   const [first] = systems;
@@ -202,7 +202,7 @@ function chooseSystem(
   };
 }
 
-function chooseDisks(sight: RescueInspection, system: InstalledSystem): RescueMenuStep {
+function chooseDisks(sight: RescueInspection, system: RescueTargetSystem): RescueMenuStep {
   const { name, problem } = system;
   if (problem !== undefined)
     return startRescueMenu(formatForTerminal([`cannot reset ${name}: ${problem}`, NOTHING_CHANGED_MESSAGE]));
@@ -219,7 +219,7 @@ function chooseDisks(sight: RescueInspection, system: InstalledSystem): RescueMe
 
 function confirmReset(
   sight: RescueInspection,
-  { name, device }: InstalledSystem,
+  { name, device }: RescueTargetSystem,
   isWipingDisks: boolean,
 ): RescueMenuStep {
   const lines = [
@@ -230,7 +230,7 @@ function confirmReset(
   return promptForConfirmation(sight, name, lines, { do: "reset", device, isWipingDisks }, done);
 }
 
-function confirmReKey(sight: RescueInspection, { name, device, problem }: InstalledSystem): RescueMenuStep {
+function confirmReKey(sight: RescueInspection, { name, device, problem }: RescueTargetSystem): RescueMenuStep {
   if (problem !== undefined)
     return startRescueMenu(formatForTerminal([`cannot re-key ${name}: ${problem}`, NOTHING_CHANGED_MESSAGE]));
   const done = "re-keyed: after a normal boot, every console shows a new claim code";
@@ -304,5 +304,5 @@ const promptForConfirmation = (
   done: string,
 ): RescueMenuStep => ({
   state: { at: "confirm", sight, words, request, done },
-  lines: formatForTerminal([...lines, formatTypePrompt(words), "(or q to go back)"]),
+  lines: formatForTerminal([...lines, formatConfirmationPrompt(words), "(or q to go back)"]),
 });

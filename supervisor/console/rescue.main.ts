@@ -2,23 +2,23 @@
 import { waitForAbort } from "../node/aborted.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
-import type { Command, CommandIo } from "../../lib/core/command.ts";
-import type { BootFacts, Paths } from "../../lib/core/paths.ts";
+import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
+import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { version } from "../../lib/core/version.ts";
 import { readDiskInventory } from "../../disks/read-inventory.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { unlockLuksVolume } from "../../luks/volumes.ts";
-import { createRenewExecutors } from "../../provision/renew/run-steps.ts";
+import { createOsRenewalExecutors } from "../../provision/renew/run-steps.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { tryReadBootFacts } from "../node/machine.ts";
 import { unpinOperatorCa } from "../node/re-key.ts";
-import { readRenewalMedium } from "../first-boot/install.ts";
+import { readBootMediaRelease } from "../first-boot/install.ts";
 import {
-  listRenewalCandidates,
-  renewInstallation,
+  listOsRenewalCandidates,
+  renewInstalledOs,
   type SystemRenewalDependencies,
 } from "../first-boot/renew-system.ts";
 import type { RescueService } from "../operations/rescue.ts";
@@ -32,7 +32,7 @@ import { startRescueMenu, advanceRescueMenu } from "./rescue-dialogue.ts";
 import { createQueuedTerminal } from "./terminal.ts";
 import { runWithTty, type Tty } from "./tty.ts";
 
-export const rescueCommand: Command = async (argv, io) => {
+export const rescueCommand: CliCommandHandler = async (argv, io) => {
   const [name] = argv;
   if (name === undefined || argv.length > 1 || name.startsWith("-")) {
     io.err("usage: corium rescue TTY\n");
@@ -42,7 +42,7 @@ export const rescueCommand: Command = async (argv, io) => {
 };
 
 async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
-  const host = realHost();
+  const host = createRealHost();
   const paths = nodePaths();
   const boot = (await tryReadBootFacts(host, paths)) ?? { mode: "disk" as const };
   const stopped = waitForAbort(io.signal).then(() => fail("stopped", "the rescue menu is shutting down"));
@@ -78,7 +78,9 @@ async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
     await runDialogue(terminal, startRescueMenu(), { step: advanceRescueMenu, perform, signal: io.signal });
 }
 
-async function openState(statePaths: Pick<Paths, "database" | "marker">): Promise<Result<NodeStateStore, AppError>> {
+async function openState(
+  statePaths: Pick<NodePaths, "database" | "marker">,
+): Promise<Result<NodeStateStore, AppError>> {
   try {
     const { openState: open } = await import("../../state/open.ts");
     return open(statePaths);
@@ -95,13 +97,13 @@ const toDialogueResponse = (result: Result<unknown, AppError>): DialogueResponse
 
 async function executeRenewRequest(
   live: Pick<SystemRenewalDependencies, "host" | "readInventory" | "report"> & {
-    readonly paths: Paths;
+    readonly paths: NodePaths;
     readonly boot: BootFacts;
   },
   request: RenewDialogueRequest,
 ): Promise<Result<unknown, AppError>> {
   const cmdline = await live.host.files.readText("/proc/cmdline");
-  const medium = cmdline.ok ? await readRenewalMedium({ ...live, version, cmdline: cmdline.value }) : cmdline;
+  const medium = cmdline.ok ? await readBootMediaRelease({ ...live, version, cmdline: cmdline.value }) : cmdline;
   if (!medium.ok) return medium;
   const state = await openState(live.paths);
   if (!state.ok) return state;
@@ -112,12 +114,12 @@ async function executeRenewRequest(
     requester,
     state: state.value,
     medium: medium.value,
-    executors: createRenewExecutors(),
+    executors: createOsRenewalExecutors(),
   };
   try {
     return await (request.do === "list"
-      ? listRenewalCandidates(ports)
-      : renewInstallation(ports, request.installation, request.agreed));
+      ? listOsRenewalCandidates(ports)
+      : renewInstalledOs(ports, request.installation, request.agreed));
   } finally {
     state.value.close();
   }

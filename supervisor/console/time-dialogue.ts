@@ -5,7 +5,7 @@
 import type { TimeAnswer } from "../../api/wire.ts";
 import type { DialogueInput, DialogueStep } from "./dialogue.ts";
 import {
-  formatTypePrompt,
+  formatConfirmationPrompt,
   isCancelInput,
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
@@ -47,7 +47,7 @@ export function advanceSetTimeDialogue(state: SetTimeDialogueState, input: Dialo
         state: { at: "confirm", name, now: state.now, time },
         lines: formatForTerminal([
           `this will set the clock from ${formatUtcMinute(state.now)} to ${formatUtcMinute(time)}`,
-          formatTypePrompt(name),
+          formatConfirmationPrompt(name),
           "(or q to go back)",
         ]),
       };
@@ -80,7 +80,7 @@ function handleResponse(
     lines: formatForTerminal([
       `${synchronizedMessage}; certificates are checked against ${formatUtcMinute(latest)}, a time that was confirmed earlier`,
       "if the confirmed time was wrong, discard it and use the clock again:",
-      formatTypePrompt(state.name),
+      formatConfirmationPrompt(state.name),
       "(or q to go back)",
     ]),
   };

@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from "bun:test";
 import { formatPrometheusMetrics } from "../server/metrics.ts";
-import { noColor } from "../../cctl/output/printable.ts";
+import { plainColorizer } from "../../cctl/output/printable.ts";
 import { formatNodeStatus } from "../../cctl/output/status.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import {
@@ -18,8 +18,8 @@ import { readDiskHealthReport } from "./report.ts";
 import { runDiskHealthChecks } from "./run.ts";
 import { computeDiskMaintenanceDueTime, SCRUB_PERIOD_MS } from "./schedule.ts";
 import { type ScrubTarget, advanceRaidScrubs } from "./scrub.ts";
-import { updateSmartRecords } from "./smart.ts";
-import { runDueTrims } from "./trim.ts";
+import { pollSmartAndRecord } from "./smart.ts";
+import { runDueFstrims } from "./trim.ts";
 
 const uuidOf = (md: number): string => `0000000${md}:00000000:00000000:00000000`;
 const data: ScrubTarget = { array: "data", uuids: [uuidOf(0)] };
@@ -93,7 +93,7 @@ describe("scrubs", () => {
     await run();
     expect(written).toEqual(["md0 0", "md0 check"]);
     expect(told()).toEqual(["error array-mismatch", "error array-unreadable", "warning array-unreadable"]);
-    expect(formatNodeStatus(await status(), noColor)).toContain(
+    expect(formatNodeStatus(await status(), plainColorizer)).toContain(
       "data, last 2026-01-29: 64 mismatched, 24 unreadable, 8 corrected",
     );
     expect(formatPrometheusMetrics(await status())).toContain('corium_scrub_unreadable_sectors{array="data"} 24\n');
@@ -181,10 +181,10 @@ test("trims each mounted filesystem once per period and warns only on failure", 
   );
   host.programs.set("fstrim", ({ argv }) => fstrimResults.get(argv[2] ?? "") ?? "");
   const points = [...fstrimResults.keys(), "/unmounted"];
-  await runDueTrims(care, points);
+  await runDueFstrims(care, points);
   wait();
-  await runDueTrims(care, points);
-  await runDueTrims(care, points);
+  await runDueFstrims(care, points);
+  await runDueFstrims(care, points);
   expect(readDiskHealthRecords(state, "trims")).toMatchObject([
     { state: "trimmed", last: { trimmedBytes: 1048576 } },
     { state: "unsupported" },
@@ -200,7 +200,7 @@ describe("SMART", () => {
   test("reports a failing disk once, even if its device name changes, and stays degraded until it is removed", async () => {
     const { host, care, told, status } = setUp();
     host.programs.set("smartctl", () => FAILING);
-    for (const disks of [disk("sda"), disk("vda", "other"), disk("sdb")]) await updateSmartRecords(care, disks);
+    for (const disks of [disk("sda"), disk("vda", "other"), disk("sdb")]) await pollSmartAndRecord(care, disks);
     expect(told()).toEqual(["error disk-failing"]);
     const node = await status(disk("sdc"));
     expect(node.health.verdict).toBe("degraded");
@@ -216,7 +216,7 @@ describe("SMART", () => {
     host.put("/sys/block/sda/device/vendor", "ATA     \n");
     for (const output of [FAILING, { exitCode: 3 }]) {
       host.programs.set("smartctl", () => output);
-      await updateSmartRecords(care, disk("sda"));
+      await pollSmartAndRecord(care, disk("sda"));
     }
     expect(host.calls.at(-1)).toEndWith("--nocheck=standby,3 --device=sat /dev/sda");
     expect((await status()).storage.care?.disks).toMatchObject([{ silence: "asleep", last: { health: "failing" } }]);
@@ -228,7 +228,7 @@ describe("SMART", () => {
       argv.includes("/dev/sdb") ? FAILING : '{"smart_status":{"passed":true}}',
     );
     const disksWithSameSerial = new Map([...disk("sda"), ...disk("sdb")]);
-    await updateSmartRecords(care, disksWithSameSerial);
+    await pollSmartAndRecord(care, disksWithSameSerial);
     expect((await status(disksWithSameSerial)).storage.care?.disks.map(({ last }) => last?.health)).toEqual([
       "passed",
       "failing",

@@ -1,19 +1,19 @@
 /** Entry point and composition root of `corium disk-care`, which corium-disk-care.timer starts. */
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { formatError } from "../../lib/core/app-error.ts";
-import type { Command } from "../../lib/core/command.ts";
+import type { CliCommandHandler } from "../../lib/core/command.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { openState } from "../../state/open.ts";
 import { runDiskHealthChecks } from "./run.ts";
 import { createDiskIdentityReader } from "../node/disk-identities.ts";
 import { tryReadBootFacts, readMachineInfo } from "../node/machine.ts";
 
-export const diskCareCommand: Command = async (argv, io) => {
+export const diskHealthCommand: CliCommandHandler = async (argv, io) => {
   if (argv.length > 0) {
     io.err("usage: corium disk-care\n");
     return 2;
   }
-  const [host, paths] = [realHost(), nodePaths()];
+  const [host, paths] = [createRealHost(), nodePaths()];
   const boot = await tryReadBootFacts(host, paths);
   if (boot?.mode !== "disk") {
     io.err("corium disk-care: this node is not installed on a disk; skipping disk health checks\n");

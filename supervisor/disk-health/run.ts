@@ -10,8 +10,8 @@ import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { listActiveOwnedStorage } from "../node/storage-in-use.ts";
 import type { DiskHealthContext } from "./records.ts";
 import { type ScrubTarget, advanceRaidScrubs } from "./scrub.ts";
-import { updateSmartRecords } from "./smart.ts";
-import { runDueTrims } from "./trim.ts";
+import { pollSmartAndRecord } from "./smart.ts";
+import { runDueFstrims } from "./trim.ts";
 
 const SYSTEM_MOUNTS = ["/var", "/var/lib/corium"];
 const POLL_MS = 5_000;
@@ -35,10 +35,10 @@ export async function runDiskHealthChecks(
   let nextRoundMs = 0;
   while (!signal.aborted) {
     if (host.clock.monotonicMs() >= nextRoundMs) {
-      await updateSmartRecords(context, await identities());
+      await pollSmartAndRecord(context, await identities());
       if (signal.aborted) return;
       const document = state.baseline.get() === undefined ? undefined : readDocument()?.document;
-      await runDueTrims(context, [...SYSTEM_MOUNTS, ...(document === undefined ? [] : listMountPoints(document))]);
+      await runDueFstrims(context, [...SYSTEM_MOUNTS, ...(document === undefined ? [] : listMountPoints(document))]);
       nextRoundMs = host.clock.monotonicMs() + TIMER_INTERVAL_MS;
     }
     const dataArrays = listActiveOwnedStorage(state).flatMap(({ kind, name, uuid }) =>

@@ -1,6 +1,6 @@
 /** Scrubs the node's own RAID arrays one md device at a time, and pauses whenever a rebuild runs. */
 import type { ScrubResult } from "../../api/disk-health.ts";
-import { readArraySyncStates, startArrayCheck, stopArrayCheck } from "../../raid/scrub/control.ts";
+import { readArraySyncStates, startRaidScrub, stopRaidScrub } from "../../raid/scrub/control.ts";
 import {
   advanceScrubProgress,
   INITIAL_SCRUB_PROGRESS,
@@ -68,7 +68,7 @@ export async function advanceRaidScrubs(context: DiskHealthContext, targets: rea
     if (!isRebuilding) return true;
     // Record the pause first, because a check that is stopped before its first checkpoint looks like a finished one.
     update(index, { ...record, run: withScrubPaused(record.run) });
-    await stopArrayCheck(host, facts.device);
+    await stopRaidScrub(host, facts.device);
   }
   if (isRebuilding || all.some(({ action }) => action === "check" || action === "repair")) return false;
 
@@ -77,7 +77,7 @@ export async function advanceRaidScrubs(context: DiskHealthContext, targets: rea
     const facts = findSyncFacts(record.uuids[run.part]);
     const isDue = record.run !== undefined || Date.parse(record.dueAt) <= nowMs;
     if (!isDue || facts === undefined || !record.uuids.every((uuid) => findSyncFacts(uuid)?.isWhole === true)) continue;
-    const startResult = await startArrayCheck(host, facts.device, run.position);
+    const startResult = await startRaidScrub(host, facts.device, run.position);
     if (startResult.ok) {
       const event = {
         kind: "array-scrubbing",

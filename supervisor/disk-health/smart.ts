@@ -33,7 +33,7 @@ export function findSmartRecord(records: readonly SmartRecord[], disks: Disks, n
   );
 }
 
-export async function updateSmartRecords(context: DiskHealthContext, disks: Disks): Promise<void> {
+export async function pollSmartAndRecord(context: DiskHealthContext, disks: Disks): Promise<void> {
   const { host, state, signal } = context;
   const previous = readDiskHealthRecords(state, "smart");
   const records: SmartRecord[] = [];

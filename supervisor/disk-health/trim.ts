@@ -11,7 +11,7 @@ import {
 } from "./records.ts";
 import { computeDiskMaintenanceDueTime, TRIM_PERIOD_MS } from "./schedule.ts";
 
-export async function runDueTrims(context: DiskHealthContext, mountPoints: readonly string[]): Promise<void> {
+export async function runDueFstrims(context: DiskHealthContext, mountPoints: readonly string[]): Promise<void> {
   const { host, state, machineId, signal } = context;
   const nextDueTime = (recorded?: string): string =>
     computeDiskMaintenanceDueTime(machineId, TRIM_PERIOD_MS, host.clock.nowMs(), recorded);

@@ -4,7 +4,7 @@
  */
 import { expect, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
-import { k0sExecutors } from "../../k0s/run-steps.ts";
+import { k0sStepExecutors } from "../../k0s/run-steps.ts";
 import { createNodeStepExecutors } from "../../provision/first-boot/steps.ts";
 import { storageStepExecutors } from "../../provision/storage/run-steps.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
@@ -46,7 +46,7 @@ function setUpMachine(text = document): { of: FirstBootMachine; luks: FakeLuks; 
       ...createNodeStepExecutors(ports),
       ...storageStepExecutors,
       ...wireguardExecutors,
-      ...k0sExecutors,
+      ...k0sStepExecutors,
     }),
   });
   return { of, luks, given };

@@ -4,16 +4,16 @@
  * secrets and changes nothing.
  */
 import type { DocumentSearchResult } from "../../config/source.ts";
-import type { Command, CommandIo } from "../../lib/core/command.ts";
-import type { BootFacts, Paths } from "../../lib/core/paths.ts";
+import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
+import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import { findDocument } from "../../config/find-document.ts";
-import { readDiskUsage, readDiskInventory } from "../../disks/read-inventory.ts";
-import { diskExecutors } from "../../disks/run-steps.ts";
-import { realHost } from "../../lib/host/real.ts";
-import { k0sExecutors } from "../../k0s/run-steps.ts";
+import { readDisksInUse, readDiskInventory } from "../../disks/read-inventory.ts";
+import { diskStepExecutors } from "../../disks/run-steps.ts";
+import { createRealHost } from "../../lib/host/real.ts";
+import { k0sStepExecutors } from "../../k0s/run-steps.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
@@ -32,18 +32,20 @@ import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
 
 const usage = "usage: corium bootstrap [--dry-run [--config FILE]] [--state-dir DIR] [--run-dir DIR]\n";
 
-export const bootstrapCommand: Command = async (argv, io) => {
+export const bootstrapCommand: CliCommandHandler = async (argv, io) => {
   const options = readOptions(argv);
   if (options === undefined) {
     io.err(usage);
     return 2;
   }
   const paths = nodePaths(options.stateDir, options.runDir);
-  const baseHost = realHost();
+  const baseHost = createRealHost();
   const boot = await readBootFacts(baseHost, paths);
   // Only a system booted from disk persists part of /etc.
   const host =
-    boot.mode === "disk" ? realHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } }) : baseHost;
+    boot.mode === "disk"
+      ? createRealHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } })
+      : baseHost;
   const log = (line: string): void => io.err(`${line}\n`);
   const reporter = createBootstrapReporter(
     host.files,
@@ -64,16 +66,16 @@ export const bootstrapCommand: Command = async (argv, io) => {
     cmdline: await readCmdline(host),
     findDocument: find,
     readInventory: () => readDiskInventory(host, boot),
-    readDiskUse: () => readDiskUsage(host, boot),
+    readDiskUse: () => readDisksInUse(host, boot),
     executors: (ports) => ({
       ...createNodeStepExecutors(ports),
       ...storageStepExecutors,
       ...wireguardExecutors,
-      ...k0sExecutors,
+      ...k0sStepExecutors,
     }),
     installExecutors: (handover) => ({
       ...createInstallExecutors(handover, bootloaderFilesDirectory, boot),
-      ...diskExecutors,
+      ...diskStepExecutors,
     }),
     signal: io.signal,
   });
@@ -123,7 +125,7 @@ function readOptions(argv: readonly string[]) {
  * Reads the boot facts that the initramfs wrote. If the file is missing, this is not a Corium system or its initramfs
  * failed, so disk mode is assumed and nothing is installed.
  */
-export async function readBootFacts(host: Host, paths: Paths): Promise<BootFacts> {
+export async function readBootFacts(host: Host, paths: NodePaths): Promise<BootFacts> {
   const text = await host.files.readText(paths.bootFacts);
   if (!text.ok) return { mode: "disk" };
   try {

@@ -17,13 +17,13 @@ import { fail } from "../../lib/core/app-error.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { ok } from "../../lib/core/result.ts";
 import { luksPassphrasePath } from "../../luks/argv.ts";
-import { K0S_JOIN_TOKEN } from "../../k0s/paths.ts";
+import { K0S_JOIN_TOKEN_PATH } from "../../k0s/paths.ts";
 import type { SecretSourceField } from "../../provision/first-boot/read-inputs.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { readMachineFacts, readImageBuildTimeMs, resolveSecrets } from "../../provision/first-boot/read-inputs.ts";
 import { probeNetwork } from "../../provision/first-boot/probe-network.ts";
 import {
-  readMountPointContents,
+  listFilesHiddenByMounts,
   readLuksVolumeFacts,
   readInstalledMountUnits,
 } from "../../provision/storage/run-steps.ts";
@@ -35,23 +35,23 @@ import type { BootFacts } from "../../lib/core/paths.ts";
 import { planBootstrap } from "../../provision/first-boot/plan.ts";
 import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import { selectNodeAddresses } from "../../provision/machine/addresses.ts";
-import { findDocumentLeftovers } from "../../provision/first-boot/earlier/remove.ts";
-import { type DocumentLeftovers, listPossibleDocumentLeftovers } from "../../provision/first-boot/earlier/plan.ts";
+import { findStaleConfigArtifacts } from "../../provision/first-boot/earlier/remove.ts";
+import { type StaleConfigArtifacts, listStaleConfigCandidates } from "../../provision/first-boot/earlier/plan.ts";
 import type { MachineFacts } from "../../provision/machine/facts.ts";
 import { isJoinTokenFromSource, JOIN_TOKEN_FROM_FIELD, recordJoinTokenSource } from "./join-token.ts";
 import {
-  RESET_HOLD_MESSAGE,
+  AWAITING_CLAIM_MESSAGE,
   isAwaitingDocumentAfterReset,
   bootstrapNetworkDependencies,
   findAndValidateDocument,
   waitUntilProvisioningAllowed,
   planFindingsToError,
 } from "./load-document.ts";
-import { removeUnverifiedLinks, verifyLinksKeptByReset } from "../../provision/first-boot/network.ts";
+import { removeUnverifiedNetworkFiles, verifyKeptNetworkOrRevert } from "../../provision/first-boot/network.ts";
 import { predictNetworkState } from "../../provision/network/predict.ts";
 import { hasNetworkSettings } from "../../provision/network/render.ts";
 import { installFromLive } from "./install.ts";
-import { renewFromLive } from "./renew.ts";
+import { renewOsFromLiveMedia } from "./renew.ts";
 import { parseCmdline } from "../../config/cmdline.ts";
 import { readNodeWideWipeConsentTimeMs, consumeWipeOwnConsent } from "../node/wipe-own-consent.ts";
 import { createEncryptedVolumeService, warnAboutMissingRecoveryKeys } from "../node/volumes.ts";
@@ -61,12 +61,12 @@ import {
   reportBootstrapOutcome,
   bootstrapFailure,
   IN_SERVICE_EVENT,
-  isIntentSuperseded,
+  isStepIntentSuperseded,
   type BootstrapOutcome,
   recordActiveDocument,
   runBootstrapSteps,
 } from "./run-operation.ts";
-import { checkStagedBackupAvailable, restoreExecutors } from "../restore/datastore/first-boot.ts";
+import { checkStagedBackupAvailable, createRestoreExecutors } from "../restore/datastore/first-boot.ts";
 import { readRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
 import type { OperationHandle } from "../../state/runner.ts";
 
@@ -79,7 +79,7 @@ export async function runBootstrap(services: BootstrapServices): Promise<number>
   const renewArgument = parseCmdline(services.cmdline).findLast(({ name }) => name === "corium.renew");
   return reportBootstrapOutcome(
     services,
-    await (renewArgument ? renewFromLive(services, renewArgument.value ?? "") : installFromLive(services)),
+    await (renewArgument ? renewOsFromLiveMedia(services, renewArgument.value ?? "") : installFromLive(services)),
   );
 }
 
@@ -94,16 +94,16 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
   }
   await completeInterruptedInstall(services);
   const linkCheck = (await isAwaitingDocumentAfterReset(services))
-    ? await verifyLinksKeptByReset(bootstrapNetworkDependencies(services))
+    ? await verifyKeptNetworkOrRevert(bootstrapNetworkDependencies(services))
     : undefined;
   if (linkCheck?.ok === false) reporter.warn(linkCheck.error.message);
   // Check the hold again, because verifying the network takes minutes if a link is down and a document may have arrived
   // in that time.
   if (await isAwaitingDocumentAfterReset(services)) {
-    reporter.emit({ state: "idle", message: RESET_HOLD_MESSAGE });
+    reporter.emit({ state: "idle", message: AWAITING_CLAIM_MESSAGE });
     return { ok: true };
   }
-  const dropped = await removeUnverifiedLinks(bootstrapNetworkDependencies(services));
+  const dropped = await removeUnverifiedNetworkFiles(bootstrapNetworkDependencies(services));
   if (!dropped.ok) return bootstrapFailure(dropped.error);
   const first = await findAndValidateDocument(services);
   if (!first.ok) return bootstrapFailure(first.error);
@@ -169,10 +169,10 @@ async function provision(
   const done = await runBootstrapSteps(services, {
     run,
     steps: plan.steps,
-    executors: { ...services.executors(ports), ...restoreExecutors(services, ports.warn) },
+    executors: { ...services.executors(ports), ...createRestoreExecutors(services, ports.warn) },
     secrets: resolvedSecrets,
     isSuperseded: (intent) =>
-      isIntentSuperseded(intent, storedAtMs) || (lossSinceMs !== undefined && intent.openedAtMs < lossSinceMs),
+      isStepIntentSuperseded(intent, storedAtMs) || (lossSinceMs !== undefined && intent.openedAtMs < lossSinceMs),
     onStep: (step, stepState) => {
       if (stepState !== "done" && stepState !== "skipped") return;
       storage.delete(step.id);
@@ -223,7 +223,7 @@ export async function inspectAndPlanBootstrap(
     ...records,
     replaced: state.replacements.done(),
     ...(volumes === undefined ? {} : { volumes: volumes.value }),
-    hidden: await readMountPointContents(host, document),
+    hidden: await listFilesHiddenByMounts(host, document),
     written: await readInstalledMountUnits(host),
     earlier: await findEarlierDocumentLeftovers(services, document, facts.value),
     secrets: listSecretsWithSource(secrets),
@@ -245,15 +245,15 @@ async function findEarlierDocumentLeftovers(
   { host, state }: Pick<BootstrapServices, "host" | "state">,
   document: Document,
   facts: MachineFacts,
-): Promise<DocumentLeftovers> {
+): Promise<StaleConfigArtifacts> {
   const documents = state.documents
     .list()
     .flatMap(({ text }) => parseDocument(text, { nowMs: ALREADY_APPLIED_TIME }).document ?? []);
   const { hostname, machineId } = facts;
   const addresses = selectNodeAddresses(document, facts);
-  return findDocumentLeftovers(
+  return findStaleConfigArtifacts(
     host,
-    listPossibleDocumentLeftovers(documents, { document, hostname, machineId, addresses }),
+    listStaleConfigCandidates(documents, { document, hostname, machineId, addresses }),
   );
 }
 
@@ -349,7 +349,7 @@ function withFallback(
   if (secret.path !== JOIN_TOKEN_FROM_FIELD) return secret;
   const isFromSource = (stored: string): boolean =>
     isJoinTokenFromSource(state.meta, host.random, secret.source, stored);
-  return { ...secret, fallbackFile: K0S_JOIN_TOKEN, isFromSource };
+  return { ...secret, fallbackFile: K0S_JOIN_TOKEN_PATH, isFromSource };
 }
 
 function isRecorded({ state }: BootstrapServices, step: RecordAppliedConfigStep): boolean {

@@ -14,7 +14,7 @@ import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { ok } from "../../lib/core/result.ts";
 import { getStepExecutor } from "../../provision/machine/execute.ts";
 import { formatPlanSteps } from "../../provision/first-boot/plan.ts";
-import { restoreExecutors } from "../restore/datastore/first-boot.ts";
+import { createRestoreExecutors } from "../restore/datastore/first-boot.ts";
 import { inspectAndPlanBootstrap } from "./bootstrap.ts";
 import { inspectAndPlanInstall } from "./install.ts";
 import { findProvisioningBlocker, validateFoundDocument } from "./load-document.ts";
@@ -67,7 +67,7 @@ async function printFirstBootPlan(
     recordMarker: () => undefined,
     handover: { record: () => undefined, setStackAside: async () => ok(undefined), isSetAside: () => false },
   });
-  const all = { ...executors, ...restoreExecutors(services, () => undefined) };
+  const all = { ...executors, ...createRestoreExecutors(services, () => undefined) };
   return printPlan(io, plan.findings, plan.steps, (step) => getStepExecutor(all, step).argv(step), plan.rendered.files);
 }
 

@@ -1,6 +1,6 @@
 /** Tests that a node does nothing after a reset until it is claimed and given a document. */
 import { describe, expect, test } from "bun:test";
-import { findNodeDocument, readApiMode } from "../node/own-document.ts";
+import { findNodeDocument, readApiAccessSettings } from "../node/own-document.ts";
 import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import {
@@ -12,7 +12,7 @@ import {
 } from "../../test/support/first-boot.ts";
 import { runBootstrap } from "./bootstrap.ts";
 import { createStatusCollectors } from "../status/collectors.ts";
-import { RESET_HOLD_MESSAGE } from "./load-document.ts";
+import { AWAITING_CLAIM_MESSAGE } from "./load-document.ts";
 import { listActiveOwnedStorage } from "../node/storage-in-use.ts";
 
 const wiping = RAID_NODE_DOCUMENT.replace("level: 1,", "level: 1, wipe: true,");
@@ -34,7 +34,7 @@ describe("a node on hold after a reset", () => {
       return { kind: "none" as const, notes: [] };
     };
     expect(await runBootstrap(createFakeBootstrapServices(node, { findDocument }))).toBe(0);
-    expect(readFakeBootstrapStatus(node)).toMatchObject({ state: "idle", message: RESET_HOLD_MESSAGE });
+    expect(readFakeBootstrapStatus(node)).toMatchObject({ state: "idle", message: AWAITING_CLAIM_MESSAGE });
     expect([found, node.destroyed, node.state.operations.list()]).toEqual([[], [], []]);
   });
 
@@ -42,7 +42,7 @@ describe("a node on hold after a reset", () => {
     const node = createHeldNode(wiping);
     claim(node);
     expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
-    expect(readFakeBootstrapStatus(node)).toMatchObject({ state: "idle", message: RESET_HOLD_MESSAGE });
+    expect(readFakeBootstrapStatus(node)).toMatchObject({ state: "idle", message: AWAITING_CLAIM_MESSAGE });
     expect(node.destroyed).toEqual([]);
   });
 
@@ -112,7 +112,7 @@ describe("a node on hold after a reset", () => {
       const node = createHeldNode(text);
       if (isClaimed) claim(node);
       const own = await findNodeDocument({ host: node.host, paths: firstBootPaths, state: node.state });
-      return readApiMode(node.host, own, { isClaimed });
+      return readApiAccessSettings(node.host, own, { isClaimed });
     };
     const closed = "role: single\napi: { enabled: false }\n";
     for (const isClaimed of [false, true]) expect((await readMode(closed, isClaimed)).isEnabled).toBe(true);

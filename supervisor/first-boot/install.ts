@@ -10,7 +10,7 @@ import type { InstallPlan } from "../../provision/install/plan.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import type { ValidatedBootstrapDocument } from "./load-document.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import { readKernelArgumentCa } from "../../config/find-document.ts";
+import { readConfigCaFromCmdline } from "../../config/find-document.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { SITE_CA_PATH } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -25,7 +25,7 @@ import { readWipeOwnConsent, createWipeConsentPredicate, consumeWipeOwnConsent }
 import {
   startOrResumeBootstrapOperation,
   bootstrapFailure,
-  isIntentSuperseded,
+  isStepIntentSuperseded,
   type BootstrapOutcome,
   recordActiveDocument,
   runBootstrapSteps,
@@ -96,7 +96,7 @@ async function install(
     steps: plan.steps,
     executors: services.installExecutors(carryOver),
     secrets: new Map(),
-    isSuperseded: (intent) => isIntentSuperseded(intent, storedAtMs),
+    isSuperseded: (intent) => isStepIntentSuperseded(intent, storedAtMs),
     onStep: (step, stepState) => {
       if (stepState !== "done" && stepState !== "skipped") return;
       // Once all partition tables are written, they identify the disks as this installation's, so a consent limited to
@@ -112,7 +112,7 @@ async function install(
  * from the site's servers.
  */
 async function persistSiteCa({ host, boot, cmdline }: BootstrapServices): Promise<Result<void, AppError>> {
-  const authority = await readKernelArgumentCa(host, { boot, cmdline });
+  const authority = await readConfigCaFromCmdline(host, { boot, cmdline });
   if (!authority.ok)
     return fail("site-authority", "failed to read the CA given in corium.config.ca=", { cause: authority.error });
   return authority.value === undefined
@@ -175,7 +175,7 @@ export async function readLiveImage({
 }
 
 /** Returns the live image together with the versions and kernel arguments needed to renew an installed system. */
-export async function readRenewalMedium(
+export async function readBootMediaRelease(
   live: Pick<BootstrapServices, "host" | "boot" | "version" | "cmdline">,
 ): Promise<Result<BootMediaRelease, AppError>> {
   const image = await readLiveImage(live);

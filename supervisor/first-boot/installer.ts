@@ -23,14 +23,14 @@ export interface InstallValidation {
   readonly givenUp: readonly Disk[];
 }
 
-export interface Installer {
+export interface InstallPreflight {
   offers(): Promise<Result<InstallOffersAnswer, AppError>>;
   judge(install: InstallBlock, isOwnGivenUp: boolean): Promise<Result<InstallValidation, AppError>>;
 }
 
-export function createInstaller(
+export function createInstallPreflight(
   services: Pick<BootstrapServices, "host" | "state" | "version" | "boot" | "readInventory">,
-): Installer {
+): InstallPreflight {
   const { host, state, version } = services;
   const inspectMachine = async () => {
     const image = await readLiveImage(services);

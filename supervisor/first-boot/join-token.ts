@@ -5,7 +5,7 @@
 import { fingerprintSecret } from "../../apply/fingerprint.ts";
 import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
 import type { SecretSource } from "../../config/document.ts";
-import type { Random } from "../../lib/core/ports.ts";
+import type { RandomSource } from "../../lib/core/ports.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import type { KeyValueRepository } from "../../state/meta.ts";
 
@@ -16,12 +16,21 @@ type MetaStore = Pick<KeyValueRepository, "get" | "set">;
 /**
  * Call this before writing the token file. Until the file is written, any older token in it matches no known source.
  */
-export function recordJoinTokenSource(meta: MetaStore, random: Random, source: SecretSource, token: Secret): void {
+export function recordJoinTokenSource(
+  meta: MetaStore,
+  random: RandomSource,
+  source: SecretSource,
+  token: Secret,
+): void {
   meta.set("join-token", fingerprintSourceAndToken(meta, random, source, token.reveal()));
 }
 
-export const isJoinTokenFromSource = (meta: MetaStore, random: Random, source: SecretSource, token: string): boolean =>
-  meta.get("join-token") === fingerprintSourceAndToken(meta, random, source, token);
+export const isJoinTokenFromSource = (
+  meta: MetaStore,
+  random: RandomSource,
+  source: SecretSource,
+  token: string,
+): boolean => meta.get("join-token") === fingerprintSourceAndToken(meta, random, source, token);
 
 /**
  * Only the URL or file identifies a source, not its wait time or credentials. Whitespace is ignored because the token
@@ -29,7 +38,7 @@ export const isJoinTokenFromSource = (meta: MetaStore, random: Random, source: S
  */
 const fingerprintSourceAndToken = (
   meta: MetaStore,
-  random: Random,
+  random: RandomSource,
   { url, file }: SecretSource,
   token: string,
 ): string =>

@@ -34,7 +34,7 @@ export interface DocumentNotFound {
 const pollMs = 1_000;
 const retryMs = 10_000;
 
-export const RESET_HOLD_MESSAGE = "waiting for a claim with a new document: this node was reset";
+export const AWAITING_CLAIM_MESSAGE = "waiting for a claim with a new document: this node was reset";
 
 /**
  * Returns true if the node was reset and has not been given a new document. Document sources 2 to 4 are not even
@@ -191,7 +191,7 @@ export function findProvisioningBlocker(
     .list()
     .some(({ sha256, requester }) => sha256 === found.sha256 && requester.kind !== "document");
   if (state.meta.get("held") !== undefined && !(isClaimed && found.origin.includes(paths.config)))
-    return RESET_HOLD_MESSAGE;
+    return AWAITING_CLAIM_MESSAGE;
   const { api } = document;
   const isMaintenance = api?.enabled === true && api.operatorCA === undefined && api.operatorCAFrom === undefined;
   if (isMaintenance && !isClaimed) return "waiting to be claimed";

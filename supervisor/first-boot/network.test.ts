@@ -1,7 +1,7 @@
 /** Tests how first boot applies the document's network configuration. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
-import { RESOLVED_CONFIG_FILE, renderLinkFiles } from "../../provision/network/render.ts";
+import { RESOLVED_CONFIG_FILE, renderNetworkdFiles } from "../../provision/network/render.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { fakeNetwork } from "../../test/support/fake-network.ts";
 import {
@@ -12,7 +12,7 @@ import {
   createFirstBootMachine,
 } from "../../test/support/first-boot.ts";
 import { runBootstrap, inspectAndPlanBootstrap } from "./bootstrap.ts";
-import { RESET_HOLD_MESSAGE } from "./load-document.ts";
+import { AWAITING_CLAIM_MESSAGE } from "./load-document.ts";
 
 setDefaultTimeout(120_000);
 
@@ -116,14 +116,14 @@ test.each([
 ])("keeps the links left by a reset only if they work, at %s", async (_, overrides, addresses) => {
   const { of: node, network } = createSite("role: single\n");
   const { document } = parseDocument(bonded("192.0.2.254"), { nowMs: 0 });
-  for (const { path, content } of renderLinkFiles(document ?? {}))
+  for (const { path, content } of renderNetworkdFiles(document ?? {}))
     await node.host.files.write(path, content, { mode: 0o644 });
   Object.assign(network, { routers: ["192.0.2.1", "192.0.2.254"] }, overrides).boot();
   node.state.meta.set("held", "1");
   node.host.drop(firstBootPaths.config);
   expect([await runBootstrap(createFakeBootstrapServices(node)), readFakeBootstrapStatus(node)?.message]).toEqual([
     0,
-    RESET_HOLD_MESSAGE,
+    AWAITING_CLAIM_MESSAGE,
   ]);
   expect([network.addressesOf("bond0"), network.addressesOf("eno1").length]).toEqual([addresses, 1 - addresses.length]);
 });

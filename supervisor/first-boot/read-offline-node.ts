@@ -7,22 +7,22 @@ import { type InstalledRelease, k0sMinorDistance } from "../../lib/bundle/model.
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
+import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
 import type { InstalledNodeRecord } from "../../provision/renew/model.ts";
-import type { Baseline } from "../../state/model.ts";
+import type { AppliedConfigBaseline } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { SlotReleasesRecord } from "../upgrade/records.ts";
 
 export interface OfflineNodeReadDependencies {
   readonly host: Host;
   /** The live system's paths. */
-  readonly paths: Pick<Paths, "tmpDir">;
-  readonly openState: (paths: Pick<Paths, "database" | "marker">) => Promise<Result<NodeStateStore, AppError>>;
+  readonly paths: Pick<NodePaths, "tmpDir">;
+  readonly openState: (paths: Pick<NodePaths, "database" | "marker">) => Promise<Result<NodeStateStore, AppError>>;
 }
 
 export async function readOfflineNodeState(
@@ -58,13 +58,13 @@ async function extractStateFiles(host: Host, device: string, directory: string):
   // is unreliable.
   const isReplayed = !(await host.exec({ argv: ["dumpe2fs", "-h", device] })).stdout.includes("needs_recovery");
   const copy = isReplayed ? ["e2image", "-ra", device, image] : ["cp", "--sparse=always", device, image];
-  const copied = await runCommand(host, copy, { timeoutMs });
+  const copied = await runOrFail(host, copy, { timeoutMs });
   if (!copied.ok) return copied;
   // Run e2fsck and ignore its result, as the initramfs does.
   await host.exec({ argv: ["e2fsck", "-p", image], timeoutMs });
   const names = ["corium.db", "corium.db-wal", "bootstrapped"];
   const stdin = names.map((name) => `dump /${name} "${directory}/${name}"\n`).join("");
-  return runCommand(host, ["debugfs", "-f", "-", image], { stdin, timeoutMs });
+  return runOrFail(host, ["debugfs", "-f", "-", image], { stdin, timeoutMs });
 }
 
 async function readCopy(
@@ -108,5 +108,5 @@ function readGoodRelease({ meta }: NodeStateStore): InstalledRelease | undefined
   return releases?.slots[releases.good];
 }
 
-const newerK0s = (baseline: Baseline, upgradedTo: InstalledRelease | undefined): string =>
+const newerK0s = (baseline: AppliedConfigBaseline, upgradedTo: InstalledRelease | undefined): string =>
   upgradedTo !== undefined && k0sMinorDistance(baseline, upgradedTo) >= 0 ? upgradedTo.k0sVersion : baseline.k0sVersion;

@@ -11,8 +11,13 @@ import type { StepExecutorsByKind } from "../../lib/core/step.ts";
 import { executeSteps } from "../../provision/machine/execute.ts";
 import { unmountInstallLeftovers } from "../../provision/install/interrupted-install.ts";
 import { inspectInstallation } from "../../provision/renew/inspect.ts";
-import type { InstalledSystemDisks, BootMediaRelease, RenewalPlan, RenewStep } from "../../provision/renew/model.ts";
-import { planRenewal } from "../../provision/renew/plan.ts";
+import type {
+  InstalledSystemDisks,
+  BootMediaRelease,
+  OsRenewalPlan,
+  OsRenewalStep,
+} from "../../provision/renew/model.ts";
+import { planOsRenewal } from "../../provision/renew/plan.ts";
 import { stopSystemArrays } from "../../provision/renew/run-steps.ts";
 import {
   checkDisksSafeToRenew,
@@ -40,30 +45,30 @@ export interface SystemRenewalDependencies extends OfflineNodeReadDependencies {
   readonly requester: Requester;
   readonly medium: BootMediaRelease;
   readonly readInventory: () => Promise<Result<DiskInventory, AppError>>;
-  readonly executors: StepExecutorsByKind<RenewStep>;
+  readonly executors: StepExecutorsByKind<OsRenewalStep>;
   readonly report: (message: string) => void;
 }
 
 /** An installation found on this machine, with its renewal plan or the reason it cannot be renewed. */
-export interface RenewalCandidate {
+export interface OsRenewalCandidate {
   readonly disks: string;
-  readonly plan: Result<Omit<RenewalPlan, "steps">, AppError>;
+  readonly plan: Result<Omit<OsRenewalPlan, "steps">, AppError>;
 }
 
-export interface RenewalResult {
+export interface OsRenewalResult {
   readonly node: string;
   /** False if the installation was already up to date and nothing was written. */
   readonly isChanged: boolean;
 }
 
 /** Lists the installations on this machine with their renewal plans, without writing to their disks. */
-export const listRenewalCandidates = (
+export const listOsRenewalCandidates = (
   ports: SystemRenewalDependencies,
-): Promise<Result<readonly RenewalCandidate[], AppError>> =>
+): Promise<Result<readonly OsRenewalCandidate[], AppError>> =>
   runExclusively(ports, async () => {
     const inventory = await ports.readInventory();
     if (!inventory.ok) return inventory;
-    const candidates: RenewalCandidate[] = [];
+    const candidates: OsRenewalCandidate[] = [];
     for (const each of findInstallations(inventory.value))
       candidates.push({
         disks: formatDiskList(each.disks),
@@ -76,11 +81,11 @@ export const listRenewalCandidates = (
  * Renews the installation that `name` selects (see `selectInstallation`). If `confirmedSummary` is given, the plan must
  * still match that summary, which the user confirmed.
  */
-export const renewInstallation = (
+export const renewInstalledOs = (
   ports: SystemRenewalDependencies,
   name: string,
   confirmedSummary?: readonly string[],
-): Promise<Result<RenewalResult, AppError>> =>
+): Promise<Result<OsRenewalResult, AppError>> =>
   runExclusively(ports, (run) => executeRenewal(ports, run, name, confirmedSummary));
 
 /**
@@ -110,7 +115,7 @@ async function executeRenewal(
   run: OperationHandle,
   name: string,
   confirmedSummary?: readonly string[],
-): Promise<Result<RenewalResult, AppError>> {
+): Promise<Result<OsRenewalResult, AppError>> {
   const { host, state, report } = ports;
   const planned = await prepareRenewal(ports, name, confirmedSummary);
   if (!planned.ok)
@@ -142,7 +147,7 @@ async function prepareRenewal(
   ports: SystemRenewalDependencies,
   name: string,
   confirmedSummary?: readonly string[],
-): Promise<Result<RenewalPlan, AppError>> {
+): Promise<Result<OsRenewalPlan, AppError>> {
   const { host } = ports;
   const inventory = await ports.readInventory();
   if (!inventory.ok) return inventory;
@@ -164,7 +169,7 @@ async function planForInstallation(
   ports: SystemRenewalDependencies,
   installation: InstalledSystemDisks,
   inventory: DiskInventory,
-): Promise<Result<RenewalPlan, AppError>> {
+): Promise<Result<OsRenewalPlan, AppError>> {
   const { host, medium } = ports;
   const usable = checkDisksSafeToRenew(installation, inventory);
   if (!usable.ok) return usable;
@@ -172,5 +177,5 @@ async function planForInstallation(
     { host, image: medium.image, readNode: (device) => readOfflineNodeState(ports, device) },
     installation,
   );
-  return inspection.ok ? planRenewal(inspection.value, medium, host.clock.nowMs()) : inspection;
+  return inspection.ok ? planOsRenewal(inspection.value, medium, host.clock.nowMs()) : inspection;
 }

@@ -1,23 +1,23 @@
 /** Handles `corium.renew=`: a live system booted with it renews the named installation and does nothing else. */
-import { createRenewExecutors } from "../../provision/renew/run-steps.ts";
+import { createOsRenewalExecutors } from "../../provision/renew/run-steps.ts";
 import { openState } from "../../state/open.ts";
-import { renewInstallation } from "./renew-system.ts";
+import { renewInstalledOs } from "./renew-system.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
-import { readRenewalMedium } from "./install.ts";
+import { readBootMediaRelease } from "./install.ts";
 import { bootstrapFailure, type BootstrapOutcome } from "./run-operation.ts";
 
 /** Reboots only if the renewal wrote something, so a machine that boots the same media again does not loop. */
-export async function renewFromLive(services: BootstrapServices, name: string): Promise<BootstrapOutcome> {
+export async function renewOsFromLiveMedia(services: BootstrapServices, name: string): Promise<BootstrapOutcome> {
   const { host, reporter, version } = services;
   const report = (message: string): void => reporter.emit({ state: "running", message });
   report("looking for the installation to renew");
-  const medium = await readRenewalMedium(services);
+  const medium = await readBootMediaRelease(services);
   if (!medium.ok) return bootstrapFailure(medium.error);
-  const renewed = await renewInstallation(
+  const renewed = await renewInstalledOs(
     {
       ...services,
       medium: medium.value,
-      executors: createRenewExecutors(),
+      executors: createOsRenewalExecutors(),
       openState: async (statePaths) => openState(statePaths),
       report,
       requester: { kind: "document" },

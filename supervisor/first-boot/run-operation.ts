@@ -148,4 +148,5 @@ export function recordActiveDocument({ host, state }: BootstrapServices, found: 
  * Returns true if an earlier document created the intent. If the clock was set back the result may wrongly be false,
  * which is safe because it only causes more refusals.
  */
-export const isIntentSuperseded = (intent: StepIntent, storedAtMs: number): boolean => intent.openedAtMs < storedAtMs;
+export const isStepIntentSuperseded = (intent: StepIntent, storedAtMs: number): boolean =>
+  intent.openedAtMs < storedAtMs;

@@ -1,7 +1,7 @@
 /** Builds journalctl arguments. Caller input is validated here and only ever appears as the value of an option. */
 import { JOURNAL_FIELDS, KERNEL_LOG_SOURCE } from "./parse.ts";
 
-export interface JournalSource {
+export interface JournalSelector {
   /** The units to read. An empty list selects the whole journal. */
   readonly units: readonly string[] | typeof KERNEL_LOG_SOURCE;
   /** 0 is the current boot and -1 the previous one. Undefined selects all boots in the journal. */
@@ -48,7 +48,10 @@ export interface JournalPageRequest {
  * The output includes the line at the cursor, because `--after-cursor` skips a different line if that one no longer
  * exists.
  */
-export function journalArgv({ units, boot }: JournalSource, { direction, from, count }: JournalPageRequest): string[] {
+export function buildJournalctlArgv(
+  { units, boot }: JournalSelector,
+  { direction, from, count }: JournalPageRequest,
+): string[] {
   // Unix seconds avoid time zone and locale mistakes.
   const start = (position: string): string =>
     position.startsWith("@") ? `--since=@${(Number(position.slice(1)) / 1000).toFixed(3)}` : `--cursor=${position}`;

@@ -2,7 +2,7 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { isSameJournalEntry, type JournalSource, type JournalPageRequest, journalArgv } from "./argv.ts";
+import { isSameJournalEntry, type JournalSelector, type JournalPageRequest, buildJournalctlArgv } from "./argv.ts";
 import { inheritMultilineLevels, type JournalLine, parseJournal } from "./parse.ts";
 
 export const JOURNAL_PAGE_LINES = 1_000;
@@ -18,7 +18,7 @@ export interface JournalPage {
 /** Reads one page of the journal. Fails with the code `no-boot` or `journal`. */
 export async function readJournalPage(
   host: Pick<Host, "exec">,
-  source: JournalSource,
+  source: JournalSelector,
   step: JournalPageRequest,
 ): Promise<Result<JournalPage, AppError>> {
   const page = await readLines(host, source, step);
@@ -39,7 +39,7 @@ export async function readJournalPage(
 
 async function readLines(
   host: Pick<Host, "exec">,
-  source: JournalSource,
+  source: JournalSelector,
   step: JournalPageRequest,
 ): Promise<Result<JournalPage, AppError>> {
   const untruncated = await runJournalctl(host, source, step, ["--all"]);
@@ -50,13 +50,13 @@ async function readLines(
 
 async function runJournalctl(
   host: Pick<Host, "exec">,
-  source: JournalSource,
+  source: JournalSelector,
   step: JournalPageRequest,
   extraArgs: readonly string[],
 ): Promise<Result<JournalPage, AppError>> {
   const { from = "" } = step;
   const count = step.count + (from === "" || from.startsWith("@") ? 0 : 1);
-  const argv = [...journalArgv(source, { ...step, count }), ...extraArgs];
+  const argv = [...buildJournalctlArgv(source, { ...step, count }), ...extraArgs];
   const result = await host.exec({ argv, timeoutMs: PAGE_TIMEOUT_MS, maxOutputBytes: PAGE_BYTES });
   if (result.exitCode !== 0) {
     if (source.boot !== undefined && source.boot < 0 && /\bboot\b/i.test(result.stderr)) {

@@ -3,9 +3,9 @@ import { readUndoRecords } from "../../apply/undo/undo.ts";
 import { parseCmdline } from "../../config/cmdline.ts";
 import { MAX_SECRET_BYTES, NODE_SECRETS_DIRECTORY } from "../../config/secret-files.ts";
 import { parseJoinToken } from "../../config/token.ts";
-import { K0S_CONFIG, K0S_JOIN_TOKEN } from "../../k0s/paths.ts";
+import { K0S_CONFIG_PATH, K0S_JOIN_TOKEN_PATH } from "../../k0s/paths.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { SECRET_KEY_NAME_PATTERN } from "../../lib/core/secret.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
@@ -13,19 +13,19 @@ import { LUKS_KEY_DIRECTORY } from "../../luks/argv.ts";
 import {
   registryHostsFilePath,
   PROXY_ENV_FILE,
-  REGISTRIES_DIRECTORY,
-  parseStoredPassword,
+  REGISTRY_CONFIG_DIRECTORY,
+  parseProxyOrRegistryPassword,
 } from "../../provision/outbound/passwords.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 import { WIREGUARD_KEY_DIRECTORY } from "../../wireguard/render.ts";
-import { withDeadline } from "../node/deadline.ts";
+import { withTimeoutFallback } from "../node/deadline.ts";
 import { type DocumentSecrets, findDocumentSecrets, findUrlSecrets } from "./document-secrets.ts";
 import { type SecretMask, createSecretMask } from "./mask.ts";
 
 export interface SecretMaskerDependencies {
   readonly host: Host;
-  readonly paths: Paths;
+  readonly paths: NodePaths;
   readonly state: Pick<NodeStateStore, "documents">;
 }
 
@@ -91,7 +91,7 @@ function createReferencedFileReader(ports: SecretMaskerDependencies): Referenced
   const startRead = (path: string) =>
     readBytesOrEmpty(ports, path, MAX_SECRET_BYTES).finally(() => pendingReads.delete(path));
   return (path) =>
-    withDeadline(pendingReads.getOrInsertComputed(path, startRead), REFERENCED_FILE_TIMEOUT_MS, Buffer.alloc(0));
+    withTimeoutFallback(pendingReads.getOrInsertComputed(path, startRead), REFERENCED_FILE_TIMEOUT_MS, Buffer.alloc(0));
 }
 
 const readTextOrEmpty = async (ports: SecretMaskerDependencies, path: string): Promise<string> =>
@@ -127,7 +127,7 @@ async function readSecretFiles(
   referencedPaths: ReadonlySet<string>,
   readReferenced: ReferencedFileReader,
 ): Promise<readonly string[]> {
-  const own = new Set([K0S_JOIN_TOKEN]);
+  const own = new Set([K0S_JOIN_TOKEN_PATH]);
   for (const directory of [NODE_SECRETS_DIRECTORY, WIREGUARD_KEY_DIRECTORY.path, LUKS_KEY_DIRECTORY]) {
     for (const name of await listDirectoryOrEmpty(ports, directory)) own.add(`${directory}/${name}`);
   }
@@ -145,12 +145,12 @@ async function readSecretFiles(
 async function readRenderedSecrets(ports: SecretMaskerDependencies): Promise<readonly string[]> {
   const logins = [
     PROXY_ENV_FILE,
-    ...(await listDirectoryOrEmpty(ports, REGISTRIES_DIRECTORY)).map(registryHostsFilePath),
+    ...(await listDirectoryOrEmpty(ports, REGISTRY_CONFIG_DIRECTORY)).map(registryHostsFilePath),
   ];
   const passwords = await Promise.all(
-    logins.map(async (path) => parseStoredPassword(path, await readTextOrEmpty(ports, path))),
+    logins.map(async (path) => parseProxyOrRegistryPassword(path, await readTextOrEmpty(ports, path))),
   );
-  const vrrp = parseJson(/\bauthPass: (".*")/.exec(await readTextOrEmpty(ports, K0S_CONFIG))?.[1] ?? "");
+  const vrrp = parseJson(/\bauthPass: (".*")/.exec(await readTextOrEmpty(ports, K0S_CONFIG_PATH))?.[1] ?? "");
   return [...passwords, vrrp].filter((secret) => typeof secret === "string");
 }
 

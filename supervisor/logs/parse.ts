@@ -1,6 +1,6 @@
 /** Parses the output of `journalctl --output=json` into log lines. */
 import type { LogLine } from "../../api/wire.ts";
-import { unwrapLogLine, type LogLineLevel } from "../../k0s/log-line.ts";
+import { parseK0sLogLine, type LogLineLevel } from "../../k0s/log-line.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
 export const JOURNAL_FIELDS = ["MESSAGE", "PRIORITY", "UNIT", "SYSLOG_IDENTIFIER", "_SYSTEMD_UNIT", "_TRANSPORT"];
@@ -31,7 +31,7 @@ export function inheritMultilineLevels(lines: readonly JournalLine[]): {
   const levels = new Map<string, LogLineLevel>();
   let isComplete = true;
   const inherited = lines.map((line) => {
-    const { part, isContinuation } = unwrapLogLine(line);
+    const { part, isContinuation } = parseK0sLogLine(line);
     const writer = `${line.unit} ${part}`;
     if (isContinuation !== true) levels.set(writer, line.level);
     const level = levels.get(writer);
@@ -53,7 +53,7 @@ function toJournalLine(entry: Entry): JournalLine {
     message: decodeMessage(entry["MESSAGE"]),
   };
   const cursor = stringOrUndefined(entry["__CURSOR"]);
-  const level = unwrapLogLine(line).level ?? levelFromPriority(Number(entry["PRIORITY"] ?? 6));
+  const level = parseK0sLogLine(line).level ?? levelFromPriority(Number(entry["PRIORITY"] ?? 6));
   return { ...line, level, ...(cursor !== undefined && { cursor }) };
 }
 

@@ -5,13 +5,13 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { LogBatch } from "../../lib/core/log-batch.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type JournalSource, type JournalPageRequest, journalPositionAtTime } from "./argv.ts";
+import { type JournalSelector, type JournalPageRequest, journalPositionAtTime } from "./argv.ts";
 import { JOURNAL_PAGE_LINES, readJournalPage } from "./journal.ts";
 import type { SecretMask } from "./mask.ts";
 import type { JournalLine } from "./parse.ts";
 
-export interface JournalSearch {
-  readonly source: JournalSource;
+export interface JournalQuery {
+  readonly source: JournalSelector;
   /**
    * Filters lines after their secrets are masked, so that a pattern cannot be used to guess a secret. Undefined matches
    * every line.
@@ -44,14 +44,14 @@ const MAX_BUFFERED_CHARACTERS = 256 * 1024;
 type Pages<End = void> = AsyncGenerator<Result<LogBatch<JournalLine>, AppError>, End>;
 
 /** Yields a result after every page, even one without matches. An error is always the final result. */
-export async function* searchJournal(context: JournalSearchContext, search: JournalSearch): Pages {
+export async function* searchJournal(context: JournalSearchContext, search: JournalQuery): Pages {
   const { start } = search;
   if ("after" in start) return yield* readForward(context, search, start.after);
   const rest = yield* readLastLines(context, search, start);
   if (rest !== undefined) yield* readForward(context, { ...search, limit: rest.limit }, rest.after);
 }
 
-async function* readForward(context: JournalSearchContext, search: JournalSearch, from: string): Pages {
+async function* readForward(context: JournalSearchContext, search: JournalQuery, from: string): Pages {
   let after = from;
   let remaining = search.limit ?? Infinity;
   while (!context.signal.aborted) {
@@ -74,8 +74,8 @@ async function* readForward(context: JournalSearchContext, search: JournalSearch
  */
 async function* readLastLines(
   context: JournalSearchContext,
-  search: JournalSearch,
-  { last: wanted, sinceMs = 0 }: Extract<JournalSearch["start"], { last: number }>,
+  search: JournalQuery,
+  { last: wanted, sinceMs = 0 }: Extract<JournalQuery["start"], { last: number }>,
 ): Pages<{ readonly after: string; readonly limit?: number } | undefined> {
   const isRecent = ({ at }: JournalLine): boolean => Date.parse(at) >= sinceMs;
   const buffered: JournalLine[] = [];
@@ -108,7 +108,7 @@ async function* readLastLines(
 
 async function readMatchingPage(
   { host, mask, signal }: JournalSearchContext,
-  { source, matches }: JournalSearch,
+  { source, matches }: JournalQuery,
   step: JournalPageRequest,
 ) {
   const count = matches === undefined ? Math.min(step.count, JOURNAL_PAGE_LINES) : JOURNAL_PAGE_LINES;

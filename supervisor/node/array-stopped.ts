@@ -7,7 +7,7 @@ import type { DiskIdentity } from "../../lib/core/disk.ts";
 import { isSameDisk } from "../../lib/core/disk.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { examineParityMembers } from "../../raid/run-steps.ts";
-import type { ArrayReport, DiskIdentitiesByKernelName, ExpectedArray } from "../../raid/report.ts";
+import type { RaidArrayStatus, DiskIdentitiesByKernelName, ExpectedArray } from "../../raid/report.ts";
 import type { ArrayStartPlan } from "../../raid/start.ts";
 import { planArrayStart } from "../../raid/start.ts";
 import type { NodeStateStore } from "../../state/open.ts";
@@ -26,7 +26,7 @@ interface Machine {
   readonly state: Pick<NodeStateStore, "replacements">;
 }
 
-export const isArrayStopped = ({ state }: Pick<ArrayReport, "state">): boolean =>
+export const isArrayStopped = ({ state }: Pick<RaidArrayStatus, "state">): boolean =>
   state === "missing" || state === "inactive";
 
 /** Returns true while the boot process is still waiting for members or starting arrays. */
@@ -63,9 +63,9 @@ export async function examineStoppedArray(
  * Returns the array's report. If an operator can start the stopped array, the report also says how, and lists the
  * members according to their superblocks.
  */
-export async function addManualStartInfo(
+export async function withArrayStartHint(
   machine: Machine,
-  report: ArrayReport,
+  report: RaidArrayStatus,
   array: ExpectedArray | undefined,
   identities: DiskIdentitiesByKernelName,
 ): Promise<NodeAnswer["storage"]["arrays"][number]> {

@@ -3,11 +3,11 @@
  * backend.
  */
 import { z } from "zod";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { parseBootStateRequest } from "../../boot/bootstate.ts";
 import { runBootStateRequest } from "../../boot/run-bootstate.ts";
 import { formatError } from "../../lib/core/app-error.ts";
-import type { Command } from "../../lib/core/command.ts";
+import type { CliCommandHandler } from "../../lib/core/command.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import { parseJson } from "../../lib/core/json.ts";
@@ -40,13 +40,13 @@ export function parseBootFacts(text: string): BootFacts | undefined {
   };
 }
 
-export const bootstateCommand: Command = async (argv, io) => {
+export const bootstateCommand: CliCommandHandler = async (argv, io) => {
   const request = parseBootStateRequest(argv);
   if (request === undefined) {
     io.err(USAGE);
     return 2;
   }
-  const host = realHost();
+  const host = createRealHost();
   const path = nodePaths().bootFacts;
   const text = await host.files.readText(path);
   const facts = text.ok ? parseBootFacts(text.value) : undefined;

@@ -1,6 +1,6 @@
 /** Lets the daemon read the state of the bootstrap process and restart it when that is safe. */
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -26,7 +26,7 @@ export interface BootstrapControl {
   startUnlessRunning(): Promise<Result<void, AppError>>;
 }
 
-export function createBootstrapControl(host: Host, paths: Paths): BootstrapControl {
+export function createBootstrapControl(host: Host, paths: NodePaths): BootstrapControl {
   const read = async (): Promise<BootstrapStatus | undefined> => {
     const text = await host.files.readText(bootstrapStatusPath(paths.runDir), { maxBytes: 65_536 });
     return text.ok ? parseBootstrapStatus(text.value) : undefined;

@@ -5,7 +5,7 @@ import { formatNodeStatus } from "../../cctl/output/status.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
-import type { KeyPair } from "../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
@@ -16,10 +16,10 @@ import { loadOrCreateServerIdentity } from "./server-identity.ts";
 const paths = nodePaths();
 const CREATED_MS = Date.UTC(2026, 0, 1);
 const YEAR_MS = 365 * DAY_MS;
-let authority: KeyPair;
-let leaf: KeyPair;
+let authority: CertificateAndKey;
+let leaf: CertificateAndKey;
 
-const mintLeaf = (nowMs: number): Promise<KeyPair> =>
+const mintLeaf = (nowMs: number): Promise<CertificateAndKey> =>
   issueClientCertificate({ authority, name: "x", role: "admin", nowMs, lifetimeMs: YEAR_MS, random: realRandom });
 
 beforeAll(async () => {

@@ -3,9 +3,9 @@
  * requests.
  */
 import { parsePemCertificates } from "../../config/certificate.ts";
-import { K0S_DATA } from "../../k0s/paths.ts";
+import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
@@ -32,12 +32,12 @@ export const CERTIFICATE_RENEWAL_HINTS: Readonly<Record<CertificateKind, string>
 };
 
 const MAX_BYTES = 64 * 1024;
-const KUBELET = `${K0S_DATA}/kubelet/pki`;
+const KUBELET = `${K0S_DATA_DIR}/kubelet/pki`;
 
 /** Skips any certificate that cannot be read, because k0s may be writing it. */
 export async function readCertificateExpiries(
   host: Host,
-  paths: Pick<Paths, "apiDir">,
+  paths: Pick<NodePaths, "apiDir">,
   state: Pick<NodeStateStore, "claim">,
 ): Promise<readonly CertificateExpiry[]> {
   const found: CertificateExpiry[] = [];
@@ -56,8 +56,8 @@ export async function readCertificateExpiries(
   const claim = state.claim.get();
   if (claim !== undefined) add("operator CA", "operator-ca", claim.operatorCA);
   for (const [owner, directory] of [
-    ["k0s", `${K0S_DATA}/pki`],
-    ["etcd", `${K0S_DATA}/pki/etcd`],
+    ["k0s", `${K0S_DATA_DIR}/pki`],
+    ["etcd", `${K0S_DATA_DIR}/pki/etcd`],
   ] as const) {
     const names = await host.files.list(directory);
     for (const file of names.ok ? names.value.filter((each) => each.endsWith(".crt")) : []) {

@@ -4,7 +4,7 @@ import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { advanceNodeRegistrationStage, readOwnNodeReadiness, readNodeRegistrationStage } from "./first-start.ts";
+import { advanceNodeRegistrationStage, pollAndRecordOwnReadiness, readNodeRegistrationStage } from "./first-start.ts";
 
 const PEM = "-----BEGIN CERTIFICATE-----\nx\n-----END CERTIFICATE-----\n-----BEGIN KEY-----\nx\n-----END KEY-----\n";
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
@@ -49,7 +49,7 @@ function worker(seen?: "no") {
       return ok({ status: response === undefined ? 404 : 200, body, url });
     },
   });
-  return { host, state, cluster, asked, look: () => readOwnNodeReadiness(host, state, "worker") };
+  return { host, state, cluster, asked, look: () => pollAndRecordOwnReadiness(host, state, "worker") };
 }
 
 test("reports a new node as starting, with what it is waiting for, until it has been ready once", async () => {

@@ -71,7 +71,7 @@ const nodeExists = (readiness: KubernetesNodeReadiness | undefined): boolean =>
  * Returns this node's readiness in Kubernetes. Returns undefined if the node runs no kubelet, or if it is past its
  * first start and its kubelet has not joined.
  */
-export async function readOwnNodeReadiness(
+export async function pollAndRecordOwnReadiness(
   host: Host,
   state: Pick<NodeStateStore, "meta" | "baseline" | "bootId">,
   role: Role | undefined,

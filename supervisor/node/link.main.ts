@@ -4,7 +4,7 @@
  * socket access of their own.
  */
 import { sendIcmpv6Probe, listenForVrrp } from "../../lib/host/raw-link.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import {
   parseVrrpAdvertisement,
   parseNeighbourAdvertisement,
@@ -12,13 +12,13 @@ import {
 } from "../../k0s/vip/parse.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { formatError } from "../../lib/core/app-error.ts";
-import type { Command } from "../../lib/core/command.ts";
+import type { CliCommandHandler } from "../../lib/core/command.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 
 const MAX_LISTEN_SECONDS = 60;
 
-export const linkCommand: Command = async ([subcommand, device, argument, ...rest], io) => {
+export const linkProbeCommand: CliCommandHandler = async ([subcommand, device, argument, ...rest], io) => {
   const hasValidDevice = device !== undefined && /^[^\s/]{1,15}$/.test(device) && rest.length === 0;
   const seconds = Number(argument ?? 4);
   let found: Result<readonly object[] | readonly string[], AppError> | undefined;
@@ -49,7 +49,7 @@ async function vrrp(device: string, seconds: number): Promise<Result<readonly ob
 }
 
 async function probeIpv6Neighbour(device: string, address: string): Promise<Result<readonly string[], AppError>> {
-  const mac = await realHost().files.readText(`/sys/class/net/${device}/address`);
+  const mac = await createRealHost().files.readText(`/sys/class/net/${device}/address`);
   if (!mac.ok) return mac;
   const responders = new Set<string>();
   const done = await sendIcmpv6Probe(device, buildNeighbourSolicitation(address, mac.value.trim()), ({ bytes }) => {

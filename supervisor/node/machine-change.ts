@@ -4,7 +4,7 @@
  * docs/adr/0420-board-identity.md.
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { DISK_NOT_MOVED_ERROR, type DiskMoveBetweenMachines } from "./machine-change-hold.ts";
@@ -18,7 +18,10 @@ const UNKNOWN = "unknown";
  * Returns undefined if the node is not on hold. As for the systemd units, only the existence of the file matters, not
  * its content.
  */
-export async function readDiskMoveMarker({ files }: Files, paths: Paths): Promise<DiskMoveBetweenMachines | undefined> {
+export async function readDiskMoveMarker(
+  { files }: Files,
+  paths: NodePaths,
+): Promise<DiskMoveBetweenMachines | undefined> {
   const stat = await files.stat(paths.otherBoard);
   if (!stat.ok || stat.value === null) return undefined;
   const text = await files.readText(paths.otherBoard, { maxBytes: 4096 });
@@ -31,7 +34,7 @@ export async function readDiskMoveMarker({ files }: Files, paths: Paths): Promis
  */
 export async function recordMoveToNewMachine(
   host: Files,
-  paths: Paths,
+  paths: NodePaths,
 ): Promise<Result<DiskMoveBetweenMachines, AppError>> {
   const change = await readDiskMoveMarker(host, paths);
   if (change === undefined) return { ok: false, error: DISK_NOT_MOVED_ERROR };
@@ -43,7 +46,7 @@ export async function recordMoveToNewMachine(
   return written.ok ? ok(change) : written;
 }
 
-export async function rebootAfterMove({ exec }: Pick<Host, "exec">): Promise<Result<void, AppError>> {
+export async function rebootAfterDiskMove({ exec }: Pick<Host, "exec">): Promise<Result<void, AppError>> {
   const result = await exec({ argv: ["systemctl", "--no-block", "reboot"], timeoutMs: 30_000 });
   if (result.exitCode === 0) return ok(undefined);
   return fail("reboot", "the move was recorded, but systemctl failed to reboot the machine", {

@@ -1,6 +1,6 @@
 /** Reads facts about the running system for display. Values that cannot be read are left empty. */
-import { callK0s } from "../../k0s/call.ts";
-import type { BootFacts, Paths } from "../../lib/core/paths.ts";
+import { runK0sCommand } from "../../k0s/call.ts";
+import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 
 export interface MachineInfo {
@@ -26,7 +26,10 @@ export async function readMachineInfo(host: Host): Promise<MachineInfo> {
   };
 }
 
-export async function tryReadBootFacts(host: Host, paths: Pick<Paths, "bootFacts">): Promise<BootFacts | undefined> {
+export async function tryReadBootFacts(
+  host: Host,
+  paths: Pick<NodePaths, "bootFacts">,
+): Promise<BootFacts | undefined> {
   const text = await readTrimmedFile(host, paths.bootFacts);
   if (text === undefined) return undefined;
   try {
@@ -44,7 +47,7 @@ export async function tryReadBootFacts(host: Host, paths: Pick<Paths, "bootFacts
 export function createK0sVersionReader(host: Host): () => Promise<string | undefined> {
   let cached: Promise<string | undefined> | undefined;
   return () => {
-    cached ??= callK0s(host, ["version"]).then((result) => {
+    cached ??= runK0sCommand(host, ["version"]).then((result) => {
       const version = /^v\d+\.\d+\.\d+\S*/.exec(result.stdout.trim())?.[0];
       if (version === undefined) cached = undefined;
       return version;

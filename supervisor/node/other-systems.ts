@@ -12,7 +12,7 @@ import type { Result } from "../../lib/core/result.ts";
 import { getDiskInstallState } from "../../provision/install/ownership.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
-export interface OtherInstallationDependencies {
+export interface InstallationScanDependencies {
   readonly host: Pick<Host, "clock">;
   readonly state: Pick<NodeStateStore, "events" | "meta" | "bootId">;
   readonly boot: BootFacts;
@@ -25,7 +25,7 @@ export interface OtherInstallationDependencies {
 const SCAN_DELAY_MS = 30_000;
 const REPORTED_BOOT_KEY = "said-other-systems";
 
-export async function warnAboutOtherInstallations(ports: OtherInstallationDependencies): Promise<void> {
+export async function warnAboutOtherInstallations(ports: InstallationScanDependencies): Promise<void> {
   const { host, state, boot, emit, signal } = ports;
   if (boot.mode !== "disk" || state.meta.get(REPORTED_BOOT_KEY) === state.bootId) return;
   await host.clock.sleep(SCAN_DELAY_MS, signal);

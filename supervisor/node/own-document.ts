@@ -4,13 +4,13 @@
  * now.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { BootFacts, Paths } from "../../lib/core/paths.ts";
+import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { findDocument } from "../../config/find-document.ts";
 import type { DocumentSearchContext } from "../../config/source.ts";
 import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
-import { readOperatorCa } from "../../provision/first-boot/read-operator-ca.ts";
+import { resolveOperatorCa } from "../../provision/first-boot/read-operator-ca.ts";
 import type { NodeClaim } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
@@ -22,7 +22,7 @@ export type NodeDocumentLookupResult =
 
 export interface NodeDocumentLookupOptions {
   readonly host: Host;
-  readonly paths: Paths;
+  readonly paths: NodePaths;
   readonly state: NodeStateStore;
   readonly boot?: BootFacts;
   readonly readSeeds?: DocumentSearchContext["readSeeds"];
@@ -58,7 +58,7 @@ export async function findNodeDocument(input: NodeDocumentLookupOptions): Promis
   }
 }
 
-export interface ApiMode {
+export interface ApiAccessSettings {
   /** If false, the API daemon does not run and opens no port. */
   readonly isEnabled: boolean;
   readonly isInsecure: boolean;
@@ -68,12 +68,12 @@ export interface ApiMode {
 }
 
 /** An invalid document leaves the API at its defaults. Bootstrap is what refuses that document and reports why. */
-export async function readApiMode(
+export async function readApiAccessSettings(
   host: Host,
   lookup: NodeDocumentLookupResult,
   { isClaimed, signal }: { readonly isClaimed: boolean; readonly signal?: AbortSignal },
-): Promise<ApiMode> {
-  const defaultMode: ApiMode = { isEnabled: true, isInsecure: false };
+): Promise<ApiAccessSettings> {
+  const defaultMode: ApiAccessSettings = { isEnabled: true, isInsecure: false };
   if (lookup.kind !== "found") return lookup.kind === "none" ? defaultMode : { ...defaultMode, problem: lookup.error };
   // Skip time checks for the applied document, so that a disabled API stays disabled even if a certificate in the
   // document has expired.
@@ -85,7 +85,7 @@ export async function readApiMode(
   if (!api.enabled) return { ...defaultMode, isEnabled: false };
   // Once an operator CA is pinned, the CA in the document is ignored.
   if (isClaimed) return defaultMode;
-  const authority = await readOperatorCa(host, document, signal);
+  const authority = await resolveOperatorCa(host, document, signal);
   if (!authority.ok) return { ...defaultMode, problem: authority.error };
   if (authority.value === undefined) return { ...defaultMode, isInsecure: api.insecure };
   const checked = validateNewOperatorCa(authority.value, host.clock.nowMs());

@@ -3,7 +3,7 @@ import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { recordUnrecordedConfigFile } from "./reconcile-document.ts";
+import { addConfigFileToHistory } from "./reconcile-document.ts";
 
 const paths = nodePaths();
 const operator = { kind: "operator", name: "o", role: "admin", fingerprint: "f", address: "10.0.0.1" } as const;
@@ -16,24 +16,24 @@ const setUpWithConfigFile = (text: string) => {
 
 test("records a config file that was written but not recorded before the process was killed", async () => {
   const ports = setUpWithConfigFile("role: single\nnode: {name: new}\n");
-  expect(await recordUnrecordedConfigFile(ports)).toBe(true);
+  expect(await addConfigFileToHistory(ports)).toBe(true);
   expect(ports.state.documents.latest()).toMatchObject({
     text: "role: single\nnode: {name: new}\n",
     origin: paths.config,
     requester: { kind: "document" },
   });
-  expect(await recordUnrecordedConfigFile(ports)).toBe(false);
+  expect(await addConfigFileToHistory(ports)).toBe(false);
   expect(ports.state.documents.list()).toHaveLength(2);
 });
 
 test("changes nothing if the config file is already recorded, invalid or missing", async () => {
   for (const text of ["role: single\n", "role: master\n", "half a doc"]) {
     const ports = setUpWithConfigFile(text);
-    expect(await recordUnrecordedConfigFile(ports)).toBe(false);
+    expect(await addConfigFileToHistory(ports)).toBe(false);
     expect(ports.state.documents.list()).toHaveLength(1);
   }
   const state = createInMemoryState();
-  expect(await recordUnrecordedConfigFile({ state, paths, host: fakeHost({}) })).toBe(false);
+  expect(await addConfigFileToHistory({ state, paths, host: fakeHost({}) })).toBe(false);
 });
 
 test("does not record an edited config file once the node is in service", async () => {
@@ -52,6 +52,6 @@ test("does not record an edited config file once the node is in service", async 
     rendered: {},
     atMs: 2,
   });
-  expect(await recordUnrecordedConfigFile(ports)).toBe(false);
+  expect(await addConfigFileToHistory(ports)).toBe(false);
   expect(ports.state.documents.list()).toHaveLength(1);
 });

@@ -3,7 +3,7 @@
  * file and recording it.
  */
 import { parseDocument } from "../../config/load.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
@@ -15,13 +15,13 @@ const MAX_BYTES = 1024 * 1024;
  * file is what will be applied, so the history follows it. Its sender never got a response, so it is not attributed to
  * any operator. In service the baseline is authoritative, and apply recovery has already fixed the file.
  */
-export async function recordUnrecordedConfigFile({
+export async function addConfigFileToHistory({
   host,
   paths,
   state,
 }: {
   readonly host: Host;
-  readonly paths: Pick<Paths, "config">;
+  readonly paths: Pick<NodePaths, "config">;
   readonly state: Pick<NodeStateStore, "baseline" | "documents">;
 }): Promise<boolean> {
   if (state.baseline.get() !== undefined) return false;

@@ -7,12 +7,12 @@ import type { ExpectedNodeConfig } from "../../apply/expected.ts";
 import { formatHandEditDiff, restoreSecretPlaceholders } from "../../apply/hand-edit.ts";
 import type { Document } from "../../config/document.ts";
 import { parseK0sUnitCommand } from "../../k0s/parse.ts";
-import { K0S_CONFIG, K0S_MANIFESTS, SYSTEMD_UNIT_DIRECTORY } from "../../k0s/paths.ts";
+import { K0S_CONFIG_PATH, K0S_MANIFESTS_DIR, SYSTEMD_UNIT_DIRECTORY } from "../../k0s/paths.ts";
 import { includesAllArguments, isSameUnitCommand } from "../../k0s/unit.ts";
 import type { ReplacedDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { Baseline } from "../../state/model.ts";
+import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { type RenderedFile, findSecretPlaceholderField } from "../../lib/core/rendered.ts";
 import { listPasswordPlaceholders } from "../../provision/outbound/passwords.ts";
@@ -20,7 +20,7 @@ import { listPasswordPlaceholders } from "../../provision/outbound/passwords.ts"
 export interface RecordedNodeConfig {
   /** Identifies this record. Results derived from the record stay valid as long as the ID is unchanged. */
   readonly id: string;
-  readonly baseline: Baseline;
+  readonly baseline: AppliedConfigBaseline;
   readonly replaced: readonly ReplacedDisk[];
   /** The manifest stack that was handed over to GitOps, if any. */
   readonly handedOver: string | undefined;
@@ -35,7 +35,7 @@ export interface RecordedNodeConfig {
 /** Returns the rendered files that Corium still manages. A stack that was handed over to GitOps is excluded. */
 export const listManagedFilePaths = ({ baseline, handedOver }: RecordedNodeConfig): readonly string[] =>
   Object.keys(baseline.rendered).filter(
-    (path) => handedOver === undefined || !path.startsWith(`${K0S_MANIFESTS}/${handedOver}/`),
+    (path) => handedOver === undefined || !path.startsWith(`${K0S_MANIFESTS_DIR}/${handedOver}/`),
   );
 
 /** A file larger than this is no longer one that Corium wrote, so it is reported as changed without a diff. */
@@ -65,7 +65,7 @@ export function createFileDriftReader(
 }
 
 const holdsSecret = (file: RenderedFile): boolean =>
-  file.path === K0S_CONFIG
+  file.path === K0S_CONFIG_PATH
     ? file.content.includes("<secret:")
     : findSecretPlaceholderField(file) !== undefined || listPasswordPlaceholders(file).length > 0;
 
@@ -106,7 +106,7 @@ export async function findFilesRenderedDifferently(
       if (sha256Of(content) !== baseline.rendered[path]) differing.push(path);
       continue;
     }
-    if (path !== K0S_CONFIG) continue;
+    if (path !== K0S_CONFIG_PATH) continue;
     const found = await host.files.readText(path, { maxBytes: MAX_BYTES });
     const text = found.ok ? restoreSecretPlaceholders(found.value, { secretFingerprints, fingerprintKey }) : undefined;
     if (text !== content) differing.push(path);
@@ -120,7 +120,7 @@ export async function findFilesRenderedDifferently(
 }
 
 /** Reads the status of the node's expected units. Units that systemd cannot report on are left out. */
-export async function readManagedUnits(
+export async function readManagedUnitStatuses(
   host: Host,
   { expected, baseline }: RecordedNodeConfig,
   renderVersion: number,

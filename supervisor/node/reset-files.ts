@@ -3,7 +3,7 @@
  * return.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -13,7 +13,7 @@ import type { ResetIntent } from "../../provision/reset/model.ts";
 export const RESET_UNIT = "corium-reset.service";
 
 type Files = Pick<Host, "files">;
-type ResetPaths = Pick<Paths, "resetIntent" | "resetErasing">;
+type ResetPaths = Pick<NodePaths, "resetIntent" | "resetErasing">;
 
 /** Returns undefined if no reset was requested. */
 export async function readResetIntent(

@@ -4,16 +4,16 @@
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createNodeCertificate } from "../../lib/pki/issue.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
-import type { KeyPair } from "../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 import { keyMatchesCertificate } from "../../lib/pki/verify.ts";
 
-export interface ServerTlsIdentity extends KeyPair {
+export interface ServerTlsIdentity extends CertificateAndKey {
   readonly fingerprint: string;
 }
 
@@ -23,7 +23,7 @@ export interface ServerTlsIdentity extends KeyPair {
  */
 export async function loadOrCreateServerIdentity(
   host: Host,
-  paths: Pick<Paths, "apiDir">,
+  paths: Pick<NodePaths, "apiDir">,
   hostname: string,
 ): Promise<Result<ServerTlsIdentity, AppError>> {
   const path = identityPath(paths);
@@ -39,13 +39,13 @@ export async function loadOrCreateServerIdentity(
 
 export async function readServerIdentity(
   host: Host,
-  paths: Pick<Paths, "apiDir">,
+  paths: Pick<NodePaths, "apiDir">,
 ): Promise<Result<ServerTlsIdentity, AppError>> {
   const text = await host.files.readText(identityPath(paths), { maxBytes: 65_536 });
   return text.ok ? parseIdentity(text.value, identityPath(paths)) : text;
 }
 
-const identityPath = ({ apiDir }: Pick<Paths, "apiDir">): string => `${apiDir}/server.pem`;
+const identityPath = ({ apiDir }: Pick<NodePaths, "apiDir">): string => `${apiDir}/server.pem`;
 
 function parseIdentity(text: string, path: string): Result<ServerTlsIdentity, AppError> {
   const certificate = /-----BEGIN CERTIFICATE-----[\s\S]*?-----END CERTIFICATE-----\n?/.exec(text)?.[0];

@@ -2,7 +2,7 @@
  * Checks the free space on the partition that holds the database. When it is full, nothing can be recorded and no
  * change is accepted.
  */
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { readMountReports } from "../../disks/read-inventory.ts";
 
@@ -14,7 +14,7 @@ const MIN_FREE_BYTES = 1024 * 1024;
  */
 export async function findStateDiskSpaceProblems(
   host: Host,
-  { stateDir }: Pick<Paths, "stateDir">,
+  { stateDir }: Pick<NodePaths, "stateDir">,
 ): Promise<readonly string[]> {
   // Every status checks this, so findmnt is started only when space is low.
   const free = await host.large.freeBytes(stateDir);

@@ -2,7 +2,7 @@
  * Removes temporary files left by a process that was killed during a write. They may hold a complete file, including
  * secrets.
  */
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import { RESERVED_STATE_DIRECTORIES } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { parseTemporaryFilePid } from "../../lib/core/temporary.ts";
@@ -15,7 +15,7 @@ const STALE_AFTER_MS = 600_000;
 
 export interface TemporaryFileCleanupOptions {
   readonly host: Host;
-  readonly paths: Pick<Paths, "stateDir" | "runDir">;
+  readonly paths: Pick<NodePaths, "stateDir" | "runDir">;
   /**
    * True on a Corium node. Directories under /etc are cleaned only there, because elsewhere they do not belong to
    * Corium.

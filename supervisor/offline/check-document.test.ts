@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CLOUD_INIT_MERGED_CONFIG_PATH } from "../../config/find-document.ts";
-import { k0sLock, listedK0sVersions } from "../../k0s/lock.ts";
+import { k0sVersionLock, listedK0sVersions } from "../../k0s/lock.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { checkDocumentOffline } from "./check-document.ts";
@@ -29,8 +29,8 @@ describe("a k0s version that is not in the release's lock file", () => {
     expect(check(text)).toMatchObject([
       { severity: "warning", code: "unlisted-version", path: "kubernetes.version", line: 3, column: 12 },
     ]);
-    expect(listedK0sVersions).toContain(k0sLock.default);
-    expect(check(`role: single\nkubernetes: {version: ${k0sLock.default}}\n`)).toEqual([]);
+    expect(listedK0sVersions).toContain(k0sVersionLock.default);
+    expect(check(`role: single\nkubernetes: {version: ${k0sVersionLock.default}}\n`)).toEqual([]);
   });
 
   const warningsOnNode = (origin: string): readonly string[] => {

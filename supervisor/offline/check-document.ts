@@ -2,8 +2,8 @@
 import { limitFindings } from "../../config/limit-findings.ts";
 import { parseDocument, type ParsedDocument } from "../../config/load.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
-import { addressesToRecord } from "../../k0s/addresses.ts";
-import { renderK0s } from "../../k0s/render.ts";
+import { chooseAddressesToRecord } from "../../k0s/addresses.ts";
+import { renderK0sConfig } from "../../k0s/render.ts";
 import type { TextPosition } from "../../config/yaml.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 
@@ -14,7 +14,7 @@ export function checkDocumentOffline(
   const parsed = parseDocument(text, { ...options, k0sVersions: listedK0sVersions });
   const { document, positionOf } = parsed;
   if (document === undefined) return parsed;
-  const { findings } = renderK0s({ document, addresses: addressesToRecord(document, undefined) });
+  const { findings } = renderK0sConfig({ document, addresses: chooseAddressesToRecord(document, undefined) });
   const positioned = findings.map((finding): Finding => ({
     ...finding,
     ...findNearestPosition(finding.path),

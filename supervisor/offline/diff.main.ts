@@ -6,7 +6,7 @@ import { diffDocuments, type DocumentDiff } from "../../apply/classify.ts";
 import { canonicalJson } from "../../apply/canonical.ts";
 import { parseProposedDocument } from "../../apply/service/proposal.ts";
 import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
-import type { Command } from "../../lib/core/command.ts";
+import type { CliCommandHandler } from "../../lib/core/command.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
 import { checkDocumentOffline } from "./check-document.ts";
 import { loadAndCheckDocument, findingToJson } from "./offline.main.ts";
@@ -29,7 +29,7 @@ const EXIT_CODES: Readonly<Record<DocumentDiff["result"], number>> = {
   refused: 1,
 };
 
-export const diffCommand: Command = async (argv, io) => {
+export const diffCommand: CliCommandHandler = async (argv, io) => {
   const args = parseOfflineArguments(argv, io, DIFF_SPEC);
   if (typeof args === "number") return args;
   const { positionals, output, flags } = args;

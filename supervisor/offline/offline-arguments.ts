@@ -12,12 +12,12 @@ export interface OfflineCommandSpec {
   /** The arguments of the example at the end of the help. */
   readonly example: string;
   /** The command's options in addition to `--output`. */
-  readonly options?: readonly OfflineOption[];
+  readonly options?: readonly OfflineCommandOption[];
   /** The minimum and maximum number of positional arguments. */
   readonly count: readonly [number, number];
 }
 
-export interface OfflineOption {
+export interface OfflineCommandOption {
   readonly name: string;
   /** The name of the option's value in the help text. Undefined for a boolean flag. */
   readonly value?: string;
@@ -106,9 +106,10 @@ export function formatAsJsonOrYaml(value: unknown, output: "json" | "yaml"): str
 const formatUsage = ({ name, operands, options = [] }: OfflineCommandSpec, program: string): string =>
   `usage: ${[program, name, ...["output text|json|yaml", ...options.map(formatOption)].map((each) => `[--${each}]`), operands].join(" ").trimEnd()}\n`;
 
-const formatOption = ({ name, value }: OfflineOption): string => (value === undefined ? name : `${name} ${value}`);
+const formatOption = ({ name, value }: OfflineCommandOption): string =>
+  value === undefined ? name : `${name} ${value}`;
 
-function formatOptionHelp(commandOptions: readonly OfflineOption[]): string {
+function formatOptionHelp(commandOptions: readonly OfflineCommandOption[]): string {
   const all = [...commandOptions, { name: "output", value: "text|json|yaml", help: "Set the output format" }];
   const rows = all.map((each) => [`--${formatOption(each)}`, each.help] as const);
   return formatColumns(rows, { indent: "  " });

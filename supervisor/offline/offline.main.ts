@@ -1,6 +1,6 @@
 /** The `validate`, `schema` and `explain` commands. They run anywhere and use the same code as the node. */
 import { open } from "node:fs/promises";
-import type { Command, CommandIo } from "../../lib/core/command.ts";
+import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { ParsedDocument } from "../../config/load.ts";
 import { MAX_REPORTED_FINDINGS } from "../../config/limit-findings.ts";
@@ -17,7 +17,7 @@ const VALIDATE_SPEC: OfflineCommandSpec = {
   count: [1, Number.POSITIVE_INFINITY],
 };
 
-export const validateCommand: Command = async (argv, io) => {
+export const validateCommand: CliCommandHandler = async (argv, io) => {
   const args = parseOfflineArguments(argv, io, VALIDATE_SPEC);
   if (typeof args === "number") return args;
   const { positionals, output } = args;
@@ -39,11 +39,11 @@ const SCHEMA_SPEC: OfflineCommandSpec = {
   count: [0, 0],
 };
 
-export const schemaCommand: Command = async (argv, io) => {
+export const schemaCommand: CliCommandHandler = async (argv, io) => {
   const args = parseOfflineArguments(argv, io, SCHEMA_SPEC);
   if (typeof args === "number") return args;
-  const { documentJsonSchema } = await import("../../config/json-schema.ts");
-  io.out(formatAsJsonOrYaml(documentJsonSchema(), args.output === "yaml" ? "yaml" : "json"));
+  const { buildDocumentJsonSchema } = await import("../../config/json-schema.ts");
+  io.out(formatAsJsonOrYaml(buildDocumentJsonSchema(), args.output === "yaml" ? "yaml" : "json"));
   return 0;
 };
 
@@ -55,7 +55,7 @@ const EXPLAIN_SPEC: OfflineCommandSpec = {
   count: [1, 1],
 };
 
-export const explainCommand: Command = async (argv, io) => {
+export const explainCommand: CliCommandHandler = async (argv, io) => {
   const args = parseOfflineArguments(argv, io, EXPLAIN_SPEC);
   if (typeof args === "number") return args;
   const [field = ""] = args.positionals;

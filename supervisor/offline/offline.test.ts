@@ -2,7 +2,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Command, CommandIo } from "../../lib/core/command.ts";
+import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
 import { diffCommand } from "./diff.main.ts";
 import { explainCommand, schemaCommand, validateCommand } from "./offline.main.ts";
 
@@ -15,7 +15,7 @@ const file = (name: string, text: string | Uint8Array): string => {
 };
 
 async function run(
-  command: Command,
+  command: CliCommandHandler,
   argv: readonly string[],
   stdin = "",
 ): Promise<{ status: number; out: string; err: string }> {

@@ -2,7 +2,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Command, CommandIo } from "../../lib/core/command.ts";
+import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
 import { diffCommand } from "./diff.main.ts";
 import { renderCommand } from "./render.main.ts";
 
@@ -15,7 +15,7 @@ function file(name: string, text: string): string {
   return path;
 }
 
-async function run(command: Command, argv: readonly string[], stdin = "") {
+async function run(command: CliCommandHandler, argv: readonly string[], stdin = "") {
   const output = { out: "", err: "" };
   const io: CommandIo = {
     out: (text) => void (output.out += text),

@@ -4,12 +4,12 @@
  */
 import { parseIp } from "../../config/ip.ts";
 import { isDnsName } from "../../config/names.ts";
-import { addressesToRecord } from "../../k0s/addresses.ts";
-import type { Command } from "../../lib/core/command.ts";
+import { chooseAddressesToRecord } from "../../k0s/addresses.ts";
+import type { CliCommandHandler } from "../../lib/core/command.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { loadAndCheckDocument } from "./offline.main.ts";
 import { type OfflineCommandSpec, parseOfflineArguments, formatAsJsonOrYaml } from "./offline-arguments.ts";
-import { renderNodeConfig, type RenderedNode } from "../../provision/parts/render.ts";
+import { renderNodeConfig, type RenderedNodeConfig } from "../../provision/parts/render.ts";
 
 /** This placeholder is easy to tell apart from a real machine ID. */
 const PLACEHOLDER_MACHINE_ID = "00000000000000000000000000000000";
@@ -43,7 +43,7 @@ const RENDER_SPEC: OfflineCommandSpec = {
   count: [1, 1],
 };
 
-export const renderCommand: Command = async (argv, io) => {
+export const renderCommand: CliCommandHandler = async (argv, io) => {
   const args = parseOfflineArguments(argv, io, RENDER_SPEC);
   if (typeof args === "number") return args;
   const { positionals, output, values } = args;
@@ -52,7 +52,12 @@ export const renderCommand: Command = async (argv, io) => {
   const { findings, document } = await loadAndCheckDocument(file, io);
   for (const finding of findings) io.err(`${formatFinding(finding)}\n`);
   if (document === undefined) return 1;
-  const rendered = renderNodeConfig({ document, hostname, machineId, addresses: addressesToRecord(document, address) });
+  const rendered = renderNodeConfig({
+    document,
+    hostname,
+    machineId,
+    addresses: chooseAddressesToRecord(document, address),
+  });
   // Problems in the document itself were already printed with their position. The remaining ones come from missing
   // facts about the node.
   const isAlreadyReported = (path: string): boolean => findings.some((finding) => finding.path === path);
@@ -65,7 +70,7 @@ export const renderCommand: Command = async (argv, io) => {
 
 const octal = (mode: number): string => `0${mode.toString(8).padStart(3, "0")}`;
 
-export function renderedNodeToJson({ files, argv, units }: RenderedNode): object {
+export function renderedNodeToJson({ files, argv, units }: RenderedNodeConfig): object {
   const byPath = files.map(({ path, mode, content }) => [path, { mode: octal(mode), content }] as const);
   return { files: Object.fromEntries(byPath), argv, units };
 }
@@ -74,7 +79,7 @@ export function renderedNodeToJson({ files, argv, units }: RenderedNode): object
 const quoteForDisplay = (word: string): string =>
   /^[\w@%+=:,./<>-]+$/.test(word) && word !== "" ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 
-export function formatRenderedNode({ files, argv, units }: RenderedNode): string {
+export function formatRenderedNode({ files, argv, units }: RenderedNodeConfig): string {
   const parts = files.map(({ path, mode, content }) => {
     const end = content.endsWith("\n") ? "" : "\n";
     return `==> ${path} (${octal(mode)})\n${content}${end}`;

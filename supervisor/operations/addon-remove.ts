@@ -5,7 +5,7 @@
 import type { RemoveAddonAnswer } from "../../api/cluster.ts";
 import { readChartStates } from "../../k0s/charts/query.ts";
 import type { HelmRelease } from "../../k0s/charts/parse.ts";
-import { deleteChart, readHelmReleaseVolumes, waitForAddonUninstalled } from "../../k0s/charts/uninstall.ts";
+import { deleteChartObject, readHelmReleaseVolumes, waitForAddonUninstalled } from "../../k0s/charts/uninstall.ts";
 import { describeVolumeAfterUninstall } from "../../k0s/charts/volumes.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -71,7 +71,7 @@ export function startAddonRemoval(
 }
 
 async function remove(host: Host, run: OperationHandle, { name, release }: AddonRemovalPlan): Promise<void> {
-  const deleted = await run.step(STEPS.uninstall, () => deleteChart(host, name));
+  const deleted = await run.step(STEPS.uninstall, () => deleteChartObject(host, name));
   const wait = () => waitForAddonUninstalled({ host, report: run.report }, name, release);
   const gone = deleted.ok ? await run.step(STEPS.gone, wait) : deleted;
   if (gone.ok)

@@ -6,7 +6,7 @@ import type { ArrayStartAnswer, StoppedArrayAnswer } from "../../api/wire.ts";
 import { parseRaidArrayName } from "../../config/device.ts";
 import type { Document } from "../../config/document.ts";
 import { listMountPoints } from "../../config/mount-points.ts";
-import { isK0sMount } from "../../disks/mount.ts";
+import { overlapsK0sDirectory } from "../../disks/mount.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -19,7 +19,7 @@ import { cryptsetupUnitName } from "../../luks/argv.ts";
 import { readArrayReports } from "../../raid/run-steps.ts";
 import { listNonMemberDisks } from "../../raid/plan.ts";
 import type { ExpectedArray } from "../../raid/report.ts";
-import { buildStartConfirmationToken, explainArrayStart } from "../../raid/start.ts";
+import { buildArrayStartConfirmToken, explainArrayStart } from "../../raid/start.ts";
 import { forceStartArray } from "../../raid/force-start.ts";
 import { formatOperationBusyMessage } from "../../state/model.ts";
 import { escapeSystemdPath } from "../../lib/core/unit-escape.ts";
@@ -57,7 +57,7 @@ const toResponse = ({ name, plan, absent }: StoppedArray): StoppedArrayAnswer =>
   name,
   start: plan.start,
   explanation: explainArrayStart(name, plan, absent),
-  confirmation: buildStartConfirmationToken(plan),
+  confirmation: buildArrayStartConfirmToken(plan),
 });
 
 async function findStopped(
@@ -120,7 +120,7 @@ async function startConfirmed(
   }
   const { plan } = array;
   if (plan.start === "impossible") return fail("too-few-members", toResponse(array).explanation.join("; "));
-  if (confirmation !== buildStartConfirmationToken(plan)) {
+  if (confirmation !== buildArrayStartConfirmToken(plan)) {
     const hint = `run \`cctl array start NODE ${name}\` again to see the current members`;
     return fail("changed", `the members of array ${name} have changed since you confirmed the start`, { hint });
   }
@@ -164,7 +164,7 @@ async function startDependentUnits({ systemd }: Host, document: Document, name: 
     arrayMountPoints.some((top) => `${point}/`.startsWith(`${top}/`)),
   );
   const units = mountPoints.map((point) => `${escapeSystemdPath(point)}.mount`);
-  if (mountPoints.some(isK0sMount)) units.push(`${k0sUnitNameOf(document)}.service`);
+  if (mountPoints.some(overlapsK0sDirectory)) units.push(`${k0sUnitNameOf(document)}.service`);
   const problems: string[] = [];
   for (const unit of units) {
     await systemd.resetFailed(unit);

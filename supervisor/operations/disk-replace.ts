@@ -35,7 +35,7 @@ import {
   type OperationHandle,
   takeOverOperation,
 } from "../../state/runner.ts";
-import { isArrayStopped, addManualStartInfo } from "../node/array-stopped.ts";
+import { isArrayStopped, withArrayStartHint } from "../node/array-stopped.ts";
 import { hasRaidAssemblyFinished, toExpectedArray } from "../node/array-stopped.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
 
@@ -150,7 +150,7 @@ async function isArrayAwaitingStart(ports: DiskReplaceDependencies, name: string
   const [report] = await readArrayReports(host, [array]);
   if (report === undefined || !isArrayStopped(report)) return false;
   if (!isBootOver) return true;
-  return (await addManualStartInfo(ports, report, array, await ports.identities())).awaitsStart !== undefined;
+  return (await withArrayStartHint(ports, report, array, await ports.identities())).awaitsStart !== undefined;
 }
 
 function toReplaceRequest({ array, old, new: next, newLinks, isWipeAllowed }: DiskReplacement): DiskReplacementRequest {

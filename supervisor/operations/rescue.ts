@@ -5,7 +5,7 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError, fail } from "../../lib/core/app-error.ts";
 import type { Disk, DiskInventory, Partition } from "../../lib/core/disk.ts";
-import type { BootFacts, Paths } from "../../lib/core/paths.ts";
+import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -23,7 +23,7 @@ import { markResetErasing, writeResetIntent } from "../node/reset-files.ts";
 import type { EncryptedVolumeService } from "../node/volumes.ts";
 
 /** A Corium installation that the rescue menu can re-key or reset. */
-export interface InstalledSystem {
+export interface RescueTargetSystem {
   /** The state partition's device, such as `/dev/vda7`. */
   readonly device: string;
   readonly name: string;
@@ -44,7 +44,7 @@ export interface RescueFilesystem {
 export interface RescueInspection {
   readonly isLive: boolean;
   readonly hostname: string;
-  readonly systems: readonly InstalledSystem[];
+  readonly systems: readonly RescueTargetSystem[];
   readonly filesystems: readonly RescueFilesystem[];
   readonly addresses: readonly string[];
   readonly problems: readonly string[];
@@ -71,14 +71,14 @@ export interface RescueService {
 
 export interface RescueDependencies {
   readonly host: Host;
-  readonly paths: Paths;
+  readonly paths: NodePaths;
   readonly boot: BootFacts;
   readonly readInventory: () => Promise<Result<DiskInventory, AppError>>;
   /**
    * SQLite is loaded only on demand, because it needs a writable directory to unpack to and the menu must start without
    * one.
    */
-  readonly openState: (paths: Pick<Paths, "database" | "marker">) => Promise<Result<NodeStateStore, AppError>>;
+  readonly openState: (paths: Pick<NodePaths, "database" | "marker">) => Promise<Result<NodeStateStore, AppError>>;
   readonly reKey: (state: NodeStateStore, atMs: number) => Result<string, AppError>;
   readonly volumesOf: (state: NodeStateStore) => Pick<EncryptedVolumeService, "known" | "read">;
   readonly unlock: typeof unlockLuksVolume;
@@ -103,7 +103,7 @@ export function createRescueService(input: RescueDependencies): RescueService {
     const found = listFilesystems(inventory.value, boot, mounts.ok ? mounts.value : "");
     const filesystems = isLive ? found : await replaceWithArrays(found, mounts.ok ? mounts.value : "");
     const name = hostname.ok ? hostname.value.trim() : "";
-    const systems: InstalledSystem[] = [];
+    const systems: RescueTargetSystem[] = [];
     for (const { device, disk, problem } of filesystems.filter(({ what }) => what === "state")) {
       const read =
         problem !== undefined ? err(appError("state", problem)) : isLive ? await readHostnameFrom(device) : ok(name);
@@ -162,7 +162,7 @@ export function createRescueService(input: RescueDependencies): RescueService {
   }
 
   async function withState<T>(
-    statePaths: Pick<Paths, "database" | "marker">,
+    statePaths: Pick<NodePaths, "database" | "marker">,
     work: (state: NodeStateStore) => Result<T, AppError> | Promise<Result<T, AppError>>,
   ): Promise<Result<T, AppError>> {
     const stat = await host.files.stat(statePaths.database);
@@ -177,7 +177,7 @@ export function createRescueService(input: RescueDependencies): RescueService {
     }
   }
 
-  const reKeyIn = (statePaths: Pick<Paths, "database" | "marker">): Promise<Result<string, AppError>> =>
+  const reKeyIn = (statePaths: Pick<NodePaths, "database" | "marker">): Promise<Result<string, AppError>> =>
     withState(statePaths, (state) => input.reKey(state, host.clock.nowMs()));
 
   /** Volumes are known only from the state of the booted node, so this fails on live media. */
@@ -206,7 +206,7 @@ export function createRescueService(input: RescueDependencies): RescueService {
   /** Runs `work` on an installed system's state partition, mounting it first if necessary. */
   async function withStatePartition<T>(
     device: string,
-    work: (statePaths: Paths) => Promise<Result<T, AppError>>,
+    work: (statePaths: NodePaths) => Promise<Result<T, AppError>>,
   ): Promise<Result<T, AppError>> {
     const inspection = await inspect();
     if (!inspection.ok) return inspection;
@@ -220,7 +220,10 @@ export function createRescueService(input: RescueDependencies): RescueService {
    * Requests a reset without using the database, so it also works if the database is lost. k0s is not running here, so
    * the node cannot leave etcd.
    */
-  async function requestReset(statePaths: Paths, isWipingDisks: boolean): Promise<Result<readonly string[], AppError>> {
+  async function requestReset(
+    statePaths: NodePaths,
+    isWipingDisks: boolean,
+  ): Promise<Result<readonly string[], AppError>> {
     const stat = await host.files.stat(statePaths.keptEtc);
     // A state partition that failed to mount looks like an empty directory.
     if (!stat.ok || stat.value === null)

@@ -1,7 +1,7 @@
 /** Plans and starts a reset for the API. A separate process executes it (supervisor/operations/reset.ts). */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { checkMayLeaveCluster } from "../../provision/reset/check-leave.ts";
@@ -41,7 +41,7 @@ export interface ResetService {
 
 export interface ResetServiceInput extends ResetInspectionDependencies {
   readonly state: NodeStateStore;
-  readonly paths: Paths;
+  readonly paths: NodePaths;
   readonly version: string;
 }
 

@@ -3,8 +3,8 @@
  * requested.
  */
 import { readDiskInventory } from "../../disks/read-inventory.ts";
-import { realHost } from "../../lib/host/real.ts";
-import type { Command } from "../../lib/core/command.ts";
+import { createRealHost } from "../../lib/host/real.ts";
+import type { CliCommandHandler } from "../../lib/core/command.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
 import { openErasableState } from "../../state/erase.ts";
@@ -12,19 +12,19 @@ import { tryReadBootFacts } from "../node/machine.ts";
 import { executeReset } from "./reset.ts";
 import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
 
-export const resetCommand: Command = async (argv, io) => {
+export const resetCommand: CliCommandHandler = async (argv, io) => {
   if (argv.length > 0) {
     io.err("usage: corium reset (request a reset with `cctl reset` or from the rescue menu)\n");
     return 2;
   }
   const paths = nodePaths();
-  const baseHost = realHost();
+  const baseHost = createRealHost();
   const boot = (await tryReadBootFacts(baseHost, paths)) ?? { mode: "disk" as const };
   if (boot.mode === "live") {
     io.err("corium: a live system has no persistent state to reset\n");
     return 1;
   }
-  const host = realHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
+  const host = createRealHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
   return executeReset({
     host,
     paths,

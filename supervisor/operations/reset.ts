@@ -5,7 +5,7 @@
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind, StepBase } from "../../lib/core/step.ts";
@@ -32,7 +32,7 @@ import type { ResetInspectionDependencies } from "./reset-plan.ts";
 import { readClusterMembershipForReset, inspectAndPlanReset } from "./reset-plan.ts";
 
 export interface ResetExecutionDependencies extends Pick<ResetInspectionDependencies, "host" | "readInventory"> {
-  readonly paths: Paths;
+  readonly paths: NodePaths;
   readonly version: string;
   readonly openErasable: () => ErasableState;
   /** Writes a line to the journal and the console. */

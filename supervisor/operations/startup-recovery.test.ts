@@ -9,7 +9,7 @@ import { openState, type NodeStateStore } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { type StartupRecoveryDependencies, recoverInterruptedChanges } from "./startup-recovery.ts";
-import { k0sHoldFilePath } from "../node/k0s-hold.ts";
+import { k0sStartBlockerPath } from "../node/k0s-hold.ts";
 
 const DOCUMENT = `role: single
 disks: [{ name: data, device: { serial: A1 }, mountPoint: /var/lib/k0s }]
@@ -70,7 +70,7 @@ test("holds k0s and waits for the data disk before rolling back an apply that a 
     const { waiting } = await recoverInterruptedChanges(ports, stopping.signal);
     expect(waiting).toBeDefined();
     expect(host.text(MANIFEST)).toBe("new");
-    expect(host.text(k0sHoldFilePath("/run/corium"))).toContain("not mounted");
+    expect(host.text(k0sStartBlockerPath("/run/corium"))).toContain("not mounted");
     expect(state.operations.list()[0]).toMatchObject({
       phase: "running",
       message: expect.stringContaining("/var/lib/k0s"),
@@ -80,7 +80,7 @@ test("holds k0s and waits for the data disk before rolling back an apply that a 
     Object.assign(mount, { activeState: "active" });
     await waiting;
     expect(host.text(MANIFEST)).toBe("old");
-    expect(host.text(k0sHoldFilePath("/run/corium"))).toBeUndefined();
+    expect(host.text(k0sStartBlockerPath("/run/corium"))).toBeUndefined();
     expect(k0s.activeState).toBe("active");
     expect(state.operations.list()[0]).toMatchObject({ phase: "rolled-back" });
     state.close();

@@ -10,14 +10,14 @@ import type { ApplyDependencies } from "../../apply/service/model.ts";
 import { NOT_MOUNTED_CODE } from "../../apply/undo/undo.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import { recordRenewedSlotAsGood, checkK0sNotOlderThanDatastore } from "../upgrade/status.ts";
-import { finishInterruptedKeptTrial } from "../upgrade/keep-release.ts";
+import { finalizeInterruptedGoodTrial } from "../upgrade/keep-release.ts";
 import { needsFilesRolledBack, findInterruptedTrial, recoverInterruptedTrial } from "../upgrade/rollback.ts";
-import type { BootFacts, Paths } from "../../lib/core/paths.ts";
+import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { repairBundleImportOrder } from "../../provision/images/order.ts";
-import { k0sHoldFilePath } from "../node/k0s-hold.ts";
+import { k0sStartBlockerPath } from "../node/k0s-hold.ts";
 import { isResetInProgress } from "../node/reset-files.ts";
-import { recordUnrecordedConfigFile } from "../node/reconcile-document.ts";
+import { addConfigFileToHistory } from "../node/reconcile-document.ts";
 import { recoverInterruptedRestore } from "../restore/in-service.ts";
 import { finishInterruptedOperations, listInterruptedOperations, getOperationHandle } from "../../state/runner.ts";
 
@@ -25,7 +25,7 @@ const RETRY_INTERVAL_MS = 2_000;
 const K0S_UNITS = ["k0scontroller.service", "k0sworker.service"] as const;
 
 export interface StartupRecoveryDependencies extends ApplyDependencies {
-  readonly paths: ApplyDependencies["paths"] & Pick<Paths, "runDir" | "config" | "resetIntent" | "resetErasing">;
+  readonly paths: ApplyDependencies["paths"] & Pick<NodePaths, "runDir" | "config" | "resetIntent" | "resetErasing">;
   /** Absent when not running on a node. */
   readonly boot?: BootFacts | undefined;
   readonly emit: (line: string) => void;
@@ -73,16 +73,16 @@ function needsTrialRollback(ports: StartupRecoveryDependencies): boolean {
 }
 
 async function holdK0s({ host, paths, emit }: StartupRecoveryDependencies, reason: string): Promise<void> {
-  const held = await host.files.write(k0sHoldFilePath(paths.runDir), `${reason}\n`, { mode: 0o644 });
+  const held = await host.files.write(k0sStartBlockerPath(paths.runDir), `${reason}\n`, { mode: 0o644 });
   if (!held.ok) emit(formatError(held.error));
 }
 
 /** Removes the k0s hold and starts k0s, even if an earlier daemon process set the hold. */
 async function releaseK0s({ host, paths, emit }: StartupRecoveryDependencies): Promise<Result<void, AppError>> {
-  const held = await host.files.stat(k0sHoldFilePath(paths.runDir));
+  const held = await host.files.stat(k0sStartBlockerPath(paths.runDir));
   if (!held.ok) return held;
   if (held.value === null) return ok(undefined);
-  const released = await host.files.remove(k0sHoldFilePath(paths.runDir));
+  const released = await host.files.remove(k0sStartBlockerPath(paths.runDir));
   if (!released.ok) return released;
   for (const unit of K0S_UNITS) {
     const started = await host.systemd.start(unit, { noBlock: true });
@@ -94,7 +94,7 @@ async function releaseK0s({ host, paths, emit }: StartupRecoveryDependencies): P
 async function recover(ports: StartupRecoveryDependencies): Promise<Result<void, AppError>> {
   const applies = await recoverInterruptedApplies(ports);
   if (ports.boot !== undefined) {
-    await finishInterruptedKeptTrial({ ...ports, boot: ports.boot });
+    await finalizeInterruptedGoodTrial({ ...ports, boot: ports.boot });
     await recordRenewedSlotAsGood({ ...ports, boot: ports.boot });
   }
   if (ports.boot !== undefined && findAbandonedTrial(ports) !== undefined) {
@@ -127,7 +127,7 @@ async function attemptRecovery(ports: StartupRecoveryDependencies): Promise<"ove
   }
   if (recovered.ok) await resumeConfirmationWaits(ports);
   finishInterruptedOperations(state, host.clock.nowMs(), { isResetting: await isResetInProgress(host, ports.paths) });
-  await recordUnrecordedConfigFile(ports);
+  await addConfigFileToHistory(ports);
   // Repair the import order now, because k0s imports the image bundles as soon as it starts.
   const ordered = await repairBundleImportOrder(host);
   if (!ordered.ok) emit(formatError(ordered.error));

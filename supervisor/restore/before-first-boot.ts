@@ -14,7 +14,7 @@ import { writeRestoreRecord } from "../../state/restored.ts";
 import {
   WIREGUARD_KEY_DIRECTORY,
   WIREGUARD_KEY_MODE,
-  generatedKeyMarkerPath,
+  generatedWgKeyMarkerPath,
   NETWORKD_FILE_OWNER,
   overlayPrivateKeyPath,
 } from "../../wireguard/render.ts";
@@ -74,5 +74,5 @@ function listOverlayKeyPaths({ backup, document }: PlannedRestore): readonly str
   const before = parseDocument(backup.document, { nowMs: ALREADY_APPLIED_TIME }).document?.wireguard ?? [];
   return document.wireguard
     .filter(({ name, address }) => before.some((old) => old.name === name && String(old.address) === String(address)))
-    .flatMap(({ name }) => [overlayPrivateKeyPath(name), generatedKeyMarkerPath(name)]);
+    .flatMap(({ name }) => [overlayPrivateKeyPath(name), generatedWgKeyMarkerPath(name)]);
 }

@@ -2,14 +2,14 @@
  * Entry point and composition root of `corium greet`. Before k0s starts, a controller asks its peers whether the
  * cluster was restored elsewhere.
  */
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { formatError } from "../../lib/core/app-error.ts";
-import type { Command } from "../../lib/core/command.ts";
+import type { CliCommandHandler } from "../../lib/core/command.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { openState } from "../../state/open.ts";
 import { checkPeersForRestore } from "./peer-check.ts";
 
-export const greetCommand: Command = async (argv, io) => {
+export const restorePeerCheckCommand: CliCommandHandler = async (argv, io) => {
   if (argv.length > 0) {
     io.err("usage: corium greet\n");
     return 2;
@@ -20,6 +20,8 @@ export const greetCommand: Command = async (argv, io) => {
     io.err(`corium greet: ${formatError(opened.error)}\n`);
     return 1;
   }
-  await checkPeersForRestore({ host: realHost(), paths, state: opened.value }).finally(() => opened.value.close());
+  await checkPeersForRestore({ host: createRealHost(), paths, state: opened.value }).finally(() =>
+    opened.value.close(),
+  );
   return 0;
 };

@@ -5,7 +5,7 @@
 import { findMissingMount, NOT_MOUNTED_CODE } from "../../apply/undo/undo.ts";
 import type { Document } from "../../config/document.ts";
 import { listMountPoints } from "../../config/mount-points.ts";
-import { K0S_CONFIG } from "../../k0s/paths.ts";
+import { K0S_CONFIG_PATH } from "../../k0s/paths.ts";
 import { waitUntilK0sReady } from "../../k0s/service/control.ts";
 import { type AppError, appError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -18,13 +18,13 @@ import {
   RESTORE_CLEANUP_STEP,
   RESTORE_UNPACK_STEP,
 } from "../../provision/first-boot/restore-plan.ts";
-import { RESTORE_ACCEPTED_PATH, readStagedBackupRange, type StagedBackupRange } from "./datastore/staged.ts";
+import { ACCEPTED_BACKUP_PATH, readStagedBackupRange, type StagedBackupRange } from "./datastore/staged.ts";
 import { createRestoreEntryFilter, listEmptyK0sStacks } from "./datastore/stacks.ts";
 import {
   commitDatastoreSwap,
   deleteOldDatastore,
   isDatastoreSwapCommitted,
-  isK0sHeldForRestore,
+  isK0sBlockedByRestore,
   rollBackDatastoreSwap,
   setOldDatastoreAside,
   startK0sController,
@@ -79,17 +79,17 @@ async function executeRestore(
 ): Promise<void> {
   const { host, state } = node;
   // If this fails, the daemon's next start removes the file.
-  const removeStaged = () => host.files.remove(RESTORE_ACCEPTED_PATH);
+  const removeStaged = () => host.files.remove(ACCEPTED_BACKUP_PATH);
   const failUnchanged = async (error: AppError): Promise<void> => {
     await removeStaged();
     run.fail(`${formatError(error)}\nnothing was changed`);
   };
   const stacks = await listEmptyK0sStacks(host.files);
   if (!stacks.ok) return failUnchanged(stacks.error);
-  const config = await host.files.read(K0S_CONFIG);
+  const config = await host.files.read(K0S_CONFIG_PATH);
   if (!config.ok) return failUnchanged(config.error);
   const warn = (message: string): void => emitWatchEvents(node, { kind: "restore", severity: "warning", message });
-  const k0s = readStagedBackupRange(host.files, RESTORE_ACCEPTED_PATH, backup.k0s);
+  const k0s = readStagedBackupRange(host.files, ACCEPTED_BACKUP_PATH, backup.k0s);
   const archive = buildK0sRestoreArchive(k0s, config.value, createRestoreEntryFilter(stacks.value), { host, warn });
   const tidy = async (): Promise<Result<void, AppError>> => {
     for (const message of await deleteStaleControllerObjects(host, restored, hostname)) warn(message);
@@ -161,7 +161,7 @@ export async function checkK0sDataMounted(host: Host, document: Document): Promi
 export async function recoverInterruptedRestore(node: NodePorts): Promise<Result<void, AppError>> {
   const { host, state } = node;
   const interrupted = listInterruptedOperations(state).find(({ settledBy }) => settledBy === "set-aside");
-  const held = await isK0sHeldForRestore(node);
+  const held = await isK0sBlockedByRestore(node);
   if (!held.ok) return held;
   const document = interrupted !== undefined || held.value ? createCurrentDocumentReader(state)()?.document : undefined;
   if (document === undefined) return ok(undefined);

@@ -10,24 +10,24 @@ import { withoutJoinBlock } from "../../config/without-join.ts";
 import { readEtcdMembers } from "../../k0s/cluster/query.ts";
 import { hostOfPeerUrl } from "../../k0s/cluster/members.ts";
 import { readClusterNodes } from "../../k0s/nodes/drain.ts";
-import { K0S_DATA } from "../../k0s/paths.ts";
+import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { readK0sVersion } from "../../k0s/service/control.ts";
-import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { streamErrorToResult } from "../../lib/core/byte-stream.ts";
 import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { isSameAddress } from "../../provision/machine/addresses.ts";
+import { isSameIpAddress } from "../../provision/machine/addresses.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import { findReachableStaleControllers } from "./datastore/stale-controllers.ts";
 import { isK0sDataOnDataDisk, lintRestore } from "../../provision/first-boot/restore-plan.ts";
-import { lintRestoreCniChange, listRestoreRemovals } from "./datastore/removals.ts";
+import { lintRestoreCniChange, listResourcesLostByRestore } from "./datastore/removals.ts";
 import { listUnknownManifestStacks } from "./datastore/stacks.ts";
-import { readHandoverFromDatabaseImage } from "../../state/backup-database.ts";
+import { readCniHandoverFromBackup } from "../../state/backup-database.ts";
 import { MIGRATIONS } from "../../state/migrations/list.ts";
-import type { Baseline } from "../../state/model.ts";
+import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { readRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
 import { inspectAndPlanBootstrap } from "../first-boot/bootstrap.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
@@ -80,7 +80,7 @@ export async function inspectAndPlanRestore(
 async function inspectInService(
   ports: RestoreDependencies,
   backup: ValidatedBackup,
-  baseline: Baseline,
+  baseline: AppliedConfigBaseline,
 ): InspectionResult {
   const { host, state } = ports;
   const { manifest } = backup;
@@ -91,7 +91,7 @@ async function inspectInService(
   if (hasErrors(findings)) return unfitFailure(findings, "restore the backup onto another machine");
   const mounted = await checkK0sDataMounted(host, document);
   if (!mounted.ok) return mounted;
-  const ca = await host.files.readText(`${K0S_DATA}/pki/ca.crt`);
+  const ca = await host.files.readText(`${K0S_DATA_DIR}/pki/ca.crt`);
   // If the node has lost its certificates, only the cluster name can be compared.
   if (ca.ok ? computeClusterId(ca.value) !== manifest.cluster.id : document.cluster.name !== manifest.cluster.name) {
     const backupCluster = `${manifest.cluster.name}, taken on ${manifest.hostname}`;
@@ -120,7 +120,7 @@ async function inspectInService(
   );
   if (!strayStacks.ok) return strayStacks;
   return ok({
-    removals: listRestoreRemovals({
+    removals: listResourcesLostByRestore({
       before,
       after: document,
       addons: manifest.addons ?? [],
@@ -151,7 +151,7 @@ async function inspectBeforeFirstBoot(
   const otherCni = lintRestoreCniChange(before, document);
   if (hasErrors(otherCni)) return unfitFailure(otherCni, hint);
   const image = await collectStream(uploaded.read(database)).then(ok, streamErrorToResult);
-  const handedOver = image.ok ? readHandoverFromDatabaseImage(image.value) : image;
+  const handedOver = image.ok ? readCniHandoverFromBackup(image.value) : image;
   if (!handedOver.ok) return handedOver;
   const firstBoot = { isUnpacked: false, ...(handedOver.value === undefined ? {} : { handedOver: handedOver.value }) };
   const restored = { ...createRestoreRecord(ports.host, manifest), former: [], firstBoot };
@@ -167,7 +167,7 @@ async function inspectBeforeFirstBoot(
   const former = await listStaleControllers(ports.host, manifest, { machineId, addresses: plan.addresses });
   if (!former.ok) return former;
   return ok({
-    removals: listRestoreRemovals({
+    removals: listResourcesLostByRestore({
       before,
       after: document,
       addons: manifest.addons ?? [],
@@ -203,7 +203,7 @@ const createRestoreRecord = (
 async function listStaleControllers(
   host: Host,
   { controllers, machineId }: BackupManifest,
-  own: { readonly machineId: string; readonly addresses: RecordedAddresses },
+  own: { readonly machineId: string; readonly addresses: RecordedNodeIps },
   additional: StaleControllers = [],
 ): Promise<Result<StaleControllers, AppError>> {
   const network = await readNetwork(host);
@@ -218,7 +218,7 @@ async function listStaleControllers(
   const all = new Map([...additional, ...listed].map((one) => [`${one.name} ${one.address}`, one]));
   return ok(
     [...all.values()].filter(
-      ({ address }) => isIP(address) !== 0 && !addresses.some((each) => isSameAddress(each, address)),
+      ({ address }) => isIP(address) !== 0 && !addresses.some((each) => isSameIpAddress(each, address)),
     ),
   );
 }
@@ -237,13 +237,13 @@ async function checkFreeSpace(
   { freeBytes }: RestoreDependencies,
   { k0s }: ValidatedBackup,
 ): Promise<Result<void, AppError>> {
-  const free = await freeBytes(K0S_DATA);
+  const free = await freeBytes(K0S_DATA_DIR);
   if (!free.ok) return free;
   const neededBytes = 2 * k0s.unpackedBytes;
   if (free.value >= neededBytes) return ok(undefined);
   const mib = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20)} MiB`;
   return fail(
     "no-room",
-    `not enough space for the restore: ${mib(neededBytes)} needed in ${K0S_DATA}, which has ${mib(free.value)} free`,
+    `not enough space for the restore: ${mib(neededBytes)} needed in ${K0S_DATA_DIR}, which has ${mib(free.value)} free`,
   );
 }

@@ -4,11 +4,11 @@ import type { Document } from "../../config/document.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host, LargeFiles } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StagedBackupRange } from "./datastore/staged.ts";
-import type { RestoreRemovals } from "./datastore/removals.ts";
+import type { ResourcesLostByRestore } from "./datastore/removals.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { RestoreRecord } from "../../state/restored.ts";
 import type { RestoreUploadReceiver } from "./upload.ts";
@@ -16,7 +16,7 @@ import type { RestoreUploadReceiver } from "./upload.ts";
 export interface RestoreDependencies {
   readonly host: Host;
   readonly state: NodeStateStore;
-  readonly paths: Paths;
+  readonly paths: NodePaths;
   readonly version: string;
   readonly freeBytes: LargeFiles["freeBytes"];
   readonly readInventory: () => Promise<Result<DiskInventory, AppError>>;
@@ -47,5 +47,5 @@ export interface PlannedRestore {
   readonly nodes: readonly string[];
   readonly findings: readonly Finding[];
   /** The objects that k0s will delete because `document` differs from the backup's. */
-  readonly removals: RestoreRemovals;
+  readonly removals: ResourcesLostByRestore;
 }

@@ -5,18 +5,18 @@
 import { API_PORT } from "../../api/wire.ts";
 import { readEtcdMembers } from "../../k0s/cluster/query.ts";
 import { hostOfPeerUrl } from "../../k0s/cluster/members.ts";
-import { K0S_DATA } from "../../k0s/paths.ts";
+import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { isSameAddress } from "../../provision/machine/addresses.ts";
+import { isSameIpAddress } from "../../provision/machine/addresses.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import { readClusterDataTimestamps, readRestoreRecord } from "../../state/restored.ts";
-import { withDeadline } from "../node/deadline.ts";
+import { withTimeoutFallback } from "../node/deadline.ts";
 import {
   type PeerIdentity,
   type RestorePeerMessage,
   MAX_PEER_MESSAGE_BYTES,
-  RESTORE_PEER_CHECK_PATH,
+  RESTORE_PEER_CHECK_ROUTE,
   isFenceOrderFor,
   signPeerMessage,
   type SignedPeerMessage,
@@ -54,7 +54,7 @@ export function createRestorePeerChecker(node: FencingDependencies): RestorePeer
 
   /** Reads the key of the k0s CA. Returns undefined on a worker, which has none. */
   async function readKey(): Promise<Secret | undefined> {
-    const key = await host.files.readText(`${K0S_DATA}/pki/ca.key`);
+    const key = await host.files.readText(`${K0S_DATA_DIR}/pki/ca.key`);
     return key.ok && key.value.trim() !== "" ? new Secret("k0s's key", key.value) : undefined;
   }
 
@@ -76,18 +76,18 @@ export function createRestorePeerChecker(node: FencingDependencies): RestorePeer
     const [restore, restored] = [readClusterDataTimestamps(state.meta)?.restore, readRestoreRecord(state.meta)];
     if (restore === undefined || restored === undefined || sinceMs >= restore.atMs) return false;
     if (restoredAtMs !== undefined || restored.datastore === "sqlite") return true;
-    const hasAddress = (address: string): boolean => addresses.some((each) => isSameAddress(each, address));
+    const hasAddress = (address: string): boolean => addresses.some((each) => isSameIpAddress(each, address));
     // The peer may have rejoined with a clock that is behind. Only etcd's member list can show that.
     const membersQuery = (listing ??= readEtcdMembers(host).finally(() => (listing = undefined)));
     const known = sinceMs <= restore.backupAtMs ? restored.former.filter(({ address }) => hasAddress(address)) : [];
     const members = await (known.length > 0
-      ? withDeadline(membersQuery, ETCD_QUERY_TIMEOUT_MS, undefined)
+      ? withTimeoutFallback(membersQuery, ETCD_QUERY_TIMEOUT_MS, undefined)
       : membersQuery);
     if (members?.ok !== true) return known.length > 0;
     const peers = members.value.map(({ url }) => hostOfPeerUrl(url));
     if (known.length === 0) return !peers.some(hasAddress);
     // Ignore the peer's other addresses, because its overlay address may belong to this node by now.
-    return !known.some(({ address }) => peers.some((peer) => isSameAddress(peer, address)));
+    return !known.some(({ address }) => peers.some((peer) => isSameIpAddress(peer, address)));
   }
 
   async function handlePeerMessage(own: PeerIdentity, received: RestorePeerMessage): Promise<RestorePeerMessage> {
@@ -103,7 +103,7 @@ export function createRestorePeerChecker(node: FencingDependencies): RestorePeer
     greeting: RestorePeerMessage,
   ): Promise<RestorePeerMessage | undefined> {
     const response = await host.http({
-      url: `https://${address.includes(":") ? `[${address}]` : address}:${API_PORT}${RESTORE_PEER_CHECK_PATH}`,
+      url: `https://${address.includes(":") ? `[${address}]` : address}:${API_PORT}${RESTORE_PEER_CHECK_ROUTE}`,
       post: JSON.stringify(signPeerMessage(key, greeting)),
       // Nodes do not know each other's certificates, so TLS verification is skipped. The message holds no secrets and
       // its HMAC authenticates the sender.

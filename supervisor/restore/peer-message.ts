@@ -7,7 +7,7 @@ import { z } from "zod";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 
-export const RESTORE_PEER_CHECK_PATH = "/v1/restore/greeting";
+export const RESTORE_PEER_CHECK_ROUTE = "/v1/restore/greeting";
 export const MAX_PEER_MESSAGE_BYTES = 16 * 1024;
 
 /** Identifies one generation of a controller's data. Rejoining, a restore and unfencing each start a new generation. */

@@ -1,13 +1,13 @@
 /** Describes for the operator what a restore will lose, keep and warn about. This file is pure. */
 import { listReferencedSecretFiles } from "../../config/secret-files.ts";
 import type { RestoreAnswer } from "../../api/restore.ts";
-import { K0S_DATA } from "../../k0s/paths.ts";
+import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { isK0sDataOnDataDisk } from "../../provision/first-boot/restore-plan.ts";
 import type { PlannedRestore } from "./model.ts";
 import { RESTORE_WORKLOAD_TIMEOUT_MS } from "./progress.ts";
 
-export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "status" | "operation"> {
+export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, "status" | "operation"> {
   const { backup, restored, hostname, document, answering, findings, removals } = planned;
   const { manifest } = backup;
   const isInService = restored.firstBoot === undefined;
@@ -31,7 +31,10 @@ export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "s
         deleted.length > 0,
         `the Nodes of the old controllers and their pods (Kubernetes recreates pods that have an owner): ${deleted.join(", ")}`,
       ),
-      ...when(!isInService, `any k0s datastore, certificates and manifests left in ${K0S_DATA} or on its data disk`),
+      ...when(
+        !isInService,
+        `any k0s datastore, certificates and manifests left in ${K0S_DATA_DIR} or on its data disk`,
+      ),
     ],
     kept: isInService
       ? [

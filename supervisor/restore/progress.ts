@@ -4,15 +4,15 @@
  */
 import type { RestoreProgress } from "../../api/restore.ts";
 import type { KeyValueRepository } from "../../state/meta.ts";
-import { type WorkloadRecovery, readClusterDataTimestamps, readRestoreRecord } from "../../state/restored.ts";
+import { type PostRestoreWorkloadStatus, readClusterDataTimestamps, readRestoreRecord } from "../../state/restored.ts";
 
 /** After this time a restore reports the Nodes and workloads that are still missing. */
 export const RESTORE_WORKLOAD_TIMEOUT_MS = 10 * 60_000;
 
 /** Returns undefined unless a restore has passed the point where it could be rolled back. */
-export function readAwaitedRestoreWorkload(
+export function readWorkloadRecovery(
   meta: Pick<KeyValueRepository, "get">,
-): (WorkloadRecovery & { readonly dueMs: number }) | undefined {
+): (PostRestoreWorkloadStatus & { readonly dueMs: number }) | undefined {
   const workload = readRestoreRecord(meta)?.workload;
   const atMs = workload === undefined ? undefined : readClusterDataTimestamps(meta)?.restore?.atMs;
   if (workload === undefined || atMs === undefined || atMs < workload.sinceMs) return undefined;
@@ -20,7 +20,7 @@ export function readAwaitedRestoreWorkload(
 }
 
 export function readRestoreProgress(meta: Pick<KeyValueRepository, "get">): RestoreProgress {
-  const awaited = readAwaitedRestoreWorkload(meta);
+  const awaited = readWorkloadRecovery(meta);
   return { state: awaited?.state ?? "none", missing: awaited?.missing ?? [], hints: awaited?.hints ?? [] };
 }
 

@@ -4,21 +4,21 @@
  */
 import { createHash, type Hash } from "node:crypto";
 import { validateDecryptedBackup } from "../../lib/archive/archive.ts";
-import type { RestoringRelease } from "../../lib/archive/compatibility.ts";
+import type { RestoreTargetRelease } from "../../lib/archive/compatibility.ts";
 import { type ValidatedBackup, MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ByteRange, ByteStream } from "../../lib/core/byte-stream.ts";
-import { type Paths, RESTORE_UPLOAD_DIRECTORY } from "../../lib/core/paths.ts";
+import { type NodePaths, RESTORE_UPLOAD_DIRECTORY } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { stagedArchiveInfoPath } from "./datastore/first-boot.ts";
 import {
-  RESTORE_ACCEPTED_PATH,
+  ACCEPTED_BACKUP_PATH,
   createStagedBackupCipher,
   STAGED_BACKUP_KEY_BYTES,
   readStagedBackupRange,
-  RESTORE_UPLOADING_PATH,
+  PARTIAL_BACKUP_UPLOAD_PATH,
 } from "./datastore/staged.ts";
 
 /** An upload is kept long enough for the operator to read the plan and power off the controllers it names. */
@@ -35,9 +35,9 @@ export interface RestoreUploadReceiver {
 export interface UploadedBackup {
   readonly key: string;
   /** Validates the backup. A successful result is cached, because a restore is planned twice. */
-  unpack(reader: RestoringRelease): Promise<Result<ValidatedBackup, AppError>>;
+  unpack(reader: RestoreTargetRelease): Promise<Result<ValidatedBackup, AppError>>;
   read(range: ByteRange): ByteStream;
-  /** Moves the file to `RESTORE_ACCEPTED_PATH`. From then on the restore is responsible for deleting it. */
+  /** Moves the file to `ACCEPTED_BACKUP_PATH`. From then on the restore is responsible for deleting it. */
   accept(): Promise<Result<void, AppError>>;
 }
 
@@ -66,7 +66,7 @@ export function createRestoreUploadReceiver({ files, large, random }: Host): Res
   const discardUpload = (): Promise<Result<void, AppError>> => {
     current = undefined;
     clearTimeout(timer);
-    return files.remove(RESTORE_UPLOADING_PATH);
+    return files.remove(PARTIAL_BACKUP_UPLOAD_PATH);
   };
 
   async function write(received: Received, chunk: Uint8Array): Promise<Result<void, AppError>> {
@@ -83,7 +83,7 @@ export function createRestoreUploadReceiver({ files, large, random }: Host): Res
       );
     }
     return large.writeAt(
-      RESTORE_UPLOADING_PATH,
+      PARTIAL_BACKUP_UPLOAD_PATH,
       received.sizeBytes,
       createStagedBackupCipher(received.key, received.sizeBytes).update(chunk),
     );
@@ -124,7 +124,7 @@ export function createRestoreUploadReceiver({ files, large, random }: Host): Res
     const { key, sizeBytes } = received;
     const isCurrent = (): boolean => current === received && received.sizeBytes === sizeBytes;
     const read = (range: ByteRange): ByteStream =>
-      readStagedBackupRange(files, RESTORE_UPLOADING_PATH, { ...range, key });
+      readStagedBackupRange(files, PARTIAL_BACKUP_UPLOAD_PATH, { ...range, key });
     return {
       key,
       read,
@@ -138,7 +138,7 @@ export function createRestoreUploadReceiver({ files, large, random }: Host): Res
       accept: () =>
         queued(async () => {
           if (!isCurrent()) return uploadMissingFailure();
-          const moved = await files.rename(RESTORE_UPLOADING_PATH, RESTORE_ACCEPTED_PATH);
+          const moved = await files.rename(PARTIAL_BACKUP_UPLOAD_PATH, ACCEPTED_BACKUP_PATH);
           await discardUpload();
           return moved;
         }),
@@ -158,9 +158,9 @@ export function createRestoreUploadReceiver({ files, large, random }: Host): Res
  */
 export async function removeOrphanedRestoreUploads(
   { files }: Host,
-  paths: Pick<Paths, "stateDir" | "runDir">,
+  paths: Pick<NodePaths, "stateDir" | "runDir">,
 ): Promise<void> {
-  await files.remove(RESTORE_UPLOADING_PATH);
+  await files.remove(PARTIAL_BACKUP_UPLOAD_PATH);
   const archiveInfo = await files.stat(stagedArchiveInfoPath(paths));
-  if (archiveInfo.ok && archiveInfo.value === null) await files.remove(RESTORE_ACCEPTED_PATH);
+  if (archiveInfo.ok && archiveInfo.value === null) await files.remove(ACCEPTED_BACKUP_PATH);
 }

@@ -4,11 +4,11 @@
  */
 import type { RestoreProgress } from "../../api/restore.ts";
 import { findMissingWorkloads } from "../../k0s/workload/missing.ts";
-import { readClusterSnapshot } from "../../k0s/workload/snapshot.ts";
-import { type WorkloadRecovery, readRestoreRecord, writeRestoreRecord } from "../../state/restored.ts";
+import { readClusterWorkloads } from "../../k0s/workload/snapshot.ts";
+import { type PostRestoreWorkloadStatus, readRestoreRecord, writeRestoreRecord } from "../../state/restored.ts";
 import {
   formatMissingWorkerHints,
-  readAwaitedRestoreWorkload,
+  readWorkloadRecovery,
   readRestoreProgress,
   RESTORE_WORKLOAD_TIMEOUT_MS,
 } from "./progress.ts";
@@ -46,9 +46,9 @@ export function createRestoredWorkloadWatcher(
   const { host, state } = ports;
   let runningSinceMs: number | undefined;
 
-  async function inspect({ sinceMs, notRunning }: WorkloadRecovery, untilMs: number): Promise<Findings> {
+  async function inspect({ sinceMs, notRunning }: PostRestoreWorkloadStatus, untilMs: number): Promise<Findings> {
     const balancer = (await ports.isBalancerDown()) ? ["this node's load balancer cannot reach any controller"] : [];
-    const snapshot = await readClusterSnapshot(host);
+    const snapshot = await readClusterWorkloads(host);
     if (!snapshot.ok) return { missing: [`the Kubernetes API: ${snapshot.error.message}`], hints: [] };
     const name = ports.node()?.name;
     const isNewMachine = readRestoreRecord(state.meta)?.firstBoot !== undefined;
@@ -63,7 +63,7 @@ export function createRestoredWorkloadWatcher(
   }
 
   async function look(): Promise<void> {
-    const awaited = readAwaitedRestoreWorkload(state.meta);
+    const awaited = readWorkloadRecovery(state.meta);
     if (awaited === undefined || awaited.state === "finished") return;
     const findings = await inspect(awaited, awaited.dueMs);
     const restored = readRestoreRecord(state.meta);
@@ -90,7 +90,7 @@ export function createRestoredWorkloadWatcher(
   const isUrgent = (): boolean =>
     state.meta.get("in-service-at-ms") === undefined ||
     runningSinceMs !== undefined ||
-    readAwaitedRestoreWorkload(state.meta)?.state === "waiting";
+    readWorkloadRecovery(state.meta)?.state === "waiting";
 
   return {
     healthProblems() {

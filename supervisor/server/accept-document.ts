@@ -1,7 +1,7 @@
 /** Handles a document that arrives before the first boot. */
 import { type SecretChange, storeSecrets } from "../../provision/machine/store-secrets.ts";
 import type { Requester } from "../../state/model.ts";
-import { problem, type Problem, formatErrorForResponse } from "./problem.ts";
+import { problem, type ErrorResponse, formatErrorForResponse } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 
 /**
@@ -14,7 +14,7 @@ export async function acceptFirstBootDocument(
   requester: Requester,
   origin: "apply" | "install",
   secrets: SecretChange = {},
-): Promise<Problem | undefined> {
+): Promise<ErrorResponse | undefined> {
   const { state, host, paths, bootstrap } = services;
   if ((await bootstrap.settled()) === "running") {
     const operation = state.operations.running()?.id;

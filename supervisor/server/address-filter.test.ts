@@ -8,18 +8,18 @@ import { parseDocument } from "../../config/load.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
 import { API_ACCESS_FILE } from "../../provision/parts/host-files.ts";
-import { RESTORE_PEER_CHECK_PATH } from "../restore/peer-message.ts";
+import { RESTORE_PEER_CHECK_ROUTE } from "../restore/peer-message.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import type { Caller } from "./caller.ts";
+import type { ApiCaller } from "./caller.ts";
 import type { RequestHandler, RequestContext } from "./http-server.ts";
 import { listenOnTls } from "./listener.ts";
 import { jsonResponse } from "./problem.ts";
 import { refuseIfCallerLockedOut, withAddressFilter } from "./address-filter.ts";
-import { toResponse } from "./response.ts";
+import { toFetchResponse } from "./response.ts";
 
 const fake = fakeHost();
 const echo: RequestHandler = (_, { isAddressAllowed }) =>
-  toResponse(jsonResponse(200, isAddressAllowed === true ? "in reach" : "excepted"));
+  toFetchResponse(jsonResponse(200, isAddressAllowed === true ? "in reach" : "excepted"));
 const ports = {
   readFileNow: (path: string) => fake.text(path) ?? "",
   ownAddresses: () => ["127.0.0.1", "127.0.0.2", "127.0.0.3"],
@@ -57,15 +57,15 @@ test.each([
 
 test("admits other nodes without an allowFrom entry", async () => {
   fake.put(API_ACCESS_FILE, LISTEN_AND_ALLOW);
-  expect(await request("127.0.2.5", "127.0.0.3", RESTORE_PEER_CHECK_PATH)).toContain("excepted");
-  const requestContext = { address: "2001:db8::9", caller: { kind: "sender" } as Caller } as RequestContext;
+  expect(await request("127.0.2.5", "127.0.0.3", RESTORE_PEER_CHECK_ROUTE)).toContain("excepted");
+  const requestContext = { address: "2001:db8::9", caller: { kind: "sender" } as ApiCaller } as RequestContext;
   expect((await handle(new Request("http://node/v1/backup-store"), requestContext)).status).toBe(200);
 });
 
 test("suspends the address limits after re-keying until they admit an operator", async () => {
   fake.put(API_ACCESS_FILE, "allowFrom 198.51.100.0/24\n");
   const reKeyed = withAddressFilter(echo, { ...ports, wasReKeyed: true });
-  const call = async (kind: Caller["kind"], address: string) =>
+  const call = async (kind: ApiCaller["kind"], address: string) =>
     (await reKeyed(new Request("http://node/v1/node"), { address, caller: { kind } } as RequestContext)).text();
   expect(await call("unclaimed", "198.51.100.1")).toContain("in reach");
   expect(await call("unclaimed", "192.0.2.7")).toContain("excepted");

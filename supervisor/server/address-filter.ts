@@ -6,13 +6,13 @@
 import type { Document } from "../../config/document.ts";
 import { cidrContains, parseCidr, parseIp } from "../../config/ip.ts";
 import { createLastValueCache } from "../../lib/core/memoize.ts";
-import { isSameAddress } from "../../provision/machine/addresses.ts";
+import { isSameIpAddress } from "../../provision/machine/addresses.ts";
 import { parseConfigLines, API_ACCESS_FILE } from "../../provision/parts/host-files.ts";
-import { RESTORE_PEER_CHECK_PATH } from "../restore/peer-message.ts";
+import { RESTORE_PEER_CHECK_ROUTE } from "../restore/peer-message.ts";
 import type { RequestHandler, RequestContext } from "./http-server.ts";
-import { problem, type Problem } from "./problem.ts";
-import { pathOf } from "./request.ts";
-import { toResponse } from "./response.ts";
+import { problem, type ErrorResponse } from "./problem.ts";
+import { getRequestPath } from "./request.ts";
+import { toFetchResponse } from "./response.ts";
 
 /** An upgrade's health check calls the daemon on this address. */
 const LOOPBACK = "127.0.0.1";
@@ -27,7 +27,8 @@ function isAllowed(ranges: readonly string[], address: string): boolean {
   return ranges.length === 0 || ranges.some(has);
 }
 
-const addressRefused = (message: string): Response => toResponse(problem(403, message, { reason: "not-in-reach" }));
+const addressRefused = (message: string): Response =>
+  toFetchResponse(problem(403, message, { reason: "not-in-reach" }));
 
 export interface AddressFilterDependencies {
   /** Returns the file's current text: empty if it does not exist, undefined if it cannot be read. */
@@ -45,7 +46,7 @@ function parseRules(text: string) {
   const valuesOf = (key: string): readonly string[] =>
     lines.flatMap(([name, value = ""]) => (name === key ? value : []));
   const [listen, allowFrom] = [valuesOf("listen"), valuesOf("allowFrom")];
-  const isListed = (address: string): boolean => listen.some((one) => isSameAddress(one, address));
+  const isListed = (address: string): boolean => listen.some((one) => isSameIpAddress(one, address));
   // The result is cached, because parsing addresses costs more than the rest of a request.
   const cachedCheck = createLastValueCache<Readonly<Record<"isRightCaller" | "isRightAddress", boolean>>>();
   return {
@@ -67,7 +68,7 @@ export function withAddressFilter(
   const lastRules = createLastValueCache<ReturnType<typeof parseRules>>();
   return (request, context) => {
     const text = readFileNow(API_ACCESS_FILE);
-    if (text === undefined) return toResponse(problem(503, `failed to read ${API_ACCESS_FILE}; try again`));
+    if (text === undefined) return toFetchResponse(problem(503, `failed to read ${API_ACCESS_FILE}; try again`));
     const { isListed, judge } = lastRules(text, () => parseRules(text));
     const { isRightCaller, isRightAddress } = judge(context);
     if (isRightCaller && isRightAddress) {
@@ -75,7 +76,7 @@ export function withAddressFilter(
       return handle(request, { ...context, isAddressAllowed: true });
     }
     // Other nodes authenticate with their own keys, and the address of a restored controller is not known in advance.
-    const isNode = context.caller.kind === "sender" || pathOf(request) === RESTORE_PEER_CHECK_PATH;
+    const isNode = context.caller.kind === "sender" || getRequestPath(request) === RESTORE_PEER_CHECK_ROUTE;
     if (isNode || isSuspended || context.address === LOOPBACK) return handle(request, context);
     if (!isRightCaller) return addressRefused(`api.allowFrom does not include your address ${context.address}`);
     // A node that has lost all of the listed addresses must keep its API.
@@ -89,7 +90,7 @@ export function refuseIfCallerLockedOut(
   document: Document | undefined,
   { address }: RequestContext,
   hint = "add it",
-): Problem | undefined {
+): ErrorResponse | undefined {
   if (address === "" || address === LOOPBACK || isAllowed(document?.api?.allowFrom ?? [], address)) return undefined;
   const error = `api.allowFrom does not include your address ${address}, so the node would lock you out; ${hint}, and remove it with an apply once the node is in service`;
   return problem(409, error, { reason: "not-in-reach" });

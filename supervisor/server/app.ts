@@ -1,22 +1,29 @@
 /** The API as a Hono app. Each route is registered with the middleware that its declaration asks for. */
 import { type Handler, Hono } from "hono";
 
-import { RESTORE_PEER_CHECK_PATH } from "../restore/peer-message.ts";
-import { audit, exceptionResponse } from "./audit.ts";
-import { authenticate, hasRole, requireRole } from "./authorize.ts";
+import { RESTORE_PEER_CHECK_ROUTE } from "../restore/peer-message.ts";
+import { audit, exceptionToResponse } from "./audit.ts";
+import { authMiddleware, hasRole, requireRole } from "./authorize.ts";
 import { notModifiedIfCached } from "./etag.ts";
-import { type ApiEnv, checkDryRunQuery, parseBody, parseUrl, requireAvailable, respond } from "./middleware.ts";
+import {
+  type ApiEnv,
+  dryRunMiddleware,
+  jsonBodyMiddleware,
+  parseUrl,
+  requireRouteAvailable,
+  respond,
+} from "./middleware.ts";
 import { problem } from "./problem.ts";
 import type { BackupSenderRoute, Route } from "./route.ts";
-import { ALL_ROUTES } from "./routes/all.ts";
-import { ENROLL_PATH, handleEnroll } from "./routes/enroll.ts";
-import { handlePeerGreeting } from "./routes/fencing.ts";
+import { AUTHENTICATED_ROUTES } from "./routes/all.ts";
+import { ENROLL_URL_PATH, handleEnroll } from "./routes/enroll.ts";
+import { handleRestorePeerCheck } from "./routes/fencing.ts";
 import type { ApiServices } from "./services.ts";
 
 /** These routes need no role, because each authenticates the request itself. */
 const ROUTES_WITHOUT_ROLE = [
-  { method: "POST", path: ENROLL_PATH, run: handleEnroll },
-  { method: "POST", path: RESTORE_PEER_CHECK_PATH, run: handlePeerGreeting },
+  { method: "POST", path: ENROLL_URL_PATH, run: handleEnroll },
+  { method: "POST", path: RESTORE_PEER_CHECK_ROUTE, run: handleRestorePeerCheck },
 ] as const;
 
 export function createApi(services: ApiServices): Hono<ApiEnv> {
@@ -27,26 +34,26 @@ export function createApi(services: ApiServices): Hono<ApiEnv> {
     // A refused or failed request may still have changed something, so the cached status is dropped for those too.
     if (c.req.method !== "GET" && c.req.method !== "HEAD") services.status.invalidate();
   });
-  app.use(authenticate(services), parseUrl);
+  app.use(authMiddleware(services), parseUrl);
 
   for (const route of ROUTES_WITHOUT_ROLE) {
-    app.post(route.path, checkDryRunQuery(route), async (c) => respond(c, await route.run(services, c.req, c.env)));
+    app.post(route.path, dryRunMiddleware(route), async (c) => respond(c, await route.run(services, c.req, c.env)));
   }
-  for (const route of ALL_ROUTES) {
+  for (const route of AUTHENTICATED_ROUTES) {
     app.on(
       route.method,
       route.path,
       audit(services, route),
       requireRole(services, route),
-      checkDryRunQuery(route),
-      requireAvailable(services, route),
-      parseBody(route),
+      dryRunMiddleware(route),
+      requireRouteAvailable(services, route),
+      jsonBodyMiddleware(route),
       route.role === "sender" ? runSenderRoute(services, route) : runRoute(services, route),
     );
   }
 
   // Hono runs handlers in order, so these are reached only if no route has the request's method.
-  const byPath = Map.groupBy([...ALL_ROUTES, ...ROUTES_WITHOUT_ROLE], ({ path }) => path);
+  const byPath = Map.groupBy([...AUTHENTICATED_ROUTES, ...ROUTES_WITHOUT_ROLE], ({ path }) => path);
   for (const [path, routes] of byPath) {
     const methods = routes.map(({ method }) => method);
     const allow = [...methods, ...(methods.includes("GET") ? ["HEAD"] : [])].join(", ");
@@ -56,7 +63,7 @@ export function createApi(services: ApiServices): Hono<ApiEnv> {
   }
   // This response has no reason code, which is how cctl recognizes a route that an older node lacks.
   app.notFound((c) => respond(c, problem(404, "route not found; /v1/openapi.json lists all routes")));
-  app.onError((thrown, c) => respond(c, exceptionResponse(thrown)));
+  app.onError((thrown, c) => respond(c, exceptionToResponse(thrown)));
   return app;
 }
 

@@ -2,9 +2,9 @@
 import type { MiddlewareHandler } from "hono";
 
 import { isSqliteError } from "../../state/sqlite.ts";
-import { logUnexpectedError } from "./http-server.ts";
+import { logExceptionAs500 } from "./http-server.ts";
 import { type ApiEnv, respond } from "./middleware.ts";
-import { type Problem, problem } from "./problem.ts";
+import { type ErrorResponse, problem } from "./problem.ts";
 import type { BackupSenderRoute, Route } from "./route.ts";
 import type { ApiServices } from "./services.ts";
 
@@ -34,7 +34,7 @@ export function audit(services: ApiServices, route: Route | BackupSenderRoute): 
     } catch (thrown) {
       // Hono would copy the headers of the response that is replaced, including its content-length.
       c.res = undefined;
-      c.res = respond(c, isSqliteError(thrown) ? auditFailure(refusal, isDryRun, thrown) : logUnexpectedError(thrown));
+      c.res = respond(c, isSqliteError(thrown) ? auditFailure(refusal, isDryRun, thrown) : logExceptionAs500(thrown));
     }
   };
 }
@@ -45,7 +45,11 @@ const describeDatabaseError = ({ code }: { readonly code: string }): string =>
     : `the state database is unusable (${code})`;
 
 /** Builds the response for a failed audit write. The caller must still learn whether the request was executed. */
-function auditFailure(refusal: Problem | undefined, isDryRun: boolean, thrown: { readonly code: string }): Problem {
+function auditFailure(
+  refusal: ErrorResponse | undefined,
+  isDryRun: boolean,
+  thrown: { readonly code: string },
+): ErrorResponse {
   const { error, operation } = refusal?.said ?? {};
   const summary = error ?? (isDryRun ? "nothing was changed" : "the request was executed");
   return problem(
@@ -58,9 +62,9 @@ function auditFailure(refusal: Problem | undefined, isDryRun: boolean, thrown: {
   );
 }
 
-export function exceptionResponse(thrown: unknown): Problem {
+export function exceptionToResponse(thrown: unknown): ErrorResponse {
   if (isSqliteError(thrown)) {
     return problem(503, `${describeDatabaseError(thrown)}; Kubernetes keeps running`, { reason: "state" });
   }
-  return logUnexpectedError(thrown);
+  return logExceptionAs500(thrown);
 }

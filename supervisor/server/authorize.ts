@@ -3,25 +3,25 @@ import type { MiddlewareHandler } from "hono";
 
 import { BACKUP_STORE_ROUTE } from "../../api/backup.ts";
 import { type OperatorRole, roleSatisfies } from "../../lib/core/operator-role.ts";
-import { RESTORE_PEER_CHECK_PATH } from "../restore/peer-message.ts";
-import type { Caller } from "./caller.ts";
+import { RESTORE_PEER_CHECK_ROUTE } from "../restore/peer-message.ts";
+import type { ApiCaller } from "./caller.ts";
 import { type ApiEnv, respond } from "./middleware.ts";
-import { formatErrorForResponse, type Problem, problem } from "./problem.ts";
+import { formatErrorForResponse, type ErrorResponse, problem } from "./problem.ts";
 import type { BackupSenderRoute, Route } from "./route.ts";
-import { ALREADY_CLAIMED_PROBLEM, ENROLL_PATH } from "./routes/enroll.ts";
+import { ALREADY_CLAIMED_RESPONSE, ENROLL_URL_PATH } from "./routes/enroll.ts";
 import type { ApiServices } from "./services.ts";
 
 /** Runs before every route, so that an unauthenticated client cannot find out which routes exist. */
-export function authenticate(services: ApiServices): MiddlewareHandler<ApiEnv> {
+export function authMiddleware(services: ApiServices): MiddlewareHandler<ApiEnv> {
   return async (c, next) => {
     // A peer announcement is authenticated by its body, not by a client certificate.
-    if (c.req.method === "POST" && c.req.path === RESTORE_PEER_CHECK_PATH) return next();
+    if (c.req.method === "POST" && c.req.path === RESTORE_PEER_CHECK_ROUTE) return next();
     const refusal = refuseCaller(c.env.caller, services, c.req.method, c.req.path);
     return refusal === undefined ? next() : respond(c, refusal);
   };
 }
 
-export const hasRole = (caller: Caller, role: OperatorRole): boolean =>
+export const hasRole = (caller: ApiCaller, role: OperatorRole): boolean =>
   (caller.kind === "local" || caller.kind === "operator") && roleSatisfies(caller.role, role);
 
 export function requireRole(services: ApiServices, { role }: Route | BackupSenderRoute): MiddlewareHandler<ApiEnv> {
@@ -45,7 +45,12 @@ export function requireRole(services: ApiServices, { role }: Route | BackupSende
   };
 }
 
-function refuseCaller(caller: Caller, services: ApiServices, method: string, path: string): Problem | undefined {
+function refuseCaller(
+  caller: ApiCaller,
+  services: ApiServices,
+  method: string,
+  path: string,
+): ErrorResponse | undefined {
   switch (caller.kind) {
     case "local":
     case "operator":
@@ -63,13 +68,13 @@ function refuseCaller(caller: Caller, services: ApiServices, method: string, pat
           },
         );
       }
-      if (method === "POST" && path === ENROLL_PATH) return undefined;
+      if (method === "POST" && path === ENROLL_URL_PATH) return undefined;
       return problem(409, "claim first: this node is not enrolled yet; run `cctl enroll`", { reason: "claim-first" });
     case "undecided":
       return problem(503, formatErrorForResponse(caller.error), { reason: caller.error.code });
     case "refused":
       // Enrolling a claimed node has its own error, so that the user does not look for a typo in the claim code.
-      if (path === ENROLL_PATH) return ALREADY_CLAIMED_PROBLEM;
+      if (path === ENROLL_URL_PATH) return ALREADY_CLAIMED_RESPONSE;
       return problem(401, formatErrorForResponse(caller.error), { reason: caller.error.code });
     case "no-role":
       return problem(

@@ -5,14 +5,14 @@ import type { Finding } from "../../lib/core/finding.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import type { BodyReadError, RequestContext } from "./http-server.ts";
-import { problem, type Problem } from "./problem.ts";
+import { problem, type ErrorResponse } from "./problem.ts";
 
 /** Reads and parses a JSON body. On failure the error is the response to send. */
 export async function readJsonBody(
   request: HonoRequest,
   context: RequestContext,
   limitBytes: number,
-): Promise<Result<unknown, Problem>> {
+): Promise<Result<unknown, ErrorResponse>> {
   const type = request.header("content-type")?.split(";")[0]?.trim().toLowerCase();
   if (type !== "application/json") {
     return err(
@@ -38,13 +38,13 @@ const BATCH_BYTES = 4 * 1024 * 1024;
 export async function readBodyInBatches(
   context: RequestContext,
   { offset, limitBytes }: { readonly offset: number; readonly limitBytes: number },
-  write: (offset: number, bytes: Uint8Array) => Promise<Problem | undefined>,
-): Promise<Result<number, Problem>> {
+  write: (offset: number, bytes: Uint8Array) => Promise<ErrorResponse | undefined>,
+): Promise<Result<number, ErrorResponse>> {
   let endOffset = offset;
   let batch: Uint8Array[] = [];
   let batchBytes = 0;
-  let refusal: Problem | undefined;
-  const flush = (): Promise<Problem | undefined> => {
+  let refusal: ErrorResponse | undefined;
+  const flush = (): Promise<ErrorResponse | undefined> => {
     const bytes = Buffer.concat(batch);
     [batch, batchBytes, endOffset] = [[], 0, endOffset + bytes.length];
     return write(endOffset - bytes.length, bytes);
@@ -60,7 +60,7 @@ export async function readBodyInBatches(
   return refusal === undefined ? ok(endOffset) : err(refusal);
 }
 
-export function bodyErrorResponse(reason: BodyReadError, limitBytes: number): Problem {
+export function bodyErrorResponse(reason: BodyReadError, limitBytes: number): ErrorResponse {
   switch (reason) {
     case "too-large":
       return problem(413, `the request body exceeds this route's limit of ${limitBytes} bytes`);
@@ -71,7 +71,7 @@ export function bodyErrorResponse(reason: BodyReadError, limitBytes: number): Pr
   }
 }
 
-export function validateBody(schema: ZodType, value: unknown): Result<unknown, Problem> {
+export function validateBody(schema: ZodType, value: unknown): Result<unknown, ErrorResponse> {
   const parsed = schema.safeParse(value);
   if (parsed.success) return ok(parsed.data);
   const problems = parsed.error.issues.map((issue): Finding => ({

@@ -3,7 +3,7 @@ import { X509Certificate } from "node:crypto";
 
 import { realRandom } from "../../lib/host/random.ts";
 import { issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
-import type { KeyPair } from "../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
@@ -12,7 +12,7 @@ import { createAuthenticator } from "./caller.ts";
 
 const NOW = Date.UTC(2026, 0, 1);
 const DAY_MS = 86_400_000;
-let ca: KeyPair;
+let ca: CertificateAndKey;
 let alice: Uint8Array;
 beforeAll(async () => {
   ca = await createOperatorCa({ commonName: "ops", nowMs: NOW, random: realRandom });

@@ -1,9 +1,9 @@
 /** Computes the ETags that identify the node's document. */
-import type { Baseline } from "../../state/model.ts";
+import type { AppliedConfigBaseline } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
 /** Returns the ETag of a baseline. It changes with each recorded baseline, even if the document is the same. */
-export const baselineEtag = (baseline: Baseline): string =>
+export const baselineEtag = (baseline: AppliedConfigBaseline): string =>
   `"${baseline.document.id}-${baseline.inputHash.slice(0, 16)}"`;
 
 /** Returns the ETag of GET /v1/config. Before bootstrap, it identifies the last document submitted. */

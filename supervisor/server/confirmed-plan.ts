@@ -1,14 +1,14 @@
 /** Starts a destructive operation, but only if the client confirms the same plan that a dry run showed. */
 import type { OperationStartResult } from "../../state/runner.ts";
 import type { SuccessResponse } from "./response.ts";
-import { jsonResponse, problem, type Problem } from "./problem.ts";
+import { jsonResponse, problem, type ErrorResponse } from "./problem.ts";
 
 export function startIfPlanConfirmed<Plan extends { readonly confirmation: string; readonly status: string }>(
   plan: Plan,
   confirmation: string | undefined,
   status: Plan["status"],
   start: () => OperationStartResult,
-): SuccessResponse<202, Plan> | Problem {
+): SuccessResponse<202, Plan> | ErrorResponse {
   if (confirmation !== plan.confirmation) {
     const error = "the plan differs from the one you confirmed, so nothing was changed; review the plan again";
     return problem(409, error, { reason: "changed-in-between" });

@@ -2,13 +2,13 @@
 import type { Document } from "../../config/document.ts";
 import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import type { Baseline } from "../../state/model.ts";
-import { problem, type Problem } from "./problem.ts";
+import type { AppliedConfigBaseline } from "../../state/model.ts";
+import { problem, type ErrorResponse } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 
-export interface ControllerContext {
+export interface RunningControllerConfig {
   readonly document: Document;
-  readonly baseline: Baseline;
+  readonly baseline: AppliedConfigBaseline;
 }
 
 /** Returns the document that the node runs, whatever its role. */
@@ -18,7 +18,7 @@ export function readRunningDocument({ state, config }: ApiServices): Document | 
 }
 
 /** Fails with a response that explains why this node cannot serve the request and which node can. */
-export function requireController(services: ApiServices): Result<ControllerContext, Problem> {
+export function requireController(services: ApiServices): Result<RunningControllerConfig, ErrorResponse> {
   const [baseline, document] = [services.state.baseline.get(), readRunningDocument(services)];
   if (baseline === undefined || document?.role === undefined) {
     return err(problem(409, "this node is not part of a cluster yet", { reason: "not-in-service" }));

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { DOCUMENTED_ROUTES, type DocumentedRoute } from "../../test/openapi/openapi-document.ts";
 import { type FakeApiCallOptions, fakeApi } from "../../test/support/fake-api.ts";
-import { hasDryRun } from "./dry-run.ts";
+import { supportsDryRun } from "./dry-run.ts";
 
 /** Sends one request to a new node, and returns the response with everything that the request did there. */
 async function send(route: DocumentedRoute, query: string, options: FakeApiCallOptions = { json: {} }) {
@@ -24,7 +24,7 @@ const REFUSED = { status: 400, effects: { hostCalls: 0, events: [] } };
 const CHANGING = DOCUMENTED_ROUTES.filter(({ method }) => method !== "GET");
 
 describe.each(CHANGING.map((route) => [`${route.method} ${route.path}`, route] as const))("%s", (_name, route) => {
-  if (!hasDryRun(route))
+  if (!supportsDryRun(route))
     test("refuses dryRun=true and does nothing", async () => {
       for (const query of ["?dryRun=true", "?dryRun"]) {
         expect(await send(route, query)).toMatchObject({

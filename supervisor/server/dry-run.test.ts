@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { readDryRun } from "./dry-run.ts";
+import { parseDryRunParameter } from "./dry-run.ts";
 
-const read = (query: string) => readDryRun(new URLSearchParams(query));
+const read = (query: string) => parseDryRunParameter(new URLSearchParams(query));
 
 test("treats a request as a dry run only for dryRun=true or a bare dryRun", () => {
   const results = ["", "other=1", "dryRun=false", "dryRun=true", "dryRun", "dryRun="].map((query) => read(query));

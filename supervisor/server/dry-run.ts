@@ -2,14 +2,14 @@
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { bodyErrorResponse } from "./body.ts";
 import type { RequestContext } from "./http-server.ts";
-import { problem, type Problem } from "./problem.ts";
+import { problem, type ErrorResponse } from "./problem.ts";
 import { type RouteDefinition, MAX_SMALL_BODY_BYTES } from "./route.ts";
 
-const invalid = (error: string): Result<never, Problem> =>
+const invalid = (error: string): Result<never, ErrorResponse> =>
   err(problem(400, `${error}; nothing was changed`, { reason: "invalid-query" }));
 
 /** `?dryRun` without a value means true. Other spellings and other values are refused, not guessed. */
-export function readDryRun(query: URLSearchParams): Result<boolean, Problem> {
+export function parseDryRunParameter(query: URLSearchParams): Result<boolean, ErrorResponse> {
   const other = [...query.keys()].find((key) => key !== "dryRun" && /dry[^a-z]?run/i.test(key));
   if (other !== undefined) return invalid(`unknown query parameter ${other.slice(0, 40)} (did you mean dryRun?)`);
   const [text, ...more] = query.getAll("dryRun");
@@ -21,17 +21,20 @@ export function readDryRun(query: URLSearchParams): Result<boolean, Problem> {
 
 export type DryRunRoute = Pick<RouteDefinition, "method" | "path" | "query" | "dryRunRefusal">;
 
-export const hasDryRun = ({ query = [] }: Pick<RouteDefinition, "query">): boolean =>
+export const supportsDryRun = ({ query = [] }: Pick<RouteDefinition, "query">): boolean =>
   query.some(({ name }) => name === "dryRun");
 
-const noDryRun = ({ method, path, dryRunRefusal }: DryRunRoute): Problem =>
+const noDryRun = ({ method, path, dryRunRefusal }: DryRunRoute): ErrorResponse =>
   dryRunRefusal ??
   problem(400, `${method} ${path} does not support dry runs; nothing was changed`, { reason: "dry-run" });
 
 /** Refuses a dry run of a route that has none. A GET changes nothing, so it ignores the parameter. */
-export function checkDryRun(route: DryRunRoute, requested: Result<boolean, Problem>): Result<boolean, Problem> {
+export function parseDryRunForRoute(
+  route: DryRunRoute,
+  requested: Result<boolean, ErrorResponse>,
+): Result<boolean, ErrorResponse> {
   if (route.method === "GET") return ok(false);
-  return requested.ok && requested.value && !hasDryRun(route) ? err(noDryRun(route)) : requested;
+  return requested.ok && requested.value && !supportsDryRun(route) ? err(noDryRun(route)) : requested;
 }
 
 /** Matches `dryRun` in JSON, YAML or a form, unless its value is false. */
@@ -41,7 +44,7 @@ const DRY_RUN_IN_BODY = /dry[^a-z]?run(?!"? ?[:=] ?"?false\b)/i;
 export async function refuseDryRunInBody(
   route: DryRunRoute & Pick<RouteDefinition, "body" | "bytes">,
   context: Pick<RequestContext, "readBody">,
-): Promise<Problem | undefined> {
+): Promise<ErrorResponse | undefined> {
   if (route.method === "GET" || route.body !== undefined || route.bytes !== undefined) return undefined;
   const body = await context.readBody(MAX_SMALL_BODY_BYTES);
   if (!body.ok) return bodyErrorResponse(body.error, MAX_SMALL_BODY_BYTES);

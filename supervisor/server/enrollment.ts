@@ -26,7 +26,7 @@ const CODE_LENGTH = 8;
 export type ClaimAttemptResult =
   { readonly kind: "right" | "wrong" } | { readonly kind: "throttled"; readonly waitMs: number };
 
-export interface Enrollment {
+export interface ClaimCodeVerifier {
   /** Checks a code. The attempt is counted and saved before the result is returned. */
   attempt(code: string): Promise<ClaimAttemptResult>;
   /** In insecure mode no code is required, and the consoles show a prominent warning. */
@@ -46,11 +46,11 @@ const schema = z.object({
 });
 type EnrollmentFile = z.infer<typeof schema>;
 
-export async function openEnrollment(
+export async function loadOrCreateClaimCode(
   host: Host,
   path: string,
   fingerprint: string,
-): Promise<Result<Enrollment, AppError>> {
+): Promise<Result<ClaimCodeVerifier, AppError>> {
   const old = await host.files.readText(path, { maxBytes: 4096 });
   const previous = old.ok ? parseEnrollmentFile(old.value) : undefined;
   const code = previous?.code ?? previous?.hiddenCode ?? generateCode(host.random.bytes(CODE_LENGTH));

@@ -6,11 +6,11 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import { createRequest } from "./request.ts";
-import type { Caller } from "./caller.ts";
+import { createFetchRequest } from "./request.ts";
+import type { ApiCaller } from "./caller.ts";
 import { startClientTimeout } from "./deadline.ts";
-import { toResponse } from "./response.ts";
-import { type Problem, problem } from "./problem.ts";
+import { toFetchResponse } from "./response.ts";
+import { type ErrorResponse, problem } from "./problem.ts";
 import { sendResponse } from "./send.ts";
 
 export type BodyReadError = "too-large" | "timeout" | "broken";
@@ -20,12 +20,12 @@ export type ChunkConsumer = (bytes: Uint8Array) => Promise<boolean>;
 
 /** The caller, the connection and the body of a request. */
 export interface RequestContext {
-  readonly caller: Caller;
+  readonly caller: ApiCaller;
   /**
    * Identifies the caller again, because the CA may have changed or the certificate may have been revoked or expired
    * since.
    */
-  readonly recheck: () => Caller;
+  readonly recheck: () => ApiCaller;
   readonly address: string;
   /** The node's address that the client connected to. It is absent on the local socket. */
   readonly calledAt?: string | undefined;
@@ -72,11 +72,11 @@ export async function serveRequest(
   incoming.on("error", onDisconnect);
   const signal = (): AbortSignal =>
     isDisconnected ? AbortSignal.abort(REQUEST_ENDED) : (disconnect ??= new AbortController()).signal;
-  const request = createRequest(incoming.method ?? "GET", incoming.url ?? "/", incoming.rawHeaders);
+  const request = createFetchRequest(incoming.method ?? "GET", incoming.url ?? "/", incoming.rawHeaders);
   let isBodyRead = false;
   let response: Response;
   try {
-    if (request === undefined) response = toResponse(problem(400, "malformed request line or header"));
+    if (request === undefined) response = toFetchResponse(problem(400, "malformed request line or header"));
     else {
       response = await connection.handle(request, {
         caller: connection.recheck(),
@@ -96,7 +96,7 @@ export async function serveRequest(
       });
     }
   } catch (thrown) {
-    response = toResponse(logUnexpectedError(thrown));
+    response = toFetchResponse(logExceptionAs500(thrown));
   }
   const hasBody =
     request === undefined ||
@@ -107,13 +107,13 @@ export async function serveRequest(
   try {
     await sendResponse(response, incoming, outgoing, { mustClose, signal, slowReaderMs });
   } catch (thrown) {
-    logUnexpectedError(thrown);
+    logExceptionAs500(thrown);
     incoming.socket.destroy();
   }
 }
 
 /** Logs an exception to the journal and returns a 500 response that contains no details. */
-export function logUnexpectedError(thrown: unknown): Problem {
+export function logExceptionAs500(thrown: unknown): ErrorResponse {
   process.stderr.write(`${thrown instanceof Error ? (thrown.stack ?? thrown.message) : String(thrown)}\n`);
   return problem(500, "internal error; see the journal of corium-apid for details");
 }

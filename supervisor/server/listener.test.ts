@@ -13,22 +13,22 @@ import { realRandom } from "../../lib/host/random.ts";
 import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
 import { issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
 import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
-import type { KeyPair } from "../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { createAuthenticator } from "./caller.ts";
 import { createConnectionRegistry } from "./connections.ts";
 import type { RequestHandler } from "./http-server.ts";
-import type { Listener } from "./listener.ts";
+import type { ApiListener } from "./listener.ts";
 import { listenOnSocket, listenOnTls } from "./listener.ts";
 import { jsonResponse } from "./problem.ts";
-import { toResponse } from "./response.ts";
+import { toFetchResponse } from "./response.ts";
 
 const HEAD_MS = 700;
 const IDLE_MS = 2_500;
 const state = createInMemoryState();
 const directory = mkdtempSync(join(tmpdir(), "corium-listener-"));
-let listener: Listener;
-let alice: KeyPair;
+let listener: ApiListener;
+let alice: CertificateAndKey;
 let cancelled = 0;
 let waiting = 0;
 const disk = { isFree: Promise.withResolvers<void>(), takenBytes: 0 };
@@ -54,7 +54,7 @@ const handle: RequestHandler = async (request, requestContext) => {
     });
   }
   const body = request.method === "POST" ? await requestContext.readBody(1_000) : undefined;
-  return toResponse(
+  return toFetchResponse(
     jsonResponse(200, {
       path: pathname,
       caller: requestContext.caller.kind,
@@ -96,7 +96,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-function client(credentials?: KeyPair, port = listener.port): Promise<TLSSocket> {
+function client(credentials?: CertificateAndKey, port = listener.port): Promise<TLSSocket> {
   return new Promise((resolve, reject) => {
     const socket = connect({
       host: "127.0.0.1",

@@ -22,8 +22,8 @@ import { createLocalCaller } from "./caller.ts";
 import { startClientTimeout } from "./deadline.ts";
 import type { RequestHandler } from "./http-server.ts";
 import { serveRequest } from "./http-server.ts";
-import { pathOf } from "./request.ts";
-import { toResponse } from "./response.ts";
+import { getRequestPath } from "./request.ts";
+import { toFetchResponse } from "./response.ts";
 import { problem } from "./problem.ts";
 import { TLS_SETTINGS } from "./tls-settings.ts";
 
@@ -50,7 +50,7 @@ export const DEFAULT_LISTENER_LIMITS: ListenerLimits = {
   headBytes: 16 * 1024,
 };
 
-export interface Listener {
+export interface ApiListener {
   readonly port: number;
   connectionCount(): number;
   /** Stops accepting connections and closes the open ones. */
@@ -120,7 +120,7 @@ export function readSmallFileSync(path: string): string | undefined {
   }
 }
 
-export function listenOnTls(options: TlsListenerOptions): Promise<Listener> {
+export function listenOnTls(options: TlsListenerOptions): Promise<ApiListener> {
   const limits = { ...DEFAULT_LISTENER_LIMITS, ...options.limits };
   const connections = new Map<Socket, Connection>();
   const numbers = options.connections ?? createConnectionRegistry();
@@ -167,8 +167,8 @@ export function listenOnTls(options: TlsListenerOptions): Promise<Listener> {
       limits,
       handle(request, context) {
         if (context.caller.kind === "operator") connection.isAuthenticated = true;
-        const isTooMany = count >= limits.inFlightPerClient && pathOf(request) !== "/v1/health";
-        return isTooMany ? toResponse(TOO_MANY_REQUESTS) : options.handle(request, context);
+        const isTooMany = count >= limits.inFlightPerClient && getRequestPath(request) !== "/v1/health";
+        return isTooMany ? toFetchResponse(TOO_MANY_REQUESTS) : options.handle(request, context);
       },
     });
   });
@@ -301,7 +301,7 @@ export interface SocketListenerOptions {
  * Listens on the local socket. The only access control is the file itself, which is created owned by root with mode
  * 0600.
  */
-export function listenOnSocket(options: SocketListenerOptions): Promise<Listener> {
+export function listenOnSocket(options: SocketListenerOptions): Promise<ApiListener> {
   const limits = { ...DEFAULT_LISTENER_LIMITS, ...options.limits };
   const connections = options.connections ?? createConnectionRegistry();
   const numbers = new WeakMap<Socket, number>();

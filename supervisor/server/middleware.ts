@@ -6,12 +6,12 @@ import type { Result } from "../../lib/core/result.ts";
 import type { Requester } from "../../state/model.ts";
 import { movedOrClonedDiskError } from "../node/machine-change-hold.ts";
 import { readJsonBody, validateBody } from "./body.ts";
-import { checkDryRun, type DryRunRoute, readDryRun, refuseDryRunInBody } from "./dry-run.ts";
+import { parseDryRunForRoute, type DryRunRoute, parseDryRunParameter, refuseDryRunInBody } from "./dry-run.ts";
 import type { RequestContext } from "./http-server.ts";
-import { formatErrorForResponse, Problem, problem } from "./problem.ts";
-import { type HttpResponse, toResponse } from "./response.ts";
+import { formatErrorForResponse, ErrorResponse, problem } from "./problem.ts";
+import { type HttpResponse, toFetchResponse } from "./response.ts";
 import type { BackupSenderRoute, Route } from "./route.ts";
-import { isRouteAllowedOnOtherMachine } from "./routes/moved.ts";
+import { isRouteAllowedAfterDiskMove } from "./routes/moved.ts";
 import type { ApiServices } from "./services.ts";
 
 export interface ApiEnv {
@@ -19,7 +19,7 @@ export interface ApiEnv {
   readonly Variables: {
     url: URL;
     /** The `dryRun` parameter as it was sent. The audit log needs it even for a request that is refused. */
-    requestedDryRun: Result<boolean, Problem>;
+    requestedDryRun: Result<boolean, ErrorResponse>;
     /** `requireRole` sets this on an operator's route, and `sender` on a backup sender's. */
     operator: { readonly requester: Requester; readonly role: OperatorRole };
     sender: string;
@@ -27,28 +27,28 @@ export interface ApiEnv {
     body: unknown;
     auditOutcome?: string;
     /** The error that the request was answered with. */
-    problem?: Problem;
+    problem?: ErrorResponse;
   };
 }
 
 export function respond(c: Context<ApiEnv>, response: HttpResponse): Response {
-  if (response instanceof Problem) c.set("problem", response);
-  if (c.req.method !== "HEAD" || typeof response.body === "string") return toResponse(response);
+  if (response instanceof ErrorResponse) c.set("problem", response);
+  if (c.req.method !== "HEAD" || typeof response.body === "string") return toFetchResponse(response);
   // Hono drops the body of a HEAD response without canceling it, and a stream may hold a file open.
   void response.body.cancel().catch(() => undefined);
-  return toResponse({ ...response, body: "" });
+  return toFetchResponse({ ...response, body: "" });
 }
 
 export const parseUrl: MiddlewareHandler<ApiEnv> = (c, next) => {
   const url = new URL(c.req.url);
   c.set("url", url);
-  c.set("requestedDryRun", readDryRun(url.searchParams));
+  c.set("requestedDryRun", parseDryRunParameter(url.searchParams));
   return next();
 };
 
-export function checkDryRunQuery(route: DryRunRoute): MiddlewareHandler<ApiEnv> {
+export function dryRunMiddleware(route: DryRunRoute): MiddlewareHandler<ApiEnv> {
   return async (c, next) => {
-    const isDryRun = checkDryRun(route, c.var.requestedDryRun);
+    const isDryRun = parseDryRunForRoute(route, c.var.requestedDryRun);
     if (!isDryRun.ok) return respond(c, isDryRun.error);
     c.set("isDryRun", isDryRun.value);
     return next();
@@ -56,13 +56,16 @@ export function checkDryRunQuery(route: DryRunRoute): MiddlewareHandler<ApiEnv> 
 }
 
 /** Refuses a route that the node cannot serve at the moment, whoever calls. */
-export function requireAvailable(services: ApiServices, route: Route | BackupSenderRoute): MiddlewareHandler<ApiEnv> {
+export function requireRouteAvailable(
+  services: ApiServices,
+  route: Route | BackupSenderRoute,
+): MiddlewareHandler<ApiEnv> {
   return async (c, next) => {
     const { stateProblem, otherBoard } = services;
     if (stateProblem !== undefined && route.needsNoState !== true) {
       return respond(c, problem(503, formatErrorForResponse(stateProblem), { reason: stateProblem.code }));
     }
-    if (otherBoard !== undefined && !isRouteAllowedOnOtherMachine(route)) {
+    if (otherBoard !== undefined && !isRouteAllowedAfterDiskMove(route)) {
       return respond(
         c,
         problem(409, formatErrorForResponse(movedOrClonedDiskError(otherBoard)), { reason: "other-board" }),
@@ -72,7 +75,7 @@ export function requireAvailable(services: ApiServices, route: Route | BackupSen
   };
 }
 
-export function parseBody(route: Route | BackupSenderRoute): MiddlewareHandler<ApiEnv> {
+export function jsonBodyMiddleware(route: Route | BackupSenderRoute): MiddlewareHandler<ApiEnv> {
   return async (c, next) => {
     if (route.body === undefined) {
       const refusal = await refuseDryRunInBody(route, c.env);

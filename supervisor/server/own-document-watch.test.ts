@@ -3,13 +3,13 @@ import { beforeAll, expect, test } from "bun:test";
 import { realRandom } from "../../lib/host/random.ts";
 import { createOperatorCa } from "../../lib/pki/issue.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import { findNodeDocument, readApiMode } from "../node/own-document.ts";
+import { findNodeDocument, readApiAccessSettings } from "../node/own-document.ts";
 import { isAwaitingClaimAfterReKey, unpinOperatorCa } from "../node/re-key.ts";
 import type { FakeApi } from "../../test/support/fake-api.ts";
 import { fakeApi, readFakeClaimCode } from "../../test/support/fake-api.ts";
 import { createFakeJoinToken } from "../../test/support/first-boot.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { watchOwnDocument } from "./own-document-watch.ts";
+import { watchDocumentApiSettings } from "./own-document-watch.ts";
 
 let pem = "";
 beforeAll(async () => {
@@ -34,8 +34,8 @@ async function watch(text?: string, prepare?: (state: NodeStateStore) => void): 
     looks += 1;
     return findNodeDocument({ host: fake, paths: services.paths, state });
   };
-  const mode = await readApiMode(fake, await findOwn(), { isClaimed: isAwaitingClaimAfterReKey(state) });
-  const ended = watchOwnDocument({ services, state, mode, findOwn, emit: () => {}, signal: stopping.signal });
+  const mode = await readApiAccessSettings(fake, await findOwn(), { isClaimed: isAwaitingClaimAfterReKey(state) });
+  const ended = watchDocumentApiSettings({ services, state, mode, findOwn, emit: () => {}, signal: stopping.signal });
   return { api, ended, looks: () => looks, stop: () => stopping.abort() };
 }
 
@@ -113,5 +113,5 @@ test("a disabled API stays disabled after the CA in the node's join token has ex
   recordBaseline(state, off, { atMs: fake.clock.nowMs() });
   fake.setNow(Date.UTC(2040, 0, 1));
   const own = await findNodeDocument({ host: fake, paths: services.paths, state });
-  expect(await readApiMode(fake, own, { isClaimed: true })).toMatchObject({ isEnabled: false });
+  expect(await readApiAccessSettings(fake, own, { isClaimed: true })).toMatchObject({ isEnabled: false });
 });

@@ -1,8 +1,8 @@
 import { formatError } from "../../lib/core/app-error.ts";
 import { isClockSynced } from "../../provision/first-boot/read-inputs.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
-import type { ApiMode } from "../node/own-document.ts";
-import { readApiMode } from "../node/own-document.ts";
+import type { ApiAccessSettings } from "../node/own-document.ts";
+import { readApiAccessSettings } from "../node/own-document.ts";
 import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
@@ -19,7 +19,7 @@ const RESPONSE_GRACE_MS = 1_000;
 interface OwnDocumentWatch {
   readonly services: ApiServices;
   readonly state: NodeStateStore;
-  readonly mode: ApiMode | undefined;
+  readonly mode: ApiAccessSettings | undefined;
   readonly findOwn: ApiServices["config"]["findOwn"];
   readonly emit: (text: string) => void;
   readonly signal: AbortSignal;
@@ -30,7 +30,7 @@ interface OwnDocumentWatch {
  * a URL or in a file, and may claim the node, waive the claim code or disable the API. Later, a confirmed apply may
  * disable it. Returns when the daemon should stop, with true if the API was disabled.
  */
-export async function watchOwnDocument({
+export async function watchDocumentApiSettings({
   services,
   state,
   mode,
@@ -86,7 +86,10 @@ export async function watchOwnDocument({
       // A URL that has responded is not fetched again, but a change to the local file is picked up.
       if (isSettled && text === lastText) continue;
       lastText = text;
-      next = await readApiMode(host, await findOwn(), { isClaimed: isAwaitingClaimAfterReKey(state), signal });
+      next = await readApiAccessSettings(host, await findOwn(), {
+        isClaimed: isAwaitingClaimAfterReKey(state),
+        signal,
+      });
       isSettled = next.problem === undefined;
     }
   }
@@ -108,7 +111,7 @@ async function readLocalDocument({ host, paths }: ApiServices): Promise<string> 
   return text.ok ? text.value : "";
 }
 
-function claimByDocument(state: NodeStateStore, claim: NonNullable<ApiMode["claim"]>, atMs: number): void {
+function claimByDocument(state: NodeStateStore, claim: NonNullable<ApiAccessSettings["claim"]>, atMs: number): void {
   if (!state.claim.record({ ...claim, atMs }).ok) return;
   const message = `the node's document claimed it for the operator CA ${claim.fingerprint}`;
   state.events.add({ atMs, kind: "claimed", severity: "info", message });

@@ -1,8 +1,8 @@
 /** Parses the query parameters that the list routes share. On failure the error is the response to send. */
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { problem, type Problem } from "./problem.ts";
+import { problem, type ErrorResponse } from "./problem.ts";
 
-export const invalidQueryError = (message: string): Result<never, Problem> =>
+export const invalidQueryError = (message: string): Result<never, ErrorResponse> =>
   err(problem(400, message, { reason: "invalid-query" }));
 
 /** Reads an integer from 1 to `max`. The value is undefined if the parameter is absent. */
@@ -10,7 +10,7 @@ export function readCountParameter(
   query: URLSearchParams,
   name: string,
   max: number,
-): Result<number | undefined, Problem> {
+): Result<number | undefined, ErrorResponse> {
   const text = query.get(name);
   if (text === null) return ok(undefined);
   const isCount = /^\d{1,15}$/.test(text) && Number(text) >= 1 && Number(text) <= max;

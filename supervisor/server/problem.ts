@@ -7,7 +7,7 @@ export type HttpErrorStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 412 | 41
 type ResponseHeaders = HttpResponse["headers"];
 
 /** An error response of the API. */
-export class Problem implements HttpResponse<string> {
+export class ErrorResponse implements HttpResponse<string> {
   readonly status: HttpErrorStatus;
   readonly headers: ResponseHeaders;
   readonly body: string;
@@ -26,16 +26,16 @@ export const problem = (
   error: string,
   more: Omit<ErrorBody, "error"> = {},
   headers: ResponseHeaders = {},
-): Problem => new Problem(status, { error, ...more }, headers);
+): ErrorResponse => new ErrorResponse(status, { error, ...more }, headers);
 
 /** Turns a service's refusal into an error response. */
-export const problemFromRefusal = ({
+export const refusalToResponse = ({
   status,
   body,
 }: {
   readonly status: HttpErrorStatus;
   readonly body: ErrorBody;
-}): Problem => new Problem(status, body);
+}): ErrorResponse => new ErrorResponse(status, body);
 
 /** Joins the error and its causes on one line, followed by their hints. */
 export function formatErrorForResponse(error: AppError): string {

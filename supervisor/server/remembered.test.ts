@@ -14,7 +14,7 @@ import { ok } from "../../lib/core/result.ts";
 import { issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
 import { openState, type NodeStateStore } from "../../state/open.ts";
 import { createWriteBufferedState } from "../node/buffered-state.ts";
-import { RECENT_SNAPSHOT_MAX_AGE_MS } from "../status/snapshot-cache.ts";
+import { STATUS_CACHE_MAX_AGE_MS } from "../status/snapshot-cache.ts";
 import { type FakeApiCallOptions, fakeApi, operatorCaller } from "../../test/support/fake-api.ts";
 import {
   markBootstrapped,
@@ -122,7 +122,7 @@ const begin = (state: NodeStateStore): string => {
 test("caches the status for a second, except for local callers and no-cache requests", async () => {
   const { look, clock } = await node(twoConnections()[0]);
   expect([await look(), await look()]).toEqual([1, 1]);
-  await clock.sleep(RECENT_SNAPSHOT_MAX_AGE_MS);
+  await clock.sleep(STATUS_CACHE_MAX_AGE_MS);
   expect([await look(), await look()]).toEqual([2, 2]);
   expect(await look({ as: createLocalCaller("local") })).toBe(3);
   expect(await look({ headers: { "cache-control": "No-Cache" } })).toBe(4);

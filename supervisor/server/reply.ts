@@ -1,13 +1,13 @@
 /** The return types of routes, which let the compiler check each route against api/responses.ts. */
 import type { ResponsesByOperation, OperationId } from "../../api/responses.ts";
 import type { SuccessResponse } from "./response.ts";
-import type { Problem } from "./problem.ts";
+import type { ErrorResponse } from "./problem.ts";
 
-export type OperationResponse<I extends OperationId> = {
+export type RouteSuccessResponse<I extends OperationId> = {
   [Each in I]: {
     [Form in keyof ResponsesByOperation[Each]]: SuccessResponse<Form, ResponsesByOperation[Each][Form]>;
   }[keyof ResponsesByOperation[Each]];
 }[I];
 
 /** One of the responses that api/responses.ts lists for the operation, or an error. */
-export type RouteResult<I extends OperationId> = OperationResponse<I> | Problem;
+export type RouteResult<I extends OperationId> = RouteSuccessResponse<I> | ErrorResponse;

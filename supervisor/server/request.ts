@@ -4,7 +4,11 @@
 const ORIGIN = "http://node";
 
 /** `rawHeaders` alternates names and values. Returns undefined if the method, the target or a header is invalid. */
-export function createRequest(method: string, target: string, rawHeaders: readonly string[] = []): Request | undefined {
+export function createFetchRequest(
+  method: string,
+  target: string,
+  rawHeaders: readonly string[] = [],
+): Request | undefined {
   // `//x` would be read as a host.
   const url = URL.parse(target.startsWith("/") ? `${ORIGIN}/${target.replace(/^\/+/, "")}` : target, ORIGIN);
   if (url === null) return undefined;
@@ -19,7 +23,7 @@ export function createRequest(method: string, target: string, rawHeaders: readon
   }
 }
 
-export const pathOf = (request: Request): string => new URL(request.url).pathname;
+export const getRequestPath = (request: Request): string => new URL(request.url).pathname;
 
 /** Decodes `%61` to `a` (RFC 3986, section 6.2.2.2). Dot segments, even encoded ones, have been removed by then. */
 const decodeUnreserved = (path: string): string =>

@@ -12,5 +12,5 @@ export interface SuccessResponse<Form, Body> extends HttpResponse {
   readonly of?: readonly [Form, Body];
 }
 
-export const toResponse = ({ status, headers, body }: HttpResponse): Response =>
+export const toFetchResponse = ({ status, headers, body }: HttpResponse): Response =>
   new Response(body === "" ? null : body, { status, headers });

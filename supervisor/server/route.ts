@@ -8,7 +8,7 @@ import type { OperationId } from "../../api/responses.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
 import type { Requester } from "../../state/model.ts";
 import type { RequestContext } from "./http-server.ts";
-import type { HttpErrorStatus, Problem } from "./problem.ts";
+import type { HttpErrorStatus, ErrorResponse } from "./problem.ts";
 import type { RouteResult } from "./reply.ts";
 import type { ApiServices } from "./services.ts";
 
@@ -47,7 +47,7 @@ export interface RouteDefinition<I extends OperationId = OperationId> {
   /** These only document the parameters. `run` validates their values. */
   readonly query?: readonly QueryParameter[];
   /** Replaces the usual refusal of `dryRun=true` on a route that does not declare that parameter. */
-  readonly dryRunRefusal?: Problem;
+  readonly dryRunRefusal?: ErrorResponse;
   /** Documents this route's own error statuses, in addition to those common to all routes with a query or a body. */
   readonly refuses?: Readonly<Partial<Record<HttpErrorStatus, string>>>;
   /**

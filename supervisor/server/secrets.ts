@@ -13,10 +13,10 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import { appError } from "../../lib/core/app-error.ts";
 import { findMissingSecrets, snapshotSecrets, storeSecrets } from "../../provision/machine/store-secrets.ts";
 import type { ApplyAnswer } from "../../api/wire.ts";
-import { problem, type Problem, formatErrorForResponse } from "./problem.ts";
+import { problem, type ErrorResponse, formatErrorForResponse } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 import { overlayKeyPathsByField } from "../../wireguard/render.ts";
-import { changesPassword, isOutboundPasswordField } from "../../provision/outbound/passwords.ts";
+import { isPasswordAffected, isOutboundPasswordField } from "../../provision/outbound/passwords.ts";
 
 export const requestSecretsSchema = z.record(z.string(), z.string()).meta({
   description: `Secrets by name. Each is stored as a file under ${NODE_SECRETS_DIRECTORY} for the document to refer to, and is never returned by the API.`,
@@ -27,7 +27,7 @@ const OPERATOR_CA = "api.operatorCA";
 type Secrets = Readonly<Record<string, string>>;
 
 /** Returns an error response if any secret is invalid, and undefined otherwise. */
-export function refuseInvalidSecrets(secrets: Secrets = {}): Problem | undefined {
+export function refuseInvalidSecrets(secrets: Secrets = {}): ErrorResponse | undefined {
   const entries = Object.entries(secrets);
   const errors = entries.flatMap(([name, text]) => validateSecretFile(name, text) ?? []);
   if (entries.length > MAX_SECRET_FILES)
@@ -42,7 +42,7 @@ export async function storeSecretsWithoutDocument(
   services: ApiServices,
   secrets: Secrets,
   isDryRun: boolean,
-): Promise<Problem | ApplyAnswer> {
+): Promise<ErrorResponse | ApplyAnswer> {
   const { host, state, bootstrap } = services;
   const names = Object.keys(secrets);
   const answer = { fields: [], restarted: [], files: [], consequences: [], warnings: [], secrets: names };
@@ -71,7 +71,7 @@ export async function applyWithSecrets(
   { host }: Pick<ApiServices, "host">,
   secrets: Secrets,
   apply: { readonly plan: () => Promise<ApplyOutcome>; readonly run: () => Promise<ApplyOutcome> },
-): Promise<ApplyOutcome | Problem> {
+): Promise<ApplyOutcome | ErrorResponse> {
   if (Object.keys(secrets).length === 0) return apply.run();
   const planned = await apply.plan();
   if (planned.kind === "refused") return planned;
@@ -101,7 +101,7 @@ export async function findMissingSecretsForApply(
     if (field.startsWith(OPERATOR_CA)) return changes(OPERATOR_CA) === true;
     if (field.startsWith("ha.")) return changes("ha.authPassFrom.") ?? true;
     if (field.startsWith("backup.")) return changes("backup.s3.") ?? true;
-    if (isOutboundPasswordField(field)) return plan === undefined || changesPassword(plan.fields, field);
+    if (isOutboundPasswordField(field)) return plan === undefined || isPasswordAffected(plan.fields, field);
     return plan?.files.some(({ path }) => path === fileOf.get(field)) ?? true;
   });
   const missing = await findMissingSecrets(
@@ -111,5 +111,5 @@ export async function findMissingSecretsForApply(
   return missing.length === 0 ? {} : { missingSecrets: missing };
 }
 
-const storeFailed = (error: AppError): Problem =>
+const storeFailed = (error: AppError): ErrorResponse =>
   problem(503, formatErrorForResponse(error), { reason: "not-written" });

@@ -1,6 +1,6 @@
 /** Parses the arguments of `corium serve` and checks its environment. */
 import { DAEMON_GC_ENVIRONMENT } from "../../lib/core/heap-environment.ts";
-import { nodePaths, type Paths } from "../../lib/core/paths.ts";
+import { nodePaths, type NodePaths } from "../../lib/core/paths.ts";
 import { parseArguments } from "../../lib/core/arguments.ts";
 import { API_PORT } from "../../api/wire.ts";
 
@@ -19,7 +19,7 @@ export const findForbiddenEnvVariables = (
   Object.keys(environment).filter((name) => !ALLOWED_ENVIRONMENT.includes(name) && FORBIDDEN_ENVIRONMENT.test(name));
 
 export interface ServeOptions {
-  readonly paths: Paths;
+  readonly paths: NodePaths;
   readonly port: number;
   readonly address?: string;
   /**

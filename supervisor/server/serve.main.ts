@@ -16,14 +16,14 @@ import { createHardwareReader } from "../../lib/host/hardware.ts";
 import { withGcForLargeText, withGcAfterLargeOutput } from "../../lib/host/heap.ts";
 import { createUpgradeService } from "../upgrade/service.ts";
 import { createSystemdNotify } from "../../lib/host/notify.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { openS3Bucket } from "../../lib/host/s3.ts";
 import { watchPaths } from "../../lib/host/watch.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { formatError } from "../../lib/core/app-error.ts";
-import type { Command, CommandIo } from "../../lib/core/command.ts";
+import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
 import { createLastValueCache } from "../../lib/core/memoize.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { version } from "../../lib/core/version.ts";
@@ -33,16 +33,16 @@ import { createSeedReader } from "../../provision/seed/read.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { createInMemoryState, openState, openStateWithoutBaseline } from "../../state/open.ts";
 import { finishInterruptedOperations, withOperationEndListener } from "../../state/runner.ts";
-import { removeStaleStagingFiles } from "../backup/staging-cleanup.ts";
+import { removeStaleBackupStaging } from "../backup/staging-cleanup.ts";
 import { readDiskMoveMarker } from "../node/machine-change.ts";
 import { postponeInterruptedChangeRecovery, recoverInterruptedChanges } from "../operations/startup-recovery.ts";
 import { createBootstrapControl } from "../node/bootstrap-control.ts";
 import { createStatusCollectors } from "../status/collectors.ts";
-import { createInstaller } from "../first-boot/installer.ts";
+import { createInstallPreflight } from "../first-boot/installer.ts";
 import { createDiskIdentityReader } from "../node/disk-identities.ts";
 import { tryReadBootFacts, readMachineInfo } from "../node/machine.ts";
 import { warnAboutOtherInstallations } from "../node/other-systems.ts";
-import { findNodeDocument, readApiMode } from "../node/own-document.ts";
+import { findNodeDocument, readApiAccessSettings } from "../node/own-document.ts";
 import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
 import { isResetInProgress } from "../node/reset-files.ts";
 import { createResetService } from "../operations/reset-service.ts";
@@ -50,7 +50,7 @@ import { createRestoreUploadReceiver, removeOrphanedRestoreUploads } from "../re
 import { loadOrCreateServerIdentity } from "../node/server-identity.ts";
 import { createNodeStatusService } from "../status/status.ts";
 import type { ConfigStatus } from "../status/config-status.ts";
-import { withDeadline } from "../node/deadline.ts";
+import { withTimeoutFallback } from "../node/deadline.ts";
 import { createWriteBufferedState } from "../node/buffered-state.ts";
 import { removeStaleTemporaryFiles } from "../node/temporary-files.ts";
 import { createDaemonWatches } from "../watches/all.ts";
@@ -60,11 +60,11 @@ import { createApi } from "./app.ts";
 import { createAuthenticator } from "./caller.ts";
 import { createCaChallenge } from "./ca-challenge.ts";
 import { createConnectionRegistry } from "./connections.ts";
-import type { Enrollment } from "./enrollment.ts";
+import type { ClaimCodeVerifier } from "./enrollment.ts";
 import { startListeners } from "./start-listeners.ts";
-import { openEnrollment } from "./enrollment.ts";
+import { loadOrCreateClaimCode } from "./enrollment.ts";
 import { findForbiddenEnvVariables, parseServeOptions, type ServeOptions } from "./serve-options.ts";
-import { watchOwnDocument } from "./own-document-watch.ts";
+import { watchDocumentApiSettings } from "./own-document-watch.ts";
 import type { ApiServices } from "./services.ts";
 import { stringify } from "yaml";
 import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
@@ -77,7 +77,7 @@ const DOCUMENT_LOOKUP_TIMEOUT_MS = 3_000;
 const RESPONSE_GRACE_MS = 1_000;
 export const WATCHDOG_INTERVAL_MS = 5_000;
 
-export const serveCommand: Command = async (argv, io) => {
+export const serveCommand: CliCommandHandler = async (argv, io) => {
   const options = parseServeOptions(argv);
   if (options === undefined) {
     io.err("usage: corium serve [--state-dir DIR] [--run-dir DIR] [--address IP] [--port N]\n");
@@ -93,7 +93,7 @@ export const serveCommand: Command = async (argv, io) => {
   const status = await serve(options, io);
   // The daemon exits when the API is disabled, so a timer takes over granting the upgrade lock to workers.
   if (status === EXIT_API_DISABLED && options.isNode)
-    await realHost().systemd.start(UPGRADE_GRANT_TIMER, { noBlock: true });
+    await createRealHost().systemd.start(UPGRADE_GRANT_TIMER, { noBlock: true });
   return status;
 };
 
@@ -101,9 +101,9 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const { paths } = options;
   const emit = (text: string): void => io.err(`corium serve: ${text}\n`);
   const notify = createSystemdNotify(io.env["NOTIFY_SOCKET"]);
-  const boot = await tryReadBootFacts(realHost(), paths);
+  const boot = await tryReadBootFacts(createRealHost(), paths);
   const isKeptEtc = options.isNode && boot?.mode !== "live";
-  const real = realHost(isKeptEtc ? { keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } } : {});
+  const real = createRealHost(isKeptEtc ? { keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } } : {});
   const host: Host = { ...real, exec: withGcAfterLargeOutput(real.exec) };
 
   const opened = openState(paths);
@@ -125,7 +125,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     // The unit is ordered before bootstrap.
     const finished = await finishPendingSecretChange(host);
     if (!finished.ok) emit(formatError(finished.error));
-    for (const failure of await removeStaleStagingFiles({ host, state })) emit(formatError(failure));
+    for (const failure of await removeStaleBackupStaging({ host, state })) emit(formatError(failure));
     await removeOrphanedRestoreUploads(host, paths);
   }
   const shutdown = new AbortController();
@@ -155,8 +155,8 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     : {};
   const lookup = { host, paths, state, ...booted, ...seeds };
   const findOwn = () => findNodeDocument(lookup);
-  const mode = await withDeadline(
-    findOwn().then((own) => readApiMode(host, own, { isClaimed: isOwnerDecided(state), signal: io.signal })),
+  const mode = await withTimeoutFallback(
+    findOwn().then((own) => readApiAccessSettings(host, own, { isClaimed: isOwnerDecided(state), signal: io.signal })),
     DOCUMENT_LOOKUP_TIMEOUT_MS,
     undefined,
   );
@@ -261,7 +261,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
       resume: (operation, decision) => confirmOrCancelApply(gate, operation, decision),
     },
     ...(boot?.mode === "live" && options.isNode
-      ? { install: createInstaller({ host, state, version, boot, readInventory: inventoryOf }) }
+      ? { install: createInstallPreflight({ host, state, version, boot, readInventory: inventoryOf }) }
       : {}),
     otherBoard,
     upgrades,
@@ -335,7 +335,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     warnAboutOtherInstallations(others).catch((thrown: unknown) => emit(String(thrown)));
   }
   const signal = AbortSignal.any([io.signal, adopted.signal]);
-  const isDisabled = await watchOwnDocument({ services, state, mode, findOwn, emit, signal });
+  const isDisabled = await watchDocumentApiSettings({ services, state, mode, findOwn, emit, signal });
   clearInterval(watchdog);
   notify("STOPPING=1");
   shutdown.abort();
@@ -368,11 +368,11 @@ const isOwnerDecided = (state: NodeStateStore): boolean =>
 
 async function openEnrollmentIfClaimable(
   host: Host,
-  paths: Paths,
+  paths: NodePaths,
   state: NodeStateStore,
   stateProblem: AppError | undefined,
   serverFingerprint: string,
-): Promise<Enrollment | AppError | undefined> {
+): Promise<ClaimCodeVerifier | AppError | undefined> {
   const isClaimable =
     stateProblem === undefined &&
     !(await isResetInProgress(host, paths)) &&
@@ -382,7 +382,7 @@ async function openEnrollmentIfClaimable(
     await host.files.remove(paths.enrollment);
     return undefined;
   }
-  const enrollment = await openEnrollment(host, paths.enrollment, serverFingerprint);
+  const enrollment = await loadOrCreateClaimCode(host, paths.enrollment, serverFingerprint);
   return enrollment.ok ? enrollment.value : enrollment.error;
 }
 

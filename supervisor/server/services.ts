@@ -5,14 +5,14 @@ import type { BaselineAdoptionOutcome, BaselineAdoptionRequest } from "../../app
 import type { Document } from "../../config/document.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import type { RecordedLuksVolume } from "../../luks/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { BackupDependencies } from "../backup/model.ts";
-import type { Installer } from "../first-boot/installer.ts";
+import type { InstallPreflight } from "../first-boot/installer.ts";
 import type { RaidArrayService } from "../watches/array-service.ts";
 import type { DiskMoveBetweenMachines } from "../node/machine-change-hold.ts";
 import type { UnfinishedJoinWatcher } from "../watches/unfinished-join-watch.ts";
@@ -23,11 +23,11 @@ import type { ConfigStatusAnswer, DiskAnswer, HealthAnswer, NodeAnswer } from ".
 import type { UpgradeService } from "../upgrade/model.ts";
 import type { CaChallenge } from "./ca-challenge.ts";
 import type { ConnectionRegistry } from "./connections.ts";
-import type { Enrollment } from "./enrollment.ts";
+import type { ClaimCodeVerifier } from "./enrollment.ts";
 
 export interface ApiServices {
   readonly host: Host;
-  readonly paths: Paths;
+  readonly paths: NodePaths;
   readonly version: string;
   readonly state: NodeStateStore;
   /** Set when the database is unusable. Routes that depend on it then respond with 503. */
@@ -38,13 +38,13 @@ export interface ApiServices {
    */
   readonly otherBoard?: DiskMoveBetweenMachines | undefined;
   /** Present while the node is unclaimed and can be claimed. */
-  readonly enrollment?: Enrollment;
+  readonly enrollment?: ClaimCodeVerifier;
   readonly config: ConfigService;
   readonly bootstrap: BootstrapControl;
   readonly status: StatusService;
   readonly apply: ApplyService;
   /** Present only on the live system. */
-  readonly install?: Installer;
+  readonly install?: InstallPreflight;
   /** Present on a system that booted from its disk. */
   readonly upgrades?: UpgradeService | undefined;
   /** The system booted from its disk. Otherwise /var is in memory or belongs to the host. */

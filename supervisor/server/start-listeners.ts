@@ -3,7 +3,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { ConnectionRegistry } from "./connections.ts";
 import {
-  type Listener,
+  type ApiListener,
   listenOnSocket,
   listenOnTls,
   listOwnAddresses,
@@ -18,8 +18,8 @@ export async function startListeners(
   { paths, port, address }: Pick<ServeOptions, "paths" | "port" | "address">,
   tls: Omit<TlsListenerOptions, "port" | "address"> & { readonly connections: ConnectionRegistry },
   reach: Pick<AddressFilterDependencies, "wasReKeyed">,
-): Promise<Result<{ readonly remote: Listener; readonly local: Listener }, AppError>> {
-  let remote: Listener | undefined;
+): Promise<Result<{ readonly remote: ApiListener; readonly local: ApiListener }, AppError>> {
+  let remote: ApiListener | undefined;
   try {
     const handle = withAddressFilter(tls.handle, {
       ...reach,

@@ -10,10 +10,10 @@ import { readArrayReports } from "../../raid/run-steps.ts";
 import { readOverlayReports } from "../../wireguard/run-steps.ts";
 import type { OverlayWatchState } from "../../wireguard/watch.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import { addManualStartInfo } from "../node/array-stopped.ts";
+import { withArrayStartHint } from "../node/array-stopped.ts";
 import { readDiskHealthReport } from "../disk-health/report.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
-import { readOwnNodeReadiness } from "../node/first-start.ts";
+import { pollAndRecordOwnReadiness } from "../node/first-start.ts";
 import type { StatusCollectors } from "./status.ts";
 import { readVipStatus } from "./vip-status.ts";
 import type { EncryptedVolumeService } from "../node/volumes.ts";
@@ -63,7 +63,7 @@ export function createStatusCollectors(
       const joined = combineSystemArrayReports(reports.slice(0, system.length));
       const others = reports
         .slice(system.length)
-        .map((report, at) => addManualStartInfo({ host, state }, report, wanted[at], disks));
+        .map((report, at) => withArrayStartHint({ host, state }, report, wanted[at], disks));
       return [...(joined === undefined ? [] : [joined]), ...(await Promise.all(others))];
     },
     volumes: (document) => volumes.read(listKnownEncryptedVolumes(document, state)),
@@ -78,6 +78,6 @@ export function createStatusCollectors(
       return links.value.flatMap((link) => listGlobalAddresses(link).map(({ address }) => address));
     },
     hardware,
-    readiness: (document) => readOwnNodeReadiness(host, state, document?.role),
+    readiness: (document) => pollAndRecordOwnReadiness(host, state, document?.role),
   };
 }

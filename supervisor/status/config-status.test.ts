@@ -8,7 +8,7 @@ import type { Document } from "../../config/document.ts";
 import { parseDocument } from "../../config/load.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import type { Baseline } from "../../state/model.ts";
+import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { createInMemoryState, type NodeStateStore } from "../../state/open.ts";
 import { type FakeHost, fakeHost } from "../../test/support/fake-host.ts";
 import {
@@ -72,7 +72,7 @@ function documentOf(text: string): Document {
 /** Creates a node in service with this document, with all files and units as they were rendered. */
 function createNode(
   text: string,
-  more: Partial<Baseline> & Pick<ConfigStatusDependencies, "renderVersion"> = {},
+  more: Partial<AppliedConfigBaseline> & Pick<ConfigStatusDependencies, "renderVersion"> = {},
 ): TestNode {
   const { renderVersion, ...recorded } = more;
   const state = createInMemoryState();

@@ -16,25 +16,25 @@ import {
   k0sVersionChangedReason,
   rendererChangedReason,
   secretChangedReason,
-  type ConfigFileState,
+  type ConfigFileDrift,
   listFileBackedSecrets,
 } from "../../apply/pending.ts";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import { listSecretFields } from "../../config/secrets.ts";
 import { createLastValueCache } from "../../lib/core/memoize.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { findMissingAddresses } from "../../provision/machine/addresses.ts";
+import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
 import { classifySecretText } from "../../provision/machine/secrets.ts";
-import type { Baseline, OperationKind } from "../../state/model.ts";
+import type { AppliedConfigBaseline, OperationKind } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import {
   findFilesRenderedDifferently,
   createFileDriftReader,
   listManagedFilePaths,
   type RecordedNodeConfig,
-  readManagedUnits,
+  readManagedUnitStatuses,
 } from "../node/recorded-node.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
@@ -50,7 +50,7 @@ export interface ObservedNodeFacts extends Pick<ObservedNodeConfig, "arrays" | "
 
 export interface ConfigStatusDependencies {
   readonly host: Host;
-  readonly paths: Pick<Paths, "config">;
+  readonly paths: Pick<NodePaths, "config">;
   readonly state: Pick<NodeStateStore, "baseline" | "meta" | "owned" | "replacements" | "operations" | "handover">;
   /** Overrides the render version in tests. Defaults to this release's. */
   readonly renderVersion?: number;
@@ -106,7 +106,7 @@ export function createConfigStatusReader(
         ),
       );
     }
-    const gone = facts.addresses === undefined ? [] : findMissingAddresses(baseline.addresses, facts.addresses);
+    const gone = facts.addresses === undefined ? [] : findLostNodeAddresses(baseline.addresses, facts.addresses);
     if (gone.length > 0) reasons.push(addressChangedReason(gone));
     if (facts.k0sVersion !== undefined && facts.k0sVersion !== baseline.k0sVersion) {
       reasons.push(k0sVersionChangedReason(facts.k0sVersion, baseline.k0sVersion));
@@ -123,7 +123,7 @@ export function createConfigStatusReader(
     if (running !== undefined && CONFIG_WRITING_OPERATIONS.includes(running)) return [];
     const [files, units] = await Promise.all([
       Promise.all(listManagedFilePaths(recorded).map((path) => readFile(recorded, path))),
-      readManagedUnits(host, recorded, renderVersion),
+      readManagedUnitStatuses(host, recorded, renderVersion),
     ]);
     const mayBeStopped = running !== undefined && K0S_STOPPING_OPERATIONS.includes(running);
     return findDriftReasons(recorded.baseline, {
@@ -163,7 +163,7 @@ function createDocumentFileChecker({
   host,
   paths: { config },
 }: ConfigStatusDependencies): (recorded: RecordedNodeConfig) => Promise<ConfigReason | undefined> {
-  const cachedComparison = createLastValueCache<ConfigFileState>();
+  const cachedComparison = createLastValueCache<ConfigFileDrift>();
   return async (recorded) => {
     const { document: stored } = recorded.baseline;
     const text = await host.files.readText(config, { maxBytes: MAX_BYTES });
@@ -182,13 +182,13 @@ function createDocumentFileChecker({
 }
 
 /** A node that was bootstrapped from another source never had the config file. */
-const cameFromConfigFile = (origin: Baseline["document"]["origin"], config: string): boolean =>
+const cameFromConfigFile = (origin: AppliedConfigBaseline["document"]["origin"], config: string): boolean =>
   origin === config || origin === "apply" || origin === "enroll" || origin === "install";
 
 function compareWithBaseline(
   { baseline, document: before, ...recorded }: RecordedNodeConfig,
   text: string,
-): ConfigFileState {
+): ConfigFileDrift {
   const { findings, document } = parseDocument(text, { nowMs: ALREADY_APPLIED_TIME });
   if (document === undefined || before === undefined) {
     return { is: "invalid", first: findings.find(({ severity }) => severity === "error") };

@@ -5,7 +5,7 @@ import type { Document } from "../../config/document.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
 /** Returns undefined if no handover is configured and none has been done. */
-export function readHandoverStatus(
+export function readCniHandoverStatus(
   { handover }: Pick<NodeStateStore, "handover">,
   document: Document | undefined,
 ): NodeAnswer["handover"] {

@@ -7,7 +7,7 @@ import {
   MOVED_OR_CLONED_DISK_HINT,
 } from "../node/machine-change-hold.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
-import { formatMemberCount } from "../../raid/report.ts";
+import { formatRaidMemberCount } from "../../raid/report.ts";
 import { CLUSTER_SPLIT_CHECK_NAME, ETCD_QUORUM_CHECK_NAME } from "./etcd-health.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 
@@ -105,7 +105,7 @@ export function evaluateHealthChecks(inputs: NodeHealthInputs): readonly Check[]
   for (const array of inputs.arrays) {
     const isFine = WORKING_ARRAY_STATES.has(array.state);
     const advice = array.awaitsStart === undefined ? "" : `; ${formatArrayStartHint(array.name, array.awaitsStart)}`;
-    const message = `${array.state}, ${formatMemberCount(array)}${advice}`;
+    const message = `${array.state}, ${formatRaidMemberCount(array)}${advice}`;
     checks.push({ name: `array ${array.name}`, ok: isFine, ...(isFine ? {} : { message }) });
   }
   if (!isServing) return checks;

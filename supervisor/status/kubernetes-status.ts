@@ -3,16 +3,16 @@ import type { Document } from "../../config/document.ts";
 import { readK0sExitReason } from "../../k0s/service/control.ts";
 import { isAwaitingAutoRestart } from "../../k0s/service/exits.ts";
 import type { K0sStanding } from "../../k0s/status.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { NodeReadiness } from "../node/first-start.ts";
-import { readK0sHoldReason } from "../node/k0s-hold.ts";
+import { readK0sBlockReason } from "../node/k0s-hold.ts";
 import { awaitStatusPart } from "./status-timeout.ts";
 
 export interface KubernetesStatusSources {
   readonly host: Host;
-  readonly paths: Paths;
+  readonly paths: NodePaths;
   readonly state: Pick<NodeStateStore, "baseline">;
   readonly collectors: { readiness(document: Document | undefined): Promise<NodeReadiness | undefined> };
 }
@@ -33,7 +33,7 @@ export async function readKubernetesStatus(
     isActive ? awaitStatusPart(collectors.readiness(document), undefined) : undefined,
     isAwaitingAutoRestart(status.value) ? awaitStatusPart(readK0sExitReason(host, unit), undefined) : undefined,
   ]);
-  const holdReason = isActive ? undefined : await awaitStatusPart(readK0sHoldReason(host, paths), undefined);
+  const holdReason = isActive ? undefined : await awaitStatusPart(readK0sBlockReason(host, paths), undefined);
   const version = reportedVersion ?? state.baseline.get()?.k0sVersion;
   if (version === undefined) return undefined;
   return {

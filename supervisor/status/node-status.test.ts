@@ -18,7 +18,7 @@ import {
   STATUS_TEST_K0S_VERSION,
 } from "../../test/support/status-fixture.ts";
 import { createBootstrapControl } from "../node/bootstrap-control.ts";
-import { findNodeDocument, readApiMode } from "../node/own-document.ts";
+import { findNodeDocument, readApiAccessSettings } from "../node/own-document.ts";
 import type { StatusCollectors, NodeStatusDependencies } from "./status.ts";
 
 describe("status", () => {
@@ -379,9 +379,13 @@ describe("bootstrap control", () => {
 describe("API mode from the node's own document", () => {
   const mode = async (text: string | undefined) => {
     const host = fakeHost(text === undefined ? {} : { files: { "/etc/corium/config.yaml": text } });
-    return readApiMode(host, await findNodeDocument({ host, paths: statusTestPaths, state: createInMemoryState() }), {
-      isClaimed: false,
-    });
+    return readApiAccessSettings(
+      host,
+      await findNodeDocument({ host, paths: statusTestPaths, state: createInMemoryState() }),
+      {
+        isClaimed: false,
+      },
+    );
   };
 
   test("uses the local document immediately, without waiting for a lower-priority USB drive", async () => {

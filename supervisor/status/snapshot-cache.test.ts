@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
 
-import { RECENT_SNAPSHOT_MAX_AGE_MS, createSnapshotCache } from "./snapshot-cache.ts";
+import { STATUS_CACHE_MAX_AGE_MS, createStatusCache } from "./snapshot-cache.ts";
 
 /** Creates a cache whose snapshots resolve to their sequence number when the test calls `end`. */
 function createFixture() {
   const world = { atMs: 0, revision: 0 };
   const looks: PromiseWithResolvers<number>[] = [];
   const take = (): Promise<number> => (looks[looks.length] = Promise.withResolvers<number>()).promise;
-  const shared = createSnapshotCache(take, { monotonicMs: () => world.atMs }, () => world.revision);
+  const shared = createStatusCache(take, { monotonicMs: () => world.atMs }, () => world.revision);
   const end = async (): Promise<void> => {
     looks.at(-1)?.resolve(looks.length);
     await Bun.sleep(0);
@@ -31,10 +31,10 @@ test("twenty concurrent callers share one snapshot, and none is taken without a 
 test("counts a snapshot's age from its start, however long it took", async () => {
   const { world, shared, end, ask } = createFixture();
   void shared.recent();
-  world.atMs = RECENT_SNAPSHOT_MAX_AGE_MS - 1;
+  world.atMs = STATUS_CACHE_MAX_AGE_MS - 1;
   await end();
   expect(await ask()).toBe(1);
-  world.atMs = RECENT_SNAPSHOT_MAX_AGE_MS;
+  world.atMs = STATUS_CACHE_MAX_AGE_MS;
   expect(await ask()).toBe(2);
   expect(await ask(shared.now)).toBe(3);
 });

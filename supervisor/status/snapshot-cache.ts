@@ -5,14 +5,14 @@
 import type { Clock } from "../../lib/core/ports.ts";
 
 /** A snapshot may be reused for this long after it started, as long as no change is known. */
-export const RECENT_SNAPSHOT_MAX_AGE_MS = 1_000;
+export const STATUS_CACHE_MAX_AGE_MS = 1_000;
 
-export interface SnapshotCache<T> {
+export interface StatusCache<T> {
   /**
    * Returns a snapshot that starts after this call, because an older one could show finished work as still in progress.
    */
   readonly now: () => Promise<T>;
-  /** Returns a snapshot that started within RECENT_SNAPSHOT_MAX_AGE_MS and after the last known change. */
+  /** Returns a snapshot that started within STATUS_CACHE_MAX_AGE_MS and after the last known change. */
   readonly recent: () => Promise<T>;
   /**
    * Returns a snapshot that is in progress or finished within `maxAgeMs`, unless it was invalidated. Meant for a screen
@@ -35,11 +35,11 @@ interface Snapshot<T> {
  * Creates a cache of snapshots taken by `take`. `revision` must return a new number after each database write by any
  * process.
  */
-export function createSnapshotCache<T>(
+export function createStatusCache<T>(
   take: () => Promise<T>,
   clock: Pick<Clock, "monotonicMs">,
   revision: () => number,
-): SnapshotCache<T> {
+): StatusCache<T> {
   let latest: Snapshot<T> | undefined;
   /** The queued snapshot, which starts when the current one finishes. */
   let next: Promise<T> | undefined;
@@ -71,7 +71,7 @@ export function createSnapshotCache<T>(
     recent: () =>
       reuseIf(
         (snapshot) =>
-          clock.monotonicMs() - snapshot.beganMs < RECENT_SNAPSHOT_MAX_AGE_MS && snapshot.revision === revision(),
+          clock.monotonicMs() - snapshot.beganMs < STATUS_CACHE_MAX_AGE_MS && snapshot.revision === revision(),
       ),
     within: (maxAgeMs) => reuseIf(({ endedMs }) => endedMs === undefined || clock.monotonicMs() - endedMs < maxAgeMs),
     invalidate() {

@@ -1,4 +1,4 @@
-import { withDeadline } from "../node/deadline.ts";
+import { withTimeoutFallback } from "../node/deadline.ts";
 
 const PART_TIMEOUT_MS = 8_000;
 
@@ -7,4 +7,4 @@ const PART_TIMEOUT_MS = 8_000;
  * guessed.
  */
 export const awaitStatusPart = <T>(work: Promise<T>, fallback: T): Promise<T> =>
-  withDeadline(work, PART_TIMEOUT_MS, fallback).catch(() => fallback);
+  withTimeoutFallback(work, PART_TIMEOUT_MS, fallback).catch(() => fallback);

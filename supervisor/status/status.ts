@@ -5,10 +5,10 @@
 import type { HealthAnswer, NodeAnswer } from "../../api/wire.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { createLastValueCache } from "../../lib/core/memoize.ts";
-import type { BootFacts, Paths } from "../../lib/core/paths.ts";
+import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Document } from "../../config/document.ts";
-import type { Baseline, Operation } from "../../state/model.ts";
+import type { AppliedConfigBaseline, Operation } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { DiskMoveBetweenMachines } from "../node/machine-change-hold.ts";
 import type { BootstrapControl } from "../node/bootstrap-control.ts";
@@ -16,14 +16,14 @@ import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { toCertificateStatus, readCertificateExpiries, formatCertificateExpiries } from "../node/certificates.ts";
 import { readAutoUpgradeStatus } from "./auto-upgrade-status.ts";
 import { createPendingDocumentReader } from "./pending-document.ts";
-import { readClusterDigest } from "./cluster-digest.ts";
+import { readClusterConfigDigest } from "./cluster-digest.ts";
 import { type ObservedNodeFacts, type ConfigStatus, createConfigStatusReader } from "./config-status.ts";
 import { createBackupStatusReader } from "../backup/status.ts";
 import { findFailingDisks } from "../disk-health/report.ts";
-import { findMissingAddresses } from "../../provision/machine/addresses.ts";
+import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
 import { detectClockSetBack, describeFailedChecks, evaluateHealthChecks, overallHealthVerdict } from "./health.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
-import { readHandoverStatus } from "./handover-status.ts";
+import { readCniHandoverStatus } from "./handover-status.ts";
 import type { CurrentNodeDocument } from "../node/current-document.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { type MembershipLoss, formatMembershipLoss } from "./membership-status.ts";
@@ -32,8 +32,8 @@ import { readKubernetesStatus } from "./kubernetes-status.ts";
 import { createK0sVersionReader, readMachineInfo } from "../node/machine.ts";
 import type { UpgradeService } from "../upgrade/model.ts";
 import { awaitStatusPart } from "./status-timeout.ts";
-import { createSnapshotCache } from "./snapshot-cache.ts";
-import { createUsageReader } from "./usage.ts";
+import { createStatusCache } from "./snapshot-cache.ts";
+import { createResourceUsageReader } from "./usage.ts";
 import { isResetErasing } from "../node/reset-files.ts";
 import { findStateDiskSpaceProblems } from "../node/state-disk.ts";
 
@@ -60,7 +60,7 @@ export interface StatusCollectors {
 
 export interface NodeStatusDependencies {
   readonly host: Host;
-  readonly paths: Paths;
+  readonly paths: NodePaths;
   readonly state: NodeStateStore;
   readonly stateProblem?: AppError;
   readonly boot?: BootFacts;
@@ -100,7 +100,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
   const readKnown = createCurrentDocumentReader(state);
   const readPendingDocument = createPendingDocumentReader(host, paths.stateDir, state);
   const readBackups = createBackupStatusReader(input);
-  const readUsage = createUsageReader(host, paths);
+  const readUsage = createResourceUsageReader(host, paths);
   const readK0sVersion = createK0sVersionReader(host);
   const isInService = (): boolean =>
     state.baseline.get() !== undefined && state.meta.get("in-service-at-ms") !== undefined;
@@ -163,7 +163,11 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       hardware,
       certificateExpiries,
     ] = await Promise.all([
-      readClusterDigest(host, state.baseline.get() === undefined ? undefined : document, state.handover.done()?.stack),
+      readClusterConfigDigest(
+        host,
+        state.baseline.get() === undefined ? undefined : document,
+        state.handover.done()?.stack,
+      ),
       isInService() ? ("done" as const) : input.bootstrap.state(),
       readKubernetesStatus(input, document, readK0sVersion).catch(() => undefined),
       collectList("arrays", collectors.arrays(document)),
@@ -213,13 +217,13 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       gone:
         addresses === undefined
           ? []
-          : findMissingAddresses(state.baseline.get()?.addresses ?? {}, [...addresses, ...overlayAddresses]),
+          : findLostNodeAddresses(state.baseline.get()?.addresses ?? {}, [...addresses, ...overlayAddresses]),
     });
     const claim = state.claim.get();
     const operation = state.operations.running();
     const upgrade = await input.upgrades?.status();
     const automatic = await readAutoUpgradeStatus(input, document, upgrade?.ok === true ? upgrade.value : undefined);
-    const handover = readHandoverStatus(state, document);
+    const handover = readCniHandoverStatus(state, document);
     const usage = await pendingUsage;
     return {
       hostname: machine.hostname,
@@ -265,7 +269,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const snapshot = await collect();
     return recorded() === before ? snapshot : collectConsistent();
   };
-  const snapshots = createSnapshotCache(collectConsistent, host.clock, () => state.revision());
+  const snapshots = createStatusCache(collectConsistent, host.clock, () => state.revision());
   const node = (maxAgeMs = 0): Promise<NodeAnswer> => (maxAgeMs > 0 ? snapshots.within(maxAgeMs) : snapshots.now());
   const recordedHealth = createLastValueCache<{ readonly role: Document["role"]; readonly phase: Phase | undefined }>();
 
@@ -319,7 +323,7 @@ function awaitingConfirmationStatus({ id, message }: Operation): ConfigStatus {
 
 function clusterIdentityOf(
   known: CurrentNodeDocument | undefined,
-  baseline: Baseline | undefined,
+  baseline: AppliedConfigBaseline | undefined,
 ): Partial<NodeAnswer> {
   // A document that has not been applied yet describes the desired state, not the current one.
   if (known === undefined || baseline === undefined) return {};

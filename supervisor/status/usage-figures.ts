@@ -3,7 +3,7 @@ import type { UsageAnswer } from "../../api/usage.ts";
 import { parseMemTotalBytes } from "../../provision/machine/facts.ts";
 
 /** CPU and disk counters, which only increase while the machine runs. */
-export interface UsageCounters {
+export interface CpuDiskCounters {
   readonly atMs: number;
   readonly processor?: { readonly count: number; readonly busyTicks: number; readonly allTicks: number };
   readonly disks: readonly {
@@ -19,7 +19,7 @@ const TICKS_PER_SECOND = 100;
 const SECTOR_BYTES = 512;
 const WHOLE_DISK = /^((s|v|xv)d[a-z]+|nvme\d+n\d+|mmcblk\d+)$/;
 
-export function parseUsageCounters(stat: string, diskstats: string, atMs: number): UsageCounters {
+export function parseCpuDiskCounters(stat: string, diskstats: string, atMs: number): CpuDiskCounters {
   const disks = diskstats.split("\n").flatMap((line) => {
     const [, , name = "", ...rest] = line.trim().split(/\s+/);
     const [, , read, , , , written, , , busyMs] = rest.map(Number);
@@ -37,8 +37,8 @@ export function parseUsageCounters(stat: string, diskstats: string, atMs: number
 
 /** Computes CPU and disk utilization between two samples, or since boot if `before` is undefined. */
 export function computeUtilization(
-  before: UsageCounters | undefined,
-  now: UsageCounters,
+  before: CpuDiskCounters | undefined,
+  now: CpuDiskCounters,
 ): { overSeconds: number; processor: UsageAnswer["processor"]; disks: NonNullable<UsageAnswer["disks"]> } {
   const spanMs = now.atMs - (before?.atMs ?? 0);
   const { busyTicks = 0, allTicks = 0 } = before?.processor ?? {};

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { createStatusTestHost, statusTestPaths, createTestStatusService } from "../../test/support/status-fixture.ts";
-import { createUsageReader } from "./usage.ts";
+import { createResourceUsageReader } from "./usage.ts";
 
 const stat = (user: number, idle: number): string =>
   `cpu  ${user} 0 0 ${idle} 100 0 0 0 7 0\ncpu0 1 1\ncpu1 1 1\nintr 5\n`;
@@ -12,7 +12,7 @@ const disk = (name: string, busyMs: number): string => `   8  0 ${name} 1 0 4 0 
 
 test("measures utilization against an earlier sample that is at least a second old", async () => {
   const host = fakeHost();
-  const read = createUsageReader(host, statusTestPaths);
+  const read = createResourceUsageReader(host, statusTestPaths);
   const after = async (ms: number, user: number, idle: number, busyMs: number) => {
     await host.clock.sleep(ms);
     host.put("/proc/stat", stat(user, idle));
@@ -58,7 +58,7 @@ test("omits usage when the machine provides no data", async () => {
 
 test("parses the real kernel's files without starting a program", async () => {
   const exec = () => Promise.reject(new Error("a program was started"));
-  const usage = await createUsageReader({ ...realHost(), exec }, { stateDir: "/" })();
+  const usage = await createResourceUsageReader({ ...createRealHost(), exec }, { stateDir: "/" })();
   expect(usage?.processor?.load).toHaveLength(3);
   expect(usage?.memory?.availableBytes).toBeLessThan(usage?.memory?.totalBytes ?? 0);
   expect(usage?.filesystems?.at(-1)?.sizeBytes).toBeGreaterThan(0);

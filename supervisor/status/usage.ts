@@ -1,11 +1,11 @@
 /** Reads resource usage, like `top`, from /proc and /sys. It starts no programs and reads only on request. */
 import type { UsageAnswer } from "../../api/usage.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { readTrimmedFile } from "../node/machine.ts";
 import {
-  type UsageCounters,
-  parseUsageCounters,
+  type CpuDiskCounters,
+  parseCpuDiskCounters,
   parseLoadAverage,
   parseMemoryUse,
   computeUtilization,
@@ -17,16 +17,19 @@ const HWMON_DIRECTORY = "/sys/class/hwmon";
 /** These sensors are skipped, because reading them sends a command to a disk and may keep it awake. */
 const DISK_SENSORS = new Set(["drivetemp", "nvme"]);
 
-export function createUsageReader(host: Host, paths: Pick<Paths, "stateDir">): () => Promise<UsageAnswer | undefined> {
-  let older: UsageCounters | undefined;
-  let newer: UsageCounters | undefined;
+export function createResourceUsageReader(
+  host: Host,
+  paths: Pick<NodePaths, "stateDir">,
+): () => Promise<UsageAnswer | undefined> {
+  let older: CpuDiskCounters | undefined;
+  let newer: CpuDiskCounters | undefined;
   return async () => {
     const [[stat, diskstats, loadavg, meminfo], filesystems, temperatures] = await Promise.all([
       Promise.all(["stat", "diskstats", "loadavg", "meminfo"].map((name) => readProc(host, name))),
       readFilesystems(host, ["/var", paths.stateDir]),
       readTemperatures(host),
     ]);
-    const now = parseUsageCounters(stat ?? "", diskstats ?? "", host.clock.monotonicMs());
+    const now = parseCpuDiskCounters(stat ?? "", diskstats ?? "", host.clock.monotonicMs());
     if (newer === undefined || now.atMs - newer.atMs >= MIN_SAMPLE_INTERVAL_MS) [older, newer] = [newer, now];
     const { processor, disks, overSeconds } = computeUtilization(older, now);
     const load = parseLoadAverage(loadavg ?? "");

@@ -7,7 +7,7 @@ import { zstdCompress } from "node:zlib";
 import { fitsUstarNameFields, type InMemoryTarFile, packTar } from "../../lib/archive/tar.ts";
 import type { SecretMask } from "../logs/mask.ts";
 import { createNodeSecretMasker } from "../logs/node-secrets.ts";
-import { withDeadline } from "../node/deadline.ts";
+import { withTimeoutFallback } from "../node/deadline.ts";
 import {
   type SupportPartContent,
   SUPPORT_PART_BUDGET_BYTES,
@@ -68,7 +68,7 @@ export async function buildSupportArchive(
 async function readPart({ read }: SupportArchivePart, timeMs: number): Promise<SupportPartContent | string> {
   if (timeMs <= 0) return "skipped because the archive's time limit was reached";
   const reading = Promise.try(read).catch((thrown) => (thrown instanceof Error ? thrown.message : String(thrown)));
-  return withDeadline(reading, timeMs, `timed out after ${Math.ceil(timeMs / 1000)} s`);
+  return withTimeoutFallback(reading, timeMs, `timed out after ${Math.ceil(timeMs / 1000)} s`);
 }
 
 /** Masking yields to other requests after this many lines. */

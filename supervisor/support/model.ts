@@ -1,11 +1,11 @@
 /** The types that describe a support archive's inputs and contents. */
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
 export interface SupportArchiveDependencies {
   readonly host: Host;
-  readonly paths: Paths;
+  readonly paths: NodePaths;
   readonly state: NodeStateStore;
   readonly version: string;
 }

@@ -1,9 +1,9 @@
 /** Lists the contents of a support archive: the node's records, journal, files and tool output. */
-import { callK0s } from "../../k0s/call.ts";
-import { K0S_CONFIG, K0S_JOIN_TOKEN, K0S_MANIFESTS } from "../../k0s/paths.ts";
+import { runK0sCommand } from "../../k0s/call.ts";
+import { K0S_CONFIG_PATH, K0S_JOIN_TOKEN_PATH, K0S_MANIFESTS_DIR } from "../../k0s/paths.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { WIREGUARD_KEY_DIRECTORY } from "../../wireguard/render.ts";
-import type { JournalSource } from "../logs/argv.ts";
+import type { JournalSelector } from "../logs/argv.ts";
 import { JOURNAL_PAGE_LINES, readJournalPage } from "../logs/journal.ts";
 import { KERNEL_LOG_SOURCE } from "../logs/parse.ts";
 import {
@@ -43,7 +43,7 @@ const K0S_CONTROLLER_COMMANDS: Readonly<Record<string, string>> = {
 const KERNEL_FILES = ["mdstat", "cmdline", "meminfo", "loadavg", "uptime", "version"];
 
 /** Each source is read separately, so that a verbose k0s does not crowd out the others. */
-const JOURNALS: Readonly<Record<string, JournalSource>> = {
+const JOURNALS: Readonly<Record<string, JournalSelector>> = {
   corium: { units: ["corium-*", "rauc.service"] },
   k0s: { units: ["k0scontroller.service", "k0sworker.service"] },
   kernel: { units: KERNEL_LOG_SOURCE, boot: 0 },
@@ -58,7 +58,7 @@ const partsFromTable = <T>(
 ): SupportArchivePart[] => Object.entries(table).map(([name, row]) => part(name, row));
 
 /** Returns the support archive parts that need no database: kernel files, journals and tool output. */
-export function machineSupportArchiveParts(
+export function listMachineSupportParts(
   { host, paths }: SupportArchiveDependencies,
   isController: boolean,
 ): readonly SupportArchivePart[] {
@@ -76,12 +76,12 @@ export function machineSupportArchiveParts(
     })),
     ...partsFromTable({ ...K0S_COMMANDS, ...(isController && K0S_CONTROLLER_COMMANDS) }, (name, line) => ({
       name: `k0s/${name}.txt`,
-      read: async () => toolText(await callK0s(host, line.split(" "), limits)),
+      read: async () => toolText(await runK0sCommand(host, line.split(" "), limits)),
     })),
   ];
 }
 
-export function databaseSupportArchiveParts({
+export function listDatabaseSupportParts({
   host,
   state,
   paths,
@@ -99,22 +99,19 @@ export function databaseSupportArchiveParts({
 }
 
 const isPrivate = (path: string): boolean =>
-  path === K0S_JOIN_TOKEN ||
-  [WIREGUARD_KEY_DIRECTORY.path, K0S_MANIFESTS].some((directory) => `${path}/`.startsWith(`${directory}/`));
+  path === K0S_JOIN_TOKEN_PATH ||
+  [WIREGUARD_KEY_DIRECTORY.path, K0S_MANIFESTS_DIR].some((directory) => `${path}/`.startsWith(`${directory}/`));
 
 /**
  * Returns the rendered files as they are on the node, including manual changes. Keys, the join token and manifests are
  * never included.
  */
-export function renderedFileSupportArchiveParts({
-  host,
-  state,
-}: SupportArchiveDependencies): readonly SupportArchivePart[] {
+export function listRenderedSupportParts({ host, state }: SupportArchiveDependencies): readonly SupportArchivePart[] {
   const baseline = state.baseline.get();
   if (baseline === undefined) return [];
   const read = async (path: string): Promise<SupportPartContent> => {
     const { text } = await fileText(host, path);
-    if (path !== K0S_CONFIG) return { text };
+    if (path !== K0S_CONFIG_PATH) return { text };
     if (state.operations.running()?.kind === "apply") throw new Error("an apply is changing this file");
     return { text: redactK0sConfigForSupport(text, baseline.document.text) };
   };
@@ -142,7 +139,7 @@ function toolText({ argv, stdout, stderr, exitCode, failure, timedOut, truncated
 }
 
 /** Reads the newest journal lines, up to the size and time limits. */
-async function journalText(host: Host, source: JournalSource): Promise<SupportPartContent> {
+async function journalText(host: Host, source: JournalSelector): Promise<SupportPartContent> {
   const untilMs = host.clock.monotonicMs() + JOURNAL_TIMEOUT_MS;
   const lines: string[] = [];
   const toContent = (note?: string): SupportPartContent => ({ text: lines.toReversed().join(""), note });

@@ -8,13 +8,13 @@ import type { TrialBootBody } from "../../api/upgrade.ts";
 import { waitForHelmIdle } from "../../k0s/charts/query.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { runCommand } from "../../disks/tool.ts";
+import { runOrFail } from "../../disks/tool.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import { createPreUpgradeBackup, checkPreUpgradeBackupPossible } from "./pre-upgrade-backup.ts";
 import { readPreStartHealth, captureKubernetesHealth } from "./inspect.ts";
 import {
   type UpgradeRequestOptions,
-  TRIAL_SETTLE_SECONDS,
+  TRIAL_HEALTH_TIMEOUT_SECONDS,
   type UpgradeStartResult,
   type UpgradeDependencies,
 } from "./model.ts";
@@ -58,7 +58,12 @@ export async function startTrialBoot(
     isBackedUp ? [UPGRADE_STEPS.backup, ...UPGRADE_STEPS_WITHOUT_BACKUP] : UPGRADE_STEPS_WITHOUT_BACKUP,
   );
   if (!run.ok) return upgradeBusyFailure(run.error);
-  const parameters = { isRollback, from, to, settleMs: (request.settleSeconds ?? TRIAL_SETTLE_SECONDS.usual) * 1000 };
+  const parameters = {
+    isRollback,
+    from,
+    to,
+    settleMs: (request.settleSeconds ?? TRIAL_HEALTH_TIMEOUT_SECONDS.usual) * 1000,
+  };
   const execute = async (): Promise<void> => {
     const backUp = () => createPreUpgradeBackup(ports, node.value, request, run.value);
     const releases = isBackedUp ? await run.value.step(UPGRADE_STEPS.backup, backUp) : ok(node.value.releases);
@@ -120,7 +125,7 @@ async function rebootIntoTrial(
     state.events.add({ atMs: host.clock.nowMs(), kind: "upgrade-trial", severity: "info", message });
     await host.clock.sleep(Math.max(0, rebootAtMs - host.clock.monotonicMs()));
   }
-  const rebooted = armed.ok ? await runCommand(host, ["systemctl", "--no-block", "reboot"]) : armed;
+  const rebooted = armed.ok ? await runOrFail(host, ["systemctl", "--no-block", "reboot"]) : armed;
   if (rebooted.ok) return;
   const trial = { ...recorded.value, verdict: { reason: rebooted.error.message, isBlameless: true } };
   writeTrialRecord(state, trial);

@@ -1,11 +1,11 @@
 /** Copies a SQLite datastore while k0s is stopped, before the next k0s minor version opens it. */
-import { K0S_DATA } from "../../k0s/paths.ts";
+import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
+import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
 
-const DATASTORE = `${K0S_DATA}/db`;
+const DATASTORE = `${K0S_DATA_DIR}/db`;
 /**
  * The copy is next to the datastore, so a rollback is two renames. Its name includes the operation ID, so a later trial
  * never mistakes it for its own.
@@ -25,7 +25,7 @@ export async function createDatastoreColdCopy(host: Host, operation: string): Pr
     ["cp", "-a", DATASTORE, PARTIAL_COPY],
     ["sync", "--file-system", PARTIAL_COPY],
   ]) {
-    const done = await runCommand(host, argv, { timeoutMs: 30 * ONE_MINUTE_MS });
+    const done = await runOrFail(host, argv, { timeoutMs: 30 * ONE_MINUTE_MS });
     if (done.ok) continue;
     await host.files.remove(PARTIAL_COPY, { recursive: true });
     return done;

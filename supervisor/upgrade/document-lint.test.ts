@@ -1,5 +1,5 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { minimalDocumentJsonSchema } from "../../config/json-schema.ts";
+import { buildMinimalJsonSchema } from "../../config/json-schema.ts";
 import { getValueAtPath } from "../../config/path.ts";
 import { readExampleDocuments } from "../../test/support/examples.ts";
 import { findDocumentErrorsUnderSchema } from "./document-lint.ts";
@@ -21,7 +21,7 @@ disks:
 
 /** Returns the current document schema with one field replaced or removed. */
 function schemaWith(path: readonly string[], field: object | undefined) {
-  const schema = structuredClone(minimalDocumentJsonSchema());
+  const schema = structuredClone(buildMinimalJsonSchema());
   const schemaPath = path.flatMap((key) => (key === "[]" ? ["items"] : ["properties", key]));
   const parent = getValueAtPath(schema, schemaPath.slice(0, -1)) as Record<string, unknown>;
   if (field === undefined) delete parent[schemaPath.at(-1) ?? ""];
@@ -30,7 +30,7 @@ function schemaWith(path: readonly string[], field: object | undefined) {
 }
 
 test("every example is valid under this release's schema as a bundle carries it", () => {
-  const schema = JSON.parse(JSON.stringify(minimalDocumentJsonSchema())) as Record<string, unknown>;
+  const schema = JSON.parse(JSON.stringify(buildMinimalJsonSchema())) as Record<string, unknown>;
   expect(readExampleDocuments().flatMap(({ text }) => findDocumentErrorsUnderSchema(text, schema))).toEqual([]);
 });
 

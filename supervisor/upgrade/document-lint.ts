@@ -1,8 +1,8 @@
 /** Finds the parts of the node's running document that another release's schema would reject. */
 import { z } from "zod";
-import { minimalDocumentJsonSchema } from "../../config/json-schema.ts";
+import { buildMinimalJsonSchema } from "../../config/json-schema.ts";
 import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
-import { formatDocumentPath, type DocumentPath } from "../../config/path.ts";
+import { formatDocumentPath, type DocumentFieldPath } from "../../config/path.ts";
 import { maskSecretKeysInPath } from "../../config/displayed-keys.ts";
 
 type JsonSchema = Readonly<Record<string, unknown>>;
@@ -25,7 +25,7 @@ function readSchema(schema: JsonSchema): z.ZodType {
 function findSchemaErrors(schema: JsonSchema, raw: unknown): ReadonlyMap<string, string> {
   const issues = readSchema(schema).safeParse(raw).error?.issues ?? [];
   const formatIssuePath = (path: readonly PropertyKey[]): string =>
-    formatDocumentPath(maskSecretKeysInPath(path as DocumentPath));
+    formatDocumentPath(maskSecretKeysInPath(path as DocumentFieldPath));
   return new Map(
     issues.flatMap((issue): [string, string][] =>
       issue.code === "unrecognized_keys"
@@ -43,7 +43,7 @@ export function findDocumentErrorsUnderSchema(text: string, schema: JsonSchema):
   const { raw, positionOf } = parseDocument(text, { nowMs: ALREADY_APPLIED_TIME });
   const errors = findSchemaErrors(schema, raw);
   if (errors.size === 0) return [];
-  const currentErrors = findSchemaErrors(minimalDocumentJsonSchema(), raw);
+  const currentErrors = findSchemaErrors(buildMinimalJsonSchema(), raw);
   return [...errors]
     .filter(([path]) => !currentErrors.has(path))
     .map(([path, message]) => {

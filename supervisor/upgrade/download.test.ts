@@ -3,11 +3,11 @@ import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import { createHash } from "node:crypto";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import { splitIntoChunks } from "../../lib/bundle/chunks.ts";
+import { computeChunkDigests } from "../../lib/bundle/chunks.ts";
 import { realHttp } from "../../lib/host/http.ts";
 import { buildFakeUpgradeBundle } from "../../test/support/two-slots-tools.ts";
 import { LOCAL_UPGRADE_REQUEST, NEW_RELEASE, OLD_RELEASE, TwoSlotMachine } from "../../test/support/two-slots.ts";
-import { BUNDLE_INBOX_PATH } from "./inbox.ts";
+import { INCOMING_BUNDLE_PATH } from "./inbox.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -46,7 +46,7 @@ async function stageFromServer(behavior: ServerBehavior, path = "/b.raucb") {
     if (url.includes(".pieces"))
       return listed === null
         ? response.writeHead(404).end()
-        : response.end(JSON.stringify(splitIntoChunks(listed, true)));
+        : response.end(JSON.stringify(computeChunkDigests(listed, true)));
     const [from = 0, last = Infinity] = hasRanges ? (headers.range?.match(/\d+/g)?.map(Number) ?? []) : [];
     if (hasRanges && from >= file.length) return response.writeHead(416).end();
     const requested = file.subarray(from, Math.min(last + 1, file.length));
@@ -67,12 +67,12 @@ async function stageFromServer(behavior: ServerBehavior, path = "/b.raucb") {
   node.running = { ...OLD_RELEASE, hashOffsetBytes: SHARED.length };
   node.show();
   node.host.put(node.disks.device("root", "A"), SHARED);
-  if (behavior.inbox !== undefined) node.host.put(BUNDLE_INBOX_PATH, behavior.inbox);
+  if (behavior.inbox !== undefined) node.host.put(INCOMING_BUNDLE_PATH, behavior.inbox);
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}?token=${SECRET}`;
   const started = await node.service().stage({ ...LOCAL_UPGRADE_REQUEST, url });
   if (started.ok) await started.value.ended;
   expect(JSON.stringify(node.database.prepare("SELECT * FROM entries").all())).not.toContain(SECRET);
-  const isThere = file.equals(node.host.node(BUNDLE_INBOX_PATH)?.content ?? Buffer.of(0));
+  const isThere = file.equals(node.host.node(INCOMING_BUNDLE_PATH)?.content ?? Buffer.of(0));
   return { end: node.last()?.failureReason ?? node.last()?.phase, isThere, sentBytes };
 }
 

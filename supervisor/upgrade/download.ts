@@ -6,11 +6,11 @@ import { totalRangeLength, type BundleByteRange } from "../../lib/bundle/assembl
 import {
   MAX_BUNDLE_BYTES,
   MAX_CHUNK_LIST_BYTES,
-  type Chunk,
+  type ChunkDigest,
   chunkListSchema,
   totalChunkBytes,
 } from "../../lib/bundle/chunks.ts";
-import { readChunks } from "../../lib/bundle/read-chunks.ts";
+import { computeFileChunks } from "../../lib/bundle/read-chunks.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
@@ -22,7 +22,7 @@ import {
   DOWNLOAD_IDLE_TIMEOUT_MS,
   type WriteAtOffset,
 } from "../../provision/machine/download-range.ts";
-import { appendToBundleInbox, clearBundleInbox, BUNDLE_INBOX_PATH, prepareBundleInbox } from "./inbox.ts";
+import { appendToIncomingBundle, deleteIncomingBundle, INCOMING_BUNDLE_PATH, prefillIncomingBundle } from "./inbox.ts";
 import type { UpgradeDependencies } from "./model.ts";
 import { readOutboundSettings } from "../../provision/outbound/read.ts";
 
@@ -62,19 +62,19 @@ export async function downloadBundle(
   const job = { ports, request, report };
   const assembled = chunks === undefined ? chunkListMismatch() : await fetchMissing(job, chunks);
   if (assembled.ok || assembled.error.code !== CHUNK_LIST_MISMATCH) return assembled;
-  const emptied = await clearBundleInbox(ports);
-  const write = withProgressReports(job, "", (offset, bytes) => appendToBundleInbox(ports, offset, bytes));
+  const emptied = await deleteIncomingBundle(ports);
+  const write = withProgressReports(job, "", (offset, bytes) => appendToIncomingBundle(ports, offset, bytes));
   const fetchResult = emptied.ok ? await downloadByteRange(host, request, WHOLE, write) : emptied;
   return fetchResult.ok ? ok(undefined) : fetchResult;
 }
 
-async function fetchMissing(job: Download, chunks: readonly Chunk[]): Promise<Result<void, AppError>> {
+async function fetchMissing(job: Download, chunks: readonly ChunkDigest[]): Promise<Result<void, AppError>> {
   const { large } = job.ports.host;
-  const missing = await prepareBundleInbox(job.ports, chunks);
+  const missing = await prefillIncomingBundle(job.ports, chunks);
   if (!missing.ok) return missing;
   const sizeBytes = totalChunkBytes(chunks);
   const write = withProgressReports(job, ` of ${formatSize(totalRangeLength(missing.value))}`, async (offset, bytes) =>
-    offset + bytes.length <= sizeBytes ? large.writeAt(BUNDLE_INBOX_PATH, offset, bytes) : chunkListMismatch(),
+    offset + bytes.length <= sizeBytes ? large.writeAt(INCOMING_BUNDLE_PATH, offset, bytes) : chunkListMismatch(),
   );
   // Even if the node has every chunk, fetch the last one with the signature, because the list may be older than the
   // bundle.
@@ -85,7 +85,7 @@ async function fetchMissing(job: Download, chunks: readonly Chunk[]): Promise<Re
     if (fetchResult.value === "whole") break;
     if (fetchResult.value === "short") return chunkListMismatch();
   }
-  const found = await readChunks(large, BUNDLE_INBOX_PATH);
+  const found = await computeFileChunks(large, INCOMING_BUNDLE_PATH);
   if (!found.ok) return found;
   return found.value.join() === chunks.join() ? ok(undefined) : chunkListMismatch();
 }

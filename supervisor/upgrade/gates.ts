@@ -27,7 +27,7 @@ const STEADY_MS = 60_000;
 const LOOP_RESTARTS = 5;
 const API_UNIT = "corium-apid.service";
 /** The error code for a trial failure that is not caused by the release, such as unreachable controllers. */
-export const EXTERNAL_FAILURE_CODE = "outside";
+export const TRIAL_EXTERNAL_FAILURE_CODE = "outside";
 
 export interface TrialGateContext {
   readonly ports: HealthInspectionDependencies;
@@ -105,7 +105,7 @@ export async function waitForKubernetesHealthGate(
     await checkPreStartHealth(context, document),
   ];
   return isExternal && preStart.ok && preStart.value.length === 0
-    ? fail(EXTERNAL_FAILURE_CODE, passed.error.message)
+    ? fail(TRIAL_EXTERNAL_FAILURE_CODE, passed.error.message)
     : passed;
 }
 

@@ -1,10 +1,10 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { createHash } from "node:crypto";
-import { splitIntoChunks, buildChunkListTrailer, MAX_CHUNK_BYTES } from "../../lib/bundle/chunks.ts";
+import { computeChunkDigests, buildChunkListTrailer, MAX_CHUNK_BYTES } from "../../lib/bundle/chunks.ts";
 import type { LargeFiles } from "../../lib/core/ports.ts";
 import { buildFakeUpgradeBundle } from "../../test/support/two-slots-tools.ts";
 import { LOCAL_UPGRADE_REQUEST, NEW_RELEASE, OLD_RELEASE, TwoSlotMachine } from "../../test/support/two-slots.ts";
-import { BUNDLE_INBOX_PATH } from "./inbox.ts";
+import { INCOMING_BUNDLE_PATH } from "./inbox.ts";
 import { createUpgradeService } from "./service.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -35,12 +35,16 @@ function nodeWith(image: Buffer) {
       return ports.host.large.readAt(path, offset, length);
     };
     const service = createUpgradeService({ ...ports, host: { ...ports.host, large: { ...ports.host.large, readAt } } });
-    const missing = await service.offer(splitIntoChunks(BUNDLE, true));
+    const missing = await service.offer(computeChunkDigests(BUNDLE, true));
     for (const [offset, length] of missing.ok ? missing.value : []) {
       await service.receive(offset, BUNDLE.subarray(offset, offset + length));
       sentBytes += length;
     }
-    return { isWhole: BUNDLE.equals(node.host.node(BUNDLE_INBOX_PATH)?.content ?? Buffer.of()), readBytes, sentBytes };
+    return {
+      isWhole: BUNDLE.equals(node.host.node(INCOMING_BUNDLE_PATH)?.content ?? Buffer.of()),
+      readBytes,
+      sentBytes,
+    };
   };
   return { send };
 }
@@ -81,7 +85,7 @@ test("verifies a bundle once for both its dry run and its staging, and again aft
   const checks = (): number => node.host.calls.filter((call) => /^exec veritysetup.*raucb/.test(call)).length;
   await service.receive(0, bundle, true);
   expect(await stage(true)).toBe("taken");
-  await service.offer(splitIntoChunks(bundle, true));
+  await service.offer(computeChunkDigests(bundle, true));
   expect([await stage(false), checks()]).toEqual(["taken", 1]);
   await service.receive(bundle.indexOf("\npayload") + 1, Buffer.from("q"));
   expect(await stage(false)).toBe("damaged");

@@ -10,14 +10,14 @@ import {
 } from "../../lib/bundle/assemble.ts";
 import type { BundleInfo } from "../../lib/bundle/parse.ts";
 import {
-  splitIntoChunks,
+  computeChunkDigests,
   MAX_BUNDLE_BYTES,
   MAX_CHUNK_BYTES,
-  type Chunk,
+  type ChunkDigest,
   totalChunkBytes,
 } from "../../lib/bundle/chunks.ts";
 import { verifyBundle } from "../../lib/bundle/rauc.ts";
-import { readStoredChunkList, readChunks } from "../../lib/bundle/read-chunks.ts";
+import { readStoredChunkList, computeFileChunks } from "../../lib/bundle/read-chunks.ts";
 import { findKernelArgumentValue, parseCmdline } from "../../config/cmdline.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { withTemporaryMount } from "../../disks/with-mount.ts";
@@ -28,7 +28,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { UpgradeDependencies } from "./model.ts";
 import { findSlotDevices, type SlotDevices } from "./slots.ts";
 
-export const BUNDLE_INBOX_PATH = `${UPGRADE_BUNDLE_DIRECTORY}/bundle.raucb`;
+export const INCOMING_BUNDLE_PATH = `${UPGRADE_BUNDLE_DIRECTORY}/bundle.raucb`;
 
 /** This much space stays free for the journal, the datastore and pods. */
 const RESERVED_BYTES = 256 * 1024 * 1024;
@@ -36,13 +36,13 @@ const RESERVED_BYTES = 256 * 1024 * 1024;
 /** Transferring this few bytes is faster than searching the running slot for them. */
 const MIN_REUSE_BYTES = 1024 * 1024;
 
-export async function readBundleInboxSize({ host }: Pick<UpgradeDependencies, "host">): Promise<number> {
-  const stat = await host.files.stat(BUNDLE_INBOX_PATH);
+export async function readIncomingBundleSize({ host }: Pick<UpgradeDependencies, "host">): Promise<number> {
+  const stat = await host.files.stat(INCOMING_BUNDLE_PATH);
   return stat.ok ? (stat.value?.sizeBytes ?? 0) : 0;
 }
 
-export const clearBundleInbox = ({ host }: Pick<UpgradeDependencies, "host">): Promise<Result<void, AppError>> =>
-  host.files.remove(BUNDLE_INBOX_PATH);
+export const deleteIncomingBundle = ({ host }: Pick<UpgradeDependencies, "host">): Promise<Result<void, AppError>> =>
+  host.files.remove(INCOMING_BUNDLE_PATH);
 
 /** Fails unless the data partition has room for `moreBytes` plus a reserve. */
 export async function checkBundleFreeSpace(
@@ -66,17 +66,17 @@ export async function checkBundleFreeSpace(
 /**
  * Writes bytes of a bundle that has no chunk list. Its total size is unknown, so free space is checked for each write.
  */
-export async function appendToBundleInbox(
+export async function appendToIncomingBundle(
   ports: UpgradeDependencies,
   offset: number,
   bytes: Uint8Array,
 ): Promise<Result<void, AppError>> {
   if (offset + bytes.length > MAX_BUNDLE_BYTES) return tooLarge();
-  const emptied = offset === 0 ? await clearBundleInbox(ports) : ok(undefined);
+  const emptied = offset === 0 ? await deleteIncomingBundle(ports) : ok(undefined);
   const spaceCheck = emptied.ok ? await checkBundleFreeSpace(ports, bytes.length) : emptied;
-  if (spaceCheck.ok) return ports.host.large.writeAt(BUNDLE_INBOX_PATH, offset, bytes);
+  if (spaceCheck.ok) return ports.host.large.writeAt(INCOMING_BUNDLE_PATH, offset, bytes);
   // A stream cannot be resumed, so the partial file would only keep the disk full.
-  await clearBundleInbox(ports);
+  await deleteIncomingBundle(ports);
   return spaceCheck;
 }
 
@@ -90,19 +90,19 @@ const tooLarge = () => fail("too-large", `the bundle is too large: the limit is 
  * the bundle fails verification. When it is offered again the inbox is not empty, and only chunks that were actually
  * hashed are trusted.
  */
-export async function prepareBundleInbox(
+export async function prefillIncomingBundle(
   ports: UpgradeDependencies,
-  wanted: readonly Chunk[],
+  wanted: readonly ChunkDigest[],
 ): Promise<Result<readonly BundleByteRange[], AppError>> {
   const { host } = ports;
   const { large } = host;
   const sizeBytes = totalChunkBytes(wanted);
   if (sizeBytes > MAX_BUNDLE_BYTES) return tooLarge();
-  const existingBytes = await readBundleInboxSize(ports);
+  const existingBytes = await readIncomingBundleSize(ports);
   const spaceCheck = await checkBundleFreeSpace(ports, sizeBytes - existingBytes);
   const sized =
-    spaceCheck.ok && existingBytes !== sizeBytes ? await large.resize(BUNDLE_INBOX_PATH, sizeBytes) : spaceCheck;
-  const present = sized.ok ? await readChunks(large, BUNDLE_INBOX_PATH, existingBytes) : sized;
+    spaceCheck.ok && existingBytes !== sizeBytes ? await large.resize(INCOMING_BUNDLE_PATH, sizeBytes) : spaceCheck;
+  const present = sized.ok ? await computeFileChunks(large, INCOMING_BUNDLE_PATH, existingBytes) : sized;
   if (!present.ok) return present;
   const missingRanges = planBundleAssembly(wanted, present.value, []).missing;
   const running = totalRangeLength(missingRanges) <= MIN_REUSE_BYTES ? undefined : await findRunningSlot(ports);
@@ -123,7 +123,7 @@ export async function prepareBundleInbox(
 /** Returns a source of zero chunks, which match the free blocks in a bundle's boot image. */
 const zeros = (): BundleChunkSource => ({
   path: "/dev/zero",
-  pieces: splitIntoChunks(new Uint8Array(MAX_CHUNK_BYTES), true),
+  pieces: computeChunkDigests(new Uint8Array(MAX_CHUNK_BYTES), true),
 });
 
 /**
@@ -138,14 +138,14 @@ async function fill(
   for (const { from, offset, length } of copies) {
     const read = await large.readAt(from.path, from.offset, length);
     if (!read.ok) unread.push({ offset, length });
-    const written = read.ok ? await large.writeAt(BUNDLE_INBOX_PATH, offset, read.value) : ok(undefined);
+    const written = read.ok ? await large.writeAt(INCOMING_BUNDLE_PATH, offset, read.value) : ok(undefined);
     if (!written.ok) return written;
   }
   return ok([...missing, ...unread]);
 }
 
 async function scanChunks(large: LargeFiles, path: string, limitBytes?: number): Promise<BundleChunkSource> {
-  const pieces = await readChunks(large, path, limitBytes);
+  const pieces = await computeFileChunks(large, path, limitBytes);
   return { path, pieces: pieces.ok ? pieces.value : [] };
 }
 
@@ -159,7 +159,7 @@ async function findRunningSlot(
   return hashOffsetBytes > 0 ? { ...slots.value[boot.slot], hashOffsetBytes } : undefined;
 }
 
-export interface BundleInboxDependencies extends UpgradeDependencies {
+export interface IncomingBundleDependencies extends UpgradeDependencies {
   /** Verifies the bundle's signature and integrity, and returns its metadata. */
   readonly checkInbox: () => Promise<Result<BundleInfo, AppError>>;
 }
@@ -169,7 +169,7 @@ export interface BundleInboxDependencies extends UpgradeDependencies {
  * this process clear the cache. Writes from another process, such as the timer, are detected by the file's modification
  * time.
  */
-export function withCachedBundleCheck(ports: UpgradeDependencies): BundleInboxDependencies {
+export function withCachedBundleCheck(ports: UpgradeDependencies): IncomingBundleDependencies {
   const { host } = ports;
   const { large } = host;
   let cached: { readonly stat: FileStat; readonly info: BundleInfo } | undefined;
@@ -184,14 +184,14 @@ export function withCachedBundleCheck(ports: UpgradeDependencies): BundleInboxDe
       },
     },
     async checkInbox() {
-      const found = await host.files.stat(BUNDLE_INBOX_PATH);
+      const found = await host.files.stat(INCOMING_BUNDLE_PATH);
       if (!found.ok) return found;
       const stat = found.value;
       if (stat === null || stat.sizeBytes === 0) {
         return fail("no-bundle", "no bundle has been uploaded to this node", { hint: "cctl upgrade NODE FILE" });
       }
       if (cached?.stat.mtimeMs === stat.mtimeMs && cached.stat.sizeBytes === stat.sizeBytes) return ok(cached.info);
-      const checked = await verifyBundle(host, large, { path: BUNDLE_INBOX_PATH, sizeBytes: stat.sizeBytes });
+      const checked = await verifyBundle(host, large, { path: INCOMING_BUNDLE_PATH, sizeBytes: stat.sizeBytes });
       cached = checked.ok ? { stat, info: checked.value } : undefined;
       return checked;
     },

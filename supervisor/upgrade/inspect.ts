@@ -9,7 +9,7 @@ import { explainK0sNotReady } from "../../k0s/service/control.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Clock } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { findMissingAddresses } from "../../provision/machine/addresses.ts";
+import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
 import {
   findDefaultRoute,
   listGlobalAddresses,
@@ -23,7 +23,7 @@ import { findKubeletIdentity } from "../node/first-start.ts";
 import { readMachineInfo } from "../node/machine.ts";
 import type { RecordedKubernetesHealth, NodeKubernetesSnapshot, PreStartHealth } from "./regressions.ts";
 import type { UpgradeDependencies } from "./model.ts";
-import { recordPodExpectations } from "./workload.ts";
+import { buildPodExpectations } from "./workload.ts";
 
 export type HealthInspectionDependencies = Pick<UpgradeDependencies, "host" | "state" | "boot">;
 
@@ -35,7 +35,7 @@ async function hasDaemon({ host }: HealthInspectionDependencies): Promise<boolea
   return (await host.http({ url, isPinned: true, timeoutMs: API_TIMEOUT_MS, maxBytes: 65_536 })).ok;
 }
 
-export async function readCarriedKernelArguments({
+export async function readPersistentKernelArgs({
   host,
 }: Pick<HealthInspectionDependencies, "host">): Promise<Result<string, AppError>> {
   const cmdline = await host.files.readText("/proc/cmdline");
@@ -49,7 +49,7 @@ export async function readPreStartHealth(
   const { host, state, boot } = ports;
   const network = await readNetwork(host);
   if (!network.ok) return network;
-  const carried = await readCarriedKernelArguments(ports);
+  const carried = await readPersistentKernelArgs(ports);
   if (!carried.ok) return carried;
   const isOurs = (link: NetworkLink): boolean =>
     isPhysicalNic(link) ||
@@ -59,13 +59,13 @@ export async function readPreStartHealth(
   const links = network.value.links.filter((link) => isOurs(link) && link.isUp && listGlobalAddresses(link).length > 0);
   const present = links.flatMap((link) => listGlobalAddresses(link).map(({ address }) => address));
   const recorded = state.baseline.get()?.addresses ?? {};
-  const missing = findMissingAddresses(recorded, present);
+  const missing = findLostNodeAddresses(recorded, present);
   const mounts = await readMountReports(host, listMountPoints(document));
   return ok({
     hasDaemon: await hasDaemon(ports),
     hostname: (await readMachineInfo(host)).hostname,
     links: links.map(({ name }) => name),
-    addresses: findMissingAddresses(recorded, []).filter((address) => !missing.includes(address)),
+    addresses: findLostNodeAddresses(recorded, []).filter((address) => !missing.includes(address)),
     hasDefaultRoute: findDefaultRoute(network.value.routes) !== undefined,
     hasNameServer: (await readNameservers(host)).length > 0,
     mounts: mounts.filter(({ mounted }) => mounted).map(({ path }) => path),
@@ -107,6 +107,6 @@ export async function captureKubernetesHealth(
   return {
     ...health,
     waitingPods: describeWaitingPods(pods),
-    pods: recordPodExpectations(current, clock.nowMs(), computeBootTimeMs(clock)),
+    pods: buildPodExpectations(current, clock.nowMs(), computeBootTimeMs(clock)),
   };
 }

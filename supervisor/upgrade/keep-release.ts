@@ -4,7 +4,7 @@ import { type AppError, appError } from "../../lib/core/app-error.ts";
 import type { OperationOutcome } from "../../state/operations.ts";
 import { listInterruptedOperations, type OperationHandle, takeOverOperation } from "../../state/runner.ts";
 import { deleteDatastoreColdCopy } from "./cold-copy.ts";
-import { clearBundleInbox } from "./inbox.ts";
+import { deleteIncomingBundle } from "./inbox.ts";
 import type { UpgradeNodeDependencies } from "./model.ts";
 import {
   readSlotReleases,
@@ -22,7 +22,7 @@ import { UPGRADE_STEPS } from "./steps.ts";
  * Finishes a trial boot whose release stays installed. `gateFailure` is set if the slot had to be marked good before
  * the Kubernetes health check (gate B) and then failed that check.
  */
-export async function finishKeptTrial(
+export async function finalizeGoodTrialBoot(
   ports: UpgradeNodeDependencies,
   trial: TrialBootRecord,
   run: OperationHandle,
@@ -31,7 +31,7 @@ export async function finishKeptTrial(
   const { host, paths, state } = ports;
   const { from, to, isRollback } = trial;
   await deleteDatastoreColdCopy(host, trial.operation);
-  await clearBundleInbox(ports);
+  await deleteIncomingBundle(ports);
   const releases = { ...withoutFailedRelease(readSlotReleases(state, to), to.release), good: to.slot, isStaged: false };
   const isOldReleaseAbandoned = isRollback || lt(to.release.version, from.release.version);
   const reason = `it was replaced by a ${isRollback ? "rollback" : "downgrade"}`;
@@ -51,7 +51,7 @@ export async function finishKeptTrial(
  * Runs at daemon startup. A trial whose slot is marked good before the Kubernetes health check (gate B) removes its
  * flag file, so no unit resumes it after a reboot and it must be finished here.
  */
-export async function finishInterruptedKeptTrial(ports: UpgradeNodeDependencies): Promise<void> {
+export async function finalizeInterruptedGoodTrial(ports: UpgradeNodeDependencies): Promise<void> {
   const { host, paths, state } = ports;
   const trial = readTrialRecord(state);
   if (
@@ -64,7 +64,7 @@ export async function finishInterruptedKeptTrial(ports: UpgradeNodeDependencies)
   if (!flag.ok || flag.value !== null) return;
   const run = takeOverOperation(ports, trial.operation);
   run.onStep(UPGRADE_STEPS.gateB, "failed");
-  await finishKeptTrial(
+  await finalizeGoodTrialBoot(
     ports,
     trial,
     run,

@@ -1,7 +1,7 @@
 /** Defines the upgrade operations of a node, which the API and the `upgrades.automatic` timer both use. */
 import type { ApplyDependencies } from "../../apply/service/model.ts";
-import type { BootFacts, Paths } from "../../lib/core/paths.ts";
-import type { Chunk } from "../../lib/bundle/chunks.ts";
+import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
+import type { ChunkDigest } from "../../lib/bundle/chunks.ts";
 import type { Range, StageUpgradeBody, TrialBootBody, UpgradeAnswer, UpgradeBegun } from "../../api/upgrade.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -13,13 +13,13 @@ export interface UpgradeNodeDependencies extends ApplyDependencies {
 }
 
 export interface UpgradeDependencies extends UpgradeNodeDependencies {
-  readonly paths: UpgradeNodeDependencies["paths"] & Pick<Paths, "database">;
+  readonly paths: UpgradeNodeDependencies["paths"] & Pick<NodePaths, "database">;
   /** Absent for the automatic upgrade timer, which never changes the k0s minor version and so needs no backup. */
   readonly backups?: BackupDependencies;
 }
 
 /** The minimum, default and maximum time after boot within which a release must be as healthy as the previous one. */
-export const TRIAL_SETTLE_SECONDS = { least: 60, usual: 900, most: 86_400 } as const;
+export const TRIAL_HEALTH_TIMEOUT_SECONDS = { least: 60, usual: 900, most: 86_400 } as const;
 
 export interface UpgradeRequestOptions {
   readonly requester: Requester;
@@ -41,7 +41,7 @@ export interface UpgradeService {
    * Prepares the inbox for a bundle with these chunks, fills in those that the node already has and returns the missing
    * ranges.
    */
-  readonly offer: (pieces: readonly Chunk[]) => Promise<Result<readonly Range[], UpgradeRefusal>>;
+  readonly offer: (pieces: readonly ChunkDigest[]) => Promise<Result<readonly Range[], UpgradeRefusal>>;
   /**
    * Writes bytes of the offered bundle. With `isStream`, the bundle was not offered first and its bytes must arrive in
    * order from offset 0.

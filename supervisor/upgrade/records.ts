@@ -2,7 +2,7 @@
  * Stores a node's upgrade state as JSON in the `meta` table. Both releases in a trial read and write these records, so
  * fields may only be added, and an older release preserves the fields it does not know.
  */
-import type { Slot } from "../../boot/bootenv.ts";
+import type { BootSlot } from "../../boot/bootenv.ts";
 import type { InstalledRelease } from "../../lib/bundle/model.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { NodeStateStore } from "../../state/open.ts";
@@ -22,9 +22,9 @@ export interface UpgradeSnapshotRef {
 
 export interface SlotReleasesRecord {
   /** The slot that is marked good and boots by default. */
-  readonly good: Slot;
+  readonly good: BootSlot;
   /** The release in each slot. Only complete, bootable releases are listed. */
-  readonly slots: Readonly<Partial<Record<Slot, InstalledRelease | undefined>>>;
+  readonly slots: Readonly<Partial<Record<BootSlot, InstalledRelease | undefined>>>;
   /** True if the other slot holds a release that has not been tried yet, rather than the previous release. */
   readonly isStaged: boolean;
   /** The releases that failed their trial. This list and `snapshots` are ordered newest first. */
@@ -35,7 +35,7 @@ export interface SlotReleasesRecord {
 }
 
 export interface ReleaseInSlot {
-  readonly slot: Slot;
+  readonly slot: BootSlot;
   readonly release: InstalledRelease;
 }
 
@@ -86,7 +86,7 @@ export const writeSlotReleases = ({ meta }: Store, releases: SlotReleasesRecord)
 
 export const withStagedRelease = (
   releases: SlotReleasesRecord,
-  slot: Slot,
+  slot: BootSlot,
   staged: InstalledRelease | undefined,
 ): SlotReleasesRecord => ({
   ...releases,
@@ -119,4 +119,4 @@ export const writeTrialRecord = ({ meta }: Store, trial: TrialBootRecord): void 
  * While this flag file exists, `corium-trial@SLOT.service` runs when that slot boots. A release that cannot open the
  * database writes the reason into the file. The flag is removed as soon as the slot is marked good.
  */
-export const trialFlagPath = (stateDir: string, slot: Slot): string => `${stateDir}/state/trial-${slot}`;
+export const trialFlagPath = (stateDir: string, slot: BootSlot): string => `${stateDir}/state/trial-${slot}`;

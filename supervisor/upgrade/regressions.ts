@@ -3,7 +3,7 @@
  * than it was before.
  */
 import type { NodePod } from "../../k0s/membership/pods.ts";
-import { findStoppedPods, type RecordedPod } from "./workload.ts";
+import { findPodRegressions, type PodExpectation } from "./workload.ts";
 
 /** The node's health before k0s starts: its API, network, mounts and kernel arguments. */
 export interface PreStartHealth {
@@ -47,7 +47,7 @@ export interface RecordedKubernetesHealth extends KubernetesHealth {
    * in a rollback, and an older release records nothing else about pods.
    */
   readonly waitingPods?: readonly string[];
-  readonly pods?: readonly RecordedPod[];
+  readonly pods?: readonly PodExpectation[];
 }
 
 export interface PreUpgradeHealth {
@@ -89,7 +89,7 @@ export function findKubernetesRegressions(
   }
   if (before.waitingPods === undefined) return [];
   if (now.pods === undefined) return ["failed to list this node's pods"];
-  const stopped = findStoppedPods(before.pods ?? [], now.pods, bootedAtMs);
+  const stopped = findPodRegressions(before.pods ?? [], now.pods, bootedAtMs);
   if (stopped.length === 0) return [];
   const count = stopped.length === 1 ? "1 previously running pod is" : `${stopped.length} previously running pods are`;
   return [`${count} not running: ${stopped.slice(0, PODS_SHOWN).join(", ")}`];

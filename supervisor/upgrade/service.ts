@@ -3,11 +3,11 @@ import { fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { startTrialBoot } from "./begin-trial.ts";
 import {
-  appendToBundleInbox,
-  BUNDLE_INBOX_PATH,
-  prepareBundleInbox,
+  appendToIncomingBundle,
+  INCOMING_BUNDLE_PATH,
+  prefillIncomingBundle,
   withCachedBundleCheck,
-  readBundleInboxSize,
+  readIncomingBundleSize,
 } from "./inbox.ts";
 import type { UpgradeRefusal, UpgradeDependencies, UpgradeService } from "./model.ts";
 import { readUpgradeStatus } from "./report.ts";
@@ -46,14 +46,14 @@ export function createUpgradeService(basePorts: UpgradeDependencies): UpgradeSer
     },
     offer: (pieces) =>
       runExclusively(async () => {
-        const missing = await prepareBundleInbox(ports, pieces);
+        const missing = await prefillIncomingBundle(ports, pieces);
         return missing.ok ? ok(missing.value.map(({ offset, length }) => [offset, length] as const)) : missing;
       }),
     receive: (offset, bytes, isStream = false) =>
       runExclusively(async () => {
-        if (isStream) return appendToBundleInbox(ports, offset, bytes);
-        if (offset + bytes.length <= (await readBundleInboxSize(ports)))
-          return ports.host.large.writeAt(BUNDLE_INBOX_PATH, offset, bytes);
+        if (isStream) return appendToIncomingBundle(ports, offset, bytes);
+        if (offset + bytes.length <= (await readIncomingBundleSize(ports)))
+          return ports.host.large.writeAt(INCOMING_BUNDLE_PATH, offset, bytes);
         return fail("not-offered", "the uploaded bytes are beyond the end of the offered bundle", {
           hint: "offer the bundle again",
         });

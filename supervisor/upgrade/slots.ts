@@ -1,21 +1,21 @@
 /** Inspects the two A/B slots of the running system: the booted release, the default slot and the slots' devices. */
-import { type BootEnv, encodeSlotEnv, type Slot } from "../../boot/bootenv.ts";
+import { type BootEnv, encodeSlotEnv, type BootSlot } from "../../boot/bootenv.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import { runBootStateRequest } from "../../boot/run-bootstate.ts";
 import { raucSlotLinkPath } from "../../boot/slot-links.ts";
 import {
   type InstalledRelease,
   imageReleaseSchema,
-  type Release,
+  type ReleaseMetadata,
   RELEASE_METADATA_FILE,
 } from "../../lib/bundle/model.ts";
-import type { BlockNode } from "../../disks/model.ts";
+import type { LsblkDevice } from "../../disks/model.ts";
 import { readBlockDeviceTree } from "../../disks/read-inventory.ts";
 import { withTemporaryMount } from "../../disks/with-mount.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { readCarriedKernelArguments } from "./inspect.ts";
+import { readPersistentKernelArgs } from "./inspect.ts";
 import type { UpgradeDependencies } from "./model.ts";
 import type { ReleaseInSlot } from "./records.ts";
 
@@ -41,18 +41,21 @@ export async function readBootEnv({ host, boot }: BootPorts): Promise<Result<Boo
   return output.ok ? ok(JSON.parse(output.value) as BootEnv) : output;
 }
 
-export type SlotDevices = Readonly<Record<"root" | "boot", Pick<BlockNode, "path" | "sizeBytes">>>;
+export type SlotDevices = Readonly<Record<"root" | "boot", Pick<LsblkDevice, "path" | "sizeBytes">>>;
 
 /** The initramfs gives the running root device this name. */
 const RUNNING_ROOT = "/dev/mapper/corium-root";
 
-const carriesRoot = (node: BlockNode): boolean => node.path === RUNNING_ROOT || node.children.some(carriesRoot);
+const carriesRoot = (node: LsblkDevice): boolean => node.path === RUNNING_ROOT || node.children.some(carriesRoot);
 
 /**
  * Finds the slots' devices by starting from the running root rather than by UUID, because a clone of this disk in the
  * same machine has the same UUIDs. On a mirrored system the devices are RAID arrays.
  */
-export async function findSlotDevices({ host, boot }: BootPorts): Promise<Result<Record<Slot, SlotDevices>, AppError>> {
+export async function findSlotDevices({
+  host,
+  boot,
+}: BootPorts): Promise<Result<Record<BootSlot, SlotDevices>, AppError>> {
   const tree = await readBlockDeviceTree(host);
   if (!tree.ok) return tree;
   const partitions = tree.value.filter(carriesRoot).flatMap(({ children }) => children);
@@ -72,7 +75,7 @@ export async function findSlotDevices({ host, boot }: BootPorts): Promise<Result
 
 export async function createSlotSymlinks(
   { host }: BootPorts,
-  slots: Record<Slot, SlotDevices>,
+  slots: Record<BootSlot, SlotDevices>,
 ): Promise<Result<void, AppError>> {
   for (const slot of ["A", "B"] as const) {
     for (const kind of ["root", "boot"] as const) {
@@ -87,9 +90,9 @@ export async function createSlotSymlinks(
 export async function writeSlotEnv(
   ports: BootPorts,
   { boot }: SlotDevices,
-  { version, digest, hashOffsetBytes }: Release,
+  { version, digest, hashOffsetBytes }: ReleaseMetadata,
 ): Promise<Result<void, AppError>> {
-  const args = await readCarriedKernelArguments(ports);
+  const args = await readPersistentKernelArgs(ports);
   if (!args.ok) return args;
   const bytes = encodeSlotEnv({ version, rootHash: digest, hashOffsetBytes, args: args.value });
   return withTemporaryMount(ports.host, boot.path, "ext4", "rw", (root) =>
@@ -100,7 +103,7 @@ export async function writeSlotEnv(
 /** Checks the slot's own slot.env, because the database records only what was written to it. */
 export async function verifySlotHoldsRelease(
   ports: BootPorts,
-  slot: Slot,
+  slot: BootSlot,
   { version, digest }: InstalledRelease,
 ): Promise<Result<void, AppError>> {
   const slots = await findSlotDevices(ports);

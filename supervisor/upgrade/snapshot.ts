@@ -8,13 +8,13 @@ import { listMountPoints } from "../../config/mount-points.ts";
 import { formatSize } from "../../disks/describe.ts";
 import type { DesiredFile } from "../../lib/files/write.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
-import { K0S_DATA, k0sUnitFilePath } from "../../k0s/paths.ts";
+import { K0S_DATA_DIR, k0sUnitFilePath } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { applyConfigPartFiles } from "../../provision/parts/change.ts";
-import type { Baseline } from "../../state/model.ts";
+import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 import type { UpgradeNodeDependencies, UpgradeDependencies } from "./model.ts";
 import { type TrialBootRecord, writeSlotReleases } from "./records.ts";
@@ -25,7 +25,7 @@ const MAX_SNAPSHOTS = 3;
 const RESERVED_BYTES = 64 * 1024 * 1024;
 
 interface SnapshotContent {
-  readonly baseline: Baseline;
+  readonly baseline: AppliedConfigBaseline;
   /** The record of the last render, from the `meta` table. */
   readonly rendered: string | undefined;
   /** The rendered files with their content in base64. An entry without content means that the file did not exist. */
@@ -43,7 +43,7 @@ export async function checkTrialMountsPresent(
   { host }: UpgradeNodeDependencies,
   { baseline, document }: InServiceConfig,
 ): Promise<Result<void, AppError>> {
-  const paths = [...Object.keys(baseline.rendered), `${K0S_DATA}/db`];
+  const paths = [...Object.keys(baseline.rendered), `${K0S_DATA_DIR}/db`];
   const missing = await findMissingMount(host, paths, listMountPoints(document));
   if (!missing.ok) return missing;
   if (missing.value === undefined) return ok(undefined);

@@ -1,5 +1,5 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { splitIntoChunks } from "../../lib/bundle/chunks.ts";
+import { computeChunkDigests } from "../../lib/bundle/chunks.ts";
 import { beginOperation } from "../../state/runner.ts";
 import { buildFakeUpgradeBundle, FAKE_SLOT_BYTES } from "../../test/support/two-slots-tools.ts";
 import {
@@ -10,7 +10,7 @@ import {
   sampleRelease,
   TwoSlotMachine,
 } from "../../test/support/two-slots.ts";
-import { BUNDLE_INBOX_PATH } from "./inbox.ts";
+import { INCOMING_BUNDLE_PATH } from "./inbox.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -64,7 +64,7 @@ test("refuses an upload before accepting any data if /var is full or an operatio
   expect((await node.stage(NEW_RELEASE))?.code).toBe("no-room");
   beginOperation(node.ports(), "disk-replace", LOCAL_UPGRADE_REQUEST.requester);
   expect([(await node.stage(NEW_RELEASE))?.code, (await node.start())?.code]).toEqual(["busy", "busy"]);
-  expect(node.host.node(BUNDLE_INBOX_PATH)).toBeUndefined();
+  expect(node.host.node(INCOMING_BUNDLE_PATH)).toBeUndefined();
 });
 
 test("deletes a partly received stream when the disk is full", async () => {
@@ -72,15 +72,18 @@ test("deletes a partly received stream when the disk is full", async () => {
   await node.service().receive(0, new Uint8Array(9), true);
   node.freeBytes = 0;
   expect(await node.service().receive(9, new Uint8Array(9), true)).toMatchObject({ error: { code: "no-room" } });
-  expect(node.host.node(BUNDLE_INBOX_PATH)).toBeUndefined();
+  expect(node.host.node(INCOMING_BUNDLE_PATH)).toBeUndefined();
 });
 
 test("refuses bytes beyond the offered size, and does not request data again after an interruption", async () => {
   const [service, bundle] = [new TwoSlotMachine().service(), Buffer.alloc(600 * 1024, "bundle")];
-  await service.offer(splitIntoChunks(bundle, true));
+  await service.offer(computeChunkDigests(bundle, true));
   expect(await service.receive(bundle.length, Buffer.of(1))).toMatchObject({ error: { code: "not-offered" } });
   await service.receive(0, bundle.subarray(0, 300 * 1024));
-  expect(await service.offer(splitIntoChunks(bundle, true))).toEqual({ ok: true, value: [[256 * 1024, 344 * 1024]] });
+  expect(await service.offer(computeChunkDigests(bundle, true))).toEqual({
+    ok: true,
+    value: [[256 * 1024, 344 * 1024]],
+  });
 });
 
 test("stages a release again if its slot has lost its content", async () => {

@@ -4,9 +4,9 @@
  * booted.
  */
 import { checkUpgradeAllowed } from "../../lib/bundle/upgrade-rules.ts";
-import type { Release } from "../../lib/bundle/model.ts";
-import { installBundle, verifyWrittenRoot } from "../../lib/bundle/rauc.ts";
-import type { Slot } from "../../boot/bootenv.ts";
+import type { ReleaseMetadata } from "../../lib/bundle/model.ts";
+import { installBundle, verifyRootPartition } from "../../lib/bundle/rauc.ts";
+import type { BootSlot } from "../../boot/bootenv.ts";
 import type { StageUpgradeBody, UpgradePlan } from "../../api/upgrade.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
@@ -14,7 +14,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import { findDocumentErrorsUnderSchema } from "./document-lint.ts";
 import { downloadBundle } from "./download.ts";
-import { BUNDLE_INBOX_PATH, type BundleInboxDependencies } from "./inbox.ts";
+import { INCOMING_BUNDLE_PATH, type IncomingBundleDependencies } from "./inbox.ts";
 import type { UpgradeRequestOptions, UpgradeStartResult, UpgradeDependencies } from "./model.ts";
 import { planUpgrade } from "./plan.ts";
 import { withStagedRelease, writeSlotReleases } from "./records.ts";
@@ -35,14 +35,14 @@ const STEPS = {
 } as const;
 
 interface CheckedBundle {
-  readonly release: Release;
-  readonly slots: Record<Slot, SlotDevices>;
+  readonly release: ReleaseMetadata;
+  readonly slots: Record<BootSlot, SlotDevices>;
   readonly plan: UpgradePlan;
   readonly isStaged: boolean;
 }
 
 export async function stageBundle(
-  ports: BundleInboxDependencies,
+  ports: IncomingBundleDependencies,
   request: StageUpgradeBody & UpgradeRequestOptions,
 ): Promise<UpgradeStartResult> {
   const node = await readNodeSlotState(ports);
@@ -74,7 +74,7 @@ export async function stageBundle(
 }
 
 async function fetchAndStage(
-  ports: BundleInboxDependencies,
+  ports: IncomingBundleDependencies,
   node: NodeSlotState,
   request: StageUpgradeBody & UpgradeRequestOptions & { readonly url: string },
   run: OperationHandle,
@@ -91,7 +91,7 @@ const failOperation = (run: OperationHandle, error: AppError): void =>
 
 /** Verifies the bundle and checks that its release fits this node, without writing anything. */
 async function checkBundleFits(
-  ports: BundleInboxDependencies,
+  ports: IncomingBundleDependencies,
   node: NodeSlotState,
   consent: StageUpgradeBody,
 ): Promise<Result<CheckedBundle, AppError>> {
@@ -144,12 +144,12 @@ async function writeToSlot(
     writeSlotReleases(state, withStagedRelease(node.releases, slot, undefined));
     run.report(`writing ${formatSize(release.rootBytes + release.bootBytes)} into slot ${slot}`);
     const linked = await createSlotSymlinks(ports, slots);
-    return linked.ok ? installBundle(host, BUNDLE_INBOX_PATH) : linked;
+    return linked.ok ? installBundle(host, INCOMING_BUNDLE_PATH) : linked;
   });
   if (!written.ok) return failOperation(run, written.error);
   const verified = await run.step(STEPS.verify, async () => {
     run.report(undefined);
-    const read = await verifyWrittenRoot(host, slots[slot].root.path, release);
+    const read = await verifyRootPartition(host, slots[slot].root.path, release);
     return read.ok ? writeSlotEnv(ports, slots[slot], release) : read;
   });
   if (!verified.ok) return failOperation(run, verified.error);

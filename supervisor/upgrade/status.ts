@@ -1,11 +1,11 @@
 /** Reads the node's slot state when it is asked to stage or start a release, and checks whether it may do so now. */
-import { otherSlot, type Slot } from "../../boot/bootenv.ts";
+import { otherSlot, type BootSlot } from "../../boot/bootenv.ts";
 import { type InstalledRelease, k0sMinorDistance } from "../../lib/bundle/model.ts";
 import type { Document } from "../../config/document.ts";
 import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import { type Baseline, formatOperationBusyMessage, type Operation } from "../../state/model.ts";
+import { type AppliedConfigBaseline, formatOperationBusyMessage, type Operation } from "../../state/model.ts";
 import type { UpgradeNodeDependencies, UpgradeRefusal, UpgradeDependencies } from "./model.ts";
 import {
   readSlotReleases,
@@ -17,7 +17,7 @@ import {
 import { readBootedRelease, readBootEnv } from "./slots.ts";
 
 export interface InServiceConfig {
-  readonly baseline: Baseline;
+  readonly baseline: AppliedConfigBaseline;
   readonly document: Document;
 }
 
@@ -25,7 +25,7 @@ export interface NodeSlotState extends InServiceConfig {
   readonly booted: ReleaseInSlot;
   readonly releases: SlotReleasesRecord;
   /** The slot that is not marked good, and the release it holds. */
-  readonly other: { readonly slot: Slot; readonly release: InstalledRelease | undefined };
+  readonly other: { readonly slot: BootSlot; readonly release: InstalledRelease | undefined };
 }
 
 export const upgradeBusyFailure = (running: Operation): Result<never, UpgradeRefusal> =>

@@ -4,10 +4,10 @@
  */
 import { parseDocument } from "../../config/load.ts";
 import { createSystemdNotify } from "../../lib/host/notify.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
 import { formatError } from "../../lib/core/app-error.ts";
-import type { Command } from "../../lib/core/command.ts";
+import type { CliCommandHandler } from "../../lib/core/command.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
 import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
@@ -24,9 +24,9 @@ const KEEPALIVE_INTERVAL_MS = 10_000;
  */
 const KEEPALIVE = "WATCHDOG=1\nEXTEND_TIMEOUT_USEC=180000000";
 
-export const trialCommand: Command = async (argv, io) => {
+export const trialBootCommand: CliCommandHandler = async (argv, io) => {
   const paths = nodePaths();
-  const host = realHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
+  const host = createRealHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
   const boot = await tryReadBootFacts(host, paths);
   if (argv.length > 0 || boot?.slot === undefined || io.env["NOTIFY_SOCKET"] === undefined) {
     io.err("usage: corium trial (started by systemd, in the first boot after `cctl upgrade`)\n");

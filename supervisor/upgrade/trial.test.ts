@@ -1,6 +1,6 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { createInitialBootEnv } from "../../boot/bootenv.ts";
-import type { Release } from "../../lib/bundle/model.ts";
+import type { ReleaseMetadata } from "../../lib/bundle/model.ts";
 import { MIRROR_INSTALLATION_ID } from "../../test/support/fake-mirror.ts";
 import type { SimulatedNodeConditions } from "../../test/support/two-slots-node.ts";
 import {
@@ -11,14 +11,14 @@ import {
   sampleRelease,
   TwoSlotMachine,
 } from "../../test/support/two-slots.ts";
-import { k0sHoldFilePath } from "../node/k0s-hold.ts";
+import { k0sStartBlockerPath } from "../node/k0s-hold.ts";
 import { readTrialRecord, writeTrialRecord } from "./records.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const QUICK = { leastSleepMs: 60_000 };
-const onTrial = (health: Partial<SimulatedNodeConditions>) => (release: Release) =>
+const onTrial = (health: Partial<SimulatedNodeConditions>) => (release: ReleaseMetadata) =>
   release === OLD_RELEASE ? {} : health;
 const describeOutcome = (node: TwoSlotMachine): string => `${node.last()?.phase}: ${node.last()?.failureReason}`;
 const startedReleaseVersions = (node: TwoSlotMachine): readonly string[] =>
@@ -227,7 +227,11 @@ describe("a worker that reaches no controller during its trial", () => {
 });
 
 describe("rolling back a failed trial", () => {
-  const lateDisk = (release: Release, sinceMs: number, node: TwoSlotMachine): Partial<SimulatedNodeConditions> =>
+  const lateDisk = (
+    release: ReleaseMetadata,
+    sinceMs: number,
+    node: TwoSlotMachine,
+  ): Partial<SimulatedNodeConditions> =>
     release === OLD_RELEASE ? { isMounted: node.boots < 3 || sinceMs > 300_000 } : { isReady: false };
 
   test("waits for a data disk with k0s held, and sets aside what the newer k0s wrote", async () => {
@@ -247,7 +251,7 @@ describe("rolling back a failed trial", () => {
     node.ails = (release, sinceMs) => lateDisk(release, sinceMs, node);
     dieAfter(node, "files.", () => node.boots === 3 && node.host.clock.monotonicMs() > 300_000);
     await node.upgrade(NEW_RELEASE);
-    expect([node.onCall, node.host.text(k0sHoldFilePath("/run/corium")), node.isK0sUp()]).toEqual([
+    expect([node.onCall, node.host.text(k0sStartBlockerPath("/run/corium")), node.isK0sUp()]).toEqual([
       undefined,
       undefined,
       true,
@@ -414,7 +418,7 @@ describe("returning to the previous release later", () => {
       const node = await upgraded(NEXT_K0S_MINOR_RELEASE, kind);
       await node.boot("A");
       expect([node.isK0sUp(), node.violations]).toEqual([isK0sExpected, []]);
-      expect(node.host.text(k0sHoldFilePath("/run/corium"))).toEqual(
+      expect(node.host.text(k0sStartBlockerPath("/run/corium"))).toEqual(
         isK0sExpected
           ? undefined
           : expect.stringMatching(/refusing to start k0s .* on a datastore .*; boot the newer release/),

@@ -7,15 +7,15 @@ import { rerenderOnTrialBoot } from "../../apply/rerender/rerender.ts";
 import { runBootStateRequest } from "../../boot/run-bootstate.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { runCommand } from "../../disks/tool.ts";
+import { runOrFail } from "../../disks/tool.ts";
 import { type OperationHandle, takeOverOperation } from "../../state/runner.ts";
 import { createDatastoreColdCopy } from "./cold-copy.ts";
-import { EXTERNAL_FAILURE_CODE, waitForPreStartHealthGate, waitForKubernetesHealthGate } from "./gates.ts";
+import { TRIAL_EXTERNAL_FAILURE_CODE, waitForPreStartHealthGate, waitForKubernetesHealthGate } from "./gates.ts";
 import type { UpgradeNodeDependencies } from "./model.ts";
 import { readTrialRecord, isBootedRelease, type TrialBootRecord, trialFlagPath, writeTrialRecord } from "./records.ts";
 import { readBootEnv } from "./slots.ts";
 import { type InServiceConfig, readInServiceConfig } from "./status.ts";
-import { finishKeptTrial } from "./keep-release.ts";
+import { finalizeGoodTrialBoot } from "./keep-release.ts";
 import { UPGRADE_STEPS } from "./steps.ts";
 
 export interface TrialBootDependencies extends UpgradeNodeDependencies {
@@ -42,13 +42,13 @@ export async function runTrialBoot(ports: TrialBootDependencies): Promise<"over"
   const passed = await runGates(context);
   if (passed.ok || (await isSlotKept(context))) {
     ports.openGate();
-    await finishKeptTrial(ports, trial, context.run, passed.ok ? undefined : passed.error);
+    await finalizeGoodTrialBoot(ports, trial, context.run, passed.ok ? undefined : passed.error);
     return "over";
   }
-  const verdict = { reason: formatError(passed.error), isBlameless: passed.error.code === EXTERNAL_FAILURE_CODE };
+  const verdict = { reason: formatError(passed.error), isBlameless: passed.error.code === TRIAL_EXTERNAL_FAILURE_CODE };
   writeTrialRecord(state, { ...(readTrialRecord(state) ?? trial), verdict });
   context.run.report(`rolling back to ${trial.from.release.version}: ${passed.error.message}`);
-  const rebooted = await runCommand(host, ["systemctl", "--no-block", "reboot"]);
+  const rebooted = await runOrFail(host, ["systemctl", "--no-block", "reboot"]);
   // Throwing still leads to a reboot, because the unit reboots the machine when its program fails.
   if (!rebooted.ok) throw new Error(formatError(rebooted.error));
   return "going-back";

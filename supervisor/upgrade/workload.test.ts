@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { type NodePod, parsePodPage } from "../../k0s/membership/pods.ts";
-import { findStoppedPods, inferPodExpectations, recordPodExpectations } from "./workload.ts";
+import { findPodRegressions, inferPodExpectations, buildPodExpectations } from "./workload.ts";
 
 /**
  * Converts minutes since the first boot to a timestamp. The upgrade starts at minute 60 and the node boots again at
@@ -99,7 +99,7 @@ test.each<[string, NodePod[], NodePod[], string[]]>([
     ["shop/nllb is starting"],
   ],
 ])("%s", (_name, before, now, stopped) => {
-  expect(findStoppedPods(recordPodExpectations(before, UPGRADE_START_MS, FIRST_BOOT_MS), now, BOOT_MS)).toEqual(
+  expect(findPodRegressions(buildPodExpectations(before, UPGRADE_START_MS, FIRST_BOOT_MS), now, BOOT_MS)).toEqual(
     stopped,
   );
 });
@@ -123,7 +123,7 @@ describe("with a record from an older release", () => {
     ["a pod with many restarts may crash", pod("a-1", { ...CRASHES, restartCount: 40 }), [], 0],
     ["a pod with many restarts must start", pod("a-1", { ...STUCK, restartCount: 40 }), [], 1],
   ])("%s", (_name, now, waitingPods, count) => {
-    expect(findStoppedPods(inferPodExpectations([now], waitingPods, UPGRADE_START_MS), [now], BOOT_MS)).toHaveLength(
+    expect(findPodRegressions(inferPodExpectations([now], waitingPods, UPGRADE_START_MS), [now], BOOT_MS)).toHaveLength(
       count,
     );
   });

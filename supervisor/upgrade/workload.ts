@@ -5,12 +5,12 @@
  * workload must have as many working pods on this node as before, or as many as it still has here. A pod that left the
  * node does not count as missing.
  */
-import { describeWaitingContainer, type NodeContainer, type NodePod } from "../../k0s/membership/pods.ts";
+import { describeWaitingContainer, type PodContainerStatus, type NodePod } from "../../k0s/membership/pods.ts";
 
 /**
  * What is expected of a pod after the upgrade reboot. It is stored in the trial record, so fields may only be added.
  */
-export interface RecordedPod {
+export interface PodExpectation {
   readonly uid: string;
   readonly workload: string;
   /**
@@ -26,11 +26,11 @@ const RECOVERED_MS = 10 * 60_000;
 const isLongRunning = (pod: NodePod): boolean => !pod.isBatch && !pod.isLeaving;
 
 /** The API server shows a container as running until a kubelet updates it, so only a start during this boot counts. */
-const hasStarted = ({ runs }: NodeContainer, bootedAtMs: number): boolean =>
+const hasStarted = ({ runs }: PodContainerStatus, bootedAtMs: number): boolean =>
   runs.some(({ startedAtMs }) => startedAtMs >= bootedAtMs);
 
 function meetsExpectation(pod: NodePod, expected: "ready" | "started", bootedAtMs: number): boolean {
-  const isGood = (container: NodeContainer): boolean =>
+  const isGood = (container: PodContainerStatus): boolean =>
     hasStarted(container, bootedAtMs) && (expected === "started" || (container.isRunning && container.isReady));
   return pod.failure === undefined && pod.containers.length > 0 && pod.containers.every(isGood);
 }
@@ -48,11 +48,11 @@ const crashedShortlyBefore = ({ containers }: NodePod, atMs: number, bootedAtMs:
     );
 
 /** Records what is expected of each pod after the reboot. */
-export function recordPodExpectations(
+export function buildPodExpectations(
   pods: readonly NodePod[],
   nowMs: number,
   bootedAtMs: number,
-): readonly RecordedPod[] {
+): readonly PodExpectation[] {
   return buildExpectations(pods, (pod) => {
     // The clock may have been adjusted since the containers started, so any start time counts here.
     if (!meetsExpectation(pod, "ready", 0)) return "nothing";
@@ -71,7 +71,7 @@ export function inferPodExpectations(
   pods: readonly NodePod[],
   waitingPods: readonly string[],
   upgradeStartMs: number,
-): readonly RecordedPod[] {
+): readonly PodExpectation[] {
   const waiting = new Set(waitingPods.map((text) => text.split(" ")[0]));
   return buildExpectations(pods, (pod) => {
     const isNew = (pod.acceptedAtMs ?? Infinity) > upgradeStartMs;
@@ -87,8 +87,8 @@ export function inferPodExpectations(
 /** Omits any workload whose pods were all broken. */
 function buildExpectations(
   pods: readonly NodePod[],
-  expect: (pod: NodePod) => RecordedPod["expected"],
-): readonly RecordedPod[] {
+  expect: (pod: NodePod) => PodExpectation["expected"],
+): readonly PodExpectation[] {
   const all = pods
     .filter(isLongRunning)
     .map((pod) => ({ uid: pod.uid, workload: pod.workload, expected: expect(pod) }));
@@ -97,8 +97,8 @@ function buildExpectations(
 }
 
 /** Describes each pod that keeps its workload from running as it did before. */
-export function findStoppedPods(
-  before: readonly RecordedPod[],
+export function findPodRegressions(
+  before: readonly PodExpectation[],
   now: readonly NodePod[],
   bootedAtMs: number,
 ): readonly string[] {

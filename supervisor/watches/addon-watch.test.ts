@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { ADMIN_KUBECONFIG } from "../../k0s/paths.ts";
+import { ADMIN_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
@@ -118,7 +118,7 @@ describe("the state of add-ons", () => {
     const runs = (): number => node.fake.calls.filter((call) => call.includes("kubectl")).length;
     const [reports, runsBefore] = [await node.look(), runs()];
     const body = Buffer.from(JSON.stringify({ items: node.k0s.charts.list() }));
-    node.fake.put(ADMIN_KUBECONFIG, FAKE_KUBECONFIG);
+    node.fake.put(ADMIN_KUBECONFIG_PATH, FAKE_KUBECONFIG);
     node.fake.setHttp(async ({ url }) => ok({ status: 200, url, body }));
     expect([await node.look(), runs()]).toEqual([reports, runsBefore]);
     node.fake.setHttp(async ({ url }) => ok({ status: 503, url, body }));

@@ -3,7 +3,7 @@
  * programs.
  */
 import { isAddressAssignedHere } from "../../k0s/vip/probe.ts";
-import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import {
   createWatcherStateStore,
   emitWatchEvents,
@@ -14,7 +14,7 @@ import {
 
 export interface AddressWatchDependencies extends WatcherDependencies {
   /** Returns the recorded addresses. There are none before the node is in service. */
-  readonly recorded: () => RecordedAddresses;
+  readonly recorded: () => RecordedNodeIps;
   /** Returns true during an apply. The apply may move the node, so the recorded addresses may be out of date. */
   readonly isChanging: () => boolean;
 }

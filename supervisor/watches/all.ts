@@ -1,7 +1,7 @@
 /** Wires up all of the daemon's watches: their dependencies, their memory files, and where each one runs. */
 import { canHaveMultipleControllers } from "../../apply/cluster-content.ts";
 import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import { readCertificateExpiries } from "../node/certificates.ts";
 import { findKubeletIdentity } from "../node/first-start.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
@@ -36,7 +36,7 @@ import { emitWatchEvents } from "../node/watch-loop.ts";
 type DaemonDependencies = CniHandoverWatchDependencies &
   DiskAddDependencies &
   DiskReplaceDependencies & {
-    readonly paths: Paths;
+    readonly paths: NodePaths;
     readonly config: Pick<ConfigWatchDependencies, "read" | "watchPaths" | "keptConfig">;
   };
 

@@ -10,7 +10,7 @@ import { formatArrayStartHint } from "../../raid/start.ts";
 import type { RaidMaintenanceAction, ArrayWatchState } from "../../raid/watch.ts";
 import { planArrayMaintenance } from "../../raid/watch.ts";
 import { executeArrayAction, readArrayChangeFingerprint, inspectArrays } from "../../raid/maintain.ts";
-import { addManualStartInfo } from "../node/array-stopped.ts";
+import { withArrayStartHint } from "../node/array-stopped.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
 import { listActiveOwnedStorage } from "../node/storage-in-use.ts";
 import {
@@ -76,7 +76,7 @@ export async function inspectAndRepairArrays(
   emitWatchEvents(watch, ...decided.events);
   for (const array of isFirst ? found.arrays : []) {
     const recorded = arrays.find(({ uuid }) => uuid === array.uuid);
-    const { awaitsStart } = await addManualStartInfo(watch, array, recorded, identities);
+    const { awaitsStart } = await withArrayStartHint(watch, array, recorded, identities);
     if (awaitsStart === undefined) continue;
     const message = `array ${array.name}: ${formatArrayStartHint(array.name, awaitsStart)}`;
     emitWatchEvents(watch, { kind: "array-awaits-start", severity: "error", message });

@@ -3,8 +3,8 @@
  * so it is stranded when all controllers it knows are gone, as after a restore onto a new machine. On startup k0s also
  * queries the cluster's endpoint, so the watch restarts k0s once the endpoint lists a new controller that responds.
  */
-import { probeNodeBalancer, readBalancerTargets, readPublishedControllers } from "../../k0s/balancer.ts";
-import type { K0sUnit } from "../../k0s/paths.ts";
+import { probeNodeLocalLb, readNodeLocalLbBackends, fetchControllerEndpoints } from "../../k0s/balancer.ts";
+import type { K0sUnitName } from "../../k0s/paths.ts";
 import { k0sServiceName } from "../../k0s/service/control.ts";
 import { isEndpointResponding } from "../../provision/first-boot/probe-network.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
@@ -18,7 +18,7 @@ import {
 
 export interface BalancerReachabilityDependencies extends WatcherDependencies<"baseline" | "operations"> {
   /** Returns undefined unless the node is in service with a kubelet. */
-  readonly node: () => { readonly unit: K0sUnit } | undefined;
+  readonly node: () => { readonly unit: K0sUnitName } | undefined;
 }
 
 export interface BalancerReachabilityWatcher extends Watcher {
@@ -46,8 +46,8 @@ export function createBalancerReachabilityWatcher(
   const memory = createWatcherStateStore<Memory>(watch, {});
   let failingSinceMs: number | undefined;
 
-  async function restartIfStranded(unit: K0sUnit, targets: readonly string[]): Promise<void> {
-    const published = await readPublishedControllers(host, state.baseline.get()?.k0sVersion ?? "");
+  async function restartIfStranded(unit: K0sUnitName, targets: readonly string[]): Promise<void> {
+    const published = await fetchControllerEndpoints(host, state.baseline.get()?.k0sVersion ?? "");
     const restartedFor = published.join(", ");
     if (restartedFor === memory.value.restartedFor || published.some((each) => targets.includes(each))) return;
     // Restored data lists the pre-restore controllers until the new leader rewrites it.
@@ -63,7 +63,7 @@ export function createBalancerReachabilityWatcher(
 
   async function poll(): Promise<void> {
     const unit = watch.node()?.unit;
-    const probed = unit === undefined ? undefined : await probeNodeBalancer(host);
+    const probed = unit === undefined ? undefined : await probeNodeLocalLb(host);
     if (unit === undefined || probed === undefined || probed.ok) {
       if (probed?.ok === true && Object.keys(memory.value).length > 0) {
         emitWatchEvents(watch, {
@@ -80,7 +80,7 @@ export function createBalancerReachabilityWatcher(
     }
     const nowMs = host.clock.monotonicMs();
     failingSinceMs ??= nowMs;
-    const targets = await readBalancerTargets(host);
+    const targets = await readNodeLocalLbBackends(host);
     if (memory.value.message === undefined && nowMs - failingSinceMs >= GRACE_MS) {
       const known = targets.length === 0 ? "" : ` at ${targets.join(", ")}`;
       const message = `the node-local load balancer cannot reach any controller${known} (${probed.error.message}); check the controllers and this node's nllb-* pod; \`cctl restart NODE ${unit}\` makes k0s reload the controller addresses`;
@@ -102,7 +102,7 @@ export function createBalancerReachabilityWatcher(
     healthProblems: () =>
       memory.value.message === undefined ? [] : [{ name: "load balancer", message: memory.value.message }],
     async isDown() {
-      const isDown = (await probeNodeBalancer(host))?.ok === false;
+      const isDown = (await probeNodeLocalLb(host))?.ok === false;
       if (isDown && failingSinceMs === undefined) loop.wake();
       return isDown;
     },

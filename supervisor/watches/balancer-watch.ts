@@ -3,8 +3,8 @@
  * node has none until k0s restarts. The watch checks once a minute and reports this, but never restarts k0s:
  * docs/adr/0408-node-local-balancer.md.
  */
-import { isNodeBalancerMissing } from "../../k0s/balancer.ts";
-import type { K0sUnit } from "../../k0s/paths.ts";
+import { isNodeLocalLbMissing } from "../../k0s/balancer.ts";
+import type { K0sUnitName } from "../../k0s/paths.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
   createWatcherStateStore,
@@ -16,7 +16,7 @@ import {
 
 export interface MissingBalancerWatchDependencies extends WatcherDependencies<"baseline"> {
   /** Returns undefined unless the node is in service with a kubelet. */
-  readonly node: () => { readonly unit: K0sUnit } | undefined;
+  readonly node: () => { readonly unit: K0sUnitName } | undefined;
 }
 
 export interface MissingBalancerWatcher extends Watcher {
@@ -25,7 +25,7 @@ export interface MissingBalancerWatcher extends Watcher {
 
 const POLL_MS = 60_000;
 
-function describeMissingBalancer(unit: K0sUnit): string {
+function describeMissingBalancer(unit: K0sUnitName): string {
   const ordering = unit === "k0scontroller" ? ", one controller at a time" : "";
   return `this node has no node-local load balancer because k0s started before the cluster enabled it: logs, webhooks and Services may fail here; restart k0s with \`cctl restart NODE ${unit}\`${ordering}`;
 }
@@ -33,14 +33,14 @@ function describeMissingBalancer(unit: K0sUnit): string {
 export function createMissingBalancerWatcher(watch: MissingBalancerWatchDependencies): MissingBalancerWatcher {
   const { host, state, node } = watch;
   /** Holds the unit that needs a restart, once two consecutive polls agree. */
-  const memory = createWatcherStateStore<{ readonly unit?: K0sUnit }>(watch, {});
+  const memory = createWatcherStateStore<{ readonly unit?: K0sUnitName }>(watch, {});
   let wasMissing: boolean | undefined;
 
   async function poll(): Promise<void> {
     const baseline = state.baseline.get();
     const unit = node()?.unit;
     const isMissing =
-      baseline === undefined || unit === undefined ? undefined : await isNodeBalancerMissing(host, baseline.k0sVersion);
+      baseline === undefined || unit === undefined ? undefined : await isNodeLocalLbMissing(host, baseline.k0sVersion);
     if (isMissing === undefined || unit === undefined) return;
     const isConfirmed = isMissing === wasMissing;
     wasMissing = isMissing;

@@ -8,10 +8,10 @@ import {
   type HandoverDependencies,
   hasAutomaticHandoverFailed,
   refreshHandoverCondition,
-  readRecordedNode,
+  readBaselineWithHandover,
   planHandover,
 } from "../../apply/handover/inspect.ts";
-import { publishHandoverRecord } from "../../k0s/cluster/handover-record.ts";
+import { createHandoverConfigMap } from "../../k0s/cluster/handover-record.ts";
 import { type Watcher, createWatcher } from "../node/watch-loop.ts";
 
 const POLL_MS = 30_000;
@@ -33,9 +33,9 @@ export function createCniHandoverWatcher(watch: CniHandoverWatchDependencies): W
    */
   async function publish(): Promise<void> {
     const stack = watch.state.handover.done()?.stack;
-    const node = stack === undefined || isPublished ? undefined : readRecordedNode(watch);
+    const node = stack === undefined || isPublished ? undefined : readBaselineWithHandover(watch);
     if (stack === undefined || node === undefined) return;
-    isPublished = !canHaveMultipleControllers(node.document) || (await publishHandoverRecord(watch.host, stack)).ok;
+    isPublished = !canHaveMultipleControllers(node.document) || (await createHandoverConfigMap(watch.host, stack)).ok;
   }
   return createWatcher(watch, { look: () => poll(watch).then(publish), pollMs: POLL_MS, isSlow: true, failure });
 }

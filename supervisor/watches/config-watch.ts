@@ -6,8 +6,8 @@ import type { ConfigReason } from "../../api/wire.ts";
 import { listFileBackedSecrets } from "../../apply/pending.ts";
 import type { Document } from "../../config/document.ts";
 import { listSecretFields } from "../../config/secrets.ts";
-import type { Paths } from "../../lib/core/paths.ts";
-import type { WatchFileChanges } from "../../lib/core/ports.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
+import type { FileWatcher } from "../../lib/core/ports.ts";
 import { type ConfigStatus, CONFIG_WRITING_OPERATIONS } from "../status/config-status.ts";
 import {
   createWatcherStateStore,
@@ -18,8 +18,8 @@ import {
 } from "../node/watch-loop.ts";
 
 export interface ConfigWatchDependencies extends WatcherDependencies<"baseline" | "operations"> {
-  readonly paths: Pick<Paths, "config" | "marker">;
-  readonly watchPaths: WatchFileChanges;
+  readonly paths: Pick<NodePaths, "config" | "marker">;
+  readonly watchPaths: FileWatcher;
   readonly read: () => Promise<ConfigStatus>;
   /** Returns the document that the node runs. */
   readonly document: () => Document | undefined;
@@ -44,7 +44,7 @@ const MAX_DOCUMENT_BYTES = 2 * 1024 * 1024;
 export function createConfigWatcher(watch: ConfigWatchDependencies): Watcher {
   const memory = createWatcherStateStore<readonly string[]>(watch, []);
   /** The watch on the files whose changes trigger a check. It is undefined after the watcher has stopped. */
-  let fileWatch: { readonly key: string; readonly files: ReturnType<WatchFileChanges> } | undefined;
+  let fileWatch: { readonly key: string; readonly files: ReturnType<FileWatcher> } | undefined;
 
   function updateFileWatch(): void {
     const inputs = inputPaths(watch);

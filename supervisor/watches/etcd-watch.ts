@@ -3,7 +3,7 @@
  * their own checks, and must continue while a controller restarts.
  */
 import type { EtcdAnswer } from "../../api/etcd.ts";
-import { type EtcdPeerProbe, probeEtcdPeers, readOwnEtcdPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
+import { type EtcdPeerStatus, probeEtcdPeers, readOwnEtcdPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
 import { describeDownEtcdMember, describeEtcdQuorum, ETCD_QUORUM_CHECK_NAME } from "../status/etcd-health.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
@@ -48,7 +48,7 @@ export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
   let silentSinceMs = new Map<string, number>();
   let ownSilentSinceMs: number | undefined;
 
-  function assess(probes: readonly EtcdPeerProbe[]): EtcdAnswer {
+  function assess(probes: readonly EtcdPeerStatus[]): EtcdAnswer {
     const nowMs = clock.monotonicMs();
     const silent = probes.filter(({ isUp }) => !isUp);
     silentSinceMs = new Map(silent.map(({ address }) => [address, silentSinceMs.get(address) ?? nowMs]));

@@ -6,7 +6,7 @@ import { removeRolledBackStacks } from "../../apply/undo/remove-stacks.ts";
 import {
   areMissingKindsAvailable,
   readManifestRejections,
-  readStackObjects,
+  readStackManifests,
   readStackModifiedMs,
   triggerStackRetry,
 } from "../../k0s/manifests/query.ts";
@@ -14,7 +14,7 @@ import { formatManifestRejection } from "../../k0s/manifests/refusals.ts";
 import {
   isStackRetryDue,
   nextRejectedStackAction,
-  withLatestRejection,
+  withStackRejection,
   type RejectedStackState,
 } from "../../k0s/manifests/retry.ts";
 import { findClusterObjects } from "../../k0s/objects/query.ts";
@@ -77,7 +77,7 @@ export function createManifestWatcher(watch: ManifestWatchDependencies): Manifes
     const standings: Record<string, RejectedStackState> = {};
     for (const name of names) {
       const [known, refusal] = [memory.value.standings[name], refusals.get(name)];
-      const refused = refusal === undefined ? known : withLatestRejection(known, refusal);
+      const refused = refusal === undefined ? known : withStackRejection(known, refusal);
       const next = refused === undefined ? undefined : await checkRefusedStack(name, refused, nowMs);
       if (next !== undefined) standings[name] = next;
     }
@@ -94,7 +94,7 @@ export function createManifestWatcher(watch: ManifestWatchDependencies): Manifes
     const touchedMs = Math.max(await readStackModifiedMs(host, name), memory.value.startedMs ?? 0);
     const next = nextRejectedStackAction(refused, touchedMs, nowMs);
     if (next === "wait") return refused;
-    const wanted = await readStackObjects(host, name);
+    const wanted = await readStackManifests(host, name);
     if (next === "ask") {
       const found = await findClusterObjects(host, wanted);
       if (!found.ok) return refused;

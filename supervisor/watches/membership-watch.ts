@@ -3,7 +3,7 @@
  * and a kubelet with an invalid certificate fails forever in a log that nobody reads.
  */
 import { queryClusterMembership } from "../../k0s/membership/query.ts";
-import type { ClusterMembership } from "../../k0s/membership/parse.ts";
+import type { NodeMembershipStatus } from "../../k0s/membership/parse.ts";
 import {
   type findKubeletIdentity,
   advanceNodeRegistrationStage,
@@ -34,7 +34,7 @@ const POLL_MS = 60_000;
 const REJOIN_HINT =
   "rejoin the node: run `cctl reset NODE`, which keeps the data disks, and apply a document with a new token from `cctl join-token`";
 
-function recoveryHint(membership: Exclude<ClusterMembership, "known">, unit: string): string {
+function recoveryHint(membership: Exclude<NodeMembershipStatus, "known">, unit: string): string {
   if (membership === "deleted") return `restart k0s so that the kubelet registers again: \`cctl restart NODE ${unit}\``;
   return membership === "refused"
     ? REJOIN_HINT
@@ -44,7 +44,7 @@ function recoveryHint(membership: Exclude<ClusterMembership, "known">, unit: str
 export function createMembershipWatcher(watch: MembershipWatchDependencies): MembershipWatcher {
   const { host, state } = watch;
   const memory = createWatcherStateStore<MembershipLoss>(watch, {});
-  let before: ClusterMembership | undefined;
+  let before: NodeMembershipStatus | undefined;
 
   const poll = async (): Promise<void> => {
     const node = watch.node();

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { decodeBootEnv, encodeBootEnv, FIRST_BOOT_ENV_GENERATION, createInitialBootEnv } from "../../boot/bootenv.ts";
 import type { BootEnv } from "../../boot/bootenv.ts";
 import { runBootStateRequest } from "../../boot/run-bootstate.ts";
-import { derivePartitionUuids, deriveMirrorTwinId } from "../../boot/uuids.ts";
+import { derivePartitionUuids, deriveSecondDiskId } from "../../boot/uuids.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import type { FakeMirrorDisk, FakeMirror } from "../../test/support/fake-mirror.ts";
@@ -93,7 +93,7 @@ describe("a mirrored system", () => {
   });
 
   test("writes the boot environment to both disks, whichever was booted", async () => {
-    for (const from of [MIRROR_INSTALLATION_ID, deriveMirrorTwinId(MIRROR_INSTALLATION_ID)]) {
+    for (const from of [MIRROR_INSTALLATION_ID, deriveSecondDiskId(MIRROR_INSTALLATION_ID)]) {
       const mirror = machine();
       expect(await markSlotBad(mirror, from)).toEqual({ ok: true, value: "" });
       expect(mirror.disks.map(generation)).toEqual([1, 1]);

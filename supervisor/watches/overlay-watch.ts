@@ -4,8 +4,8 @@
  * are silent or new.
  */
 import type { OverlayWatchState, WatchedOverlay } from "../../wireguard/watch.ts";
-import { updateOverlayWatch, withProbeResult } from "../../wireguard/watch.ts";
-import { runPeerProbe, readWireguardInterfaces, refreshPeerEndpoints } from "../../wireguard/probe-peers.ts";
+import { evaluateOverlayPoll, withProbeResult } from "../../wireguard/watch.ts";
+import { pingWireguardPeer, readWireguardInterfaces, refreshPeerEndpoints } from "../../wireguard/probe-peers.ts";
 import {
   createWatcherStateStore,
   emitWatchEvents,
@@ -37,14 +37,14 @@ export function createOverlayWatcher(watch: OverlayWatchDependencies): OverlayWa
     // Skip during an apply: the document is still the old one, so a peer would be reverted to its old endpoint.
     if (specs.length === 0 || watch.state.operations.running()?.kind === "apply") return;
     const interfaces = await readWireguardInterfaces(host);
-    const decided = updateOverlayWatch(memory.value, specs, interfaces, host.clock.nowMs() / 1000);
+    const decided = evaluateOverlayPoll(memory.value, specs, interfaces, host.clock.nowMs() / 1000);
     memory.value = decided.memory;
     emitWatchEvents(watch, ...decided.events);
     for (const message of await refreshPeerEndpoints(host, specs, interfaces, memory.value)) {
       emitWatchEvents(watch, { kind: "overlay-endpoint", severity: "info", message });
     }
     for (const probe of decided.probes) {
-      const probeResult = await runPeerProbe(host, probe);
+      const probeResult = await pingWireguardPeer(host, probe);
       memory.value = withProbeResult(memory.value, probe, probeResult, host.clock.nowMs() / 1000);
     }
   };

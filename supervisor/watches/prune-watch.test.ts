@@ -2,16 +2,19 @@ import { expect, test } from "bun:test";
 import { undoRecordPath } from "../../apply/undo/model.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { createInMemoryState } from "../../state/open.ts";
-import { RETENTION_LIMITS } from "../../state/prune.ts";
+import { HISTORY_RETENTION_LIMITS } from "../../state/prune.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { createDatabasePruneWatcher } from "./prune-watch.ts";
 
 test("prunes old operations, except one that an undo record references, and none while a record is unreadable", async () => {
   const [host, state, paths] = [fakeHost(), createInMemoryState(), nodePaths()];
-  const [referenced = "", unreferenced = ""] = Array.from({ length: RETENTION_LIMITS.operations.newest + 2 }, () => {
-    const started = state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
-    return started.ok ? state.operations.end(started.value.id, { phase: "failed" }, 1).id : "";
-  });
+  const [referenced = "", unreferenced = ""] = Array.from(
+    { length: HISTORY_RETENTION_LIMITS.operations.newest + 2 },
+    () => {
+      const started = state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
+      return started.ok ? state.operations.end(started.value.id, { phase: "failed" }, 1).id : "";
+    },
+  );
   const { round } = createDatabasePruneWatcher({ host, state, paths, emit: () => undefined });
   const kept = async (record: string): Promise<readonly boolean[]> => {
     host.put(undoRecordPath(paths.stateDir, referenced), record);

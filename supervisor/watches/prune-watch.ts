@@ -1,6 +1,6 @@
 /** Prunes old events, audit entries and operations to their limits (state/prune.ts). */
 import { readUndoRecords } from "../../apply/undo/undo.ts";
-import type { Paths } from "../../lib/core/paths.ts";
+import type { NodePaths } from "../../lib/core/paths.ts";
 import { type Watcher, type WatcherDependencies, createWatcher } from "../node/watch-loop.ts";
 
 const POLL_MS = 3_600_000;
@@ -10,7 +10,7 @@ const BACKLOG_POLL_MS = 1_000;
 const BOOT_DELAY_MS = 600_000;
 
 export function createDatabasePruneWatcher(
-  ports: Omit<WatcherDependencies<"prune">, "memoryPath"> & { readonly paths: Paths },
+  ports: Omit<WatcherDependencies<"prune">, "memoryPath"> & { readonly paths: NodePaths },
 ): Watcher {
   const { host, state, paths } = ports;
   let removed = 0;

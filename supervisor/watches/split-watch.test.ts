@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { K0S_JOIN_TOKEN } from "../../k0s/paths.ts";
+import { K0S_JOIN_TOKEN_PATH } from "../../k0s/paths.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { makeDocument } from "../../test/support/document-fixture.ts";
 import { type FakeCluster, NEWER_CLUSTER, ORIGINAL_CLUSTER, serveClusters } from "../../test/support/fake-clusters.ts";
@@ -16,7 +16,7 @@ const document = makeDocument({
 
 function controller(clusters: Record<string, FakeCluster | undefined>) {
   const [host, state] = [fakeHost(), createInMemoryState()];
-  host.put(K0S_JOIN_TOKEN, createFakeJoinToken("controller-bootstrap", "CA", "https://[2001:db8::1]:9443"));
+  host.put(K0S_JOIN_TOKEN_PATH, createFakeJoinToken("controller-bootstrap", "CA", "https://[2001:db8::1]:9443"));
   serveClusters(host, () => clusters);
   const memoryPath = "/run/corium/split.json";
   const watch = createClusterSplitWatcher({ host, state, memoryPath, emit: () => {}, document: () => document });

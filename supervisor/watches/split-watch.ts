@@ -1,7 +1,7 @@
 /** Reports a controller that runs a different cluster than the controllers it belongs with. */
 import type { Document } from "../../config/document.ts";
 import { listControllerAddresses } from "../../k0s/addresses.ts";
-import { adviseOnClusterSplit, describeClusterSplit, findClusterSplit } from "../../k0s/cluster/split.ts";
+import { formatClusterSplitHint, describeClusterSplit, findClusterSplit } from "../../k0s/cluster/split.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
   createWatcher,
@@ -33,7 +33,7 @@ export function createClusterSplitWatcher(
     const split = await findClusterSplit(watch.host, listControllerAddresses(document));
     isSettled = split.ok && split.value === undefined;
     if (!split.ok) return;
-    const message = split.value && `${describeClusterSplit(split.value)}; ${adviseOnClusterSplit(split.value)}`;
+    const message = split.value && `${describeClusterSplit(split.value)}; ${formatClusterSplitHint(split.value)}`;
     if (message !== undefined && message !== memory.value.message)
       emitWatchEvents(watch, { kind: "etcd", severity: "error", message });
     memory.value = message === undefined ? {} : { message };

@@ -4,9 +4,9 @@
  */
 import { readEtcdMembers, readJoiningEtcdPeers } from "../../k0s/cluster/query.ts";
 import { hostOfPeerUrl } from "../../k0s/cluster/members.ts";
-import { K0S_DATA } from "../../k0s/paths.ts";
+import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { isSameAddress } from "../../provision/machine/addresses.ts";
+import { isSameIpAddress } from "../../provision/machine/addresses.ts";
 import { formatControllerProbeAddress } from "../restore/datastore/stale-controllers.ts";
 import type { DatastoreSwapDependencies } from "../restore/datastore/swap.ts";
 import { readRestoreRecord, writeRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
@@ -44,7 +44,7 @@ export function createStaleControllerWatcher(
   /** Only a server with this cluster's keys counts, because the address may now belong to another machine. */
   async function findRespondingWithOurKeys({ datastore, former }: RestoreRecord): Promise<StaleControllers> {
     const [trust, certificate, key] = await Promise.all(
-      PROBE_CERTIFICATE_FILES[datastore].map((name) => host.files.readText(`${K0S_DATA}/pki/${name}`)),
+      PROBE_CERTIFICATE_FILES[datastore].map((name) => host.files.readText(`${K0S_DATA_DIR}/pki/${name}`)),
     );
     if (!trust?.ok || !certificate?.ok || !key?.ok) return [];
     const identity = { certificate: certificate.value, privateKey: new Secret("k0s's key", key.value) };
@@ -69,7 +69,7 @@ export function createStaleControllerWatcher(
     if (!joining.ok || !members.ok) return undefined;
     const addresses = members.value.map(({ url }) => hostOfPeerUrl(url));
     const isOutside = (memberAddresses: readonly string[]) => (controller: StaleControllers[number]) =>
-      !memberAddresses.some((each) => isSameAddress(each, controller.address));
+      !memberAddresses.some((each) => isSameIpAddress(each, controller.address));
     const restored = readRestoreRecord(state.meta);
     if (restored !== undefined)
       writeRestoreRecord(state.meta, { ...restored, former: restored.former.filter(isOutside(addresses)) });

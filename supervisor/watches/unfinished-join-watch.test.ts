@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { readControlPlane } from "../../k0s/cluster/query.ts";
+import { readControlPlaneMembers } from "../../k0s/cluster/query.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { servePeerPort } from "../../test/support/fake-peer-port.ts";
@@ -94,7 +94,7 @@ test("does not count an unfinished member as a controller", async () => {
   const etcd = cluster();
   etcd.members.delete("n2");
   etcd.members.set("", JOINING_PEER_URL);
-  expect(await readControlPlane(etcd.host, { hostname: "n1" })).toEqual({
+  expect(await readControlPlaneMembers(etcd.host, { hostname: "n1" })).toEqual({
     ok: true,
     value: { members: ["n1"], self: "n1" },
   });

@@ -5,7 +5,7 @@
 import type { Document } from "../../config/document.ts";
 import { sendGratuitousArp, isAddressAssignedHere, probeAddressOwners } from "../../k0s/vip/probe.ts";
 import type { VipWatchUpdate, VipWatchState } from "../../k0s/vip/watch.ts";
-import { nextVipProbeDelayMs, updateVipFromProbe, updateVipHolding } from "../../k0s/vip/watch.ts";
+import { nextVipProbeDelayMs, updateVipFromProbe, recordVipOwnership } from "../../k0s/vip/watch.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { findOwnAddressOnLink, getVirtualIp, findVrrpLink } from "../../provision/machine/addresses.ts";
 import { readNetwork } from "../../provision/network/read.ts";
@@ -45,7 +45,7 @@ export function createVipWatcher(watch: VipWatchDependencies): VipWatcher {
     const isHeld = await isAddressAssignedHere(host, vip);
     if (isHeld === undefined) return;
     if (isHeld !== memory.value.isHeld) probedAtMs = host.clock.monotonicMs();
-    applyDecision(updateVipHolding(memory.value, isHeld, vip));
+    applyDecision(recordVipOwnership(memory.value, isHeld, vip));
     if (host.clock.monotonicMs() - probedAtMs >= nextVipProbeDelayMs(memory.value)) {
       const others = await probeOtherHolders(host, document, vip);
       probedAtMs = host.clock.monotonicMs();

@@ -4,13 +4,13 @@ import { randomBytes } from "node:crypto";
 import { existsSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readBuildVersion } from "../../iso/compile.ts";
-import { writeNodeBundle } from "../../cctl/packaging/node-bundle.ts";
+import { writeCctlJsBundle } from "../../cctl/packaging/node-bundle.ts";
 import type { Operation } from "../../state/model.ts";
 import {
-  renderMemberDocument,
+  renderTestNodeDocument,
   bootContainerCluster,
-  IN_SERVICE_TIMEOUT_MS,
-  type ClusterMemberSpec,
+  FIRST_BOOT_TIMEOUT_MS,
+  type TestClusterNodeSpec,
 } from "../../sandbox/container/cluster.ts";
 import { type ContainerLab, openContainerLab } from "../../sandbox/container/lab.ts";
 import { GATEWAY_ADDRESS } from "../../sandbox/container/network.ts";
@@ -26,7 +26,7 @@ const GOAL_MIB = 200;
 /** The fake bucket holds its objects in memory. */
 const OTHER_PATHS_UP_TO_MIB = 1024;
 const ROW_BYTES = 64 * 1024;
-const SOURCE: ClusterMemberSpec = { name: "source", number: 11, role: "single" };
+const SOURCE: TestClusterNodeSpec = { name: "source", number: 11, role: "single" };
 
 interface Rig {
   readonly lab: ContainerLab;
@@ -50,7 +50,7 @@ const showProcesses = (run: CommandMeasurement): readonly string[] => [
 
 /** Adds a table that k0s ignores. Each row is half random bytes and half JSON, so it compresses to a little over half. */
 async function fillDatastore({ lab, source }: Rig, sizeBytes: number): Promise<void> {
-  await source.shell.must("systemctl stop k0scontroller", IN_SERVICE_TIMEOUT_MS);
+  await source.shell.must("systemctl stop k0scontroller", FIRST_BOOT_TIMEOUT_MS);
   const path = join(source.directory, "var/lib/k0s/db/state.db");
   {
     using database = new Database(path);
@@ -61,9 +61,9 @@ async function fillDatastore({ lab, source }: Rig, sizeBytes: number): Promise<v
       database.run("INSERT INTO filler VALUES (?)", [Buffer.concat([randomBytes(ROW_BYTES / 2), text])]);
     }
   }
-  await source.shell.must("sync --file-system /var/lib/k0s; systemctl start k0scontroller", IN_SERVICE_TIMEOUT_MS);
-  await source.shell.must("until k0s kubectl get --raw /readyz; do sleep 2; done", IN_SERVICE_TIMEOUT_MS);
-  await lab.operator.waitInService(source.name, IN_SERVICE_TIMEOUT_MS);
+  await source.shell.must("sync --file-system /var/lib/k0s; systemctl start k0scontroller", FIRST_BOOT_TIMEOUT_MS);
+  await source.shell.must("until k0s kubectl get --raw /readyz; do sleep 2; done", FIRST_BOOT_TIMEOUT_MS);
+  await lab.operator.waitInService(source.name, FIRST_BOOT_TIMEOUT_MS);
 }
 
 function runCctl(
@@ -150,11 +150,11 @@ async function openRig(lab: ContainerLab, s3: FakeS3Server): Promise<Rig> {
   const fields = Object.entries(blocks)
     .map(([name, value]) => `${name}: ${JSON.stringify(value)}\n`)
     .join("");
-  writeFileSync(join(operator.directory, "node.yaml"), renderMemberDocument({ ...SOURCE, fields }, [SOURCE]));
-  await operator.must(["apply", source.name, "--file", "node.yaml", "--yes"], IN_SERVICE_TIMEOUT_MS);
+  writeFileSync(join(operator.directory, "node.yaml"), renderTestNodeDocument({ ...SOURCE, fields }, [SOURCE]));
+  await operator.must(["apply", source.name, "--file", "node.yaml", "--yes"], FIRST_BOOT_TIMEOUT_MS);
   const [node, bundle] = [join(nodeJsBinDirectory, "node"), join(operator.directory, "bundle")];
   if (!existsSync(node)) return { lab, source, s3, recipient, onNode: undefined };
-  writeNodeBundle(bundle, await readBuildVersion(false));
+  writeCctlJsBundle(bundle, await readBuildVersion(false));
   writeFileSync(join(bundle, "package.json"), '{"type":"module"}');
   return { lab, source, s3, recipient, onNode: [node, join(bundle, "cctl.js")] };
 }

@@ -1,8 +1,8 @@
 /** Measures Corium's CPU time and memory on idle nodes that are in service. */
 import {
   bootContainerCluster,
-  IN_SERVICE_TIMEOUT_MS,
-  type ClusterMemberSpec,
+  FIRST_BOOT_TIMEOUT_MS,
+  type TestClusterNodeSpec,
 } from "../../sandbox/container/cluster.ts";
 import type { ContainerLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
@@ -50,12 +50,12 @@ export const idleBenchmark: Benchmark = {
     }),
 };
 
-function haMembers(repository: string): readonly ClusterMemberSpec[] {
+function haMembers(repository: string): readonly TestClusterNodeSpec[] {
   const addon = { chart: "site/hello", version: "1.2.3", repository: { name: "site", url: repository } };
   const addons = ["one", "two", "three"].map((name) => ({ name, namespace: name, ...addon }));
   const fields = `addons: ${JSON.stringify(addons)}\n`;
   return [
-    ...[1, 2, 3].map((n): ClusterMemberSpec => ({
+    ...[1, 2, 3].map((n): TestClusterNodeSpec => ({
       name: `controller${n}`,
       number: 10 + n,
       role: "controller+worker",
@@ -73,7 +73,7 @@ async function waitUntilHealthy(lab: ContainerLab, { name }: ContainerNode): Pro
       : true;
     return status?.health.verdict === "healthy" && status.kubernetes?.nodeReady === true && areReleased === true;
   };
-  await until(`${name} to be healthy`, isHealthy, { limitMs: IN_SERVICE_TIMEOUT_MS, everyMs: 2000 });
+  await until(`${name} to be healthy`, isHealthy, { limitMs: FIRST_BOOT_TIMEOUT_MS, everyMs: 2000 });
 }
 
 const sum = (processes: readonly ProcessUsage[], key: "cpuMs" | "privateMiB", unit = ""): number =>

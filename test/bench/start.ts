@@ -1,11 +1,11 @@
 /** Times a single node from power on to Ready, against the same container with k0s alone. */
 import { cpSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { parseNodeReport } from "../../k0s/membership/parse.ts";
-import { IN_SERVICE_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
+import { parseNodeReadiness } from "../../k0s/membership/parse.ts";
+import { FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
 import type { ContainerLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
-import { readIfPresent } from "../../sandbox/container/process.ts";
+import { readFileOrEmpty } from "../../sandbox/container/process.ts";
 import { until } from "../../sandbox/until.ts";
 import { type Benchmark, median, formatGoalResult } from "./model.ts";
 import { withRealK0s } from "./real-k0s.ts";
@@ -55,7 +55,7 @@ export const startupBenchmark: Benchmark = {
 /** Creates a node whose document is already on disk and names the operator CA, as after an unattended installation. */
 function createCoriumNode(lab: ContainerLab): ContainerNode {
   const node = lab.create(NAME, NUMBER);
-  const operatorCA = readIfPresent(join(lab.operator.directory, "store/operator-ca.pem"));
+  const operatorCA = readFileOrEmpty(join(lab.operator.directory, "store/operator-ca.pem"));
   const document = { role: "single", node: { name: NAME }, api: { enabled: true, operatorCA } };
   mkdirSync(join(node.directory, "state/etc/corium"), { recursive: true });
   writeFileSync(join(node.directory, "state/etc/corium/config.yaml"), JSON.stringify(document));
@@ -82,7 +82,7 @@ async function timeBoots(lab: ContainerLab, node: ContainerNode, apiPort: number
   const first = await timeBoot(node, apiPort);
   await node.shell.must(
     "while systemctl list-jobs | grep -q corium-bootstrap; do sleep 1; done",
-    IN_SERVICE_TIMEOUT_MS,
+    FIRST_BOOT_TIMEOUT_MS,
   );
   await node.powerOff();
   const later = await timeBoot(node, apiPort);
@@ -96,18 +96,18 @@ async function timeBoot(node: ContainerNode, apiPort: number): Promise<Boot> {
   await node.start();
   const bootId = await node.shell.must("cat /proc/sys/kernel/random/boot_id");
   const isReady = async (): Promise<boolean> => {
-    const pem = (name: string): string => readIfPresent(join(node.directory, "var/lib/k0s/pki", name));
+    const pem = (name: string): string => readFileOrEmpty(join(node.directory, "var/lib/k0s/pki", name));
     const tls = { ca: pem("ca.crt"), cert: pem("admin.crt"), key: pem("admin.key") };
     if (Object.values(tls).includes("")) return false;
     try {
       const url = `https://127.0.0.1:${apiPort}/api/v1/nodes/${NAME}`;
       const response = await fetch(url, { tls, signal: AbortSignal.timeout(1000) });
-      return parseNodeReport(response.status, await response.text(), bootId).isReady === true;
+      return parseNodeReadiness(response.status, await response.text(), bootId).isReady === true;
     } catch {
       return false;
     }
   };
-  await until(`${NAME} to be Ready`, isReady, { limitMs: IN_SERVICE_TIMEOUT_MS });
+  await until(`${NAME} to be Ready`, isReady, { limitMs: FIRST_BOOT_TIMEOUT_MS });
   const readyMs = Date.now();
   // The first entry counts, in case k0s was restarted.
   const journal = await node.shell.must("journalctl --boot --unit=k0scontroller --output=short-unix _PID=1");

@@ -1,7 +1,7 @@
 /** Reads the resource usage of Corium's units on a container node from the host's /proc. */
 import { readdirSync } from "node:fs";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
-import { readIfPresent } from "../../sandbox/container/process.ts";
+import { readFileOrEmpty } from "../../sandbox/container/process.ts";
 
 const TICK_MS = 10;
 
@@ -31,13 +31,15 @@ export function readCoriumProcessUsage(node: ContainerNode): readonly ProcessUsa
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))
     .flatMap((pid) => {
-      const unit = inUnit.exec(readIfPresent(`/proc/${pid}/cgroup`))?.[1];
+      const unit = inUnit.exec(readFileOrEmpty(`/proc/${pid}/cgroup`))?.[1];
       if (unit === undefined) return [];
-      const { own, children } = parseCpuMs(readIfPresent(`/proc/${pid}/stat`));
-      return [{ unit, cpuMs: own + children, privateMiB: parsePrivateMiB(readIfPresent(`/proc/${pid}/smaps_rollup`)) }];
+      const { own, children } = parseCpuMs(readFileOrEmpty(`/proc/${pid}/stat`));
+      return [
+        { unit, cpuMs: own + children, privateMiB: parsePrivateMiB(readFileOrEmpty(`/proc/${pid}/smaps_rollup`)) },
+      ];
     });
 }
 
 /** Returns the CPU time of all units that have ended, such as those that timers start. Not all of them are Corium's: pods count too. */
 export const readEndedUnitsCpuMs = (node: ContainerNode): number =>
-  parseCpuMs(readIfPresent(`/proc/${node.initPid()}/stat`)).children;
+  parseCpuMs(readFileOrEmpty(`/proc/${node.initPid()}/stat`)).children;

@@ -5,11 +5,11 @@
  */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { until } from "../../sandbox/until.ts";
-import { bootContainerCluster, IN_SERVICE_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
+import { bootContainerCluster, FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
 import { openContainerLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 
-setDefaultTimeout(IN_SERVICE_TIMEOUT_MS);
+setDefaultTimeout(FIRST_BOOT_TIMEOUT_MS);
 
 const lab = await openContainerLab();
 afterAll(() => lab.close());
@@ -34,12 +34,12 @@ test.each([
   const [node] = (await bootContainerCluster(lab, [{ name, number, role }])) as [ContainerNode];
   nodes.set(name, node);
   await writeConfigMap(node, "before");
-  expect(await lab.operator.must(["backup", name, "--file", `${name}.age`], IN_SERVICE_TIMEOUT_MS)).toContain(
+  expect(await lab.operator.must(["backup", name, "--file", `${name}.age`], FIRST_BOOT_TIMEOUT_MS)).toContain(
     "is a valid backup",
   );
   expect(await node.shell.must(LIST_STAGED_FILES)).toBe("");
   await writeConfigMap(node, "after");
-  await lab.operator.must(["restore", name, `${name}.age`, "--yes"], IN_SERVICE_TIMEOUT_MS);
+  await lab.operator.must(["restore", name, `${name}.age`, "--yes"], FIRST_BOOT_TIMEOUT_MS);
   expect(await node.kubectl(["get", "configmap", "stock", "-n", "default", "-o", "jsonpath={.data.text}"])).toBe(
     "before",
   );
@@ -55,7 +55,7 @@ async function beginBackup(node: ContainerNode): Promise<{ readonly ended: Promi
   const directory = "/run/systemd/system/corium-k0s-backup.service.d";
   const dropIn = "[Service]\\nExecStart=/usr/bin/sleep 600\\n";
   await node.shell.must(`mkdir -p ${directory}; printf '${dropIn}' >${directory}/slow.conf; systemctl daemon-reload`);
-  const ended = lab.operator.cctl(["backup", node.name], IN_SERVICE_TIMEOUT_MS);
+  const ended = lab.operator.cctl(["backup", node.name], FIRST_BOOT_TIMEOUT_MS);
   const isWaiting = async () =>
     (await node.shell.run("grep -qx sleep /proc/$(systemctl show -P MainPID corium-k0s-backup)/comm")).exitCode === 0;
   await until("k0s has run", isWaiting, { everyMs: 500 });
@@ -68,7 +68,7 @@ test("the staged plaintext is removed after the daemon is killed", async () => {
   const { ended } = await beginBackup(node);
   await node.shell.must("systemctl kill --signal=KILL corium-apid");
   await ended;
-  await lab.operator.waitInService(node.name, IN_SERVICE_TIMEOUT_MS);
+  await lab.operator.waitInService(node.name, FIRST_BOOT_TIMEOUT_MS);
   expect(await node.shell.must(LIST_STAGED_FILES)).toBe("");
 });
 

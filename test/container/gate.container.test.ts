@@ -9,12 +9,12 @@ import { join } from "node:path";
 import type { RecordedKubernetesHealth } from "../../supervisor/upgrade/regressions.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
-import { bootContainerCluster, IN_SERVICE_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
+import { bootContainerCluster, FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
 import { openContainerLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { fetchWebServerPage, NEEDS_REAL_PODS, renderWebServerManifest, WORKLOAD_IMAGE } from "./harness/workload.ts";
 
-setDefaultTimeout(IN_SERVICE_TIMEOUT_MS);
+setDefaultTimeout(FIRST_BOOT_TIMEOUT_MS);
 
 const lab = await openContainerLab();
 afterAll(() => lab.close());
@@ -25,13 +25,13 @@ const BROKEN_NETWORK = "/etc/cni/net.d/00-broken.conflist";
 
 async function runGate(...args: readonly (string | number)[]): Promise<unknown> {
   const bun = "BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file";
-  return JSON.parse(await node.shell.must(`${bun} /var/gate/gate.main.js ${args.join(" ")}`, IN_SERVICE_TIMEOUT_MS));
+  return JSON.parse(await node.shell.must(`${bun} /var/gate/gate.main.js ${args.join(" ")}`, FIRST_BOOT_TIMEOUT_MS));
 }
 
 const forBothRecords = (outcome: unknown) => ({ current: outcome, older: outcome });
 
 const waitFor = (what: string, condition: () => Promise<boolean>) =>
-  until(what, () => condition().catch(() => false), { limitMs: IN_SERVICE_TIMEOUT_MS, everyMs: 2000 });
+  until(what, () => condition().catch(() => false), { limitMs: FIRST_BOOT_TIMEOUT_MS, everyMs: 2000 });
 
 const waitUntilNodeIsReady = () =>
   waitFor("the Node to be ready", async () => (await lab.operator.status("solo"))?.kubernetes?.nodeReady === true);
@@ -63,7 +63,7 @@ beforeAll(async () => {
   await waitUntilNodeIsReady();
   if (lab.k0s.isReal) await startWorkload();
   expect((await runGate("record")) as RecordedKubernetesHealth).not.toHaveProperty("notReady");
-}, IN_SERVICE_TIMEOUT_MS);
+}, FIRST_BOOT_TIMEOUT_MS);
 
 test("a boot with a dead kubelet fails the gate, and status shows the Node as not ready", async () => {
   await node.shell.must(

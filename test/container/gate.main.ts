@@ -2,10 +2,10 @@
  * Runs the upgrade's gate B inside a container node, which has no slots and no boot loader.
  *
  *   record                                    before the reboot: saves what an upgrade would record
- *   check TRIAL_SETTLE_SECONDS STEADY_SECONDS       after it: prints the gate's outcome for each format of that record
+ *   check TIMEOUT_SECONDS STEADY_SECONDS       after it: prints the gate's outcome for each format of that record
  */
 import { readFileSync, writeFileSync } from "node:fs";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -25,7 +25,7 @@ function must<T>(result: Result<T, AppError>): T {
   return result.value;
 }
 
-const [host, paths] = [realHost(), nodePaths()];
+const [host, paths] = [createRealHost(), nodePaths()];
 const state = must(openState(paths));
 const [boot, document] = [await tryReadBootFacts(host, paths), createCurrentDocumentReader(state)()?.document];
 if (boot === undefined || document === undefined) throw new Error("this node is not in service");

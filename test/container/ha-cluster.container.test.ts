@@ -9,11 +9,11 @@ import * as founding from "./ha-cluster/formation.ts";
 import * as membership from "./ha-cluster/membership.ts";
 import * as split from "./ha-cluster/split.ts";
 import * as virtualIp from "./ha-cluster/virtual-ip.ts";
-import { IN_SERVICE_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
+import { FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
 
 const fleet = await openHaFleet();
-afterAll(() => fleet.close(), IN_SERVICE_TIMEOUT_MS);
-const next = createTestSequence(IN_SERVICE_TIMEOUT_MS);
+afterAll(() => fleet.close(), FIRST_BOOT_TIMEOUT_MS);
+const next = createTestSequence(FIRST_BOOT_TIMEOUT_MS);
 const step = (name: string, run: (fleet: HaFleet) => Promise<void>): void => next(name, () => run(fleet));
 
 step(

@@ -15,7 +15,7 @@ import {
 import { enableSimulatorFault } from "../qemu/harness/inside.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { until } from "../../sandbox/until.ts";
-import { renderMemberDocument, IN_SERVICE_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
+import { renderTestNodeDocument, FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
 import { eventually } from "./harness/eventually.ts";
 import {
   installFakeArgoCd,
@@ -33,19 +33,19 @@ const charts = await startChartRepository();
 afterAll(async () => {
   charts.stop();
   await lab.close();
-}, IN_SERVICE_TIMEOUT_MS);
+}, FIRST_BOOT_TIMEOUT_MS);
 const { operator } = lab;
 const node = await lab.boot("solo", 11);
-const step = createTestSequence(IN_SERVICE_TIMEOUT_MS);
+const step = createTestSequence(FIRST_BOOT_TIMEOUT_MS);
 
 const addon = renderHelloAddonYaml(charts.url);
 const documentWith = (fields: string): string =>
-  renderMemberDocument({ name: "solo", number: 11, role: "single", fields }, []);
+  renderTestNodeDocument({ name: "solo", number: 11, role: "single", fields }, []);
 const isDirectory = async (path: string): Promise<boolean> => (await node.shell.run(`test -d ${path}`)).exitCode === 0;
 
 function apply(fields: string) {
   writeFileSync(join(operator.directory, "next.yaml"), documentWith(fields));
-  return operator.cctl(["apply", "solo", "--file", "next.yaml", "--yes"], IN_SERVICE_TIMEOUT_MS);
+  return operator.cctl(["apply", "solo", "--file", "next.yaml", "--yes"], FIRST_BOOT_TIMEOUT_MS);
 }
 
 const waitForReason = (reason: Handover["reason"]): Promise<Handover> =>
@@ -70,7 +70,7 @@ async function expectOwnedByGitOps(): Promise<void> {
 step("the node waits for Argo CD, and reports an Application that will never be synced", async () => {
   await installFakeCni(node);
   await lab.enroll(node, documentWith(`${HANDOVER_BLOCKS}${addon}`));
-  await operator.waitInService("solo", IN_SERVICE_TIMEOUT_MS);
+  await operator.waitInService("solo", FIRST_BOOT_TIMEOUT_MS);
   expect((await readCniObject(node)).owner).toBe("bootstrap");
   const { warning } = await waitForReason("WaitingForArgoCD");
   expect(warning).toContain("each time k0s starts, it reapplies the bootstrap manifest site-cni");
@@ -88,7 +88,7 @@ step("a hand-over that loses power after it has moved the stack is completed on 
   await setArgoApplicationState(node, { sync: "Synced", health: "Healthy" });
   const isStartingK0s = async (): Promise<boolean | undefined> =>
     (await listHandovers())[0]?.steps.some(({ id, state }) => id === "handover:start" && state === "running");
-  await until("k0s to start without the stack", isStartingK0s, { limitMs: IN_SERVICE_TIMEOUT_MS, everyMs: 500 });
+  await until("k0s to start without the stack", isStartingK0s, { limitMs: FIRST_BOOT_TIMEOUT_MS, everyMs: 500 });
   await node.cut();
   await node.start();
   await waitForReason("HandedOver");
@@ -103,7 +103,7 @@ step("a hand-over that loses power after it has moved the stack is completed on 
 
 step("GitOps's changes survive a restart of k0s, and the document can no longer edit the stack", async () => {
   await takeOverCniObject(node);
-  await operator.must(["restart", "solo", "k0scontroller", "--yes"], IN_SERVICE_TIMEOUT_MS);
+  await operator.must(["restart", "solo", "k0scontroller", "--yes"], FIRST_BOOT_TIMEOUT_MS);
   expect(await apply(`${HANDOVER_BLOCKS.replace("owner: bootstrap", "owner: document")}${addon}`)).toMatchObject({
     exitCode: 1,
     stderr: expect.stringContaining("manifests[site-cni] was handed over to GitOps"),

@@ -10,16 +10,16 @@ import { startChartRepository } from "../qemu/harness/chart-repository.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
 import {
-  renderMemberDocument,
-  IN_SERVICE_TIMEOUT_MS,
+  renderTestNodeDocument,
+  FIRST_BOOT_TIMEOUT_MS,
   joinTokenArguments,
-  type ClusterMemberSpec,
+  type TestClusterNodeSpec,
 } from "../../sandbox/container/cluster.ts";
 import { openContainerLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { NEEDS_REAL_PODS } from "./harness/workload.ts";
 
-setDefaultTimeout(IN_SERVICE_TIMEOUT_MS);
+setDefaultTimeout(FIRST_BOOT_TIMEOUT_MS);
 
 const lab = await openContainerLab();
 const charts = await startChartRepository();
@@ -34,18 +34,18 @@ manifests:
   - name: site-cni
     files: [{ name: cni.yaml, content: "{ apiVersion: v1, kind: Namespace, metadata: { name: site-cni } }" }]
 `;
-const N1: ClusterMemberSpec = { name: "n1", number: 11, role: "controller+worker", fields };
-const N2: ClusterMemberSpec = { name: "n2", number: 12, role: "controller", fields };
+const N1: TestClusterNodeSpec = { name: "n1", number: 11, role: "controller+worker", fields };
+const N2: TestClusterNodeSpec = { name: "n2", number: 12, role: "controller", fields };
 const CNI_FILE = "/etc/cni/net.d/10-site.conflist";
 const CNI = JSON.stringify({ cniVersion: "1.0.0", name: "site", plugins: [{ type: "bridge" }] });
 const IMAGE = "example.net/shop:1";
 const WAIT = { limitMs: 180_000, everyMs: 2000 };
 let n1: ContainerNode;
 
-async function enroll(member: ClusterMemberSpec, token?: string): Promise<ContainerNode> {
+async function enroll(member: TestClusterNodeSpec, token?: string): Promise<ContainerNode> {
   const node = await lab.boot(member.name, member.number);
-  await lab.enroll(node, renderMemberDocument(member, [N1, N2], token));
-  await operator.waitInService(member.name, IN_SERVICE_TIMEOUT_MS);
+  await lab.enroll(node, renderTestNodeDocument(member, [N1, N2], token));
+  await operator.waitInService(member.name, FIRST_BOOT_TIMEOUT_MS);
   return node;
 }
 
@@ -84,7 +84,7 @@ testNeeding([NEEDS_REAL_PODS], "a newer image bundle replaces a tag", async () =
 
 test("the CNI's configuration survives a reboot", async () => {
   await n1.reboot();
-  await operator.waitInService("n1", IN_SERVICE_TIMEOUT_MS);
+  await operator.waitInService("n1", FIRST_BOOT_TIMEOUT_MS);
   expect(await n1.shell.must(`cat ${CNI_FILE}`)).toBe(CNI);
 });
 
@@ -96,7 +96,7 @@ testNeeding([NEEDS_REAL_PODS], "the newer image keeps the tag after k0s has impo
 
 test("a controller that joins after the hand-over of the CNI does not bring the stack back", async () => {
   await until("the API server", async () => (await n1.shell.run("k0s kubectl get ns site-cni")).exitCode === 0, WAIT);
-  await operator.must(["handover", "n1", "--yes"], IN_SERVICE_TIMEOUT_MS);
+  await operator.must(["handover", "n1", "--yes"], FIRST_BOOT_TIMEOUT_MS);
   const n2 = await enroll(N2, await operator.must(joinTokenArguments("n1", N2)));
   expect(await n2.shell.must("ls /var/lib/k0s/manifests")).not.toContain("site-cni");
   expect(await operator.status("n2")).toMatchObject({ handover: { reason: "HandedOver", stack: "site-cni" } });
@@ -106,8 +106,11 @@ test("an apply to both controllers fails for a chart version that does not exist
   const apply = async (version: string) => {
     const repository = { name: "site", url: charts.url };
     const addons = JSON.stringify([{ name: "hello", chart: "site/hello", version, repository }]);
-    await Bun.write(join(operator.directory, "site.yaml"), `${renderMemberDocument(N1, [N1, N2])}addons: ${addons}\n`);
-    return await operator.cctl(["apply", "n1", "n2", "--file", "site.yaml", "--yes"], IN_SERVICE_TIMEOUT_MS);
+    await Bun.write(
+      join(operator.directory, "site.yaml"),
+      `${renderTestNodeDocument(N1, [N1, N2])}addons: ${addons}\n`,
+    );
+    return await operator.cctl(["apply", "n1", "n2", "--file", "site.yaml", "--yes"], FIRST_BOOT_TIMEOUT_MS);
   };
   expect(await apply("9.9.9")).toMatchObject({
     exitCode: 1,

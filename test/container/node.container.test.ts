@@ -6,13 +6,13 @@
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { readFileSync, readlinkSync } from "node:fs";
 import { testNeeding } from "../runner/needs.ts";
-import { bootContainerCluster, IN_SERVICE_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
+import { bootContainerCluster, FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
 import { openContainerLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { runProgramOrThrow } from "../../sandbox/container/process.ts";
 import { fetchWebServerPage, NEEDS_REAL_PODS, renderWebServerManifest } from "./harness/workload.ts";
 
-setDefaultTimeout(IN_SERVICE_TIMEOUT_MS);
+setDefaultTimeout(FIRST_BOOT_TIMEOUT_MS);
 
 const hostLinks = (): Promise<string> => runProgramOrThrow(["ls", "/sys/class/net"]);
 const linksBefore = await hostLinks();
@@ -59,7 +59,7 @@ test.each([
   const bootId = "cat /proc/sys/kernel/random/boot_id";
   const before = [await node.shell.must(identity), await node.shell.must(`touch /etc/not-kept; ${bootId}`)];
   await restart();
-  await lab.operator.waitInService("solo", IN_SERVICE_TIMEOUT_MS);
+  await lab.operator.waitInService("solo", FIRST_BOOT_TIMEOUT_MS);
   expect(await node.shell.must(identity)).toBe(before[0] ?? "");
   expect(await node.shell.must(bootId)).not.toBe(before[1]);
   expect((await node.shell.run("test -e /etc/not-kept")).exitCode).toBe(1);

@@ -11,18 +11,18 @@ import { enableSimulatorFault } from "../qemu/harness/inside.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
 import {
-  renderMemberDocument,
+  renderTestNodeDocument,
   bootContainerCluster,
-  IN_SERVICE_TIMEOUT_MS,
-  type ClusterMemberSpec,
-  VIRTUAL_IP,
+  FIRST_BOOT_TIMEOUT_MS,
+  type TestClusterNodeSpec,
+  TEST_CLUSTER_VIP,
 } from "../../sandbox/container/cluster.ts";
 import { type ContainerLab, openContainerLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { listClusterObjects } from "./harness/objects.ts";
 import { fetchWebServerPage, NEEDS_REAL_PODS, renderVolumeChart, renderWebServerManifest } from "./harness/workload.ts";
 
-setDefaultTimeout(2 * IN_SERVICE_TIMEOUT_MS);
+setDefaultTimeout(2 * FIRST_BOOT_TIMEOUT_MS);
 
 const FIRST_SPARE = 30;
 const ROUNDS = Number(process.env["CORIUM_RESTORE_ROUNDS"] ?? "1");
@@ -51,12 +51,12 @@ const addonFields = (): string =>
 
 const write = (name: string, text: string): void => writeFileSync(join(lab.operator.directory, name), text);
 const restore = (name: string, ...flags: readonly string[]) =>
-  lab.operator.cctl(["restore", name, "backup.age", ...flags], 2 * IN_SERVICE_TIMEOUT_MS);
+  lab.operator.cctl(["restore", name, "backup.age", ...flags], 2 * FIRST_BOOT_TIMEOUT_MS);
 
 async function restoreToEnd(name: string, ...flags: readonly string[]): Promise<string> {
   const printed = await lab.operator.must(
     ["restore", name, "backup.age", "--yes", ...flags],
-    2 * IN_SERVICE_TIMEOUT_MS,
+    2 * FIRST_BOOT_TIMEOUT_MS,
   );
   expect(printed).toEndWith("finished: the workload is running\n");
   return printed;
@@ -91,7 +91,7 @@ async function backUp(controller: ContainerNode): Promise<readonly string[]> {
     await controller.kubectl(["wait", "-A", "--all", "--for=condition=Available", "--timeout=170s", "deployments"]);
   }
   const before = await listClusterObjects(controller, lab.k0s);
-  await lab.operator.must(["backup", controller.name, "--file", "backup.age"], IN_SERVICE_TIMEOUT_MS);
+  await lab.operator.must(["backup", controller.name, "--file", "backup.age"], FIRST_BOOT_TIMEOUT_MS);
   const after = new Set(await listClusterObjects(controller, lab.k0s));
   await controller.kubectl(["apply", "-f", "-"], "{ apiVersion: v1, kind: Namespace, metadata: { name: made-later } }");
   const objects = before.filter((object) => after.has(object));
@@ -142,14 +142,14 @@ const failedChecks = async (name: string): Promise<readonly unknown[] | undefine
 
 describe("a single node", () => {
   useLab("solo");
-  const solo: ClusterMemberSpec = { name: "solo", number: 11, role: "single" };
+  const solo: TestClusterNodeSpec = { name: "solo", number: 11, role: "single" };
   let objects: readonly string[];
   let current: ContainerNode;
 
   beforeAll(async () => {
     current = await boot(solo.name, solo.number);
-    await lab.enroll(current, renderMemberDocument({ ...solo, fields: addonFields() }, [solo]));
-    await lab.operator.waitInService(solo.name, IN_SERVICE_TIMEOUT_MS);
+    await lab.enroll(current, renderTestNodeDocument({ ...solo, fields: addonFields() }, [solo]));
+    await lab.operator.waitInService(solo.name, FIRST_BOOT_TIMEOUT_MS);
     objects = await backUp(current);
   });
 
@@ -178,7 +178,7 @@ describe("a single node", () => {
     async () => {
       const containers = ["get", "pods", "-l", "app=shop", "-o", "jsonpath={..containerID} {..restartCount}"];
       rmSync(join(lab.operator.directory, "backup.age"));
-      await lab.operator.must(["backup", current.name, "--file", "backup.age"], IN_SERVICE_TIMEOUT_MS);
+      await lab.operator.must(["backup", current.name, "--file", "backup.age"], FIRST_BOOT_TIMEOUT_MS);
       const before = await current.kubectl(containers);
       await restoreToEnd(current.name);
       expect(await fetchWebServerPage(current, "shop")).toBe("shop\n");
@@ -222,23 +222,24 @@ describe("a controller with a worker", () => {
 
 describe("an HA cluster", () => {
   useLab("w1");
-  const controllers = [1, 2, 3].map((at): ClusterMemberSpec => ({
+  const controllers = [1, 2, 3].map((at): TestClusterNodeSpec => ({
     name: `c${at}`,
     number: 10 + at,
     role: "controller+worker",
   }));
-  const members: readonly ClusterMemberSpec[] = [...controllers, { name: "w1", number: 21, role: "worker" }];
+  const members: readonly TestClusterNodeSpec[] = [...controllers, { name: "w1", number: 21, role: "worker" }];
   let nodes: readonly ContainerNode[];
   let objects: readonly string[];
   let current: ContainerNode | undefined;
   let printed = "";
   let revision: number;
 
-  const documentFor = (member: ClusterMemberSpec, token?: string): string =>
-    renderMemberDocument({ ...member, fields: member.role === "worker" ? "" : addonFields() }, members, token).replace(
-      /authPass: \w+/,
-      "authPassFrom: { file: /etc/corium/secrets/vrrp }",
-    );
+  const documentFor = (member: TestClusterNodeSpec, token?: string): string =>
+    renderTestNodeDocument(
+      { ...member, fields: member.role === "worker" ? "" : addonFields() },
+      members,
+      token,
+    ).replace(/authPass: \w+/, "authPassFrom: { file: /etc/corium/secrets/vrrp }");
   const etcdMembers = async (node: ContainerNode): Promise<object> =>
     (JSON.parse(await node.shell.must("k0s etcd member-list")) as { members: object }).members;
   const addresses = (node: ContainerNode): Promise<string> => node.shell.must("ip -o addr");
@@ -260,7 +261,7 @@ describe("an HA cluster", () => {
 
   test.each(rounds)("is restored onto a new machine, and its worker rejoins by itself, round %d", async (round) => {
     if (current !== undefined) await lab.destroy(current);
-    const member: ClusterMemberSpec = {
+    const member: TestClusterNodeSpec = {
       name: `spare-${round}`,
       number: FIRST_SPARE + round,
       role: "controller+worker",
@@ -274,7 +275,7 @@ describe("an HA cluster", () => {
     revision = await readRevision(spare);
     expect(revision).toBeGreaterThan(previous + MANY_WRITES);
     expect(await etcdMembers(spare)).toEqual({ [spare.name]: `https://${spare.address}:2380` });
-    expect(await addresses(spare)).toContain(` ${VIRTUAL_IP}/`);
+    expect(await addresses(spare)).toContain(` ${TEST_CLUSTER_VIP}/`);
     for (const { address } of nodes.slice(0, controllers.length)) expect(printed).toContain(`cctl reset ${address} `);
     await until(
       "both nodes are healthy",
@@ -296,7 +297,7 @@ describe("an HA cluster", () => {
       );
       expect(await node.shell.must("systemctl show -P ActiveState k0scontroller")).toMatch(/^(?:inactive|failed)\s*$/);
       expect(await node.shell.must("ss -Hltn sport = :2380 or sport = :6443")).toBe("");
-      expect(await addresses(node)).not.toContain(` ${VIRTUAL_IP}/`);
+      expect(await addresses(node)).not.toContain(` ${TEST_CLUSTER_VIP}/`);
     }
 
     const command = (start: string): readonly string[] =>
@@ -311,7 +312,7 @@ describe("an HA cluster", () => {
     for (const node of returning)
       await lab.operator.must(
         [...command(`reset ${node.address}`), "--yes", "--confirm", node.name],
-        IN_SERVICE_TIMEOUT_MS,
+        FIRST_BOOT_TIMEOUT_MS,
       );
     for (const node of returning) {
       await node.console.expect(/this node was reset/, SLOW_POLL.limitMs);
@@ -325,8 +326,8 @@ describe("an HA cluster", () => {
         SLOW_POLL.limitMs,
       );
       const claim = ["--code", code, "--fingerprint", fingerprint, "--name", node.name, "--yes"];
-      await lab.operator.must([...command(`enroll ${node.address}`), ...claim], IN_SERVICE_TIMEOUT_MS);
-      await lab.operator.waitInService(node.name, IN_SERVICE_TIMEOUT_MS);
+      await lab.operator.must([...command(`enroll ${node.address}`), ...claim], FIRST_BOOT_TIMEOUT_MS);
+      await lab.operator.waitInService(node.name, FIRST_BOOT_TIMEOUT_MS);
       expect(await node.kubectl(["get", "pvc", "-n", "default", "-o", "name"])).toContain("shop-data");
       expect(await node.kubectl(["get", "namespaces", "-o", "name"])).not.toContain("made-later");
     }

@@ -9,7 +9,7 @@ import { expect } from "bun:test";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { computeClusterId } from "../../lib/archive/archive.ts";
-import { realExec } from "../../lib/host/exec.ts";
+import { createRealExec } from "../../lib/host/exec.ts";
 import { openS3Bucket } from "../../lib/host/s3.ts";
 import { K0S_BACKUP_UNIT } from "../../k0s/backup.ts";
 import { fail } from "../../lib/core/app-error.ts";
@@ -41,7 +41,7 @@ const atOwnAddress = (k0s: K0sUnderTest): K0sUnderTest => ({
 function withUnits(host: Host, k0s: K0sUnderTest): Host {
   const [, ...args] = /^ExecStart=(.*)$/m.exec(UNIT)?.[1]?.split(" ") ?? [];
   const env = { TMPDIR: /TMPDIR=(\S+)/.exec(UNIT)?.[1] ?? "" };
-  const exec = realExec();
+  const exec = createRealExec();
   return {
     ...host,
     exec: (request) => {

@@ -10,7 +10,7 @@ import { undoRecordPath } from "../../apply/undo/model.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
-import type { KeyPair } from "../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 import { signCaRotationProof } from "../../lib/pki/proof.ts";
 import { type TestDaemon, createDaemonHarness, writeBootstrappedState } from "../support/daemon.ts";
 import { requestAsOperator, openOperatorConnection } from "../support/operator-connection.ts";
@@ -19,8 +19,8 @@ setDefaultTimeout(120_000);
 
 const program = createDaemonHarness();
 interface Operator {
-  readonly ca: KeyPair;
-  readonly credentials: KeyPair;
+  readonly ca: CertificateAndKey;
+  readonly credentials: CertificateAndKey;
 }
 async function operator(name: string): Promise<Operator> {
   const nowMs = Date.now();

@@ -1,6 +1,6 @@
 /** Runs several simulated k0s controllers on loopback addresses. */
 import { stringify } from "yaml";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { until } from "../../sandbox/until.ts";
 import { execK0sUnderTest } from "./node.ts";
@@ -44,7 +44,7 @@ export interface SimulatedControllerOptions {
 export function createControllerHost({ k0s, address }: SimulatedController): Host {
   const env = { K0S_SIM_API: `https://${address}:6443` };
   const own: typeof k0s = { ...k0s, run: (argv, options) => k0s.run(argv, { ...options, env }) };
-  return { ...realHost(), exec: (request) => execK0sUnderTest(own, request) };
+  return { ...createRealHost(), exec: (request) => execK0sUnderTest(own, request) };
 }
 
 /**

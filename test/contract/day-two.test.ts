@@ -12,7 +12,7 @@ import { refreshHandoverCondition, planHandover } from "../../apply/handover/ins
 import {
   areMissingKindsAvailable,
   readManifestRejections,
-  readStackObjects,
+  readStackManifests,
   triggerStackRetry,
 } from "../../k0s/manifests/query.ts";
 import { findFreePort } from "../../sandbox/qemu/vm.ts";
@@ -161,7 +161,7 @@ testNeeding(
       body: { reason: "manifests-refused", error: expect.stringContaining("Widget/default/w") },
     });
     const { host } = node;
-    const wanted = await readStackObjects(host, "site");
+    const wanted = await readStackManifests(host, "site");
     const refusal = (await readManifestRejections(host, 0))?.get("site");
     if (refusal === undefined) throw new Error("nothing is refused");
     expect(await areMissingKindsAvailable(host, refusal, wanted)).toBe(false);

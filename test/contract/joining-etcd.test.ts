@@ -2,7 +2,7 @@
 /** Tests joins that are interrupted, refused or delayed, matching the behavior observed with a real k0s. */
 import { afterEach, describe, expect } from "bun:test";
 import { rmSync } from "node:fs";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { removeJoiningEtcdPeer, readEtcdMembers, readJoiningEtcdPeers } from "../../k0s/cluster/query.ts";
 import { probeEtcdPeers, readOwnEtcdPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
 import { findJoinProblem } from "../../k0s/join-problem.ts";
@@ -199,7 +199,7 @@ testNeeding(
     const [a, b] = [await controllers.open(1), await controllers.open(2)];
     await a.start();
     const other = await b.start(await a.token());
-    const real = realHost();
+    const real = createRealHost();
     const readText = (path: string) => real.files.readText(a.k0s.host(path));
     const host = { ...real, files: { ...real.files, readText } };
     expect(await readOwnEtcdPeerAddress(host)).toBe(a.address);

@@ -6,7 +6,7 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout } from "bun:test";
 import { stringify } from "yaml";
 import { parseJoinToken } from "../../config/token.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { queryClusterMembership } from "../../k0s/membership/query.ts";
@@ -22,7 +22,7 @@ setDefaultTimeout(120_000);
 const CONFIG = "/etc/k0s/k0s.yaml";
 const address = `127.9.${process.pid % 250}.1`;
 const env = { K0S_SIM_API: `https://${address}:6443` };
-const host = realHost();
+const host = createRealHost();
 let start: () => void;
 let k0s: K0sUnderTest;
 let running: K0sProcess;

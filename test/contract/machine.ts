@@ -5,9 +5,9 @@
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { findDocument } from "../../config/find-document.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { K0S_BINARY, k0sUnitFilePath } from "../../k0s/paths.ts";
-import { k0sExecutors } from "../../k0s/run-steps.ts";
+import { k0sStepExecutors } from "../../k0s/run-steps.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -83,7 +83,7 @@ export async function createContractMachine(controller: SimulatedController): Pr
     return { argv, stdout, stderr: "", exitCode: 0, signal: null, timedOut: false, truncated: false, durationMs: 0 };
   };
   const host: Host = {
-    ...realHost(),
+    ...createRealHost(),
     exec,
     files: createRootedFiles(k0s),
     large: createRootedLargeFiles(k0s),
@@ -112,7 +112,7 @@ export async function createContractMachine(controller: SimulatedController): Pr
           ...createNodeStepExecutors(ports),
           ...storageStepExecutors,
           ...wireguardExecutors,
-          ...k0sExecutors,
+          ...k0sStepExecutors,
         }),
         installExecutors: () => {
           throw new Error("a node that boots from disk installs nothing");

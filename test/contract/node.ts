@@ -9,10 +9,10 @@ import type { ApplyDependencies, ApplyOutcome } from "../../apply/service/model.
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import { parseDocument } from "../../config/load.ts";
 import { realClock } from "../../lib/host/clock.ts";
-import { realFiles } from "../../lib/host/files.ts";
+import { createRealFiles } from "../../lib/host/files.ts";
 import { collectStream } from "../../lib/archive/stream.ts";
 import { realLargeFiles } from "../../lib/host/large-files.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import type { ExecResult, Files, Host, Systemd } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { renderNodeConfig } from "../../provision/parts/render.ts";
@@ -51,7 +51,7 @@ export async function startContractNode(
   mkdirSync(k0s.host("/run/corium"), { recursive: true });
   recordBaseline(state, document);
   const unit = createK0sSystemd(k0s, () => ["controller", "--config", "/etc/k0s/k0s.yaml", ...flags]);
-  const real = realHost();
+  const real = createRealHost();
   const exec: Host["exec"] = (request) =>
     request.argv[0] === "journalctl" ? journal(unit.systemd) : execK0sUnderTest(k0s, request);
   const host: Host = {
@@ -130,7 +130,7 @@ export const createRootedLargeFiles = (k0s: K0sUnderTest): Host["large"] => ({
 });
 
 export function createRootedFiles(k0s: K0sUnderTest): Files {
-  const real = realFiles();
+  const real = createRealFiles();
   const resolvePath = (path: string): string => k0s.host(path);
   return {
     read: (path, more) => real.read(resolvePath(path), more),

@@ -5,7 +5,7 @@ import { afterEach, expect } from "bun:test";
 import { mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { createApi } from "../../supervisor/server/app.ts";
 import { createAuthenticator } from "../../supervisor/server/caller.ts";
-import { type Listener, listenOnTls } from "../../supervisor/server/listener.ts";
+import { type ApiListener, listenOnTls } from "../../supervisor/server/listener.ts";
 import { computeClusterId } from "../../lib/archive/archive.ts";
 import { API_PORT } from "../../api/wire.ts";
 import { isUnitActiveOrStarting } from "../../k0s/service/control.ts";
@@ -25,7 +25,7 @@ import { type ContractMachine, createContractMachine } from "./machine.ts";
 
 const NEEDS = ["the stand-in"];
 const controllers = createControllerPool(22);
-const listeners: Listener[] = [];
+const listeners: ApiListener[] = [];
 afterEach(async () => {
   for (const each of listeners.splice(0)) await each.close();
   await controllers.dispose();

@@ -3,7 +3,7 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { readDiskInventory } from "../../disks/read-inventory.ts";
-import { diskExecutors } from "../../disks/run-steps.ts";
+import { diskStepExecutors } from "../../disks/run-steps.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { executeSteps } from "../../provision/machine/execute.ts";
@@ -148,7 +148,7 @@ function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => 
       const operation = "id" in started ? started.id : started.ok ? started.value.id : "";
       const done = await executeSteps(
         plan.steps,
-        { ...createInstallExecutors(carryOver(operation), bootFiles), ...diskExecutors },
+        { ...createInstallExecutors(carryOver(operation), bootFiles), ...diskStepExecutors },
         { host, secrets: new Map(), journal: state.journal, inventory },
       );
       return done.ok ? undefined : formatError(done.error);

@@ -6,7 +6,7 @@
 import { expect, test } from "bun:test";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { restoreHoldFilePath } from "../../supervisor/node/k0s-hold.ts";
+import { restoreInProgressPath } from "../../supervisor/node/k0s-hold.ts";
 import { createInMemoryState, type NodeStateStore } from "../../state/open.ts";
 import { startInServiceRestore, recoverInterruptedRestore } from "../../supervisor/restore/in-service.ts";
 import { fakeHost } from "../support/fake-host.ts";
@@ -42,7 +42,7 @@ function createSubject(onCall: (() => void) | undefined, flaw?: "no-sync" | "no-
   // Simulates the condition in the k0s unit. At boot k0s does not wait for the daemon here, because the daemon may
   // never start.
   const onStart = () => {
-    if (flaw !== "no-hold" && host.node(restoreHoldFilePath(firstBootPaths)) !== undefined)
+    if (flaw !== "no-hold" && host.node(restoreInProgressPath(firstBootPaths)) !== undefined)
       return fail("condition", "it is held back");
     if (data() !== BEFORE && data() !== AFTER) violations.push(`k0s started with ${data()}`);
     return ok(undefined);

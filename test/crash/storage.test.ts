@@ -2,7 +2,7 @@
 // budget: 900 s
 import { describe, expect, test } from "bun:test";
 import { readDiskInventory } from "../../disks/read-inventory.ts";
-import { diskExecutors } from "../../disks/run-steps.ts";
+import { diskStepExecutors } from "../../disks/run-steps.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { OwnedStorage } from "../../lib/core/disk.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
@@ -75,7 +75,7 @@ function createSubject(sabotage: Sabotage = {}, onCall?: () => void): CrashTestS
       if (errors.length > 0) return errors.map(formatFinding).join("\n");
       const done = await executeSteps(
         plan.steps,
-        { ...diskExecutors, ...raidExecutors, ...luksStepExecutors },
+        { ...diskStepExecutors, ...raidExecutors, ...luksStepExecutors },
         {
           host,
           secrets: new Map(),

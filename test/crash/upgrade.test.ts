@@ -4,7 +4,7 @@
  * the new release with its slot marked good, or unchanged on the old one, and a later upgrade must succeed.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import type { Release } from "../../lib/bundle/model.ts";
+import type { ReleaseMetadata } from "../../lib/bundle/model.ts";
 import { readTrialRecord } from "../../supervisor/upgrade/records.ts";
 import type { InjectedFault } from "../support/fake-call.ts";
 import {
@@ -18,7 +18,7 @@ import {
 setDefaultTimeout(250_000);
 
 interface Scenario extends TwoSlotMachineOptions {
-  readonly release: Release;
+  readonly release: ReleaseMetadata;
   /** If set, the new release fails gate B and crashes are injected only from the rollback boot onwards. */
   readonly goesBack?: true;
   /**

@@ -8,7 +8,7 @@ import { formatFinding } from "../../lib/core/finding.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { planInstall } from "../../provision/install/plan.ts";
-import type { ArrayReport } from "../../raid/report.ts";
+import type { RaidArrayStatus } from "../../raid/report.ts";
 import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import type { BootstrapServices } from "../../supervisor/first-boot/bootstrap-services.ts";
 import type { StatusCollectors } from "../../supervisor/status/status.ts";
@@ -103,7 +103,7 @@ const status = (collectors: Partial<StatusCollectors>): Promise<string> =>
 const array = (
   overrides: Partial<Awaited<ReturnType<StatusCollectors["arrays"]>>[number]>,
 ): Partial<StatusCollectors> => {
-  const members: ArrayReport["members"] = [
+  const members: RaidArrayStatus["members"] = [
     { device: "/dev/sda", serial: "A", role: 0, state: "active" },
     { serial: "B", state: "missing" },
   ];

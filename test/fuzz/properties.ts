@@ -10,7 +10,7 @@ import { parseDocument, type ParsedDocument } from "../../config/load.ts";
 import { redactDocument, redactRawDocument } from "../../config/redact.ts";
 import { listSecretFields } from "../../config/secrets.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
-import { addressesToRecord } from "../../k0s/addresses.ts";
+import { chooseAddressesToRecord } from "../../k0s/addresses.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { renderNodeConfig } from "../../provision/parts/render.ts";
@@ -117,7 +117,7 @@ function withoutSecrets(value: unknown): unknown {
 }
 
 function checkOutputs(document: Document, raw: unknown, secrets: readonly string[]): void {
-  const addresses = addressesToRecord(document, "192.0.2.10");
+  const addresses = chooseAddressesToRecord(document, "192.0.2.10");
   const rendered = renderNodeConfig({ document, hostname: "", machineId: "0".repeat(32), addresses });
   assertNoLeak("render", formatRenderedNode(rendered), secrets);
   assertNoLeak("render --output json", formatAsJsonOrYaml(renderedNodeToJson(rendered), "json"), secrets);

@@ -5,7 +5,7 @@ import { connect } from "node:tls";
 import * as fc from "fast-check";
 
 import { createAuthenticator } from "../../supervisor/server/caller.ts";
-import type { Listener } from "../../supervisor/server/listener.ts";
+import type { ApiListener } from "../../supervisor/server/listener.ts";
 import { listenOnTls } from "../../supervisor/server/listener.ts";
 import { createApi } from "../../supervisor/server/app.ts";
 import { realRandom } from "../../lib/host/random.ts";
@@ -16,7 +16,7 @@ import { fakeApi } from "../support/fake-api.ts";
 setDefaultTimeout(120_000);
 
 const RUNS = Number(process.env["CORIUM_RAW_HTTP_RUNS"] ?? 300);
-let listener: Listener;
+let listener: ApiListener;
 
 beforeAll(async () => {
   const { services } = await fakeApi();

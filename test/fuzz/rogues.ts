@@ -2,7 +2,7 @@
 import { realRandom } from "../../lib/host/random.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
 import { issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
-import type { KeyPair } from "../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 import { x509 } from "../../lib/pki/x509.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
@@ -11,7 +11,7 @@ const DAY_MS = 86_400_000;
 
 export interface RogueClient {
   readonly kind: string;
-  readonly credentials?: KeyPair;
+  readonly credentials?: CertificateAndKey;
   /** The `reason` expected in the 401 response. */
   readonly reason: string;
 }
@@ -19,20 +19,20 @@ export interface RogueClient {
 export interface ValidClient {
   readonly name: string;
   readonly role: OperatorRole;
-  readonly credentials: KeyPair;
+  readonly credentials: CertificateAndKey;
 }
 
 export interface TestClientSet {
-  readonly authority: KeyPair;
+  readonly authority: CertificateAndKey;
   readonly rogues: readonly RogueClient[];
   readonly good: readonly ValidClient[];
   /** A certificate that is valid except for being revoked. */
-  readonly revoked: KeyPair;
+  readonly revoked: CertificateAndKey;
 }
 
 interface CertificateOptions {
   /** The signing key pair. If absent, the certificate is self-signed. */
-  readonly signer?: KeyPair;
+  readonly signer?: CertificateAndKey;
   readonly subject?: string;
   readonly notAfterMs?: number;
   readonly purposes?: readonly string[];
@@ -40,7 +40,7 @@ interface CertificateOptions {
 }
 
 /** Creates a certificate with arbitrary properties, signed by the given key. */
-async function craft(nowMs: number, options: CertificateOptions): Promise<KeyPair> {
+async function craft(nowMs: number, options: CertificateOptions): Promise<CertificateAndKey> {
   const keys = (await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"])) as CryptoKeyPair;
   const { signer } = options;
   const signerKey = signer === undefined ? undefined : x509.PemConverter.decodeFirst(signer.privateKey);
@@ -70,7 +70,7 @@ export async function createTestClientSet(nowMs: number): Promise<TestClientSet>
   const authority = await createOperatorCa({ commonName: "operators", nowMs, random: realRandom });
   // This CA has the same name as the real one and differs only in its key.
   const other = await createOperatorCa({ commonName: "operators", nowMs, random: realRandom });
-  const issue = (signer: KeyPair, name: string, role: OperatorRole): Promise<KeyPair> =>
+  const issue = (signer: CertificateAndKey, name: string, role: OperatorRole): Promise<CertificateAndKey> =>
     issueClientCertificate({ authority: signer, name, role, nowMs, random: realRandom });
   const good = await Promise.all(
     (["readonly", "operator", "admin"] as const).flatMap((role) =>

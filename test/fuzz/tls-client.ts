@@ -1,7 +1,7 @@
 /** A minimal HTTPS client that gives the caller full control over TLS. */
 import { connect } from "node:tls";
 
-import type { KeyPair } from "../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 
 export interface RawTlsResponse {
   readonly status: number;
@@ -10,7 +10,7 @@ export interface RawTlsResponse {
 
 export interface RawTlsClientOptions {
   readonly port: number;
-  readonly credentials?: KeyPair;
+  readonly credentials?: CertificateAndKey;
   /** A TLS session to resume. */
   readonly session?: Buffer;
   readonly onSession?: (session: Buffer) => void;

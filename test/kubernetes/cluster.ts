@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { stringify } from "yaml";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { K0S_BINARY } from "../../k0s/paths.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import {
@@ -122,7 +122,7 @@ export async function startKubernetesTestCluster(): Promise<KubernetesTestCluste
     "disable-admission-plugins": "ServiceAccount",
   });
   const k0s = join(import.meta.dir, "k0s.sh");
-  const real = realHost({ path: pathWithKubernetesTools });
+  const real = createRealHost({ path: pathWithKubernetesTools });
   const hostIn = (hostEnv: Readonly<Record<string, string>>): Host => ({
     ...real,
     exec: (request) => {

@@ -2,24 +2,24 @@
 /** Tests a node's queries against a real control plane: etcd members, its own membership, and joining. */
 import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { gzipSync } from "node:zlib";
-import { isNodeBalancerMissing } from "../../k0s/balancer.ts";
+import { isNodeLocalLbMissing } from "../../k0s/balancer.ts";
 import { readChartStates } from "../../k0s/charts/query.ts";
 import { replaceKubeconfigServer } from "../../k0s/access/server.ts";
 import { replaceJoinTokenServer } from "../../k0s/access/token.ts";
 import {
   removeJoiningEtcdPeer,
-  readControlPlane,
+  readControlPlaneMembers,
   readEtcdMembers,
   readJoiningEtcdPeers,
 } from "../../k0s/cluster/query.ts";
 import { queryClusterMembership, queryNodePods, queryNodeReadiness } from "../../k0s/membership/query.ts";
 import { describeWaitingPods } from "../../k0s/membership/pods.ts";
 import { readClusterNodes } from "../../k0s/nodes/drain.ts";
-import { K0S_DATA } from "../../k0s/paths.ts";
+import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { issueTemporaryClusterClient } from "../../lib/pki/issue-joining.ts";
+import { issueTemporaryAdminCert } from "../../lib/pki/issue-joining.ts";
 import { checkClusterAcceptsNode } from "../../provision/first-boot/join/query.ts";
 import { isKubernetesApiResponding } from "../../provision/first-boot/probe-network.ts";
 import { createSimAuthority, issueSimCertificate } from "../qemu/k0s-sim/certificates.ts";
@@ -65,7 +65,7 @@ describe("the control plane", () => {
       async () => (await cluster.kubectl("get", "ns", "kube-node-lease")).exitCode === 0,
     );
     await cluster.apply(lease("k0s-ctrl-c1", "run1"), lease("k0s-endpoint-reconciler", "run1"));
-    const plane = await readControlPlane(cluster.host, { hostname: "c1" });
+    const plane = await readControlPlaneMembers(cluster.host, { hostname: "c1" });
     expect(plane).toEqual({ ok: true, value: { members: ["c1"], self: "c1", leader: "c1" } });
   });
 
@@ -101,7 +101,7 @@ describe("with its kubelet's credentials a node finds out", () => {
     const text = change(await cluster.kubeconfig(kubelet));
     const { files } = cluster.host;
     const readText: typeof files.readText = async (path, options) =>
-      path === `${K0S_DATA}/kubelet.conf` ? { ok: true, value: text } : files.readText(path, options);
+      path === `${K0S_DATA_DIR}/kubelet.conf` ? { ok: true, value: text } : files.readText(path, options);
     return { ...cluster.host, files: { ...files, readText } };
   };
 
@@ -173,7 +173,7 @@ describe("with its kubelet's credentials a node finds out", () => {
     const host = await onNode();
     // This grants workers access to their settings, as k0s does.
     const named = { name: "worker-config-default-1.36", namespace: "kube-system" };
-    expect(await isNodeBalancerMissing(host, "v1.36.3+k0s.2")).toBeUndefined();
+    expect(await isNodeLocalLbMissing(host, "v1.36.3+k0s.2")).toBeUndefined();
     const rules = [{ apiGroups: [""], resources: ["configmaps"], resourceNames: [named.name], verbs: ["get"] }];
     const rbac = "rbac.authorization.k8s.io";
     await cluster.apply(
@@ -187,7 +187,7 @@ describe("with its kubelet's credentials a node finds out", () => {
         subjects: [{ apiGroup: rbac, kind: "Group", name: "system:nodes" }],
       },
     );
-    expect(await isNodeBalancerMissing(host, "v1.36.3+k0s.2")).toBe(true);
+    expect(await isNodeLocalLbMissing(host, "v1.36.3+k0s.2")).toBe(true);
   });
 });
 
@@ -206,7 +206,7 @@ testNeeding(
   async () => {
     const { clock, random, http } = cluster.host;
     const authority = { certificate: cluster.authority.cert, privateKey: cluster.authority.key };
-    const reader = await issueTemporaryClusterClient({
+    const reader = await issueTemporaryAdminCert({
       authority,
       name: "corium:joining:c2",
       nowMs: clock.nowMs(),

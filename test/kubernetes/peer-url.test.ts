@@ -6,11 +6,11 @@ import { afterAll, expect } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import {
   ETCD_CLIENT_TLS_FILES,
   LOCAL_ETCD_URL,
-  readOwnEtcdMember,
+  readEtcdMemberIdAndCount,
   setEtcdPeerAddress,
 } from "../../k0s/cluster/peer-url.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -51,7 +51,7 @@ testNeeding(
       file(ETCD_CLIENT_TLS_FILES.key, client.key),
     ];
     const [url, peerPort] = [`https://127.0.0.1:${await findFreePort()}`, await findFreePort()];
-    const real = realHost();
+    const real = createRealHost();
     const host: Host = {
       ...real,
       files: { ...real.files, readText: (path) => real.files.readText(file(path)) },
@@ -69,14 +69,14 @@ testNeeding(
       const flags = ["name=n1", `data-dir=${file("data")}`, `initial-advertise-peer-urls=${peer}`, ...urls, ...tls];
       const argv = ["setpriv", "--pdeathsig", "KILL", "etcd", ...flags.map((flag) => `--${flag}`)];
       etcd = Bun.spawn(argv, { env, stdout: "ignore", stderr: "ignore" });
-      await until("etcd answers", async () => (await readOwnEtcdMember(host)).ok);
+      await until("etcd answers", async () => (await readEtcdMemberIdAndCount(host)).ok);
     };
     const listMembers = (): Promise<string> =>
       Bun.spawn(["etcdctl", "--endpoints", url, "--cacert", ca, ...own, "member", "list"], { env }).stdout.text();
 
     await startAt("127.0.0.1");
     await startAt("127.0.0.2");
-    expect(await readOwnEtcdMember(host)).toMatchObject({ value: { count: 1 } });
+    expect(await readEtcdMemberIdAndCount(host)).toMatchObject({ value: { count: 1 } });
     expect(await listMembers()).toContain(`n1, https://127.0.0.1:${peerPort},`);
     expect([await setEtcdPeerAddress(host, "127.0.0.2"), await setEtcdPeerAddress(host, "127.0.0.2")]).toMatchObject([
       { ok: true },

@@ -12,7 +12,7 @@ import {
   withdrawUpgradeLockRequest,
 } from "../../k0s/cluster/requests.ts";
 import { readClusterNodes } from "../../k0s/nodes/drain.ts";
-import { ADMIN_KUBECONFIG, KUBELET_KUBECONFIG } from "../../k0s/paths.ts";
+import { ADMIN_KUBECONFIG_PATH, KUBELET_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { requestWorkerUpgradeLock } from "../../supervisor/upgrade/auto/request-lock.ts";
@@ -72,8 +72,8 @@ async function hostOf(kubelet?: string): Promise<Host> {
   const { host } = cluster;
   const [path, subject] =
     kubelet === undefined
-      ? [ADMIN_KUBECONFIG, { commonName: "admin", organization: "system:masters" }]
-      : [KUBELET_KUBECONFIG, { commonName: `system:node:${kubelet}`, organization: "system:nodes" }];
+      ? [ADMIN_KUBECONFIG_PATH, { commonName: "admin", organization: "system:masters" }]
+      : [KUBELET_KUBECONFIG_PATH, { commonName: `system:node:${kubelet}`, organization: "system:nodes" }];
   const text = await cluster.kubeconfig(subject);
   return {
     ...(kubelet === undefined ? host : cluster.hostWith(text)),

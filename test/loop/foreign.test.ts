@@ -8,8 +8,8 @@ import { spawnSync } from "node:child_process";
 import { closeSync, constants, openSync } from "node:fs";
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { DiskWipeStep } from "../../disks/model.ts";
-import { diskExecutors } from "../../disks/run-steps.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { diskStepExecutors } from "../../disks/run-steps.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
@@ -31,7 +31,7 @@ if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`)
 setDefaultTimeout(120_000);
 
 const MIB = 1024 * 1024;
-const real = realHost();
+const real = createRealHost();
 // Skip sleeps, because nothing else is using these devices.
 const host: Host = { ...real, clock: { ...real.clock, sleep: async () => {} } };
 const context: StepContext = { host, secrets: new Map(), report: () => {} };
@@ -95,7 +95,7 @@ describe.skipIf(reason !== undefined)(
         expect(step).toMatchObject({ kind: "disk:wipe", device: { path: device.path } });
         // Drop the identity, because the real device does not have the fake serial number.
         const bare = { ...step, device: { path: device.path } };
-        const executor = diskExecutors["disk:wipe"];
+        const executor = diskStepExecutors["disk:wipe"];
         expect(unwrap(await executor.check(bare, context))).toBe("todo");
         expect(device.digest()).toBe(before);
         unwrap(await executor.run(bare, context));
@@ -133,7 +133,7 @@ describe.skipIf(reason !== undefined)("a disk that another process has open", ()
       if ((waits += 1) === 2) closeSync(file);
     };
     const waiting = { ...context, host: { ...real, clock: { ...real.clock, sleep } } };
-    unwrap(await diskExecutors["disk:wipe"].run(bareStep(device), waiting));
+    unwrap(await diskStepExecutors["disk:wipe"].run(bareStep(device), waiting));
     expect(waits).toBe(2);
     expect(runOrThrow("wipefs", device.path)).toBe("");
   });
@@ -145,7 +145,7 @@ describe.skipIf(reason !== undefined)("a disk that another process has open", ()
     const before = device.digest();
     const file = hold(device);
     try {
-      expect(await diskExecutors["disk:wipe"].run(bareStep(device), context)).toMatchObject({
+      expect(await diskStepExecutors["disk:wipe"].run(bareStep(device), context)).toMatchObject({
         ok: false,
         error: { code: "wipe-failed", hint: "the device is still in use, so wipefs did not erase it" },
       });

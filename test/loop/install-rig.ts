@@ -7,8 +7,8 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { diskExecutors } from "../../disks/run-steps.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { diskStepExecutors } from "../../disks/run-steps.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Disk, DiskInventory, Partition } from "../../lib/core/disk.ts";
@@ -156,7 +156,7 @@ export function createLoopHost(
   devices: readonly LoopDevice[],
   dieAt = Number.POSITIVE_INFINITY,
 ): { readonly host: Host; readonly calls: () => number } {
-  const real = realHost();
+  const real = createRealHost();
   let calls = 0;
   const partition = (uuid: string): string => {
     const rows = devices.flatMap(readPartitionTable);
@@ -216,7 +216,7 @@ function withTableEntries(device: LoopDevice): (partition: Partition) => Partiti
 
 export async function readLoopInventory(devices: readonly LoopDevice[]): Promise<Result<DiskInventory, AppError>> {
   const paths = devices.map(({ path }) => path);
-  const read = await readInventoryOfLoopPaths(realHost(), { mode: "live" }, paths);
+  const read = await readInventoryOfLoopPaths(createRealHost(), { mode: "live" }, paths);
   if (!read.ok) return read;
   const disks = read.value.disks.flatMap((disk): Disk[] => {
     const at = devices.findIndex(({ path }) => path === disk.path);
@@ -305,7 +305,7 @@ export async function installOnLoopDevices(devices: readonly LoopDevice[], dieAt
   const stepEnds: number[] = [];
   const result = await executeSteps(
     plan.steps,
-    { ...createInstallExecutors({ ...carryOver, copy }, fakeBootFilesDirectory), ...diskExecutors },
+    { ...createInstallExecutors({ ...carryOver, copy }, fakeBootFilesDirectory), ...diskStepExecutors },
     {
       host,
       secrets: new Map(),

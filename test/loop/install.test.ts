@@ -10,7 +10,7 @@ import { decodeBootEnv } from "../../boot/bootenv.ts";
 import { readEspBootEnv, withMountedEsp, writeEspBootEnv } from "../../boot/esp.ts";
 import { syncBootloader, isBootloaderInSync } from "../../boot/mirror/loader.ts";
 import type { MirrorDisk } from "../../boot/mirror/model.ts";
-import { deriveMirrorTwinId } from "../../boot/uuids.ts";
+import { deriveSecondDiskId } from "../../boot/uuids.ts";
 import { getDiskInstallState } from "../../provision/install/ownership.ts";
 import { openState } from "../../state/open.ts";
 import {
@@ -169,7 +169,7 @@ describe.skipIf(reason !== undefined)("installing to two disks [needs root, loop
     expect(partitionLayout(first)).toBe(partitionLayout(second));
     const bare = (device: LoopDevice): string =>
       (readPartitionTable(device)[0]?.uuid ?? "").replaceAll("-", "").toLowerCase();
-    expect(bare(second)).toBe(deriveMirrorTwinId(bare(first)));
+    expect(bare(second)).toBe(deriveSecondDiskId(bare(first)));
     runOrThrow("cmp", "-n", "440", first.path, second.path);
     runOrThrow("cmp", nodesOf(first)[0] ?? "", nodesOf(second)[0] ?? "");
     // The fake md writes only to the first disk, so the second has only its bootloader partitions written.

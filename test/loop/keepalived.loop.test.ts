@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createVipAnnounceHook } from "../../cctl/cluster/restarts.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { sendGratuitousArp } from "../../k0s/vip/probe.ts";
 import { renderSimKeepalivedConfig } from "../qemu/k0s-sim/keepalived.ts";
 import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
@@ -164,7 +164,7 @@ describe("the virtual IP as k0s configures it", () => {
 });
 
 describe("rotating the password, with the holder last", () => {
-  const host = realHost();
+  const host = createRealHost();
   const inside = (space: string, ...argv: readonly string[]) =>
     host.exec({ argv: ["ip", "netns", "exec", space, ...argv], timeoutMs: 20_000 });
   /** Ping simulates the API server, which stops with keepalived and comes up a few seconds after it. */

@@ -7,7 +7,7 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import type { Exec, Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
@@ -54,7 +54,7 @@ afterAll(() => {
 
 /** Creates a real Host whose commands run inside a network namespace. `corium` is run from source. */
 function hostIn(space: string) {
-  const host = realHost();
+  const host = createRealHost();
   const exec: Exec = (request) => {
     const [program = "", ...rest] = request.argv;
     const own = program.endsWith("/corium") ? [process.execPath, join(root, "main.ts")] : [program];

@@ -8,12 +8,12 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import type { Exec, Host } from "../../lib/core/ports.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { createOverlayWatcher } from "../../supervisor/watches/overlay-watch.ts";
 import { readOverlayReports } from "../../wireguard/run-steps.ts";
-import type { PeerReport } from "../../wireguard/report.ts";
+import type { WireguardPeerReport } from "../../wireguard/report.ts";
 import type { PeerState } from "../../wireguard/peers.ts";
 import type { WatchedOverlay } from "../../wireguard/watch.ts";
 import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
@@ -93,7 +93,7 @@ afterAll(() => {
  * returns.
  */
 function node(endpoint: string) {
-  const real = realHost();
+  const real = createRealHost();
   const set = { aheadMs: 0, names: [] as readonly string[] };
   const exec: Exec = (request) => {
     if (request.argv[0] !== "getent")
@@ -112,7 +112,7 @@ function node(endpoint: string) {
   };
   const memoryPath = join(directory, "memory.json");
   const watcher = createOverlayWatcher({ host, state, overlays: () => [overlay], memoryPath, emit });
-  const poll = async (): Promise<PeerReport | undefined> => {
+  const poll = async (): Promise<WireguardPeerReport | undefined> => {
     await watcher.round();
     return (await readOverlayReports(host, [overlay], watcher.memory()))[0]?.peers[0];
   };
@@ -120,7 +120,7 @@ function node(endpoint: string) {
     set,
     events: () => state.events.last().map(({ message }) => message),
     /** Polls until the peer has this state or time runs out, and returns the last report. */
-    async until(state: PeerState): Promise<PeerReport | undefined> {
+    async until(state: PeerState): Promise<WireguardPeerReport | undefined> {
       let found = await poll();
       for (let round = 0; round < 60 && found?.state !== state; round += 1) {
         await Bun.sleep(1_000);

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { recoverInterruptedApplies } from "../../apply/recover.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import { confirmOrCancelApply } from "../../apply/waiting.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import type { Exec } from "../../lib/core/ports.ts";
 import { wireguardPrivateKeyFromBytes, deriveWireguardPublicKey } from "../../wireguard/key.ts";
 import { WIREGUARD_KEY_DIRECTORY, overlayNetdevPath, overlayPrivateKeyPath } from "../../wireguard/render.ts";
@@ -76,7 +76,7 @@ const exec: Exec = (request) => {
   const argv = request.argv.map((word) =>
     word.startsWith(WIREGUARD_KEY_DIRECTORY.path) ? writeKeyFile(fake.text(word) ?? "") : word,
   );
-  return realHost().exec({ ...request, argv: ["ip", "netns", "exec", node.name, ...argv] });
+  return createRealHost().exec({ ...request, argv: ["ip", "netns", "exec", node.name, ...argv] });
 };
 let window = Promise.withResolvers<void>();
 const own = { host: { ...fake, exec }, holdFor: () => window.promise, lastConnection: () => 1 };

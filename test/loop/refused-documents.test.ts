@@ -3,7 +3,7 @@
  * that read and erase it are real; the rest of the machine and the cluster are fakes.
  */
 import { afterAll, afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { diskExecutors } from "../../disks/run-steps.ts";
+import { diskStepExecutors } from "../../disks/run-steps.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -50,8 +50,8 @@ function digest({ path, file }: LoopDevice): string {
 }
 
 /** Returns the wipe executor, bound to a host that runs the real tools. */
-function realWipe(host: Host): (typeof diskExecutors)["disk:wipe"] {
-  const wipe = diskExecutors["disk:wipe"];
+function realWipe(host: Host): (typeof diskStepExecutors)["disk:wipe"] {
+  const wipe = diskStepExecutors["disk:wipe"];
   return {
     ...wipe,
     check: (step, context) => wipe.check(step, { ...context, host }),

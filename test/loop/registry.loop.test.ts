@@ -11,13 +11,13 @@ import { dirname, join } from "node:path";
 import type { Document } from "../../config/document.ts";
 import { parseDocument } from "../../config/load.ts";
 import { collectInlineSecrets } from "../../config/secrets.ts";
-import { K0S_IMAGES } from "../../k0s/paths.ts";
+import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { imageBundlePath } from "../../provision/images/model.ts";
 import { renderImageBundleList } from "../../provision/images/render.ts";
 import { OUTBOUND_DROP_IN_NAME, renderProxyAndTrustFiles } from "../../provision/outbound/render.ts";
-import { CONTAINERD_REGISTRIES_DROP_IN, renderRegistries } from "../../provision/outbound/render-registries.ts";
+import { CONTAINERD_REGISTRIES_DROP_IN, renderRegistryFiles } from "../../provision/outbound/render-registries.ts";
 import { applyConfigPartFiles, fillSecretPlaceholders } from "../../provision/parts/change.ts";
 import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
 import { fakeHost } from "../support/fake-host.ts";
@@ -63,7 +63,7 @@ function documentOf(blocks: object): Document {
 function writeFiles(blocks: object): void {
   const document = documentOf(blocks);
   const files = fillSecretPlaceholders(
-    [...renderProxyAndTrustFiles(document), ...renderRegistries(document)],
+    [...renderProxyAndTrustFiles(document), ...renderRegistryFiles(document)],
     collectInlineSecrets(document),
   );
   if (!files.ok) throw new Error(files.error.message);
@@ -194,7 +194,7 @@ async function installBundle(content: Buffer): Promise<Uint8Array> {
   const files = renderImageBundleList(documentOf({ images: [bundle] }));
   expect(await applyConfigPartFiles({ host, reason: "first-boot", warn: () => {} }, files)).toMatchObject({ ok: true });
   expect(host.calls.filter((call) => call.startsWith("http"))).toEqual([]);
-  const read = await host.large.readAt(imageBundlePath(K0S_IMAGES, bundle), 0, content.length);
+  const read = await host.large.readAt(imageBundlePath(K0S_IMAGES_DIR, bundle), 0, content.length);
   return read.ok ? read.value : new Uint8Array();
 }
 
@@ -246,7 +246,7 @@ function tryLoginWith(blocks: object): unknown {
   writeFiles(blocks);
   const source = (path: string): string => JSON.stringify(join(import.meta.dir, "../..", path));
   const script = `
-    const { files, http } = (await import(${source("lib/host/real.ts")})).realHost();
+    const { files, http } = (await import(${source("lib/host/real.ts")})).createRealHost();
     const { testRegistryLogin } = await import(${source("provision/outbound/try-login.ts")});
     const below = { readText: (path) => files.readText(${JSON.stringify(site.folder)} + path) };
     const registry = ${JSON.stringify(registry({ password: undefined }))};

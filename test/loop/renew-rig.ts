@@ -2,18 +2,18 @@
 import { spawnSync } from "node:child_process";
 import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Slot } from "../../boot/bootenv.ts";
+import type { BootSlot } from "../../boot/bootenv.ts";
 import { type BootEnv, decodeBootEnv } from "../../boot/bootenv.ts";
 import { partitionNumberForRole } from "../../boot/mirror/parse.ts";
-import { getSystemArrayName, deriveSystemArrayUuid, MIRRORED_ROLES } from "../../boot/uuids.ts";
+import { getSystemArrayName, deriveSystemArrayUuid, MIRRORED_PARTITION_ROLES } from "../../boot/uuids.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import type { BootMediaRelease } from "../../provision/renew/model.ts";
-import { createRenewExecutors } from "../../provision/renew/run-steps.ts";
+import { createOsRenewalExecutors } from "../../provision/renew/run-steps.ts";
 import { createInMemoryState, openState, type NodeStateStore } from "../../state/open.ts";
-import { renewInstallation, type SystemRenewalDependencies } from "../../supervisor/first-boot/renew-system.ts";
+import { renewInstalledOs, type SystemRenewalDependencies } from "../../supervisor/first-boot/renew-system.ts";
 import { writeImageBytes } from "../qemu/harness/disk.ts";
 import { type MdSuperblockOptions, buildMdSuperblock, mdSuperblockOffset } from "../qemu/harness/md-superblock.ts";
 import { readReleasedNodeDatabase } from "../released/node.ts";
@@ -72,7 +72,7 @@ export async function installBootstrappedNode(device: LoopDevice, ...mirror: rea
  * none.
  */
 export function writeMirrorSuperblocks(device: LoopDevice, installation: string, role: number, events: number): void {
-  for (const array of MIRRORED_ROLES) {
+  for (const array of MIRRORED_PARTITION_ROLES) {
     const path = loopPartitionPath(device, partitionNumberForRole(array));
     const member: MdSuperblockOptions = {
       version: "1.0",
@@ -120,13 +120,13 @@ export const createRenewalPorts = (
   medium: from,
   openState: async (paths) => openState(paths),
   readInventory: () => readLoopInventory(devices),
-  executors: createRenewExecutors(from.image.directory),
+  executors: createOsRenewalExecutors(from.image.directory),
   report: () => undefined,
 });
 
 /** Runs a renewal and returns `renewed`, `unchanged` or the error message. */
 export async function runRenewal(ports: SystemRenewalDependencies, name = "LOOP"): Promise<string> {
-  const result = await renewInstallation(ports, name);
+  const result = await renewInstalledOs(ports, name);
   if (!result.ok) return formatError(result.error);
   return result.value.isChanged ? "renewed" : "unchanged";
 }
@@ -144,7 +144,7 @@ export function readBootEnvFromEsp(esp: string): BootEnv | undefined {
   return env.ok ? env.value : undefined;
 }
 
-export const SLOT_PARTITION_NUMBERS: Readonly<Record<Slot, { readonly boot: number; readonly root: number }>> = {
+export const SLOT_PARTITION_NUMBERS: Readonly<Record<BootSlot, { readonly boot: number; readonly root: number }>> = {
   A: { boot: 3, root: 5 },
   B: { boot: 4, root: 6 },
 };

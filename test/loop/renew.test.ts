@@ -6,12 +6,12 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Slot } from "../../boot/bootenv.ts";
+import type { BootSlot } from "../../boot/bootenv.ts";
 import { decodeSlotEnv } from "../../boot/bootenv.ts";
 import { k0sMinorOf } from "../../lib/bundle/model.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import type { BootMediaRelease } from "../../provision/renew/model.ts";
-import { listRenewalCandidates, renewInstallation } from "../../supervisor/first-boot/renew-system.ts";
+import { listOsRenewalCandidates, renewInstalledOs } from "../../supervisor/first-boot/renew-system.ts";
 import { readFinishedInstallDisk } from "../qemu/harness/power-loss-install.ts";
 import { readImageBytes } from "../qemu/harness/disk.ts";
 import { ReplayedImage } from "../qemu/harness/replayed-image.ts";
@@ -115,7 +115,7 @@ const sectorsWrittenTo = (device: LoopDevice, ...numbers: readonly number[]): re
   });
 
 /** Asserts that everything the machine reads at boot comes from the given media, and returns the kernel arguments. */
-function expectToBoot(device: LoopDevice, slot: Slot, { image, version }: BootMediaRelease): string | undefined {
+function expectToBoot(device: LoopDevice, slot: BootSlot, { image, version }: BootMediaRelease): string | undefined {
   const esp = loopPartitionPath(device, 2);
   const [bootPart, root] = [
     loopPartitionPath(device, SLOT_PARTITION_NUMBERS[slot].boot),
@@ -215,11 +215,11 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
       );
       expect(await refusal({ ...next, k0sVersion: k0sAhead(2) })).toContain("more than one minor version ahead");
 
-      const offers = await listRenewalCandidates(createRenewalPorts([device], next));
+      const offers = await listOsRenewalCandidates(createRenewalPorts([device], next));
       const plan = offers.ok ? offers.value[0]?.plan : undefined;
       const agreed = plan?.ok === true ? plan.value.summary : [];
       expect(agreed.join("\n")).toMatch(/^node: node1, .*\ndisk: .*serial LOOP.*\nfrom: 0\.1\.0 .*\nto: 0\.2\.0 /);
-      const swapped = await renewInstallation(
+      const swapped = await renewInstalledOs(
         createRenewalPorts([device], { ...next, version: "0.2.1" }),
         "LOOP",
         agreed,
@@ -279,7 +279,7 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
       const exec: typeof host.exec = (request) => {
         const { argv } = request;
         if (argv[0] !== "mdadm") return host.exec(request);
-        if (argv[1] === "--examine") return realHost().exec(request);
+        if (argv[1] === "--examine") return createRealHost().exec(request);
         mdadmCalls.push(
           argv[1] === "--assemble" ? `${argv[2]} of ${argv.filter((each) => /partuuid/.test(each)).length}` : "stop",
         );
@@ -309,7 +309,7 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
       for (const dieAt of writing) {
         const device = node();
         await expect(
-          renewInstallation(createRenewalPorts([device], next, createLoopHost([device], dieAt).host), "LOOP"),
+          renewInstalledOs(createRenewalPorts([device], next, createLoopHost([device], dieAt).host), "LOOP"),
         ).rejects.toThrow(SimulatedPowerLoss);
         simulateReboot([device]);
         expect([dieAt, await runRenewal(createRenewalPorts([device], next))]).toEqual([dieAt, "renewed"]);

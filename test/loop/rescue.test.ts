@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { unlockLuksVolume } from "../../luks/volumes.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import type { Disk } from "../../lib/core/disk.ts";
@@ -104,7 +104,7 @@ function rescueOn({ path }: LoopDevice) {
     isBootMedium: false,
     isSystemDisk: false,
   });
-  const host = realHost();
+  const host = createRealHost();
   return createRescueService({
     host,
     paths: nodePaths(join(work, "live"), join(work, "run")),

@@ -8,7 +8,7 @@ import { spawnSync } from "node:child_process";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { SeedScanResult } from "../../config/source.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -40,7 +40,7 @@ interface Node {
 
 /** Creates a real Host with a fake lsblk, so that loop devices appear as USB drives. */
 function hostWith(nodes: readonly Node[]): Host {
-  const host = realHost();
+  const host = createRealHost();
   const stdout = JSON.stringify({ blockdevices: nodes });
   const success = { exitCode: 0, signal: null, stderr: "", timedOut: false, truncated: false, durationMs: 0 };
   const exec: Host["exec"] = async (request) =>

@@ -4,11 +4,11 @@
  */
 import { spawn, spawnSync } from "node:child_process";
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { createFilesystemCommands, setFilesystemLabelArgv, mkfsArgv } from "../../disks/argv.ts";
+import { buildMkfsCommands, setFilesystemLabelArgv, mkfsArgv } from "../../disks/argv.ts";
 import { buildFilesystemLabel } from "../../disks/label.ts";
 import type { DiskFilesystemStep, DiskWipeStep } from "../../disks/model.ts";
-import { diskExecutors } from "../../disks/run-steps.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { diskStepExecutors } from "../../disks/run-steps.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
@@ -35,7 +35,7 @@ if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`)
 // Real tools on real devices are slow on a busy machine, which says nothing about the code.
 setDefaultTimeout(120_000);
 
-const host = realHost();
+const host = createRealHost();
 const context: StepContext = { host, secrets: new Map(), report: () => {} };
 const attached: LoopDevice[] = [];
 
@@ -112,7 +112,7 @@ describe.skipIf(reason !== undefined)("disk:filesystem on a loop device", () => 
     test(`${filesystem}: creates a clean filesystem with the planned UUID and label`, async () => {
       const device = disk(sizeMib);
       const step = filesystemStep(device, filesystem);
-      const { check, run } = bound(diskExecutors["disk:filesystem"], step);
+      const { check, run } = bound(diskStepExecutors["disk:filesystem"], step);
       expect(await check()).toBe("todo");
       await run();
       expect(await check()).toBe("done");
@@ -125,7 +125,7 @@ describe.skipIf(reason !== undefined)("disk:filesystem on a loop device", () => 
     test(`${filesystem}: recreates the filesystem after a power loss between mkfs and the label`, async () => {
       const device = disk(sizeMib);
       const step = filesystemStep(device, filesystem);
-      const { check, run } = bound(diskExecutors["disk:filesystem"], step);
+      const { check, run } = bound(diskStepExecutors["disk:filesystem"], step);
       runOrThrow(...mkfsArgv(step));
       expect(runOrThrow("blkid", "-p", "-s", "UUID", "-o", "value", device.path)).toBe(step.uuid);
       expect(await check()).toBe("todo");
@@ -136,7 +136,7 @@ describe.skipIf(reason !== undefined)("disk:filesystem on a loop device", () => 
     test(`${filesystem}: killed at any moment: never done unless it is clean, and done after it is resumed`, async () => {
       const device = disk(sizeMib);
       const step = filesystemStep(device, filesystem);
-      const { check, run } = bound(diskExecutors["disk:filesystem"], step);
+      const { check, run } = bound(diskStepExecutors["disk:filesystem"], step);
       // Make mkfs slow enough to interrupt, by writing the journal and inode tables immediately instead of lazily.
       const slow = filesystem === "ext4" ? ["-E", "lazy_itable_init=0,lazy_journal_init=0,nodiscard"] : ["-K"];
       const [program = "", ...rest] = mkfsArgv(step);
@@ -155,11 +155,11 @@ describe.skipIf(reason !== undefined)("disk:filesystem on a loop device", () => 
     test(`${filesystem}: the label alone, or the UUID alone, is not done`, async () => {
       const device = disk(sizeMib);
       const step = filesystemStep(device, filesystem);
-      const { check } = bound(diskExecutors["disk:filesystem"], step);
+      const { check } = bound(diskStepExecutors["disk:filesystem"], step);
       const other = { ...step, uuid: "99999999-2222-4333-8444-555555555555" };
-      for (const argv of createFilesystemCommands(other)) runOrThrow(...argv);
+      for (const argv of buildMkfsCommands(other)) runOrThrow(...argv);
       expect(await check()).toBe("todo");
-      for (const argv of createFilesystemCommands(step)) runOrThrow(...argv);
+      for (const argv of buildMkfsCommands(step)) runOrThrow(...argv);
       expect(await check()).toBe("done");
       runOrThrow(...setFilesystemLabelArgv({ ...step, label: "other" }));
       expect(await check()).toBe("todo");
@@ -234,7 +234,7 @@ describe.skipIf(reason !== undefined)("a disk that holds data, on a loop device"
         "disk:filesystem",
         "disk:mount",
       ]);
-      const { check, run } = bound(diskExecutors["disk:wipe"], wipeStep(device));
+      const { check, run } = bound(diskStepExecutors["disk:wipe"], wipeStep(device));
       expect(await check()).toBe("todo");
       expect(device.digest()).toBe(before);
       await run();
@@ -255,7 +255,7 @@ describe.skipIf(reason !== undefined)("a disk that holds data, on a loop device"
       const before = device.digest();
       const machine = await inventory([device]);
       expect(machine.disks[0]?.users).toContainEqual({ kind: "mount", name: point, isBusy: true });
-      const executor = diskExecutors["disk:wipe"];
+      const executor = diskStepExecutors["disk:wipe"];
       const quick = { ...context, host: { ...host, clock: { ...host.clock, sleep: async () => {} } } };
       expect(await executor.run(wipeStep(device), quick)).toMatchObject({ ok: false, error: { code: "wipe-failed" } });
       expect(device.digest()).toBe(before);
@@ -278,7 +278,7 @@ describe.skipIf(reason !== undefined)("a disk that holds data, on a loop device"
       ...wipeStep(device),
       device: { path: device.path, identity: { serial: "GONE", sizeBytes: 64 << 20 } },
     };
-    expect(await diskExecutors["disk:wipe"].run(step, context)).toMatchObject({
+    expect(await diskStepExecutors["disk:wipe"].run(step, context)).toMatchObject({
       ok: false,
       error: { code: "disk-changed" },
     });

@@ -8,8 +8,8 @@ import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { parseArrayDataOffset } from "../../disks/examine.ts";
 import { probeDiskSignatures } from "../../disks/probe.ts";
 import { checkDiskUsability } from "../../disks/select.ts";
-import { diskExecutors } from "../../disks/run-steps.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { diskStepExecutors } from "../../disks/run-steps.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
@@ -28,7 +28,7 @@ setDefaultTimeout(120_000);
 
 const SIZE_MIB = 64;
 const LAST_SECTOR = SIZE_MIB * 2048 - 1;
-const host = realHost();
+const host = createRealHost();
 const attached: LoopDevice[] = [];
 afterEach(() => {
   for (const device of attached.splice(0).toReversed()) device.detach();
@@ -131,7 +131,7 @@ describe.skipIf(reason !== undefined)("a disk with an unreadable sector", () => 
       }
       const step = { kind: "disk:wipe", id: "w", title: "wipe", device: { path: device.path }, destroys: [] } as const;
       const context = { host, secrets: new Map(), report: () => {} };
-      const wipe = diskExecutors["disk:wipe"];
+      const wipe = diskStepExecutors["disk:wipe"];
       expect(await wipe.check(step, context)).toMatchObject({ ok: false, error: { code: "unreadable" } });
       expect(await wipe.run(step, context)).toMatchObject({ ok: false, error: { code: "unreadable" } });
       expect(digest()).toBe(before);

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { parseFindmnt } from "../../disks/mounts.ts";
 import { checkDiskUsability, resolveDiskRef } from "../../disks/select.ts";
-import { diskExecutors } from "../../disks/run-steps.ts";
+import { diskStepExecutors } from "../../disks/run-steps.ts";
 import type { Disk } from "../../lib/core/disk.ts";
 import type { StepContext } from "../../lib/core/step.ts";
 import { lintAgainstInstalledSystem } from "../../provision/storage/installed-lint.ts";
@@ -189,7 +189,7 @@ describe("detecting a disk's contents", () => {
       const device = { path, identity: diskAt(name, path).identity };
       const step = { kind: "disk:wipe", id: "x", title: "x", device, destroys: [] } as const;
       const context: StepContext = { host, secrets: new Map(), report: () => {} };
-      expect(await diskExecutors["disk:wipe"].run(step, context)).toMatchObject({ ok: true });
+      expect(await diskStepExecutors["disk:wipe"].run(step, context)).toMatchObject({ ok: true });
       const wiped = host.calls.filter((call) => call.startsWith("exec wipefs --lock"));
       expect(wiped.map((call) => call.split(" ").at(-1) ?? "")).toEqual([...parts, path]);
     }

@@ -3,7 +3,7 @@
  * enforces.
  */
 import { z } from "zod";
-import { hasDryRun } from "../../supervisor/server/dry-run.ts";
+import { supportsDryRun } from "../../supervisor/server/dry-run.ts";
 import { DEFAULT_LISTENER_LIMITS } from "../../supervisor/server/listener.ts";
 import { METRICS_CONTENT_TYPE } from "../../supervisor/server/metrics.ts";
 import {
@@ -12,12 +12,12 @@ import {
   type RouteDefinition,
   type BackupSenderRoute,
 } from "../../supervisor/server/route.ts";
-import { ALL_ROUTES } from "../../supervisor/server/routes/all.ts";
-import { ENROLL_PATH, enrollSchema } from "../../supervisor/server/routes/enroll.ts";
+import { AUTHENTICATED_ROUTES } from "../../supervisor/server/routes/all.ts";
+import { ENROLL_URL_PATH, enrollSchema } from "../../supervisor/server/routes/enroll.ts";
 import { API_PORT } from "../../api/wire.ts";
 import {
   MAX_PEER_MESSAGE_BYTES,
-  RESTORE_PEER_CHECK_PATH,
+  RESTORE_PEER_CHECK_ROUTE,
   signedPeerMessageSchema,
 } from "../../supervisor/restore/peer-message.ts";
 import type { JsonSchemaNode, ApiJsonSchemas } from "./types.ts";
@@ -26,11 +26,11 @@ import type { JsonSchemaNode, ApiJsonSchemas } from "./types.ts";
 export type DocumentedRoute = RouteDefinition & { readonly role?: (Route | BackupSenderRoute)["role"] };
 
 export const DOCUMENTED_ROUTES: readonly DocumentedRoute[] = [
-  ...ALL_ROUTES,
+  ...AUTHENTICATED_ROUTES,
   {
     id: "enroll",
     method: "POST",
-    path: ENROLL_PATH,
+    path: ENROLL_URL_PATH,
     summary: "Claim an unclaimed node; needs no client certificate and works only until the node is claimed",
     body: { schema: enrollSchema, limitBytes: MAX_DOCUMENT_BODY_BYTES },
     refuses: { 401: "the claim code is missing or wrong", 429: "too many wrong claim codes" },
@@ -38,7 +38,7 @@ export const DOCUMENTED_ROUTES: readonly DocumentedRoute[] = [
   {
     id: "greet",
     method: "POST",
-    path: RESTORE_PEER_CHECK_PATH,
+    path: RESTORE_PEER_CHECK_ROUTE,
     summary:
       "Exchange restore information between controllers; authenticated with the cluster's CA key instead of a certificate",
     body: { schema: signedPeerMessageSchema, limitBytes: MAX_PEER_MESSAGE_BYTES },
@@ -161,7 +161,7 @@ function buildOperation(route: DocumentedRoute, responseSchema: JsonSchemaNode):
     summary: route.summary,
     description: responseSchema.description,
     "x-corium-role": route.role,
-    "x-corium-dry-run": route.method === "GET" ? undefined : hasDryRun(route),
+    "x-corium-dry-run": route.method === "GET" ? undefined : supportsDryRun(route),
     security: route.role === undefined ? [] : route.role === "sender" ? [{ sender: [] }] : undefined,
     parameters: parameters.length === 0 ? undefined : parameters,
     requestBody: buildRequestBody(route),

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { createFormatter, createParser, DEFAULT_CONFIG, SchemaGenerator } from "ts-json-schema-generator";
 import ts from "typescript";
-import { minimalDocumentJsonSchema } from "../../config/json-schema.ts";
+import { buildMinimalJsonSchema } from "../../config/json-schema.ts";
 
 export interface JsonSchemaNode {
   readonly [keyword: string]: unknown;
@@ -20,7 +20,7 @@ export interface ApiJsonSchemas {
 
 const root = join(import.meta.dir, "../..");
 
-const { role, disks } = (minimalDocumentJsonSchema() as JsonSchemaNode).properties ?? {};
+const { role, disks } = (buildMinimalJsonSchema() as JsonSchemaNode).properties ?? {};
 
 /**
  * The types from config/document.ts that appear in responses. They are inferred from zod, so their schemas come from

@@ -11,7 +11,7 @@ import { createRawImage, readImageBytes, hashDiskImage } from "./harness/disk.ts
 import { getTestImage } from "./harness/image.ts";
 import { markClockSynchronized } from "./harness/inside.ts";
 import { createSystemDiskOverlay } from "./harness/installed.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { findFreePort, startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
@@ -46,7 +46,7 @@ const disks = [...NAMES.flatMap(serials), "fresh"].map((serial): VmDiskOptions =
   return { serial, path: createRawImage(fileOf(serial), 48), sectorBytes: serial.startsWith("native") ? 4096 : 512 };
 });
 const system = await createSystemDiskOverlay(await getTestImage(), directory);
-const operator = await openTestOperator();
+const operator = await createTestCctlUser();
 const port = await findFreePort();
 let vm: Vm;
 afterAll(async () => {

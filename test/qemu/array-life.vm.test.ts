@@ -8,9 +8,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createRaidTestMachine, isArrayFullyHealthy, findArrayMemberState } from "./harness/arrays.ts";
 import { getTestImage } from "./harness/image.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 
-const operator = await openTestOperator();
+const operator = await createTestCctlUser();
 const machine = await createRaidTestMachine(await getTestImage(), operator);
 afterAll(async () => {
   await machine.dispose();

@@ -7,7 +7,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { startTestHttpServer } from "./harness/http.ts";
-import { HOST_ADDRESS } from "../../sandbox/qemu/options.ts";
+import { QEMU_HOST_ADDRESS } from "../../sandbox/qemu/options.ts";
 import { readTestImageMetadata, prepareDirectLiveBoot, getTestImage } from "./harness/image.ts";
 import type { VmOptions } from "../../sandbox/qemu/options.ts";
 import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
@@ -134,7 +134,7 @@ describe("booting from the network", () => {
     async () => {
       const server = startTestHttpServer({ directory: image.pxe });
       try {
-        await withVm(pxe("boot-pxe", `http://${HOST_ADDRESS}:${server.port}/boot.ipxe`), async (vm) => {
+        await withVm(pxe("boot-pxe", `http://${QEMU_HOST_ADDRESS}:${server.port}/boot.ipxe`), async (vm) => {
           await vm.console.expect(/phase: live/, BOOT_MS);
           await vm.shell.waitReady(BOOT_MS);
           expect(await readBootJson(vm)).toMatchObject({ mode: "live", fetchedFrom: `${server.url}/root.squashfs` });
@@ -159,7 +159,7 @@ describe("booting from the network", () => {
       );
       const server = startTestHttpServer({ directory: pxeDirectory });
       try {
-        await withVm(pxe("boot-pxe-wrong", `http://${HOST_ADDRESS}:${server.port}/boot.ipxe`), async (vm) => {
+        await withVm(pxe("boot-pxe-wrong", `http://${QEMU_HOST_ADDRESS}:${server.port}/boot.ipxe`), async (vm) => {
           await vm.console.expect(/the root image downloaded from \S+ does not match corium\.sha256=/, BOOT_MS);
           await vm.console.expect(new RegExp(`got +${facts.sha256}`), 60_000);
           expect(vm.console.text()).not.toContain("phase:");

@@ -11,7 +11,7 @@ import { K0S_UNIT } from "./harness/documents.ts";
 import { getTestImage } from "./harness/image.ts";
 import { markClockSynchronized } from "./harness/inside.ts";
 import { createSystemDiskOverlay } from "./harness/installed.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 /**
@@ -43,7 +43,7 @@ const THIRD_UUID = "d41b7c02-9e35-4c68-8a7f-b8599f2e6013";
 const WAIT_MS = 600_000;
 const TEST_MS = 1_500_000;
 
-const operator = await openTestOperator();
+const operator = await createTestCctlUser();
 const directory = mkdtempSync(join(tmpdir(), "corium-clone-"));
 const system = await createSystemDiskOverlay(await getTestImage(), directory);
 const capture = join(directory, "card.pcap");

@@ -8,7 +8,7 @@ import { createTestSequence } from "../support/sequence.ts";
 import { until } from "../../sandbox/until.ts";
 import { type VmClusterMember, prepareVmClusterMember, type VmClusterLan } from "./harness/cluster.ts";
 import { getTestImage } from "./harness/image.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import { buildTestRelease, type TestReleaseBundle, NEXT_RELEASE_EDITS } from "./harness/releases.ts";
 import { findFreePort } from "../../sandbox/qemu/vm.ts";
 import { openArpMonitor } from "./harness/arp-monitor.ts";
@@ -24,7 +24,7 @@ const LONG_MS = 2_400_000;
 const K0S_FAILURE_MARKER = "/var/misfit";
 
 const image = await getTestImage();
-const operator = await openTestOperator();
+const operator = await createTestCctlUser();
 const directory = mkdtempSync(join(tmpdir(), "corium-cluster-"));
 const site: VmClusterLan = { lanPort: await findFreePort(), network: NETWORK };
 const requestContext = await openArpMonitor(site.lanPort);

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createRawImage } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { PROMPT_READ_PAUSE_MS, createConsoleTypist } from "./harness/typist.ts";
 import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
@@ -72,8 +72,8 @@ async function reKey(vm: Vm): Promise<void> {
 test(
   "installs to the chosen disk; a re-key in the rescue menu switches the operator and changes nothing else",
   async () => {
-    const first = await openTestOperator();
-    const second = await openTestOperator();
+    const first = await createTestCctlUser();
+    const second = await createTestCctlUser();
     const disks: VmDiskOptions[] = [
       { serial: "small", path: createRawImage(join(directory, "small.raw"), 64) },
       { serial: "chosen", path: createRawImage(join(directory, "chosen.raw"), 6144), bootIndex: 0 },

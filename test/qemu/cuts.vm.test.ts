@@ -20,7 +20,7 @@ import {
   readUnitRunState,
 } from "./harness/inside.ts";
 import { createSystemDiskOverlay } from "./harness/installed.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { findFreePort, type Vm, withVm } from "../../sandbox/qemu/vm.ts";
 
@@ -39,7 +39,7 @@ const withAddon = `${MIRRORED_NODE_DOCUMENT}${HELLO_ADDON_YAML}manifests:
 const withNewerAddon = withAddon.replace("1.2.3", "1.2.4");
 
 const image = await getTestImage();
-const operator = await openTestOperator();
+const operator = await createTestCctlUser();
 const root = mkdtempSync(join(tmpdir(), "corium-cuts-"));
 afterAll(() => {
   operator.dispose();

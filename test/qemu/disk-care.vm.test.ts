@@ -9,13 +9,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { EventRecord } from "../../state/model.ts";
-import { RECENT_SNAPSHOT_MAX_AGE_MS } from "../../supervisor/status/snapshot-cache.ts";
-import { diskDeviceId } from "../../sandbox/qemu/argv.ts";
+import { STATUS_CACHE_MAX_AGE_MS } from "../../supervisor/status/snapshot-cache.ts";
+import { qemuDiskDeviceId } from "../../sandbox/qemu/argv.ts";
 import { createRawImage } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
 import { markClockSynchronized } from "./harness/inside.ts";
 import { createMirroredSystemOverlays } from "./harness/installed.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { findFreePort, startVm } from "../../sandbox/qemu/vm.ts";
 
@@ -49,7 +49,7 @@ const options = {
   hostPorts: { 7443: await findFreePort() },
   extraArgs: ["-drive", `if=none,id=ata,format=raw,file=${raw("ata")}`, "-device", "ide-hd,drive=ata,serial=ata"],
 };
-const operator = await openTestOperator();
+const operator = await createTestCctlUser();
 let vm = await startVm(options);
 afterAll(async () => {
   await vm.stop();
@@ -63,7 +63,7 @@ const cctl = (verb: string, ...args: readonly string[]): Promise<string> =>
   operator.must([verb, NODE, ...args], LIMIT_MS);
 /** Waits until the cached status has expired, so that the result reflects what the shell just did. */
 const freshStatus = (...args: readonly string[]): Promise<string> =>
-  Bun.sleep(RECENT_SNAPSHOT_MAX_AGE_MS).then(() => cctl("status", ...args));
+  Bun.sleep(STATUS_CACHE_MAX_AGE_MS).then(() => cctl("status", ...args));
 const status = async (): Promise<NodeAnswer> => JSON.parse(await freshStatus("--output", "json")) as NodeAnswer;
 const readEventMessages = async (kind: RegExp): Promise<readonly string[]> =>
   (await cctl("events", "--output", "json"))
@@ -107,7 +107,7 @@ test(
   "reports a disk that SMART predicts will fail as an event, a failed check and a metric",
   async () => {
     await vm.qmp.execute("qom-set", {
-      path: `/machine/peripheral/${diskDeviceId(0)}`,
+      path: `/machine/peripheral/${qemuDiskDeviceId(0)}`,
       property: "smart_critical_warning",
       value: 4,
     });

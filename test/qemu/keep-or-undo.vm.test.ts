@@ -12,7 +12,7 @@ import { HELLO_ADDON_YAML, K0S_UNIT } from "./harness/documents.ts";
 import { runGateCasesOnNode } from "./harness/gate-cases.ts";
 import { getTestImage } from "./harness/image.ts";
 import { listManagedFileHashes, readNodeDatabaseRows, readUnitRunState } from "./harness/inside.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import { openSingleVmNode } from "./harness/one-node.ts";
 import { readDiffCases, parseDryRunVerdict, expectedDiffVerdict } from "../support/diff-cases.ts";
 
@@ -29,7 +29,7 @@ const EXIT_NOT_HEALTHY = 5;
 
 const node = await openSingleVmNode(await getTestImage(), { name: "keep" });
 const { operator, file, switchOn, until } = node;
-const other = await openTestOperator();
+const other = await createTestCctlUser();
 afterAll(async () => {
   await node.close();
   other.dispose();

@@ -14,7 +14,7 @@ import { K0S_UNIT } from "./harness/documents.ts";
 import { getTestImage } from "./harness/image.ts";
 import { markClockSynchronized, readUnitRunState } from "./harness/inside.ts";
 import { createSystemDiskOverlay } from "./harness/installed.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { findFreePort, startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
@@ -39,7 +39,7 @@ luks:
 `;
 
 const image = await getTestImage();
-const operator = await openTestOperator();
+const operator = await createTestCctlUser();
 const directory = mkdtempSync(join(tmpdir(), "corium-luks-"));
 const pathTo = (name: string): string => join(directory, name);
 /** The port stays the same across starts, because cctl identifies the node by its address. */

@@ -9,7 +9,7 @@ import { createTestSequence } from "../support/sequence.ts";
 import { createQcow2Image } from "./harness/disk.ts";
 import { buildTestImage, DISABLE_ASLR_ARGUMENT } from "./harness/image.ts";
 import { INSTALL_DOCUMENT } from "./harness/installed.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import { openVmNodeOnDisks } from "./harness/one-node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { buildTestRelease, NEXT_RELEASE_EDITS, NEXT_RELEASE_MARKER } from "./harness/releases.ts";
@@ -22,7 +22,7 @@ import {
 import { withVm } from "../../sandbox/qemu/vm.ts";
 
 const image = await buildTestImage(INSTALL_DOCUMENT, DISABLE_ASLR_ARGUMENT);
-const operator = await openTestOperator();
+const operator = await createTestCctlUser();
 const systemPath = join(operator.directory, "system.qcow2");
 await createQcow2Image(systemPath, { sizeMiB: 6144 });
 const system: VmDiskOptions = { serial: "system", path: systemPath, format: "qcow2", bootIndex: 0 };

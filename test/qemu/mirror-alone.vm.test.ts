@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { createRawImage } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
 import { createMirroredSystemOverlays } from "./harness/installed.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import { withVm } from "../../sandbox/qemu/vm.ts";
 
 const image = await getTestImage();
@@ -42,7 +42,7 @@ describe("a disk of the mirrored system is replaced", () => {
   test(
     "by a blank one, which can then boot the machine alone",
     async () => {
-      const operator = await openTestOperator();
+      const operator = await createTestCctlUser();
       const [first] = await createMirroredSystemOverlays(image, join(directory, "replace"));
       const third = { serial: "third", path: createRawImage(join(directory, "third.raw"), 6144) };
       const replace = (old: string): readonly string[] => {

@@ -6,9 +6,9 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import { TEST_ARRAY_NAMES, createRaidTestMachine, isArrayFullyHealthy } from "./harness/arrays.ts";
 import { getTestImage } from "./harness/image.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 
-const operator = await openTestOperator();
+const operator = await createTestCctlUser();
 const machine = await createRaidTestMachine(await getTestImage(), operator);
 afterAll(async () => {
   await machine.dispose();

@@ -25,7 +25,7 @@ import {
   ntfsSignature,
   zfsLabelSignatures,
 } from "../loop/signatures.ts";
-import { diskDeviceId } from "../../sandbox/qemu/argv.ts";
+import { qemuDiskDeviceId } from "../../sandbox/qemu/argv.ts";
 import {
   createRawImage,
   makeFilesystemInPartition,
@@ -35,12 +35,12 @@ import {
 } from "./harness/disk.ts";
 import { prepareDirectLiveBoot, getTestImage } from "./harness/image.ts";
 import { markClockSynchronized } from "./harness/inside.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { type Vm, withVm } from "../../sandbox/qemu/vm.ts";
 
 const image = await getTestImage();
-const operator = await openTestOperator();
+const operator = await createTestCctlUser();
 const directory = mkdtempSync(join(tmpdir(), "corium-refusals-"));
 afterAll(() => {
   operator.dispose();
@@ -153,7 +153,7 @@ async function listWrittenDisks(
     readonly stats: { readonly wr_operations: number };
   }[];
   return selected.flatMap((each) => {
-    const id = diskDeviceId(all.indexOf(each));
+    const id = qemuDiskDeviceId(all.indexOf(each));
     const row = rows.find(({ qdev }) => qdev?.split("/").includes(id) === true);
     if (row === undefined) throw new Error(`qemu has no counters of ${id} (${each.serial})`);
     return row.stats.wr_operations === 0 ? [] : [`${id} (${each.serial}): ${row.stats.wr_operations}`];

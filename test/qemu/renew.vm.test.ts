@@ -19,7 +19,7 @@ import {
 } from "./harness/image.ts";
 import { markClockSynchronized } from "./harness/inside.ts";
 import { createMirroredSystemOverlays, createSystemDiskOverlay } from "./harness/installed.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { createConsoleTypist } from "./harness/typist.ts";
 import { findFreePort, type Vm, withVm } from "../../sandbox/qemu/vm.ts";
@@ -103,7 +103,7 @@ async function renewAtTheMenu(vm: Vm): Promise<void> {
 test(
   "a node is renewed from the boot media's menu, and keeps its claim, its cluster and its data",
   async () => {
-    const operator = await openTestOperator();
+    const operator = await createTestCctlUser();
     const installed = await createSystemDiskOverlay(earlier ?? image, directory);
     const data = ["data-a", "data-b"].map((serial) => ({ serial, path: createRawImage(join(directory, serial), 512) }));
     const machine = { memoryMiB: 1536, forwards: [7443], hostPorts: { 7443: await findFreePort() } };

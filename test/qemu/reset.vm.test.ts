@@ -19,7 +19,7 @@ import {
   readUnitRunState,
 } from "./harness/inside.ts";
 import { createSystemDiskOverlay } from "./harness/installed.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
@@ -36,7 +36,7 @@ const SERVICE_MS = 900_000;
 const SERIALS = ["data-a", "data-b"] as const;
 
 const image = await getTestImage();
-const operator = await openTestOperator();
+const operator = await createTestCctlUser();
 const directory = mkdtempSync(join(tmpdir(), "corium-reset-"));
 const system = await createSystemDiskOverlay(image, directory);
 const data = await Promise.all(

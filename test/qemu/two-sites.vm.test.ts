@@ -9,11 +9,11 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { RECENT_SNAPSHOT_MAX_AGE_MS } from "../../supervisor/status/snapshot-cache.ts";
+import { STATUS_CACHE_MAX_AGE_MS } from "../../supervisor/status/snapshot-cache.ts";
 import { prepareVmClusterMember, type VmClusterMember, type VmClusterLan } from "./harness/cluster.ts";
 import { createTestCa, startTestHttpServer } from "./harness/http.ts";
 import { getTestImage } from "./harness/image.ts";
-import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import { openSiteRouter } from "./harness/router.ts";
 import { findFreePort } from "../../sandbox/qemu/vm.ts";
 
@@ -24,7 +24,7 @@ const CARRIER = "203.0.113.7";
 const ICMP = 1;
 
 const image = await getTestImage();
-const operator = await openTestOperator();
+const operator = await createTestCctlUser();
 const directory = mkdtempSync(join(tmpdir(), "corium-sites-"));
 mkdirSync(join(directory, "tokens"));
 const authority = await createTestCa();
@@ -307,7 +307,7 @@ test(
       .vm()
       .shell.must("until [ $(systemctl show -P NRestarts corium-overlay@wg0) != 0 ]; do sleep 2; done", LONG_MS);
     expect(await runOn(14, "systemctl is-active k0sworker || true")).toBe("inactive");
-    await Bun.sleep(RECENT_SNAPSHOT_MAX_AGE_MS);
+    await Bun.sleep(STATUS_CACHE_MAX_AGE_MS);
     const checks = (await operator.status("n14"))?.health.checks;
     const k0s = { name: "k0s", ok: false, message: expect.stringContaining("it cannot start without overlay wg0") };
     expect(checks).toContainEqual(k0s);

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { publishReleaseIndex } from "../../iso/publish.ts";
+import { writeSignedReleaseIndex } from "../../iso/publish.ts";
 import { until } from "../../sandbox/until.ts";
 import { testSeed } from "../support/seed.ts";
 import { createTestCa, startTestHttpServer } from "./harness/http.ts";
@@ -161,7 +161,7 @@ async function expectRecoveryFrom(fault: Fault): Promise<void> {
 
 async function expectRecoveryFromAutomaticUpgrade(): Promise<void> {
   const bundle = await build("0.3.0-dev", K0S_LOOPS);
-  publishReleaseIndex([dirname(bundle.path)], Date.now());
+  writeSignedReleaseIndex([dirname(bundle.path)], Date.now());
   await run("systemctl start corium-upgrade.service");
   const hasRolledBack = async () => (await status()).failed.some(({ digest }) => digest === bundle.release.digest);
   await until("the node to be back", hasRolledBack, { limitMs: UPGRADE_TIMEOUT_MS / 2, everyMs: 5000 }).catch(

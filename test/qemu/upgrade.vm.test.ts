@@ -7,8 +7,8 @@ import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Release } from "../../lib/bundle/model.ts";
-import { minimalDocumentJsonSchema } from "../../config/json-schema.ts";
+import type { ReleaseMetadata } from "../../lib/bundle/model.ts";
+import { buildMinimalJsonSchema } from "../../config/json-schema.ts";
 import { ensureDevelopmentSigner } from "../../iso/build/signing.ts";
 import { buildTestRelease, buildStubBundle, NEXT_RELEASE_EDITS, NEXT_RELEASE_MARKER } from "./harness/releases.ts";
 import { openUpgradeTestNode, UPGRADE_TIMEOUT_MS, SYSCTL_FILE_PATH } from "./harness/upgraded-node.ts";
@@ -85,8 +85,8 @@ test("the next release is marked good with all state preserved, and renders its 
   expect((await cctl("events")).stdout.match(/re-rendered for this release/g)).toHaveLength(1);
 });
 
-const later: Release = { ...next.release, version: "0.3.0-dev", digest: "3".repeat(64) };
-const buildStub = (name: string, overrides: Partial<Release> = {}) =>
+const later: ReleaseMetadata = { ...next.release, version: "0.3.0-dev", digest: "3".repeat(64) };
+const buildStub = (name: string, overrides: Partial<ReleaseMetadata> = {}) =>
   buildStubBundle(join(directory, name), { release: { ...later, ...overrides } });
 
 async function buildCorruptStub(name: string, corrupt: (bytes: Buffer) => Buffer): Promise<string> {
@@ -96,7 +96,7 @@ async function buildCorruptStub(name: string, corrupt: (bytes: Buffer) => Buffer
 }
 
 function withoutOverlays(): Promise<string> {
-  const { properties, ...schema } = minimalDocumentJsonSchema() as { properties: Record<string, unknown> };
+  const { properties, ...schema } = buildMinimalJsonSchema() as { properties: Record<string, unknown> };
   const { wireguard: _gone, ...others } = properties;
   return buildStubBundle(join(directory, "schema"), {
     release: later,

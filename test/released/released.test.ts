@@ -1,7 +1,7 @@
 /** Tests the first start of this release on nodes that an earlier release installed (README.md). */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { parse } from "yaml";
-import { clusterDigest } from "../../apply/cluster-content.ts";
+import { hashClusterSettings } from "../../apply/cluster-content.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { rerenderIfNeeded } from "../../apply/rerender/rerender.ts";
@@ -209,5 +209,5 @@ test("computes the same cluster digest as the earlier release, so controllers ag
   });
   if (document === undefined) throw new Error("no document");
   // The digest that the earlier release computed.
-  expect(clusterDigest(document, "k")).toBe("389122df677792b3c13471ac717f18ae6bccf93f3cb4081f182bc8ec00e6eba6");
+  expect(hashClusterSettings(document, "k")).toBe("389122df677792b3c13471ac717f18ae6bccf93f3cb4081f182bc8ec00e6eba6");
 });

@@ -26,7 +26,7 @@ async function run(repository: string, argv: readonly string[], more: Partial<Te
     print: (line) => void lines.push(line),
     signal: new AbortController().signal,
     k0s: undefined,
-    buildContainerImage: () => Promise.resolve({}),
+    buildContainerNodeRootfs: () => Promise.resolve({}),
     buildVmImage: () => Promise.resolve({}),
     ...more,
   });
@@ -136,7 +136,7 @@ test("the closing lines say that the simulator ran and that cases were skipped",
 });
 
 test("a failed build of the image fails the run", async () => {
-  const buildContainerImage = () => Promise.reject(new Error("no space left"));
-  const outcome = await run(createTemporaryRepository(CONTAINER).repository, [], { buildContainerImage });
+  const buildContainerNodeRootfs = () => Promise.reject(new Error("no space left"));
+  const outcome = await run(createTemporaryRepository(CONTAINER).repository, [], { buildContainerNodeRootfs });
   expect(outcome).toMatchObject({ status: 1, ran: [], text: expect.stringContaining("no space left") });
 });

@@ -32,7 +32,7 @@ export interface TestRunContext {
   /** The k0s of the container tests. Undefined when none of them is selected. */
   readonly k0s: { readonly isReal: boolean; readonly name: string } | undefined;
   /** The builds return the variables that tell test files where the image is. */
-  readonly buildContainerImage: () => Promise<Environment>;
+  readonly buildContainerNodeRootfs: () => Promise<Environment>;
   readonly buildVmImage: () => Promise<Environment>;
 }
 
@@ -161,7 +161,7 @@ export async function runTests(choice: TestSelection, context: TestRunContext): 
       jobs: choice.jobs,
       isK0sReal: context.k0s?.isReal === true,
       run,
-      buildContainerImage: () => build("the image of the container tests", context.buildContainerImage),
+      buildContainerNodeRootfs: () => build("the image of the container tests", context.buildContainerNodeRootfs),
       buildVmImage: () => build("the image and the installed disk of the virtual machines", context.buildVmImage),
     },
   );

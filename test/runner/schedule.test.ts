@@ -30,7 +30,7 @@ async function observe(selected: readonly TestFile[], options: Partial<TestSched
     jobs: 2,
     isK0sReal: false,
     run: async ({ path }) => void (await occupy(/(\w+)\./.exec(path)?.[1] ?? "")),
-    buildContainerImage: () => occupy("root"),
+    buildContainerNodeRootfs: () => occupy("root"),
     buildVmImage: () => occupy("disk"),
     ...options,
   });

@@ -10,7 +10,7 @@ export interface TestScheduleOptions {
   readonly isK0sReal: boolean;
   readonly run: (file: TestFile) => Promise<void>;
   /** The builds return false when they failed; the files that need the image then do not run. */
-  readonly buildContainerImage: () => Promise<boolean>;
+  readonly buildContainerNodeRootfs: () => Promise<boolean>;
   readonly buildVmImage: () => Promise<boolean>;
 }
 
@@ -30,7 +30,7 @@ export async function runTestSchedule(files: readonly TestFile[], options: TestS
   };
   const runContainers = async (): Promise<void> => {
     const queue = queueOf(({ kind }) => kind === "container");
-    if (queue.length > 0 && (await options.buildContainerImage())) await drain(queue);
+    if (queue.length > 0 && (await options.buildContainerNodeRootfs())) await drain(queue);
   };
 
   // One worker takes the files that must run one after another, and then helps the others with the fast files.

@@ -7,7 +7,7 @@ import { connect } from "node:tls";
 import { createLocalCaller } from "../../supervisor/server/caller.ts";
 import { listenOnTls } from "../../supervisor/server/listener.ts";
 import { problem } from "../../supervisor/server/problem.ts";
-import { ROUTES } from "../../supervisor/server/routes/all.ts";
+import { OPERATOR_ROUTES } from "../../supervisor/server/routes/all.ts";
 import { MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
 import { type NodeHttpRequest, openNodeConnection } from "../../lib/client/connection.ts";
 import { BACKUP_STORE_ROUTE } from "../../api/backup.ts";
@@ -16,14 +16,14 @@ import { Secret } from "../../lib/core/secret.ts";
 import { formatTemporaryFileName } from "../../lib/core/temporary.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import { createLegacyServerCertificate } from "../support/mint-server.ts";
-import type { KeyPair } from "../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 import { PLAINTEXT_MARKER, DAY_MS, type FakeBackups, installFakeBackups } from "../support/fake-backups.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type CctlResult, runCctl } from "../support/run-cctl.ts";
 import { startScriptedNode } from "../support/scripted-node.ts";
 import { until } from "../../sandbox/until.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
-import { toResponse } from "../../supervisor/server/response.ts";
+import { toFetchResponse } from "../../supervisor/server/response.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -35,7 +35,7 @@ const DOCUMENTS = {
 const RECEIVED_DIR = "/var/corium/received-backups";
 const nameOf = (day: number): string => `corium-n1-00000000-2099010${day}T000000.000Z.tar.age`;
 
-const mint = (): Promise<KeyPair> =>
+const mint = (): Promise<CertificateAndKey> =>
   createLegacyServerCertificate({ hostname: "corium", nowMs: Date.now(), random: realRandom });
 const [eve, bob, stranger] = [await mint(), await mint(), await mint()];
 
@@ -105,7 +105,7 @@ const port = (): number => Number(vault.address.split(":")[1]);
 
 /** Calls the receiver and returns the HTTP status with the reason code of a refusal, or else the body. */
 async function callReceiver(
-  identity: KeyPair,
+  identity: CertificateAndKey,
   method: NodeHttpRequest["method"],
   path: string,
   body?: string,
@@ -124,11 +124,11 @@ async function callReceiver(
   return [status, status < 300 ? text : ((JSON.parse(text) as { reason?: string }).reason ?? "")];
 }
 
-const put = (identity: KeyPair, name: string, body = "sealed") =>
+const put = (identity: CertificateAndKey, name: string, body = "sealed") =>
   callReceiver(identity, "PUT", `${BACKUP_STORE_ROUTE}/${name}`, body);
 
 /** Starts an upload and sends only its first byte. */
-function startUpload(identity: KeyPair, sizeBytes: number) {
+function startUpload(identity: CertificateAndKey, sizeBytes: number) {
   const socket = connect({
     host: "127.0.0.1",
     port: port(),
@@ -144,7 +144,10 @@ function startUpload(identity: KeyPair, sizeBytes: number) {
   return { socket, status };
 }
 
-async function startAcceptedUpload(identity: KeyPair, sizeBytes: number): Promise<ReturnType<typeof startUpload>> {
+async function startAcceptedUpload(
+  identity: CertificateAndKey,
+  sizeBytes: number,
+): Promise<ReturnType<typeof startUpload>> {
   const from = vault.machine.calls.length;
   const upload = startUpload(identity, sizeBytes);
   await until("its folder is looked at", async () =>
@@ -223,7 +226,7 @@ test("an older receiver's limit is reported, though it refuses while the backup 
     port: 0,
     address: "127.0.0.1",
     authenticate: () => createLocalCaller("local"),
-    handle: () => toResponse(problem(413, error, { reason: "backup-too-large" })),
+    handle: () => toFetchResponse(problem(413, error, { reason: "backup-too-large" })),
   });
   try {
     await configureReceiver({
@@ -244,7 +247,7 @@ test("an older receiver's limit is reported, though it refuses while the backup 
 test("a sender can access only its own backups, and nobody else can use the sender routes", async () => {
   await allowSenders();
   await put(bob, nameOf(1));
-  for (const { method, path } of [...ROUTES, { method: "POST", path: "/v1/enroll" } as const]) {
+  for (const { method, path } of [...OPERATOR_ROUTES, { method: "POST", path: "/v1/enroll" } as const]) {
     expect([path, ...(await callReceiver(eve, method, path))]).toEqual([path, 403, "role"]);
   }
   expect(await callReceiver(eve, "GET", `${BACKUP_STORE_ROUTE}/../health`)).toEqual([403, "role"]);

@@ -4,7 +4,7 @@
  */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { BACKUP_TIMER_PATH } from "../../provision/parts/backup-timer.ts";
-import { exitStatus } from "../../cctl/cli/context.ts";
+import { cctlExitCodes } from "../../cctl/cli/context.ts";
 import { beginOperation } from "../../state/runner.ts";
 import { formatPrometheusMetrics } from "../../supervisor/server/metrics.ts";
 import { PLAINTEXT_MARKER, type FakeBackups, installFakeBackups } from "../support/fake-backups.ts";
@@ -104,7 +104,7 @@ test("refuses a readonly operator before creating a backup key", async () => {
   const before = operator.paths("/bob");
   const result = await cctl("--dir", "/bob", "backup", node.address);
   expect([result.status, result.err]).toEqual([
-    exitStatus.notAuthorised,
+    cctlExitCodes.notAuthorised,
     expect.stringContaining("requires the admin role"),
   ]);
   expect(operator.paths("/bob")).toEqual(before);

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createApi } from "../../supervisor/server/app.ts";
-import { type Listener, listenOnSocket } from "../../supervisor/server/listener.ts";
+import { type ApiListener, listenOnSocket } from "../../supervisor/server/listener.ts";
 import type { DialogueResponse } from "../../supervisor/console/dialogue.ts";
 import {
   startPreviousDocumentDialogue,
@@ -29,7 +29,7 @@ const ADDON = `${BASE}addons:\n  - { name: ingress, chart: "oci://r.example.com/
 let node: StoryNode;
 let operator: FakeHost;
 let directory: string;
-let socket: Listener;
+let socket: ApiListener;
 
 const cctl = (line: string, options: CctlRunOptions = {}): Promise<CctlResult> =>
   runCctl(operator, line.split(" "), options);

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { UPLOAD_SLICE_BYTES } from "../../cctl/upgrade/slices.ts";
+import { MAX_UPLOAD_REQUEST_BYTES } from "../../cctl/upgrade/slices.ts";
 import { INCOMING_IMAGES_DIRECTORY, imageBundlePath } from "../../provision/images/model.ts";
 import { fakeApi, operatorCaller } from "../support/fake-api.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
@@ -17,7 +17,7 @@ import { type StoryNode, startStoryNode } from "./story-node.ts";
 setDefaultTimeout(120_000);
 
 const PLAIN = "role: single\nnode: {name: n1}\n";
-const shop = sampleImageBundle("shop-1-2", "x".repeat(UPLOAD_SLICE_BYTES + 1000));
+const shop = sampleImageBundle("shop-1-2", "x".repeat(MAX_UPLOAD_REQUEST_BYTES + 1000));
 
 let operator: FakeHost;
 let node: StoryNode;

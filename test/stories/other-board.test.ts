@@ -15,7 +15,7 @@ import type { DialogueResponse } from "../../supervisor/console/dialogue.ts";
 import { renderStatusScreen } from "../../supervisor/console/frame.ts";
 import { collectConsoleView } from "../../supervisor/console/gather.ts";
 import type { ConsoleApiRequest } from "../../supervisor/console/request.ts";
-import { realHost } from "../../lib/host/real.ts";
+import { createRealHost } from "../../lib/host/real.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
@@ -121,7 +121,7 @@ test("a half-finished apply on a copied disk stays open for a move, and does not
 test("a newly installed disk records the machine that installed it before its first boot", async () => {
   const directory = mkdtempSync(`${tmpdir()}/carry-over-`);
   const [live, disk] = [nodePaths(`${directory}/live`), nodePaths(`${directory}/disk`)];
-  const real = realHost();
+  const real = createRealHost();
   const stat: typeof real.files.stat = async (path) => (path.startsWith(directory) ? real.files.stat(path) : ok(null));
   const exec: typeof real.exec = (request) => real.exec(request.argv[0] === "sync" ? { argv: ["true"] } : request);
   const host = { ...real, exec, files: { ...real.files, stat } };

@@ -10,7 +10,7 @@ import { createApi } from "../../supervisor/server/app.ts";
 import { createCaChallenge } from "../../supervisor/server/ca-challenge.ts";
 import { createAuthenticator } from "../../supervisor/server/caller.ts";
 import { createConnectionRegistry } from "../../supervisor/server/connections.ts";
-import { openEnrollment } from "../../supervisor/server/enrollment.ts";
+import { loadOrCreateClaimCode } from "../../supervisor/server/enrollment.ts";
 import { listenOnTls } from "../../supervisor/server/listener.ts";
 import type { ApiServices } from "../../supervisor/server/services.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
@@ -18,7 +18,7 @@ import type { ApplyDependencies } from "../../apply/service/model.ts";
 import { confirmOnNewCaConnection, pendingOperatorCaOf, confirmOrCancelApply } from "../../apply/waiting.ts";
 import { parseDocument } from "../../config/load.ts";
 import { realRandom } from "../../lib/host/random.ts";
-import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -39,7 +39,7 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 
 /** The inputs of a first boot besides the document. */
 interface BootstrapInputs {
-  readonly addresses?: RecordedAddresses;
+  readonly addresses?: RecordedNodeIps;
   /** Returns the secret for a field. Without it, the rendered files keep their placeholders. */
   readonly secretOf?: (field: string) => string;
 }
@@ -89,7 +89,7 @@ export async function startStoryNode(collectorOverrides: Partial<StatusCollector
   const server = await createLegacyServerCertificate({ hostname: "corium", nowMs: Date.now(), random: realRandom });
   const fingerprint = fingerprintOfPem(server.certificate) ?? "";
   machine.put(`${paths.apiDir}/server.pem`, server.privateKey + server.certificate, { mode: 0o600 });
-  const enrollment = await openEnrollment(machine, paths.enrollment, fingerprint);
+  const enrollment = await loadOrCreateClaimCode(machine, paths.enrollment, fingerprint);
   if (!enrollment.ok) throw new Error(enrollment.error.message);
   const parse = (text: string): ReturnType<ApiServices["config"]["parse"]> =>
     parseDocument(text, { nowMs: machine.clock.nowMs() });

@@ -7,7 +7,7 @@ import { signReleaseIndex } from "../../lib/bundle/index-signature.ts";
 import { BUNDLE_KEYRING_FILE } from "../../lib/bundle/model.ts";
 import type { AutomaticAnswer } from "../../api/auto-upgrade.ts";
 import type { UpgradeAnswer } from "../../api/upgrade.ts";
-import { ADMIN_KUBECONFIG, KUBELET_KUBECONFIG } from "../../k0s/paths.ts";
+import { ADMIN_KUBECONFIG_PATH, KUBELET_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -91,8 +91,8 @@ export function createAutoUpgradeNode(
   const host = fakeHost({
     files: {
       [BUNDLE_KEYRING_FILE]: testReleaseSigner.certificate,
-      [KUBELET_KUBECONFIG]: FAKE_KUBECONFIG,
-      [ADMIN_KUBECONFIG]: FAKE_KUBECONFIG,
+      [KUBELET_KUBECONFIG_PATH]: FAKE_KUBECONFIG,
+      [ADMIN_KUBECONFIG_PATH]: FAKE_KUBECONFIG,
     },
     programs: { k0s: program },
     units: { "corium-upgrade-finish.service": {}, "corium-upgrade-grant.service": {} },

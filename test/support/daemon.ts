@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { compileBinary } from "../../iso/compile.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import type { Baseline } from "../../state/model.ts";
+import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { openState, type NodeStateStore } from "../../state/open.ts";
 import { recordBaseline } from "./in-service.ts";
 
@@ -99,7 +99,7 @@ export function writeBootstrappedState(
   {
     rendered = {},
     also,
-  }: { readonly rendered?: Baseline["rendered"]; readonly also?: (state: NodeStateStore) => void } = {},
+  }: { readonly rendered?: AppliedConfigBaseline["rendered"]; readonly also?: (state: NodeStateStore) => void } = {},
 ): void {
   mkdirSync(stateDir, { recursive: true });
   const paths = nodePaths(stateDir);

@@ -1,4 +1,4 @@
-import { applyDefaults } from "../../config/defaults.ts";
+import { withDocumentDefaults } from "../../config/defaults.ts";
 import type { Document } from "../../config/document.ts";
 
 /**
@@ -32,4 +32,4 @@ export const withDocumentOverrides = (base: Document, changes: DocumentOverrides
 
 /** Creates a parsed document with every default filled in. Its role is `single` unless `changes` sets one. */
 export const makeDocument = (changes: DocumentOverrides = {}): Document =>
-  withDocumentOverrides(applyDefaults({ role: changes.role ?? "single" }), changes);
+  withDocumentOverrides(withDocumentDefaults({ role: changes.role ?? "single" }), changes);

@@ -2,14 +2,14 @@
  * The real API with a real in-memory state on a fake host, so it responds as a node would. Every response is checked
  * against the OpenAPI document.
  */
-import type { Caller } from "../../supervisor/server/caller.ts";
+import type { ApiCaller } from "../../supervisor/server/caller.ts";
 import { createLocalCaller } from "../../supervisor/server/caller.ts";
 import { createCaChallenge } from "../../supervisor/server/ca-challenge.ts";
-import { createRequest } from "../../supervisor/server/request.ts";
+import { createFetchRequest } from "../../supervisor/server/request.ts";
 import type { RequestContext } from "../../supervisor/server/http-server.ts";
 import { createApi } from "../../supervisor/server/app.ts";
-import type { Enrollment } from "../../supervisor/server/enrollment.ts";
-import { openEnrollment } from "../../supervisor/server/enrollment.ts";
+import type { ClaimCodeVerifier } from "../../supervisor/server/enrollment.ts";
+import { loadOrCreateClaimCode } from "../../supervisor/server/enrollment.ts";
 import type { ApiServices, NodeDocumentLookup } from "../../supervisor/server/services.ts";
 import type { ApplyOutcome, ApplyRequest } from "../../apply/service/model.ts";
 import { parseDocument } from "../../config/load.ts";
@@ -26,7 +26,7 @@ import { fakeHost } from "./fake-host.ts";
 export interface FakeApi {
   readonly state: NodeStateStore;
   readonly fake: FakeHost;
-  readonly enrollment: Enrollment;
+  readonly enrollment: ClaimCodeVerifier;
   readonly services: ApiServices;
   readonly pokes: { count: number };
   /** The document that the node's own sources provide. */
@@ -39,7 +39,7 @@ export interface FakeApi {
 }
 
 export interface FakeApiCallOptions {
-  readonly as?: Caller;
+  readonly as?: ApiCaller;
   readonly json?: unknown;
   readonly text?: string;
   readonly bytes?: Uint8Array;
@@ -54,7 +54,7 @@ export interface FakeApiResponse {
   readonly json: Readonly<Record<string, unknown>>;
 }
 
-export const operatorCaller = (role: OperatorRole, name = "alice"): Caller => ({
+export const operatorCaller = (role: OperatorRole, name = "alice"): ApiCaller => ({
   kind: "operator",
   role,
   requester: { kind: "operator", name, role, fingerprint: `SHA256:${name}`, address: "192.0.2.1" },
@@ -67,7 +67,7 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
   const fake = fakeHost(options);
   const paths = nodePaths();
   const state = options.state ?? createInMemoryState();
-  const opened = await openEnrollment(fake, paths.enrollment, "SHA256:server");
+  const opened = await loadOrCreateClaimCode(fake, paths.enrollment, "SHA256:server");
   if (!opened.ok) throw new Error(opened.error.message);
   const pokes = { count: 0 };
   const services: ApiServices = {
@@ -142,7 +142,7 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
         ...(callOptions.json === undefined ? {} : { "content-type": "application/json" }),
         ...callOptions.headers,
       };
-      const request = createRequest(method, path, Object.entries(headers).flat());
+      const request = createFetchRequest(method, path, Object.entries(headers).flat());
       if (request === undefined) throw new Error(`invalid request: ${method} ${path}`);
       const response = await app.fetch(request, {
         caller,

@@ -1,8 +1,8 @@
 /** A fake cluster as a joining machine sees it: the k0s join API on port 9443 and the API server on port 6443. */
 import { appError } from "../../lib/core/app-error.ts";
-import type { Http, HttpRequest } from "../../lib/core/ports.ts";
+import type { HttpClient, HttpRequest } from "../../lib/core/ports.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import type { KeyPair } from "../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 
 export interface FakeCluster {
   /** The Node objects by name. `members` holds the etcd members as k0s lists them. */
@@ -25,10 +25,10 @@ export interface FakeCluster {
   /** If true, the server's certificate has expired. */
   isExpired: boolean;
   readonly asked: readonly string[];
-  readonly http: Http;
+  readonly http: HttpClient;
 }
 
-export function fakeCluster(authority?: KeyPair): FakeCluster {
+export function fakeCluster(authority?: CertificateAndKey): FakeCluster {
   const asked: string[] = [];
   const json = (status: number, value: unknown) => ({ status, body: new TextEncoder().encode(JSON.stringify(value)) });
   const base64 = (text: string): string => Buffer.from(text).toString("base64");

@@ -1,5 +1,5 @@
 /** Fakes the API servers of several controllers, which may belong to different clusters. */
-import { ADMIN_KUBECONFIG } from "../../k0s/paths.ts";
+import { ADMIN_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { FakeHost } from "./fake-host.ts";
@@ -16,7 +16,7 @@ export const NEWER_CLUSTER: FakeCluster = { uid: "newer", creationTimestamp: "20
 
 /** `clusters` maps a host in a URL to the cluster that responds there. The key `own` is the node's own API server. */
 export function serveClusters(host: FakeHost, clusters: () => Readonly<Record<string, FakeCluster | undefined>>): void {
-  host.put(ADMIN_KUBECONFIG, FAKE_KUBECONFIG);
+  host.put(ADMIN_KUBECONFIG_PATH, FAKE_KUBECONFIG);
   host.setHttp(async ({ url }) => {
     const { hostname, port } = new URL(url);
     const metadata = port === "6443" ? clusters()[hostname === "api.example.net" ? "own" : hostname] : undefined;

@@ -1,6 +1,6 @@
 /** The types of the fake host. fake-host.ts implements its behavior. */
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { ExecRequest, ExecResult, FileStat, Host, Http } from "../../lib/core/ports.ts";
+import type { ExecRequest, ExecResult, FileStat, Host, HttpClient } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { InjectedFault } from "./fake-call.ts";
 
@@ -51,11 +51,11 @@ export interface FakeHostOptions {
   readonly units?: Readonly<Record<string, Partial<FakeUnit>>>;
   /** Defines the behavior of a unit whose file is written during the test. */
   readonly newUnits?: (name: string) => Partial<FakeUnit>;
-  readonly http?: Http;
+  readonly http?: HttpClient;
   readonly nowMs?: number;
   /** The free space on each filesystem. The default is 1 TiB. */
   readonly freeBytes?: () => number;
-  /** Works like `realHost({keptEtc})`. The default is `/var/lib/corium/etc`, and `null` persists nothing. */
+  /** Works like `createRealHost({keptEtc})`. The default is `/var/lib/corium/etc`, and `null` persists nothing. */
   readonly keptEtc?: string | null;
   /** Called before each call to a host port. */
   readonly onCall?: () => void;
@@ -82,7 +82,7 @@ export interface FakeHost extends Host {
   sync(): void;
   readonly unitTable: Map<string, FakeUnit>;
   readonly programs: Map<string, FakeProgram>;
-  setHttp(http: Http): void;
+  setHttp(http: HttpClient): void;
   setNow(nowMs: number): void;
   /** Loses power at the `count`-th call from now: `before` it takes effect, `during` it, or right `after` it. */
   dieAt(count: number, when?: Exclude<InjectedFault, "fails">): void;

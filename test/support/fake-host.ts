@@ -8,7 +8,7 @@
  */
 import { collectStream } from "../../lib/archive/stream.ts";
 import { appError } from "../../lib/core/app-error.ts";
-import type { ExecRequest, ExecResult, Http } from "../../lib/core/ports.ts";
+import type { ExecRequest, ExecResult, HttpClient } from "../../lib/core/ports.ts";
 import { err } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { createHostCallTracker, MachineDied } from "./fake-call.ts";
@@ -34,7 +34,7 @@ export function fakeHost(options: FakeHostOptions = {}): FakeHost {
   let nowMs = options.nowMs ?? Date.UTC(2026, 0, 1);
   let monotonicMs = 1_000;
   let seed = 1;
-  let http: Http =
+  let http: HttpClient =
     options.http ?? (async (request) => err(appError("dns", `failed to resolve ${new URL(request.url).hostname}`)));
   const programs = new Map<string, FakeProgram>(Object.entries({ ...healthyDiskPrograms, ...options.programs }));
   const disk = fakeFiles({

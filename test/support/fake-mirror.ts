@@ -3,13 +3,13 @@
  * that write ESPs.
  */
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
-import type { MirroredRole } from "../../boot/uuids.ts";
+import type { MirroredPartitionRole } from "../../boot/uuids.ts";
 import {
   deriveSystemArrayUuid,
   formatHexAsGuid,
-  MIRRORED_ROLES,
+  MIRRORED_PARTITION_ROLES,
   derivePartitionUuids,
-  deriveMirrorTwinId,
+  deriveSecondDiskId,
 } from "../../boot/uuids.ts";
 import type { FakeHost } from "./fake-host.ts";
 import { fakeHost } from "./fake-host.ts";
@@ -65,7 +65,7 @@ export function fakeMirror(env: string): FakeMirror {
       ["corium/env", env],
     ]),
   });
-  const disks = [disk("vda", MIRROR_INSTALLATION_ID), disk("vdb", deriveMirrorTwinId(MIRROR_INSTALLATION_ID))] as const;
+  const disks = [disk("vda", MIRROR_INSTALLATION_ID), disk("vdb", deriveSecondDiskId(MIRROR_INSTALLATION_ID))] as const;
   const presentDisks = (): readonly FakeMirrorDisk[] => disks.filter(({ isThere }) => isThere);
   const mounts = new Map<string, FakeMirrorDisk>();
   /** The arrays that have been written to. State and data are written from their first mount. */
@@ -76,8 +76,8 @@ export function fakeMirror(env: string): FakeMirror {
         path.startsWith(`/dev/${name}`) ||
         Object.values(derivePartitionUuids(installation)).some((partUuid) => path.endsWith(partUuid)),
     );
-  const roleOf = ({ installation }: FakeMirrorDisk, path: string): MirroredRole | undefined =>
-    MIRRORED_ROLES.find(
+  const roleOf = ({ installation }: FakeMirrorDisk, path: string): MirroredPartitionRole | undefined =>
+    MIRRORED_PARTITION_ROLES.find(
       (role) => path.endsWith(String(numberOf(role))) || path.endsWith(derivePartitionUuids(installation)[role]),
     );
   /** `/dev/vda` holds the boot code, and `/dev/vda1` the core image. */
@@ -119,7 +119,8 @@ export function fakeMirror(env: string): FakeMirror {
     }
     if (argv.includes("--detail")) {
       const role =
-        MIRRORED_ROLES.find((each) => path.endsWith(deriveSystemArrayUuid(MIRROR_INSTALLATION_ID, each))) ?? "data";
+        MIRRORED_PARTITION_ROLES.find((each) => path.endsWith(deriveSystemArrayUuid(MIRROR_INSTALLATION_ID, each))) ??
+        "data";
       const members = disks.filter(({ state }) => state !== "out").map(({ name }) => `${name}${numberOf(role)}`);
       return members
         .map((each, index) => `MD_DEVICE_${each}_ROLE=${index}\nMD_DEVICE_${each}_DEV=/dev/${each}\n`)
@@ -220,7 +221,7 @@ export function fakeMirror(env: string): FakeMirror {
       for (const { number } of SYSTEM_PARTITIONS)
         host.put(`/sys/class/block/${name}${number}/partition`, String(number));
     }
-    MIRRORED_ROLES.forEach((role, index) => {
+    MIRRORED_PARTITION_ROLES.forEach((role, index) => {
       const array = `/sys/block/md${120 + index}/md`;
       const link = `/dev/disk/by-id/md-uuid-${deriveSystemArrayUuid(MIRROR_INSTALLATION_ID, role)}`;
       host.put(link, "", { kind: "symlink", target: `/dev/md${120 + index}` });
@@ -240,5 +241,5 @@ export function fakeMirror(env: string): FakeMirror {
     host.boot();
     show();
   };
-  return { host, disks, show, reboot, isCopying: () => written.size === MIRRORED_ROLES.length };
+  return { host, disks, show, reboot, isCopying: () => written.size === MIRRORED_PARTITION_ROLES.length };
 }

@@ -2,7 +2,7 @@
  * Serves a fake cluster's Nodes over HTTP: get, list by label, and patch. Authorization is tested in test/kubernetes.
  */
 import { fail } from "../../lib/core/app-error.ts";
-import type { Http } from "../../lib/core/ports.ts";
+import type { HttpClient } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { FakeKube } from "./fake-kube.ts";
 
@@ -29,7 +29,7 @@ const merged = (before?: StringMapPatch, change?: StringMapPatch): Record<string
     Object.entries({ ...before, ...change }).flatMap(([key, value]) => (value === null ? [] : [[key, value]])),
   );
 
-export function fakeNodesApi(kube: FakeKube): Http {
+export function fakeNodesApi(kube: FakeKube): HttpClient {
   const objectOf = (name: string) => {
     const { isReady, labels, annotations } = kube.nodes.get(name) ?? {};
     return {

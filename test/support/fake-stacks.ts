@@ -2,7 +2,7 @@
  * Simulates k0s's manifest applier as it was observed: it tries ten times in a minute, and then stops until a file
  * changes.
  */
-import { K0S_MANIFESTS } from "../../k0s/paths.ts";
+import { K0S_MANIFESTS_DIR } from "../../k0s/paths.ts";
 import {
   apiKindKey,
   parseManifestObjects,
@@ -64,9 +64,9 @@ export function fakeStacks(): FakeStacks {
    * Runs every attempt that is due by now. Doing this lazily is safe, because nothing observes the state in between.
    */
   function catchUp(fake: FakeHost): void {
-    const paths = fake.paths(K0S_MANIFESTS).filter((path) => path.endsWith(".yaml"));
+    const paths = fake.paths(K0S_MANIFESTS_DIR).filter((path) => path.endsWith(".yaml"));
     for (const stack of new Set(paths.map((path) => path.split("/").at(-2) ?? ""))) {
-      const files = paths.filter((path) => path.startsWith(`${K0S_MANIFESTS}/${stack}/`));
+      const files = paths.filter((path) => path.startsWith(`${K0S_MANIFESTS_DIR}/${stack}/`));
       const touchedMs = Math.max(...files.map((path) => fake.node(path)?.mtimeMs ?? 0));
       const stamp = `${touchedMs} ${files.join(" ")}`;
       const known = runs.get(stack);

@@ -11,7 +11,7 @@ import type { FakeHost } from "./fake-host.ts";
 import type { BootstrapServices } from "../../supervisor/first-boot/bootstrap-services.ts";
 import { gzipSync } from "node:zlib";
 import { findDocument } from "../../config/find-document.ts";
-import { k0sExecutors } from "../../k0s/run-steps.ts";
+import { k0sStepExecutors } from "../../k0s/run-steps.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { luksStepExecutors } from "../../luks/run-steps.ts";
@@ -208,7 +208,7 @@ export function createFakeBootstrapServices(
       ...createNodeStepExecutors(ports),
       ...storageExecutors(target),
       ...wireguardExecutors,
-      ...k0sExecutors,
+      ...k0sStepExecutors,
     }),
     installExecutors: () => {
       throw new Error("a node that boots from disk installs nothing");

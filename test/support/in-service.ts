@@ -1,13 +1,13 @@
 /** Writes the database records of a bootstrapped node. */
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import type { Baseline } from "../../state/model.ts";
+import type { AppliedConfigBaseline } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
 /** Records `text` as the document that the node runs. `overrides` replaces the default baseline fields. */
 export function recordBaseline(
   state: Pick<NodeStateStore, "documents" | "baseline">,
   text: string,
-  overrides: Partial<Omit<Baseline, "document">> = {},
+  overrides: Partial<Omit<AppliedConfigBaseline, "document">> = {},
 ): void {
   const document = state.documents.add({
     text,

@@ -1,7 +1,7 @@
 /** Finds the commands, document fields and pages that the program's messages and the docs mention. */
-import { ALL_ROUTES } from "../../supervisor/server/routes/all.ts";
-import { ENROLL_PATH } from "../../supervisor/server/routes/enroll.ts";
-import { RESTORE_PEER_CHECK_PATH } from "../../supervisor/restore/peer-message.ts";
+import { AUTHENTICATED_ROUTES } from "../../supervisor/server/routes/all.ts";
+import { ENROLL_URL_PATH } from "../../supervisor/server/routes/enroll.ts";
+import { RESTORE_PEER_CHECK_ROUTE } from "../../supervisor/restore/peer-message.ts";
 import { globalFlags } from "../../cctl/cli/context.ts";
 import { cctlCommands } from "../../cctl/command-table.ts";
 import { explainField, explainAllFields } from "../../config/explain.ts";
@@ -89,8 +89,8 @@ export const findUnknownDocumentFields = (text: string): readonly string[] =>
     .map((path) => path.replace(/X$/, ""))
     .filter((path) => !notAField.test(path) && "near" in explainField(path));
 
-const routes = [...ALL_ROUTES.map(({ path }) => path), ENROLL_PATH, RESTORE_PEER_CHECK_PATH].map((path) =>
-  path.split("/"),
+const routes = [...AUTHENTICATED_ROUTES.map(({ path }) => path), ENROLL_URL_PATH, RESTORE_PEER_CHECK_ROUTE].map(
+  (path) => path.split("/"),
 );
 /** Matches a path parameter: `:id`, `{id}`, `ID` or a template expression. */
 const isPathParameter = (part: string): boolean => /^(?::\w+|\{\w+\}|[A-Z]+)$/.test(part);

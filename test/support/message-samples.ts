@@ -2,13 +2,13 @@
  * Sample arguments for every message in the catalog, used by the reference docs and the wording tests. A message
  * without a sample does not compile.
  */
-import { calendarValidationMessages } from "../../config/messages/calendar.ts";
+import { onCalendarErrorMessages } from "../../config/messages/calendar.ts";
 import type { ValidationProblem } from "../../config/messages/codes.ts";
 import { yamlErrorMessages } from "../../config/messages/decode.ts";
 import { hostValidationMessages } from "../../config/messages/host.ts";
 import { valueTypeHints, valueTypeNames } from "../../config/messages/kinds.ts";
 import { networkValidationMessages } from "../../config/messages/links.ts";
-import { outboundValidationMessages } from "../../config/messages/outbound.ts";
+import { proxyRegistryTrustMessages } from "../../config/messages/outbound.ts";
 import { ipRangeLabelsForMessages, crossFieldValidationMessages } from "../../config/messages/rules.ts";
 import { invalidValueMessages } from "../../config/messages/values.ts";
 
@@ -93,7 +93,7 @@ const valueSamples: Samples<typeof invalidValueMessages> = {
   maskedRange: [["10.9.0.7/24", "10.9.0.0/24"]],
   endpoint: [["https://hub.example.net"], ["hub"]],
   key32: [["the public key"]],
-  calendar: [[calendarValidationMessages.month("13")]],
+  calendar: [[onCalendarErrorMessages.month("13")]],
   cron: [["Sun 04:00"], [undefined]],
   duration: [[]],
   waitRange: [[]],
@@ -258,7 +258,7 @@ const linkSamples: Samples<typeof networkValidationMessages> = {
   virtual: [["192.0.2.100/24"]],
 };
 
-const outboundSamples: Samples<typeof outboundValidationMessages> = {
+const outboundSamples: Samples<typeof proxyRegistryTrustMessages> = {
   privateKey: [[]],
   noCertificate: [[]],
   passwordInUrl: [[]],
@@ -302,6 +302,6 @@ export const sampleProblems: readonly ValidationProblem[] = [
   ...callAll(invalidValueMessages, valueSamples),
   ...callAll(crossFieldValidationMessages, ruleSamples),
   ...callAll(networkValidationMessages, linkSamples),
-  ...callAll(outboundValidationMessages, outboundSamples),
+  ...callAll(proxyRegistryTrustMessages, outboundSamples),
   ...callAll(hostValidationMessages, hostSamples),
 ];

@@ -4,10 +4,10 @@
  */
 import { stringify } from "yaml";
 import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
-import { addressesToRecord } from "../../k0s/addresses.ts";
+import { chooseAddressesToRecord } from "../../k0s/addresses.ts";
 import { k0sInstallArgv, k0sUnitNameOf } from "../../k0s/argv.ts";
 import { ETCD_CLIENT_TLS_FILES } from "../../k0s/cluster/peer-url.ts";
-import { KUBELET_KUBECONFIG, k0sUnitFilePath } from "../../k0s/paths.ts";
+import { KUBELET_KUBECONFIG_PATH, k0sUnitFilePath } from "../../k0s/paths.ts";
 import { formatExecStart, unitCommandFromInstallArgv } from "../../k0s/unit.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -50,7 +50,7 @@ export function prepareAddressChange(
   const baseline = state.baseline.get();
   const document = baseline && parseDocument(baseline.document.text, { nowMs: ALREADY_APPLIED_TIME }).document;
   if (baseline === undefined || document === undefined) throw new Error("not in service");
-  const addresses = addressesToRecord(document, address);
+  const addresses = chooseAddressesToRecord(document, address);
   const { files } = renderNodeConfig({ ...baseline, document, addresses });
   const rendered = Object.fromEntries(files.map(({ path, content }) => [path, sha256Of(content)]));
   state.baseline.set({ ...baseline, addresses, rendered });
@@ -63,7 +63,7 @@ export function prepareAddressChange(
   const [server, own] = ["https://localhost:6443", "/var/lib/k0s/kubelet.pem"];
   const clusters = [{ cluster: { server, "certificate-authority": own } }];
   fake.put(
-    KUBELET_KUBECONFIG,
+    KUBELET_KUBECONFIG_PATH,
     stringify({ clusters, users: [{ user: { "client-certificate": own, "client-key": own } }] }),
   );
   fake.sync();

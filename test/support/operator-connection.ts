@@ -1,6 +1,6 @@
 /** A persistent TLS connection of an operator. Some responses depend on which connection carries the request. */
 import { connect } from "node:tls";
-import type { KeyPair } from "../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 
 export interface OperatorResponse {
   readonly status: number;
@@ -12,7 +12,10 @@ export interface OperatorConnection {
   readonly close: () => void;
 }
 
-export async function openOperatorConnection(port: number, credentials: KeyPair): Promise<OperatorConnection> {
+export async function openOperatorConnection(
+  port: number,
+  credentials: CertificateAndKey,
+): Promise<OperatorConnection> {
   const { certificate: cert, privateKey: key } = credentials;
   const socket = connect({ host: "127.0.0.1", port, rejectUnauthorized: false, cert, key });
   await new Promise<void>((resolve, reject) => {
@@ -66,7 +69,7 @@ function bodyOf(text: string): string | undefined {
 /** Sends one request over a new connection. */
 export async function requestAsOperator(
   port: number,
-  credentials: KeyPair,
+  credentials: CertificateAndKey,
   ...request: Parameters<OperatorConnection["call"]>
 ): Promise<OperatorResponse> {
   const connection = await openOperatorConnection(port, credentials);

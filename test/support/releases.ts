@@ -3,7 +3,7 @@ import type { IndexedRelease, ReleaseIndex } from "../../lib/bundle/index-model.
 import { realRandom } from "../../lib/host/random.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { createOperatorCa } from "../../lib/pki/issue.ts";
-import type { KeyPair } from "../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 
 export const DAY_MS = 86_400_000;
 
@@ -31,5 +31,5 @@ export const sampleReleaseIndex = (releases: readonly IndexedRelease[], issuedAt
   releases,
 });
 
-export const createReleaseSigningKey = (): Promise<KeyPair> =>
+export const createReleaseSigningKey = (): Promise<CertificateAndKey> =>
   createOperatorCa({ commonName: "releases", nowMs: Date.now(), random: realRandom });

@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import type { BackupMetadata } from "../../lib/archive/model.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import { RESTORE_UPLOADING_PATH } from "../../supervisor/restore/datastore/staged.ts";
+import { PARTIAL_BACKUP_UPLOAD_PATH } from "../../supervisor/restore/datastore/staged.ts";
 import { isOperationFinished } from "../../state/model.ts";
 import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import type { RestoreDependencies } from "../../supervisor/restore/model.ts";
@@ -75,7 +75,7 @@ export async function createMachine(document?: string, more: Partial<RestoreDepe
     JSON.stringify([
       host
         .paths()
-        .filter((path) => path !== RESTORE_UPLOADING_PATH)
+        .filter((path) => path !== PARTIAL_BACKUP_UPLOAD_PATH)
         .map((path) => [path, host.text(path)]),
       state.operations.list(),
     ]);

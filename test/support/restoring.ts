@@ -12,7 +12,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import {
-  RESTORE_ACCEPTED_PATH,
+  ACCEPTED_BACKUP_PATH,
   createStagedBackupCipher,
   type StagedBackupRange,
 } from "../../supervisor/restore/datastore/staged.ts";
@@ -53,7 +53,7 @@ export const SAMPLE_K0S_ARCHIVE = archiveOf("kine-state-backup.db");
 /** Places a k0s archive where an accepted upload is stored. */
 export function stageSampleArchive(host: FakeHost, archive: Uint8Array = SAMPLE_K0S_ARCHIVE): StagedBackupRange {
   const key = "5".repeat(64);
-  host.put(RESTORE_ACCEPTED_PATH, createStagedBackupCipher(key, 0).update(archive));
+  host.put(ACCEPTED_BACKUP_PATH, createStagedBackupCipher(key, 0).update(archive));
   return { key, offset: 0, sizeBytes: archive.length };
 }
 

@@ -1,7 +1,7 @@
 /**
  * Runs the whole cctl client in this process, with real TLS and an in-memory store and documents. Large files are real.
  */
-import { runCctlOnMachine } from "../../cctl/cctl.main.ts";
+import { runCctlWithEnvironment } from "../../cctl/cctl.main.ts";
 import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import type { CommandIo } from "../../lib/core/command.ts";
@@ -64,7 +64,7 @@ export async function runCctl(
     columns: 80,
     signal: options.signal ?? new AbortController().signal,
   };
-  const status = await runCctlOnMachine(argv, io, {
+  const status = await runCctlWithEnvironment(argv, io, {
     files: host.files,
     largeFiles: realLargeFiles,
     clock: host.clock,

@@ -3,7 +3,7 @@
  */
 import { createHmac } from "node:crypto";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import type { KeyPair } from "../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../lib/pki/model.ts";
 
 export const TEST_S3_CREDENTIALS = { id: "corium", secret: "s3-secret-of-the-test" };
 const BUCKET = "shop";
@@ -45,7 +45,7 @@ const refusal = (status: number, code: string): Response =>
   new Response(`<Error><Code>${code}</Code><Message>the store says no</Message></Error>`, { status });
 
 /** Starts the server. It uses HTTPS if given `keys`, whose certificate must be for `localhost`. */
-export function startFakeS3Server(keys?: KeyPair): FakeS3Server {
+export function startFakeS3Server(keys?: CertificateAndKey): FakeS3Server {
   const objects = new Map<string, Uint8Array>();
   function list(query: URLSearchParams): Response {
     const keys = [...objects.keys()].filter((key) => key.startsWith(query.get("prefix") ?? "")).toSorted();

@@ -7,7 +7,7 @@ import {
   deriveAgeRecipients,
 } from "../../lib/archive/age.ts";
 import { decryptAndValidateBackup, payloadFromBytes, createEncryptedBackup } from "../../lib/archive/archive.ts";
-import type { RestoringRelease } from "../../lib/archive/compatibility.ts";
+import type { RestoreTargetRelease } from "../../lib/archive/compatibility.ts";
 import type { BackupContent, BackupMetadata, BackupManifest } from "../../lib/archive/model.ts";
 import { collectStream, streamFromChunks } from "../../lib/archive/stream.ts";
 import { packTar } from "../../lib/archive/tar.ts";
@@ -65,7 +65,7 @@ export async function encryptSampleBackup(
 export async function decryptSampleBackup(
   { name, bytes }: { readonly name: string; readonly bytes: Uint8Array },
   opener: AgeDecryptionKey,
-  reader?: RestoringRelease,
+  reader?: RestoreTargetRelease,
 ): Promise<Result<SampleBackupContent & { readonly manifest: BackupManifest }, AppError>> {
   const opened = await decryptAndValidateBackup({ name, chunks: streamFromChunks(bytes) }, opener, reader);
   if (!opened.ok) return opened;

@@ -2,7 +2,7 @@
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import type { Baseline } from "../../state/model.ts";
+import type { AppliedConfigBaseline } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { createBootstrapControl } from "../../supervisor/node/bootstrap-control.ts";
 import type { StatusCollectors, NodeStatusDependencies } from "../../supervisor/status/status.ts";
@@ -14,9 +14,9 @@ export const statusTestPaths = nodePaths();
 export const K0S_YAML_PATH = "/etc/k0s/k0s.yaml";
 export const STATUS_TEST_K0S_VERSION = "v1.34.1+k0s.0";
 
-export function markBootstrapped(state: NodeStateStore, text = "role: single\n"): Baseline {
+export function markBootstrapped(state: NodeStateStore, text = "role: single\n"): AppliedConfigBaseline {
   const document = state.documents.add({ text, atMs: 1, requester: { kind: "document" }, origin: "apply" });
-  const baseline: Baseline = {
+  const baseline: AppliedConfigBaseline = {
     document,
     hostname: "n1",
     machineId: "m1",

@@ -6,7 +6,7 @@ import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { ALREADY_APPLIED_TIME, parseDocument, type ParsedDocument } from "../../config/load.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import type { Http } from "../../lib/core/ports.ts";
+import type { HttpClient } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { renderNodeConfig } from "../../provision/parts/render.ts";
@@ -145,7 +145,7 @@ function podsOf(health: SimulatedNodeConditions, boot: SimulatedBoot): readonly 
 }
 
 export const createSimulatedNodeHttp =
-  (health: () => SimulatedNodeConditions, boot: () => SimulatedBoot): Http =>
+  (health: () => SimulatedNodeConditions, boot: () => SimulatedBoot): HttpClient =>
   async ({ url }) => {
     const { hasApi, hasController, hasKubelet, isReady, listsPods } = health();
     if (url.includes("/pods") && !listsPods) return fail("timeout", "no answer");

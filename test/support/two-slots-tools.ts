@@ -8,13 +8,13 @@ import {
   encodeBootEnv,
   createInitialBootEnv,
   otherSlot,
-  type Slot,
+  type BootSlot,
 } from "../../boot/bootenv.ts";
 import { evaluateBootStateRequest } from "../../boot/bootstate.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import { raucSlotLinkPath } from "../../boot/slot-links.ts";
-import { deriveSystemArrayUuid, MIRRORED_ROLES } from "../../boot/uuids.ts";
-import type { BundleManifest, Release } from "../../lib/bundle/model.ts";
+import { deriveSystemArrayUuid, MIRRORED_PARTITION_ROLES } from "../../boot/uuids.ts";
+import type { BundleManifest, ReleaseMetadata } from "../../lib/bundle/model.ts";
 import { encodeBundleManifest } from "../../lib/bundle/parse.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
@@ -24,7 +24,7 @@ export const FAKE_SLOT_BYTES = 512 * 1024 * 1024;
 
 /** Builds a fake bundle from a manifest, a payload and a trailing signature length. */
 export const buildFakeUpgradeBundle = (
-  release: Release,
+  release: ReleaseMetadata,
   documentSchema: BundleManifest["documentSchema"] = {},
   payload = "payload",
 ): Buffer => Buffer.from(`${JSON.stringify({ release, documentSchema })}\n${payload}\n${"\0".repeat(8)}`);
@@ -38,12 +38,12 @@ export class FakeSlotDisks {
   /** The boot environment on each disk's ESP, by disk name. */
   readonly esps: Map<string, BootEnv>;
   /** For each slot: the release in its root, if completely written, and its `slot.env` and kernel. */
-  readonly slots: Record<Slot, { root?: Release; env?: string; kernel?: Uint8Array }>;
-  booted: Slot = "A";
+  readonly slots: Record<BootSlot, { root?: ReleaseMetadata; env?: string; kernel?: Uint8Array }>;
+  booted: BootSlot = "A";
   readonly #isMirrored: boolean;
   readonly #mounts = new Map<string, string>();
 
-  constructor(installed: Release, isMirrored: boolean) {
+  constructor(installed: ReleaseMetadata, isMirrored: boolean) {
     this.#isMirrored = isMirrored;
     this.esps = new Map(
       (isMirrored ? ["vda", "vdb"] : ["vda"]).map((name) => [name, createInitialBootEnv(MIRROR_INSTALLATION_ID)]),
@@ -51,7 +51,7 @@ export class FakeSlotDisks {
     this.slots = { A: { root: installed, env: `\nroothash=${installed.digest}\n` }, B: {} };
   }
 
-  device(kind: "root" | "boot", slot: Slot): string {
+  device(kind: "root" | "boot", slot: BootSlot): string {
     const number = SYSTEM_PARTITIONS.find(({ role }) => role === `${kind}${slot}`)?.number;
     return `/dev/${this.#isMirrored ? "md" : "vda"}${number}`;
   }
@@ -61,7 +61,7 @@ export class FakeSlotDisks {
 
   /** Returns the sysfs files that describe the arrays. */
   sysfs(): Record<string, string> {
-    const files = (this.#isMirrored ? MIRRORED_ROLES : []).flatMap((role) => {
+    const files = (this.#isMirrored ? MIRRORED_PARTITION_ROLES : []).flatMap((role) => {
       const number = SYSTEM_PARTITIONS.find((each) => each.role === role)?.number;
       const members = [...this.esps.keys()].flatMap((disk) => [
         [`/sys/block/md${number}/md/dev-${disk}${number}/state`, "in_sync"],

@@ -5,9 +5,9 @@
  */
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { rerenderIfNeeded } from "../../apply/rerender/rerender.ts";
-import { type BootEnv, findNewestBootEnv, type Slot } from "../../boot/bootenv.ts";
-import { k0sMinorOf, type Release, RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
-import { splitIntoChunks } from "../../lib/bundle/chunks.ts";
+import { type BootEnv, findNewestBootEnv, type BootSlot } from "../../boot/bootenv.ts";
+import { k0sMinorOf, type ReleaseMetadata, RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
+import { computeChunkDigests } from "../../lib/bundle/chunks.ts";
 import type { StageUpgradeBody, TrialBootBody } from "../../api/upgrade.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { type BootFacts, nodePaths } from "../../lib/core/paths.ts";
@@ -19,7 +19,7 @@ import { type NodeStateStore, createStateStore } from "../../state/open.ts";
 import { createOperationRepository } from "../../state/operations.ts";
 import { openDatabase } from "../../state/sqlite.ts";
 import type { BackupDependencies } from "../../supervisor/backup/model.ts";
-import { k0sHoldFilePath } from "../../supervisor/node/k0s-hold.ts";
+import { k0sStartBlockerPath } from "../../supervisor/node/k0s-hold.ts";
 import { recoverInterruptedChanges } from "../../supervisor/operations/startup-recovery.ts";
 import { computeBootTimeMs } from "../../supervisor/upgrade/inspect.ts";
 import type {
@@ -45,7 +45,7 @@ import {
 } from "./two-slots-node.ts";
 import { buildFakeUpgradeBundle, FakeSlotDisks } from "./two-slots-tools.ts";
 
-export const sampleRelease = (version: string, more: Partial<Release> = {}): Release => ({
+export const sampleRelease = (version: string, more: Partial<ReleaseMetadata> = {}): ReleaseMetadata => ({
   version,
   digest: sha256Of(version + JSON.stringify(more)),
   minFrom: "1.0.0",
@@ -85,9 +85,9 @@ export class TwoSlotMachine {
   /** The invariants that were violated during the test. */
   readonly violations: string[] = [];
   /** Every start of k0s, with the output of `files()` at that moment. */
-  readonly k0sStarts: { readonly release: Release; readonly files: string; readonly atMs: number }[] = [];
+  readonly k0sStarts: { readonly release: ReleaseMetadata; readonly files: string; readonly atMs: number }[] = [];
   /** Returns the node's faults for a given release and time since boot. */
-  ails: (release: Release, sinceMs: number) => Partial<SimulatedNodeConditions> = () => ({});
+  ails: (release: ReleaseMetadata, sinceMs: number) => Partial<SimulatedNodeConditions> = () => ({});
   onCall: (() => void) | undefined;
   /** Whether an injected crash simulates a power loss or only the death of the process. */
   dies: "power" | "process" = "power";
@@ -216,10 +216,10 @@ export class TwoSlotMachine {
   service = (): UpgradeService => createUpgradeService(this.ports());
 
   /** Uploads and stages a bundle, as cctl does. */
-  async stage(bundle: Release | Buffer, consent: StageUpgradeBody = {}): Promise<UpgradeRefusal | undefined> {
+  async stage(bundle: ReleaseMetadata | Buffer, consent: StageUpgradeBody = {}): Promise<UpgradeRefusal | undefined> {
     const [service, bytes] = [this.service(), Buffer.isBuffer(bundle) ? bundle : buildFakeUpgradeBundle(bundle)];
     return this.#request(async () => {
-      const missing = await service.offer(splitIntoChunks(bytes, true));
+      const missing = await service.offer(computeChunkDigests(bytes, true));
       if (!missing.ok) return missing;
       for (const [offset, length] of missing.value) {
         const sent = await service.receive(offset, bytes.subarray(offset, offset + length));
@@ -239,7 +239,7 @@ export class TwoSlotMachine {
     );
 
   upgrade = async (
-    release: Release,
+    release: ReleaseMetadata,
     consent: StageUpgradeBody = { kubernetes: true },
   ): Promise<UpgradeRefusal | undefined> => (await this.stage(release, consent)) ?? this.start();
 
@@ -271,7 +271,7 @@ export class TwoSlotMachine {
    * Boots repeatedly until the machine stops rebooting. `chosen` is the slot picked in the boot menu for the first
    * boot.
    */
-  async boot(chosen?: Slot): Promise<void> {
+  async boot(chosen?: BootSlot): Promise<void> {
     for (let boots = 1; boots <= MAX_BOOTS; boots += 1) {
       const slot = this.#grub();
       if (chosen !== undefined && this.env().state[chosen] !== "good" && boots === 1)
@@ -286,7 +286,7 @@ export class TwoSlotMachine {
     this.violations.push("it restarts without end");
   }
 
-  #grub(): Slot {
+  #grub(): BootSlot {
     const { good, try: trial } = this.env();
     if (trial === undefined || this.#options.flaw === "GRUB keeps the trial") return trial ?? good;
     for (const [disk, { try: _cleared, ...env }] of this.disks.esps)
@@ -294,7 +294,7 @@ export class TwoSlotMachine {
     return trial;
   }
 
-  #power(slot: Slot): void {
+  #power(slot: BootSlot): void {
     const { root, env } = this.disks.slots[slot];
     if (root === undefined || env?.includes(root.digest) !== true)
       throw new Error(`slot ${slot} boots, and is not whole`);
@@ -340,7 +340,7 @@ export class TwoSlotMachine {
   #onK0sStart() {
     const { host, running } = this;
     const isHeld =
-      host.text(k0sHoldFilePath(paths.runDir)) !== undefined && this.#options.flaw !== "k0s ignores its hold";
+      host.text(k0sStartBlockerPath(paths.runDir)) !== undefined && this.#options.flaw !== "k0s ignores its hold";
     if (isHeld || !this.#health().isMounted) return fail("condition", "k0s is held");
     const [own, found] = [k0sMinorOf(running.k0sVersion) ?? 0, host.text(TWO_SLOT_DATASTORE_PATH)];
     if (this.#options.kind !== "worker" && !(Number(found) <= own))

@@ -4,7 +4,7 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { runCctlOnMachine } from "../../cctl/cctl.main.ts";
+import { runCctlWithEnvironment } from "../../cctl/cctl.main.ts";
 import {
   type UiRpcMethods,
   UI_SESSION_KEY_HEADER,
@@ -12,7 +12,7 @@ import {
   type UiErrorBody,
 } from "../../cctl/ui/model.ts";
 import { realClock } from "../../lib/host/clock.ts";
-import { realFiles } from "../../lib/host/files.ts";
+import { createRealFiles } from "../../lib/host/files.ts";
 import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import type { Clock } from "../../lib/core/ports.ts";
@@ -44,8 +44,8 @@ export async function createUiTestSite(clock: Clock = realClock) {
     let said = "";
     const emit = (text: string): void => void (said += text);
     const io = { out: emit, err: emit, readStdin: async () => "", isTerminal: false, columns: 80 };
-    const machine = { files: realFiles(), largeFiles: realLargeFiles, clock, random: realRandom };
-    const ended = runCctlOnMachine(
+    const machine = { files: createRealFiles(), largeFiles: realLargeFiles, clock, random: realRandom };
+    const ended = runCctlWithEnvironment(
       argv,
       { ...io, env: { HOME: home, USER: "ann", ...env }, signal: stopping.signal },
       machine,

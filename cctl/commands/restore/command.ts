@@ -12,11 +12,11 @@ import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type ByteStream, streamErrorToResult } from "../../../lib/core/byte-stream.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
 import { refuseIfStaleControllersReachable } from "../../../supervisor/restore/datastore/stale-controllers.ts";
-import { confirmWithOperator } from "../../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { readBackupKey } from "../../cli/backup-key.ts";
 import { type NodeClient, createNodeClient } from "../../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { readValidatedDocument } from "../../cli/document-file.ts";
 import { followOperation, listOperations, waitForNewBootstrap } from "../../client/follow.ts";
 import { printResponse, printResponseUnlessText } from "../../client/print-response.ts";
@@ -74,11 +74,11 @@ async function restore(
   if (isText) context.io.out(formatRestorePlan(client.value.label, plan, context.clock.nowMs()));
   if (flags.has("dry-run")) {
     printResponse(context, planned.value, () => formatRejoinInstructions(node, plan));
-    return ok(exitStatus.done);
+    return ok(cctlExitCodes.done);
   }
   const noStaleControllers = refuseIfStaleControllersReachable(plan.former.filter(({ isAnswering }) => isAnswering));
   if (!noStaleControllers.ok) return noStaleControllers;
-  const agreed = await confirmWithOperator(
+  const agreed = await requireUserConfirmation(
     context,
     `Restore cluster ${plan.backup.cluster} to its state at ${plan.backup.at}`,
   );
@@ -99,14 +99,14 @@ async function restore(
   if (!followed.ok) return followed;
   if (isText) context.io.out(`restored: the cluster is responding\n${formatRejoinInstructions(node, answer)}`);
   // A node with an earlier release does not check the workload.
-  if (answer.workloadTimeoutSeconds === undefined) return ok(exitStatus.done);
+  if (answer.workloadTimeoutSeconds === undefined) return ok(cctlExitCodes.done);
   const waitMs = timeoutMs ?? answer.workloadTimeoutSeconds * 1000;
   if (isText)
     context.io.out(`waiting up to ${formatShortDuration(waitMs / 1000)} for the Nodes and pods of the backup\n`);
   const running = await waitForRestoredWorkload(context, client.value, waitMs);
   if (!running.ok) return running;
   if (isText) context.io.out("finished: the workload is running\n");
-  return ok(exitStatus.done);
+  return ok(cctlExitCodes.done);
 }
 
 /**

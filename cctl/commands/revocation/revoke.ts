@@ -2,11 +2,11 @@
 import type { RevokeAnswer } from "../../../api/revocation.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { confirmWithOperator } from "../../client/confirmation-prompt.ts";
+import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../../client/print-response.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { createNodeClient } from "../../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus, type CompletionValues } from "../../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes, type CompletionValues } from "../../cli/context.ts";
 import {
   formatForgetNodeHint,
   type KnownNode,
@@ -36,7 +36,7 @@ import {
   revocationsMissedByNode,
   formatCertificateHolders,
   withRevocationsDelivered,
-  withNodeDeliveriesCleared,
+  withRevocationsUndelivered,
   withCertificatesRevoked,
 } from "../../store/revocation-model.ts";
 import { formatCertificateTable } from "./report.ts";
@@ -108,7 +108,7 @@ async function revoke(context: CctlContext, args: ParsedArguments): Promise<Resu
     );
   if (newlyRevoked.length > 0) {
     (context.output === "text" ? context.io.out : context.io.err)(formatCertificateTable(newlyRevoked));
-    const agreed = await confirmWithOperator(
+    const agreed = await requireUserConfirmation(
       context,
       `Permanently revoke ${newlyRevoked.length === 1 ? "this certificate" : "these certificates"}`,
     );
@@ -174,7 +174,7 @@ function summarizeOutcomes(
   } else if (outcomes.length === 0)
     context.io.out("the local node list is empty; each node receives the revocations when it is enrolled\n");
   const outstanding = outcomes.filter(({ lacks }) => lacks.length > 0);
-  if (outstanding.length === 0) return ok(exitStatus.done);
+  if (outstanding.length === 0) return ok(cctlExitCodes.done);
   const areAllUnreachable = outstanding.every(({ told }) => !told.ok && told.error.code === "unreachable");
   const holders = formatCertificateHolders(outstanding.flatMap(({ lacks }) => lacks));
   const code = context.io.signal.aborted ? "interrupted" : areAllUnreachable ? "unreachable" : "not-all";
@@ -190,7 +190,7 @@ function summarizeOutcomes(
 export async function sendRevocationsAfterClaim(context: CctlContext, node: PinnedNode): Promise<void> {
   const ledger = await readCertificateLedger(context.store);
   if (ledger.ok && listRevokedCertificates(ledger.value).length === 0) return;
-  const reset = await updateCertificateLedger(context, (now) => withNodeDeliveriesCleared(now, node.fingerprint));
+  const reset = await updateCertificateLedger(context, (now) => withRevocationsUndelivered(now, node.fingerprint));
   const sent = reset.ok ? await createRevocationSyncHook(context, node, clientFactoryFor(node.address))("") : reset;
   if (sent.ok) return;
   context.io.err(

@@ -9,7 +9,7 @@ import { SSH_KEYS_FILE } from "../../../provision/parts/host-files.ts";
 import { printJsonOrYaml } from "../../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../../client/client.ts";
-import { type CctlCommand, type CctlContext, exitStatus } from "../../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { sendWriteWithProgress } from "../../client/follow.ts";
 import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
 import {
@@ -218,7 +218,7 @@ async function changeKeys(
     printJsonOrYaml(context, rows);
   }
   const all = checkAllNodesWereReached(queried.value, "not changed");
-  return all.ok ? ok(exitStatus.done) : all;
+  return all.ok ? ok(cctlExitCodes.done) : all;
 }
 
 function formatNodePlan(
@@ -262,5 +262,5 @@ async function list(context: CctlContext, args: ParsedArguments): Promise<Result
     printJsonOrYaml(context, rows);
   }
   const failed = all.map(({ keys }) => keys).find((keys) => !keys.ok);
-  return failed ?? ok(exitStatus.done);
+  return failed ?? ok(cctlExitCodes.done);
 }

@@ -1,7 +1,7 @@
 /** Shows logs or events live. The list scrolls to the newest line until the user scrolls up. */
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { LogFeedLine, LogFeedRequest } from "../model.ts";
-import { delayMs, useEffectWhileVisible } from "./hooks.ts";
+import { sleepMs, useEffectWhileVisible } from "./hooks.ts";
 import { callUiServer, followLogFeed } from "./server.ts";
 import { ErrorNotice } from "./text.tsx";
 
@@ -27,7 +27,7 @@ function useFeed(request: LogFeedRequest) {
         };
         const endReason = await followLogFeed(request, appendLines, signal);
         if (!signal.aborted) setError(endReason);
-        await delayMs(RECONNECT_DELAY_MS);
+        await sleepMs(RECONNECT_DELAY_MS);
       }
     },
     [request.unit],

@@ -30,7 +30,7 @@ export function useEffectWhileVisible(
   }, [isHidden, ...dependencies]);
 }
 
-export const delayMs = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+export const sleepMs = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 /**
  * Returns a ref that focuses its element when it appears or `dependency` changes, because the previously focused

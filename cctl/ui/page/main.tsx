@@ -2,7 +2,7 @@ import { render } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { UiOverview } from "../model.ts";
 import { FaultList } from "./faults.tsx";
-import { delayMs, useLocationHash, useEffectWhileVisible } from "./hooks.ts";
+import { sleepMs, useLocationHash, useEffectWhileVisible } from "./hooks.ts";
 import { NodePage } from "./node.tsx";
 import { NodeTable } from "./nodes.tsx";
 import { parseNodeRoute } from "./route.ts";
@@ -27,7 +27,7 @@ function App() {
         isUrgent.current = false;
         if (response.ok) setOverview(response.value);
         setError(response.ok ? undefined : response.error);
-        await delayMs(POLL_INTERVAL_MS);
+        await sleepMs(POLL_INTERVAL_MS);
       }
     },
     [refreshes],

@@ -3,7 +3,7 @@ import type { NodeAnswer } from "../../../api/wire.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Operation } from "../../../state/model.ts";
 import { escapeControlChars } from "../../output/printable.ts";
-import { formatArrayRepairHint, formatInactiveMembers, withArrayLevelAndProgress } from "../../output/arrays.ts";
+import { formatArrayRepairHint, formatInactiveRaidMembers, withArrayLevelAndProgress } from "../../output/arrays.ts";
 import { isAwaitingDocument, driftReasonsNotInHealthChecks } from "../../output/status.ts";
 import type { FaultWithHint, NodeTabName } from "../model.ts";
 import { styledLine, styledLineWithCommands } from "./lines.ts";
@@ -52,10 +52,11 @@ export function listNodeFaults(node: NodeAnswer, name: string): readonly FaultWi
     const array = node.storage.arrays.find((each) => subject === `array ${each.name}`);
     if (array !== undefined) {
       const hint = formatArrayRepairHint(array, name)?.replace(/cctl disk replace .* --new SERIAL/, "`$&`");
-      return fault(subject, [withArrayLevelAndProgress(message, array), ...formatInactiveMembers(array)].join("; "), [
-        tab,
-        hint ?? next,
-      ]);
+      return fault(
+        subject,
+        [withArrayLevelAndProgress(message, array), ...formatInactiveRaidMembers(array)].join("; "),
+        [tab, hint ?? next],
+      );
     }
     return fault(subject, message, message === "could not be read" ? DEFAULT_STEP : [tab, next]);
   });

@@ -1,6 +1,6 @@
 /** Converts log entries and events to lines of the page's live feed. */
 import type { EventsLine, LogLine } from "../../../api/wire.ts";
-import { unwrapLogLine } from "../../../k0s/log-line.ts";
+import { parseK0sLogLine } from "../../../k0s/log-line.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import type { LogFeedLine } from "../model.ts";
@@ -16,7 +16,7 @@ function feedLine(at: string, source: string, level: string, text: string): LogF
 }
 
 export function feedLineFromLog(line: LogLine): LogFeedLine {
-  const { part, level = "", text } = unwrapLogLine(line);
+  const { part, level = "", text } = parseK0sLogLine(line);
   return feedLine(line.at, part, level, text);
 }
 

@@ -1,5 +1,5 @@
 /** Builds styled text for the page. All text from a node passes through here, which escapes its control characters. */
-import { insertNodeName } from "../../client/insert-node-name.ts";
+import { fillNodeNamePlaceholders } from "../../client/insert-node-name.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import type { StyledLine, StyledSpan, TextTone } from "../model.ts";
 
@@ -20,7 +20,7 @@ const TONES = new Map<string, TextTone>([
 ]);
 
 /**
- * Converts text that cctl/output/ colored with `ansiColor` into styled lines, so that the page shows the same as the
+ * Converts text that cctl/output/ colored with `ansiColorizer` into styled lines, so that the page shows the same as the
  * terminal.
  */
 export function ansiToStyledLines(painted: string): readonly StyledLine[] {
@@ -38,6 +38,6 @@ export function ansiToStyledLines(painted: string): readonly StyledLine[] {
 
 /** Styles the commands between backticks as code, and replaces their NODE or ADDR with the node's name. */
 export const styledLineWithCommands = (text: string, name: string): StyledLine =>
-  insertNodeName(text, name)
+  fillNodeNamePlaceholders(text, name)
     .split("`")
     .map((part, at) => styledSpan(part, at % 2 === 0 ? undefined : "code"));

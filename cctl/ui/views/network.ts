@@ -4,11 +4,11 @@
  */
 import type { NodeAnswer } from "../../../api/wire.ts";
 import { formatSize } from "../../../disks/describe.ts";
-import { isBenignPeerState } from "../../output/status.ts";
+import { isWireguardPeerIdle } from "../../output/status.ts";
 import type { StyledLine, PageSection } from "../model.ts";
 import { styledLine } from "./lines.ts";
 import type { CachedNodeStatus } from "./snapshot.ts";
-import { selectStatusFacts, tableSection } from "./sections.ts";
+import { selectStatusRows, tableSection } from "./sections.ts";
 
 export function buildNetworkTabSections(node: NodeAnswer, all: readonly CachedNodeStatus[]): readonly PageSection[] {
   const namesWhere = (matches: (other: NodeAnswer) => boolean): string =>
@@ -38,7 +38,7 @@ export function buildNetworkTabSections(node: NodeAnswer, all: readonly CachedNo
         styledLine(peer.publicKey, "code"),
         cause === undefined
           ? styledLine(state)
-          : styledLine(`${state}: ${cause}`, isBenignPeerState(state) ? undefined : "bad"),
+          : styledLine(`${state}: ${cause}`, isWireguardPeerIdle(state) ? undefined : "bad"),
         styledLine(peer.endpoint),
         styledLine(peer.lastHandshake ?? "none yet"),
         size(peer.receivedBytes),
@@ -46,7 +46,7 @@ export function buildNetworkTabSections(node: NodeAnswer, all: readonly CachedNo
       ]),
     ),
   ]);
-  const vipFacts = selectStatusFacts(node, (label) => label === "virtual IP");
+  const vipFacts = selectStatusRows(node, (label) => label === "virtual IP");
   const holder = namesWhere(
     ({ ha, cluster }) => ha?.holder === true && ha.vip === node.ha?.vip && cluster === node.cluster,
   );

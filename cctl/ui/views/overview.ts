@@ -10,7 +10,7 @@ import type { FaultWithHint, OverviewNodeRow, UiOverview, StatusBadge } from "..
 import { faultFromFailedOperation, faultFromError, listNodeFaults } from "./faults.ts";
 import { styledLine } from "./lines.ts";
 import { type CachedNodeStatus, isFailedOrRolledBack } from "./snapshot.ts";
-import { describeRunningOperation } from "./running.ts";
+import { buildRunningOperationInfo } from "./running.ts";
 
 const LOADING_BADGE: StatusBadge = { word: "loading…", tone: "quiet" };
 
@@ -56,13 +56,13 @@ function evaluateNode(seen: CachedNodeStatus, isAdmin: boolean): EvaluatedNode {
   if (look === undefined) return { row: { ...baseRow, state: LOADING_BADGE } };
   try {
     if (!look.status.ok) {
-      const running = describeRunningOperation(seen, false);
+      const running = buildRunningOperationInfo(seen, false);
       return { row: { ...withoutStatus(look.status.error).row, ...(running && { running }) } };
     }
     const node = look.status.value;
     const skew = findVersionSkewError(version, node.os.booted.version);
     const canChange = isAdmin && skew === undefined;
-    const running = describeRunningOperation(seen, canChange);
+    const running = buildRunningOperationInfo(seen, canChange);
     const faults = [...listNodeFaults(node, name)];
     if (skew !== undefined) faults.push(faultFromError("version", skew));
     const last = look.watched?.operation;

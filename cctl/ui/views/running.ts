@@ -4,7 +4,7 @@ import { escapeControlChars } from "../../output/printable.ts";
 import type { RunningOperationInfo } from "../model.ts";
 import type { CachedNodeStatus } from "./snapshot.ts";
 
-export function describeRunningOperation(
+export function buildRunningOperationInfo(
   { look, ageMs }: CachedNodeStatus,
   canChange: boolean,
 ): RunningOperationInfo | undefined {

@@ -1,10 +1,10 @@
 /** Builds the sections of a node's tabs. */
 import type { ConfigStatusAnswer, DiskAnswer, NodeAnswer } from "../../../api/wire.ts";
-import { formatMemberCount } from "../../../raid/report.ts";
+import { formatRaidMemberCount } from "../../../raid/report.ts";
 import { type Operation, isOperationFinished } from "../../../state/model.ts";
-import { ansiColor } from "../../output/printable.ts";
+import { ansiColorizer } from "../../output/printable.ts";
 import {
-  DISK_COLUMNS,
+  DISK_TABLE_HEADERS,
   formatDiskCells,
   formatOperationDetails,
   formatRequester,
@@ -21,13 +21,13 @@ const STORAGE_LABELS = ["volume", "mount", "scrub", "trim", "disk"];
 const LABELS_ON_OTHER_TABS = [...STORAGE_LABELS, "array", "overlay", "virtual IP"];
 
 /** Returns the `cctl status` rows whose label is wanted. A row without a label is merged into the previous one. */
-export function selectStatusFacts(
+export function selectStatusRows(
   node: NodeAnswer,
   isWanted: (label: string) => boolean,
   name?: string,
 ): readonly LabeledLines[] {
   const facts: [string, StyledLine[]][] = [];
-  for (const [label, text] of buildStatusRows(node, ansiColor, name)) {
+  for (const [label, text] of buildStatusRows(node, ansiColorizer, name)) {
     const last = facts.at(-1);
     if (last !== undefined && (label === "" || label === last[0])) last[1].push(...ansiToStyledLines(text));
     else facts.push([label, [...ansiToStyledLines(text)]]);
@@ -42,7 +42,7 @@ export const tableSection = (
 ): PageSection => (rows.length === 0 ? { title, note: styledLine("none", "quiet") } : { title, head, rows });
 
 export const buildStatusTabSections = (node: NodeAnswer, name: string): readonly PageSection[] => [
-  { title: "Status", facts: selectStatusFacts(node, (label) => !LABELS_ON_OTHER_TABS.includes(label), name) },
+  { title: "Status", facts: selectStatusRows(node, (label) => !LABELS_ON_OTHER_TABS.includes(label), name) },
 ];
 
 export function buildStorageTabSections(node: NodeAnswer): readonly PageSection[] {
@@ -52,7 +52,10 @@ export function buildStorageTabSections(node: NodeAnswer): readonly PageSection[
     const arrayCells = [
       styledLine(name, "strong"),
       styledLine(level),
-      styledLine(`${state}, ${formatMemberCount(array)}${progress}`, array.active < array.expected ? "bad" : undefined),
+      styledLine(
+        `${state}, ${formatRaidMemberCount(array)}${progress}`,
+        array.active < array.expected ? "bad" : undefined,
+      ),
     ];
     if (members.length === 0) return [[...arrayCells, [], [], []]];
     return members.map(({ serial, device, state: memberState }, at) => [
@@ -65,7 +68,7 @@ export function buildStorageTabSections(node: NodeAnswer): readonly PageSection[
       ),
     ]);
   });
-  const facts = selectStatusFacts(node, (label) => STORAGE_LABELS.includes(label));
+  const facts = selectStatusRows(node, (label) => STORAGE_LABELS.includes(label));
   return [
     tableSection("Arrays", ["array", "level", "state", "serial", "device", "member"], rows),
     ...(facts.length === 0 ? [] : [{ title: "Filesystems and disk health", facts }]),
@@ -74,8 +77,8 @@ export function buildStorageTabSections(node: NodeAnswer): readonly PageSection[
 
 export function buildDiskTabSections(disks: readonly DiskAnswer[]): readonly PageSection[] {
   const cells = (disk: DiskAnswer): readonly StyledLine[] =>
-    formatDiskCells(disk).map((text, at) => styledLine(text, DISK_COLUMNS[at] === "SERIAL" ? "code" : undefined));
-  return [tableSection("Disks", DISK_COLUMNS, disks.map(cells))];
+    formatDiskCells(disk).map((text, at) => styledLine(text, DISK_TABLE_HEADERS[at] === "SERIAL" ? "code" : undefined));
+  return [tableSection("Disks", DISK_TABLE_HEADERS, disks.map(cells))];
 }
 
 export function buildConfigurationTabSections(answer: ConfigStatusAnswer): readonly PageSection[] {
@@ -83,7 +86,7 @@ export function buildConfigurationTabSections(answer: ConfigStatusAnswer): reado
     return [{ title: "In sync", note: styledLine("The node matches the last applied document.") }];
   if (answer.state === "unconfigured")
     return [{ title: "Unconfigured", note: styledLine("No document has been applied to the node yet.") }];
-  return [{ title: "Differences", listing: ansiToStyledLines(formatConfigStatus(answer, ansiColor)) }];
+  return [{ title: "Differences", listing: ansiToStyledLines(formatConfigStatus(answer, ansiColorizer)) }];
 }
 
 export function buildOperationTabSections(operations: readonly Operation[]): readonly PageSection[] {

@@ -9,10 +9,10 @@ import { ok } from "../../../lib/core/result.ts";
 import type { StepContext } from "../../../lib/core/step.ts";
 import { CRYPTTAB_PATH } from "../../../luks/render.ts";
 import { type FakeHost, fakeHost } from "../../../test/support/fake-host.ts";
-import type { RemoveLeftoversStep } from "../model.ts";
+import type { RemoveStaleConfigStep } from "../model.ts";
 import { renderNodeConfig } from "../../parts/render.ts";
-import { leftoverCleanupExecutor, findDocumentLeftovers } from "./remove.ts";
-import { listPossibleDocumentLeftovers, planLeftoverCleanup } from "./plan.ts";
+import { staleConfigCleanupExecutor, findStaleConfigArtifacts } from "./remove.ts";
+import { listStaleConfigCandidates, planStaleConfigCleanup } from "./plan.ts";
 
 const KEY = "kHh0kIqXyPxSSJlCFdAM7oN4kLFy0A1Cz3sAgD5gB0w=";
 const facts = { hostname: "n1", machineId: "0123456789abcdef0123456789abcdef", addresses: {} };
@@ -42,7 +42,7 @@ function hostConfiguredWith(text: string): FakeHost {
 }
 
 interface CleanupPlan {
-  readonly step: RemoveLeftoversStep | undefined;
+  readonly step: RemoveStaleConfigStep | undefined;
   readonly warnings: readonly string[];
   readonly context: StepContext;
 }
@@ -53,17 +53,17 @@ async function planCorrection(
   after: string,
   hasK0sRecord = false,
 ): Promise<CleanupPlan> {
-  const candidates = listPossibleDocumentLeftovers([documentOf(before)], { ...facts, document: documentOf(after) });
-  const { steps, findings } = planLeftoverCleanup(await findDocumentLeftovers(host, candidates), hasK0sRecord);
+  const candidates = listStaleConfigCandidates([documentOf(before)], { ...facts, document: documentOf(after) });
+  const { steps, findings } = planStaleConfigCleanup(await findStaleConfigArtifacts(host, candidates), hasK0sRecord);
   const context = { host, secrets: new Map(), report: () => undefined } as unknown as StepContext;
   return { step: steps[0], warnings: findings.map(({ message }) => message), context };
 }
 
 async function executeCleanup({ step, context }: CleanupPlan): Promise<void> {
   if (step === undefined) throw new Error("nothing to do");
-  expect(await leftoverCleanupExecutor.check(step, context)).toEqual(ok("todo"));
-  expect(await leftoverCleanupExecutor.run(step, context)).toEqual(ok(undefined));
-  expect(await leftoverCleanupExecutor.check(step, context)).toEqual(ok("done"));
+  expect(await staleConfigCleanupExecutor.check(step, context)).toEqual(ok("todo"));
+  expect(await staleConfigCleanupExecutor.run(step, context)).toEqual(ok(undefined));
+  expect(await staleConfigCleanupExecutor.check(step, context)).toEqual(ok("done"));
 }
 
 describe("correcting the document during the first boot", () => {

@@ -4,17 +4,17 @@
  * take effect at the next boot. These functions are pure.
  */
 import type { Document } from "../../../config/document.ts";
-import { K0S_CONFIG, K0S_MANIFESTS } from "../../../k0s/paths.ts";
+import { K0S_CONFIG_PATH, K0S_MANIFESTS_DIR } from "../../../k0s/paths.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import { luksMappingName } from "../../../luks/argv.ts";
 import { CRYPTTAB_PATH } from "../../../luks/render.ts";
 import { listOverlayKeyFiles, overlayNameOfNetdevPath } from "../../../wireguard/render.ts";
-import type { RemoveLeftoversStep } from "../model.ts";
+import type { RemoveStaleConfigStep } from "../model.ts";
 import { renderNodeConfig, type NodeRenderInput } from "../../parts/render.ts";
 import { listTimerUnits } from "../../parts/timers.ts";
 
 /** Files and crypttab entries that an earlier document may have written and the current one does not want. */
-export interface DocumentLeftovers {
+export interface StaleConfigArtifacts {
   readonly files: readonly string[];
   /** The names of volumes with a line in Corium's block of /etc/crypttab. */
   readonly volumes: readonly string[];
@@ -24,10 +24,10 @@ export interface DocumentLeftovers {
 const isMountConfigFile = (path: string): boolean =>
   path.endsWith(".mount") || /^\/etc\/systemd\/system\/[^/]+\.service\.d\/50-corium-(?!overlay-)/.test(path);
 
-export function listPossibleDocumentLeftovers(
+export function listStaleConfigCandidates(
   documents: readonly Document[],
   current: Omit<NodeRenderInput, "uuids" | "handedOver">,
-): DocumentLeftovers {
+): StaleConfigArtifacts {
   const pathsOf = (document: Document): readonly string[] =>
     renderNodeConfig({ ...current, document }).files.map(({ path }) => path);
   // Keys that the node generates are not rendered files. They must be kept explicitly, or every retry would generate
@@ -43,27 +43,29 @@ export function listPossibleDocumentLeftovers(
   };
 }
 
-const isK0sFile = (path: string): boolean => path === K0S_CONFIG || path.startsWith(`${K0S_MANIFESTS}/`);
+const isK0sFile = (path: string): boolean => path === K0S_CONFIG_PATH || path.startsWith(`${K0S_MANIFESTS_DIR}/`);
 
 /** Plans the step that removes leftovers of earlier documents. `found` lists those that exist on the node. */
-export function planLeftoverCleanup(
-  found: DocumentLeftovers,
+export function planStaleConfigCleanup(
+  found: StaleConfigArtifacts,
   hasK0sRecord: boolean,
-): { readonly steps: readonly RemoveLeftoversStep[]; readonly findings: readonly Finding[] } {
+): { readonly steps: readonly RemoveStaleConfigStep[]; readonly findings: readonly Finding[] } {
   const kept = hasK0sRecord ? found.files.filter(isK0sFile) : [];
   const files = found.files.filter((path) => !kept.includes(path));
-  const stacks = [...new Set(kept.filter((path) => path !== K0S_CONFIG).map((path) => path.split("/").at(-2) ?? ""))];
+  const stacks = [
+    ...new Set(kept.filter((path) => path !== K0S_CONFIG_PATH).map((path) => path.split("/").at(-2) ?? "")),
+  ];
   const findings = stacks.map((stack): Finding => ({
     severity: "warning",
     code: "earlier-stack",
     path: "manifests",
     message: `manifest stack '${stack}' is no longer in the document, but is kept because k0s was already started with it`,
-    hint: `add the stack back to the document, or reset this node to remove it; removing ${K0S_MANIFESTS}/${stack} makes k0s delete the stack's objects`,
+    hint: `add the stack back to the document, or reset this node to remove it; removing ${K0S_MANIFESTS_DIR}/${stack} makes k0s delete the stack's objects`,
   }));
   if (files.length === 0 && found.volumes.length === 0) return { steps: [], findings };
   const overlays = files.flatMap((path) => overlayNameOfNetdevPath(path) ?? []);
   const descriptions = [...files, ...found.volumes.map((name) => `${name} in ${CRYPTTAB_PATH}`)];
-  const step: RemoveLeftoversStep = {
+  const step: RemoveStaleConfigStep = {
     kind: "node:earlier",
     id: "earlier",
     title: `remove configuration left by an earlier document: ${descriptions.join(", ")}`,

@@ -7,15 +7,15 @@ import { ok } from "../../../lib/core/result.ts";
 import type { StepContext, StepState } from "../../../lib/core/step.ts";
 import { luksMappingName } from "../../../luks/argv.ts";
 import { CRYPTTAB_PATH, listManagedCrypttabNames, withoutCrypttabLines } from "../../../luks/render.ts";
-import type { RemoveLeftoversStep } from "../model.ts";
-import type { DocumentLeftovers } from "./plan.ts";
+import type { RemoveStaleConfigStep } from "../model.ts";
+import type { StaleConfigArtifacts } from "./plan.ts";
 import { applyConfigPartFiles } from "../../parts/change.ts";
 
 /** Checks which of the files and crypttab entries that an earlier document may have written exist on this machine. */
-export async function findDocumentLeftovers(
+export async function findStaleConfigArtifacts(
   host: Pick<Host, "files">,
-  candidates: DocumentLeftovers,
-): Promise<DocumentLeftovers> {
+  candidates: StaleConfigArtifacts,
+): Promise<StaleConfigArtifacts> {
   const files: string[] = [];
   for (const path of candidates.files) {
     const stat = await host.files.stat(path);
@@ -32,12 +32,12 @@ async function readCrypttab(host: Pick<Host, "files">): Promise<string> {
 }
 
 /** The executor of the `node:earlier` step, which removes what earlier documents wrote. */
-export const leftoverCleanupExecutor = {
-  argv: ({ overlays, timers }: RemoveLeftoversStep) => [
+export const staleConfigCleanupExecutor = {
+  argv: ({ overlays, timers }: RemoveStaleConfigStep) => [
     ...timers.map((timer) => ["systemctl", "disable", "--now", timer]),
     ...overlays.map((name) => ["networkctl", "delete", name]),
   ],
-  check: async (step: RemoveLeftoversStep, { host }: StepContext): Promise<Result<StepState, AppError>> => {
+  check: async (step: RemoveStaleConfigStep, { host }: StepContext): Promise<Result<StepState, AppError>> => {
     for (const path of step.files) {
       const stat = await host.files.stat(path);
       if (!stat.ok) return stat;
@@ -47,7 +47,7 @@ export const leftoverCleanupExecutor = {
     return ok(step.mappings.some((name) => names.includes(name)) ? "todo" : "done");
   },
   run: async (
-    { files, overlays, mappings }: RemoveLeftoversStep,
+    { files, overlays, mappings }: RemoveStaleConfigStep,
     { host, report }: StepContext,
   ): Promise<Result<void, AppError>> => {
     // Deleting the interface also drops its keys. networkctl fails if the interface does not exist, which is ignored.

@@ -7,7 +7,7 @@ import { getValueAtPath } from "../../../config/path.ts";
 import { parseJson } from "../../../lib/core/json.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import { ok } from "../../../lib/core/result.ts";
-import { isSameAddress } from "../../machine/addresses.ts";
+import { isSameIpAddress } from "../../machine/addresses.ts";
 
 export interface JoiningNodeIdentity {
   /** The node's name in Kubernetes. */
@@ -104,7 +104,7 @@ export function checkEtcdMemberConflict(
     const { peerAddress = "", conditions = [] } = status ?? {};
     if (conditions.some((each) => each.type === "Joined" && each.status === "False")) continue;
     const isOwnAddress =
-      joining.peerAddress !== undefined && peerAddress !== "" && isSameAddress(peerAddress, joining.peerAddress);
+      joining.peerAddress !== undefined && peerAddress !== "" && isSameIpAddress(peerAddress, joining.peerAddress);
     if (metadata.name !== joining.node && !isOwnAddress) continue;
     // A member without an address never joined etcd, so only its resource needs deleting.
     const command =

@@ -3,7 +3,7 @@ import { realRandom } from "../../../lib/host/random.ts";
 import { formatError } from "../../../lib/core/app-error.ts";
 import { Secret } from "../../../lib/core/secret.ts";
 import { createOperatorCa } from "../../../lib/pki/issue.ts";
-import type { KeyPair } from "../../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../../lib/pki/model.ts";
 import { type FakeCluster, fakeCluster } from "../../../test/support/fake-cluster.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
 import { createFakeJoinToken } from "../../../test/support/first-boot.ts";
@@ -19,7 +19,7 @@ const thisNode: JoiningNodeIdentity = {
   systemUuid: "ABCD-1",
   peerAddress: "192.0.2.12",
 };
-let authority: KeyPair;
+let authority: CertificateAndKey;
 beforeAll(async () => {
   authority = await createOperatorCa({ commonName: "cluster", nowMs: Date.UTC(2026, 0, 1), random: realRandom });
 });

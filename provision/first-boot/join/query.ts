@@ -4,7 +4,7 @@
  */
 import { getValueAtPath } from "../../../config/path.ts";
 import { type JoinToken, parseJoinToken } from "../../../config/token.ts";
-import { HANDOVER_RECORD_PATH, parseHandoverRecord } from "../../../k0s/cluster/handover-record.ts";
+import { HANDOVER_CONFIGMAP_API_PATH, parseHandoverStackName } from "../../../k0s/cluster/handover-record.ts";
 import { JOIN_VERSION_HINT, JOIN_TOKEN_REFUSED_MESSAGE, JOIN_TOKEN_REFUSED_HINT } from "../../../k0s/join-problem.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { fail } from "../../../lib/core/app-error.ts";
@@ -13,7 +13,7 @@ import type { Host, HttpRequest } from "../../../lib/core/ports.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { Secret } from "../../../lib/core/secret.ts";
-import { issueTemporaryClusterClient, createKubeletCsr } from "../../../lib/pki/issue-joining.ts";
+import { issueTemporaryAdminCert, createKubeletCsr } from "../../../lib/pki/issue-joining.ts";
 import {
   type JoiningNodeIdentity,
   checkEtcdMemberConflict,
@@ -176,7 +176,7 @@ async function checkAsController(
   if (caResponse.status !== 200 || !certificate || !privateKey) return unexpectedStatus(caResponse, path);
   const { clock, random } = host;
   const name = `corium:joining:${joining.node}`;
-  const reader = await issueTemporaryClusterClient({
+  const reader = await issueTemporaryAdminCert({
     authority: { certificate, privateKey },
     name,
     nowMs: clock.nowMs(),
@@ -189,9 +189,9 @@ async function checkAsController(
   const node = await checkNodeName((apiPath) => send(apiPath, { identity }), joining);
   if (node.kind !== "told" || !node.verdict.ok) return node.kind === "later" ? { ...node, kind: "unknown" } : node;
   if (onHandedOver !== undefined) {
-    const record = await send(HANDOVER_RECORD_PATH, { identity });
+    const record = await send(HANDOVER_CONFIGMAP_API_PATH, { identity });
     if (isOutcome(record)) return record;
-    const stack = record.status === 200 ? parseHandoverRecord(record.text) : undefined;
+    const stack = record.status === 200 ? parseHandoverStackName(record.text) : undefined;
     if (stack !== undefined) onHandedOver(stack);
   }
   const membersPath = "/apis/etcd.k0sproject.io/v1beta1/etcdmembers";

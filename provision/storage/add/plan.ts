@@ -6,7 +6,7 @@ import { parseRaidArrayName } from "../../../config/device.ts";
 import type { Document } from "../../../config/document.ts";
 import { listMountPoints } from "../../../config/mount-points.ts";
 import { describeDiskContent, describeDisk, diskHoldsData } from "../../../disks/describe.ts";
-import { isK0sMount } from "../../../disks/mount.ts";
+import { overlapsK0sDirectory } from "../../../disks/mount.ts";
 import { resolveDiskRef } from "../../../disks/select.ts";
 import type { Disk, DiskIdentity, OwnedStorage } from "../../../lib/core/disk.ts";
 import { isSameDisk } from "../../../lib/core/disk.ts";
@@ -156,7 +156,7 @@ function findMountPointProblem(
 ): readonly [message: string, hint: string] | undefined {
   const { running, mounted, noFolders, written = [] } = input;
   const chooseAnother = "choose another mount point";
-  if (isK0sMount(point))
+  if (overlapsK0sDirectory(point))
     return [
       `${point} is inside, or contains, a directory that k0s uses`,
       `${chooseAnother}; storage for k0s can only be added at first boot`,

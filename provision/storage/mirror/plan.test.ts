@@ -8,7 +8,7 @@ import {
   blankMirrorDisk,
   installedMirrorDisk,
 } from "../../../test/support/mirror-disks.ts";
-import { INSTALLING_PARTITION_NAME } from "../../install/table.ts";
+import { UNFINISHED_STATE_PARTITION_NAME } from "../../install/table.ts";
 import type { SystemDiskReplacementInput } from "./plan.ts";
 import { planSystemDiskReplacement } from "./plan.ts";
 
@@ -61,7 +61,7 @@ test("resumes with the same UUIDs after a power loss and needs no consent", () =
       number,
       sizeBytes: MIB,
       partUuid: getPartitionByRole(firstLayout, role).partUuid,
-      label: role === "state" ? INSTALLING_PARTITION_NAME : name,
+      label: role === "state" ? UNFINISHED_STATE_PARTITION_NAME : name,
     })),
     signatures: [{ type: "gpt", device: "/dev/c", where: "the whole disk at 0x200" }],
   });

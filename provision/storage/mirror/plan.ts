@@ -13,13 +13,13 @@ import {
   getSystemArrayName,
   deriveSystemArrayUuid,
   formatHexAsGuid,
-  MIRRORED_ROLES,
+  MIRRORED_PARTITION_ROLES,
   derivePartitionUuids,
 } from "../../../boot/uuids.ts";
 import type { Disk, DiskIdentity, DiskInventory } from "../../../lib/core/disk.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import { hasErrors } from "../../../lib/core/finding.ts";
-import { INSTALLING_PARTITION_NAME } from "../../install/table.ts";
+import { UNFINISHED_STATE_PARTITION_NAME } from "../../install/table.ts";
 import type { SystemDiskReplacementStep } from "./model.ts";
 import { sha256Of } from "../../../lib/core/sha256.ts";
 
@@ -73,7 +73,7 @@ export function planSystemDiskReplacement(input: SystemDiskReplacementInput): Sy
         id: `${prefix}:join`,
         title: `add ${describeDisk(replacement)} to the system mirror`,
         device,
-        members: MIRRORED_ROLES.map((role) => ({
+        members: MIRRORED_PARTITION_ROLES.map((role) => ({
           name: getSystemArrayName(role),
           arrayUuid: deriveSystemArrayUuid(installation, role),
           partUuid: getPartitionByRole(layout, role).partUuid,
@@ -122,7 +122,7 @@ const isPartlyPrepared = (disk: Disk, layout: DiskLayout): boolean =>
       (found) =>
         found.number === number &&
         found.partUuid?.toLowerCase() === partUuid &&
-        (found.label === name || (role === "state" && found.label === INSTALLING_PARTITION_NAME)),
+        (found.label === name || (role === "state" && found.label === UNFINISHED_STATE_PARTITION_NAME)),
     ),
   );
 

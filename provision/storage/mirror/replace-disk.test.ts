@@ -3,7 +3,7 @@ import { encodeBootEnv, createInitialBootEnv } from "../../../boot/bootenv.ts";
 import {
   getSystemArrayName,
   deriveSystemArrayUuid,
-  MIRRORED_ROLES,
+  MIRRORED_PARTITION_ROLES,
   derivePartitionUuids,
 } from "../../../boot/uuids.ts";
 import type { StepContext } from "../../../lib/core/step.ts";
@@ -18,7 +18,7 @@ const joinStep: MirrorJoinStep = {
   id: "mirror:join",
   title: "",
   device,
-  members: MIRRORED_ROLES.map((role) => ({
+  members: MIRRORED_PARTITION_ROLES.map((role) => ({
     name: getSystemArrayName(role),
     arrayUuid: deriveSystemArrayUuid(MIRROR_INSTALLATION_ID, role),
     partUuid: derivePartitionUuids(NEW_DISK_ID)[role],

@@ -5,12 +5,12 @@ import type { Host } from "../../../lib/core/ports.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import { ok } from "../../../lib/core/result.ts";
 import type { StepExecutorsByKind, StepContext, StepState } from "../../../lib/core/step.ts";
-import { diskExecutors } from "../../../disks/run-steps.ts";
+import { diskStepExecutors } from "../../../disks/run-steps.ts";
 import { withEspLock } from "../../../boot/esp.ts";
 import { readSystemMirror } from "../../../boot/mirror/read.ts";
 import { syncBootloader, isBootloaderInSync } from "../../../boot/mirror/loader.ts";
 import type { MirrorDisk } from "../../../boot/mirror/model.ts";
-import { ONE_MINUTE_MS, runCommand } from "../../../disks/tool.ts";
+import { ONE_MINUTE_MS, runOrFail } from "../../../disks/tool.ts";
 import { arrayDevicePath } from "../../../raid/argv.ts";
 import { parseMdadmDetailExport, parseMemberArrayUuid } from "../../../raid/parse.ts";
 import { partitionPathByUuid } from "../../install/block-tools.ts";
@@ -20,7 +20,7 @@ import type { MirrorJoinStep, MirrorRebuildStep, SystemDiskReplacementStep } fro
 const POLL_MS = 5_000;
 
 export const systemDiskReplacementExecutors: StepExecutorsByKind<SystemDiskReplacementStep> = {
-  "disk:wipe": diskExecutors["disk:wipe"],
+  "disk:wipe": diskStepExecutors["disk:wipe"],
   "install:partition": writePartitionTableExecutor,
   "mirror:join": {
     argv: ({ members }) => members.map(({ name, partUuid }) => addArgv(`/dev/md/${name}`, partUuid)),
@@ -76,10 +76,10 @@ async function joinArrays({ members }: MirrorJoinStep, { host }: StepContext): P
     // A superblock remains if power was lost after the member was added, and mdadm does not add a device that still has
     // one.
     if (parseMemberArrayUuid(examined.stdout) !== undefined) {
-      const cleared = await runCommand(host, ["mdadm", "--zero-superblock", path]);
+      const cleared = await runOrFail(host, ["mdadm", "--zero-superblock", path]);
       if (!cleared.ok) return cleared;
     }
-    const added = await runCommand(host, addArgv(array, partUuid));
+    const added = await runOrFail(host, addArgv(array, partUuid));
     if (!added.ok) return fail("mirror", `failed to add the disk to array ${name}`, { cause: added.error });
   }
   const state = members.find(({ name }) => name === "corium-state");

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import type { SystemMirror, MirrorDisk, MirrorMemberState } from "../../../boot/mirror/model.ts";
 import { describeDisk } from "../../../disks/describe.ts";
-import { MIRRORED_ROLES } from "../../../boot/uuids.ts";
+import { MIRRORED_PARTITION_ROLES } from "../../../boot/uuids.ts";
 import type { Disk } from "../../../lib/core/disk.ts";
 import { blankMirrorDisk, TEST_INSTALLATION_ID, installedMirrorDisk } from "../../../test/support/mirror-disks.ts";
-import type { SystemDiskRequestInput } from "./request.ts";
+import type { SystemDiskReplaceRequestInput } from "./request.ts";
 import { planSystemDiskReplaceRequest } from "./request.ts";
 
 const mirrorDiskAt = (path: string, isInSync: boolean): MirrorDisk => ({
@@ -13,10 +13,10 @@ const mirrorDiskAt = (path: string, isInSync: boolean): MirrorDisk => ({
   espPartUuid: "",
   sectorBytes: 512,
   isInSync,
-  lacking: isInSync ? [] : MIRRORED_ROLES,
+  lacking: isInSync ? [] : MIRRORED_PARTITION_ROLES,
 });
 const mirror = (...states: readonly (readonly [string, MirrorMemberState])[]): SystemMirror => ({
-  arrays: MIRRORED_ROLES.map((role) => ({
+  arrays: MIRRORED_PARTITION_ROLES.map((role) => ({
     role,
     path: `/dev/md-${role}`,
     isAutoReadOnly: false,
@@ -27,7 +27,7 @@ const mirror = (...states: readonly (readonly [string, MirrorMemberState])[]): S
     .map(([name, state]) => mirrorDiskAt(`/dev/${name}`, state === "in-sync")),
 });
 const degradedMirror = mirror(["a", "in-sync"]);
-const plan = (disks: readonly Disk[], more: Partial<SystemDiskRequestInput> = {}) =>
+const plan = (disks: readonly Disk[], more: Partial<SystemDiskReplaceRequestInput> = {}) =>
   planSystemDiskReplaceRequest({
     request: { array: "system", old: "b", new: "c", isWipeAllowed: false },
     id: 7,

@@ -11,12 +11,12 @@ import type { Disk, DiskIdentity } from "../../../lib/core/disk.ts";
 import { type Finding, errorFinding } from "../../../lib/core/finding.ts";
 import { hasErrors } from "../../../lib/core/finding.ts";
 import type { DiskReplacementPlan, DiskReplacementRequest } from "../replace-plan.ts";
-import type { StorageRecords } from "../ownership.ts";
-import { withReplacementHint, lintDiskNotOwned } from "../replace-plan.ts";
+import type { StorageOwnershipInput } from "../ownership.ts";
+import { withDiskReplacementHint, lintDiskNotOwned } from "../replace-plan.ts";
 import { lintOwnDataProtected } from "../ownership.ts";
 import { planSystemDiskReplacement } from "./plan.ts";
 
-export interface SystemDiskRequestInput extends StorageRecords {
+export interface SystemDiskReplaceRequestInput extends StorageOwnershipInput {
   readonly request: DiskReplacementRequest;
   /** The request's number, which becomes part of its step ids. */
   readonly id: number;
@@ -26,7 +26,7 @@ export interface SystemDiskRequestInput extends StorageRecords {
   readonly mirror: SystemMirror;
 }
 
-export function planSystemDiskReplaceRequest(input: SystemDiskRequestInput): DiskReplacementPlan {
+export function planSystemDiskReplaceRequest(input: SystemDiskReplaceRequestInput): DiskReplacementPlan {
   const { request, mirror, inventory, installation, id } = input;
   const oldDisk = inventory.disks.find((disk) => isNamed(disk, request.old));
   const survivors = mirror.disks.filter(({ isInSync, path }) => isInSync && path !== oldDisk?.path);
@@ -52,7 +52,7 @@ export function planSystemDiskReplaceRequest(input: SystemDiskRequestInput): Dis
   const isNothingWiped = plan.steps.length > 0 && plan.steps[0]?.kind !== "disk:wipe";
   const checked = [...plan.findings, ...(isNothingWiped ? [] : lintOwnDataProtected([replacement], input, "new"))];
   const findings = hasErrors(checked) ? checked : [...checked, ...lintDiskNotOwned(replacement, input.owned, "new")];
-  if (hasErrors(findings)) return { findings: findings.map(withReplacementHint), steps: [] };
+  if (hasErrors(findings)) return { findings: findings.map(withDiskReplacementHint), steps: [] };
   const { identity, links } = replacement;
   const replaced = { array: SYSTEM_ARRAY_NAME, device: request.old, old: identityOf(request.old, oldDisk) };
   return { findings, steps: plan.steps, replaced: { ...replaced, new: identity, newLinks: links } };
@@ -83,7 +83,7 @@ const arrayLostFinding = errorFinding(
  * working disk left.
  */
 function lintOldDisk(
-  { mirror, request }: SystemDiskRequestInput,
+  { mirror, request }: SystemDiskReplaceRequestInput,
   oldDisk: Disk | undefined,
   survivors: readonly MirrorDisk[],
 ): Finding | undefined {

@@ -28,7 +28,7 @@ import { areSameDisks } from "../../../provision/machine/disk-identity.ts";
 import { renderStorageFiles } from "../../../provision/storage/render.ts";
 import { storageStepExecutors } from "../../../provision/storage/run-steps.ts";
 import { readFileDigests } from "../../../provision/first-boot/steps.ts";
-import { listOwnedUuids } from "../../../provision/storage/ownership.ts";
+import { listOwnedStorageUuids } from "../../../provision/storage/ownership.ts";
 import { toMdadmUuid } from "../../../raid/argv.ts";
 import type { Requester } from "../../../state/model.ts";
 import {
@@ -189,7 +189,7 @@ async function replanAfterInterruption(
     disks.every(({ entry, isOverwritten }) => !isOverwritten || addition.overwritten.includes(entry));
   if (!isAgreed)
     return fail("other-disks", "adding storage was interrupted, and the disks now differ from the confirmed ones");
-  const ours = listOwnedUuids({ owned: addition.made, intents: [] });
+  const ours = listOwnedStorageUuids({ owned: addition.made, intents: [] });
   const unknownUuid = listUuidsToOverwrite(plan.value).find(
     (uuid) => !addition.shown.includes(uuid) && !ours.includes(toMdadmUuid(uuid)),
   );

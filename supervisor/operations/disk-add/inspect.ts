@@ -29,7 +29,7 @@ import {
 } from "../../../provision/storage/add/plan.ts";
 import { resolveSecrets, type SecretSourceField } from "../../../provision/first-boot/read-inputs.ts";
 import {
-  readMountPointContents,
+  listFilesHiddenByMounts,
   readLuksVolumeFacts,
   readInstalledMountUnits,
 } from "../../../provision/storage/run-steps.ts";
@@ -126,7 +126,7 @@ export async function inspectDisksAndPlanAddition(
       // No timestamp is needed: every journal intent for the new entries was created under this consent, and no other
       // intent was.
       ...(options.isOwnLost ? { ownLossSinceMs: 0 } : {}),
-      hidden: await readMountPointContents(host, added),
+      hidden: await listFilesHiddenByMounts(host, added),
       written: await readInstalledMountUnits(host),
       mounted: (await listMountedFilesystems(host)).map(({ point }) => point),
       noFolders,

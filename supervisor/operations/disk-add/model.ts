@@ -5,7 +5,7 @@ import type { AppError } from "../../../lib/core/app-error.ts";
 import type { DiskInventory, OwnedStorage } from "../../../lib/core/disk.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import type { StorageAdditionPlan } from "../../../provision/storage/add/plan.ts";
-import type { Baseline, Requester } from "../../../state/model.ts";
+import type { AppliedConfigBaseline, Requester } from "../../../state/model.ts";
 
 export interface DiskAddDependencies extends ApplyDependencies {
   readonly inventory: () => Promise<Result<DiskInventory, AppError>>;
@@ -22,7 +22,7 @@ export interface DiskAddRequest {
 export interface PlannedDiskAddition {
   readonly kind: "planned";
   readonly request: DiskAddRequest;
-  readonly baseline: Baseline;
+  readonly baseline: AppliedConfigBaseline;
   /** The proposed document reduced to its new storage entries. */
   readonly added: Document;
   readonly plan: StorageAdditionPlan;

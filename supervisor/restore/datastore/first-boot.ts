@@ -1,6 +1,6 @@
 /** Implements the two extra steps of a first boot that restores a backup: one before k0s starts and one after. */
 import { RESERVED_K0S_STACK_NAMES } from "../../../config/names.ts";
-import { K0S_CONFIG, k0sArgvForDisplay } from "../../../k0s/paths.ts";
+import { K0S_CONFIG_PATH, k0sArgvForDisplay } from "../../../k0s/paths.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { parseJson } from "../../../lib/core/json.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
@@ -16,7 +16,7 @@ import {
 } from "./stale-controllers.ts";
 import type { RestoreStep } from "../../../provision/first-boot/restore-plan.ts";
 import { createRestoreEntryFilter, removeManifestStacksExcept } from "./stacks.ts";
-import { RESTORE_ACCEPTED_PATH, readStagedBackupRange, stagedBackupRangeSchema } from "./staged.ts";
+import { ACCEPTED_BACKUP_PATH, readStagedBackupRange, stagedBackupRangeSchema } from "./staged.ts";
 import {
   commitDatastoreSwap,
   deleteOldDatastore,
@@ -58,7 +58,7 @@ export interface FirstBootRestoreDependencies extends DatastoreSwapDependencies 
   readonly state: Pick<NodeStateStore, "meta" | "handover">;
 }
 
-export function restoreExecutors(
+export function createRestoreExecutors(
   ports: FirstBootRestoreDependencies,
   warn: (message: string) => void,
 ): StepExecutorsByKind<RestoreStep> {
@@ -76,10 +76,10 @@ export function restoreExecutors(
         if (!archiveInfo.ok) return archiveInfo;
         const k0s = readStagedBackupRange(
           host.files,
-          RESTORE_ACCEPTED_PATH,
+          ACCEPTED_BACKUP_PATH,
           stagedBackupRangeSchema.parse(parseJson(archiveInfo.value)),
         );
-        const config = await host.files.read(K0S_CONFIG);
+        const config = await host.files.read(K0S_CONFIG_PATH);
         if (!config.ok) return config;
         const archive = buildK0sRestoreArchive(k0s, config.value, createRestoreEntryFilter(RESERVED_K0S_STACK_NAMES), {
           host,
@@ -106,7 +106,7 @@ export function restoreExecutors(
         const tidied = await runInSequence([
           () => commitDatastoreSwap(ports),
           () => deleteOldDatastore(ports),
-          () => host.files.remove(RESTORE_ACCEPTED_PATH),
+          () => host.files.remove(ACCEPTED_BACKUP_PATH),
           () => host.files.remove(restoreRuntimeDirectory(paths), { recursive: true }),
         ]);
         isTidy = tidied.ok;

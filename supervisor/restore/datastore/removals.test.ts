@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Document } from "../../../config/document.ts";
 import { ALREADY_APPLIED_TIME, parseDocument } from "../../../config/load.ts";
-import { type RestoreDocumentComparison, lintRestoreCniChange, listRestoreRemovals } from "./removals.ts";
+import { type RestoreDocumentComparison, lintRestoreCniChange, listResourcesLostByRestore } from "./removals.ts";
 
 function documentWith(fields: object): Document {
   const { document, findings } = parseDocument(JSON.stringify({ role: "single", ...fields }), {
@@ -25,7 +25,7 @@ const stack = (name: string, ...maps: readonly string[]) => ({
   })),
 });
 const compare = (before: object, after: object, overrides: Partial<RestoreDocumentComparison> = {}) =>
-  listRestoreRemovals({
+  listResourcesLostByRestore({
     before: documentWith(before),
     after: documentWith(after),
     addons: [],

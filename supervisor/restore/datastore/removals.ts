@@ -23,7 +23,7 @@ export interface RestoreDocumentComparison {
   readonly strayStacks: readonly string[];
 }
 
-export interface RestoreRemovals {
+export interface ResourcesLostByRestore {
   readonly lost: readonly string[];
   readonly warnings: readonly string[];
 }
@@ -65,7 +65,7 @@ const objectsOf = (stack: Document["manifests"][number]): ReadonlyMap<string, st
       ]),
   );
 
-function stackRemovals({ before, after, handedOver, strayStacks }: RestoreDocumentComparison): RestoreRemovals {
+function stackRemovals({ before, after, handedOver, strayStacks }: RestoreDocumentComparison): ResourcesLostByRestore {
   const lost = strayStacks.map(
     (name) => `the objects of stack ${name}: its directory is still on this node, but the stack is not in the document`,
   );
@@ -104,7 +104,7 @@ function componentRemovals({ before, after }: RestoreDocumentComparison): readon
   ];
 }
 
-export function listRestoreRemovals(comparison: RestoreDocumentComparison): RestoreRemovals {
+export function listResourcesLostByRestore(comparison: RestoreDocumentComparison): ResourcesLostByRestore {
   const stacks = stackRemovals(comparison);
   const unknown =
     comparison.before === undefined

@@ -5,7 +5,7 @@
  * may therefore be empty when k0s starts on restored data.
  */
 import { RESERVED_K0S_STACK_NAMES } from "../../../config/names.ts";
-import { K0S_MANIFESTS } from "../../../k0s/paths.ts";
+import { K0S_MANIFESTS_DIR } from "../../../k0s/paths.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Files } from "../../../lib/core/ports.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
@@ -39,7 +39,7 @@ async function listNames(files: Files, directory: string): Promise<Result<readon
 export async function listEmptyK0sStacks(files: Files): Promise<Result<readonly string[], AppError>> {
   const empty: string[] = [];
   for (const stack of RESERVED_K0S_STACK_NAMES) {
-    const names = await listNames(files, `${K0S_MANIFESTS}/${stack}`);
+    const names = await listNames(files, `${K0S_MANIFESTS_DIR}/${stack}`);
     if (!names.ok) return names;
     if (!names.value.some((name) => name.endsWith(".yaml"))) empty.push(stack);
   }
@@ -51,7 +51,7 @@ export async function listUnknownManifestStacks(
   files: Files,
   known: readonly string[],
 ): Promise<Result<readonly string[], AppError>> {
-  const names = await listNames(files, K0S_MANIFESTS);
+  const names = await listNames(files, K0S_MANIFESTS_DIR);
   return names.ok
     ? ok(names.value.filter((name) => !known.includes(name) && !RESERVED_K0S_STACK_NAMES.includes(name)))
     : names;
@@ -62,8 +62,8 @@ export async function removeManifestStacksExcept(
   files: Files,
   kept: readonly string[],
 ): Promise<Result<void, AppError>> {
-  const names = await listNames(files, K0S_MANIFESTS);
+  const names = await listNames(files, K0S_MANIFESTS_DIR);
   if (!names.ok) return names;
   const stale = names.value.filter((name) => !kept.includes(name));
-  return runInSequence(stale.map((name) => () => files.remove(`${K0S_MANIFESTS}/${name}`, { recursive: true })));
+  return runInSequence(stale.map((name) => () => files.remove(`${K0S_MANIFESTS_DIR}/${name}`, { recursive: true })));
 }

@@ -10,9 +10,9 @@ import { RESTORE_UPLOAD_DIRECTORY } from "../../../lib/core/paths.ts";
 import type { Files } from "../../../lib/core/ports.ts";
 
 /** The path of an uploaded backup during the upload and while the restore is being planned. */
-export const RESTORE_UPLOADING_PATH = `${RESTORE_UPLOAD_DIRECTORY}/uploading`;
+export const PARTIAL_BACKUP_UPLOAD_PATH = `${RESTORE_UPLOAD_DIRECTORY}/uploading`;
 /** The path of an uploaded backup once its restore has started, where a later upload cannot replace it. */
-export const RESTORE_ACCEPTED_PATH = `${RESTORE_UPLOAD_DIRECTORY}/accepted`;
+export const ACCEPTED_BACKUP_PATH = `${RESTORE_UPLOAD_DIRECTORY}/accepted`;
 
 export const STAGED_BACKUP_KEY_BYTES = 32;
 const AES_BLOCK_BYTES = 16;

@@ -3,7 +3,7 @@
  * objects from the restored data.
  */
 import type { StaleController } from "../../../api/restore.ts";
-import { callK0s } from "../../../k0s/call.ts";
+import { runK0sCommand } from "../../../k0s/call.ts";
 import { describeK0sFailure, readK0sVersion } from "../../../k0s/service/control.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { Host } from "../../../lib/core/ports.ts";
@@ -79,7 +79,7 @@ export async function deleteStaleControllerObjects(
   const failures: string[] = [];
   const leases = datastore === "etcd" ? await listLeaderLeases(host) : [];
   for (const object of [...names.flatMap(objectsFor), ...leases]) {
-    const result = await callK0s(host, ["kubectl", "delete", ...object, "--ignore-not-found", "--wait=false"]);
+    const result = await runK0sCommand(host, ["kubectl", "delete", ...object, "--ignore-not-found", "--wait=false"]);
     if (result.exitCode === 0) continue;
     failures.push(
       `failed to delete an object of the old cluster (${describeK0sFailure(result)}); run: kubectl delete ${object.join(" ")}`,

@@ -8,8 +8,8 @@
  *
  * While the data in place may be incomplete, a marker file keeps k0s from starting, even across reboots.
  */
-import { callK0s } from "../../../k0s/call.ts";
-import { K0S_DATA, K0S_RESTORE_STAGING_DIRECTORY } from "../../../k0s/paths.ts";
+import { runK0sCommand } from "../../../k0s/call.ts";
+import { K0S_DATA_DIR, K0S_RESTORE_STAGING_DIRECTORY } from "../../../k0s/paths.ts";
 import {
   describeK0sFailure,
   isUnitActiveOrStarting,
@@ -18,25 +18,25 @@ import {
 } from "../../../k0s/service/control.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type ByteStream, streamErrorToResult } from "../../../lib/core/byte-stream.ts";
-import type { Paths } from "../../../lib/core/paths.ts";
+import type { NodePaths } from "../../../lib/core/paths.ts";
 import type { Host } from "../../../lib/core/ports.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { runInSequence } from "./run-in-sequence.ts";
 import { K0S_PATHS_REPLACED_BY_RESTORE } from "../../../provision/first-boot/restore-plan.ts";
-import { restoreHoldFilePath } from "../../node/k0s-hold.ts";
+import { restoreInProgressPath } from "../../node/k0s-hold.ts";
 
 export const RESTORE_K0S_UNIT = "k0scontroller";
 
-const MOVING = `${K0S_DATA}/restore-moving`;
-const OLD = `${K0S_DATA}/restore-old`;
-const SPENT = `${K0S_DATA}/restore-spent`;
+const MOVING = `${K0S_DATA_DIR}/restore-moving`;
+const OLD = `${K0S_DATA_DIR}/restore-old`;
+const SPENT = `${K0S_DATA_DIR}/restore-spent`;
 const PRIVATE = { mode: 0o700 } as const;
 /** k0s checks and rebuilds the whole datastore, on a disk that may be slow. */
 const RESTORE_TIMEOUT_MS = 15 * 60_000;
 
 export interface DatastoreSwapDependencies {
   readonly host: Host;
-  readonly paths: Pick<Paths, "stateDir" | "runDir">;
+  readonly paths: Pick<NodePaths, "stateDir" | "runDir">;
 }
 
 type StepResult = Promise<Result<void, AppError>>;
@@ -58,14 +58,14 @@ async function ifExists(host: Host, path: string, work: () => StepResult): StepR
 
 export const renameIfExists = (host: Host, from: string, to: string): StepResult =>
   ifExists(host, from, () => host.files.rename(from, to));
-const setAsidePath = (path: string): string => `${MOVING}${path.slice(K0S_DATA.length)}`;
+const setAsidePath = (path: string): string => `${MOVING}${path.slice(K0S_DATA_DIR.length)}`;
 const removeIfExists = (host: Host, path: string): StepResult =>
   ifExists(host, path, () => host.files.remove(path, { recursive: true }));
 const releaseK0sHold = ({ host, paths }: DatastoreSwapDependencies): StepResult =>
-  host.files.remove(restoreHoldFilePath(paths));
+  host.files.remove(restoreInProgressPath(paths));
 
-export const isK0sHeldForRestore = ({ host, paths }: DatastoreSwapDependencies): Promise<Result<boolean, AppError>> =>
-  exists(host, restoreHoldFilePath(paths));
+export const isK0sBlockedByRestore = ({ host, paths }: DatastoreSwapDependencies): Promise<Result<boolean, AppError>> =>
+  exists(host, restoreInProgressPath(paths));
 
 /** Returns true after `commitDatastoreSwap` and until `deleteOldDatastore` has finished. */
 export const isDatastoreSwapCommitted = ({ host }: DatastoreSwapDependencies): Promise<Result<boolean, AppError>> =>
@@ -73,7 +73,7 @@ export const isDatastoreSwapCommitted = ({ host }: DatastoreSwapDependencies): P
 
 /** Stops k0s and keeps it from starting until its data is complete again. */
 async function holdAndStopK0s({ host, paths }: DatastoreSwapDependencies): StepResult {
-  const held = await host.files.write(restoreHoldFilePath(paths), "", { mode: 0o644 });
+  const held = await host.files.write(restoreInProgressPath(paths), "", { mode: 0o644 });
   return held.ok ? stopK0sController(host) : held;
 }
 
@@ -119,7 +119,7 @@ const moveBack = ({ host }: DatastoreSwapDependencies): StepResult =>
  */
 export async function setOldDatastoreAside(ports: DatastoreSwapDependencies): StepResult {
   const { host } = ports;
-  const wasHeld = await isK0sHeldForRestore(ports);
+  const wasHeld = await isK0sBlockedByRestore(ports);
   if (!wasHeld.ok) return wasHeld;
   return runInSequence([
     // If there was no hold, k0s has been running on the data in place, so any older data is obsolete.
@@ -129,7 +129,7 @@ export async function setOldDatastoreAside(ports: DatastoreSwapDependencies): St
     () => moveBack(ports),
     // Before a first boot the directory may not exist. It must be world-readable because some k0s components do not run
     // as root.
-    () => host.files.mkdir(K0S_DATA, { mode: 0o755 }),
+    () => host.files.mkdir(K0S_DATA_DIR, { mode: 0o755 }),
     () => host.files.mkdir(MOVING, PRIVATE),
     ...K0S_PATHS_REPLACED_BY_RESTORE.map((path) => () => renameIfExists(host, path, setAsidePath(path))),
     () => host.files.rename(MOVING, OLD),
@@ -158,7 +158,7 @@ export async function runK0sRestore(ports: DatastoreSwapDependencies, archive: B
       // k0s unpacks the datastore and the keys into its temporary directory, and leaves them there if it fails.
       const env = { TMPDIR: K0S_RESTORE_STAGING_DIRECTORY };
       const args = ["restore", "-", "--config-out", `${K0S_RESTORE_STAGING_DIRECTORY}/k0s.yaml`];
-      const result = await callK0s(host, args, { stdin: stdin(), env, timeoutMs: RESTORE_TIMEOUT_MS });
+      const result = await runK0sCommand(host, args, { stdin: stdin(), env, timeoutMs: RESTORE_TIMEOUT_MS });
       return (
         failure ??
         (result.exitCode === 0 ? ok(undefined) : fail("k0s-restore", `k0s restore: ${describeK0sFailure(result)}`))
@@ -170,7 +170,7 @@ export async function runK0sRestore(ports: DatastoreSwapDependencies, archive: B
 }
 
 async function sync(host: Host): StepResult {
-  const result = await host.exec({ argv: ["sync", "--file-system", K0S_DATA], timeoutMs: RESTORE_TIMEOUT_MS });
+  const result = await host.exec({ argv: ["sync", "--file-system", K0S_DATA_DIR], timeoutMs: RESTORE_TIMEOUT_MS });
   return result.exitCode === 0
     ? ok(undefined)
     : fail("sync", `failed to sync the restored data to disk: ${describeK0sFailure(result)}`);

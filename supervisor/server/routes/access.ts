@@ -7,7 +7,7 @@ import { parseDuration } from "../../../config/duration.ts";
 import { parseJoinToken } from "../../../config/token.ts";
 import {
   createK0sJoinToken,
-  NOT_JOINABLE_CODE,
+  NOT_JOINABLE_ERROR_CODE,
   readAdminKubeconfig,
   readApiServerCertificate,
 } from "../../../k0s/access/grant.ts";
@@ -22,7 +22,7 @@ import { replaceJoinTokenServer } from "../../../k0s/access/token.ts";
 import { overlayNodeAddress } from "../../../k0s/addresses.ts";
 import type { JoinTokenAnswer, KubeconfigAnswer } from "../../../api/wire.ts";
 import { getVirtualIp } from "../../../provision/machine/addresses.ts";
-import { type ControllerContext, requireController } from "../controller.ts";
+import { type RunningControllerConfig, requireController } from "../controller.ts";
 import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -110,7 +110,7 @@ const missingSanWarning = (host: string, names: string): string =>
  * Prefers an address that outlives this node (the endpoint or the virtual IP). Falls back to the node's own address,
  * which k0s chose or was configured with.
  */
-function clusterServer({ document, baseline }: ControllerContext, k0sServer: URL): URL {
+function clusterServer({ document, baseline }: RunningControllerConfig, k0sServer: URL): URL {
   const host =
     document.cluster.endpoint ??
     getVirtualIp(document.ha) ??
@@ -146,7 +146,7 @@ async function handleCreateJoinToken({
       409,
       "nodes cannot join a single-node cluster; a multi-node cluster must be created with the controller role",
       {
-        reason: NOT_JOINABLE_CODE,
+        reason: NOT_JOINABLE_ERROR_CODE,
       },
     );
   }
@@ -159,9 +159,13 @@ async function handleCreateJoinToken({
       ? replaceJoinTokenServer(created.value, (k0sServer) => clusterServer(node.value, k0sServer))
       : created;
   if (!rewritten.ok) {
-    return problem(rewritten.error.code === NOT_JOINABLE_CODE ? 409 : 503, formatErrorForResponse(rewritten.error), {
-      reason: rewritten.error.code,
-    });
+    return problem(
+      rewritten.error.code === NOT_JOINABLE_ERROR_CODE ? 409 : 503,
+      formatErrorForResponse(rewritten.error),
+      {
+        reason: rewritten.error.code,
+      },
+    );
   }
   const token = parseJoinToken(rewritten.value.reveal());
   if (token?.role !== body.role) {

@@ -1,5 +1,5 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { callK0s } from "../../../k0s/call.ts";
+import { runK0sCommand } from "../../../k0s/call.ts";
 import { readChartPresences } from "../../../k0s/objects/query.ts";
 import { isOperationFinished } from "../../../state/model.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
@@ -38,7 +38,7 @@ async function controller(claims: object[] = [], isBroken = false) {
   recordBaseline(state, "role: single\n");
   const charts = ["web", "db"].map((name) => ({ name, namespace: "apps", chartname: `r/${name}` }));
   host.put("/etc/k0s/k0s.yaml", JSON.stringify({ spec: { extensions: { helm: { charts } } } }));
-  await callK0s(host, ["install", "controller", "--single"]);
+  await runK0sCommand(host, ["install", "controller", "--single"]);
   await host.systemd.start("k0scontroller.service");
   const plan = async () => (await call("POST", `${PATH}?dryRun=true`, { json: {} })).json;
   const remove = async () => {

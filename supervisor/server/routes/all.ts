@@ -12,12 +12,12 @@ import { CORDON_ROUTES } from "./cordon.ts";
 import { DISK_ROUTES } from "./disks.ts";
 import { EVENT_ROUTES } from "./events.ts";
 import { UNFENCE_CONTROLLER_ROUTES } from "./fencing.ts";
-import { HANDOVER_ROUTES } from "./handover.ts";
+import { CNI_HANDOVER_ROUTES } from "./handover.ts";
 import { IMAGE_BUNDLE_ROUTES } from "./images.ts";
 import { INSTALL_ROUTES } from "./install.ts";
 import { POWER_ROUTES } from "./lifecycle.ts";
 import { LOG_ROUTES } from "./logs.ts";
-import { FREE_ETCD_MEMBER_ROUTES } from "./members.ts";
+import { ETCD_JOIN_CLEANUP_ROUTES } from "./members.ts";
 import { METRICS_ROUTES } from "./metrics.ts";
 import { RECORD_MACHINE_MOVE_ROUTES } from "./moved.ts";
 import { OPENAPI_ROUTE } from "./openapi.ts";
@@ -36,7 +36,7 @@ import { UPGRADE_CLUSTER_ROUTES } from "./upgrade-cluster.ts";
 import { ENCRYPTED_VOLUME_ROUTES } from "./volumes.ts";
 
 /** Every route that operators can call. */
-export const ROUTES: readonly Route[] = [
+export const OPERATOR_ROUTES: readonly Route[] = [
   ...STATUS_ROUTES,
   ...CONFIG_ROUTES,
   ...BASELINE_ROUTES,
@@ -53,11 +53,11 @@ export const ROUTES: readonly Route[] = [
   ...REGISTRY_LOGIN_ROUTES,
   ...TIME_ROUTES,
   ...CORDON_ROUTES,
-  ...FREE_ETCD_MEMBER_ROUTES,
+  ...ETCD_JOIN_CLEANUP_ROUTES,
   ...REMOVE_NODE_ROUTES,
   ...VIP_ANNOUNCE_ROUTES,
   ...UPGRADE_CLUSTER_ROUTES,
-  ...HANDOVER_ROUTES,
+  ...CNI_HANDOVER_ROUTES,
   ...ADDON_ROUTES,
   ...CLUSTER_CREDENTIAL_ROUTES,
   ...BACKUP_ROUTES,
@@ -74,4 +74,7 @@ export const ROUTES: readonly Route[] = [
 ];
 
 /** Every route except enrollment, which is for unauthenticated callers. */
-export const ALL_ROUTES: readonly (Route | BackupSenderRoute)[] = [...ROUTES, ...BACKUP_SENDER_ROUTES];
+export const AUTHENTICATED_ROUTES: readonly (Route | BackupSenderRoute)[] = [
+  ...OPERATOR_ROUTES,
+  ...BACKUP_SENDER_ROUTES,
+];

@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { StoppedArraysAnswer } from "../../../api/wire.ts";
 import { runChangeExclusively } from "../one-at-a-time.ts";
-import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { Route } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
@@ -15,7 +15,7 @@ const startSchema = z.strictObject({
 
 const CONFLICT_CODES = new Set(["busy", "not-stopped", "too-few-members", "changed"]);
 
-const toProblemResponse = (error: AppError): Problem =>
+const toProblemResponse = (error: AppError): ErrorResponse =>
   problem(CONFLICT_CODES.has(error.code) ? 409 : 503, formatErrorForResponse(error), { reason: error.code });
 
 export const ARRAY_START_ROUTES: readonly Route[] = [

@@ -9,12 +9,12 @@ import {
   validateBackupFileName,
   createBackupTransferTracker,
   receiveBackupFromSender,
-  createSenderBackupDestination,
+  openReceivedBackupDirectory,
 } from "../../backup/store.ts";
 import type { ActiveBackupTransfers, BackupStoreRequestContext } from "../../backup/store.ts";
 import type { RequestContext } from "../http-server.ts";
 import type { SuccessResponse } from "../response.ts";
-import { type HttpErrorStatus, jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import { type HttpErrorStatus, jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { BackupSenderContext, BackupSenderRoute } from "../route.ts";
 import { readRunningDocument } from "../controller.ts";
 import type { ApiServices } from "../services.ts";
@@ -28,7 +28,7 @@ export const BACKUP_SENDER_ROUTES: readonly BackupSenderRoute[] = [
     role: "sender",
     summary: "List the backups stored here for the calling node",
     run: senderHandler(async ({ ports, document, sender }) => {
-      const listed = await createSenderBackupDestination(ports, document, sender).list();
+      const listed = await openReceivedBackupDirectory(ports, document, sender).list();
       return listed.ok ? ok(jsonResponse(200, { backups: listed.value })) : listed;
     }),
   },
@@ -69,7 +69,7 @@ export const BACKUP_SENDER_ROUTES: readonly BackupSenderRoute[] = [
     summary: "Delete a backup stored for the calling node",
     refuses: { 404: "backup not found" },
     run: senderHandler(async ({ ports, document, sender }, name) => {
-      const destination = createSenderBackupDestination(ports, document, sender);
+      const destination = openReceivedBackupDirectory(ports, document, sender);
       // Listing first fails if the directory's disk is not mounted.
       const listed = await destination.list();
       const removed = listed.ok ? await destination.remove(name) : listed;
@@ -93,7 +93,7 @@ const transfersByServices = new WeakMap<ApiServices, ActiveBackupTransfers>();
 
 function senderHandler<A extends SuccessResponse<unknown, unknown>>(
   work: (visit: BackupStoreRequestContext, name: string, context: BackupSenderContext) => Promise<Result<A, AppError>>,
-): (context: BackupSenderContext) => Promise<A | Problem> {
+): (context: BackupSenderContext) => Promise<A | ErrorResponse> {
   return async (context) => {
     const { services, params, sender } = context;
     const [ports, document] = [services.backups, readRunningDocument(services)];

@@ -10,7 +10,7 @@ import { startBackupOperation } from "../../backup/operation.ts";
 import { hasBackupStore } from "../../backup/store.ts";
 import { listStoredBackups, openStoredBackup } from "../../backup/stored.ts";
 import { requireController, readRunningDocument } from "../controller.ts";
-import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
@@ -71,7 +71,9 @@ export const BACKUP_ROUTES: readonly Route[] = [
   },
 ];
 
-function requireBackupController(services: ApiServices): Result<readonly [BackupDependencies, Document], Problem> {
+function requireBackupController(
+  services: ApiServices,
+): Result<readonly [BackupDependencies, Document], ErrorResponse> {
   const controller = requireController(services);
   if (!controller.ok) return controller;
   if (services.backups === undefined)

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { jsonResponse, problem, problemFromRefusal } from "../problem.ts";
+import { jsonResponse, problem, refusalToResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
@@ -51,5 +51,5 @@ async function handleAdoptBaseline(
   // The general audit middleware is off while the state is incomplete, but the audit table still works.
   const route = `POST /v1/baseline${isDryRun ? "?dryRun" : ""}`;
   state.audit.add({ atMs: host.clock.nowMs(), requester, route, status, outcome: auditOutcome });
-  return outcome.kind === "refused" ? problemFromRefusal(outcome) : jsonResponse(200, outcome.answer);
+  return outcome.kind === "refused" ? refusalToResponse(outcome) : jsonResponse(200, outcome.answer);
 }

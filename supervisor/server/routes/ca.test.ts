@@ -6,7 +6,7 @@ import { realRandom } from "../../../lib/host/random.ts";
 import type { OperatorRole } from "../../../lib/core/operator-role.ts";
 import { issueClientCertificate, createOperatorCa } from "../../../lib/pki/issue.ts";
 import { fingerprintOfPem } from "../../../lib/pki/fingerprint.ts";
-import type { KeyPair } from "../../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../../lib/pki/model.ts";
 import { signCaRotationProof } from "../../../lib/pki/proof.ts";
 import { fakeApi, type FakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
@@ -16,14 +16,14 @@ setDefaultTimeout(60_000);
 
 const NOW = Date.UTC(2026, 0, 1);
 const NODE_DOCUMENT = "role: single\nnode: {name: n1}\n";
-let [old, next]: readonly KeyPair[] = [];
-const mint = (): Promise<KeyPair> => createOperatorCa({ commonName: "ca", nowMs: NOW, random: realRandom });
-const issue = (authority: KeyPair, role: OperatorRole = "admin"): Promise<KeyPair> =>
+let [old, next]: readonly CertificateAndKey[] = [];
+const mint = (): Promise<CertificateAndKey> => createOperatorCa({ commonName: "ca", nowMs: NOW, random: realRandom });
+const issue = (authority: CertificateAndKey, role: OperatorRole = "admin"): Promise<CertificateAndKey> =>
   issueClientCertificate({ authority, name: "bob", role, nowMs: NOW, random: realRandom });
 beforeAll(async () => {
   [old, next] = await Promise.all([mint(), mint()]);
 });
-const keyPair = (pair: KeyPair | undefined): KeyPair => pair ?? { certificate: "", privateKey: "" };
+const keyPair = (pair: CertificateAndKey | undefined): CertificateAndKey => pair ?? { certificate: "", privateKey: "" };
 
 async function apiInService(): Promise<FakeApi> {
   const api = await fakeApi({ nowMs: NOW });

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { withOperatorCa } from "../../../config/with-operator-ca.ts";
 import { verifyCaRotationProof } from "../../../lib/pki/proof.ts";
 import type { CaNonceAnswer } from "../../../api/wire.ts";
-import { jsonResponse, problem, problemFromRefusal, formatErrorForResponse } from "../problem.ts";
+import { jsonResponse, problem, refusalToResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
@@ -76,5 +76,5 @@ async function handleRotateCa({
     isConfirmedByConnection: true,
     requester,
   });
-  return outcome.kind === "answer" ? jsonResponse(200, outcome.answer) : problemFromRefusal(outcome);
+  return outcome.kind === "answer" ? jsonResponse(200, outcome.answer) : refusalToResponse(outcome);
 }

@@ -11,7 +11,7 @@ import type { ApplyAnswer } from "../../../api/wire.ts";
 import { runChangeExclusively } from "../one-at-a-time.ts";
 import { acceptFirstBootDocument } from "../accept-document.ts";
 import { matchesIfNoneMatch, parseEntityTags } from "../etag.ts";
-import { jsonResponse, problem, Problem, problemFromRefusal, formatErrorForResponse } from "../problem.ts";
+import { jsonResponse, problem, ErrorResponse, refusalToResponse, formatErrorForResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut } from "../address-filter.ts";
 import type { RouteResult } from "../reply.ts";
 import type { RouteContext } from "../route.ts";
@@ -86,7 +86,7 @@ export async function handleApplyConfig(
   if (!isDryRun && Object.keys(secrets).length > 0) context.note(`secrets: ${Object.keys(secrets).join(", ")}`);
   if (isOnlySecrets(body)) {
     const result = await runChangeExclusively(services, () => storeSecretsWithoutDocument(services, secrets, isDryRun));
-    return result instanceof Problem ? result : jsonResponse(200, result);
+    return result instanceof ErrorResponse ? result : jsonResponse(200, result);
   }
   const text = resolveDocumentText(context);
   if (!text.ok) return text.error;
@@ -136,8 +136,8 @@ export async function handleApplyConfig(
     plan: () => services.apply.apply({ ...request, isDryRun: true }),
     run: () => services.apply.apply(request),
   });
-  if (outcome instanceof Problem) return outcome;
-  if (outcome.kind === "refused") return problemFromRefusal(outcome);
+  if (outcome instanceof ErrorResponse) return outcome;
+  if (outcome.kind === "refused") return refusalToResponse(outcome);
   const newBaseline = services.state.baseline.get();
   const etag = newBaseline === undefined ? undefined : baselineEtag(newBaseline);
   const { document } = isDryRun ? services.config.parse(text.value, ALREADY_APPLIED_TIME) : {};
@@ -149,14 +149,14 @@ export async function handleApplyConfig(
 const isOnlySecrets = ({ secrets = {}, ...others }: ApplyConfigRequest): boolean =>
   Object.keys(secrets).length > 0 && Object.keys(others).length === 0;
 
-const invalidDocumentProblem = (problems: readonly Finding[]): Problem =>
+const invalidDocumentProblem = (problems: readonly Finding[]): ErrorResponse =>
   problem(400, "the document is invalid, and nothing was changed; see problems", {
     reason: "invalid-document",
     problems,
   });
 
 /** Returns the submitted document, or the node's current document with the submitted blocks merged in. */
-function resolveDocumentText({ services, body }: RouteContext<ApplyConfigRequest>): Result<string, Problem> {
+function resolveDocumentText({ services, body }: RouteContext<ApplyConfigRequest>): Result<string, ErrorResponse> {
   const { document, blocks } = body;
   if ((document === undefined) === (blocks === undefined)) {
     return err(problem(400, "the request must contain exactly one of document and blocks", { reason: "invalid-body" }));
@@ -219,7 +219,7 @@ async function acceptBeforeBootstrap(
  * Evaluates If-Match and If-None-Match (RFC 9110, section 13.1). Any tag in a list may match, and both the full and the
  * redacted ETag identify the document.
  */
-function checkPreconditions({ services, header }: RouteContext<ApplyConfigRequest>): Problem | undefined {
+function checkPreconditions({ services, header }: RouteContext<ApplyConfigRequest>): ErrorResponse | undefined {
   const etag = currentEtag(services.state);
   const currentTags = etag === undefined ? [] : [etag, redactedEtag(etag)];
   const ifMatchTags = parseEntityTags(header("if-match") ?? "*");

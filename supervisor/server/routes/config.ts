@@ -1,7 +1,7 @@
 /** Declares the /v1/config routes, and handles those that only read. */
-import { documentJsonSchema } from "../../../config/json-schema.ts";
+import { buildDocumentJsonSchema } from "../../../config/json-schema.ts";
 import { ALREADY_APPLIED_TIME } from "../../../config/load.ts";
-import { K0S_MANIFESTS } from "../../../k0s/paths.ts";
+import { K0S_MANIFESTS_DIR } from "../../../k0s/paths.ts";
 import { createLastValueCache } from "../../../lib/core/memoize.ts";
 import { roleSatisfies } from "../../../lib/core/operator-role.ts";
 import type { StoredDocument } from "../../../state/model.ts";
@@ -54,7 +54,7 @@ export const CONFIG_ROUTES: readonly Route[] = [
     summary: "Get the document's JSON Schema for this node's version",
     hasEtag: true,
     needsNoState: true,
-    run: () => jsonWithEtag(documentJsonSchema()),
+    run: () => jsonWithEtag(buildDocumentJsonSchema()),
   },
   defineRouteWithBody({
     id: "applyConfig",
@@ -139,7 +139,7 @@ async function handleGetConfigStatus({ services, role }: RouteContext): Promise<
  */
 function withoutPrivateDiff(reason: ConfigReason): ConfigReason {
   const { diff: _, ...rest } = reason;
-  return reason.path?.startsWith("/etc/k0s/") === true || reason.path?.startsWith(K0S_MANIFESTS) === true
+  return reason.path?.startsWith("/etc/k0s/") === true || reason.path?.startsWith(K0S_MANIFESTS_DIR) === true
     ? rest
     : reason;
 }

@@ -9,7 +9,7 @@ import { startDrainOperation } from "../../operations/drain.ts";
 import type { CordonAnswer, DrainAnswer } from "../../../api/wire.ts";
 import { requireController } from "../controller.ts";
 import { isQueryFlagSet } from "../paging.ts";
-import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
@@ -68,7 +68,7 @@ interface TargetNode {
   readonly all: readonly ClusterNode[];
 }
 
-async function findTargetNode({ services, body }: NodeRouteContext): Promise<Result<TargetNode, Problem>> {
+async function findTargetNode({ services, body }: NodeRouteContext): Promise<Result<TargetNode, ErrorResponse>> {
   const controller = requireController(services);
   if (!controller.ok) return controller;
   const { document, baseline } = controller.value;

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { hasErrors } from "../../../lib/core/finding.ts";
 import { formatOperationBusyMessage } from "../../../state/model.ts";
 import { startIfPlanConfirmed } from "../confirmed-plan.ts";
-import { jsonResponse, problem, problemFromRefusal, formatErrorForResponse } from "../problem.ts";
+import { jsonResponse, problem, refusalToResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_DOCUMENT_BODY_BYTES, MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
@@ -102,7 +102,7 @@ async function handleAddStorage({
   if (running !== undefined)
     return problem(409, formatOperationBusyMessage(running), { reason: "busy", operation: running.id });
   const planned = await diskAdditions.plan({ text: body.document, isOwnLost: body.wipeOwn === true });
-  if (planned.kind === "refused") return problemFromRefusal(planned);
+  if (planned.kind === "refused") return refusalToResponse(planned);
   const answer = toAddStorageResponse(planned);
   if (isDryRun) return jsonResponse(200, answer);
   return startIfPlanConfirmed(answer, body.confirmation, "adding", () => diskAdditions.begin(planned, requester));

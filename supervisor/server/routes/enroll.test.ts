@@ -7,7 +7,7 @@ import type { FakeApi, FakeApiResponse } from "../../../test/support/fake-api.ts
 import { fakeApi, readFakeClaimCode } from "../../../test/support/fake-api.ts";
 import { readWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import { isAwaitingClaimAfterReKey, unpinOperatorCa } from "../../node/re-key.ts";
-import { openEnrollment } from "../enrollment.ts";
+import { loadOrCreateClaimCode } from "../enrollment.ts";
 
 const NOW = Date.UTC(2026, 0, 1);
 let operatorCA = "";
@@ -115,12 +115,12 @@ describe("the throttle", () => {
     const api = await fakeApi();
     const code = readFakeClaimCode(api.fake);
     for (let at = 0; at < 5; at += 1) await enroll(api, { code: "x", operatorCA });
-    const again = await openEnrollment(api.fake, "/run/corium/enrolment.json", "SHA256:server");
+    const again = await loadOrCreateClaimCode(api.fake, "/run/corium/enrolment.json", "SHA256:server");
     if (!again.ok) throw new Error(again.error.message);
     expect(readFakeClaimCode(api.fake)).toBe(code);
     expect((await again.value.attempt(code)).kind).toBe("throttled");
     api.fake.boot();
-    const rebooted = await openEnrollment(api.fake, "/run/corium/enrolment.json", "SHA256:server");
+    const rebooted = await loadOrCreateClaimCode(api.fake, "/run/corium/enrolment.json", "SHA256:server");
     if (!rebooted.ok) throw new Error(rebooted.error.message);
     expect(readFakeClaimCode(api.fake)).not.toBe(code);
     expect((await rebooted.value.attempt(readFakeClaimCode(api.fake))).kind).toBe("right");

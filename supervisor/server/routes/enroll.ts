@@ -18,19 +18,19 @@ import { isAwaitingClaimAfterReKey } from "../../node/re-key.ts";
 import { validateBody, readJsonBody } from "../body.ts";
 import { setClockFromEnrollingClient, CLIENT_TIME_HEADER } from "../clock.ts";
 import type { EnrollAnswer } from "../../../api/wire.ts";
-import type { Enrollment } from "../enrollment.ts";
+import type { ClaimCodeVerifier } from "../enrollment.ts";
 import type { RequestContext } from "../http-server.ts";
 import { runChangeExclusively } from "../one-at-a-time.ts";
-import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut } from "../address-filter.ts";
 import { refuseInvalidSecrets, requestSecretsSchema } from "../secrets.ts";
 import type { RouteResult } from "../reply.ts";
 import { MAX_DOCUMENT_BODY_BYTES } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 
-export const ENROLL_PATH = "/v1/enroll";
+export const ENROLL_URL_PATH = "/v1/enroll";
 
-export const ALREADY_CLAIMED_PROBLEM = problem(
+export const ALREADY_CLAIMED_RESPONSE = problem(
   409,
   "this node is already claimed; if you claimed it and the response was lost, run `cctl trust ADDR` to add it to your node list",
   { reason: "claimed" },
@@ -87,8 +87,8 @@ export async function handleEnroll(
   });
 }
 
-function refuseIfClaimed(state: ApiServices["state"]): Problem | undefined {
-  if (state.claim.get() !== undefined) return ALREADY_CLAIMED_PROBLEM;
+function refuseIfClaimed(state: ApiServices["state"]): ErrorResponse | undefined {
+  if (state.claim.get() !== undefined) return ALREADY_CLAIMED_RESPONSE;
   // Invariant 2: a cluster member cannot be claimed over the network unless it was re-keyed at its console.
   if (!isClusterMember(state) || isAwaitingClaimAfterReKey(state)) return undefined;
   return problem(
@@ -103,10 +103,10 @@ function refuseIfClaimed(state: ApiServices["state"]): Problem | undefined {
 /** Checks the claim code. This must happen before anything else in the body is validated. */
 async function checkCode(
   services: ApiServices,
-  enrollment: Enrollment,
+  enrollment: ClaimCodeVerifier,
   body: unknown,
   requestContext: RequestContext,
-): Promise<Problem | undefined> {
+): Promise<ErrorResponse | undefined> {
   if (enrollment.isInsecure()) return undefined;
   const parsed = codeSchema.safeParse(body);
   const code = (parsed.success ? parsed.data.code : undefined) ?? "";
@@ -149,7 +149,7 @@ const hasReliedOnClock = (state: ApiServices["state"]): boolean =>
 
 async function claimNode(
   services: ApiServices,
-  enrollment: Enrollment,
+  enrollment: ClaimCodeVerifier,
   body: EnrollRequest,
   requestContext: RequestContext,
 ): Promise<RouteResult<"enroll">> {
@@ -230,7 +230,7 @@ async function claimNode(
     });
     return claimed;
   });
-  if (!recorded.ok) return ALREADY_CLAIMED_PROBLEM;
+  if (!recorded.ok) return ALREADY_CLAIMED_RESPONSE;
   auditEnrollment(services, requester, 200, isInsecure ? "claimed-insecurely" : "claimed");
   // The claim holds even if these steps fail: the code is useless now, and bootstrap checks again at every boot.
   await enrollment.close();
@@ -245,7 +245,7 @@ async function claimNode(
 }
 
 /** Requires acknowledgement if the node would bootstrap from its own document as soon as it is claimed. */
-async function checkOwnDocument(services: ApiServices, body: EnrollRequest): Promise<Problem | undefined> {
+async function checkOwnDocument(services: ApiServices, body: EnrollRequest): Promise<ErrorResponse | undefined> {
   if (body.document !== undefined || body.acknowledge === true) return undefined;
   const own = await services.config.findOwn();
   if (own.kind !== "found") return undefined;
@@ -263,7 +263,7 @@ function checkSentDocument(
   services: ApiServices,
   body: EnrollRequest,
   authority: OperatorCa,
-): Result<Document | undefined, Problem> {
+): Result<Document | undefined, ErrorResponse> {
   if (body.document === undefined) return ok(undefined);
   const { findings, document } = services.config.parse(body.document);
   if (document === undefined || hasErrors(findings)) {
@@ -304,7 +304,7 @@ function auditEnrollment(services: ApiServices, requester: Requester, status: nu
   services.state.audit.add({
     atMs: services.host.clock.nowMs(),
     requester,
-    route: `POST ${ENROLL_PATH}`,
+    route: `POST ${ENROLL_URL_PATH}`,
     status,
     outcome,
   });

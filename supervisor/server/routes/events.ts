@@ -7,7 +7,7 @@ import type { SuccessResponse } from "../response.ts";
 import { isQueryFlagSet, invalidQueryError, readCountParameter } from "../paging.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { parseSinceParameter } from "../since.ts";
-import type { Problem } from "../problem.ts";
+import type { ErrorResponse } from "../problem.ts";
 
 const POLL_MS = 500;
 const PAGE_SIZE = 1_000;
@@ -69,7 +69,7 @@ interface RecordQuery {
 
 const isSeq = (text: string | null): boolean => /^\d{1,15}$/.test(text ?? "");
 
-function parseRecordQuery({ query, services }: RouteContext): Result<RecordQuery, Problem> {
+function parseRecordQuery({ query, services }: RouteContext): Result<RecordQuery, ErrorResponse> {
   const [since, after] = [query.get("since"), query.get("after")];
   const fromMs = since === null ? undefined : parseSinceParameter(since, services.host.clock.nowMs());
   if (since !== null && !isSeq(since) && fromMs === undefined) {
@@ -92,7 +92,7 @@ function parseRecordQuery({ query, services }: RouteContext): Result<RecordQuery
 function streamRecords<T extends EventRecord | AuditRecord>(
   context: RouteContext,
   log: RecordLog<T>,
-): SuccessResponse<"lines", T | StreamMark> | Problem {
+): SuccessResponse<"lines", T | StreamMark> | ErrorResponse {
   const options = parseRecordQuery(context);
   if (!options.ok) return options.error;
   const { after, limit } = options.value;

@@ -11,7 +11,7 @@ import { recordRestoreTime, writeRestoreRecord } from "../../../state/restored.t
 import { beginOperation } from "../../../state/runner.ts";
 import { createCurrentDocumentReader } from "../../node/current-document.ts";
 import { checkPeersForRestore } from "../../restore/peer-check.ts";
-import { RESTORE_PEER_CHECK_PATH } from "../../restore/peer-message.ts";
+import { RESTORE_PEER_CHECK_ROUTE } from "../../restore/peer-message.ts";
 import { peerControllersFilePath, fenceFilePath } from "../../restore/fence.ts";
 import { createControllerAddressWatcher } from "../../watches/controller-addresses-watch.ts";
 import { createFenceWatcher } from "../../restore/fence-watch.ts";
@@ -185,10 +185,11 @@ describe("no controller is fenced", () => {
     const target = await machine(5);
     const tamperedMessages = [JSON.parse(order.replace("c2", "c5")) as unknown, { text: "{}", mac: "" }, {}, null];
     for (const json of tamperedMessages)
-      expect((await target.api.call("POST", RESTORE_PEER_CHECK_PATH, { as: UNAUTHENTICATED, json })).status).toBe(401);
+      expect((await target.api.call("POST", RESTORE_PEER_CHECK_ROUTE, { as: UNAUTHENTICATED, json })).status).toBe(401);
     const sameName = await machine(2, { key: "another CA's key" });
     expect(
-      (await sameName.api.call("POST", RESTORE_PEER_CHECK_PATH, { as: UNAUTHENTICATED, text: order, json: {} })).status,
+      (await sameName.api.call("POST", RESTORE_PEER_CHECK_ROUTE, { as: UNAUTHENTICATED, text: order, json: {} }))
+        .status,
     ).toBe(401);
     expect([...others, target, sameName].filter((each) => each.isHeld())).toEqual([]);
   });
@@ -208,7 +209,7 @@ describe("no controller is fenced", () => {
     }
     for (const { json } of sent) {
       for (const each of [rejoined, restored])
-        await each.api.call("POST", RESTORE_PEER_CHECK_PATH, { as: UNAUTHENTICATED, json });
+        await each.api.call("POST", RESTORE_PEER_CHECK_ROUTE, { as: UNAUTHENTICATED, json });
     }
     expect([stale, rejoined, restored].map((each) => each.isHeld())).toEqual([true, false, false]);
   });

@@ -28,7 +28,7 @@ export const UNFENCE_CONTROLLER_ROUTES: readonly Route[] = [
  * Handles a restore check from another node, which has no operator certificate. Every failure gets the same response,
  * so that an unknown caller learns nothing.
  */
-export async function handlePeerGreeting(
+export async function handleRestorePeerCheck(
   { standDown }: ApiServices,
   request: HonoRequest,
   requestContext: RequestContext,

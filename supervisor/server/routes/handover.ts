@@ -11,7 +11,7 @@ import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 const handoverSchema = z.strictObject({});
 type HandoverRequest = z.output<typeof handoverSchema>;
 
-export const HANDOVER_ROUTES: readonly Route[] = [
+export const CNI_HANDOVER_ROUTES: readonly Route[] = [
   defineRouteWithBody({
     id: "handOver",
     method: "POST",

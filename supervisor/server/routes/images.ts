@@ -5,7 +5,7 @@
 import { z } from "zod";
 import { isDnsLabel } from "../../../config/names.ts";
 import type { ImageBundleAnswer, ImagesAnswer } from "../../../api/images.ts";
-import { K0S_IMAGES } from "../../../k0s/paths.ts";
+import { K0S_IMAGES_DIR } from "../../../k0s/paths.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../../lib/core/paths.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
@@ -16,12 +16,12 @@ import {
   MAX_IMAGE_BUNDLE_BYTES,
 } from "../../../provision/images/model.ts";
 import { removeDanglingBundleLinks } from "../../../provision/images/order.ts";
-import { advanceBundlePush, type ImageBundlePush, writeBundleChunk } from "../../../provision/images/push.ts";
+import { checkOrFinishBundlePush, type ImageBundlePush, writeBundleChunk } from "../../../provision/images/push.ts";
 import { listImageBundles } from "../../../provision/images/store.ts";
 import { readBodyInBatches } from "../body.ts";
 import { readRunningDocument } from "../controller.ts";
 import { runChangeExclusively } from "../one-at-a-time.ts";
-import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import { type Route, type RouteContext, MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
@@ -32,11 +32,12 @@ const offerSchema = z.strictObject({
 });
 const partSchema = offerSchema.extend({ offset: z.int().min(0) });
 
-const toConflict = (error: AppError): Problem => problem(409, formatErrorForResponse(error), { reason: error.code });
+const toConflict = (error: AppError): ErrorResponse =>
+  problem(409, formatErrorForResponse(error), { reason: error.code });
 
 const requireInstalledNode =
   <B, R>(run: (context: RouteContext<B>) => Promise<R>) =>
-  (context: RouteContext<B>): Problem | Promise<R> => {
+  (context: RouteContext<B>): ErrorResponse | Promise<R> => {
     const { name } = context.params;
     if (name !== undefined && !isDnsLabel(name))
       return problem(400, "a bundle name may contain only a-z, 0-9 and hyphens, and at most 63 characters", {
@@ -124,7 +125,7 @@ async function receiveBundle(
     sizeBytes,
     isInService: state.baseline.get() !== undefined,
   };
-  const advance = () => runChangeExclusively(services, () => advanceBundlePush(host, bundle));
+  const advance = () => runChangeExclusively(services, () => checkOrFinishBundlePush(host, bundle));
   let progress = await advance();
   if (offset !== undefined && progress.ok && progress.value.state === "partial") {
     const read = await readBodyInBatches(
@@ -179,11 +180,11 @@ const bundleListResponse = (found: readonly StoredBundle[]): RouteResult<"listIm
 async function findBundles(services: ApiServices): Promise<Result<readonly StoredBundle[], AppError>> {
   const named = listBundlesToImport(readRunningDocument(services) ?? {});
   const found: StoredBundle[] = [];
-  for (const directory of [K0S_IMAGES, PENDING_IMAGES_DIRECTORY, INCOMING_IMAGES_DIRECTORY]) {
+  for (const directory of [K0S_IMAGES_DIR, PENDING_IMAGES_DIRECTORY, INCOMING_IMAGES_DIRECTORY]) {
     const stored = await listImageBundles(services.host, directory);
     if (!stored.ok) return stored;
     for (const { ending, ...bundle } of stored.value) {
-      const state = ending !== "tar" ? "partial" : directory === K0S_IMAGES ? "in-place" : "waiting";
+      const state = ending !== "tar" ? "partial" : directory === K0S_IMAGES_DIR ? "in-place" : "waiting";
       found.push({ ...bundle, state, isNamed: named.some((each) => isSameBundle(each, bundle)) });
     }
   }

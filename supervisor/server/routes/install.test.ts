@@ -5,7 +5,7 @@ import { ok } from "../../../lib/core/result.ts";
 import { SYSTEM_PARTITIONS } from "../../../boot/layout.ts";
 import { derivePartitionUuids } from "../../../boot/uuids.ts";
 import { createInMemoryState } from "../../../state/open.ts";
-import { createInstaller } from "../../first-boot/installer.ts";
+import { createInstallPreflight } from "../../first-boot/installer.ts";
 import { readWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import { getRecordedInventory } from "../../../test/machines/machines.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
@@ -55,7 +55,13 @@ async function liveSystemApi() {
     files: { [`${image}/root.img`]: "x".repeat(8192), [`${image}/vmlinuz`]: "k", [`${image}/initrd`]: "i" },
   });
   const boot = { mode: "live", rootHash: "a".repeat(64), image: { directory: image, hashOffsetBytes: 4096 } } as const;
-  const install = createInstaller({ host, state, version: "1.2.3", boot, readInventory: async () => ok(disks()) });
+  const install = createInstallPreflight({
+    host,
+    state,
+    version: "1.2.3",
+    boot,
+    readInventory: async () => ok(disks()),
+  });
   return fakeApi({ state, install });
 }
 const post = (json: unknown) => ({ json, as: createLocalCaller("console") });

@@ -12,7 +12,7 @@ import { recordWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import { acceptFirstBootDocument } from "../accept-document.ts";
 import type { InstallAnswer, InstallOffersAnswer } from "../../../api/wire.ts";
 import { runChangeExclusively } from "../one-at-a-time.ts";
-import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
@@ -57,7 +57,7 @@ export const INSTALL_ROUTES: readonly Route[] = [
   }),
 ];
 
-const notLive = (): Problem =>
+const notLive = (): ErrorResponse =>
   problem(409, "only a live system can install; boot this machine from the ISO or over PXE", { reason: "not-live" });
 
 async function handleListInstallOffers({ services }: RouteContext): Promise<RouteResult<"listInstallOffers">> {
@@ -109,7 +109,7 @@ async function handleInstall({
 }
 
 /** Fails if a document exists but is unreadable or invalid, so that it is not silently replaced. */
-async function readExistingDocument({ config }: ApiServices): Promise<Result<string, Problem>> {
+async function readExistingDocument({ config }: ApiServices): Promise<Result<string, ErrorResponse>> {
   const existing = await config.findOwn();
   if (existing.kind === "none") return ok("");
   if (existing.kind === "failed")

@@ -1,7 +1,7 @@
 import { formatOperationBusyMessage, type OperationKind } from "../../../state/model.ts";
 import { beginOperation, type OperationHandle } from "../../../state/runner.ts";
 import type { SuccessResponse } from "../response.ts";
-import { jsonResponse, problem, type Problem } from "../problem.ts";
+import { jsonResponse, problem, type ErrorResponse } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 /** This delay lets the response reach the client before the machine goes down. */
@@ -39,7 +39,7 @@ async function handlePowerAction<A>(
   { services, requester }: RouteContext,
   action: PowerAction,
   response: A,
-): Promise<SuccessResponse<202, A> | Problem> {
+): Promise<SuccessResponse<202, A> | ErrorResponse> {
   const { state, host } = services;
   const atMs = host.clock.nowMs();
   const bootstrap = await services.bootstrap.state();

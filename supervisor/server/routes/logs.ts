@@ -1,19 +1,19 @@
-import { unwrapLogLine, isLogLevelAtLeast, LOG_LEVELS, parseLogLevel } from "../../../k0s/log-line.ts";
+import { parseK0sLogLine, isLogLevelAtLeast, LOG_LEVELS, parseLogLevel } from "../../../k0s/log-line.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { LogBatch } from "../../../lib/core/log-batch.ts";
 import { roleSatisfies } from "../../../lib/core/operator-role.ts";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
 import { SSH_UNIT, LOG_UPLOAD_UNIT } from "../../../provision/parts/set-services.ts";
-import { isJournalPosition, type JournalSource, journalPositionAtTime, normalizeUnitName } from "../../logs/argv.ts";
+import { isJournalPosition, type JournalSelector, journalPositionAtTime, normalizeUnitName } from "../../logs/argv.ts";
 import { readJournalPage } from "../../logs/journal.ts";
 import type { SecretMask } from "../../logs/mask.ts";
 import { createNodeSecretMasker } from "../../logs/node-secrets.ts";
 import { type JournalLine, KERNEL_LOG_SOURCE } from "../../logs/parse.ts";
 import { compileLogPattern, MAX_LOG_PATTERN_LENGTH } from "../../logs/pattern.ts";
-import { type JournalSearch, searchJournal } from "../../logs/search.ts";
+import { type JournalQuery, searchJournal } from "../../logs/search.ts";
 import { HEARTBEAT_QUERY_PARAMETER, ndjsonResponse } from "../ndjson.ts";
 import { invalidQueryError, isQueryFlagSet, readCountParameter } from "../paging.ts";
-import { problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import { problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import type { ApiServices } from "../services.ts";
@@ -114,10 +114,10 @@ async function handleListLogs(context: RouteContext): Promise<RouteResult<"listL
   return ndjsonResponse<JournalLine>(context, results());
 }
 
-const journalErrorResponse = (error: AppError): Problem =>
+const journalErrorResponse = (error: AppError): ErrorResponse =>
   problem(error.code === "no-boot" ? 404 : 503, formatErrorForResponse(error), { reason: error.code });
 
-function parseStart({ query, services }: RouteContext): Result<Pick<JournalSearch, "start" | "limit">, Problem> {
+function parseStart({ query, services }: RouteContext): Result<Pick<JournalQuery, "start" | "limit">, ErrorResponse> {
   const [lines, limit] = [readCountParameter(query, "lines", MAX_LINES), readCountParameter(query, "limit", MAX_LINES)];
   if (!lines.ok) return lines;
   if (!limit.ok) return limit;
@@ -136,7 +136,7 @@ function parseStart({ query, services }: RouteContext): Result<Pick<JournalSearc
   return ok({ start: { last: lines.value ?? limit.value ?? DEFAULT_LINES, sinceMs } });
 }
 
-async function parseFilter(query: URLSearchParams): Promise<Result<JournalSearch["matches"], Problem>> {
+async function parseFilter(query: URLSearchParams): Promise<Result<JournalQuery["matches"], ErrorResponse>> {
   if (!query.has("level") && !query.has("grep")) return ok(undefined);
   const minLevel = parseLogLevel(query.get("level") ?? "debug");
   if (minLevel === undefined) return invalidQueryError(`level must be one of ${LOG_LEVELS.join(", ")}`);
@@ -151,14 +151,14 @@ async function parseFilter(query: URLSearchParams): Promise<Result<JournalSearch
   // Match both the raw and the displayed form of the line, because quotes are escaped only in the raw form.
   return ok((line) => {
     if (!isLogLevelAtLeast(line.level, minLevel)) return false;
-    const { text } = unwrapLogLine(line);
+    const { text } = parseK0sLogLine(line);
     return pattern.value(text) || (text !== line.message && pattern.value(line.message));
   });
 }
 
 const BOOT_OFFSETS: Readonly<Record<string, string>> = { current: "0", previous: "-1" };
 
-async function resolveSource(context: RouteContext): Promise<Result<JournalSource, Problem>> {
+async function resolveSource(context: RouteContext): Promise<Result<JournalSelector, ErrorResponse>> {
   const { query, services } = context;
   const [name, bootParam] = [query.get("unit"), query.get("boot")];
   const offset =
@@ -179,7 +179,7 @@ async function resolveSource(context: RouteContext): Promise<Result<JournalSourc
     },
   );
   if (units === undefined) return err(unknownUnit);
-  const source: JournalSource = { units, boot };
+  const source: JournalSelector = { units, boot };
   if (!mayRead(context.role, source)) {
     const needs =
       "reading the kernel log, a whole boot or a unit not listed by `cctl services` requires the operator role";
@@ -189,14 +189,14 @@ async function resolveSource(context: RouteContext): Promise<Result<JournalSourc
   return other === undefined || (await isKnownUnit(services, other)) ? ok(source) : err(unknownUnit);
 }
 
-function resolveUnits(name: string): JournalSource["units"] | undefined {
+function resolveUnits(name: string): JournalSelector["units"] | undefined {
   if (name === KERNEL_LOG_SOURCE) return KERNEL_LOG_SOURCE;
   const unit = normalizeUnitName(name);
   return unit === "corium-trial.service" ? TRIAL_UNITS : unit === undefined ? undefined : [unit];
 }
 
 /** The readonly role may read only Corium's units, because Corium cannot vouch for what other programs log. */
-const mayRead = (role: RouteContext["role"], { units }: JournalSource): boolean =>
+const mayRead = (role: RouteContext["role"], { units }: JournalSelector): boolean =>
   roleSatisfies(role, "operator") ||
   (units !== KERNEL_LOG_SOURCE && units.length > 0 && units.every((unit) => CORIUM_LOG_UNITS.includes(unit)));
 

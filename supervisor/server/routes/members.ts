@@ -8,7 +8,7 @@ import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
-export const FREE_ETCD_MEMBER_ROUTES: readonly Route[] = [
+export const ETCD_JOIN_CLEANUP_ROUTES: readonly Route[] = [
   {
     id: "freeMember",
     method: "POST",

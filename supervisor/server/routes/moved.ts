@@ -1,5 +1,5 @@
 import { describeRequester } from "../../../state/requester.ts";
-import { recordMoveToNewMachine, rebootAfterMove } from "../../node/machine-change.ts";
+import { recordMoveToNewMachine, rebootAfterDiskMove } from "../../node/machine-change.ts";
 import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -25,7 +25,7 @@ export const RECORD_MACHINE_MOVE_ROUTES: readonly Route[] = [
 const LOCAL_CHANGES = /^\/v1\/(lifecycle\/(moved|reset|reboot|shutdown)$|time$|ca\/revoke$|luks\/|disks\/|arrays\/)/;
 
 /** Returns true if a route may be used while the node is held back because its disk last ran in a different machine. */
-export const isRouteAllowedOnOtherMachine = ({ method, path }: Pick<Route, "method" | "path">): boolean =>
+export const isRouteAllowedAfterDiskMove = ({ method, path }: Pick<Route, "method" | "path">): boolean =>
   method === "GET" || LOCAL_CHANGES.test(path);
 
 async function handleRecordMove({ services, requester }: RouteContext): Promise<RouteResult<"recordMove">> {
@@ -43,7 +43,7 @@ async function handleRecordMove({ services, requester }: RouteContext): Promise<
 
 async function restartAfterDelay({ host, state }: RouteContext["services"]): Promise<void> {
   await host.clock.sleep(RESPONSE_DELAY_MS);
-  const restarted = await rebootAfterMove(host);
+  const restarted = await rebootAfterDiskMove(host);
   if (restarted.ok) return;
   state.events.add({
     atMs: host.clock.nowMs(),

@@ -9,7 +9,7 @@ import { recordWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import type { CancelAnswer, OperationsAnswer } from "../../../api/wire.ts";
 import { HEARTBEAT_QUERY_PARAMETER, ndjsonResponse } from "../ndjson.ts";
 import { isQueryFlagSet, readCountParameter } from "../paging.ts";
-import { jsonResponse, problem, type Problem, problemFromRefusal, formatErrorForResponse } from "../problem.ts";
+import { jsonResponse, problem, type ErrorResponse, refusalToResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
@@ -101,7 +101,7 @@ export const OPERATION_ROUTES: readonly Route[] = [
   },
 ];
 
-const unknownOperationProblem = ({ params }: Pick<RouteContext, "params">): Problem =>
+const unknownOperationProblem = ({ params }: Pick<RouteContext, "params">): ErrorResponse =>
   problem(404, `operation ${params["id"] ?? ""} not found; \`cctl operations\` lists the node's operations`, {
     reason: "unknown-operation",
   });
@@ -160,7 +160,7 @@ async function handleConfirmOrCancel(
   if (outcome.kind === "answer") return jsonResponse(200, outcome.answer);
   if (outcome.body.reason === CANCELLED_BY_OPERATOR_CODE)
     return jsonResponse(200, { cancelled: operation.id } satisfies CancelAnswer);
-  return problemFromRefusal(outcome);
+  return refusalToResponse(outcome);
 }
 
 async function handleRetry(context: RouteContext): Promise<RouteResult<"retryOperation">> {

@@ -7,7 +7,7 @@ import type { RemoveNodeAnswer } from "../../../api/wire.ts";
 import { planLostNodeRemoval, removeLostNode } from "../../../k0s/cluster/remove.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { requireController } from "../controller.ts";
-import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import { type Route, type RouteContext, MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
@@ -36,7 +36,7 @@ export const REMOVE_NODE_ROUTES: readonly Route[] = [
   }),
 ];
 
-const toProblemResponse = (error: AppError): Problem =>
+const toProblemResponse = (error: AppError): ErrorResponse =>
   problem(error.code === "kubernetes" || error.code === "etcd" ? 503 : 409, formatErrorForResponse(error), {
     reason: error.code,
   });

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { ok } from "../../../lib/core/result.ts";
 import { sha256Of } from "../../../lib/core/sha256.ts";
-import { RESTORE_UPLOADING_PATH } from "../../restore/datastore/staged.ts";
+import { PARTIAL_BACKUP_UPLOAD_PATH } from "../../restore/datastore/staged.ts";
 import { readClusterDataTimestamps } from "../../../state/restored.ts";
 import { beginOperation } from "../../../state/runner.ts";
 import { recoverInterruptedRestore } from "../../restore/in-service.ts";
@@ -67,7 +67,7 @@ describe("a node in service", () => {
     const { host, api, ended } = await createMachine(SINGLE);
     const backup = await createDecryptedBackup();
     await uploadAndRestoreBackup(api, backup, { isDry: true });
-    expect([backup.includes("hunter2"), host.node(RESTORE_UPLOADING_PATH)?.content.length]).toEqual([
+    expect([backup.includes("hunter2"), host.node(PARTIAL_BACKUP_UPLOAD_PATH)?.content.length]).toEqual([
       true,
       backup.length,
     ]);
@@ -80,10 +80,10 @@ describe("a node in service", () => {
     const { host, api, ended } = await createMachine(SINGLE);
     const backup = await createDecryptedBackup();
     await uploadAndRestoreBackup(api, backup, { isDry: true });
-    const staged = Buffer.from(host.node(RESTORE_UPLOADING_PATH)?.content ?? []);
+    const staged = Buffer.from(host.node(PARTIAL_BACKUP_UPLOAD_PATH)?.content ?? []);
     // The last bytes of gzip are its checksum and length.
     const at = backup.indexOf(SAMPLE_K0S_ARCHIVE) + SAMPLE_K0S_ARCHIVE.length - 6;
-    host.put(RESTORE_UPLOADING_PATH, staged.with(at, (staged[at] ?? 0) ^ 1));
+    host.put(PARTIAL_BACKUP_UPLOAD_PATH, staged.with(at, (staged[at] ?? 0) ^ 1));
     await api.call("POST", "/v1/restore", { json: { sha256: sha256Of(backup) } });
     expect(await ended()).toMatchObject({ phase: "rolled-back", failureReason: expect.stringContaining("corrupt") });
     expect([host.text(SQLITE_DATASTORE_PATH), host.paths("/var/lib/k0s/restore-")]).toEqual(["as it was", []]);

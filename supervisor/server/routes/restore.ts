@@ -12,12 +12,12 @@ import { isResetInProgress } from "../../node/reset-files.ts";
 import { stageRestoreForFirstBoot } from "../../restore/before-first-boot.ts";
 import { startInServiceRestore } from "../../restore/in-service.ts";
 import { inspectAndPlanRestore } from "../../restore/inspect.ts";
-import { describeRestore } from "../../restore/plan.ts";
+import { toRestoreResponse } from "../../restore/plan.ts";
 import { readRestoreProgress } from "../../restore/progress.ts";
 import { acceptFirstBootDocument } from "../accept-document.ts";
 import { bodyErrorResponse } from "../body.ts";
 import { runChangeExclusively } from "../one-at-a-time.ts";
-import { jsonResponse, problem, type Problem } from "../problem.ts";
+import { jsonResponse, problem, type ErrorResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut } from "../address-filter.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -81,10 +81,10 @@ export const RESTORE_ROUTES: readonly Route[] = [
   }),
 ];
 
-const liveSystemProblem = (): Problem =>
+const liveSystemProblem = (): ErrorResponse =>
   problem(409, "cannot restore to a live system, which has no persistent state; install it first", { reason: "live" });
 
-const toProblemResponse = (error: AppError): Problem =>
+const toProblemResponse = (error: AppError): ErrorResponse =>
   problem(error.code.startsWith("backup-") ? 400 : 409, formatError(error), { reason: error.code });
 
 async function handleUploadRestore({
@@ -118,7 +118,7 @@ async function handleRestore({
   if (!uploaded.ok) return toProblemResponse(uploaded.error);
   const planned = await inspectAndPlanRestore(ports, uploaded.value, body.document);
   if (!planned.ok) return toProblemResponse(planned.error);
-  const description = describeRestore(planned.value);
+  const description = toRestoreResponse(planned.value);
   if (description.onto === "first-boot") {
     const lockOut = refuseIfCallerLockedOut(
       planned.value.document,
@@ -150,7 +150,7 @@ async function handleRestore({
   return jsonResponse(202, { ...restoring, operation: started.operation } satisfies RestoreAnswer);
 }
 
-async function refuseBusy({ host, paths, state, bootstrap }: ApiServices): Promise<Problem | undefined> {
+async function refuseBusy({ host, paths, state, bootstrap }: ApiServices): Promise<ErrorResponse | undefined> {
   const isProvisioning = state.baseline.get() === undefined && (await bootstrap.settled()) === "running";
   const running = state.operations.running();
   if (running !== undefined)

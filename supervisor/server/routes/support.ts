@@ -2,11 +2,7 @@ import { k0sUnitFilePath } from "../../../k0s/paths.ts";
 import { isSqliteError } from "../../../state/sqlite.ts";
 import { buildSupportArchive } from "../../support/archive.ts";
 import type { SupportArchivePart } from "../../support/model.ts";
-import {
-  machineSupportArchiveParts,
-  databaseSupportArchiveParts,
-  renderedFileSupportArchiveParts,
-} from "../../support/parts.ts";
+import { listMachineSupportParts, listDatabaseSupportParts, listRenderedSupportParts } from "../../support/parts.ts";
 import { fileResponse, problem, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -70,19 +66,19 @@ async function listSupportParts(services: ApiServices): Promise<readonly Support
     return { json: found.value };
   };
   // The substitute for an unopenable database is empty, so report the error instead of empty records.
-  const records = databaseSupportArchiveParts(services).map((part) =>
+  const records = listDatabaseSupportParts(services).map((part) =>
     stateProblem !== undefined && part.name.endsWith(".json")
       ? failingPart(part.name, formatErrorForResponse(stateProblem))
       : part,
   );
   const rendered =
-    stateProblem === undefined ? ignoreDatabaseErrors(() => renderedFileSupportArchiveParts(services)) : undefined;
+    stateProblem === undefined ? ignoreDatabaseErrors(() => listRenderedSupportParts(services)) : undefined;
   const unit = await host.files.stat(k0sUnitFilePath("k0scontroller"));
   return [
     { name: "status.json", read: async () => ({ json: await status.node() }) },
     ...records,
     ...(rendered ?? [failingPart("files", "failed to read the list of rendered files from the state database")]),
-    ...machineSupportArchiveParts(services, unit.ok && unit.value !== null),
+    ...listMachineSupportParts(services, unit.ok && unit.value !== null),
     { name: "config-status.json", read: async () => ({ json: await status.config() }) },
     { name: "disks.json", read: disks },
   ];

@@ -5,7 +5,7 @@
 import { z } from "zod";
 import { canHaveMultipleControllers, controllerIdentityOf } from "../../../apply/cluster-content.ts";
 import type { LeaseAnswer, UpgradeClusterAnswer } from "../../../api/upgrade-cluster.ts";
-import { readControlPlane } from "../../../k0s/cluster/query.ts";
+import { readControlPlaneMembers } from "../../../k0s/cluster/query.ts";
 import { readUpgradeLease, releaseUpgradeLease, acquireUpgradeLease } from "../../../k0s/cluster/lease.ts";
 import type { UpgradeLease } from "../../../k0s/cluster/model.ts";
 import { checkOtherControllersAlive } from "../../../k0s/cluster/spare.ts";
@@ -13,8 +13,8 @@ import { readClusterNodes } from "../../../k0s/nodes/drain.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { describeRequester } from "../../../state/requester.ts";
-import { type ControllerContext, requireController } from "../controller.ts";
-import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import { type RunningControllerConfig, requireController } from "../controller.ts";
+import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import { type Route, type RouteContext, MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
@@ -84,8 +84,8 @@ export const UPGRADE_CLUSTER_ROUTES: readonly Route[] = [
   }),
 ];
 
-function asController<B, R>(handler: (context: RouteContext<B>, controller: ControllerContext) => Promise<R>) {
-  return (context: RouteContext<B>): Problem | Promise<R> => {
+function asController<B, R>(handler: (context: RouteContext<B>, controller: RunningControllerConfig) => Promise<R>) {
+  return (context: RouteContext<B>): ErrorResponse | Promise<R> => {
     const controller = requireController(context.services);
     return controller.ok ? handler(context, controller.value) : controller.error;
   };
@@ -100,19 +100,19 @@ const toLeaseResponse = ({ holder, untilMs }: UpgradeLease): LeaseAnswer => ({
 });
 
 /** Returns 503 if k0s did not respond, because a retry may succeed. */
-const toProblemResponse = (error: AppError): Problem =>
+const toProblemResponse = (error: AppError): ErrorResponse =>
   problem(error.code === "kubernetes" || error.code === "etcd" ? 503 : 409, formatErrorForResponse(error), {
     reason: error.code,
   });
 
 async function handleGetUpgradeCluster(
   { services: { host } }: RouteContext,
-  { document, baseline }: ControllerContext,
+  { document, baseline }: RunningControllerConfig,
 ): Promise<RouteResult<"getUpgradeCluster">> {
   const singleController = { members: [baseline.hostname], self: baseline.hostname };
   const [controlPlane, nodes, lease] = await Promise.all([
     canHaveMultipleControllers(document)
-      ? readControlPlane(host, controllerIdentityOf(baseline))
+      ? readControlPlaneMembers(host, controllerIdentityOf(baseline))
       : ok(singleController),
     readClusterNodes(host),
     readUpgradeLease(host),

@@ -4,7 +4,7 @@ import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { MAX_BUNDLE_BYTES } from "../../../lib/bundle/chunks.ts";
-import { BUNDLE_INBOX_PATH } from "../../upgrade/inbox.ts";
+import { INCOMING_BUNDLE_PATH } from "../../upgrade/inbox.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { buildFakeUpgradeBundle } from "../../../test/support/two-slots-tools.ts";
 import { NEW_RELEASE, TwoSlotMachine } from "../../../test/support/two-slots.ts";
@@ -96,7 +96,7 @@ describe("a whole bundle through the real listener", () => {
   test("accepts an upload whose total time exceeds the idle timeout", async () => {
     const parts = Array.from({ length: 13 }, (_, at) => BUNDLE.subarray(at * 400_000, (at + 1) * 400_000));
     const { status, slot, node } = await put({ parts });
-    expect([status, slot, BUNDLE.equals(node.host.node(BUNDLE_INBOX_PATH)?.content ?? Buffer.of())]).toEqual([
+    expect([status, slot, BUNDLE.equals(node.host.node(INCOMING_BUNDLE_PATH)?.content ?? Buffer.of())]).toEqual([
       202,
       NEW_RELEASE,
       true,

@@ -6,13 +6,13 @@ import { roleSatisfies } from "../../../lib/core/operator-role.ts";
 import {
   type UpgradeRequestOptions,
   type UpgradeRefusal,
-  TRIAL_SETTLE_SECONDS,
+  TRIAL_HEALTH_TIMEOUT_SECONDS,
   type UpgradeStartResult,
   type UpgradeService,
 } from "../../upgrade/model.ts";
 import { readBodyInBatches } from "../body.ts";
 import { isQueryFlagSet } from "../paging.ts";
-import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import {
   type QueryParameter,
@@ -49,11 +49,11 @@ const stageSchema = z.strictObject({
 const trialSchema = z.strictObject({
   settleSeconds: z
     .int()
-    .min(TRIAL_SETTLE_SECONDS.least)
-    .max(TRIAL_SETTLE_SECONDS.most)
+    .min(TRIAL_HEALTH_TIMEOUT_SECONDS.least)
+    .max(TRIAL_HEALTH_TIMEOUT_SECONDS.most)
     .exactOptional()
     .meta({
-      description: `seconds from boot within which the new release must be as healthy as the previous one (default ${TRIAL_SETTLE_SECONDS.usual})`,
+      description: `seconds from boot within which the new release must be as healthy as the previous one (default ${TRIAL_HEALTH_TIMEOUT_SECONDS.usual})`,
     }),
   backupRecipients: ageRecipientsSchema.meta({
     description:
@@ -71,7 +71,7 @@ const DRY_RUN: QueryParameter = {
   description: "if true, run the checks and return the plan without writing or booting a slot",
 };
 
-const toConflict = (error: UpgradeRefusal): Problem =>
+const toConflict = (error: UpgradeRefusal): ErrorResponse =>
   problem(409, formatErrorForResponse(error), {
     reason: error.code,
     ...(error.operation !== undefined && { operation: error.operation }),
@@ -81,7 +81,7 @@ const withUpgradeService =
   <B, R>(
     run: (upgrades: UpgradeService, context: RouteContext<B>, requestOptions: UpgradeRequestOptions) => Promise<R>,
   ) =>
-  (context: RouteContext<B>): Problem | Promise<R> => {
+  (context: RouteContext<B>): ErrorResponse | Promise<R> => {
     const { services, isDryRun, requester } = context;
     return services.upgrades === undefined
       ? problem(409, "this system did not boot from an installed disk, so it has no slots to upgrade", {

@@ -4,7 +4,7 @@ import type { RecordedLuksVolume } from "../../../luks/model.ts";
 import { Secret } from "../../../lib/core/secret.ts";
 import type { RecoveryAnswer, UnlockAnswer } from "../../../api/wire.ts";
 import { runChangeExclusively } from "../one-at-a-time.ts";
-import { jsonResponse, problem, Problem, formatErrorForResponse } from "../problem.ts";
+import { jsonResponse, problem, ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
@@ -41,7 +41,7 @@ export const ENCRYPTED_VOLUME_ROUTES: readonly Route[] = [
   }),
 ];
 
-function findVolume({ services, params }: RouteContext): RecordedLuksVolume | Problem {
+function findVolume({ services, params }: RouteContext): RecordedLuksVolume | ErrorResponse {
   const name = params["name"] ?? "";
   const volumes = services.volumes.known();
   const known = volumes.find((volume) => volume.name === name);
@@ -56,14 +56,14 @@ function findVolume({ services, params }: RouteContext): RecordedLuksVolume | Pr
 /** These errors mean that the machine or the request must change before a retry can succeed. */
 const CONFLICT_CODES = ["missing", "locked", "has-recovery-key", "already-open", "wrong-key"];
 
-const toProblemResponse = (error: AppError): Problem =>
+const toProblemResponse = (error: AppError): ErrorResponse =>
   problem(CONFLICT_CODES.includes(error.code) ? 409 : 503, formatErrorForResponse(error), { reason: error.code });
 
 async function handleCreateRecoveryKey(
   context: RouteContext<z.output<typeof recoverySchema>>,
 ): Promise<RouteResult<"createRecoveryKey">> {
   const volume = findVolume(context);
-  if (volume instanceof Problem) return volume;
+  if (volume instanceof ErrorResponse) return volume;
   const { services, body } = context;
   const minted = await runChangeExclusively(services, () => services.volumes.recovery(volume, body.replace === true));
   if (!minted.ok) return toProblemResponse(minted.error);
@@ -75,7 +75,7 @@ async function handleUnlockVolume(
   context: RouteContext<z.output<typeof unlockSchema>>,
 ): Promise<RouteResult<"unlockVolume">> {
   const volume = findVolume(context);
-  if (volume instanceof Problem) return volume;
+  if (volume instanceof ErrorResponse) return volume;
   const { services, body } = context;
   const key = new Secret(`luks[${volume.name}].key`, body.key.trim());
   const opened = await runChangeExclusively(services, () => services.volumes.unlock(volume, key));

@@ -2,8 +2,8 @@
  * Makes one automatic upgrade attempt: fetches the release index, chooses a release and takes the next step that the
  * document allows.
  */
-import { type IndexedRelease, sourceFileUrl } from "../../../lib/bundle/index-model.ts";
-import { selectRelease } from "../../../lib/bundle/index-select.ts";
+import { type IndexedRelease, buildReleaseFileUrl } from "../../../lib/bundle/index-model.ts";
+import { selectUpgradeRelease } from "../../../lib/bundle/index-select.ts";
 import type { Document } from "../../../config/document.ts";
 import { getAutoUpgradeAction } from "../../../config/auto-upgrade-action.ts";
 import type { PostponedFor } from "../../../api/auto-upgrade.ts";
@@ -55,7 +55,7 @@ export async function attemptAutoUpgrade(
     return { outcome: postponedUpgradeFailure(index.error.code === "source" ? "source" : "index", index.error) };
   const status = await upgrades.status();
   if (!status.ok) return { outcome: postponedUpgradeFailure("stage", status.error) };
-  const choice = selectRelease(index.value.releases, { running, failed: status.value.failed });
+  const choice = selectUpgradeRelease(index.value.releases, { running, failed: status.value.failed });
   emitReleaseChoiceEvents(ports, choice);
   const { release } = choice;
   const duty = getAutoUpgradeAction(context.document.upgrades);
@@ -68,7 +68,7 @@ export async function attemptAutoUpgrade(
     };
   const { target } = status.value;
   if (target?.digest !== release.digest) {
-    return { release, outcome: await stageRelease(ports, release, sourceFileUrl(source, release.file), target) };
+    return { release, outcome: await stageRelease(ports, release, buildReleaseFileUrl(source, release.file), target) };
   }
   return { release, outcome: duty === "apply" ? await startUpgrade(ports, context, release) : ok("done") };
 }

@@ -4,9 +4,9 @@
  * corium-upgrade-grant.service.
  */
 import { parseDocument } from "../../../config/load.ts";
-import { realHost } from "../../../lib/host/real.ts";
+import { createRealHost } from "../../../lib/host/real.ts";
 import { type AppError, fail, formatError } from "../../../lib/core/app-error.ts";
-import type { Command } from "../../../lib/core/command.ts";
+import type { CliCommandHandler } from "../../../lib/core/command.ts";
 import { nodePaths } from "../../../lib/core/paths.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { version } from "../../../lib/core/version.ts";
@@ -22,7 +22,7 @@ import { releaseUpgradeLockAfterTrial } from "./upgrade-lock.ts";
 
 const VERBS = ["", "stopped", "finish", "grant"] as const;
 
-export const autoUpgradeCommand: Command = async (argv, io) => {
+export const autoUpgradeCommand: CliCommandHandler = async (argv, io) => {
   const verb = VERBS.find((known) => known === argv.join(" "));
   if (verb === undefined) {
     io.err(
@@ -42,7 +42,7 @@ async function runSubcommand(
   emit: (text: string) => void,
 ): Promise<Result<void, AppError>> {
   const paths = nodePaths();
-  const host = realHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
+  const host = createRealHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
   const boot = await tryReadBootFacts(host, paths);
   if (boot?.mode !== "disk") return fail("not-installed", "this machine is not an installed Corium node");
   const opened = openState(paths);

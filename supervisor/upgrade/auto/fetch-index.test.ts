@@ -5,11 +5,11 @@ import { afterAll, beforeEach, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { MAX_INDEX_BYTES } from "../../../lib/bundle/index-model.ts";
+import { MAX_RELEASE_INDEX_BYTES } from "../../../lib/bundle/index-model.ts";
 import { BUNDLE_KEYRING_FILE } from "../../../lib/bundle/model.ts";
 import { realHttp } from "../../../lib/host/http.ts";
 import { realRandom } from "../../../lib/host/random.ts";
-import { publishReleaseIndex } from "../../../iso/publish.ts";
+import { writeSignedReleaseIndex } from "../../../iso/publish.ts";
 import { formatError } from "../../../lib/core/app-error.ts";
 import { SITE_CA_PATH } from "../../../lib/core/paths.ts";
 import { createLegacyServerCertificate } from "../../../test/support/mint-server.ts";
@@ -45,7 +45,7 @@ function sign(atMs = NOW_MS, { privateKey, certificate } = trustedSigner): void 
   const [key, cert] = [join(directory, "key.pem"), join(directory, "cert.pem")];
   writeFileSync(key, privateKey);
   writeFileSync(cert, certificate);
-  publishReleaseIndex([directory, "--signing-key", key, "--signing-cert", cert], atMs);
+  writeSignedReleaseIndex([directory, "--signing-key", key, "--signing-cert", cert], atMs);
 }
 const edit = (change: (text: string) => string): void => writeFileSync(INDEX, change(readFileSync(INDEX, "utf8")));
 
@@ -97,7 +97,7 @@ test.each<[string, () => void, RegExp]>([
     /^index: .*older than one that this node has already seen \(issued 2026-06-01/,
   ],
   ["from the future", () => sign(NOW_MS + 2 * DAY_MS), /^index: .*issue time in the future/],
-  ["too large", () => edit((text) => text.padEnd(MAX_INDEX_BYTES + 1)), /^source: .*larger than 1048576 bytes/],
+  ["too large", () => edit((text) => text.padEnd(MAX_RELEASE_INDEX_BYTES + 1)), /^source: .*larger than 1048576 bytes/],
 ])("refuses an index that is %s and keeps the last valid one", async (_, corrupt, expectedError) => {
   const { look, state } = open();
   await look();

@@ -2,8 +2,8 @@
 import {
   RELEASE_INDEX_FILE,
   type CachedReleaseIndex,
-  MAX_INDEX_BYTES,
-  sourceFileUrl,
+  MAX_RELEASE_INDEX_BYTES,
+  buildReleaseFileUrl,
 } from "../../../lib/bundle/index-model.ts";
 import { listNewerReleases } from "../../../lib/bundle/index-select.ts";
 import { verifyReleaseIndex } from "../../../lib/bundle/index-signature.ts";
@@ -26,7 +26,7 @@ export async function fetchReleaseIndex(
   source: string,
   running: InstalledRelease,
 ): Promise<Result<CachedReleaseIndex, AppError>> {
-  const url = sourceFileUrl(source, RELEASE_INDEX_FILE);
+  const url = buildReleaseFileUrl(source, RELEASE_INDEX_FILE);
   const refuse = (cause: AppError) => fail("index", `the release index ${url} was rejected`, { cause });
   const keyring = await host.files.readText(BUNDLE_KEYRING_FILE);
   if (!keyring.ok) return refuse(keyring.error);
@@ -45,7 +45,7 @@ export async function fetchReleaseIndex(
 
 async function fetchText(host: Host, url: string): Promise<Result<string, AppError>> {
   const outbound = await readOutboundSettings(host);
-  const response = await host.http({ url, timeoutMs: TIMEOUT_MS, maxBytes: MAX_INDEX_BYTES, ...outbound });
+  const response = await host.http({ url, timeoutMs: TIMEOUT_MS, maxBytes: MAX_RELEASE_INDEX_BYTES, ...outbound });
   if (!response.ok) return response;
   const { status, body } = response.value;
   return status === 200 ? ok(new TextDecoder().decode(body)) : fail("status", `${url} responded with HTTP ${status}`);

@@ -18,7 +18,12 @@ import { finishInterruptedOperations } from "../../../state/runner.ts";
 import { createCurrentDocumentReader } from "../../node/current-document.ts";
 import { UPGRADE_GRANT_TIMER } from "./grant-watch.ts";
 import { type AutoUpgradeDependencies, UPGRADE_TIMER_REQUESTER } from "./model.ts";
-import { type UpgradeGrantStep, planNextGrantStep, createUpgradeLockRefusal, WORKER_UPGRADE_LEASE_MS } from "./plan.ts";
+import {
+  type UpgradeGrantStep,
+  planUpgradeGrantStep,
+  createUpgradeLockRefusal,
+  WORKER_UPGRADE_LEASE_MS,
+} from "./plan.ts";
 import { cordonAndDrainForUpgrade } from "./upgrade-lock.ts";
 
 type GrantPorts = Omit<AutoUpgradeDependencies, "upgrades">;
@@ -55,7 +60,7 @@ export async function processWorkerUpgradeRequests(ports: GrantPorts): Promise<R
     }
     const isBusy = state.operations.running() !== undefined;
     const own = { name: baseline.hostname.toLowerCase(), k0sVersion: running.k0sVersion, isBusy };
-    const step = planNextGrantStep(requesters.value, {
+    const step = planUpgradeGrantStep(requesters.value, {
       own,
       controllers,
       record: record.value,

@@ -1,7 +1,7 @@
 import type { InstalledRelease } from "../../../lib/bundle/model.ts";
 import type { PostponedFor } from "../../../api/auto-upgrade.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
-import type { Paths } from "../../../lib/core/paths.ts";
+import type { NodePaths } from "../../../lib/core/paths.ts";
 import type { Host } from "../../../lib/core/ports.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import type { Requester } from "../../../state/model.ts";
@@ -11,7 +11,7 @@ import type { UpgradeService } from "../model.ts";
 export interface UpgradeTimerDependencies {
   readonly host: Host;
   readonly state: NodeStateStore;
-  readonly paths: Pick<Paths, "stateDir">;
+  readonly paths: Pick<NodePaths, "stateDir">;
   readonly version: string;
   readonly signal: AbortSignal;
 }

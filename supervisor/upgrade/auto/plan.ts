@@ -8,7 +8,7 @@ import type {
   UpgradeRequestingNode,
   UpgradeRequestUpdate,
   UpgradeLeaseRecord,
-  FailedNodeTrial,
+  FailedNodeTrialBoot,
   UpgradeLockRequest,
   UpgradeLockDecision,
   UpgradeLease,
@@ -40,7 +40,7 @@ export interface UpgradeGrantContext {
 
 export type UpgradeGrantStep = { readonly node: UpgradeRequestingNode } & (
   | { readonly kind: "change"; readonly change: UpgradeRequestUpdate }
-  | { readonly kind: "release"; readonly holder: string; readonly failed?: FailedNodeTrial }
+  | { readonly kind: "release"; readonly holder: string; readonly failed?: FailedNodeTrialBoot }
   | { readonly kind: "take"; readonly holder: string }
   | { readonly kind: "drain"; readonly holder: string; readonly request: UpgradeLockRequest }
 );
@@ -64,7 +64,7 @@ export const createUpgradeLockRefusal = (reason: Refused["reason"], message: str
  */
 export function checkReleaseFailedElsewhere(
   { failed }: UpgradeLeaseRecord,
-  role: FailedNodeTrial["role"],
+  role: FailedNodeTrialBoot["role"],
   version: string,
 ): AppError | undefined {
   const trial = failed.find((one) => one.version === version && (one.role === "controller" || role === "worker"));
@@ -77,7 +77,7 @@ export function checkReleaseFailedElsewhere(
 /**
  * Cleanup after earlier upgrades comes before granting a new lock, because the next drain moves pods onto those nodes.
  */
-export function planNextGrantStep(
+export function planUpgradeGrantStep(
   requesters: readonly UpgradeRequestingNode[],
   context: UpgradeGrantContext,
 ): UpgradeGrantStep | undefined {

@@ -5,7 +5,7 @@ import {
   RELEASE_INDEX_FILE,
   type CachedReleaseIndex,
   parseCachedReleaseIndex,
-  sourceFileUrl,
+  buildReleaseFileUrl,
 } from "../../../lib/bundle/index-model.ts";
 import type { UpgradePostponement } from "../../../api/auto-upgrade.ts";
 import { parseJson } from "../../../lib/core/json.ts";
@@ -32,7 +32,7 @@ export function updateAutoUpgradeRecord(state: Meta, change: AutoUpgradeRecord):
 /** Returns the cached index only if it came from this source, because each source has its own sequence of indexes. */
 export function readCachedReleaseIndex({ meta }: Meta, source: string): CachedReleaseIndex | undefined {
   const cached = parseCachedReleaseIndex(meta.get("index"));
-  return cached?.source === sourceFileUrl(source, RELEASE_INDEX_FILE) ? cached : undefined;
+  return cached?.source === buildReleaseFileUrl(source, RELEASE_INDEX_FILE) ? cached : undefined;
 }
 
 export const cacheReleaseIndex = ({ meta }: Meta, index: CachedReleaseIndex): void =>

@@ -2,8 +2,8 @@
  * Builds the automatic upgrade part of the node status. The release is selected again, because the node may have been
  * upgraded since the index was fetched.
  */
-import { sourceFileUrl } from "../../../lib/bundle/index-model.ts";
-import { selectRelease, type NodeReleaseState } from "../../../lib/bundle/index-select.ts";
+import { buildReleaseFileUrl } from "../../../lib/bundle/index-model.ts";
+import { selectUpgradeRelease, type NodeReleaseState } from "../../../lib/bundle/index-select.ts";
 import type { Document } from "../../../config/document.ts";
 import { getAutoUpgradeAction } from "../../../config/auto-upgrade-action.ts";
 import type { AutomaticAnswer } from "../../../api/auto-upgrade.ts";
@@ -31,8 +31,8 @@ export function buildAutoUpgradeStatus(
     return { duty, postponed: { reason: "no-source", message: formatErrorOnOneLine(NO_UPGRADE_SOURCE_ERROR) } };
   const index = readCachedReleaseIndex(state, source);
   const isUsable = index !== undefined && standing !== undefined && Date.parse(index.expiresAt) > nowMs;
-  const { release, withheld } = isUsable ? selectRelease(index.releases, standing) : {};
-  const available = release && { ...toReleaseSummary(release), url: sourceFileUrl(source, release.file) };
+  const { release, withheld } = isUsable ? selectUpgradeRelease(index.releases, standing) : {};
+  const available = release && { ...toReleaseSummary(release), url: buildReleaseFileUrl(source, release.file) };
   const postponed = lastPostponement(state, duty === "look" ? undefined : release?.digest, nowMs);
   return {
     duty,

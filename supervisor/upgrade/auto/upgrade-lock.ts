@@ -11,7 +11,7 @@ import {
   releaseUpgradeLease,
   acquireUpgradeLease,
 } from "../../../k0s/cluster/lease.ts";
-import type { FailedNodeTrial } from "../../../k0s/cluster/model.ts";
+import type { FailedNodeTrialBoot } from "../../../k0s/cluster/model.ts";
 import { withdrawUpgradeLockRequest } from "../../../k0s/cluster/requests.ts";
 import { checkOtherControllersAlive } from "../../../k0s/cluster/spare.ts";
 import { readClusterNodes, setNodeCordon } from "../../../k0s/nodes/drain.ts";
@@ -46,7 +46,7 @@ interface UpgradeLockRecord {
   /** The Node's name, if the timer is the one that cordons it. */
   readonly cordoned?: string;
   /** The release being tried and the node trying it. For a worker, a controller holds and releases the Lease. */
-  readonly trial?: FailedNodeTrial;
+  readonly trial?: FailedNodeTrialBoot;
 }
 
 export const upgradeLockFilePath = ({ paths }: Pick<UpgradeTimerDependencies, "paths">): string =>

@@ -1,7 +1,7 @@
 /** Runs one command and records the CPU and memory that it and the nodes' daemons use. */
 import { statfsSync, writeFileSync } from "node:fs";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
-import { readChildPids, readIfPresent } from "../../../sandbox/container/process.ts";
+import { readChildPids, readFileOrEmpty } from "../../../sandbox/container/process.ts";
 
 const SAMPLE_MS = 100;
 const TICK_MS = 10;
@@ -20,16 +20,16 @@ export interface CommandMeasurement extends ResourceUsage {
 }
 
 const peakOf = (pid: number): number =>
-  1024 * Number(/^VmHWM:\s+(\d+)/m.exec(readIfPresent(`/proc/${pid}/status`) ?? "")?.[1] ?? 0);
+  1024 * Number(/^VmHWM:\s+(\d+)/m.exec(readFileOrEmpty(`/proc/${pid}/status`) ?? "")?.[1] ?? 0);
 
 function cpuMsOf(pid: number): number {
-  const fields = readIfPresent(`/proc/${pid}/stat`)?.split(") ")[1]?.split(" ") ?? [];
+  const fields = readFileOrEmpty(`/proc/${pid}/stat`)?.split(") ")[1]?.split(" ") ?? [];
   return (Number(fields[11]) + Number(fields[12])) * TICK_MS;
 }
 
 function watchDaemon(node: ContainerNode): { readonly sample: () => void; readonly usage: () => ResourceUsage } {
   const init = node.initPid() ?? 0;
-  const pid = readChildPids(init).find((each) => readIfPresent(`/proc/${each}/cmdline`)?.includes("corium\0serve"));
+  const pid = readChildPids(init).find((each) => readFileOrEmpty(`/proc/${each}/cmdline`)?.includes("corium\0serve"));
   if (pid === undefined) throw new Error(`the daemon of ${node.name} is not running`);
   const tmpfsBytes = (): number =>
     TMPFS.map((path) => statfsSync(`/proc/${init}/root${path}`)).reduce(

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { API_PORT, type NodeAnswer } from "../../../api/wire.ts";
 import { DAEMON_GC_ENVIRONMENT } from "../../../lib/core/heap-environment.ts";
 import { nodePaths } from "../../../lib/core/paths.ts";
-import type { KeyPair } from "../../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../../lib/pki/model.ts";
 import { LARGEST_DOCUMENTS } from "./documents.ts";
 import { BENCH_EVENT_COUNT, setUpBenchmarkNode, BENCH_LOG_LINE_COUNT } from "./node.ts";
 import { startMeasuredServer } from "./server.ts";
@@ -26,7 +26,7 @@ const corium = await startMeasuredServer([join(directory, "corium"), "serve", "-
   ...DAEMON_GC_ENVIRONMENT,
 });
 
-async function call(as: KeyPair, path: string, body?: unknown): Promise<string> {
+async function call(as: CertificateAndKey, path: string, body?: unknown): Promise<string> {
   const response = await fetch(`https://127.0.0.1:${API_PORT}${path}`, {
     tls: { cert: as.certificate, key: as.privateKey, rejectUnauthorized: false },
     keepalive: false,

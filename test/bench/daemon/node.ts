@@ -8,14 +8,14 @@ import { renderExpectedNode } from "../../../apply/expected.ts";
 import { parseDocument } from "../../../config/load.ts";
 import { realRandom } from "../../../lib/host/random.ts";
 import { k0sInstallArgv } from "../../../k0s/argv.ts";
-import { K0S_BINARY, K0S_DATA, KUBELET_KUBECONFIG, k0sUnitFilePath } from "../../../k0s/paths.ts";
+import { K0S_BINARY, K0S_DATA_DIR, KUBELET_KUBECONFIG_PATH, k0sUnitFilePath } from "../../../k0s/paths.ts";
 import type { OperatorRole } from "../../../lib/core/operator-role.ts";
 import { nodePaths } from "../../../lib/core/paths.ts";
 import { sha256Of } from "../../../lib/core/sha256.ts";
 import { fingerprintOfPem } from "../../../lib/pki/fingerprint.ts";
 import { issueClientCertificate, createOperatorCa } from "../../../lib/pki/issue.ts";
 import { createLegacyServerCertificate } from "../../support/mint-server.ts";
-import type { KeyPair } from "../../../lib/pki/model.ts";
+import type { CertificateAndKey } from "../../../lib/pki/model.ts";
 import { beginOperation } from "../../../state/runner.ts";
 import type { NodeStateStore } from "../../../state/open.ts";
 import { writeBootstrappedState } from "../../support/daemon.ts";
@@ -57,7 +57,9 @@ function run(...argv: string[]): void {
 }
 
 /** Sets up the benchmark node and returns a client certificate for each role. */
-export async function setUpBenchmarkNode(directory: string): Promise<Readonly<Record<OperatorRole, KeyPair>>> {
+export async function setUpBenchmarkNode(
+  directory: string,
+): Promise<Readonly<Record<OperatorRole, CertificateAndKey>>> {
   // Outside its own namespaces, this would mount over the machine's real /etc.
   if (process.pid !== 1) throw new Error("this runs in namespaces of its own alone: `bun run bench daemon`");
   run("ip", "link", "set", "lo", "up");
@@ -118,7 +120,7 @@ function writeGeneratedFiles(): Record<string, string> {
 }
 
 /** Records the claim and the history of a long-running node. */
-function record(state: NodeStateStore, { certificate }: KeyPair): void {
+function record(state: NodeStateStore, { certificate }: CertificateAndKey): void {
   const atMs = Date.now();
   state.claim.record({ operatorCA: certificate, fingerprint: fingerprintOfPem(certificate) ?? "", atMs, by: "enroll" });
   state.transaction(() => {
@@ -139,7 +141,7 @@ function record(state: NodeStateStore, { certificate }: KeyPair): void {
   }
 }
 
-function startFakeKubernetes({ certificate, privateKey }: KeyPair): void {
+function startFakeKubernetes({ certificate, privateKey }: CertificateAndKey): void {
   const ready = { kind: "Node", status: { conditions: [{ type: "Ready", status: "True" }] } };
   const { port } = Bun.serve({
     hostname: "127.0.0.1",
@@ -147,10 +149,10 @@ function startFakeKubernetes({ certificate, privateKey }: KeyPair): void {
     tls: { cert: certificate, key: privateKey },
     fetch: ({ url }) => Response.json(url.includes("/nodes/") ? ready : { items: [] }),
   });
-  const pem = `${K0S_DATA}/kubelet/pki/kubelet-client-current.pem`;
+  const pem = `${K0S_DATA_DIR}/kubelet/pki/kubelet-client-current.pem`;
   put(pem, certificate + privateKey);
-  for (let at = 0; at < K0S_CERTIFICATES; at++) put(`${K0S_DATA}/pki/part${at}.crt`, certificate);
-  const cluster = { server: `https://localhost:${port}`, "certificate-authority": `${K0S_DATA}/pki/part0.crt` };
+  for (let at = 0; at < K0S_CERTIFICATES; at++) put(`${K0S_DATA_DIR}/pki/part${at}.crt`, certificate);
+  const cluster = { server: `https://localhost:${port}`, "certificate-authority": `${K0S_DATA_DIR}/pki/part0.crt` };
   const user = { "client-certificate": pem, "client-key": pem };
-  put(KUBELET_KUBECONFIG, JSON.stringify({ clusters: [{ cluster }], users: [{ user }] }));
+  put(KUBELET_KUBECONFIG_PATH, JSON.stringify({ clusters: [{ cluster }], users: [{ user }] }));
 }

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
-import { VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
+import { TEST_CLUSTER_VIP } from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
 import { WORKLOAD_IMAGE } from "../harness/workload.ts";
 import { type HaFleet, waitForFleetStatus, FLEET_WORKER } from "./fleet.ts";
@@ -11,7 +11,7 @@ import { type HaFleet, waitForFleetStatus, FLEET_WORKER } from "./fleet.ts";
 export async function expectKubeconfigUsesVirtualIp({ cctl }: HaFleet): Promise<void> {
   const kubeconfig = await cctl("kubeconfig", "n12");
   expect([kubeconfig.exitCode, kubeconfig.stderr]).toEqual([0, ""]);
-  expect(kubeconfig.stdout).toContain(`server: https://${VIRTUAL_IP}:6443`);
+  expect(kubeconfig.stdout).toContain(`server: https://${TEST_CLUSTER_VIP}:6443`);
   expect((await cctl("kubeconfig", "n12", "--server", "203.0.113.1")).stderr).toContain("is not valid for 203.0.113.1");
 }
 

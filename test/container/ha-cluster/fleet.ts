@@ -9,8 +9,8 @@ import { parseK0sLeader } from "../../../k0s/cluster/parse.ts";
 import { startChartRepository } from "../../qemu/harness/chart-repository.ts";
 import { HANDOVER_BLOCKS } from "../../qemu/harness/documents.ts";
 import { createTestCa, startTestHttpServer } from "../../qemu/harness/http.ts";
-import type { TestOperator, CctlRunResult } from "../../../sandbox/qemu/node.ts";
-import { IN_SERVICE_TIMEOUT_MS, type Role, VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
+import type { TestCctlUser, CctlRunResult } from "../../../sandbox/qemu/node.ts";
+import { FIRST_BOOT_TIMEOUT_MS, type Role, TEST_CLUSTER_VIP } from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
 import { installFakeCni } from "../harness/gitops.ts";
 import { type ContainerLab, openContainerLab } from "../../../sandbox/container/lab.ts";
@@ -31,7 +31,7 @@ export const parseNodeNumber = (name: FleetNodeName): number => Number(name.slic
 
 export interface HaFleet {
   readonly lab: ContainerLab;
-  readonly operator: TestOperator;
+  readonly operator: TestCctlUser;
   readonly chartsUrl: string;
   readonly node: (name: FleetNodeName) => ContainerNode;
   /** Runs cctl with enough time to restart every controller. */
@@ -55,9 +55,9 @@ interface DocumentOptions {
 
 function renderDocument(name: FleetNodeName, controllers: readonly FleetNodeName[], tokenUrl: string): string {
   const peers = controllers.filter((each) => each !== name).map((each) => formatBridgeAddress(parseNodeNumber(each)));
-  const ha = `ha: { enabled: true, virtualIP: ${VIRTUAL_IP}/24, authPass: s3gm3nt1, unicastPeers: [${peers.join(", ")}] }\n`;
+  const ha = `ha: { enabled: true, virtualIP: ${TEST_CLUSTER_VIP}/24, authPass: s3gm3nt1, unicastPeers: [${peers.join(", ")}] }\n`;
   return [
-    `role: ${FLEET_ROLES[name]}\ncluster: { name: fleet, endpoint: ${VIRTUAL_IP} }\nnode: { name: ${name} }\napi: { enabled: true }\n`,
+    `role: ${FLEET_ROLES[name]}\ncluster: { name: fleet, endpoint: ${TEST_CLUSTER_VIP} }\nnode: { name: ${name} }\napi: { enabled: true }\n`,
     name === FLEET_WORKER ? "" : `${ha}${HANDOVER_BLOCKS}`,
     name === "n11" ? "" : `join: { tokenFrom: { url: "${tokenUrl}", waitFor: 1h } }\n`,
   ].join("");
@@ -86,8 +86,8 @@ export async function openHaFleet(): Promise<HaFleet> {
       if (node === undefined) throw new Error(`${name} was not started`);
       return node;
     },
-    cctl: (...argv) => operator.cctl(argv, IN_SERVICE_TIMEOUT_MS),
-    must: (...argv) => operator.must(argv, IN_SERVICE_TIMEOUT_MS),
+    cctl: (...argv) => operator.cctl(argv, FIRST_BOOT_TIMEOUT_MS),
+    must: (...argv) => operator.must(argv, FIRST_BOOT_TIMEOUT_MS),
     documentOf: (name, { controllers = FLEET_CONTROLLERS, tokenName = name } = {}) =>
       renderDocument(name, controllers, `${tokenServer.url}/${tokenName}`),
     enroll: async (name, number, document) => {
@@ -128,7 +128,7 @@ export const waitForKubernetesApi = (controller: ContainerNode): Promise<string>
  */
 export async function powerOnController({ operator }: HaFleet, controller: ContainerNode): Promise<void> {
   await controller.start();
-  await operator.waitInService(controller.name, IN_SERVICE_TIMEOUT_MS);
+  await operator.waitInService(controller.name, FIRST_BOOT_TIMEOUT_MS);
   await waitForKubernetesApi(controller);
 }
 

@@ -1,7 +1,7 @@
 /** Test cases: two controllers and a worker form a cluster, and a third controller joins despite losing power. */
 import { expect } from "bun:test";
 import { choosePowerLossMoments } from "../../qemu/harness/power-loss-moments.ts";
-import { IN_SERVICE_TIMEOUT_MS, VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
+import { FIRST_BOOT_TIMEOUT_MS, TEST_CLUSTER_VIP } from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
 import { formatBridgeAddress } from "../../../sandbox/container/network.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
@@ -46,7 +46,7 @@ export async function expectJoinersWaitForTokens(fleet: HaFleet): Promise<void> 
   const enroll = (name: FleetNodeName) =>
     fleet.enroll(name, parseNodeNumber(name), fleet.documentOf(name, { controllers: FIRST_CONTROLLERS }));
   await Promise.all((["n11", ...JOINERS] as const).map(enroll));
-  await fleet.operator.waitInService("n11", IN_SERVICE_TIMEOUT_MS);
+  await fleet.operator.waitInService("n11", FIRST_BOOT_TIMEOUT_MS);
   for (const name of JOINERS)
     await eventually(`${name} to wait for its token`, async () => {
       const { phase, operation } = await waitForFleetStatus(fleet, name);
@@ -57,12 +57,12 @@ export async function expectJoinersWaitForTokens(fleet: HaFleet): Promise<void> 
 
 export async function expectNodesJoinWithTokens(fleet: HaFleet): Promise<void> {
   for (const name of JOINERS) await fleet.publishToken(name, FLEET_ROLES[name]);
-  for (const name of JOINERS) await fleet.operator.waitInService(name, IN_SERVICE_TIMEOUT_MS);
+  for (const name of JOINERS) await fleet.operator.waitInService(name, FIRST_BOOT_TIMEOUT_MS);
   expect(await listEtcdMembers(fleet.node("n12"))).toEqual(buildExpectedEtcdMembers(FIRST_CONTROLLERS));
 }
 
 async function cutDuringJoin(node: ContainerNode, milestone: string, delayMs: number): Promise<void> {
-  await node.shell.must(`until ${milestone}; do sleep 0.1; done`, IN_SERVICE_TIMEOUT_MS);
+  await node.shell.must(`until ${milestone}; do sleep 0.1; done`, FIRST_BOOT_TIMEOUT_MS);
   await Bun.sleep(delayMs);
   await node.cut();
   const progress = node.console.text().match(/^(phase|step): .*/gm);
@@ -91,7 +91,7 @@ export async function expectThirdControllerJoins(fleet: HaFleet): Promise<void> 
     const third = await fleet.enroll("n13", 13, fleet.documentOf("n13"));
     for (const { number, chance } of cuts)
       await cutDuringJoin(third, MILESTONES[number] ?? "", chance * MAX_CUT_DELAY_MS);
-    await fleet.operator.waitInService("n13", IN_SERVICE_TIMEOUT_MS);
+    await fleet.operator.waitInService("n13", FIRST_BOOT_TIMEOUT_MS);
     await waitForKubernetesApi(third);
   };
   await whilePodsPing(fleet, "a third controller", async () => {
@@ -117,7 +117,7 @@ async function readClusterWideConfig({ shell, address }: ContainerNode): Promise
 export async function expectControllersShareConfig(fleet: HaFleet): Promise<void> {
   const configs = await Promise.all(FLEET_CONTROLLERS.map((name) => readClusterWideConfig(fleet.node(name))));
   expect(new Set(configs).size).toBe(1);
-  expect(configs[0]).toContain(`- "${VIRTUAL_IP}"`);
+  expect(configs[0]).toContain(`- "${TEST_CLUSTER_VIP}"`);
 }
 
 export async function expectEveryNodeHealthy(fleet: HaFleet): Promise<void> {
@@ -127,7 +127,7 @@ export async function expectEveryNodeHealthy(fleet: HaFleet): Promise<void> {
       if (found.health.verdict !== "healthy") throw new Error(JSON.stringify(found.health));
       return found.kubernetes?.nodeStarting !== true && found;
     });
-    const cluster = { cluster: "fleet", endpoint: VIRTUAL_IP };
+    const cluster = { cluster: "fleet", endpoint: TEST_CLUSTER_VIP };
     expect(status).toMatchObject({
       phase: "in-service",
       role: FLEET_ROLES[name],

@@ -5,7 +5,7 @@
 import { expect } from "bun:test";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
-import { IN_SERVICE_TIMEOUT_MS } from "../../../sandbox/container/cluster.ts";
+import { FIRST_BOOT_TIMEOUT_MS } from "../../../sandbox/container/cluster.ts";
 import {
   FLEET_CONTROLLERS,
   buildExpectedEtcdMembers,
@@ -63,7 +63,7 @@ export async function expectReinstalledFirstControllerRefused(fleet: HaFleet): P
 export async function expectResetControllerLeavesEtcd(fleet: HaFleet): Promise<void> {
   const leaving = fleet.node("n13");
   await fleet.must("reset", "n13", "--yes", "--confirm", "n13");
-  await leaving.console.expect(/waiting: a claim with a new document: this node was reset/, IN_SERVICE_TIMEOUT_MS);
+  await leaving.console.expect(/waiting: a claim with a new document: this node was reset/, FIRST_BOOT_TIMEOUT_MS);
   expect(await listEtcdMembers(fleet.node("n11"))).toEqual(buildExpectedEtcdMembers(["n11", "n12"]));
   expect(await leaving.shell.must(LIST_K0S_SETUP_SCRIPT)).toBe("corium");
   expect(["n11", "n12"]).toContain((await waitForStableVipHolder(fleet)).name);

@@ -1,6 +1,6 @@
 /** Test cases: a power loss during a join leaves an empty etcd database, from which etcd would found a second cluster. */
 import { expect } from "bun:test";
-import { IN_SERVICE_TIMEOUT_MS } from "../../../sandbox/container/cluster.ts";
+import { FIRST_BOOT_TIMEOUT_MS } from "../../../sandbox/container/cluster.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 import { eventually } from "../harness/eventually.ts";
 import {
@@ -44,7 +44,7 @@ chmod +x /var/may-start; mount --bind /var/may-start ${MAY_START}`);
 /** Follows the advice in the message, and checks that the original cluster is not affected. */
 async function resetSplitController(fleet: HaFleet): Promise<void> {
   await fleet.must("reset", "n13", "--destroy-cluster", "--yes", "--confirm", "n13");
-  await fleet.node("n13").console.expect(/waiting: a claim with a new document/, IN_SERVICE_TIMEOUT_MS);
+  await fleet.node("n13").console.expect(/waiting: a claim with a new document/, FIRST_BOOT_TIMEOUT_MS);
   expect(await listEtcdMembers(fleet.node("n11"))).toEqual(buildExpectedEtcdMembers(["n11", "n12"]));
 }
 
@@ -52,7 +52,7 @@ export async function expectSplitJoinFails(fleet: HaFleet): Promise<void> {
   const node = await joinWithLeftovers(fleet, { isCleanedUp: false });
   await node.console.expect(
     /this controller and the one at 10\.0\.2\.\d+ run separate clusters/,
-    IN_SERVICE_TIMEOUT_MS,
+    FIRST_BOOT_TIMEOUT_MS,
   );
   await eventually("the first boot to fail", async () =>
     JSON.stringify((await waitForFleetStatus(fleet, "n13")).health).includes("cctl retry"),
@@ -63,7 +63,7 @@ export async function expectSplitJoinFails(fleet: HaFleet): Promise<void> {
 
 export async function expectLeftoverDatabaseIgnored(fleet: HaFleet): Promise<void> {
   const node = await joinWithLeftovers(fleet, { isCleanedUp: true });
-  await fleet.operator.waitInService("n13", IN_SERVICE_TIMEOUT_MS);
+  await fleet.operator.waitInService("n13", FIRST_BOOT_TIMEOUT_MS);
   expect(await node.shell.must("journalctl -u k0scontroller -g 'removing the empty'")).toContain("etcd database");
   expect(await listEtcdMembers(node)).toEqual(buildExpectedEtcdMembers(FLEET_CONTROLLERS));
 }
@@ -71,7 +71,7 @@ export async function expectLeftoverDatabaseIgnored(fleet: HaFleet): Promise<voi
 export async function expectSplitControllerUnhealthy(fleet: HaFleet): Promise<void> {
   const node = fleet.node("n13");
   await eventually("n13 to leave etcd", () => node.shell.must("k0s etcd leave && echo left"));
-  await node.shell.must(`systemctl stop k0scontroller; ${EMPTY_DATABASE_SCRIPT}`, IN_SERVICE_TIMEOUT_MS);
+  await node.shell.must(`systemctl stop k0scontroller; ${EMPTY_DATABASE_SCRIPT}`, FIRST_BOOT_TIMEOUT_MS);
   await node.reboot();
   const { health } = await eventually("n13 to report the split", async () => {
     const status = await waitForFleetStatus(fleet, "n13");

@@ -9,7 +9,7 @@ import {
   expectNoPingLoss,
 } from "../../qemu/harness/pings.ts";
 import { until } from "../../../sandbox/until.ts";
-import { VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
+import { TEST_CLUSTER_VIP } from "../../../sandbox/container/cluster.ts";
 import { startBackgroundProcess } from "../../../sandbox/container/process.ts";
 import type { HaFleet } from "./fleet.ts";
 
@@ -31,7 +31,7 @@ export async function whilePodsPing(fleet: HaFleet, what: string, work: () => Pr
 /** Connects to the API at the virtual IP. Restarts of k0s may cost some connections; before and after, none may be lost. */
 export async function whileClientConnects(fleet: HaFleet, what: string, work: () => Promise<unknown>): Promise<void> {
   const log = join(fleet.operator.directory, `client-${crypto.randomUUID()}.log`);
-  const argv = [process.execPath, join(import.meta.dir, "client.main.ts"), VIRTUAL_IP, "6443"];
+  const argv = [process.execPath, join(import.meta.dir, "client.main.ts"), TEST_CLUSTER_VIP, "6443"];
   const client = startBackgroundProcess([...fleet.lab.network.enter, ...argv], log, false);
   const results = (): string => readFileSync(log, "utf8");
   const firstAcceptedFrom = (start: number): Promise<number> =>

@@ -4,7 +4,7 @@
  */
 import { expect } from "bun:test";
 import { until } from "../../../sandbox/until.ts";
-import { VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
+import { TEST_CLUSTER_VIP } from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
 import { BRIDGE_NAME } from "../../../sandbox/container/network.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
@@ -24,7 +24,16 @@ const VRRP_MULTICAST_GROUP = "224.0.0.18";
 
 /** Returns the MAC addresses that answer ARP for the virtual IP within a second. */
 async function probeHolders({ lab }: HaFleet): Promise<string> {
-  const { stdout } = await runProgram([...lab.network.enter, "arping", "-b", "-w", "1", "-I", BRIDGE_NAME, VIRTUAL_IP]);
+  const { stdout } = await runProgram([
+    ...lab.network.enter,
+    "arping",
+    "-b",
+    "-w",
+    "1",
+    "-I",
+    BRIDGE_NAME,
+    TEST_CLUSTER_VIP,
+  ]);
   return [...new Set(stdout.toLowerCase().match(/(?<=\[)[\da-f:]{17}(?=])/g))].join(" ");
 }
 
@@ -49,7 +58,7 @@ export async function expectSingleVipHolder(fleet: HaFleet): Promise<void> {
   for (const name of FLEET_CONTROLLERS) {
     const { shell } = fleet.node(name);
     const isHolder = name === holder.name;
-    expect([name, (await shell.must("ip -4 address")).includes(` ${VIRTUAL_IP}/`)]).toEqual([name, isHolder]);
+    expect([name, (await shell.must("ip -4 address")).includes(` ${TEST_CLUSTER_VIP}/`)]).toEqual([name, isHolder]);
     await eventually(`${name} to report holder: ${isHolder}`, async () => {
       return (await waitForFleetStatus(fleet, name)).ha?.holder === isHolder;
     });
@@ -77,7 +86,7 @@ async function failOver(
       "30",
       "-I",
       BRIDGE_NAME,
-      VIRTUAL_IP,
+      TEST_CLUSTER_VIP,
     ]);
     process.stdout.write(`failover from ${holder.name}: ${Math.round((performance.now() - failedMs) / 1000)} s\n`);
     expect((await waitForStableVipHolder(fleet)).name).not.toBe(holder.name);

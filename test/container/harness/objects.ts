@@ -4,7 +4,7 @@ import {
   formatQualifiedResourceName,
   type SimKubeObject,
 } from "../../qemu/k0s-sim/resources.ts";
-import type { TestK0s } from "../../../sandbox/container/k0s.ts";
+import type { TestK0sChoice } from "../../../sandbox/container/k0s.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 
 /** Kubernetes creates and deletes these by itself as Nodes and pods come and go. */
@@ -12,7 +12,7 @@ const TRANSIENT =
   /^(?:events|leases|pods|endpointslices|certificatesigningrequests|componentstatuses)(?:\.|$)|\.metrics\./;
 
 /** Returns `KIND [NAMESPACE/]NAME UID` for each object that is not being deleted, so one that was created again differs. */
-export async function listClusterObjects(node: ContainerNode, k0s: TestK0s): Promise<readonly string[]> {
+export async function listClusterObjects(node: ContainerNode, k0s: TestK0sChoice): Promise<readonly string[]> {
   // kubectl fails when one API group is unavailable, after it has printed all others.
   const resources = k0s.isReal
     ? (await node.shell.run("k0s kubectl api-resources --verbs=list -o name")).stdout.trim().split("\n")

@@ -11,7 +11,7 @@ import { createRawImage } from "./disk.ts";
 import type { TestImage } from "./image.ts";
 import { markClockSynchronized } from "./inside.ts";
 import { createSystemDiskOverlay } from "./installed.ts";
-import type { TestOperator } from "../../../sandbox/qemu/node.ts";
+import type { TestCctlUser } from "../../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../../sandbox/qemu/options.ts";
 import { findFreePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
 
@@ -57,7 +57,7 @@ export const isArrayFullyHealthy = (each: ArrayStatusEntry): boolean =>
 export const findArrayMemberState = (each: ArrayStatusEntry, serial: string): string | undefined =>
   each.members?.find((member) => member.serial === serial)?.state;
 
-export async function createRaidTestMachine(image: TestImage, operator: TestOperator): Promise<RaidTestMachine> {
+export async function createRaidTestMachine(image: TestImage, operator: TestCctlUser): Promise<RaidTestMachine> {
   const directory = mkdtempSync(join(tmpdir(), "corium-raid-"));
   const { data, fresh } = makeDisks(directory);
   // Each installation keeps its port across starts, because cctl identifies a node by its address.

@@ -3,10 +3,10 @@ import { expect } from "bun:test";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isOperationFinished } from "../../../state/model.ts";
-import { BUNDLE_INBOX_PATH } from "../../../supervisor/upgrade/inbox.ts";
+import { INCOMING_BUNDLE_PATH } from "../../../supervisor/upgrade/inbox.ts";
 import type { CheckedUpgradeCut } from "./power-loss-upgrade.ts";
 import type { LoggedUpgrade } from "./logged-upgrade.ts";
-import { openTestOperator } from "../../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../../sandbox/qemu/node.ts";
 import { type SingleVmNode, openVmNodeOnDisks } from "./one-node.ts";
 import { ReplayedImage } from "./replayed-image.ts";
 import { SYSCTL_FILE_PATH, type UpgradeTestNode, wrapUpgradeTestNode } from "./upgraded-node.ts";
@@ -76,7 +76,7 @@ async function openNodeAfterCut(
   const disks = upgrade.disks.map(({ serial, offsetBytes, sizeBytes }, bootIndex) => {
     return { serial, bootIndex, path: replayed.view(offsetBytes, sizeBytes).extract(join(workDirectory, serial)) };
   });
-  const node = await openVmNodeOnDisks({ name: `upgrade-cut-${cut.at}`, disks }, await openTestOperator());
+  const node = await openVmNodeOnDisks({ name: `upgrade-cut-${cut.at}`, disks }, await createTestCctlUser());
   const store = join(node.operator.directory, "store");
   cpSync(upgrade.store, store, { recursive: true });
   const configPath = join(store, "config.yaml");
@@ -124,5 +124,5 @@ async function expectRecoveryOutcome(
   expect(JSON.parse(env)).toMatchObject({ booted: slot, good: slot, primary: slot });
   expect(cmdline).toContain(`corium.roothash=${slots[slot].rootHash}`);
   expect(rendered.join("\n")).toBe(`${slots[slot].sysctls}\n${slots[slot].sysctls}`);
-  if (end === "upgraded") await run(`test ! -e ${BUNDLE_INBOX_PATH}`);
+  if (end === "upgraded") await run(`test ! -e ${INCOMING_BUNDLE_PATH}`);
 }

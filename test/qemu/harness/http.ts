@@ -1,6 +1,6 @@
 /** Test HTTP servers that guests reach at 10.0.2.2, and a certificate authority for them. */
 import { createSimAuthority, issueSimCertificate, type PemCertKeyPair } from "../k0s-sim/certificates.ts";
-import { HOST_ADDRESS } from "../../../sandbox/qemu/options.ts";
+import { QEMU_HOST_ADDRESS } from "../../../sandbox/qemu/options.ts";
 
 export interface TestServer {
   readonly port: number;
@@ -39,7 +39,7 @@ export function startTestHttpServer(options: TestServerOptions): TestServer {
   const port = server.port ?? 0;
   return {
     port,
-    url: `${options.tls === undefined ? "http" : "https"}://${HOST_ADDRESS}:${port}`,
+    url: `${options.tls === undefined ? "http" : "https"}://${QEMU_HOST_ADDRESS}:${port}`,
     requests,
     stop: () => {
       void server.stop(true);
@@ -58,7 +58,7 @@ export async function createTestCa(name = "corium test CA"): Promise<TestCa> {
   return {
     cert: pair.cert,
     pair,
-    server: (names = [HOST_ADDRESS, "127.0.0.1", "localhost"], days = 30) =>
-      issueSimCertificate(pair, { commonName: names[0] ?? HOST_ADDRESS, sans: names }, days),
+    server: (names = [QEMU_HOST_ADDRESS, "127.0.0.1", "localhost"], days = 30) =>
+      issueSimCertificate(pair, { commonName: names[0] ?? QEMU_HOST_ADDRESS, sans: names }, days),
   };
 }

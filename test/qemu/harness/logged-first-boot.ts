@@ -3,7 +3,7 @@ import { MIRRORED_NODE_DOCUMENT } from "./documents.ts";
 import type { TestImage } from "./image.ts";
 import { markClockSynchronized } from "./inside.ts";
 import { createLoggedDisks, type LoggedDisks } from "./logged-disks.ts";
-import { openTestOperator } from "../../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../../sandbox/qemu/node.ts";
 import { withVm } from "../../../sandbox/qemu/vm.ts";
 
 /** These disks follow the system disk in the image, in this order. */
@@ -15,7 +15,7 @@ const DISKS = [
 
 export async function recordFirstBootWrites(image: TestImage, directory: string): Promise<LoggedDisks> {
   const { logged, machine } = await createLoggedDisks(image, directory, DISKS);
-  const operator = await openTestOperator();
+  const operator = await createTestCctlUser();
   try {
     await withVm({ name: "first-boot-log", memoryMiB: 1536, ...machine, forwards: [7443] }, async (vm) => {
       await vm.shell.waitReady(600_000);

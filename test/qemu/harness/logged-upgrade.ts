@@ -1,12 +1,12 @@
 /** Records all disk writes of a node's upgrade to the next release in one log. */
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { Slot } from "../../../boot/bootenv.ts";
+import type { BootSlot } from "../../../boot/bootenv.ts";
 import type { Operation } from "../../../state/model.ts";
 import { hashDiskImage } from "./disk.ts";
 import { readTestImageMetadata, type TestImage, getTestImage } from "./image.ts";
 import { createLoggedDisks, type LoggedDisks } from "./logged-disks.ts";
-import { openTestOperator } from "../../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../../sandbox/qemu/node.ts";
 import { openVmNodeOnDisks } from "./one-node.ts";
 import { buildTestRelease, NEXT_RELEASE_EDITS } from "./releases.ts";
 import { UPGRADE_DATA_DISKS, SYSCTL_FILE_PATH, wrapUpgradeTestNode } from "./upgraded-node.ts";
@@ -26,7 +26,7 @@ export interface LoggedUpgrade extends LoggedDisks {
   /** The index of the upgrade's first log entry. Earlier entries belong to the first boot. */
   readonly beganAt: number;
   /** The release in each slot. The upgrade goes from A to B. */
-  readonly slots: Readonly<Record<Slot, BuiltReleaseInfo>>;
+  readonly slots: Readonly<Record<BootSlot, BuiltReleaseInfo>>;
   readonly belongings: object;
   /** The path of a copy of the operator's store, and the node's port in that store. */
   readonly store: string;
@@ -48,7 +48,7 @@ async function recordUpgrade(directory: string): Promise<LoggedUpgrade> {
   const image = await getTestImage();
   const { logged, machine } = await createLoggedDisks(image, directory, UPGRADE_DATA_DISKS);
   const { node, start, run, cctl, belongings, told } = wrapUpgradeTestNode(
-    await openVmNodeOnDisks({ name: "upgrade-log", ...machine }, await openTestOperator()),
+    await openVmNodeOnDisks({ name: "upgrade-log", ...machine }, await createTestCctlUser()),
   );
   try {
     const [next] = await Promise.all([

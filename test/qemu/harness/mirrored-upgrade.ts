@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { join } from "node:path";
 import { getTestImage } from "./image.ts";
 import { createMirroredSystemOverlays } from "./installed.ts";
-import { openTestOperator } from "../../../sandbox/qemu/node.ts";
+import { createTestCctlUser } from "../../../sandbox/qemu/node.ts";
 import { openVmNodeOnDisks } from "./one-node.ts";
 import { buildTestRelease, NEXT_RELEASE_EDITS, NEXT_K0S_MINOR_EDITS } from "./releases.ts";
 import { createUpgradeDataDisks, UPGRADE_TIMEOUT_MS, wrapUpgradeTestNode } from "./upgraded-node.ts";
@@ -15,7 +15,7 @@ export async function expectMirroredMinorUpgrade(directory: string): Promise<voi
   const [first, second] = await createMirroredSystemOverlays(await getTestImage(), nodeDirectory);
   const data = await createUpgradeDataDisks(nodeDirectory);
   const { node, start, cctl, status, belongings, told } = wrapUpgradeTestNode(
-    await openVmNodeOnDisks({ name, disks: [first, second, ...data] }, await openTestOperator()),
+    await openVmNodeOnDisks({ name, disks: [first, second, ...data] }, await createTestCctlUser()),
   );
   try {
     const [next] = await Promise.all([

@@ -10,7 +10,7 @@ import { until } from "../../../sandbox/until.ts";
 import type { TestImage } from "./image.ts";
 import { markClockSynchronized } from "./inside.ts";
 import { createSystemDiskOverlay } from "./installed.ts";
-import { openTestOperator, type TestOperator } from "../../../sandbox/qemu/node.ts";
+import { createTestCctlUser, type TestCctlUser } from "../../../sandbox/qemu/node.ts";
 import type { VmOptions } from "../../../sandbox/qemu/options.ts";
 import type { SerialConsole } from "../../../sandbox/qemu/serial.ts";
 import type { GuestShell } from "../../../sandbox/qemu/shell.ts";
@@ -21,7 +21,7 @@ const IN_SERVICE_LIMIT_MS = 900_000;
 const POLL_TIMEOUT_MS = 600_000;
 
 export interface SingleVmNode {
-  readonly operator: TestOperator;
+  readonly operator: TestCctlUser;
   /** The host port of the node's API. It stays the same across starts, because cctl identifies the node by it. */
   readonly port: number;
   /** The root shell. Accessing it throws while the node is powered off. */
@@ -51,7 +51,7 @@ export async function openSingleVmNode(
   image: TestImage,
   { disks = [], ...options }: NodeVmOptions,
 ): Promise<SingleVmNode> {
-  const operator = await openTestOperator();
+  const operator = await createTestCctlUser();
   return openVmNodeOnDisks(
     { ...options, disks: [await createSystemDiskOverlay(image, operator.directory), ...disks] },
     operator,
@@ -59,7 +59,7 @@ export async function openSingleVmNode(
 }
 
 /** Creates a powered-off node from disks that already hold a system. Closing it also disposes of the operator. */
-export async function openVmNodeOnDisks(options: NodeVmOptions, operator: TestOperator): Promise<SingleVmNode> {
+export async function openVmNodeOnDisks(options: NodeVmOptions, operator: TestCctlUser): Promise<SingleVmNode> {
   const { name } = options;
   const machine = {
     ...options,

@@ -4,7 +4,7 @@
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { type BootEnv, decodeBootEnv, decodeSlotEnv, type Slot } from "../../../boot/bootenv.ts";
+import { type BootEnv, decodeBootEnv, decodeSlotEnv, type BootSlot } from "../../../boot/bootenv.ts";
 import { getNextBootSlot } from "../../../boot/bootstate.ts";
 import { SLOT_PARTITION_ROLES } from "../../../boot/layout.ts";
 import { sha256Of } from "../../../lib/core/sha256.ts";
@@ -133,7 +133,12 @@ function checkMember(inside: DiskImageView, directory: string): readonly string[
 const readTextFile = (image: string, path: string, directory: string): string | undefined =>
   extractExt4File(image, path, join(directory, "file"))?.toString().replace(/\n$/, "");
 
-function checkSlot(system: DiskImageView, slot: Slot, release: BuiltReleaseInfo, directory: string): readonly string[] {
+function checkSlot(
+  system: DiskImageView,
+  slot: BootSlot,
+  release: BuiltReleaseInfo,
+  directory: string,
+): readonly string[] {
   const { boot, root } = SLOT_PARTITION_ROLES[slot];
   return [
     ...checkOncePerContent(viewSystemPartition(system, boot), (part) => checkBootFiles(part, release, directory)),

@@ -5,11 +5,11 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { RENDER_VERSION } from "../../../apply/render-version.ts";
-import type { BundleManifest, Release } from "../../../lib/bundle/model.ts";
+import type { BundleManifest, ReleaseMetadata } from "../../../lib/bundle/model.ts";
 import { encodeBundleManifest } from "../../../lib/bundle/parse.ts";
-import { minimalDocumentJsonSchema } from "../../../config/json-schema.ts";
+import { buildMinimalJsonSchema } from "../../../config/json-schema.ts";
 import { getBuildEpochSeconds } from "../../../iso/build.ts";
-import { ensureDevelopmentSigner, type BundleSigner } from "../../../iso/build/signing.ts";
+import { ensureDevelopmentSigner, type BundleSigningKeyPair } from "../../../iso/build/signing.ts";
 import { MIGRATIONS } from "../../../state/migrations/list.ts";
 import { seededBytes } from "../../support/seed.ts";
 import { runHostTool } from "./disk.ts";
@@ -25,7 +25,7 @@ export interface TestReleaseChanges {
 
 export interface TestReleaseBundle {
   readonly path: string;
-  readonly release: Release;
+  readonly release: ReleaseMetadata;
 }
 
 const NEXT_TABLE = "CREATE TABLE of_the_next_release (n INTEGER) STRICT";
@@ -96,7 +96,7 @@ export async function buildTestRelease(
   rmSync(source, { recursive: true });
   rmSync(join(out, `corium-${version}-amd64.iso`));
   const path = join(out, `corium-${version}-amd64.raucb`);
-  return { path, release: JSON.parse(readFileSync(`${path}.json`, "utf8")) as Release };
+  return { path, release: JSON.parse(readFileSync(`${path}.json`, "utf8")) as ReleaseMetadata };
 }
 
 /**
@@ -105,8 +105,8 @@ export async function buildTestRelease(
  */
 export async function buildStubBundle(
   path: string,
-  { release, documentSchema = minimalDocumentJsonSchema() }: Pick<BundleManifest, "release"> & Partial<BundleManifest>,
-  signer: BundleSigner = ensureDevelopmentSigner(join(repository, "out/signing")),
+  { release, documentSchema = buildMinimalJsonSchema() }: Pick<BundleManifest, "release"> & Partial<BundleManifest>,
+  signer: BundleSigningKeyPair = ensureDevelopmentSigner(join(repository, "out/signing")),
 ): Promise<string> {
   const content = `${path}.content`;
   mkdirSync(content);

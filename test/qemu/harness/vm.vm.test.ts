@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { createQcow2Image, createRawImage, hashDiskImage } from "./disk.ts";
 import { startTestHttpServer } from "./http.ts";
-import { HOST_ADDRESS } from "../../../sandbox/qemu/options.ts";
+import { QEMU_HOST_ADDRESS } from "../../../sandbox/qemu/options.ts";
 import { getMiniGuest } from "./mini-guest.ts";
 import { EMULATOR_FAULT_MESSAGE } from "../../../sandbox/qemu/serial.ts";
 import { withVm } from "../../../sandbox/qemu/vm.ts";
@@ -113,7 +113,7 @@ test.each(["bios", "ovmf"] as const)(
   "an empty machine boots over the network (%s)",
   async (firmware) => {
     const server = startTestHttpServer({ directory: dirname(mini.path) });
-    const base = `http://${HOST_ADDRESS}:${server.port}`;
+    const base = `http://${QEMU_HOST_ADDRESS}:${server.port}`;
     const script = `#!ipxe\nkernel ${base}/vmlinuz initrd=initrd ${mini.append}\ninitrd ${base}/initrd\nboot\n`;
     writeFileSync(join(directory, "boot.ipxe"), script);
     try {
