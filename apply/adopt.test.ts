@@ -73,7 +73,7 @@ test("records the running document as the baseline in one operation, writes only
   expect(baseline?.document.text).toBe(PLAIN);
   expect(Object.keys(baseline?.rendered ?? {})).toContain(CONFIG);
   // After the adoption the node behaves like any other.
-  const apply = { text: PLAIN, ownPatch: false, isDryRun: false, requester };
+  const apply = { text: PLAIN, acknowledgesPatch: false, isDryRun: false, requester };
   expect(await handleApplyRequest(node.dependencies, apply)).toMatchObject({ answer: { status: "unchanged" } });
 });
 

@@ -146,7 +146,9 @@ test("refuses a new namespace or chart for an add-on with a hint, until the old 
     ["gone", "reconcilable"],
     ["leaving", "refused"],
   ] as const) {
-    expect(diffDocuments(before, moved, { ...options, standings: new Map([["web", { is }]]) }).result).toBe(result);
+    expect(diffDocuments(before, moved, { ...options, chartPresences: new Map([["web", { is }]]) }).result).toBe(
+      result,
+    );
   }
 });
 
@@ -165,7 +167,7 @@ describe("a chart dropped from the document", () => {
   const diffWithPresence = (presence: ChartPresence | undefined, proposal = one) =>
     diffDocuments(both, proposal, {
       ...options,
-      ...(presence === undefined ? {} : { standings: new Map([["metallb", presence]]) }),
+      ...(presence === undefined ? {} : { chartPresences: new Map([["metallb", presence]]) }),
     });
 
   test("is a safe change once its Chart object is known to be gone", () => {
@@ -194,8 +196,8 @@ describe("a chart dropped from the document", () => {
     const refused = diffWithPresence({ is: "gone" }, replaced);
     expect(refused.removed.map(({ path, name }) => `${path} ${name}`)).toEqual(["k0s.patch cert-manager"]);
     const gone = { is: "gone" } as const;
-    const standings = new Map(["cert-manager", "metallb"].map((name) => [name, gone] as const));
-    expect(diffDocuments(both, replaced, { ...options, standings }).result).toBe("reconcilable");
+    const chartPresences = new Map(["cert-manager", "metallb"].map((name) => [name, gone] as const));
+    expect(diffDocuments(both, replaced, { ...options, chartPresences }).result).toBe("reconcilable");
   });
 });
 
@@ -327,7 +329,7 @@ describe("a k0s patch that overrides settings Corium manages", () => {
       overrides: ["spec.storage"],
       restarts: [],
     });
-    const owned = diffDocuments(plain, patched({ storage: { type: "kine" } }), { ...options, ownPatch: true });
+    const owned = diffDocuments(plain, patched({ storage: { type: "kine" } }), { ...options, acknowledgesPatch: true });
     expect(owned).toMatchObject({ result: "reconcilable", restarts: ["k0scontroller"] });
     expect(owned.reason).toBeUndefined();
   });

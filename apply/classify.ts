@@ -22,7 +22,7 @@ import { renderProxyAndTrustFiles } from "../provision/outbound/render.ts";
 export interface DocumentDiff {
   readonly result: "unchanged" | "reconcilable" | "guarded" | "refused";
   /**
-   * Why the change is refused: k0s.patch overrides settings that Corium manages and `ownPatch` is not set, or the
+   * Why the change is refused: k0s.patch overrides settings that Corium manages and `acknowledgesPatch` is not set, or the
    * change edits a stack that was handed over to GitOps. `fields` and `removed` can also cause a refusal.
    */
   readonly reason?: "patch-overrides" | "handed-over";
@@ -56,14 +56,14 @@ export interface DiffOptions {
   /** The secret key for computing fingerprints. It belongs to the node, or to a single run. */
   readonly fingerprintKey: string;
   /** True if the operator takes responsibility for the settings that k0s.patch overrides. */
-  readonly ownPatch?: boolean;
+  readonly acknowledgesPatch?: boolean;
   /** The disks that were replaced on this node. A document may name either the old or the new disk. */
   readonly replaced?: readonly ReplacedDisk[];
   /**
    * The state in the live cluster of each chart that the proposal drops. A chart may be dropped only if it is already
    * uninstalled.
    */
-  readonly standings?: ReadonlyMap<string, ChartPresence>;
+  readonly chartPresences?: ReadonlyMap<string, ChartPresence>;
   /** The manifest stack that GitOps now owns. The document may drop it but not otherwise change it. */
   readonly handedOver?: string;
   /** The secrets whose values have changed although both documents name the same source. */
@@ -96,9 +96,9 @@ function chartHint(
 }
 
 /** Describes a removed add-on, stack or manifest file. The files of a removed stack are not listed separately. */
-function describeRemoval(gone: RemovedListEntry, { standings }: DiffOptions): Removal {
+function describeRemoval(gone: RemovedListEntry, { chartPresences }: DiffOptions): Removal {
   const { path, name } = gone;
-  if (gone.list === "addons") return { path, name, hint: chartHint(name, standings?.get(name)) };
+  if (gone.list === "addons") return { path, name, hint: chartHint(name, chartPresences?.get(name)) };
   if (gone.list === "manifests") return { path, name, hint: OBJECT_REMOVAL_HINT };
   const stack = /^manifests\[(.*)\]\.files\[/.exec(path)?.[1] ?? "";
   return { path, name: `${stack}/${name}`, hint: OBJECT_REMOVAL_HINT };
@@ -110,8 +110,8 @@ function describeRemoval(gone: RemovedListEntry, { standings }: DiffOptions): Re
  */
 const movedAddonName = (path: string): string | undefined => /^addons\[(.+)\]\.(?:namespace|chart)$/.exec(path)?.[1];
 
-const isChartUninstalled = (name: string | undefined, { standings }: DiffOptions): boolean =>
-  name !== undefined && standings?.get(name)?.is === "gone";
+const isChartUninstalled = (name: string | undefined, { chartPresences }: DiffOptions): boolean =>
+  name !== undefined && chartPresences?.get(name)?.is === "gone";
 
 /** Reclassifies removals that delete nothing from the cluster as ordinary safe changes. */
 function allowHarmlessRemovals({ changes, gone }: FieldDiff, options: DiffOptions): FieldDiff {
@@ -178,7 +178,7 @@ function findRemoved(
   }
   for (const name of vanished) {
     if (gone.some((entry) => entry.list === "addons" && entry.name === name)) continue;
-    removed.push({ path: "k0s.patch", name, hint: chartHint(name, options.standings?.get(name)) });
+    removed.push({ path: "k0s.patch", name, hint: chartHint(name, options.chartPresences?.get(name)) });
   }
   return removed.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
@@ -186,10 +186,10 @@ function findRemoved(
 function findDroppedCharts(
   gone: readonly RemovedListEntry[],
   { before, after }: { readonly before: readonly string[]; readonly after: readonly string[] },
-  { standings }: DiffOptions,
+  { chartPresences }: DiffOptions,
 ): readonly string[] {
   const addons = gone.filter(({ list }) => list === "addons").map(({ name }) => name);
-  const left = before.filter((name) => !after.includes(name) && standings?.get(name)?.is !== "gone");
+  const left = before.filter((name) => !after.includes(name) && chartPresences?.get(name)?.is !== "gone");
   return [...new Set([...addons, ...left])];
 }
 
@@ -211,9 +211,9 @@ const toPublicChange = (
   ...hintOf(path, fieldClass, options),
 });
 
-function hintOf(path: string, fieldClass: FieldClass, { standings }: DiffOptions): Pick<FieldChange, "hint"> {
+function hintOf(path: string, fieldClass: FieldClass, { chartPresences }: DiffOptions): Pick<FieldChange, "hint"> {
   const name = fieldClass === "immutable" ? movedAddonName(path) : undefined;
-  return name === undefined ? {} : { hint: chartHint(name, standings?.get(name), "this apply reinstalls it") };
+  return name === undefined ? {} : { hint: chartHint(name, chartPresences?.get(name), "this apply reinstalls it") };
 }
 
 /**
@@ -242,7 +242,7 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
         { config: configs.proposal, plain: k0sConfigOf(withoutPatch(proposal), addresses) },
       )
     : [];
-  const mustOwn = overrides.length > 0 && options.ownPatch !== true;
+  const mustOwn = overrides.length > 0 && options.acknowledgesPatch !== true;
   const isHandedOverEdited = isHandedOverStackEdited(options.handedOver, found);
   const isRefused = isRefusedClass || removed.length > 0 || mustOwn || isHandedOverEdited;
   const reason = isHandedOverEdited ? "handed-over" : mustOwn ? "patch-overrides" : undefined;

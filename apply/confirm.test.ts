@@ -23,7 +23,7 @@ const STACK = `${BEFORE}manifests:\n  - name: site\n    files:\n      - {name: a
 const API_DISABLED = `${BEFORE}api: {enabled: false}\n`;
 const CONFIG = "/etc/k0s/k0s.yaml";
 const requester = { kind: "local" } as const;
-const newConnection = { connection: 2, isOfNewCa: false } as const;
+const newConnection = { connection: 2, isFromNewCa: false } as const;
 afterEach(cleanUpApplyTestNodes);
 
 /** Drives a node through a confirmation window. The deadline expires only when `pass` is called. */
@@ -42,7 +42,14 @@ class ConfirmationWindow {
   }
 
   post(document: string, more: Partial<ApplyRequest> = {}): Promise<ApplyOutcome> {
-    const request = { text: document, requester, ownPatch: false, isDryRun: false, confirmWithinMs: 60_000, ...more };
+    const request = {
+      text: document,
+      requester,
+      acknowledgesPatch: false,
+      isDryRun: false,
+      confirmWithinMs: 60_000,
+      ...more,
+    };
     return handleApplyRequest(this.one.dependencies, request);
   }
 
@@ -56,7 +63,7 @@ class ConfirmationWindow {
   tell(
     id: string,
     word: "confirm" | "take-back" = "confirm",
-    decidedBy = newConnection as { connection: number; isOfNewCa: boolean },
+    decidedBy = newConnection as { connection: number; isFromNewCa: boolean },
   ) {
     return confirmOrCancelApply(this.one.dependencies, id, { word, decidedBy });
   }
@@ -198,7 +205,7 @@ describe("a change awaiting confirmation", () => {
   test("cannot be confirmed over a connection that is older than the change", async () => {
     const window = new ConfirmationWindow();
     const id = await window.open(ADDON);
-    const old = await window.tell(id, "confirm", { connection: 1, isOfNewCa: false });
+    const old = await window.tell(id, "confirm", { connection: 1, isFromNewCa: false });
     expect(old).toMatchObject({ status: 409, body: { reason: "old-connection" } });
     expect(window.phase(id)).toBe("awaiting-confirmation");
     await window.tell(id);
@@ -291,7 +298,12 @@ describe("a change to the api block", () => {
     expect(refused.kind === "refused" ? refused.body.error : "").toContain("--confirm-within 2m");
     const { confirmWithinMs: _none, ...plain } = { confirmWithinMs: 0, isDryRun: true };
     expect(
-      await handleApplyRequest(window.one.dependencies, { text: API_DISABLED, requester, ownPatch: false, ...plain }),
+      await handleApplyRequest(window.one.dependencies, {
+        text: API_DISABLED,
+        requester,
+        acknowledgesPatch: false,
+        ...plain,
+      }),
     ).toMatchObject({
       answer: { status: "planned", consequences: [expect.stringContaining("--confirm-within"), expect.any(String)] },
     });
@@ -305,12 +317,12 @@ describe("a change to the api block", () => {
     // An operator of the old CA gets the old-ca error on any connection, instead of being sent to a newer connection in
     // vain.
     for (const connection of [1, 2]) {
-      expect(await window.tell(id, "confirm", { connection, isOfNewCa: false })).toMatchObject({
+      expect(await window.tell(id, "confirm", { connection, isFromNewCa: false })).toMatchObject({
         status: 409,
         body: { reason: "old-ca", error: expect.stringContaining("cctl --dir") },
       });
     }
-    await window.tell(id, "confirm", { connection: 2, isOfNewCa: true });
+    await window.tell(id, "confirm", { connection: 2, isFromNewCa: true });
     expect(window.phase(id)).toBe("succeeded");
     expect(window.one.state().claim.get()).toMatchObject({ operatorCA: next, fingerprint: fingerprintOfPem(next) });
     expect(pendingOperatorCaOf(window.one.state())).toBeUndefined();
@@ -335,7 +347,7 @@ describe("a change to the api block", () => {
     const id = await window.open(withCa(next));
     await window.restart();
     expect(pendingOperatorCaOf(window.one.state())).toBe(next);
-    await window.tell(id, "confirm", { connection: 2, isOfNewCa: true });
+    await window.tell(id, "confirm", { connection: 2, isFromNewCa: true });
     expect(window.one.state().claim.get()?.operatorCA).toBe(next);
   });
 

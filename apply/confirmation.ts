@@ -90,12 +90,12 @@ export function checkConfirmerNetworkAccess(
  * connection that still works proves nothing, because the next one may be refused.
  */
 export function checkConfirmerConnection(
-  { connection, isOfNewCa }: ApplyDecisionSender,
+  { connection, isFromNewCa }: ApplyDecisionSender,
   { newCa }: Pick<UnconfirmedChange, "newCa">,
   lastConnectionBeforeChange: number,
 ): AppError | undefined {
   // The CA is checked first: no confirmation from the old CA counts, so suggesting a newer connection would be useless.
-  if (newCa !== undefined && !isOfNewCa) {
+  if (newCa !== undefined && !isFromNewCa) {
     return appError(
       "old-ca",
       "this change must be confirmed with a certificate from the new operator CA, because it revokes trust in the old CA",

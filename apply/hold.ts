@@ -17,7 +17,7 @@ export interface ApplyDecisionSender {
   /** The connection's number. Connections are numbered in the order in which they are opened. */
   readonly connection: number;
   /** True if the client's certificate is from the new CA that this change introduces. */
-  readonly isOfNewCa: boolean;
+  readonly isFromNewCa: boolean;
   /** True if the request arrived at an `api.listen` address and came from an `api.allowFrom` address. */
   readonly isAddressAllowed?: boolean;
   /** True in a coordinated apply if every other controller already runs the document. */
@@ -34,7 +34,7 @@ export interface ApplyWaitOptions {
   /** The error to report when the wait times out. */
   readonly late: AppError;
   /** Returns an error if a confirmation from this sender must be rejected. */
-  readonly objection?: (sender: ApplyDecisionSender) => AppError | undefined;
+  readonly findRejection?: (sender: ApplyDecisionSender) => AppError | undefined;
   /** The PEM certificate of the new CA, whose operators are admitted during the wait. */
   readonly newCa?: string;
   /** If set, the first connection from an operator of the new CA confirms the change. */
@@ -78,8 +78,8 @@ export function createApplyDecisionGate(onWait: (run: OperationHandle) => void):
     },
     tell(decision, sender) {
       if (current === undefined) return fail(APPLY_NOT_WAITING_CODE, "the operation is not waiting for confirmation");
-      const objection = decision === "confirm" ? current.objection?.(sender) : undefined;
-      if (objection !== undefined) return err(objection);
+      const findRejection = decision === "confirm" ? current.findRejection?.(sender) : undefined;
+      if (findRejection !== undefined) return err(findRejection);
       current = undefined;
       isLast = sender.isLast === true;
       decided.resolve(decision);

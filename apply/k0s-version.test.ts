@@ -33,7 +33,12 @@ function createUpgradedNode() {
     },
     reasons: async () => (await createConfigStatusReader(world)(facts)).reasons.map(({ code }) => code),
     apply: (text: string) =>
-      handleApplyRequest(dependencies, { text, requester: { kind: "local" }, ownPatch: false, isDryRun: false }),
+      handleApplyRequest(dependencies, {
+        text,
+        requester: { kind: "local" },
+        acknowledgesPatch: false,
+        isDryRun: false,
+      }),
   };
 }
 

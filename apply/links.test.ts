@@ -24,13 +24,13 @@ function nodeWith(fields: string, addresses: RecordedNodeIps = { nodeIp: "192.0.
   const baseline = service.state().baseline.get();
   if (baseline !== undefined) service.state().baseline.set({ ...baseline, addresses });
   Object.assign(dependencies, { holdFor: () => new Promise(() => undefined), lastConnection: () => 1 });
-  const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
+  const request = { requester: { kind: "local" }, acknowledgesPatch: false, isDryRun: false } as const;
   const post = (next: string, more: object = { confirmWithinMs: 60_000 }) =>
     handleApplyRequest(dependencies, { ...request, text: documentWith(next), ...more });
   const tell = (outcome: ApplyOutcome, word: "confirm" | "take-back") => {
     expect(outcome).toMatchObject({ answer: { status: "awaiting-confirmation" } });
     const id = outcome.kind === "answer" ? (outcome.answer.operation ?? "") : "";
-    return confirmOrCancelApply(dependencies, id, { word, decidedBy: { connection: 2, isOfNewCa: false } });
+    return confirmOrCancelApply(dependencies, id, { word, decidedBy: { connection: 2, isFromNewCa: false } });
   };
   return { service, fake, network: fakeNetwork(fake), post, tell };
 }

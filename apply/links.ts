@@ -21,7 +21,7 @@ export async function checkLinkChanges(
   const network = read.value;
   const lint = (document: Document) => [
     ...lintNetworkInterfaces(document, network),
-    ...lintOverlayAllowedIps(document, predictNetworkState(document, network), { answering: [] }),
+    ...lintOverlayAllowedIps(document, predictNetworkState(document, network), { responding: [] }),
   ];
   // Problems that the running document already has, such as a failed interface, do not block another change.
   const existingProblems = new Set(lint(running).map(({ message }) => message));

@@ -192,7 +192,7 @@ async function wantedSecret(
     return fetched.ok || !input.isDryRun ? fetched : ok(undefined);
   }
   // A multi-node change or a CA rotation must not pick up a changed secret file that no operator has seen in a plan.
-  const isPlain = ![input.isCoordinated, input.isInTurn, input.isConfirmedByConnection].includes(true);
+  const isPlain = ![input.isCoordinated, input.isRollingStep, input.isConfirmedByConnection].includes(true);
   if (field.source?.file === undefined || !isPlain) return ok(undefined);
   const read = await readSecretWithoutWaiting(host, field, input);
   // A missing source file does not count as a change.

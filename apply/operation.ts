@@ -59,7 +59,7 @@ export async function runApplyOperation(
   if (!run.ok) return busyApplyRefusal(run.error);
   const result = await recoverAndApply(dependencies, run.value, planned, hold);
   const outcome = endOperation(run.value, result, planned.answer);
-  if (planned.isInTurn === true && result.status === "reconciled") {
+  if (planned.isRollingStep === true && result.status === "reconciled") {
     const { host, state } = dependencies;
     const message = `changed as part of a rolling cluster change: ${planned.answer.fields.map(({ path }) => path).join(", ")}`;
     state.events.add({ atMs: host.clock.nowMs(), kind: "cluster-changed", severity: "info", message });
@@ -187,7 +187,7 @@ function confirmationWaitOptions(
     leftMs: remainingMs,
     late: notConfirmedError(),
     message: formatAwaitingConfirmation(record.operation, awaited, host.clock.nowMs() + leftMs),
-    objection: (sender) =>
+    findRejection: (sender) =>
       checkConfirmerConnection(sender, awaited, since) ?? checkConfirmerNetworkAccess(sender, record),
     ...(awaited.newCa === undefined ? {} : { newCa: awaited.newCa.operatorCA }),
     ...(awaited.isByConnection === undefined ? {} : { isByConnection: true as const }),

@@ -27,7 +27,7 @@ export async function lintNewOverlayPeers(
   const read = await readNetwork(host);
   // If the links cannot be read, only the confirmation step protects the node's own network.
   const network = read.ok ? read.value : { links: [], routes: [] };
-  const probes = isDryRun ? { answering: [] } : await probeNetwork(host, proposal, network, false);
+  const probes = isDryRun ? { responding: [] } : await probeNetwork(host, proposal, network, false);
   const existingProblems = new Set(lintOverlayAllowedIps(running, network, probes).map(({ message }) => message));
   return lintOverlayAllowedIps(proposal, network, probes).filter(({ message }) => !existingProblems.has(message));
 }

@@ -17,7 +17,7 @@ export interface ApplyPlanningContext {
 export async function planApplyOnNode(
   { host, state }: Pick<ApplyPlanningContext, "host" | "state">,
   baseline: AppliedConfigBaseline,
-  change: Pick<ApplyPlanInput, "running" | "proposal" | "ownPatch" | "isConfirmed" | "newSecrets" | "move">,
+  change: Pick<ApplyPlanInput, "running" | "proposal" | "acknowledgesPatch" | "isConfirmed" | "newSecrets" | "move">,
 ): Promise<ApplyPlan> {
   const handedOver = state.handover.done()?.stack;
   const input: ApplyPlanInput = {
@@ -31,7 +31,7 @@ export async function planApplyOnNode(
   // The cluster is queried only when needed, so a proposal that drops no chart can be planned without k0s.
   const droppedCharts = [...new Set([...offlinePlan.diff.vanished, ...offlinePlan.diff.moved])];
   if (droppedCharts.length === 0) return offlinePlan;
-  return planApply({ ...input, standings: await readChartPresences(host, droppedCharts) });
+  return planApply({ ...input, chartPresences: await readChartPresences(host, droppedCharts) });
 }
 
 /** Adds to the plan the manual edits that the apply would overwrite, including any in /etc/corium/config.yaml. */

@@ -45,11 +45,11 @@ export interface ApplyPlanInput {
   /** The node's secret key for computing the fingerprints that replace secrets. */
   readonly fingerprintKey: string;
   /** True if the operator takes responsibility for the settings that k0s.patch overrides. */
-  readonly ownPatch?: boolean;
+  readonly acknowledgesPatch?: boolean;
   /** True if the change needs confirmation and rolls back without it. */
   readonly isConfirmed?: boolean;
   readonly replaced?: readonly ReplacedDisk[];
-  readonly standings?: ReadonlyMap<string, ChartPresence>;
+  readonly chartPresences?: ReadonlyMap<string, ChartPresence>;
   readonly handedOver?: string;
   readonly newSecrets?: readonly SecretUpdate[];
   readonly move?: AddressMove;
@@ -110,7 +110,7 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
     addresses,
     k0sVersion: input.node.k0sVersion,
     fingerprintKey,
-    ownPatch: input.ownPatch === true,
+    acknowledgesPatch: input.acknowledgesPatch === true,
     replaced: input.replaced ?? [],
     secretChanges: newSecrets.flatMap(({ field, usedIn, change }) =>
       change === undefined
@@ -124,7 +124,7 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
           ],
     ),
     ...(move === undefined ? {} : { addressChange: addressMoveToFieldChange(move) }),
-    ...(input.standings === undefined ? {} : { standings: input.standings }),
+    ...(input.chartPresences === undefined ? {} : { chartPresences: input.chartPresences }),
     ...handedOver,
   });
   const emptyPlan = { files: [], charts: [], restarts: [], consequences: [], undo: [] };

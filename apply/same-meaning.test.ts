@@ -15,7 +15,7 @@ function apply(running: string, proposed: string) {
   return handleApplyRequest(dependencies, {
     text: NODE + proposed,
     requester: { kind: "local" },
-    ownPatch: false,
+    acknowledgesPatch: false,
     isDryRun: true,
   });
 }

@@ -96,6 +96,6 @@ export async function confirmOnNewCaConnection(
   if (apply?.hold.current()?.isByConnection !== true) return;
   await confirmOrCancelApply(dependencies, apply.run.id, {
     word: "confirm",
-    decidedBy: { connection, isOfNewCa: true },
+    decidedBy: { connection, isFromNewCa: true },
   });
 }

@@ -62,7 +62,7 @@ export async function runCctlCommand(
       largeFiles: withAbort(machine.largeFiles, io.signal),
       store: openCctlStore(machine.files, dir),
       output,
-      isAgreed: flags.has("yes"),
+      hasYesFlag: flags.has("yes"),
       paint: hasColour ? ansiColorizer : plainColorizer,
     },
     given,

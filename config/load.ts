@@ -117,7 +117,7 @@ function checkRules(
       (decoded.places.get(formatDocumentPath(path))?.source ?? "") === "",
     commentAt: (path) => decoded.places.get(formatDocumentPath(path))?.comment ?? "",
     hasCommentBelow: options.hasCommentBelow,
-    isSound: createValidityCheck(errors),
+    isValidAt: createValidityCheck(errors),
     later: (a, b) => (offsetOf(b) >= offsetOf(a) ? b : a),
     isPlain: (path) => decoded.places.get(formatDocumentPath(path))?.isPlain === true,
     report: (path, problem) => found.push({ ...problem, path }),

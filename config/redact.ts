@@ -12,7 +12,7 @@ export interface RedactOptions {
    */
   readonly mark?: (path: string, value: unknown) => unknown;
   /** If true, also redacts add-on values, patches, manifest files that contain a Secret, and URL query strings. */
-  readonly isForReaders?: boolean;
+  readonly isForReadonlyRole?: boolean;
 }
 
 /** Returns a copy of the document with its secrets replaced by placeholders. */
@@ -26,14 +26,14 @@ export function redactRawDocument(value: unknown, options: RedactOptions = {}): 
   const isHidden = (pattern: string): boolean => {
     const field = findFieldSchema(documentSchema, pattern);
     const hidden = field && getFieldMeta(field).hidden;
-    return hidden === "always" || (hidden === "from-readers" && options.isForReaders === true);
+    return hidden === "always" || (hidden === "from-readers" && options.isForReadonlyRole === true);
   };
   function copy(item: unknown, pattern: string, path: string): unknown {
     const isSecret = isHidden(pattern) && item !== undefined && item !== null;
     const isSecretManifest =
-      options.isForReaders === true && pattern === "manifests[].files[].content" && holdsSecret(item);
+      options.isForReadonlyRole === true && pattern === "manifests[].files[].content" && holdsSecret(item);
     if (isSecret || isSecretManifest) return mark(path, item);
-    if (options.isForReaders === true && typeof item === "string")
+    if (options.isForReadonlyRole === true && typeof item === "string")
       return maskUrlQueries(item, (query) => String(mark(path, query)));
     if (Array.isArray(item)) {
       return item.map((entry: unknown, index) =>

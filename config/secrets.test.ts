@@ -63,7 +63,9 @@ describe("redact", () => {
   });
 
   test("also redacts values, patches and Secret manifests for readers, using the given marker", () => {
-    const copy = JSON.stringify(redactRawDocument(raw, { isForReaders: true, mark: (path) => `digest of ${path}` }));
+    const copy = JSON.stringify(
+      redactRawDocument(raw, { isForReadonlyRole: true, mark: (path) => `digest of ${path}` }),
+    );
     for (const leak of ["vrrpPw77", KEY, "in-the-patch", "in-the-values", "in-the-manifest"])
       expect(copy).not.toContain(leak);
     expect(copy).toContain("digest of manifests[site].files[s.yaml].content");
@@ -73,7 +75,7 @@ describe("redact", () => {
   test("hides the query string of a signed URL from readers", () => {
     const url = "https://depot.example.net/a.tar?sig=key";
     const linked = { images: [{ name: "a", url }], join: { tokenFrom: { url } }, upgrades: { source: url } };
-    const copy = JSON.stringify(redactRawDocument(linked, { isForReaders: true, mark: () => "digest" }));
+    const copy = JSON.stringify(redactRawDocument(linked, { isForReadonlyRole: true, mark: () => "digest" }));
     expect(copy).toBe(JSON.stringify(linked).replaceAll("sig=key", "digest"));
     expect(redactRawDocument(linked)).toEqual(linked);
   });

@@ -17,7 +17,7 @@ export interface DeviceProbeResult {
   readonly signatures: readonly ProbedSignature[];
   readonly entry: PartitionIdentity;
   /** The reason why the probe may have missed something. If it is set, the device must not be treated as blank. */
-  readonly doubt?: string;
+  readonly uncertainty?: string;
 }
 
 /**
@@ -27,9 +27,9 @@ export async function probeDiskSignatures(
   host: Host,
   path: string,
 ): Promise<Result<readonly ProbedSignature[], AppError>> {
-  const { signatures, doubt } = await probeBlockDevice(host, path);
-  if (doubt === undefined) return ok(signatures);
-  return fail("unreadable", `failed to inspect ${path}: ${doubt}`, {
+  const { signatures, uncertainty } = await probeBlockDevice(host, path);
+  if (uncertainty === undefined) return ok(signatures);
+  return fail("unreadable", `failed to inspect ${path}: ${uncertainty}`, {
     hint: "a disk that cannot be inspected is never changed; check the disk and its cabling, or replace it",
   });
 }
@@ -52,11 +52,11 @@ export async function probeBlockDevice(host: Host, path: string): Promise<Device
     readError,
     wipefs.unfinished ?? blkid.unfinished,
   ];
-  const doubt = problems.find((each) => each !== undefined);
+  const uncertainty = problems.find((each) => each !== undefined);
   return {
     signatures: mergeDiskSignatures(listed?.ok === true ? listed.value : [], parseBlkid(blkid.stdout)),
     entry: parsePartitionIdentity(blkid.stdout),
-    ...(doubt === undefined ? {} : { doubt }),
+    ...(uncertainty === undefined ? {} : { uncertainty }),
   };
 }
 

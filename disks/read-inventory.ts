@@ -131,7 +131,7 @@ async function mapNodes<T>(
 
 async function probe(host: Host, { path }: LsblkDevice, unknown: string[]): Promise<DeviceProbeResult> {
   const probed = await probeBlockDevice(host, path);
-  if (probed.doubt !== undefined) unknown.push(`${path}: ${probed.doubt}`);
+  if (probed.uncertainty !== undefined) unknown.push(`${path}: ${probed.uncertainty}`);
   return probed;
 }
 

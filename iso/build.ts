@@ -154,7 +154,7 @@ async function build(): Promise<void> {
     certificate: values["signing-cert"],
     keyring: values.keyring,
     isRelease,
-    folder: join(repository, "out/signing"),
+    directory: join(repository, "out/signing"),
   });
   mkdirSync(out, { recursive: true });
 
@@ -174,7 +174,7 @@ async function build(): Promise<void> {
   }
   const base = buildDebianBase(cache, { hasSimulator: k0s.name === "sim", epoch });
   const boot = buildBootFiles(base, { repository, cache, work, epoch });
-  checkLock(join(boot.folder, "packages"), { isRelease, isUpdate: values["update-lock"] });
+  checkLock(join(boot.directory, "packages"), { isRelease, isUpdate: values["update-lock"] });
   const rootfs = buildRootfs(base, boot, { repository, cache });
   const release: ImageRelease = {
     version,
@@ -235,7 +235,7 @@ async function build(): Promise<void> {
   runBuildTool(["rm", "-rf", work]);
   const mebibytes = (path: string): string => `${(Bun.file(path).size / 1024 / 1024).toFixed(0)} MiB`;
   logBuildProgress(
-    `root image ${mebibytes(image.file)}, initramfs ${mebibytes(join(boot.folder, "initrd"))}, ISO ${mebibytes(iso)}`,
+    `root image ${mebibytes(image.file)}, initramfs ${mebibytes(join(boot.directory, "initrd"))}, ISO ${mebibytes(iso)}`,
   );
   logBuildProgress(`${iso}, ${join(out, "pxe")}/`);
   logBuildProgress(signer === undefined ? "no upgrade bundle was built; pass --signing-key to build one" : bundle);

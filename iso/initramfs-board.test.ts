@@ -42,7 +42,7 @@ function disk(files: readonly string[] = ["bootstrapped", `etc/${NETDEV}`]) {
     const set = `state=${paths.stateDir} kept=${paths.keptEtc}; corium_say() { :; }; sync() { :; }`;
     const result = Bun.spawnSync(["/bin/sh", "-c", `. ${root}/script; ${set}; ${first}; corium_board`]);
     expect([result.exitCode, result.stdout.toString(), result.stderr.toString()]).toEqual([0, "", ""]);
-    return existsSync(paths.otherBoard);
+    return existsSync(paths.diskMove);
   };
   return { root, paths, boot, hasId: () => existsSync(`${paths.keptEtc}/machine-id`) };
 }
@@ -126,5 +126,5 @@ test.each(["bootstrapped", "reset.json", "etc/hostname", `etc/${NETDEV}`, "etc/s
 
 test.each(["k0scontroller", "k0sworker", "corium-bootstrap"])("%s does not start on a different machine", (unit) => {
   const path = join(import.meta.dir, `rootfs/usr/lib/systemd/system/${unit}.service.d/50-board.conf`);
-  expect(readFileSync(path, "utf8")).toContain(`\nConditionPathExists=!${nodePaths().otherBoard}\n`);
+  expect(readFileSync(path, "utf8")).toContain(`\nConditionPathExists=!${nodePaths().diskMove}\n`);
 });

@@ -5,11 +5,11 @@ export interface ClusterJoinProblem {
   readonly message: string;
   readonly hint: string;
   /** Set if the problem may be temporary. k0s joins by itself as soon as it is gone. */
-  readonly isPassing?: true;
+  readonly isTransient?: true;
 }
 
 interface KnownProblem extends Omit<ClusterJoinProblem, "message"> {
-  readonly says: RegExp;
+  readonly pattern: RegExp;
   readonly message: string | ((found: readonly string[]) => string);
 }
 
@@ -28,62 +28,63 @@ const KNOWN_PROBLEMS: readonly KnownProblem[] = [
     code: "join-refused",
     // These are the messages of the Kubernetes client, the join API, and the API server when a kubelet requests its
     // certificate.
-    says: /asked for the client to provide credentials|\b401 Unauthorized\b|\bstatus:? 401\b|: Unauthorized\b/,
+    pattern: /asked for the client to provide credentials|\b401 Unauthorized\b|\bstatus:? 401\b|: Unauthorized\b/,
     message: JOIN_TOKEN_REFUSED_MESSAGE,
     hint: JOIN_TOKEN_REFUSED_HINT,
   },
   {
     code: "join-untrusted",
     // The pattern requires a join context, because an image registry can cause the same certificate error.
-    says: /(?:join|apiserver|bootstrap).*certificate signed by unknown authority/i,
+    pattern: /(?:join|apiserver|bootstrap).*certificate signed by unknown authority/i,
     message: "the join token belongs to a different cluster: the server's certificate is signed by another CA",
     hint: "create a new token on a controller of this cluster (`cctl join-token`); check where cluster.endpoint points",
   },
   {
     code: "join-role",
-    says: /wrong token type (\w+)-bootstrap, expected type: (\w+)-bootstrap/,
+    pattern: /wrong token type (\w+)-bootstrap, expected type: (\w+)-bootstrap/,
     message: ([, actual = "", wanted = ""]) =>
       `the join token is for a ${roleOf(actual)}, but this node is a ${roleOf(wanted)}`,
     hint: "create a token for this node's role (`cctl join-token CONTROLLER --role controller`, or worker) and give it to this node",
   },
   {
     code: "join-damaged",
-    says: /failed to decode (?:join )?token/,
+    pattern: /failed to decode (?:join )?token/,
     message: "the join token is damaged: k0s cannot decode it",
     hint: NEW_TOKEN_HINT,
   },
   {
     code: "join-damaged",
-    says: /token file "[^"]*" is empty/,
+    pattern: /token file "[^"]*" is empty/,
     message: "the join token file is empty",
     hint: NEW_TOKEN_HINT,
   },
   {
     code: "half-member",
-    isPassing: true,
-    says: /Peer URLs already exists/,
+    isTransient: true,
+    pattern: /Peer URLs already exists/,
     message:
       "etcd already has a member with this node's address, but this node has no etcd data: an earlier join was interrupted",
     hint: "run `cctl remove-unfinished-member CONTROLLER` on a running controller to remove the half-joined member; this node then joins automatically, or after `cctl retry` if it has given up",
   },
   {
     code: "member-joining",
-    isPassing: true,
-    says: /too many learner members in cluster/,
+    isTransient: true,
+    pattern: /too many learner members in cluster/,
     message: "another controller is still joining, and etcd accepts only one new controller at a time",
     hint: "this node continues automatically when the other has joined; if that join was interrupted, run `cctl remove-unfinished-member CONTROLLER` on a running controller to remove it",
   },
   {
     code: "join-version",
-    says: /worker-config-\S+-(\d+\.\d+)"? (?:is forbidden|not found)/,
+    pattern: /worker-config-\S+-(\d+\.\d+)"? (?:is forbidden|not found)/,
     message: ([, minor = ""]) =>
       `the cluster has no worker configuration for this node's Kubernetes ${minor}: the controllers run a different minor version`,
     hint: JOIN_VERSION_HINT,
   },
   {
     code: "join-silent",
-    isPassing: true,
-    says: /failed to join existing cluster via (\S+): .*(?:context deadline exceeded|connection refused|no route to host)/,
+    isTransient: true,
+    pattern:
+      /failed to join existing cluster via (\S+): .*(?:context deadline exceeded|connection refused|no route to host)/,
     message: ([, server = ""]) => `the controller at ${server} is not responding`,
     hint: "check that k0s is running on it (`cctl status`); with two controllers, wiping one without removing it from etcd also stops the other",
   },
@@ -101,8 +102,8 @@ export function findJoinProblem(
 ): (ClusterJoinProblem & { readonly line: string }) | undefined {
   for (const line of journal.toReversed()) {
     if (before.includes(line)) continue;
-    for (const { says, message, ...known } of KNOWN_PROBLEMS) {
-      const found = says.exec(line);
+    for (const { pattern, message, ...known } of KNOWN_PROBLEMS) {
+      const found = pattern.exec(line);
       if (found === null) continue;
       return { ...known, message: typeof message === "string" ? message : message(found), line };
     }

@@ -79,7 +79,7 @@ describe("unlocking a volume manually", () => {
 
   test("opens with the recovery key and rebinds to the TPM after firmware changed its measurements", async () => {
     const { luks, host } = createLockedMachine();
-    expect(unwrap(await unlockLuksVolume(host, vault, secret("recovery-0")))).toEqual({ isBoundAnew: true });
+    expect(unwrap(await unlockLuksVolume(host, vault, secret("recovery-0")))).toEqual({ isReboundToTpm: true });
     expect(luks.open.get("corium-luks-vault")).toBe("/dev/vdb");
     expect(slotsOf(luks)).toEqual([recovery, { kind: "tpm2", opens: "a:new" }]);
     expect(host.paths("/run/corium")).toEqual([]);
@@ -91,7 +91,7 @@ describe("unlocking a volume manually", () => {
   test("enrolls a new slot for a replacement TPM even if its measurements are the same", async () => {
     const { luks, host } = createLockedMachine();
     luks.tpm = "b:7";
-    expect(unwrap(await unlockLuksVolume(host, vault, secret("recovery-0")))).toEqual({ isBoundAnew: true });
+    expect(unwrap(await unlockLuksVolume(host, vault, secret("recovery-0")))).toEqual({ isReboundToTpm: true });
     expect(slotsOf(luks)).toEqual([recovery, { kind: "tpm2", opens: "b:7" }]);
   });
 
@@ -99,7 +99,7 @@ describe("unlocking a volume manually", () => {
     const { luks, host } = createLockedMachine();
     luks.isEnrolmentBroken = true;
     const opened = unwrap(await unlockLuksVolume(host, vault, secret("recovery-0")));
-    expect(opened.isBoundAnew).toBe(false);
+    expect(opened.isReboundToTpm).toBe(false);
     expect(formatError(opened.problem ?? { code: "", message: "" })).toContain("No such file or directory");
     expect(luks.open.has("corium-luks-vault")).toBe(true);
     expect(slotsOf(luks)).toEqual([{ kind: "tpm2", opens: "a:7" }, recovery]);

@@ -216,7 +216,7 @@ const deviceMissingError = (name: string): ReturnType<typeof fail> =>
 
 export interface LuksUnlockResult {
   /** True if the volume was rebound to the TPM, which will unlock it from the next boot on. */
-  readonly isBoundAnew: boolean;
+  readonly isReboundToTpm: boolean;
   /** An error that occurred after the volume was opened. */
   readonly problem?: AppError;
 }
@@ -250,7 +250,7 @@ export async function unlockLuksVolume(
   const started = await host.systemd.start(unit);
   const bound = unlock === "tpm2" ? await rebindToTpm(host, volume, key) : ok(false);
   const problem = started.ok ? (bound.ok ? undefined : bound.error) : started.error;
-  return ok({ isBoundAnew: bound.ok && bound.value, ...(problem === undefined ? {} : { problem }) });
+  return ok({ isReboundToTpm: bound.ok && bound.value, ...(problem === undefined ? {} : { problem }) });
 }
 
 async function rebindToTpm(

@@ -82,7 +82,7 @@ async function findReturnedDisks(
       device,
       ...(serial === undefined ? {} : { serial }),
       sequence: sequence.ok ? sequence.value.trim() : "",
-      judgement: checkMemberCanRejoin(view, { events, activeRoles: activeRoles(running) }),
+      rejoinVerdict: checkMemberCanRejoin(view, { events, activeRoles: activeRoles(running) }),
     });
   }
   return found;

@@ -40,7 +40,7 @@ const returned = (more: Partial<ReconnectedRaidDisk> = {}): ReconnectedRaidDisk 
   device: "/dev/vdd",
   serial: "b",
   sequence: "17",
-  judgement: "ours",
+  rejoinVerdict: "ours",
   ...more,
 });
 
@@ -134,7 +134,7 @@ describe("a disk that comes back", () => {
   });
 
   test("is left alone and reported once if it has diverged", () => {
-    const diverged = snapshotWith(returned({ judgement: "diverged" }));
+    const diverged = snapshotWith(returned({ rejoinVerdict: "diverged" }));
     const decision = replay(snapshotOf(degraded), diverged);
     expect(decision.actions).toEqual([]);
     expect(eventLines(decision)).toEqual([

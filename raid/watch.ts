@@ -21,7 +21,7 @@ export interface ReconnectedRaidDisk {
   readonly serial?: string;
   /** Identifies this appearance of the disk. It changes each time the disk is plugged in. */
   readonly sequence: string;
-  readonly judgement: RaidRejoinVerdict;
+  readonly rejoinVerdict: RaidRejoinVerdict;
 }
 
 export interface RaidArrayObservation {
@@ -84,7 +84,7 @@ export function planArrayMaintenance(
   for (const disk of fresh) {
     const array = snapshot.arrays.find((each) => each.uuid === disk.uuid);
     if (array?.path === undefined || DOWN_STATES.has(array.state)) continue;
-    if (disk.judgement === "ours") {
+    if (disk.rejoinVerdict === "ours") {
       actions.push({ kind: "re-add", name: array.name, path: array.path, device: disk.device });
       continue;
     }

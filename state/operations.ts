@@ -40,7 +40,7 @@ export interface OperationRepository {
    * Returns true if any operation ever started this step. The list of steps cannot tell, because resuming after an
    * interruption replaces it.
    */
-  hasBegun(stepId: string): boolean;
+  hasStarted(stepId: string): boolean;
   /** Sets the progress message. Repeating the current message writes nothing. */
   message(id: string, message: string | undefined, atMs: number): void;
   phase(id: string, phase: OperationPhase, atMs: number): void;
@@ -146,7 +146,7 @@ export function createOperationRepository(
       append(id, { kind: "plan", steps, ...(inputHash === undefined ? {} : { inputHash }) }, atMs),
     step: (id, { id: stepId, title, state }, atMs) =>
       append(id, { kind: "step", step: { id: stepId, title, state } }, atMs),
-    hasBegun: (stepId) => selectStartedStep.get(stepId) !== undefined,
+    hasStarted: (stepId) => selectStartedStep.get(stepId) !== undefined,
     message(id, message, atMs) {
       if (requireOperation(id).message === message) return;
       append(id, { kind: "message", ...(message === undefined ? {} : { message }) }, atMs);

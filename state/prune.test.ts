@@ -91,5 +91,5 @@ test("with zero limits, keeps the claim's records and every operation that is st
   ]);
   expect(state.operations.list().map(({ id }) => id)).toEqual([open, baseline, trial, undo, bootstrap]);
   expect(prunable.map((id) => state.operations.revision(id))).toEqual([0, 0, 0]);
-  expect(state.operations.hasBegun("bootstrap:step")).toBe(true);
+  expect(state.operations.hasStarted("bootstrap:step")).toBe(true);
 });

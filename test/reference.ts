@@ -127,7 +127,7 @@ A node reports these when it plans an installation or its first boot. The docume
 
 ${markdownTable(
   ["code", "meaning", "hint"],
-  Object.entries(PLANNING_FINDING_CODES).map(([code, { meaning, cure }]) => [`\`${code}\``, meaning, cure]),
+  Object.entries(PLANNING_FINDING_CODES).map(([code, { meaning, hint }]) => [`\`${code}\``, meaning, hint]),
 )}
 `;
 }

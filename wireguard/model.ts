@@ -7,7 +7,7 @@ export interface WireguardKeyFile {
   /** The document field that supplies the key. Absent if the node generates the key, which then never leaves it. */
   readonly field?: string;
   /** For a private key, the marker file which shows that this node generated it. */
-  readonly madeMark?: string;
+  readonly generatedMarkerPath?: string;
 }
 
 export interface WireguardKeyStep extends StepBase {

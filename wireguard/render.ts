@@ -29,7 +29,7 @@ export const overlayNameOfNetdevPath = (path: string): string | undefined =>
 
 export function listOverlayKeyFiles(spec: WireguardSpec): readonly WireguardKeyFile[] {
   const field = `wireguard[${spec.name}].privateKey`;
-  const base = { path: overlayPrivateKeyPath(spec.name), madeMark: generatedWgKeyMarkerPath(spec.name) };
+  const base = { path: overlayPrivateKeyPath(spec.name), generatedMarkerPath: generatedWgKeyMarkerPath(spec.name) };
   const own: WireguardKeyFile =
     spec.privateKey !== undefined
       ? { ...base, field }

@@ -84,8 +84,12 @@ async function checkKeys(step: WireguardKeyStep, context: StepContext): Promise<
  * Returns true if the node generated this key. A generated key is never replaced, because the peers' documents hold its
  * public key. A key from a document does not count.
  */
-async function isGeneratedKey({ madeMark }: WireguardKeyFile, text: string, { host }: StepContext): Promise<boolean> {
-  const mark = madeMark === undefined ? undefined : await host.files.stat(madeMark);
+async function isGeneratedKey(
+  { generatedMarkerPath }: WireguardKeyFile,
+  text: string,
+  { host }: StepContext,
+): Promise<boolean> {
+  const mark = generatedMarkerPath === undefined ? undefined : await host.files.stat(generatedMarkerPath);
   return mark?.ok === true && mark.value !== null && isWireguardKey(text.trim());
 }
 
@@ -111,15 +115,18 @@ async function writeKeys(step: WireguardKeyStep, context: StepContext): Promise<
     const isFromDocument = wanted.value !== undefined;
     if (found.ok && (isFromDocument ? found.value === wanted.value : await isGeneratedKey(key, found.value, context)))
       continue;
-    if (isFromDocument && key.madeMark !== undefined) {
-      const removed = await host.files.remove(key.madeMark);
+    if (isFromDocument && key.generatedMarkerPath !== undefined) {
+      const removed = await host.files.remove(key.generatedMarkerPath);
       if (!removed.ok) return removed;
     }
     const content = wanted.value ?? `${wireguardPrivateKeyFromBytes(host.random.bytes(32))}\n`;
     const written = await host.files.write(key.path, content, { mode: WIREGUARD_KEY_MODE, owner: NETWORKD_FILE_OWNER });
     if (!written.ok) return written;
-    if (isFromDocument || key.madeMark === undefined) continue;
-    const marked = await host.files.write(key.madeMark, "", { mode: WIREGUARD_KEY_MODE, owner: NETWORKD_FILE_OWNER });
+    if (isFromDocument || key.generatedMarkerPath === undefined) continue;
+    const marked = await host.files.write(key.generatedMarkerPath, "", {
+      mode: WIREGUARD_KEY_MODE,
+      owner: NETWORKD_FILE_OWNER,
+    });
     if (!marked.ok) return marked;
   }
   return ok(undefined);

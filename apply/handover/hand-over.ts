@@ -184,7 +184,8 @@ export async function recoverHandover(dependencies: HandoverDependencies): Promi
   const { host, state } = dependencies;
   const interrupted = listInterruptedOperations(state).find(({ settledBy }) => settledBy === "stack-folder");
   const node = readBaselineWithHandover(dependencies);
-  const stack = state.handover.done()?.stack ?? (node?.wish?.mode === "disabled" ? undefined : node?.wish?.stack);
+  const stack =
+    state.handover.done()?.stack ?? (node?.settings?.mode === "disabled" ? undefined : node?.settings?.stack);
   if (interrupted === undefined || node === undefined || stack === undefined) return ok(undefined);
   const [from, to] = [manifestStackDirectory(stack), handedOverStackDirectory(stack)];
   const missing = await findMissingMount(host, [from], listMountPoints(node.document));

@@ -29,7 +29,7 @@ const QUERY_TIMEOUT_MS = 20_000;
 export interface BaselineWithHandover {
   readonly baseline: AppliedConfigBaseline;
   readonly document: Document;
-  readonly wish: HandoverSettings | undefined;
+  readonly settings: HandoverSettings | undefined;
 }
 
 export function readBaselineWithHandover({
@@ -40,7 +40,7 @@ export function readBaselineWithHandover({
   const document = baseline && parse(baseline.document.text, ALREADY_APPLIED_TIME).document;
   return baseline === undefined || document === undefined
     ? undefined
-    : { baseline, document, wish: handoverSettingsOf(document) };
+    : { baseline, document, settings: handoverSettingsOf(document) };
 }
 
 /**
@@ -52,8 +52,8 @@ export async function refreshHandoverCondition(
 ): Promise<HandoverConditionState | undefined> {
   const { host, state } = dependencies;
   const node = readBaselineWithHandover(dependencies);
-  if (node?.wish === undefined || state.handover.done() !== undefined) return state.handover.condition();
-  const condition = await readCondition(host, node, node.wish);
+  if (node?.settings === undefined || state.handover.done() !== undefined) return state.handover.condition();
+  const condition = await readCondition(host, node, node.settings);
   const before = state.handover.condition();
   // A handover or another apply may have happened while the cluster was being queried.
   if (state.handover.done() !== undefined) return before;
@@ -75,7 +75,7 @@ export async function refreshHandoverCondition(
  */
 export const hasAutomaticHandoverFailed = (dependencies: HandoverDependencies): boolean =>
   dependencies.state.handover.condition()?.reason === "Failed" &&
-  readBaselineWithHandover(dependencies)?.wish?.mode === "automatic";
+  readBaselineWithHandover(dependencies)?.settings?.mode === "automatic";
 
 async function readCondition(
   host: Host,
@@ -138,15 +138,15 @@ export async function planHandover(
   const controlPlane = controlPlaneResult?.ok === true ? { controlPlane: controlPlaneResult.value } : {};
   const done = state.handover.done();
   if (done !== undefined) return { kind: "done", done, ...controlPlane };
-  const { wish } = node;
-  if (wish === undefined) {
+  const { settings } = node;
+  if (settings === undefined) {
     return refused(
       409,
       "no-handover",
       "this node's document has no network.handover, so there is nothing to hand over",
     );
   }
-  if (wish.mode === "disabled") {
+  if (settings.mode === "disabled") {
     return refused(
       409,
       "handover-disabled",
@@ -160,20 +160,20 @@ export async function planHandover(
       `failed to list the controllers, which must hand over one at a time: ${controlPlaneResult.error.message}; retry when k0s responds`,
     );
   }
-  if (wish.mode === "automatic") {
-    const { status, message } = knownCondition ?? (await readCondition(host, node, wish));
+  if (settings.mode === "automatic") {
+    const { status, message } = knownCondition ?? (await readCondition(host, node, settings));
     if (status !== "True") {
       return refused(409, "not-synced", `${message}; to hand over anyway, set network.handover.mode to manual`);
     }
   }
-  const [from, to] = [manifestStackDirectory(wish.stack), handedOverStackDirectory(wish.stack)];
+  const [from, to] = [manifestStackDirectory(settings.stack), handedOverStackDirectory(settings.stack)];
   const location = await readStackDirectoryMoveState(host, from, to);
   if (!location.ok) return refused(503, location.error.code, location.error.message);
   if (location.value === "both") {
-    const error = `cannot move the files of stack ${wish.stack} to ${to}: the path already exists; move it away`;
+    const error = `cannot move the files of stack ${settings.stack} to ${to}: the path already exists; move it away`;
     return refused(409, "kept-before", error);
   }
-  const plan = { document: node.baseline.document.id, stack: wish.stack, from, to, ...controlPlane };
+  const plan = { document: node.baseline.document.id, stack: settings.stack, from, to, ...controlPlane };
   return { kind: "planned", plan };
 }
 

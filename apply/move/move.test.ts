@@ -40,13 +40,18 @@ function createMovableNode(
   fake.put("/proc/stat", "cpu0 1\n");
   const holdFor = () => new Promise<void>(() => undefined);
   let dependencies = { ...service.dependencies, holdFor };
-  const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false, confirmWithinMs: 60_000 } as const;
+  const request = {
+    requester: { kind: "local" },
+    acknowledgesPatch: false,
+    isDryRun: false,
+    confirmWithinMs: 60_000,
+  } as const;
   const move = (next = linksYamlForAddress(NEW_NODE_ADDRESS), more: object = {}) =>
     handleApplyRequest(dependencies, { ...request, text: textWith(next), move: {}, ...more });
   const tell = (outcome: ApplyOutcome, word: "confirm" | "take-back" = "confirm") => {
     expect(outcome).toMatchObject({ answer: { status: "awaiting-confirmation" } });
     const id = outcome.kind === "answer" ? (outcome.answer.operation ?? "") : "";
-    return confirmOrCancelApply(dependencies, id, { word, decidedBy: { connection: 2, isOfNewCa: false } });
+    return confirmOrCancelApply(dependencies, id, { word, decidedBy: { connection: 2, isFromNewCa: false } });
   };
   const restartDaemon = () => resumeConfirmationWaits((dependencies = { ...service.reopen(), holdFor }));
   const etc = () => fake.paths("/etc").map((path) => [path, fake.text(path)] as const);

@@ -23,7 +23,13 @@ const expiredCaFinding = (severity: "error" | "warning") =>
   expect.arrayContaining([expect.objectContaining({ severity, code: "expired", path: "api.operatorCA" })]);
 const BACKUP = "backup: {enabled: true, keep: 3}\n";
 const post = (node: ApplyTestNode, document: string, more: Partial<ApplyRequest> = {}): Promise<ApplyOutcome> =>
-  handleApplyRequest(node.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
+  handleApplyRequest(node.dependencies, {
+    text: document,
+    requester,
+    acknowledgesPatch: false,
+    isDryRun: false,
+    ...more,
+  });
 
 let first: string;
 let other: string;
@@ -81,7 +87,7 @@ test("after the clock goes back, a recorded but interrupted apply is recovered a
     state.operations.step(id, shown, atMs);
   };
   const dying = { ...node.dependencies, state: { ...state, operations: { ...state.operations, step } } };
-  const request = { text: document(5), requester, ownPatch: false, isDryRun: false };
+  const request = { text: document(5), requester, acknowledgesPatch: false, isDryRun: false };
   await expect(handleApplyRequest(dying, request)).rejects.toThrow(MachineDied);
   const again = node.reopen();
   const [operation] = again.state.operations.list();

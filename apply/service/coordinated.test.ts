@@ -15,7 +15,7 @@ const BEFORE = "role: controller\nnode: {name: n1}\ncluster: {name: shop, endpoi
 const ADDON = `${BEFORE}addons:\n  - {name: ingress, chart: "oci://r.example.com/ingress"}\n`;
 const TIMER = `${BEFORE}upgrades: {automatic: download}\n`;
 const requester = { kind: "local" } as const;
-const decidedBy = { connection: 1, isOfNewCa: false } as const;
+const decidedBy = { connection: 1, isFromNewCa: false } as const;
 afterEach(cleanUpApplyTestNodes);
 
 function createThreeControllerCluster(k0s: FakeK0s = fakeK0s({ slowness: 0 })): { one: ApplyTestNode; k0s: FakeK0s } {
@@ -30,7 +30,13 @@ const post = (
   document: string,
   more: { isDryRun?: boolean; isCoordinated?: boolean } = {},
 ): Promise<ApplyOutcome> =>
-  handleApplyRequest(one.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
+  handleApplyRequest(one.dependencies, {
+    text: document,
+    requester,
+    acknowledgesPatch: false,
+    isDryRun: false,
+    ...more,
+  });
 
 const restarts = (one: ApplyTestNode): number =>
   one.fake.calls.filter((call) => call.startsWith("systemd.restart")).length;

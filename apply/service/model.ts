@@ -39,7 +39,7 @@ export interface ApplyRequest {
   /** The document's text, which is written verbatim to /etc/corium/config.yaml. */
   readonly text: string;
   /** True if the operator takes responsibility for the settings that k0s.patch overrides. */
-  readonly ownPatch: boolean;
+  readonly acknowledgesPatch: boolean;
   readonly isDryRun: boolean;
   /**
    * True if every controller of the cluster gets the document. The node writes its files and restarts k0s only when
@@ -47,7 +47,7 @@ export interface ApplyRequest {
    */
   readonly isCoordinated?: boolean;
   /** True if this is one step of a rolling change, applied to the affected nodes one after another. */
-  readonly isInTurn?: boolean;
+  readonly isRollingStep?: boolean;
   /** The new values of rotated secrets. See `ApplyBody.rotate`. */
   readonly rotate?: Readonly<Record<string, string | null>>;
   /**

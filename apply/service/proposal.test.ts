@@ -17,7 +17,7 @@ test("warns about an existing object without a namespace, but refuses a new or c
     handleApplyRequest(one.dependencies, {
       text,
       requester: { kind: "local" },
-      ownPatch: false,
+      acknowledgesPatch: false,
       isDryRun: true,
     });
   const at = (path: string, severity: string) => expect.objectContaining({ path, severity });
@@ -35,7 +35,7 @@ const plan = (running: string, proposed: string) =>
   handleApplyRequest(createApplyTestNode(CONTROLLER + running).dependencies, {
     text: `${CONTROLLER}${proposed}manifests:\n${other}`,
     requester: { kind: "local" },
-    ownPatch: false,
+    acknowledgesPatch: false,
     isDryRun: true,
   });
 

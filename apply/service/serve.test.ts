@@ -24,9 +24,15 @@ const service = (k0s?: FakeK0s): ApplyTestNode => createApplyTestNode(BEFORE, k0
 const post = (
   node: ApplyTestNode,
   document: string,
-  more: { isDryRun?: boolean; ownPatch?: boolean } = {},
+  more: { isDryRun?: boolean; acknowledgesPatch?: boolean } = {},
 ): Promise<ApplyOutcome> =>
-  handleApplyRequest(node.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
+  handleApplyRequest(node.dependencies, {
+    text: document,
+    requester,
+    acknowledgesPatch: false,
+    isDryRun: false,
+    ...more,
+  });
 
 test("an add-on is planned, applied as one operation, and then reported unchanged", async () => {
   const node = service();

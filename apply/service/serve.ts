@@ -83,7 +83,7 @@ export async function handleApplyRequest(
     proposal,
     newSecrets: secrets.value.taken,
     ...(move === undefined ? {} : { move }),
-    ownPatch: request.ownPatch,
+    acknowledgesPatch: request.acknowledgesPatch,
     isConfirmed: request.confirmWithinMs !== undefined,
   });
   const handedOver = state.handover.done()?.stack;
@@ -130,7 +130,7 @@ export async function handleApplyRequest(
     ]),
     ...(controlPlane === undefined ? {} : { controlPlane }),
     ...(move === undefined ? {} : { move: { to: move.to, ...(move.from === undefined ? {} : { from: move.from }) } }),
-    ...(request.isInTurn === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),
+    ...(request.isRollingStep === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),
   };
   if (request.isDryRun && plan.diff.result !== "unchanged") {
     const partsCheck = await checkConfigPartsAgainstMachine(
@@ -204,13 +204,13 @@ type CoordinationCheck = { readonly kind: "several"; readonly controlPlane?: Con
  */
 async function checkControllerCoordination(
   { host, state }: Pick<ApplyDependencies, "host" | "state">,
-  { proposal, baseline, plan, isCoordinated = false, isInTurn = false, rotate = {} }: Omit<PlannedApply, "answer">,
+  { proposal, baseline, plan, isCoordinated = false, isRollingStep = false, rotate = {} }: Omit<PlannedApply, "answer">,
 ): Promise<CoordinationCheck> {
   const isUncoordinatedContentChange =
     !isCoordinated && changesClusterContent(plan.diff.fields, state.handover.done()?.stack);
   const isVrrpPasswordChange =
     !("ha.authPass" in rotate) && plan.newSecrets?.some(({ field }) => field.startsWith("ha.")) === true;
-  const isMultiNode = isCoordinated || isInTurn;
+  const isMultiNode = isCoordinated || isRollingStep;
   if (!canHaveMultipleControllers(proposal) || !(isMultiNode || isUncoordinatedContentChange || isVrrpPasswordChange))
     return { kind: "several" };
   const found = await readControlPlaneMembers(host, controllerIdentityOf(baseline));

@@ -32,7 +32,7 @@ export interface MirrorDisk {
   /** True if every array has a fully synced member on this disk. Only then may the disk's ESP be written. */
   readonly isInSync: boolean;
   /** The roles of the arrays that have no member on this disk. */
-  readonly lacking: readonly MirroredPartitionRole[];
+  readonly missingRoles: readonly MirroredPartitionRole[];
 }
 
 export interface SystemMirror {

@@ -59,7 +59,7 @@ function toDisk(diskNode: LsblkDevice, arrays: readonly MirrorArray[]): MirrorDi
     espPartUuid: nodes.find((node) => node.partitionNumber === ESP_NUMBER)?.partUuid ?? "",
     sectorBytes: diskNode.logicalSectorBytes,
     isInSync: MIRRORED_PARTITION_ROLES.every((role) => memberStateOf(role) === "in-sync"),
-    lacking: MIRRORED_PARTITION_ROLES.filter((role) => memberStateOf(role) === undefined),
+    missingRoles: MIRRORED_PARTITION_ROLES.filter((role) => memberStateOf(role) === undefined),
   };
 }
 

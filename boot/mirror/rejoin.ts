@@ -32,7 +32,7 @@ export async function rejoinMirrorMembers(
     }
     if (array.members.some(({ state }) => state === "joining")) await makeWritable(host, array);
     if (array.members.filter(({ state }) => state !== "gone").length >= MIRROR_DISK_COUNT) continue;
-    for (const disk of mirror.disks.filter(({ lacking }) => lacking.includes(array.role))) {
+    for (const disk of mirror.disks.filter(({ missingRoles }) => missingRoles.includes(array.role))) {
       const path = disk.partitions.get(partitionNumberForRole(array.role));
       const outcome = path === undefined ? undefined : await readdMember(host, array, disk, path, installation);
       if (typeof outcome === "string") added.push(outcome);

@@ -21,7 +21,7 @@ export interface CctlContext {
   readonly store: CctlStore;
   readonly output: OutputFormat;
   /** True with `--yes`, which answers confirmation prompts in advance. */
-  readonly isAgreed: boolean;
+  readonly hasYesFlag: boolean;
   readonly paint: Colorizer;
 }
 

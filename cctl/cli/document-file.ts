@@ -17,7 +17,7 @@ export interface DocumentFile {
   /** The files that the document references in the node's secrets directory. */
   readonly secretFiles: readonly SecretFileRef[];
   /** The directory that contains the file. Absent for standard input. */
-  readonly folder?: string;
+  readonly directory?: string;
 }
 
 /**
@@ -44,7 +44,7 @@ export async function readValidatedDocument(
   return ok({
     text: read.value,
     secretFiles: listReferencedSecretFiles(document),
-    ...(file === "-" ? {} : { folder: dirname(file) }),
+    ...(file === "-" ? {} : { directory: dirname(file) }),
     ...(name === undefined ? {} : { name }),
     ...(document.role === undefined ? {} : { cluster: document.cluster.name }),
   });

@@ -114,7 +114,7 @@ async function cancel(context: CctlContext, args: ParsedArguments): Promise<Resu
   const pending = await findPendingChange(context, args);
   if (!pending.ok) return pending;
   const { client, id } = pending.value;
-  if (!context.isAgreed) {
+  if (!context.hasYesFlag) {
     const { ask } = context.io;
     if (ask === undefined) {
       return fail("declined", "confirmation is required and there is no terminal; nothing was done", {
@@ -157,7 +157,7 @@ export async function promptToKeepChange(
   if (isNewCa)
     print("FOLDER must hold the new CA and a client certificate issued by it; the old certificates cannot confirm\n");
   const { ask } = context.io;
-  if (isNewCa || context.isAgreed || ask === undefined || context.output !== "text") return ok(cctlExitCodes.done);
+  if (isNewCa || context.hasYesFlag || ask === undefined || context.output !== "text") return ok(cctlExitCodes.done);
   const health = await client.get("/v1/health");
   const interruptedError = fail(
     "interrupted",

@@ -7,10 +7,10 @@ import { escapeControlChars } from "../output/printable.ts";
 
 /** Asks a yes/no question, and returns an error unless the operator answers yes or passed `--yes`. */
 export async function requireUserConfirmation(
-  { io, isAgreed }: CctlContext,
+  { io, hasYesFlag }: CctlContext,
   question: string,
 ): Promise<Result<void, AppError>> {
-  if (isAgreed) return ok(undefined);
+  if (hasYesFlag) return ok(undefined);
   if (io.ask === undefined) {
     return fail("declined", "confirmation is required and there is no terminal; nothing was changed", {
       hint: "pass --yes to confirm",

@@ -53,7 +53,7 @@ test("queries all known nodes in parallel, lists each once and prints nothing", 
     random: realRandom,
     store,
     output: "json",
-    isAgreed: false,
+    hasYesFlag: false,
     paint: plainColorizer,
   };
   const results = await queryNodeStatuses(context);

@@ -126,11 +126,11 @@ export async function collectSecretsNextToDocument(
   document: DocumentFile,
   names: readonly string[],
 ): Promise<Result<SecretsByName, AppError>> {
-  const { io, files, isAgreed } = context;
+  const { io, files, hasYesFlag } = context;
   const found: string[] = [];
   for (const name of names) {
     const stats =
-      document.folder === undefined ? undefined : await files.stat(adjacentSecretPath(document.folder, name));
+      document.directory === undefined ? undefined : await files.stat(adjacentSecretPath(document.directory, name));
     if (stats?.ok === true && stats.value !== null) found.push(name);
     else {
       io.err(
@@ -140,7 +140,7 @@ export async function collectSecretsNextToDocument(
   }
   if (found.length === 0) return ok({});
   const pathList = found.map((name) => `${SECRETS_SUBDIRECTORY_NAME}/${name}`).join(", ");
-  if (!isAgreed) {
+  if (!hasYesFlag) {
     if (io.ask === undefined) {
       io.err(
         `cctl: warning: not sending ${pathList} (found next to the document): confirmation is required and there is no terminal\n  hint: pass --yes to confirm\n`,
@@ -155,7 +155,7 @@ export async function collectSecretsNextToDocument(
     const text = await readSecretFileToSend(
       context,
       name,
-      adjacentSecretPath(document.folder ?? "", name),
+      adjacentSecretPath(document.directory ?? "", name),
       `${SECRETS_SUBDIRECTORY_NAME}/${name}`,
     );
     if (!text.ok) return text;

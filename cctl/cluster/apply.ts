@@ -69,7 +69,7 @@ export async function applyToControllers(
     return ok(cctlExitCodes.done);
   }
   if (context.output === "text") context.io.out(formatPlans(context, nodes));
-  else if (context.io.ask !== undefined && !context.isAgreed) context.io.err(formatPlans(context, nodes));
+  else if (context.io.ask !== undefined && !context.hasYesFlag) context.io.err(formatPlans(context, nodes));
   const names = changed.map(({ hostname }) => escapeControlChars(hostname)).join(", ");
   const agreed = await requireUserConfirmation(context, `Apply this to ${names}`);
   if (!agreed.ok) return agreed;

@@ -64,7 +64,7 @@ async function replaceNode(context: CctlContext, args: ParsedArguments): Promise
   const isDryRun = args.flags.has("dry-run");
   const text = `plan\n${steps.map((step) => `  ${escapeControlChars(step)}\n`).join("")}`;
   if (context.output === "text") context.io.out(text);
-  else if (!isDryRun && !context.isAgreed) context.io.err(text);
+  else if (!isDryRun && !context.hasYesFlag) context.io.err(text);
   if (!isDryRun) {
     const agreed = await requireUserConfirmation(
       context,

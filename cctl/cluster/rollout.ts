@@ -143,7 +143,7 @@ export async function runRollout(
   ].join("");
   const shouldExecute = !flags.has("dry-run") && changed.length > 0;
   if (context.output === "text") context.io.out(text);
-  else if (shouldExecute && context.io.ask !== undefined && !context.isAgreed) context.io.err(text);
+  else if (shouldExecute && context.io.ask !== undefined && !context.hasYesFlag) context.io.err(text);
   if (shouldExecute) {
     const agreed = await requireUserConfirmation(
       context,

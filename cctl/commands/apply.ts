@@ -132,7 +132,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   // With JSON or YAML output, standard output must hold only the apply's response, so the plan goes to stderr for the
   // prompt.
   if (context.output === "text") context.io.out(formatApplyPlan(plan, label, context.paint));
-  else if (context.io.ask !== undefined && !context.isAgreed) {
+  else if (context.io.ask !== undefined && !context.hasYesFlag) {
     context.io.err(formatApplyPlan(plan, label, context.paint));
   }
   const secretsNote = names.length === 0 ? "" : `, with the secrets ${names.join(", ")},`;

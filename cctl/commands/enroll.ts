@@ -179,7 +179,7 @@ async function postEnrollment(
 
 async function confirmBootstrap(context: CctlContext, response: NodeHttpResponse): Promise<Result<void, AppError>> {
   const { message } = errorFromResponse("the node", response.status, parseJson(response.body));
-  if (context.isAgreed) return ok(undefined);
+  if (context.hasYesFlag) return ok(undefined);
   if (context.io.ask === undefined) {
     return fail("would-bootstrap", escapeControlChars(message), { hint: "pass --yes to claim the node anyway" });
   }
@@ -192,7 +192,7 @@ async function confirmBootstrap(context: CctlContext, response: NodeHttpResponse
  * Confirms `--wipe-own`. The data loss is irreversible, so the operator must type a word instead of pressing one key.
  */
 async function confirmWipeOwn(context: CctlContext, args: ParsedArguments): Promise<Result<void, AppError>> {
-  if (!args.flags.has("wipe-own") || context.isAgreed) return ok(undefined);
+  if (!args.flags.has("wipe-own") || context.hasYesFlag) return ok(undefined);
   if (context.io.ask === undefined) {
     return fail("declined", "--wipe-own needs confirmation and there is no terminal; nothing was sent", {
       hint: "pass --yes to confirm",

@@ -84,7 +84,7 @@ async function move(
   const shouldExecute = isChanged && !flags.has("dry-run");
   if (context.output === "text") context.io.out(text);
   else if (!shouldExecute) printJsonOrYaml(context, plan);
-  else if (!context.isAgreed) context.io.err(text);
+  else if (!context.hasYesFlag) context.io.err(text);
   if (!shouldExecute) return ok(cctlExitCodes.done);
   const agreed = await requireUserConfirmation(context, `Move ${client.value.label} to ${plan.move?.to}`);
   if (!agreed.ok) return agreed;

@@ -112,7 +112,7 @@ async function restart(context: CctlContext, args: ParsedArguments): Promise<Res
   if (!client.ok) return client;
   // Check the unit first, so the operator is not prompted for a restart that would be refused. A script gets the node's
   // own refusal.
-  const willPrompt = !context.isAgreed && context.io.ask !== undefined;
+  const willPrompt = !context.hasYesFlag && context.io.ask !== undefined;
   const restartable = willPrompt ? await checkUnitRestartable(client.value, unit) : ok(undefined);
   if (!restartable.ok) return restartable;
   const path = `/v1/services/${encodeURIComponent(unit)}/restart`;

@@ -32,7 +32,7 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
   const { flags } = args;
   const isDryRun = flags.has("dry-run");
   const confirmed = flags.get("confirm");
-  if (context.isAgreed && confirmed === undefined && !isDryRun)
+  if (context.hasYesFlag && confirmed === undefined && !isDryRun)
     return fail("usage", "--yes is not enough to confirm a reset", {
       hint: "pass --confirm HOSTNAME with the host name of the node to erase",
     });

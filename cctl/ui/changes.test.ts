@@ -47,7 +47,7 @@ test("applies only the most recently shown plan, only once, and only after the n
   for (const typed of ["", "yes", "n2"])
     await expect(apply(id, typed)).rejects.toThrow("does not match the node's name");
   expect(recorded()).toBe(base);
-  expect(await apply(id, " N1 ")).toEqual({ said: "applied: nothing restarted" });
+  expect(await apply(id, " N1 ")).toEqual({ message: "applied: nothing restarted" });
   expect(recorded()).toBe(changed);
   await expect(apply(id)).rejects.toThrow("create a new plan");
 });
@@ -64,7 +64,7 @@ test("findings include their source lines, and an invalid, unchanged or unguarde
   const invalid = await plan(`\ufeff${base}adons: []\n`.replaceAll("\n", "\r\n"));
   expect(invalid.findings).toMatchObject([{ severity: "error", line: 4, source: "adons: []" }]);
   const guarded = await plan(`${base}api: { enabled: false }\n`);
-  expect(guarded.obstacle).toContain("api.enabled could lock you out");
+  expect(guarded.blockedReason).toContain("api.enabled could lock you out");
   expect([invalid.id, guarded.id, (await plan(base)).id]).toEqual([undefined, undefined, undefined]);
   await expect(plan(base.replace("shop", "other"))).rejects.toThrow("cluster.name");
 });

@@ -47,7 +47,7 @@ export function createUiChangeHandlers(): ChangeHandlers {
       const checked = checkDocumentOffline(document, { file: "document", nowMs: ALREADY_APPLIED_TIME });
       const findings = attachSourceLines(checked.findings, document);
       if (checked.document === undefined || hasErrors(checked.findings))
-        return ok({ findings, listing: [], obstacle: "The document is invalid; nothing was sent to the node." });
+        return ok({ findings, listing: [], blockedReason: "The document is invalid; nothing was sent to the node." });
       const body = {
         document,
         ...(confirmWithin !== "" && { confirmWithin }),
@@ -71,7 +71,7 @@ export function createUiChangeHandlers(): ChangeHandlers {
       }
       const guarded = listGuardedFieldPaths(answer);
       if (guarded.length > 0 && confirmWithin === "")
-        return ok({ ...plan, obstacle: `Changing ${guarded.join(", ")} could lock you out: ${CHOOSE_TIME}.` });
+        return ok({ ...plan, blockedReason: `Changing ${guarded.join(", ")} could lock you out: ${CHOOSE_TIME}.` });
       const id = context.random.uuid();
       shown.set(seen.address, { id, body, answer });
       return ok({ ...plan, id });
@@ -117,13 +117,13 @@ async function applyShownPlan(
   }
   const waits = pendingChangeFromOutcome(written.value, answer)?.id;
   if (waits !== undefined)
-    return ok({ said: "applied; the node rolls the change back unless you confirm it in time", waits });
+    return ok({ message: "applied; the node rolls the change back unless you confirm it in time", waits });
   if (written.value.kind === "operation")
-    return ok({ said: "the node's response was lost, but the operation succeeded" });
+    return ok({ message: "the node's response was lost, but the operation succeeded" });
   const applied = written.value.answer.json as ApplyAnswer;
   const outcome =
     applied.operation === undefined ? ok(undefined) : await followOperation(context, client, applied.operation);
-  return outcome.ok ? ok({ said: formatApplyResult(applied).trimEnd() }) : outcome;
+  return outcome.ok ? ok({ message: formatApplyResult(applied).trimEnd() }) : outcome;
 }
 
 /** Runs a command and returns what it printed to standard output. */

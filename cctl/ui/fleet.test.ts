@@ -25,7 +25,7 @@ test("a hanging node blocks no other, is queried only once and is not reported a
   const session = await openUiSession(await site.ui());
   expect((await session.row("quick")).state.word).toBe("healthy");
   advanceClock(UI_POLL_INTERVALS_MS.atRest);
-  await session.row("quick", ({ looks }) => looks > 1);
+  await session.row("quick", ({ pollCount }) => pollCount > 1);
   expect((await session.overview()).verdict).toEqual({
     word: "Loading: slow has not responded yet.",
     tone: "quiet",
@@ -46,7 +46,7 @@ test("polls a node only while a page is open, once for all pages, and does not r
   expect(statusSpy).toHaveBeenCalledTimes(1);
   advanceClock(3_600_000);
   expect((await pages[0].overview()).verdict.tone).toBe("quiet");
-  await pages[1].row("n1", ({ looks }) => looks === 2);
+  await pages[1].row("n1", ({ pollCount }) => pollCount === 2);
   expect(statusSpy).toHaveBeenCalledTimes(2);
 });
 

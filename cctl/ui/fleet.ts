@@ -34,10 +34,10 @@ export interface NodeStatusCache {
 }
 
 interface CacheEntry {
-  look?: NodePollResult;
-  looks: number;
+  lastPoll?: NodePollResult;
+  pollCount: number;
   isAsked: boolean;
-  isStirred: boolean;
+  isRefreshRequested: boolean;
 }
 
 /**
@@ -61,27 +61,30 @@ export async function createNodeStatusCache(
     );
   };
   const entryOf = (address: string): CacheEntry => {
-    const entry = entries.get(address) ?? { looks: 0, isAsked: false, isStirred: false };
+    const entry = entries.get(address) ?? { pollCount: 0, isAsked: false, isRefreshRequested: false };
     entries.set(address, entry);
     return entry;
   };
   // Use both clocks, because the monotonic one stops while a laptop sleeps.
-  const ageOf = (look: NodePollResult | undefined): number =>
-    look === undefined ? Infinity : Math.max(clock.monotonicMs() - look.monotonicMs, clock.nowMs() - look.atMs);
+  const ageOf = (lastPoll: NodePollResult | undefined): number =>
+    lastPoll === undefined
+      ? Infinity
+      : Math.max(clock.monotonicMs() - lastPoll.monotonicMs, clock.nowMs() - lastPoll.atMs);
   const toCachedNode = ({ address, name = address }: PinnedNode): CachedNodeStatus => {
-    const { look, looks } = entryOf(address);
-    const ageMs = ageOf(look);
-    return { address, name, looks, look, ageMs, isStale: ageMs > STALE_MS };
+    const { lastPoll, pollCount } = entryOf(address);
+    const ageMs = ageOf(lastPoll);
+    return { address, name, pollCount, lastPoll, ageMs, isStale: ageMs > STALE_MS };
   };
   const pollIfDue = async (address: string, isUrgent: boolean): Promise<void> => {
     const entry = entryOf(address);
-    const isBusy = entry.look?.watched !== undefined && !isOperationFinished(entry.look.watched.operation.phase);
-    const pace = isUrgent || entry.isStirred ? "urgent" : isBusy ? "busy" : "atRest";
-    if (entry.isAsked || ageOf(entry.look) < UI_POLL_INTERVALS_MS[pace]) return;
+    const isBusy =
+      entry.lastPoll?.watched !== undefined && !isOperationFinished(entry.lastPoll.watched.operation.phase);
+    const pace = isUrgent || entry.isRefreshRequested ? "urgent" : isBusy ? "busy" : "atRest";
+    if (entry.isAsked || ageOf(entry.lastPoll) < UI_POLL_INTERVALS_MS[pace]) return;
     entry.isAsked = true;
-    entry.isStirred = false;
-    entry.look = await pollNode(context, address, entry.look, (text) => (warning = text));
-    entry.looks += 1;
+    entry.isRefreshRequested = false;
+    entry.lastPoll = await pollNode(context, address, entry.lastPoll, (text) => (warning = text));
+    entry.pollCount += 1;
     entry.isAsked = false;
   };
   const first = await members();
@@ -98,7 +101,7 @@ export async function createNodeStatusCache(
       const all = await members();
       return all.ok ? ok(all.value.map(toCachedNode)) : all;
     },
-    markActive: (address) => void (entryOf(address).isStirred = true),
+    markActive: (address) => void (entryOf(address).isRefreshRequested = true),
     warning: () => warning,
   });
 }

@@ -21,7 +21,7 @@ export interface StatusBadge {
 export interface FaultWithHint {
   readonly subject: string;
   readonly what: StyledLine;
-  readonly cure: StyledLine;
+  readonly hint: StyledLine;
   /** The node's tab that shows more detail. */
   readonly tab?: NodeTabName;
 }
@@ -41,7 +41,7 @@ export interface OverviewNodeRow {
   readonly name: string;
   readonly state: StatusBadge;
   /** Counts the completed polls of the node, whether they succeeded or failed. */
-  readonly looks: number;
+  readonly pollCount: number;
   readonly canChange: boolean;
   readonly faults: readonly FaultWithHint[];
   readonly running?: RunningOperationInfo;
@@ -92,13 +92,13 @@ export interface UiApplyPlan {
   readonly findings: readonly FindingWithSourceLine[];
   readonly listing: readonly StyledLine[];
   /** The reason why the plan cannot be applied as it is. */
-  readonly obstacle?: string;
+  readonly blockedReason?: string;
   /** The plan's ID. Absent if there is nothing to apply. */
   readonly id?: string;
 }
 
 export interface UiApplyResult {
-  readonly said: string;
+  readonly message: string;
   /** The operation's ID, if the change awaits confirmation. */
   readonly waits?: string;
 }

@@ -56,7 +56,7 @@ export async function fetchNodeTabSections(
 ): Promise<Result<readonly PageSection[], AppError>> {
   if (view === "disks")
     return fetchAndMap(client, "/v1/disks", ({ disks }: DisksAnswer) => buildDiskTabSections(disks));
-  const status = seen.look?.status;
+  const status = seen.lastPoll?.status;
   if (status?.ok !== true)
     return ok([{ title: "No status", note: styledLine("The node has not reported a status.", "quiet") }]);
   switch (view) {

@@ -94,11 +94,11 @@ export async function planUpgradeOnEachNode(
   context: CctlContext,
   nodes: readonly UpgradeNode[],
   {
-    wish: options,
+    options,
     file,
     targets,
   }: {
-    readonly wish: UpgradeCommandOptions;
+    readonly options: UpgradeCommandOptions;
     readonly file: UpgradeBundleFile | undefined;
     readonly targets: readonly string[];
   },

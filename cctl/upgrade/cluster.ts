@@ -26,7 +26,7 @@ const TRANSIENT_ERROR_CODES = ["unreachable", "busy", "kubernetes", "etcd", "mem
 
 export interface ClusterUpgradeContext {
   readonly context: CctlContext;
-  readonly wish: UpgradeCommandOptions;
+  readonly options: UpgradeCommandOptions;
   /** The controllers named on the command line, either for upgrade or with `--via`. There is at least one. */
   readonly controllers: readonly UpgradeNode[];
   /** The nodes to upgrade that belong to this cluster. */
@@ -90,7 +90,7 @@ export async function loadClusterUpgradeContext(
   if (lease !== undefined && !lease.holder.endsWith(run)) {
     return failWithLeaseHeld({ holder: lease.holder, untilMs: Date.parse(lease.until) });
   }
-  return ok({ context, wish: options, controllers, members, run, first });
+  return ok({ context, options, controllers, members, run, first });
 }
 
 /** Tries each controller in turn, and all of them again while the cluster may still be recovering. */
@@ -142,7 +142,7 @@ export async function fetchUpgradeClusterState(
 export const acquireUpgradeLease = (cluster: ClusterUpgradeContext): Promise<Result<unknown, AppError>> =>
   post(cluster, "/v1/upgrade/lease", {
     run: cluster.run,
-    seconds: PREPARE_SECONDS + trialBootTimeoutMs(cluster.wish) / 1000,
+    seconds: PREPARE_SECONDS + trialBootTimeoutMs(cluster.options) / 1000,
   });
 
 /**

@@ -15,35 +15,35 @@ import { formatColumns } from "../../lib/core/columns.ts";
 export function formatUpgradeRolloutPlan(
   order: readonly PlannedUpgradeNode[],
   {
-    wish,
-    makers,
+    options,
+    backupNodes,
     cluster,
     paint,
   }: {
-    readonly wish: UpgradeCommandOptions;
-    readonly makers: readonly PlannedUpgradeNode[];
+    readonly options: UpgradeCommandOptions;
+    readonly backupNodes: readonly PlannedUpgradeNode[];
     readonly cluster: UpgradeClusterAnswer | undefined;
     readonly paint: Colorizer;
   },
 ): string {
   const groups = Map.groupBy(order, (one) =>
-    formatNodePlan(one.plan, wish.isStageOnly ? [] : clusterLines(one, cluster, wish), paint),
+    formatNodePlan(one.plan, options.isStageOnly ? [] : clusterLines(one, cluster, options), paint),
   );
   const plans = [...groups].map(
     ([text, nodes]) => `plan for ${escapeControlChars(nodes.map(({ client }) => client.label).join(", "))}\n${text}`,
   );
-  if (wish.isStageOnly)
+  if (options.isStageOnly)
     return `${plans.join("")}the release is only staged: nothing restarts until you start the upgrade\n`;
   const names = order.map(({ node: { hostname } }) =>
     isLeaderHostname(hostname, cluster?.controlPlane.leader) ? `${hostname} (leader)` : hostname,
   );
-  const backups = makers.map(
+  const backups = backupNodes.map(
     ({ node, plan }) =>
       `${node.hostname} first creates a backup in ${plan.backupFolder}, encrypted to your key and any keys in its document`,
   );
-  if (makers.length === 0 && order.some(({ plan }) => plan.backupFolder !== undefined)) {
+  if (backupNodes.length === 0 && order.some(({ plan }) => plan.backupFolder !== undefined)) {
     const reason =
-      wish.trial.skipBackup === true ? "--no-backup was passed" : "a controller already runs that minor version";
+      options.trial.skipBackup === true ? "--no-backup was passed" : "a controller already runs that minor version";
     backups.push(`skipping the backup: ${reason}`);
   }
   const lines = [...plans, ...backups.map((line) => `${escapeControlChars(line)}\n`)];

@@ -112,7 +112,7 @@ async function executeRollout(
   progress.hasHold =
     cluster !== undefined && !options.isDryRun && !options.isStageOnly && hasLeftoverLeaseOrCordon(cluster);
   const result = waited.ok
-    ? await planAndUpgrade({ context, wish: options, cluster, progress }, { file: file.value, targets })
+    ? await planAndUpgrade({ context, options, cluster, progress }, { file: file.value, targets })
     : waited;
   if (cluster === undefined || !progress.hasHold) return result;
   const mayBeInTrial = ({ client, status }: UpgradeNode): boolean =>
@@ -150,7 +150,7 @@ async function waitForRunningOperations(
 
 interface Rollout {
   readonly context: CctlContext;
-  readonly wish: UpgradeCommandOptions;
+  readonly options: UpgradeCommandOptions;
   readonly cluster: ClusterUpgradeContext | undefined;
   readonly progress: RolloutProgress;
 }
@@ -159,8 +159,8 @@ async function planAndUpgrade(
   rollout: Rollout,
   source: { readonly file: UpgradeBundleFile | undefined; readonly targets: readonly string[] },
 ): Promise<Result<void, AppError>> {
-  const { context, wish, cluster, progress } = rollout;
-  const checked = await planUpgradeOnEachNode(context, progress.nodes, { wish, ...source });
+  const { context, options, cluster, progress } = rollout;
+  const checked = await planUpgradeOnEachNode(context, progress.nodes, { options, ...source });
   if (!checked.ok) return checked;
   progress.nodes = checked.value;
   for (const { client } of checked.value.filter(({ plan }) => plan === undefined)) {
@@ -170,21 +170,22 @@ async function planAndUpgrade(
   const planned = checked.value.filter((one): one is PlannedUpgradeNode => one.plan !== undefined);
   const order = sortForUpgrade(planned, cluster?.first.controlPlane.leader);
   if (order.length === 0) return ok(undefined);
-  const clusterCheck = wish.isStageOnly || wish.isClusterIgnored ? ok(undefined) : await checkCluster(rollout, order);
+  const clusterCheck =
+    options.isStageOnly || options.isClusterIgnored ? ok(undefined) : await checkCluster(rollout, order);
   if (!clusterCheck.ok) return clusterCheck;
 
-  const makers = selectPreUpgradeBackupNodes(order, cluster?.controllers ?? [], wish);
-  const text = formatUpgradeRolloutPlan(order, { wish, makers, cluster: cluster?.first, paint: context.paint });
+  const backupNodes = selectPreUpgradeBackupNodes(order, cluster?.controllers ?? [], options);
+  const text = formatUpgradeRolloutPlan(order, { options, backupNodes, cluster: cluster?.first, paint: context.paint });
   if (context.output === "text") context.io.out(text);
-  else if (context.io.ask !== undefined && !context.isAgreed && !wish.isDryRun) context.io.err(text);
-  if (wish.isDryRun) return ok(undefined);
-  const verb = wish.way === "rollback" ? "Roll back" : wish.isStageOnly ? "Stage this release on" : "Upgrade";
+  else if (context.io.ask !== undefined && !context.hasYesFlag && !options.isDryRun) context.io.err(text);
+  if (options.isDryRun) return ok(undefined);
+  const verb = options.way === "rollback" ? "Roll back" : options.isStageOnly ? "Stage this release on" : "Upgrade";
   const agreed = await requireUserConfirmation(
     context,
     `${verb} ${order.map(({ client }) => client.label).join(", ")}`,
   );
   return agreed.ok
-    ? upgradeEachNode(wish.isStageOnly ? { ...rollout, cluster: undefined } : rollout, order, makers)
+    ? upgradeEachNode(options.isStageOnly ? { ...rollout, cluster: undefined } : rollout, order, backupNodes)
     : agreed;
 }
 
@@ -204,9 +205,9 @@ async function checkCluster(
 }
 
 async function upgradeEachNode(
-  { context, wish, cluster, progress }: Rollout,
+  { context, options, cluster, progress }: Rollout,
   order: readonly PlannedUpgradeNode[],
-  makers: readonly PlannedUpgradeNode[],
+  backupNodes: readonly PlannedUpgradeNode[],
 ): Promise<Result<void, AppError>> {
   let remaining = order;
   if (cluster !== undefined && hasLeftoverLeaseOrCordon(cluster)) {
@@ -218,15 +219,15 @@ async function upgradeEachNode(
   for (;;) {
     const [next, ...rest] = remaining;
     if (next === undefined) return ok(undefined);
-    const makesBackup = makers.includes(next);
+    const makesBackup = backupNodes.includes(next);
     const nodeOptions = makesBackup
-      ? await withPreUpgradeBackup(context, wish)
-      : ok(withoutPreUpgradeBackup(wish, next));
+      ? await withPreUpgradeBackup(context, options)
+      : ok(withoutPreUpgradeBackup(options, next));
     if (!nodeOptions.ok) return nodeOptions;
     const held = cluster === undefined ? ok(undefined) : await acquireUpgradeLease(cluster);
     if (!held.ok) return held;
     progress.hasHold ||= cluster !== undefined;
-    const { outcome, error } = await upgradeOneNode(context, next, { wish: nodeOptions.value, cluster });
+    const { outcome, error } = await upgradeOneNode(context, next, { options: nodeOptions.value, cluster });
     if (makesBackup && outcome !== "unknown") await reportPreUpgradeBackup(context, next);
     progress.outcomes.set(next.client.label, outcome);
     if (error !== undefined) return err(error);

@@ -24,17 +24,17 @@ export async function upgradeOneNode(
   context: CctlContext,
   one: PlannedUpgradeNode,
   {
-    wish,
+    options,
     cluster: knownCluster,
-  }: { readonly wish: UpgradeCommandOptions; readonly cluster: ClusterUpgradeContext | undefined },
+  }: { readonly options: UpgradeCommandOptions; readonly cluster: ClusterUpgradeContext | undefined },
 ): Promise<{ readonly outcome: NodeUpgradeOutcome; readonly error?: AppError }> {
   const cluster = isClusteredNode(one) ? knownCluster : undefined;
-  const staged = await stage(context, one, wish, cluster !== undefined);
+  const staged = await stage(context, one, options, cluster !== undefined);
   if (!staged.ok) return { outcome: upgradeOutcomeFromError(staged.error), error: staged.error };
-  if (wish.isStageOnly) return { outcome: "staged" };
+  if (options.isStageOnly) return { outcome: "staged" };
   const prepared = cluster === undefined ? ok(undefined) : await prepareForReboot(cluster, one);
-  if (!prepared.ok) return { outcome: wish.way === "apply" ? "staged" : "untouched", error: prepared.error };
-  const booted = await trialBoot(context, one, wish);
+  if (!prepared.ok) return { outcome: options.way === "apply" ? "staged" : "untouched", error: prepared.error };
+  const booted = await trialBoot(context, one, options);
   if (!booted.ok) return { outcome: upgradeOutcomeFromError(booted.error), error: booted.error };
   const uncordoned = cluster === undefined ? ok(undefined) : await removeUpgradeCordons(cluster, [one]);
   return { outcome: "good", ...(uncordoned.ok ? {} : { error: uncordoned.error }) };
@@ -53,7 +53,7 @@ async function prepareForReboot(
   one: PlannedUpgradeNode,
 ): Promise<Result<unknown, AppError>> {
   const drained =
-    decideDrain(one, cluster.first, cluster.wish) === true ? await drainForUpgrade(cluster, one) : ok(undefined);
+    decideDrain(one, cluster.first, cluster.options) === true ? await drainForUpgrade(cluster, one) : ok(undefined);
   const spared = drained.ok && isControllerNode(one) ? await checkControllerCanReboot(cluster, one) : drained;
   return spared.ok ? acquireUpgradeLease(cluster) : spared;
 }

@@ -26,7 +26,7 @@ export function validateHelmRepositories(context: ValidationRuleContext): void {
   const urls = new Map<string, string | undefined>();
   let isComplete = true;
   for (const [index, { repository }] of definedEntriesWithIndex(addons)) {
-    if (!context.isSound(["addons", index, "repository"])) isComplete = false;
+    if (!context.isValidAt(["addons", index, "repository"])) isComplete = false;
     if (repository?.name === undefined) continue;
     const { name, url } = repository;
     const known = urls.get(name);

@@ -11,7 +11,7 @@ export function validateApiConfig(context: ValidationRuleContext): void {
   checkMutuallyExclusive(context, ["api"], "operatorCA", "operatorCAFrom");
   if (api.enabled !== false) checkSecretNotBlank(context, ["api"], ["operatorCA", "operatorCAFrom"]);
   if (api.operatorCA !== undefined) checkOperatorCa(context, api.operatorCA);
-  if (!context.isSound(["api", "enabled"])) return;
+  if (!context.isValidAt(["api", "enabled"])) return;
   const authorities = ["operatorCA", "operatorCAFrom"].filter((field) => context.given(["api", field]));
   if (api.enabled === false) {
     const later = (field: string): DocumentFieldPath => context.later(["api", "enabled"], ["api", field]);

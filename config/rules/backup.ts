@@ -14,7 +14,7 @@ const S3 = ["backup", "s3"];
 
 export function validateBackupConfig(context: ValidationRuleContext): void {
   const { backup, role } = context.draft;
-  if (backup === undefined || !context.isSound(["backup", "enabled"])) return;
+  if (backup === undefined || !context.isValidAt(["backup", "enabled"])) return;
   if (backup.enabled !== true) {
     for (const field of FIELDS.filter((name) => context.given(["backup", name]))) {
       if (field === "schedule" && backup.schedule === "daily") continue;
@@ -26,7 +26,7 @@ export function validateBackupConfig(context: ValidationRuleContext): void {
   const count = backup.recipients?.length ?? 0;
   // This is only a warning, because documents written before backups were implemented have no recipients and must stay
   // valid.
-  if (count === 0 && context.isSound(["backup", "recipients"])) {
+  if (count === 0 && context.isValidAt(["backup", "recipients"])) {
     context.report(["backup", "enabled"], crossFieldValidationMessages.noRecipients());
   }
   if (count > MAX_AGE_RECIPIENTS)

@@ -85,5 +85,5 @@ function collectClaims(context: ValidationRuleContext): readonly DiskClaim[] {
       ),
     ),
   ];
-  return all.filter(({ path }) => context.isSound(path));
+  return all.filter(({ path }) => context.isValidAt(path));
 }

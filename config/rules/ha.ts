@@ -14,7 +14,7 @@ export function validateHaConfig(context: ValidationRuleContext): void {
   const { ha, role } = context.draft;
   if (ha === undefined) return;
   checkSecretSource(context, ["ha", "authPassFrom"], ha.authPassFrom);
-  if (!context.isSound(["ha", "enabled"])) return;
+  if (!context.isValidAt(["ha", "enabled"])) return;
   if (ha.enabled !== true) {
     for (const field of FIELDS.filter((name) => context.given(["ha", name]))) {
       context.report(["ha", field], crossFieldValidationMessages.notEnabled("ha", field));
@@ -48,7 +48,7 @@ function checkPeers(context: ValidationRuleContext): void {
 
 function checkRequiredFields(context: ValidationRuleContext): void {
   const isGiven = (field: string): boolean => context.given(["ha", field]);
-  if (!context.given(["cluster", "endpoint"]) && context.isSound(["cluster"])) {
+  if (!context.given(["cluster", "endpoint"]) && context.isValidAt(["cluster"])) {
     context.report(["cluster", "endpoint"], crossFieldValidationMessages.haEndpointMissing());
   }
   if (!isGiven("virtualIP")) context.report(["ha", "virtualIP"], crossFieldValidationMessages.haAddressMissing());

@@ -7,7 +7,7 @@ export function validateHandoverConfig(context: ValidationRuleContext): void {
   const handover = network?.handover;
   if (handover === undefined) return;
   const path = ["network", "handover"];
-  if (context.isSound(["network", "cni"]) && network?.cni !== "custom") {
+  if (context.isValidAt(["network", "cni"]) && network?.cni !== "custom") {
     context.report(path, crossFieldValidationMessages.handoverCni());
     return;
   }
@@ -22,7 +22,7 @@ export function validateHandoverConfig(context: ValidationRuleContext): void {
   const { stack } = handover;
   const names = (manifests ?? []).map((entry) => entry?.name);
   if (stack === undefined || names.includes(stack) || names.includes(undefined)) return;
-  if (context.isSound(["manifests"]) || names.length > 0) {
+  if (context.isValidAt(["manifests"]) || names.length > 0) {
     context.report([...path, "stack"], crossFieldValidationMessages.handoverStack(stack));
   }
 }

@@ -43,7 +43,7 @@ function checkApiAccessLists(context: ValidationRuleContext): void {
   const { api } = context.draft;
   for (const field of ["listen", "allowFrom"] as const) {
     const path = ["api", field];
-    if (api?.[field]?.length === 0 && context.isSound(path)) context.report(path, hostValidationMessages.emptyList());
+    if (api?.[field]?.length === 0 && context.isValidAt(path)) context.report(path, hostValidationMessages.emptyList());
     if (api?.enabled === false && context.given(path))
       context.report(context.later(["api", "enabled"], path), crossFieldValidationMessages.apiOffWith(field));
   }

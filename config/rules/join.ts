@@ -12,7 +12,7 @@ export function validateJoinConfig(context: ValidationRuleContext): void {
   checkMutuallyExclusive(context, ["join"], "token", "tokenFrom");
   if (role === "single" && (hasToken || hasSource))
     context.report(["join"], crossFieldValidationMessages.singleJoins());
-  if (role === "worker" && !hasToken && !hasSource && context.isSound(["join"])) {
+  if (role === "worker" && !hasToken && !hasSource && context.isValidAt(["join"])) {
     context.report(["join", "token"], crossFieldValidationMessages.tokenMissing());
   }
   if (!hasToken && !hasSource) checkJoinWithoutToken(context);
@@ -33,7 +33,7 @@ function checkJoinWithoutToken(context: ValidationRuleContext): void {
     (isBlank && context.hasCommentBelow(path)) ||
     /\btoken(?:From)?\s*:/.test(context.commentAt(path));
   if (!intendsToJoin && isBlank) context.report(path, yamlErrorMessages.valueless("join", "told"));
-  if (!intendsToJoin || !context.isSound(path)) return;
+  if (!intendsToJoin || !context.isValidAt(path)) return;
   const field = ["token", "tokenFrom"].find((name) => context.isNull([...path, name]));
   context.report(field === undefined ? path : [...path, field], crossFieldValidationMessages.joinWithoutToken());
 }

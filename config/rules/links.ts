@@ -63,7 +63,7 @@ function checkDns(context: ValidationRuleContext, links: readonly LinkDraft[]): 
   const hasFixedAddress = links.some(({ addresses = [] }) => addresses.length > 0);
   const usesDhcp = links.some(({ dhcp4, dhcp6 }) => dhcp4 === true || dhcp6 === true);
   const hasServer = (context.draft.dns?.servers ?? []).length > 0;
-  const isReadable = context.isSound(["links"]) && context.isSound(["dns"]);
+  const isReadable = context.isValidAt(["links"]) && context.isValidAt(["dns"]);
   if (isReadable && hasFixedAddress && !usesDhcp && !hasServer)
     context.report(["links"], networkValidationMessages.noDns());
 }
@@ -123,7 +123,7 @@ function checkParent(context: ValidationRuleContext, at: DocumentFieldPath, { vl
     const maxMtu = parent.mtu ?? ETHERNET_MTU;
     if (mtu !== undefined && mtu > maxMtu)
       context.report([...at, "mtu"], networkValidationMessages.parentMtu(mtu, maxMtu));
-  } else if (links.every(([index]) => ["match", "name"].every((field) => context.isSound(["links", index, field])))) {
+  } else if (links.every(([index]) => ["match", "name"].every((field) => context.isValidAt(["links", index, field])))) {
     context.report([...at, "vlan", "link"], networkValidationMessages.parent(vlan.link));
   }
 }
@@ -136,7 +136,7 @@ function checkRouters(context: ValidationRuleContext, at: DocumentFieldPath, lin
     if (to.includes(":") === via.includes(":")) routers.push([path, via]);
     else context.report(path, networkValidationMessages.routeFamily(to, via));
   }
-  if (!context.isSound([...at, "addresses"])) return;
+  if (!context.isValidAt([...at, "addresses"])) return;
   const own = definedEntriesWithIndex(link.addresses).flatMap(([, text]) => parseCidr(text) ?? []);
   for (const [path, text] of routers) {
     const ip = parseIp(text);

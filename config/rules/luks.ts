@@ -12,7 +12,7 @@ import {
 export function validateLuksConfig(context: ValidationRuleContext): void {
   const { luks, raid } = context.draft;
   const arrays = new Map(definedEntriesWithIndex(raid).map((entry) => [entry[1].name, entry]));
-  const isKnown = context.isSound(["raid"]) || (raid ?? []).every((entry) => entry?.name !== undefined);
+  const isKnown = context.isValidAt(["raid"]) || (raid ?? []).every((entry) => entry?.name !== undefined);
   checkUniqueNames(context, ["luks"], luks, "volumes");
   for (const [index, volume] of definedEntriesWithIndex(luks)) {
     const path: DocumentFieldPath = ["luks", index];
@@ -25,7 +25,7 @@ export function validateLuksConfig(context: ValidationRuleContext): void {
     if (array === undefined && isKnown)
       context.report([...path, "device"], crossFieldValidationMessages.luksUndeclared(name));
     if (at === undefined || array?.filesystem === "none") continue;
-    if (context.isSound(["raid", at, "filesystem"])) {
+    if (context.isValidAt(["raid", at, "filesystem"])) {
       context.report([...path, "device"], crossFieldValidationMessages.luksFilesystem(name));
     }
   }
@@ -34,7 +34,7 @@ export function validateLuksConfig(context: ValidationRuleContext): void {
 function checkPassphrase(context: ValidationRuleContext, path: DocumentFieldPath, unlock: string | undefined): void {
   const fields = ["passphrase", "passphraseFrom"].filter((field) => context.given([...path, field]));
   if (!checkMutuallyExclusive(context, path, "passphrase", "passphraseFrom")) return;
-  if (!context.isSound([...path, "unlock"])) return;
+  if (!context.isValidAt([...path, "unlock"])) return;
   if (unlock !== "passphrase") {
     for (const field of fields) context.report([...path, field], crossFieldValidationMessages.passphraseWithTpm());
   } else if (fields.length === 0) {

@@ -51,7 +51,7 @@ export function validateVipOutsideRanges(context: ValidationRuleContext): void {
 function clusterRanges(context: ValidationRuleContext): readonly NamedRange[] {
   return (["podCIDR", "serviceCIDR"] as const).flatMap((field) => {
     const path = ["network", field];
-    if (!context.isSound(path)) return [];
+    if (!context.isValidAt(path)) return [];
     const text = context.draft.network?.[field] ?? POD_NETWORK_DEFAULTS[field];
     const cidr = parseCidr(text);
     return cidr === undefined ? [] : [{ path, name: ipRangeLabelsForMessages[field], text, cidr }];

@@ -28,7 +28,7 @@ export interface ValidationRuleContext {
   /** Returns true if an indented comment follows this key. */
   readonly hasCommentBelow: (path: DocumentFieldPath) => boolean;
   /** Returns true if this path, its ancestors and its descendants have no errors. */
-  isSound(path: DocumentFieldPath): boolean;
+  isValidAt(path: DocumentFieldPath): boolean;
   /** Returns whichever path comes later in the document. A path that is not set counts as first. */
   later(a: DocumentFieldPath, b: DocumentFieldPath): DocumentFieldPath;
   /** Returns true if the value is an unquoted scalar, which YAML 1.1 parsers may read as another type. */

@@ -53,6 +53,6 @@ function virtualIp({ draft }: ValidationRuleContext): readonly ExcludedAddress[]
 }
 
 function serviceRange(context: ValidationRuleContext): Cidr | undefined {
-  if (!context.isSound(["network", "serviceCIDR"])) return undefined;
+  if (!context.isValidAt(["network", "serviceCIDR"])) return undefined;
   return parseCidr(context.draft.network?.serviceCIDR ?? POD_NETWORK_DEFAULTS.serviceCIDR);
 }

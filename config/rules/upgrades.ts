@@ -4,7 +4,7 @@ import type { ValidationRuleContext } from "./rule.ts";
 
 export function validateUpgradesConfig(context: ValidationRuleContext): void {
   const { upgrades } = context.draft;
-  if (upgrades === undefined || !["automatic", "mode"].every((key) => context.isSound(["upgrades", key]))) return;
+  if (upgrades === undefined || !["automatic", "mode"].every((key) => context.isValidAt(["upgrades", key]))) return;
   const { automatic = "none", mode, schedule } = upgrades;
   const isExternal = mode === "external";
   if (automatic === "none" && !isExternal) {

@@ -14,7 +14,7 @@ export function validateZfsConfig(context: ValidationRuleContext): void {
     const path: DocumentFieldPath = ["zfs", index, "vdevs"];
     if (vdevs?.length === 0) context.report(path, crossFieldValidationMessages.noVdevs());
     for (const [at, { type = "stripe", devices }] of definedEntriesWithIndex(vdevs)) {
-      if (devices === undefined || !context.isSound([...path, at, "type"])) continue;
+      if (devices === undefined || !context.isValidAt([...path, at, "type"])) continue;
       if (devices.length >= MIN_DEVICES[type]) continue;
       context.report(
         [...path, at, "devices"],

@@ -73,7 +73,7 @@ function buildBootImage(boot: BootFilesArtifact, path: string, { work, epoch }: 
   const tree = join(work, "boot-tree");
   mkdirSync(tree);
   const names = ["vmlinuz", "initrd"];
-  for (const name of names) hardLinkOrCopy(join(boot.folder, name), join(tree, name));
+  for (const name of names) hardLinkOrCopy(join(boot.directory, name), join(tree, name));
   const bytes = names.reduce((sum, name) => sum + statSync(join(tree, name)).size, 0);
   writeFileSync(path, "");
   truncateSync(path, (Math.ceil(bytes / MIB) + 2) * MIB);

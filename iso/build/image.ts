@@ -81,7 +81,7 @@ const filesOfRelease = (options: RootImageOptions): Readonly<Record<string, stri
 export function assembleRootTree(rootfs: RootfsArtifact, options: RootImageOptions, root: string): void {
   rmSync(root, { recursive: true, force: true });
   mkdirSync(dirname(root), { recursive: true });
-  runBuildTool(["cp", "-al", rootfs.folder, root]);
+  runBuildTool(["cp", "-al", rootfs.directory, root]);
   const copyOverRoot = (tree: string) =>
     runBuildTool(["cp", "-a", "--no-preserve=ownership", "--remove-destination", `${tree}/.`, root]);
   copyOverRoot(options.k0s);

@@ -22,7 +22,7 @@ export interface BootFilesArtifact {
    * The directory with vmlinuz, initrd, initrd-net, the package list, and the output of copyBootloaderFiles and
    * grub-mkimage.
    */
-  readonly folder: string;
+  readonly directory: string;
 }
 
 interface InitrdOptions {
@@ -122,5 +122,5 @@ export function buildBootFiles(base: DebianBaseArchive, options: InitrdOptions):
     renameSync(join(root, "core.img"), join(target, "eltorito.img"));
     rmSync(root, { recursive: true, force: true });
   });
-  return { key, folder: directory };
+  return { key, directory };
 }

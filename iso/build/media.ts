@@ -40,7 +40,7 @@ function buildEspImage(boot: BootFilesArtifact, path: string, config: string, op
   writeFileSync(`${path}.cfg`, config);
   const files = { "shimx64.efi": "BOOT/BOOTX64.EFI", "grubx64.efi": "BOOT/grubx64.efi", "mmx64.efi": "BOOT/mmx64.efi" };
   for (const [name, target] of Object.entries(files)) {
-    runBuildTool(["mcopy", "-i", path, join(boot.folder, name), `::EFI/${target}`], { env });
+    runBuildTool(["mcopy", "-i", path, join(boot.directory, name), `::EFI/${target}`], { env });
   }
   runBuildTool(["mcopy", "-i", path, `${path}.cfg`, "::EFI/debian/grub.cfg"], { env });
 }
@@ -57,14 +57,14 @@ export function buildIso(boot: BootFilesArtifact, image: RootImage, iso: string,
   mkdirSync(join(tree, "EFI/debian"), { recursive: true });
   writeFileSync(join(tree, "EFI/debian/grub.cfg"), early);
   writeFileSync(join(tree, "boot/grub/grub.cfg"), renderMediaGrubConfig({ ...image, version: options.version }));
-  hardLinkOrCopy(join(boot.folder, "vmlinuz"), join(tree, "corium/vmlinuz"));
-  hardLinkOrCopy(join(boot.folder, "initrd"), join(tree, "corium/initrd"));
+  hardLinkOrCopy(join(boot.directory, "vmlinuz"), join(tree, "corium/vmlinuz"));
+  hardLinkOrCopy(join(boot.directory, "initrd"), join(tree, "corium/initrd"));
   hardLinkOrCopy(image.file, join(tree, "corium/root.img"));
   if (options.baked !== undefined)
     writeFileSync(join(tree, "corium/baked.img"), buildEmbeddedConfigCpio(options.baked));
   if (options.args !== undefined) writeFileSync(join(tree, "corium/args"), `args="${options.args}"\n`);
 
-  hardLinkOrCopy(join(boot.folder, "eltorito.img"), join(tree, "boot/grub/eltorito.img"));
+  hardLinkOrCopy(join(boot.directory, "eltorito.img"), join(tree, "boot/grub/eltorito.img"));
   const esp = join(options.work, "esp.img");
   buildEspImage(boot, esp, early, options);
 
@@ -83,7 +83,7 @@ export function buildIso(boot: BootFilesArtifact, image: RootImage, iso: string,
       "-o",
       iso,
       "--grub2-mbr",
-      join(boot.folder, "boot_hybrid.img"),
+      join(boot.directory, "boot_hybrid.img"),
       "--protective-msdos-label",
       "-partition_offset",
       "16",
@@ -121,7 +121,7 @@ export function buildPxeFiles(
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
   for (const name of ["vmlinuz", "initrd", "initrd-net"])
-    hardLinkOrCopy(join(boot.folder, name), join(directory, name));
+    hardLinkOrCopy(join(boot.directory, name), join(directory, name));
   hardLinkOrCopy(image.file, join(directory, "root.squashfs"));
   const isBaked = options.baked !== undefined;
   if (options.baked !== undefined) writeFileSync(join(directory, "baked.img"), buildEmbeddedConfigCpio(options.baked));
@@ -136,6 +136,6 @@ export function buildPxeFiles(
 export function exportBootloaderFiles(boot: BootFilesArtifact, directory: string): string {
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
-  for (const name of INSTALLED_BOOTLOADER_FILES) hardLinkOrCopy(join(boot.folder, name), join(directory, name));
+  for (const name of INSTALLED_BOOTLOADER_FILES) hardLinkOrCopy(join(boot.directory, name), join(directory, name));
   return directory;
 }

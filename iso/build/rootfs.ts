@@ -37,7 +37,7 @@ import { BuildError, runCachedStage, hashDirectoryTrees, computeCacheKey, sha256
 
 export interface RootfsArtifact {
   readonly key: string;
-  readonly folder: string;
+  readonly directory: string;
 }
 
 export function removeMatchingPaths(root: string, patterns: readonly string[]): void {
@@ -92,12 +92,12 @@ function configure(root: string, boot: BootFilesArtifact): void {
   const files = join(root, "usr/share/corium/boot");
   mkdirSync(files, { recursive: true });
   for (const name of INSTALLED_BOOTLOADER_FILES) {
-    cpSync(join(boot.folder, name), join(files, name));
+    cpSync(join(boot.directory, name), join(files, name));
   }
   replaceFile(root, "usr/share/corium/boot/grub.cfg", renderInstalledGrubConfig());
-  const sums = ["vmlinuz", "initrd"].map((name) => `${sha256File(join(boot.folder, name))}  ${name}\n`);
+  const sums = ["vmlinuz", "initrd"].map((name) => `${sha256File(join(boot.directory, name))}  ${name}\n`);
   replaceFile(root, "usr/share/corium/boot/SHA256SUMS", sums.join(""));
-  cpSync(join(boot.folder, "packages"), join(root, "usr/share/corium/packages"));
+  cpSync(join(boot.directory, "packages"), join(root, "usr/share/corium/packages"));
 }
 
 const LIST_MISSING_LIBRARIES_SCRIPT = `
@@ -165,5 +165,5 @@ export function buildRootfs(
     }
     if (existsSync(join(root, "dev/null"))) unlinkSync(join(root, "dev/null"));
   });
-  return { key, folder: directory };
+  return { key, directory };
 }

@@ -8,7 +8,13 @@ import { ensureDevelopmentSigner, resolveBundleSigning } from "./signing.ts";
 
 const top = mkdtempSync(join(tmpdir(), "corium-signing-"));
 afterAll(() => rmSync(top, { recursive: true }));
-const NONE = { key: undefined, certificate: undefined, keyring: undefined, isRelease: true, folder: join(top, "none") };
+const NONE = {
+  key: undefined,
+  certificate: undefined,
+  keyring: undefined,
+  isRelease: true,
+  directory: join(top, "none"),
+};
 const own = await createOperatorCa({ commonName: "releases", nowMs: Date.now(), random: realRandom });
 const both = join(top, "both.pem");
 writeFileSync(both, `${own.privateKey}\n${own.certificate}`);
@@ -19,7 +25,7 @@ test("keeps a private key in the certificate file out of the keyring", () => {
 });
 
 test("gives a release without a key an empty keyring, and generates no key", () => {
-  expect([resolveBundleSigning(NONE), existsSync(NONE.folder)]).toEqual([{ keyring: "" }, false]);
+  expect([resolveBundleSigning(NONE), existsSync(NONE.directory)]).toEqual([{ keyring: "" }, false]);
   expect(() => resolveBundleSigning({ ...NONE, key: both })).toThrow("must be used together");
   expect(() => resolveBundleSigning({ ...NONE, keyring: import.meta.path })).toThrow("contains no PEM certificate");
 });
@@ -28,8 +34,8 @@ describe.skipIf(Bun.which("openssl") === null)("the development signing key [nee
   const directory = join(top, "signing");
 
   test("is generated once and is accessible only to its owner", () => {
-    const signing = resolveBundleSigning({ ...NONE, isRelease: false, folder: directory });
-    expect(resolveBundleSigning({ ...NONE, isRelease: false, folder: directory })).toEqual(signing);
+    const signing = resolveBundleSigning({ ...NONE, isRelease: false, directory });
+    expect(resolveBundleSigning({ ...NONE, isRelease: false, directory })).toEqual(signing);
     expect(statSync(directory).mode & 0o077).toBe(0);
   });
 

@@ -23,7 +23,7 @@ interface SigningOptions {
   readonly keyring: string | undefined;
   readonly isRelease: boolean;
   /** The directory that holds the development signing key. */
-  readonly folder: string;
+  readonly directory: string;
 }
 
 const DEVELOPMENT_SUBJECT = "CN=Corium development build";
@@ -79,7 +79,7 @@ export function resolveBundleSigning({
   certificate,
   keyring,
   isRelease,
-  folder: directory,
+  directory,
 }: SigningOptions): BundleSigningConfig {
   if ((key === undefined) !== (certificate === undefined)) {
     throw new BuildError("--signing-key and --signing-cert must be used together");

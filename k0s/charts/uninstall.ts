@@ -68,7 +68,9 @@ export function waitForAddonUninstalled(
       }
       const volumes = await readHelmReleaseVolumes(host, release);
       if (!volumes.ok) return ok(volumes.error.message);
-      const remaining = volumes.value.filter(({ claimFate }) => claimFate === "deleted").map(({ claim }) => claim);
+      const remaining = volumes.value
+        .filter(({ claimOnUninstall }) => claimOnUninstall === "deleted")
+        .map(({ claim }) => claim);
       return ok(remaining.length === 0 ? undefined : `volume claim ${remaining.join(", ")} still exists`);
     },
   });

@@ -10,7 +10,7 @@ export interface HelmReleaseVolume {
    * What an uninstall does to the claim. Helm deletes the claims it created, and a claim with an owner is deleted if
    * its owner is.
    */
-  readonly claimFate: "deleted" | "with-owner" | "kept";
+  readonly claimOnUninstall: "deleted" | "with-owner" | "kept";
   /** True if the PersistentVolume's reclaim policy is `Retain`, so that the data outlives the claim. */
   readonly isRetained: boolean;
 }
@@ -44,15 +44,15 @@ export function findHelmReleaseVolumes(
     return [
       {
         claim: `${String(meta("namespace"))}/${String(meta("name"))}`,
-        claimFate: isDeleted ? "deleted" : meta("ownerReferences") === undefined ? "kept" : "with-owner",
+        claimOnUninstall: isDeleted ? "deleted" : meta("ownerReferences") === undefined ? "kept" : "with-owner",
         isRetained: valueAt(bound, ["spec", "persistentVolumeReclaimPolicy"]) === "Retain",
       },
     ];
   });
 }
 
-export function describeVolumeAfterUninstall({ claim, claimFate, isRetained }: HelmReleaseVolume): string {
-  if (claimFate === "kept") return `volume claim ${claim} and its data are kept`;
-  const fate = claimFate === "deleted" ? "is deleted" : "is deleted if its owner is deleted";
+export function describeVolumeAfterUninstall({ claim, claimOnUninstall, isRetained }: HelmReleaseVolume): string {
+  if (claimOnUninstall === "kept") return `volume claim ${claim} and its data are kept`;
+  const fate = claimOnUninstall === "deleted" ? "is deleted" : "is deleted if its owner is deleted";
   return `volume claim ${claim} ${fate}, and ${isRetained ? "its volume is retained" : "its data is then PERMANENTLY LOST"}`;
 }

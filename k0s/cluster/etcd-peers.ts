@@ -66,7 +66,7 @@ async function requestMembers(host: Host, url: string): Promise<Result<z.infer<t
   }
   const [trust = "", certificate = "", key = ""] = pems;
   const identity = { certificate, privateKey: new Secret("etcd's peer key", key) };
-  const request = { trust, isTrustAlone: true, identity, timeoutMs: TIMEOUT_MS, maxBytes: 65_536 } as const;
+  const request = { trust, isTrustExclusive: true, identity, timeoutMs: TIMEOUT_MS, maxBytes: 65_536 } as const;
   const response = await host.http({ url: `${url}/members`, ...request });
   if (!response.ok) return response;
   const members = memberList.safeParse(parseJson(new TextDecoder().decode(response.value.body))).data;

@@ -42,7 +42,7 @@ async function callEtcdMemberApi(
     url: `${LOCAL_ETCD_URL}/v3/cluster/member/${verb}`,
     post: JSON.stringify(body),
     trust,
-    isTrustAlone: true,
+    isTrustExclusive: true,
     identity: { certificate, privateKey: new Secret("the key of etcd's client", key) },
     timeoutMs: 15_000,
     maxBytes: 65_536,

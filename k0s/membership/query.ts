@@ -140,7 +140,7 @@ export async function requestWithKubeconfig(
     maxBytes: 1024 * 1024,
     ...request,
     trust: authority,
-    isTrustAlone: true,
+    isTrustExclusive: true,
     identity,
   });
 }

@@ -68,19 +68,19 @@ export async function drainNode(
       });
     }
     if (run.kind === "refused") {
-      return fail("drain-refused", `cannot drain ${node}: ${run.said}`, { hint: run.cure });
+      return fail("drain-refused", `cannot drain ${node}: ${run.message}`, { hint: run.hint });
     }
     const isKubeletDown = run.pods.length > 0 && (await isNotReady(host, node));
     const blockers = [
       ...(await describeEvictionBlockers(host, run.pods)),
       ...(isKubeletDown ? [`the kubelet of ${node} is not ready`] : []),
     ];
-    const what = blockers.length === 0 ? run.said : blockers.join("; ");
+    const what = blockers.length === 0 ? run.message : blockers.join("; ");
     report(`waiting for the pods on ${node} to be evicted: ${what}`);
     if (host.clock.monotonicMs() >= until) {
       return fail(
         "drain-blocked",
-        `timed out draining ${node}: it still has pods after ${limitMs / 60_000} min: ${run.said}`,
+        `timed out draining ${node}: it still has pods after ${limitMs / 60_000} min: ${run.message}`,
         {
           details: blockers,
           hint: isKubeletDown

@@ -35,8 +35,8 @@ export interface UnevictedPod extends NamespacedName {
 export type DrainAttemptResult =
   | { readonly kind: "drained" }
   /** Some pods could not be evicted yet or have not terminated yet. */
-  | { readonly kind: "blocked"; readonly pods: readonly UnevictedPod[]; readonly said: string }
+  | { readonly kind: "blocked"; readonly pods: readonly UnevictedPod[]; readonly message: string }
   /** The cluster has no such node, so there is nothing to wait for. */
   | { readonly kind: "gone" }
   /** A pod can never be evicted, however long the drain waits. `cure` is a hint for the operator. */
-  | { readonly kind: "refused"; readonly said: string; readonly cure: string };
+  | { readonly kind: "refused"; readonly message: string; readonly hint: string };

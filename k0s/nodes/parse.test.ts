@@ -29,7 +29,7 @@ describe("kubectl drain", () => {
     expect(run).toEqual({
       kind: "blocked",
       pods: [{ namespace: "shop", name: "web-1" }],
-      said: `error when evicting pods/"web-1" -n "shop": global timeout reached: 20s`,
+      message: `error when evicting pods/"web-1" -n "shop": global timeout reached: 20s`,
     });
   });
 
@@ -49,8 +49,8 @@ describe("kubectl drain", () => {
       ),
     ).toEqual({
       kind: "refused",
-      said: "Pods that declare no controller: default/hr-app",
-      cure: expect.stringContaining("move or delete them"),
+      message: "Pods that declare no controller: default/hr-app",
+      hint: expect.stringContaining("move or delete them"),
     });
   });
 
@@ -64,17 +64,17 @@ describe("kubectl drain", () => {
       ),
     ).toEqual({
       kind: "refused",
-      said: expect.stringContaining("shop/web-1"),
-      cure: expect.stringContaining("PodDisruptionBudget"),
+      message: expect.stringContaining("shop/web-1"),
+      hint: expect.stringContaining("PodDisruptionBudget"),
     });
   });
 
   test("reports the admission policy that blocks an eviction", () => {
     const why = `pods "db-0" is forbidden: ValidatingAdmissionPolicy 'db' denied request: it moves by itself`;
-    const said = `error when evicting pods/"db-0" -n "shop": ${why}`;
+    const message = `error when evicting pods/"db-0" -n "shop": ${why}`;
     expect(
-      failed(`error: unable to drain node "n1" due to error: ${said}, continuing command...`, " n1", said),
-    ).toEqual({ kind: "blocked", pods: [{ namespace: "shop", name: "db-0", why }], said });
+      failed(`error: unable to drain node "n1" due to error: ${message}, continuing command...`, " n1", message),
+    ).toEqual({ kind: "blocked", pods: [{ namespace: "shop", name: "db-0", why }], message });
   });
 
   test("reports a node that no longer exists as gone", () => {
@@ -85,7 +85,7 @@ describe("kubectl drain", () => {
     expect(failed("The connection to the server was refused")).toEqual({
       kind: "blocked",
       pods: [],
-      said: "The connection to the server was refused",
+      message: "The connection to the server was refused",
     });
   });
 });

@@ -129,8 +129,8 @@ export function parseDrainResult(result: {
   if (refused !== undefined) {
     return {
       kind: "refused",
-      said: refused.replace(/ \(use [^)]*\)/g, "").replace(/\]?, continuing command\.\.\.$/, ""),
-      cure: NEEDS_FORCE_HINT,
+      message: refused.replace(/ \(use [^)]*\)/g, "").replace(/\]?, continuing command\.\.\.$/, ""),
+      hint: NEEDS_FORCE_HINT,
     };
   }
   const pods = new Map<string, UnevictedPod>();
@@ -145,10 +145,10 @@ export function parseDrainResult(result: {
   if (multiBudgetPods.length > 0) {
     return {
       kind: "refused",
-      said: `Kubernetes cannot evict pods that match more than one PodDisruptionBudget: ${multiBudgetPods.join(", ")}`,
-      cure: "change or delete PodDisruptionBudgets so that at most one matches each pod, then drain again",
+      message: `Kubernetes cannot evict pods that match more than one PodDisruptionBudget: ${multiBudgetPods.join(", ")}`,
+      hint: "change or delete PodDisruptionBudgets so that at most one matches each pod, then drain again",
     };
   }
   const last = result.stderr.trim().split("\n").at(-1) ?? "";
-  return { kind: "blocked", pods: [...pods.values()], said: last.replace(/^error: /, "") };
+  return { kind: "blocked", pods: [...pods.values()], message: last.replace(/^error: /, "") };
 }

@@ -187,7 +187,7 @@ export async function waitUntilK0sReady(
       const atMs = host.clock.monotonicMs();
       exits = updateK0sExitHistory(exits, now.value, reason, atMs);
       // A transient join problem is not a crash loop: k0s joins as soon as the cluster allows it.
-      const mayJoin = isJoining && reason !== undefined && findJoinProblem([reason])?.isPassing === true;
+      const mayJoin = isJoining && reason !== undefined && findJoinProblem([reason])?.isTransient === true;
       if (isCrashLoop(exits, atMs) && !mayJoin) {
         const how = "is in a crash loop";
         return failWithK0sExitReason(host, unit, { how, isJoining, ...(reason === undefined ? {} : { reason }) });
@@ -214,8 +214,8 @@ async function watchJoin(host: Host, unit: K0sUnitName): Promise<() => Promise<R
     const journal = await readJournal(host, unit);
     const problem = findJoinProblem(journal, before);
     if (problem === undefined) return undefined;
-    const { code, message, hint, line, isPassing } = problem;
-    if (isPassing === true) return ok(`${message}; ${hint}`);
+    const { code, message, hint, line, isTransient } = problem;
+    if (isTransient === true) return ok(`${message}; ${hint}`);
     sinceMs ??= host.clock.monotonicMs();
     if (host.clock.monotonicMs() - sinceMs < JOIN_REFUSAL_GRACE_MS) return ok(message);
     return fail(code, message, { details: [line], hint });

@@ -13,9 +13,9 @@ export const formatBackupFileName = (hostname: string, clusterId: string, at: st
  * Returns undefined if the name is not a backup file name. `maker` identifies the node and cluster that created the
  * backup.
  */
-export function parseBackupFileName(name: string): { readonly maker: string; readonly at: string } | undefined {
-  const [, maker, year, month, day, hour, minute, second] = BACKUP_NAME_PATTERN.exec(name) ?? [];
-  return maker === undefined ? undefined : { maker, at: `${year}-${month}-${day}T${hour}:${minute}:${second}Z` };
+export function parseBackupFileName(name: string): { readonly nodeName: string; readonly at: string } | undefined {
+  const [, nodeName, year, month, day, hour, minute, second] = BACKUP_NAME_PATTERN.exec(name) ?? [];
+  return nodeName === undefined ? undefined : { nodeName, at: `${year}-${month}-${day}T${hour}:${minute}:${second}Z` };
 }
 
 /**
@@ -24,9 +24,9 @@ export function parseBackupFileName(name: string): { readonly maker: string; rea
  * never returned.
  */
 export function findBackupsToPrune(names: readonly string[], verifiedName: string, keep: number): readonly string[] {
-  const maker = parseBackupFileName(verifiedName)?.maker;
+  const nodeName = parseBackupFileName(verifiedName)?.nodeName;
   const others = names.filter(
-    (name) => name !== verifiedName && maker !== undefined && parseBackupFileName(name)?.maker === maker,
+    (name) => name !== verifiedName && nodeName !== undefined && parseBackupFileName(name)?.nodeName === nodeName,
   );
   return others
     .toSorted()

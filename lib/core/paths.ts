@@ -35,7 +35,7 @@ export interface NodePaths {
    * The initramfs writes this file if the disk is in a different machine. k0s, the overlay and bootstrap then do not
    * start during this boot.
    */
-  readonly otherBoard: string;
+  readonly diskMove: string;
   /** The node's own document, which is the highest-priority configuration source. */
   readonly config: string;
   /** The default document in the image, which is the lowest-priority configuration source. */
@@ -72,7 +72,7 @@ export function nodePaths(stateDir = "/var/lib/corium", runDir = "/run/corium"):
     resetIntent: `${stateDir}/reset.json`,
     resetErasing: `${stateDir}/reset-erasing`,
     board: `${stateDir}/state/board`,
-    otherBoard: `${runDir}/other-board`,
+    diskMove: `${runDir}/other-board`,
     config: "/etc/corium/config.yaml",
     bakedConfig: "/usr/share/corium/config.yaml",
   };

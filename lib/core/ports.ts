@@ -215,7 +215,7 @@ export interface HttpRequest extends OutboundSettings {
   readonly timeoutMs: number;
   readonly maxBytes: number;
   /** If set, only the certificates in `trust` are trusted, not the system's. */
-  readonly isTrustAlone?: true;
+  readonly isTrustExclusive?: true;
   /** The client certificate and key for mutual TLS, in PEM. */
   readonly identity?: { readonly certificate: string; readonly privateKey: Secret };
   /** A JSON body. It makes the request a POST, which is never redirected. */

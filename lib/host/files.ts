@@ -16,7 +16,7 @@ export interface RealFilesOptions {
    * The paths under /etc that persist, and the directory that stores their copies, such as `/var/lib/corium/etc`. If
    * absent, nothing is persisted, as on the live system or a workstation.
    */
-  readonly keptEtc?: { readonly folder: string; readonly paths: readonly string[] };
+  readonly keptEtc?: { readonly directory: string; readonly paths: readonly string[] };
   /**
    * The upper layer of the overlay on /etc. `keep` copies only from this layer, because persisting the image's own
    * symlinks would hide those of a later image. If it is unset or missing, `keep` copies from /etc itself.
@@ -37,7 +37,7 @@ export function createRealFiles(options: RealFilesOptions = {}): Files {
   const persistentCopyPath = (path: string): string | undefined => {
     if (options.keptEtc === undefined || !path.startsWith(`${etc}/`)) return undefined;
     const below = path.slice(etc.length);
-    return isPersistentPath(options.keptEtc.paths, `/etc${below}`) ? join(options.keptEtc.folder, below) : undefined;
+    return isPersistentPath(options.keptEtc.paths, `/etc${below}`) ? join(options.keptEtc.directory, below) : undefined;
   };
   const applyToBothCopies = async (
     path: string,

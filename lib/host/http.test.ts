@@ -128,7 +128,7 @@ test("does not follow a redirect for a POST", async () => {
     url: `${https}/to-other`,
     post: '{"a":1}',
     trust: trusted.certificate,
-    isTrustAlone: true,
+    isTrustExclusive: true,
   } as const;
   const response = await realHttp({ ...request, timeoutMs: 30_000, maxBytes: 1_000 });
   expect(response.ok && response.value.url).toBe(request.url);

@@ -96,7 +96,7 @@ async function fetchOnce(
               rejectUnauthorized: true,
               ...(request.trust === undefined
                 ? {}
-                : { ca: request.isTrustAlone === true ? [request.trust] : [...rootCertificates, request.trust] }),
+                : { ca: request.isTrustExclusive === true ? [request.trust] : [...rootCertificates, request.trust] }),
               ...(request.identity === undefined || !isSameOrigin
                 ? {}
                 : { cert: request.identity.certificate, key: request.identity.privateKey.reveal() }),

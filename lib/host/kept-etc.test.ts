@@ -23,7 +23,7 @@ beforeAll(async () => {
 afterAll(() => fs.rm(base, { recursive: true, force: true }));
 
 test("writes, renames and removes a persistent file in both locations", async () => {
-  const files = createRealFiles({ keptEtc: { folder: kept, paths: PERSISTENT_ETC_PATHS }, etc });
+  const files = createRealFiles({ keptEtc: { directory: kept, paths: PERSISTENT_ETC_PATHS }, etc });
   await files.write(`${live}/config.yaml`, "role: single\n", { mode: 0o600 });
   expect(await fs.readFile(join(kept, "corium/config.yaml"), "utf8")).toBe("role: single\n");
   expect((await fs.stat(join(kept, "corium/config.yaml"))).mode & 0o777).toBe(0o600);
@@ -36,13 +36,13 @@ test("writes, renames and removes a persistent file in both locations", async ()
 
 test("leaves the live file unchanged if the persistent copy cannot be written", async () => {
   await fs.writeFile(join(kept, "blocker"), "");
-  const files = createRealFiles({ keptEtc: { folder: join(kept, "blocker"), paths: PERSISTENT_ETC_PATHS }, etc });
+  const files = createRealFiles({ keptEtc: { directory: join(kept, "blocker"), paths: PERSISTENT_ETC_PATHS }, etc });
   expect((await files.write(`${live}/x`, "x", { mode: 0o600 })).ok).toBe(false);
   expect(await files.stat(`${live}/x`)).toEqual({ ok: true, value: null });
 });
 
 test("keep mirrors the files, symlinks and deletions that another program made", async () => {
-  const files = createRealFiles({ keptEtc: { folder: kept, paths: PERSISTENT_ETC_PATHS }, etc });
+  const files = createRealFiles({ keptEtc: { directory: kept, paths: PERSISTENT_ETC_PATHS }, etc });
   await fs.mkdir(`${live}/tree/wants`, { recursive: true });
   await fs.writeFile(`${live}/tree/a`, "a", { mode: 0o640 });
   await fs.symlink("../a", `${live}/tree/wants/a`);
@@ -59,7 +59,7 @@ test("keep mirrors the files, symlinks and deletions that another program made",
 
 test("on an overlay, persists only what differs from the image", async () => {
   const upper = join(base, "upper");
-  const files = createRealFiles({ keptEtc: { folder: kept, paths: PERSISTENT_ETC_PATHS }, etc, etcUpper: upper });
+  const files = createRealFiles({ keptEtc: { directory: kept, paths: PERSISTENT_ETC_PATHS }, etc, etcUpper: upper });
   for (const root of [etc, upper]) {
     await fs.mkdir(join(root, "systemd/system/multi-user.target.wants"), { recursive: true });
     await fs.symlink(
@@ -78,7 +78,7 @@ test("on an overlay, persists only what differs from the image", async () => {
 
 test("removes nothing if the overlay's upper directory is missing", async () => {
   const files = createRealFiles({
-    keptEtc: { folder: kept, paths: PERSISTENT_ETC_PATHS },
+    keptEtc: { directory: kept, paths: PERSISTENT_ETC_PATHS },
     etc,
     etcUpper: join(base, "nowhere"),
   });
@@ -90,8 +90,12 @@ test("removes nothing if the overlay's upper directory is missing", async () => 
 });
 
 test("does not persist a path that is not on the list", async () => {
-  await createRealFiles({ keptEtc: { folder: kept, paths: PERSISTENT_ETC_PATHS }, etc }).write(join(etc, "motd"), "x", {
-    mode: 0o644,
-  });
+  await createRealFiles({ keptEtc: { directory: kept, paths: PERSISTENT_ETC_PATHS }, etc }).write(
+    join(etc, "motd"),
+    "x",
+    {
+      mode: 0o644,
+    },
+  );
   expect(await fs.readdir(kept)).not.toContain("motd");
 });

@@ -36,7 +36,7 @@ const machineFacts = (changes: Partial<MachineFacts> = {}): MachineFacts => ({
 const lint = (
   document: Document,
   facts = machineFacts(),
-  probes: NetworkProbeResults = { answering: [] },
+  probes: NetworkProbeResults = { responding: [] },
   hasK0sRecord = false,
 ) => lintBootstrap({ document, facts, probes, hasK0sRecord });
 const findingCodes = (...args: Parameters<typeof lint>): string[] => lint(...args).map(({ code }) => code);
@@ -77,7 +77,7 @@ describe("first-boot checks", () => {
   test("refuses existing k0s data unless an earlier attempt on this node created it", () => {
     const facts = machineFacts({ oldK0s: ["pki"] });
     expect(findingCodes(makeDocument(), facts)).toEqual(["old-k0s"]);
-    expect(findingCodes(makeDocument(), facts, { answering: [] }, true)).toEqual([]);
+    expect(findingCodes(makeDocument(), facts, { responding: [] }, true)).toEqual([]);
   });
 
   test("names the interface whose network overlaps the pod range", () => {
@@ -117,13 +117,13 @@ describe("first-boot checks", () => {
   });
 
   test("refuses to create a cluster at a virtual IP that is in use, and suggests joining", () => {
-    const probes = { answering: ["192.168.1.50:6443"], holders: ["52:54:00:00:00:02"] };
+    const probes = { responding: ["192.168.1.50:6443"], holders: ["52:54:00:00:00:02"] };
     const [finding] = lint(haDocument("192.168.1.50/24"), machineFacts(), probes);
     expect(finding).toMatchObject({ code: "cluster-exists", hint: "give this node a join token" });
     expect(findingCodes({ ...haDocument("192.168.1.50/24"), join: { token: "t" } }, machineFacts(), probes)).toEqual(
       [],
     );
-    const [taken] = lint(haDocument("192.168.1.50/24"), machineFacts(), { ...probes, answering: [] });
+    const [taken] = lint(haDocument("192.168.1.50/24"), machineFacts(), { ...probes, responding: [] });
     expect(taken).toMatchObject({ code: "vip-taken", path: "ha.virtualIP" });
     expect(taken?.message).toContain("52:54:00:00:00:02");
     expect(findingCodes(haDocument("192.168.1.50/24"), machineFacts(), probes, true)).toEqual([]);
@@ -143,22 +143,22 @@ describe("first-boot checks", () => {
       { from: "192.168.1.78", virtualRouterId: 51 },
     ];
     const [finding] = lint(haDocument("192.168.1.50/24", { virtualRouterID: 60 }), machineFacts(), {
-      answering: [],
+      responding: [],
       heard,
     });
     expect(finding).toMatchObject({ code: "vrid-taken", severity: "error", path: "ha.virtualRouterID" });
     expect(finding?.message).toContain("192.168.1.77");
     expect(finding?.hint).toContain("in use: 51, 60");
     // If the document sets no virtual router id, k0s's default applies.
-    expect(findingCodes(haDocument("192.168.1.50/24"), machineFacts(), { answering: [], heard })).toEqual([
+    expect(findingCodes(haDocument("192.168.1.50/24"), machineFacts(), { responding: [], heard })).toEqual([
       "vrid-taken",
     ]);
     expect(
-      findingCodes(haDocument("192.168.1.50/24", { virtualRouterID: 61 }), machineFacts(), { answering: [], heard }),
+      findingCodes(haDocument("192.168.1.50/24", { virtualRouterID: 61 }), machineFacts(), { responding: [], heard }),
     ).toEqual([]);
     expect(
       findingCodes({ ...haDocument("192.168.1.50/24"), join: { token: "t" } }, machineFacts(), {
-        answering: [],
+        responding: [],
         heard,
       }),
     ).toEqual([]);
@@ -169,9 +169,9 @@ describe("first-boot checks", () => {
       ...haDocument("192.168.1.50/24"),
       cluster: { name: "c", endpoint: "k.example", subjectAltNames: [] },
     };
-    const [finding] = lint(document, machineFacts(), { answering: [], endpointAddresses: ["192.0.2.9"] });
+    const [finding] = lint(document, machineFacts(), { responding: [], endpointAddresses: ["192.0.2.9"] });
     expect(finding?.message).toContain("192.0.2.9");
-    expect(findingCodes(document, machineFacts(), { answering: [], endpointAddresses: ["192.168.1.50"] })).toEqual([]);
+    expect(findingCodes(document, machineFacts(), { responding: [], endpointAddresses: ["192.168.1.50"] })).toEqual([]);
   });
 
   test("refuses allowedIPs that cover the LAN, the service range or a peer's endpoint", () => {
@@ -210,7 +210,7 @@ describe("first-boot checks", () => {
     const document = makeDocument({ wireguard: [overlay] });
     const codesWhenResolvedTo = (...addresses: string[]) =>
       findingCodes(document, machineFacts(), {
-        answering: [],
+        responding: [],
         overlayEndpoints: [{ name: "hub.example.net", addresses }],
       });
     expect(codesWhenResolvedTo("203.0.113.9")).toEqual(["overlay-swallows"]);
@@ -273,7 +273,7 @@ describe("recorded addresses", () => {
   });
 
   test("prefers a stable address to a temporary or deprecated one", () => {
-    const temporary = { ...address("fd00::99/64"), isPassing: true as const };
+    const temporary = { ...address("fd00::99/64"), isTransient: true as const };
     const link = { ...nic("eth0"), addresses: [temporary, address("fd00::10/64")] };
     expect(selectNodeAddresses(haDocument("fd00::50/64"), machineFacts({ links: [link] })).nodeIp).toBe("fd00::10");
     const only = machineFacts({ links: [{ ...link, addresses: [temporary] }] });
@@ -312,7 +312,7 @@ describe("recorded addresses", () => {
       role: "worker",
       k0s: { patch: { spec: { network: { dualStack: { enabled: true } } } } },
     });
-    const temporary = { ...address("fd00::99/64"), isPassing: true as const };
+    const temporary = { ...address("fd00::99/64"), isTransient: true as const };
     const link = { ...nic("eth0"), addresses: [address("192.168.1.10/24"), temporary, address("fd00::10/64")] };
     const expected = { nodeIp: "192.168.1.10", secondNodeIp: "fd00::10" };
     expect(selectNodeAddresses(dual, machineFacts({ links: [link] }))).toEqual(expected);

@@ -40,7 +40,7 @@ export interface NetworkProbeResults {
    */
   readonly secretServers?: readonly DnsLookupResult[];
   /** The endpoints, such as `10.0.0.9:6443`, where an API server already responds. */
-  readonly answering: readonly string[];
+  readonly responding: readonly string[];
   /** The resolved addresses of cluster.endpoint. The field is absent if the endpoint is an IP address. */
   readonly endpointAddresses?: readonly string[];
 }
@@ -368,11 +368,11 @@ function lintHa({ document, facts, probes, hasK0sRecord }: BootstrapLintInput): 
 function lintNewCluster(
   document: Document,
   vip: string,
-  { answering, holders = [], heard = [] }: NetworkProbeResults,
+  { responding, holders = [], heard = [] }: NetworkProbeResults,
 ): Finding[] {
   if (document.join !== undefined) return [];
-  if (answering.length > 0) {
-    const message = `this cluster already exists: got a response from ${answering.join(", ")}`;
+  if (responding.length > 0) {
+    const message = `this cluster already exists: got a response from ${responding.join(", ")}`;
     return [error("cluster-exists", "join", message, "give this node a join token")];
   }
   const findings: Finding[] = [];

@@ -14,7 +14,7 @@ export interface WaitForClockStep extends StepBase {
    * True if the document sets the NTP servers or the network that reaches them. The wait then starts again, because the
    * lack of a response since boot means nothing.
    */
-  readonly isAskedAnew?: boolean;
+  readonly isNtpReconfigured?: boolean;
 }
 
 /** A step that fetches secrets from the sources that the document names. */

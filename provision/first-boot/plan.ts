@@ -157,7 +157,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
       kind: "node:clock",
       id: "clock",
       title: "verify the system clock",
-      ...(hasNetworkSettings(document) ? { isAskedAnew: true } : {}),
+      ...(hasNetworkSettings(document) ? { isNtpReconfigured: true } : {}),
     },
     ...secretsStep("secrets", direct, ""),
     ...(needsOverlayForChecks ? [] : clusterChecks),

@@ -32,19 +32,19 @@ const haDocument = (overrides: Partial<Document["ha"]> = {}): Document =>
  * Creates a fake host on whose network these endpoints respond to HTTPS. If there are any, the virtual IP also responds
  * to ARP and a router sends VRRP.
  */
-function hostWithResponders(answering: readonly string[]) {
+function hostWithResponders(responding: readonly string[]) {
   return fakeHost({
     programs: {
       arping: () => ({
         exitCode: 1,
-        stdout: answering.length === 0 ? "" : "Unicast reply from x [52:54:00:00:00:02] 1ms\n",
+        stdout: responding.length === 0 ? "" : "Unicast reply from x [52:54:00:00:00:02] 1ms\n",
       }),
-      corium: () => (answering.length === 0 ? "[]" : '[{"from":"10.0.0.3","virtualRouterId":51,"priority":200}]'),
+      corium: () => (responding.length === 0 ? "[]" : '[{"from":"10.0.0.3","virtualRouterId":51,"priority":200}]'),
       getent: ({ argv }) => `10.0.0.50       STREAM ${argv[2]}\n10.0.0.50       DGRAM\n`,
     },
     http: async ({ url }) => {
       const target = new URL(url).host;
-      if (!answering.includes(target)) return err(appError("refused", "connection refused"));
+      if (!responding.includes(target)) return err(appError("refused", "connection refused"));
       // A server with an untrusted certificate still counts as responding.
       return target.endsWith(":9443")
         ? err(appError("tls", "not trusted"))
@@ -59,7 +59,7 @@ describe("probing before creating a cluster", () => {
   test("probes both ports of the virtual IP and peers, and checks the link with ARP and VRRP", async () => {
     const host = hostWithResponders(["10.0.0.50:6443", "10.0.0.3:9443"]);
     const found = await probeNetwork(host, haDocument({ unicastPeers: ["10.0.0.3"] }), network, true);
-    expect(found.answering).toEqual(["10.0.0.50:6443", "10.0.0.3:9443"]);
+    expect(found.responding).toEqual(["10.0.0.50:6443", "10.0.0.3:9443"]);
     expect(found.holders).toEqual(["52:54:00:00:00:02"]);
     expect(found.heard).toMatchObject([{ from: "10.0.0.3", virtualRouterId: 51 }]);
     expect(probeCalls(host)).toContain("exec arping -b -s 10.0.0.2 -c 2 -w 3 -I eth0 10.0.0.50");
@@ -68,13 +68,13 @@ describe("probing before creating a cluster", () => {
 
   test("distinguishes a quiet network from a probe that could not run", async () => {
     expect(await probeNetwork(hostWithResponders([]), haDocument(), network, true)).toEqual({
-      answering: [],
+      responding: [],
       holders: [],
       heard: [],
       overlayEndpoints: [],
     });
     const host = fakeHost({ http: async () => err(appError("refused", "no")) });
-    expect(await probeNetwork(host, haDocument(), network, true)).toEqual({ answering: [], overlayEndpoints: [] });
+    expect(await probeNetwork(host, haDocument(), network, true)).toEqual({ responding: [], overlayEndpoints: [] });
   });
 
   test("probes the link for an IPv6 virtual IP too", async () => {
@@ -88,7 +88,7 @@ describe("probing before creating a cluster", () => {
 
 test("probes nothing if the node joins or has started k0s, because its own cluster would respond", async () => {
   const host = hostWithResponders(["10.0.0.50:6443"]);
-  expect(await probeNetwork(host, haDocument(), network, false)).toEqual({ answering: [], overlayEndpoints: [] });
+  expect(await probeNetwork(host, haDocument(), network, false)).toEqual({ responding: [], overlayEndpoints: [] });
   expect(probeCalls(host)).toEqual([]);
 });
 
@@ -118,7 +118,7 @@ test("resolves the names of the endpoint and of overlay peers, once each", async
     wireguard: [{ name: "wg0", address: ["10.9.0.1/24"], nodeAddress: false, generateKey: true, peers }],
   };
   expect(await probeNetwork(host, document, network, false)).toEqual({
-    answering: [],
+    responding: [],
     endpointAddresses: ["10.0.0.50"],
     overlayEndpoints: [{ name: "hub.example.net", addresses: ["10.0.0.50"] }],
   });

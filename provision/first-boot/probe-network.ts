@@ -33,7 +33,7 @@ export async function probeNetwork(
     ...(secretServers.length === 0 ? {} : { secretServers }),
   };
   const vip = getVirtualIp(document.ha);
-  if (vip === undefined || !isCreatingCluster) return { answering: [], ...resolved };
+  if (vip === undefined || !isCreatingCluster) return { responding: [], ...resolved };
   const targets = [vip, ...document.ha.unicastPeers].flatMap((address) =>
     [6443, 9443].map((port) => (address.includes(":") ? `[${address}]:${port}` : `${address}:${port}`)),
   );
@@ -46,7 +46,7 @@ export async function probeNetwork(
     link === undefined ? undefined : captureVrrpAdvertisements(host, link.name),
   ]);
   return {
-    answering: targets.filter((_, index) => isResponding[index] === true),
+    responding: targets.filter((_, index) => isResponding[index] === true),
     ...(holders === undefined ? {} : { holders }),
     ...(heard === undefined ? {} : { heard }),
     ...resolved,

@@ -66,8 +66,8 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
     "node:clock": {
       argv: () => [],
       check: async () => ok(isClockAccepted ? "done" : "todo"),
-      run: async ({ isAskedAnew }, { host, report }) => {
-        const accepted = await waitForClock(host, ports.clockFloor, { report }, isAskedAnew);
+      run: async ({ isNtpReconfigured }, { host, report }) => {
+        const accepted = await waitForClock(host, ports.clockFloor, { report }, isNtpReconfigured);
         if (!accepted.ok) return accepted;
         if (accepted.value === undefined) ports.clockConfirmed();
         else ports.warn(accepted.value);

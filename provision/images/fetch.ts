@@ -116,7 +116,7 @@ export async function withSeedBundleFile(
   use: (path: string, sizeBytes: number) => Promise<Result<void, AppError>>,
   boot?: BootFacts,
 ): Promise<Result<void, AppError>> {
-  const found = await withSeedFile(host, { folder: SEED_MOUNT, ...(boot !== undefined && { boot }) }, file, use);
+  const found = await withSeedFile(host, { directory: SEED_MOUNT, ...(boot !== undefined && { boot }) }, file, use);
   if (!found.ok) return found;
   if (found.value) return ok(undefined);
   return fail("no-seed", `file ${file} was not found on any seed media`, {

@@ -101,7 +101,7 @@ export function findLostNodeAddresses(recorded: RecordedNodeIps, present: readon
 /** Prefers a stable address to a temporary one, and never picks the virtual IP. */
 function pickStableAddress(addresses: readonly LinkAddress[], vip: string | undefined): LinkAddress | undefined {
   const candidates = addresses.filter((address) => vip === undefined || !isSameIpAddress(address.address, vip));
-  return candidates.find(({ isPassing }) => isPassing !== true) ?? candidates[0];
+  return candidates.find(({ isTransient }) => isTransient !== true) ?? candidates[0];
 }
 
 export const getIpFamily = (addressOrCidr: string): 4 | 6 => (addressOrCidr.includes(":") ? 6 : 4);

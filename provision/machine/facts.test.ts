@@ -27,7 +27,7 @@ describe("machine fact parsers", () => {
   test("marks a deprecated address, such as keepalived's IPv6 one, as transient", async () => {
     const links = parseIpLinks(await fixture("ip-j-addr-passing.json"));
     const transient = (links.ok ? links.value : []).flatMap(({ addresses }) =>
-      addresses.filter(({ isPassing }) => isPassing),
+      addresses.filter(({ isTransient }) => isTransient),
     );
     expect(transient.map(({ address }) => address).toSorted()).toEqual(["10.0.0.77", "fd00::77"]);
   });

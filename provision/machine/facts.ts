@@ -17,7 +17,7 @@ export interface LinkAddress {
   /**
    * Set if the address is temporary (privacy), deprecated or a duplicate, so the node should not be identified by it.
    */
-  readonly isPassing?: true;
+  readonly isTransient?: true;
 }
 
 export interface NetworkLink {
@@ -148,7 +148,7 @@ export function parseIpLinks(json: string): Result<readonly NetworkLink[], AppEr
                   prefix: prefixlen,
                   scope,
                   isDynamic: dynamic,
-                  ...(flags.temporary || flags.deprecated || flags.dadfailed ? { isPassing: true as const } : {}),
+                  ...(flags.temporary || flags.deprecated || flags.dadfailed ? { isTransient: true as const } : {}),
                 },
               ],
         ),

@@ -5,297 +5,297 @@
 export const PLANNING_FINDING_CODES = {
   "disk-not-found": {
     meaning: "no usable disk on this machine matches the document",
-    cure: "fix the path or selector; cctl disks lists every disk and why it cannot be used",
+    hint: "fix the path or selector; cctl disks lists every disk and why it cannot be used",
   },
   "disk-ambiguous": {
     meaning: "several disks match where exactly one is required",
-    cure: "narrow the selector: a serial or wwn identifies one disk",
+    hint: "narrow the selector: a serial or wwn identifies one disk",
   },
   "claimed-twice": {
     meaning: "two entries in the document refer to the same disk",
-    cure: "choose another disk for one of the entries",
+    hint: "choose another disk for one of the entries",
   },
   "holds-data": {
     meaning: "a disk contains data, and the document does not set wipe: true",
-    cure: "choose another disk, or set wipe: true on that entry, which erases all data on the disk",
+    hint: "choose another disk, or set wipe: true on that entry, which erases all data on the disk",
   },
   "in-use": {
     meaning: "a disk is mounted, used as swap or open; wipe never erases a disk that is in use",
-    cure: "release the disk first: unmount it, run swapoff, or stop whatever is using it",
+    hint: "release the disk first: unmount it, run swapoff, or stop whatever is using it",
   },
   held: {
     meaning: "a disk shares an array or mapping with other disks that must not be erased",
-    cure: "set wipe: true on every member, which erases them all, or stop the array manually",
+    hint: "set wipe: true on every member, which erases them all, or stop the array manually",
   },
   unreadable: {
     meaning: "a disk could not be read, so its contents are unknown",
-    cure: "check the disk and its cabling; a disk with unknown contents is not changed",
+    hint: "check the disk and its cabling; a disk with unknown contents is not changed",
   },
   "installed-elsewhere": {
     meaning: "the node runs from a different disk than the one in install.disk",
-    cure: "boot the live system to install onto that disk, or fix install.disk",
+    hint: "boot the live system to install onto that disk, or fix install.disk",
   },
   "system-array": {
     meaning: "an array in the document has the same name as one of the system mirror's arrays",
-    cure: "choose another name",
+    hint: "choose another name",
   },
   "own-data": {
     meaning: "a disk contains data that this node created",
-    cure: "to erase that data, set wipe: true and also use --wipe-own, when claiming, when retrying or on the console",
+    hint: "to erase that data, set wipe: true and also use --wipe-own, when claiming, when retrying or on the console",
   },
   "own-incomplete": {
     meaning: "storage that this node created is only partly present",
-    cure: "connect the missing disk, or erase the remaining data with wipe: true and --wipe-own",
+    hint: "connect the missing disk, or erase the remaining data with wipe: true and --wipe-own",
   },
   "own-differs": {
     meaning: "storage that this node created no longer matches the document",
-    cure: "change the document to match the existing storage, or erase its data with wipe: true and --wipe-own",
+    hint: "change the document to match the existing storage, or erase its data with wipe: true and --wipe-own",
   },
   "same-uuid": {
     meaning: "another disk contains a copy of a filesystem or volume that is mounted or unlocked by UUID",
-    cure: "disconnect the cloned disk; otherwise either disk could be the one that is written to",
+    hint: "disconnect the cloned disk; otherwise either disk could be the one that is written to",
   },
   adopted: {
     meaning: "matching storage from an earlier installation is reused, and its data is kept",
-    cure: "no action is needed",
+    hint: "no action is needed",
   },
   "point-not-empty": {
     meaning: "a mount point in the document is not empty, and the mount would hide its contents",
-    cure: "choose another mount point; the message lists the contents",
+    hint: "choose another mount point; the message lists the contents",
   },
   "point-taken": {
     meaning: "storage added to a running node would be mounted on a path used by k0s, another mount or a file",
-    cure: "choose another mount point: a directory that is empty or does not exist yet",
+    hint: "choose another mount point: a directory that is empty or does not exist yet",
   },
   "earlier-stack": {
     meaning: "k0s was started with manifests that have since been removed from the document",
-    cure: "add the stack back to the document, or reset the node",
+    hint: "add the stack back to the document, or reset the node",
   },
   "k0s-mount": {
     meaning:
       "k0s was started with a filesystem mounted on one of its directories, and that mount is no longer in the document",
-    cure: "add the mount back to the document, or reset the node",
+    hint: "add the mount back to the document, or reset the node",
   },
   "kernel-name": {
     meaning: "a kernel device name may refer to a different disk after a reboot",
-    cure: "use the stable name in the hint",
+    hint: "use the stable name in the hint",
   },
   "mixed-sectors": {
     meaning: "the members of an array have different sector sizes",
-    cure: "use disks with the same sector size",
+    hint: "use disks with the same sector size",
   },
   "unequal-sizes": {
     meaning: "the members of an array differ in size, so capacity beyond the smallest member is unused",
-    cure: "use disks of the same size, or accept the unused capacity",
+    hint: "use disks of the same size, or accept the unused capacity",
   },
   "array-not-found": {
     meaning: "this node has no array with that name",
-    cure: "cctl status lists the arrays",
+    hint: "cctl status lists the arrays",
   },
   "array-lost": {
     meaning: "the array is not running, or has lost more disks than its RAID level tolerates",
-    cure: "reconnect its disks and reboot the node, or restore from a backup",
+    hint: "reconnect its disks and reboot the node, or restore from a backup",
   },
   "array-busy": {
     meaning: "the array is rebuilding or resyncing, and a working member cannot be replaced until that finishes",
-    cure: "wait until it finishes; cctl status shows the progress",
+    hint: "wait until it finishes; cctl status shows the progress",
   },
   "no-redundancy": {
     meaning: "a RAID 0 array has no redundancy, so none of its disks can be replaced",
-    cure: "restore the data from a backup",
+    hint: "restore the data from a backup",
   },
   "not-a-member": {
     meaning: "the disk to replace is not a member of the array",
-    cure: "choose one of the members listed in the hint",
+    hint: "choose one of the members listed in the hint",
   },
   "last-copy": {
     meaning: "the disk to replace holds the only complete copy of the system",
-    cure: "specify the failed or missing disk instead",
+    hint: "specify the failed or missing disk instead",
   },
   "still-working": {
     meaning: "both disks of the system mirror are working, and a working one cannot be removed through the API",
-    cure: "physically remove the disk that you want to replace, then try again",
+    hint: "physically remove the disk that you want to replace, then try again",
   },
   "already-member": {
     meaning: "the replacement disk is already a member of the array",
-    cure: "choose an unused disk",
+    hint: "choose an unused disk",
   },
   "other-missing": {
     meaning: "another disk of the array is missing and would be replaced instead of the specified one",
-    cure: "replace the missing disk first",
+    hint: "replace the missing disk first",
   },
   "member-too-small": {
     meaning: "the disk is smaller than the smallest member of the array",
-    cure: "use a disk that is at least as large",
+    hint: "use a disk that is at least as large",
   },
   "spare-too-small": {
     meaning: "a spare is smaller than the members that it may have to replace",
-    cure: "use a spare at least as large as the smallest member",
+    hint: "use a spare at least as large as the smallest member",
   },
   "write-hole": {
     meaning: "RAID 6, and RAID 5 with more than 64 disks, can lose data if power fails while the array is degraded",
-    cure: "use RAID 1 or 10, or a UPS",
+    hint: "use RAID 1 or 10, or a UPS",
   },
   "sector-size": {
     meaning: "a disk has an unsupported sector size",
-    cure: "use a disk with 512-byte or 4096-byte sectors",
+    hint: "use a disk with 512-byte or 4096-byte sectors",
   },
   "not-bootable": {
     meaning: "this machine cannot boot from that disk in its current firmware mode",
-    cure: "switch the firmware to UEFI and boot the installation media again, or choose a disk with 512-byte sectors",
+    hint: "switch the firmware to UEFI and boot the installation media again, or choose a disk with 512-byte sectors",
   },
   "disk-too-small": {
     meaning: "the disk is too small for its intended contents",
-    cure: "use a larger disk; the message gives the required size",
+    hint: "use a larger disk; the message gives the required size",
   },
   installed: {
     meaning: "the disk contains a Corium installation",
-    cure: "to erase that installation and its data and reinstall, set wipe: true and use --wipe-own",
+    hint: "to erase that installation and its data and reinstall, set wipe: true and use --wipe-own",
   },
   "not-in-release": {
     meaning: "this image does not include a feature that the document uses",
-    cure: "remove that section from the document, or install a release that includes the feature",
+    hint: "remove that section from the document, or install a release that includes the feature",
   },
   "no-tpm2": {
     meaning: "a volume is set to unlock with a TPM 2.0, but this machine has none",
-    cure: "enable the TPM in the firmware setup, or use unlock: passphrase",
+    hint: "enable the TPM in the firmware setup, or use unlock: passphrase",
   },
   "pcr7-unmeasured": {
     meaning:
       "the TPM has no boot measurement to bind a volume to, because Secure Boot is off or the machine booted in BIOS mode",
-    cure: "enable Secure Boot, or add the kernel argument corium.luks-pcr7=acknowledged if you only need to protect disks that leave the machine",
+    hint: "enable Secure Boot, or add the kernel argument corium.luks-pcr7=acknowledged if you only need to protect disks that leave the machine",
   },
   "secret-too-late": {
     meaning: "a volume's passphrase is reachable only through the overlay, which starts after volumes are unlocked",
-    cure: "use a passphrase source that is reachable without the overlay",
+    hint: "use a passphrase source that is reachable without the overlay",
   },
   missing: {
     meaning: "a setting that this machine requires is missing",
-    cure: "add the setting named in the hint",
+    hint: "add the setting named in the hint",
   },
   "no-cgroup2": {
     meaning: "the kernel has no cgroup v2 hierarchy",
-    cure: "remove any kernel arguments that disable cgroup v2",
+    hint: "remove any kernel arguments that disable cgroup v2",
   },
   memory: {
     meaning: "the machine has less memory than its role requires or than is recommended",
-    cure: "add memory, or choose another role",
+    hint: "add memory, or choose another role",
   },
-  "k0s-missing": { meaning: "the k0s binary in the image failed to report its version", cure: "reinstall the image" },
+  "k0s-missing": { meaning: "the k0s binary in the image failed to report its version", hint: "reinstall the image" },
   "k0s-version": {
     meaning: "the document requires a different k0s version than the image contains",
-    cure: "install an image with that version, or remove kubernetes.version",
+    hint: "install an image with that version, or remove kubernetes.version",
   },
   "k0s-too-old": {
     meaning: "the document uses a field that the image's k0s version does not support",
-    cure: "install a newer image, or remove the field",
+    hint: "install a newer image, or remove the field",
   },
   "old-k0s": {
     meaning: "/var/lib/k0s contains data from another k0s installation",
-    cure: "remove that data, or reset the node",
+    hint: "remove that data, or reset the node",
   },
   "restore-unfit": {
     meaning: "the document does not describe a controller that the backup can be restored onto",
-    cure: "use the role and datastore type of the node that was backed up, and remove join",
+    hint: "use the role and datastore type of the node that was backed up, and remove join",
   },
   "range-overlap": {
     meaning: "the pod or service range overlaps the node's own network, gateway or DNS server",
-    cure: "choose another podCIDR or serviceCIDR",
+    hint: "choose another podCIDR or serviceCIDR",
   },
   "overlay-swallows": {
     meaning: "an allowedIPs range routes addresses into the tunnel that must stay outside it",
-    cure: "narrow allowedIPs",
+    hint: "narrow allowedIPs",
   },
   "overlay-mtu": {
     meaning: "an overlay's MTU is too large for the underlying interface",
-    cure: "lower the overlay's mtu",
+    hint: "lower the overlay's mtu",
   },
   "overlay-name": {
     meaning: "an overlay has the same name as an existing network interface",
-    cure: "rename the overlay",
+    hint: "rename the overlay",
   },
   "no-card": {
     meaning: "links refers to a network interface that this machine does not have",
-    cure: "use one of the available interfaces, or mark the link as optional",
+    hint: "use one of the available interfaces, or mark the link as optional",
   },
   "link-taken": {
     meaning: "links refers to one network interface twice, or gives a bond or VLAN the name of an existing interface",
-    cure: "list each interface once, and choose an unused name",
+    hint: "list each interface once, and choose an unused name",
   },
   "known-address": {
     meaning: "a change to links would remove or change the node's address in the cluster",
-    cure: "keep that address, or move the node with `cctl cluster move`",
+    hint: "keep that address, or move the node with `cctl cluster move`",
   },
   "no-link": {
     meaning: "no network interface was found to hold the virtual IP",
-    cure: "set ha.interface to one of this machine's interfaces",
+    hint: "set ha.interface to one of this machine's interfaces",
   },
   "vip-off-subnet": {
     meaning: "the virtual IP is not in any subnet of its interface",
-    cure: "choose an address in the interface's subnet",
+    hint: "choose an address in the interface's subnet",
   },
   "vip-boundary": {
     meaning: "the virtual IP is the network or broadcast address of its subnet",
-    cure: "choose a host address within the subnet",
+    hint: "choose a host address within the subnet",
   },
   "vip-prefix": {
     meaning: "the virtual IP's prefix length differs from that of its interface's subnet",
-    cure: "use the subnet's prefix length",
+    hint: "use the subnet's prefix length",
   },
   "vip-own": {
     meaning: "the virtual IP is one of the node's own addresses",
-    cure: "choose an address that is not assigned to any node",
+    hint: "choose an address that is not assigned to any node",
   },
   "peer-own": {
     meaning: "the node's own address is in its list of VRRP unicast peers",
-    cure: "list only the other controllers; each node's document needs a different list",
+    hint: "list only the other controllers; each node's document needs a different list",
   },
-  "vip-gateway": { meaning: "the virtual IP is the gateway's address", cure: "choose an unused address" },
-  "vip-taken": { meaning: "another host already uses the virtual IP", cure: "choose an unused address" },
+  "vip-gateway": { meaning: "the virtual IP is the gateway's address", hint: "choose an unused address" },
+  "vip-taken": { meaning: "another host already uses the virtual IP", hint: "choose an unused address" },
   "vrid-taken": {
     meaning: "the document's VRRP router ID is already advertised on the network",
-    cure: "choose another ha.virtualRouterID, or add a join token if the advertisements come from this same cluster",
+    hint: "choose another ha.virtualRouterID, or add a join token if the advertisements come from this same cluster",
   },
   "cluster-exists": {
     meaning: "the cluster that the document would create already exists",
-    cure: "give this node a join token, or stop the other cluster",
+    hint: "give this node a join token, or stop the other cluster",
   },
   "endpoint-elsewhere": {
     meaning: "cluster.endpoint does not resolve to the virtual IP",
-    cure: "fix the DNS record, or set cluster.endpoint to the virtual IP itself",
+    hint: "fix the DNS record, or set cluster.endpoint to the virtual IP itself",
   },
   "leased-address": {
     meaning: "a controller's address is a DHCP lease and may change",
-    cure: "give the controller a static address or a DHCP reservation",
+    hint: "give the controller a static address or a DHCP reservation",
   },
   "k0s-schema": {
     meaning: "k0s would reject or ignore part of the patched configuration",
-    cure: "fix k0s.patch at the reported path",
+    hint: "fix k0s.patch at the reported path",
   },
   "k0s-unknown-key": {
     meaning: "the patch contains a key that k0s does not recognize",
-    cure: "fix the key; the hint suggests the closest valid one",
+    hint: "fix the key; the hint suggests the closest valid one",
   },
   "no-balancer": {
     meaning: "the cluster has several controllers but no virtual IP or load balancer in front of them",
-    cure: "enable ha, point cluster.endpoint at a load balancer, or enable node-local load balancing in k0s.patch",
+    hint: "enable ha, point cluster.endpoint at a load balancer, or enable node-local load balancing in k0s.patch",
   },
   "chart-version": {
     meaning: "an add-on has no exact version, so k0s upgrades it every time k0s starts",
-    cure: "set the chart's full version, such as 1.2.3",
+    hint: "set the chart's full version, such as 1.2.3",
   },
   "chart-not-text": {
     meaning: "k0s would parse a chart or repository field as a non-string value, which stops all add-ons",
-    cure: "for a version or password in k0s.patch, nest the quotes: '\"1.10\"'; for other fields, choose another name",
+    hint: "for a version or password in k0s.patch, nest the quotes: '\"1.10\"'; for other fields, choose another name",
   },
   "pod-range": {
     meaning: "the IPv6 pod range cannot be divided among the nodes, so no node can join",
-    cure: "use a prefix length from /101 to /117, such as /108",
+    hint: "use a prefix length from /101 to /117, such as /108",
   },
   "port-taken": {
     meaning: "the patch gives a k0s component a port that the node API or another component uses",
-    cure: "choose another port, such as 7445",
+    hint: "choose another port, such as 7445",
   },
-} as const satisfies Readonly<Record<string, { readonly meaning: string; readonly cure: string }>>;
+} as const satisfies Readonly<Record<string, { readonly meaning: string; readonly hint: string }>>;
 
 export type PlanningFindingCode = keyof typeof PLANNING_FINDING_CODES;

@@ -79,7 +79,7 @@ const entryOf = ({ links = [] }: Document, link: NetworkLink): NetworkLinkSpec |
 export function findAddressChosenByK0s(network: NetworkState): string | undefined {
   const route = findDefaultRoute(network.routes);
   const routed = route && findLinkById(network, route.device);
-  return routed && listGlobalAddresses(routed, route?.family).find(({ isPassing }) => isPassing !== true)?.address;
+  return routed && listGlobalAddresses(routed, route?.family).find(({ isTransient }) => isTransient !== true)?.address;
 }
 
 /**

@@ -42,7 +42,7 @@ export function listUnmetLinkConditions(wanted: readonly DesiredLinkState[], net
     const link = findLinkById(network, id);
     if (link === undefined) return [`interface ${id} was not found`];
     if (!link.hasCarrier) return [`${id} has no carrier`];
-    const stable = link.addresses.filter(({ isPassing }) => isPassing !== true);
+    const stable = link.addresses.filter(({ isTransient }) => isTransient !== true);
     const isLeased = lease === undefined || listGlobalAddresses(link, lease).some(({ isDynamic }) => isDynamic);
     return [
       ...addresses

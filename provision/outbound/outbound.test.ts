@@ -54,7 +54,7 @@ function createRunningNode() {
   const service = createApplyTestNode(textOf({}), undefined, { isInMemory: true });
   const dependencies = { ...service.dependencies, holdFor: () => new Promise<void>(() => {}) };
   const apply = async (blocks: object, more: object = {}) => {
-    const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false, ...more } as const;
+    const request = { requester: { kind: "local" }, acknowledgesPatch: false, isDryRun: false, ...more } as const;
     const response = await handleApplyRequest(dependencies, { ...request, text: textOf(blocks) });
     return response.kind === "answer" ? response.answer : response.body;
   };
@@ -218,7 +218,7 @@ test("restores the files on undo, keeps them across a reboot and a re-render wit
   expect([loginOf(fake), fake.text(TRUSTED_CERTIFICATES_FILE)]).toEqual(["me:new", undefined]);
   await confirmOrCancelApply(dependencies, operation, {
     word: "take-back",
-    decidedBy: { connection: 1, isOfNewCa: false },
+    decidedBy: { connection: 1, isFromNewCa: false },
   });
   await fake.files.remove(SOURCE);
   fake.boot();

@@ -82,14 +82,14 @@ function createRunningNode(blocks = "") {
   const dependencies = { ...service.dependencies, holdFor: () => new Promise<void>(() => {}) };
   setUpMachine(service.fake);
   const apply = async (next: string, word: "confirm" | "take-back" = "confirm", isAddressAllowed = true) => {
-    const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
+    const request = { requester: { kind: "local" }, acknowledgesPatch: false, isDryRun: false } as const;
     const response = await handleApplyRequest(dependencies, {
       ...request,
       confirmWithinMs: 60_000,
       text: single(next),
     });
     if (response.kind === "refused") return response;
-    const decidedBy = { connection: 1, isOfNewCa: false, isAddressAllowed };
+    const decidedBy = { connection: 1, isFromNewCa: false, isAddressAllowed };
     return confirmOrCancelApply(dependencies, response.answer.operation ?? "", { word, decidedBy });
   };
   return { ...service, apply, pidOf: (unit: string) => service.fake.unitTable.get(unit)?.mainPid ?? 0 };
@@ -185,7 +185,12 @@ test.each([
   ["node: {modules: [nbd], sysctls: {dev.nbd.knob: 2}}", { answer: { status: "planned" } }],
 ])("the dry run of %s checks it against this machine and loads no module", async (blocks, outcome) => {
   const { fake, dependencies } = createRunningNode();
-  const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: true, text: single(blocks) } as const;
+  const request = {
+    requester: { kind: "local" },
+    acknowledgesPatch: false,
+    isDryRun: true,
+    text: single(blocks),
+  } as const;
   expect(await handleApplyRequest(dependencies, request)).toMatchObject(outcome);
   expect([filesOn(fake), fake.text("/proc/sys/dev/nbd/knob")]).toEqual([[], undefined]);
 });

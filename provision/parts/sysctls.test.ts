@@ -42,7 +42,7 @@ function createRunningNode() {
   const apply = async (sysctls: string, word: "confirm" | "take-back" = "confirm") => {
     const request = {
       requester: { kind: "local" },
-      ownPatch: false,
+      acknowledgesPatch: false,
       isDryRun: false,
       confirmWithinMs: 60_000,
     } as const;
@@ -50,7 +50,7 @@ function createRunningNode() {
     if (response.kind === "refused") return response;
     return confirmOrCancelApply(dependencies, response.answer.operation ?? "", {
       word,
-      decidedBy: { connection: 1, isOfNewCa: false },
+      decidedBy: { connection: 1, isFromNewCa: false },
     });
   };
   const reboot = (): void => {

@@ -95,7 +95,7 @@ async function hasLeft(
 ): Promise<Result<StepState, AppError>> {
   const members = await readEtcdMembers(host);
   if (members.ok) return ok(members.value.some(({ name }) => name === member) ? "todo" : "done");
-  return ok(ports.hasBegunLeaving() ? "done" : "todo");
+  return ok(ports.hasStartedLeaving() ? "done" : "todo");
 }
 
 async function leave(

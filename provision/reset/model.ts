@@ -124,7 +124,7 @@ export interface ResetDependencies {
   readonly noteCordoning: () => Promise<Result<void, AppError>>;
   /** Durably records that etcd may have been told that this member is leaving. */
   readonly noteLeaving: () => Promise<Result<void, AppError>>;
-  readonly hasBegunLeaving: () => boolean;
+  readonly hasStartedLeaving: () => boolean;
   /**
    * Returns true once the records are erased. The daemons are stopped by then, so nothing writes to the records any
    * more.

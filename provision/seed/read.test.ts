@@ -22,7 +22,7 @@ function createMachine(media: Readonly<Record<string, FakeMedium>>, files: Reado
     files: { ...fakeMediaHostFiles, ...files },
     programs: fakeMediaPrograms(() => lsblk, plugged),
   });
-  const read = createSeedReader(host, { boot, folder: mountPoint });
+  const read = createSeedReader(host, { boot, directory: mountPoint });
   const look = async () => {
     const reading = await read();
     if (!reading.ok) throw new Error(formatError(reading.error));
@@ -212,7 +212,7 @@ describe("reading seed media", () => {
       files: fakeMediaHostFiles,
       programs: { lsblk: () => ({ exitCode: 1, stderr: "lsblk: failed" }) },
     });
-    const reading = await createSeedReader(host, { boot, folder: mountPoint })();
+    const reading = await createSeedReader(host, { boot, directory: mountPoint })();
     expect(reading).toMatchObject({ ok: false, error: { code: "lsblk" } });
   });
 });

@@ -28,7 +28,7 @@ import {
 export interface SeedReaderOptions {
   readonly boot?: BootFacts;
   /** The mount point. Each process needs its own, because two may read seeds at the same time. */
-  readonly folder: string;
+  readonly directory: string;
 }
 
 const MAX_BYTES = 1024 * 1024;
@@ -60,7 +60,7 @@ export function createSeedReader(
     if (!tree.ok) return tree;
     const devices = findSeedDevices(tree.value, await bootMediaPaths(host, options.boot));
     if (last?.fingerprint === devices.fingerprint) return ok(last.reading);
-    const reading = await readAll(host, options.folder, devices.candidates);
+    const reading = await readAll(host, options.directory, devices.candidates);
     const notes = devices.fixed.map(
       ({ path, label }) =>
         `${path} is labeled ${label} but is ignored, because seeds are read only from removable media`,
@@ -81,7 +81,7 @@ export function createSeedReader(
  */
 export async function withSeedFile(
   host: Host,
-  { boot, folder: mountPoint }: SeedReaderOptions,
+  { boot, directory: mountPoint }: SeedReaderOptions,
   name: string,
   use: (path: string, sizeBytes: number) => Promise<Result<void, AppError>>,
 ): Promise<Result<boolean, AppError>> {

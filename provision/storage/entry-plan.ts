@@ -76,7 +76,7 @@ export interface PlannedArray {
   /** The array as found on the disks. It is absent if the array has yet to be created. */
   readonly found?: MdArray;
   /** The time when the array's creation was journalled. */
-  readonly madeAtMs?: number;
+  readonly createdAtMs?: number;
 }
 
 export const emptyStorageEntryPlan: StorageEntryPlan = {
@@ -114,7 +114,7 @@ export function buildDiskClaims(
   findings: readonly Finding[],
 ): Pick<StorageEntryPlan, "claims" | "findings"> {
   const { isOurs } = ownership;
-  const isKept = isOurs && ownership.isThere === true && ownership.hasFilesystem === true;
+  const isKept = isOurs && ownership.isPresent === true && ownership.hasFilesystem === true;
   return {
     claims: disks.map((disk, index) => ({ disk, field: fieldOf(index), wipe, isOurs, isKept })),
     findings: [...findings, ...ownership.findings],

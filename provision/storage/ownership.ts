@@ -19,7 +19,7 @@ export interface StorageOwnership {
   /** True if this node owns the data, so neither consent nor a wipe is needed. */
   readonly isOurs: boolean;
   /** True if the array exists completely, so it is assembled instead of created. */
-  readonly isThere: boolean;
+  readonly isPresent: boolean;
   readonly hasFilesystem: boolean;
   readonly uuid?: string;
   readonly filesystemUuid?: string;
@@ -92,7 +92,7 @@ export const filesystemIntentUnlessStale = (
 
 const foreign = (findings: readonly Finding[], uuids: Partial<StorageOwnership> = {}): StorageOwnership => ({
   isOurs: false,
-  isThere: false,
+  isPresent: false,
   hasFilesystem: false,
   ...uuids,
   findings,
@@ -131,7 +131,8 @@ export function determineDiskOwnership(
     );
     const blanked = wiped === undefined ? undefined : { isOpen: false, openedAtMs: wiped.openedAtMs };
     const mayDestroy = mayDestroyOwnData(spec, blanked, records);
-    if (blanked !== undefined && !mayDestroy) return { isOurs: true, isThere: true, hasFilesystem: true, findings: [] };
+    if (blanked !== undefined && !mayDestroy)
+      return { isOurs: true, isPresent: true, hasFilesystem: true, findings: [] };
     // A disk that was already blank has no wipe intent, so only the ownership record protects the data written to it
     // since.
     const record = ownedDisk(spec, disk, owned);
@@ -245,7 +246,7 @@ function ownArray(
   array: MdArray,
   filesystemCreation: StorageCreationIntent | undefined,
 ): StorageOwnership {
-  const existing = { isOurs: true, isThere: true, uuid: array.uuid };
+  const existing = { isOurs: true, isPresent: true, uuid: array.uuid };
   const found = array.filesystemUuid;
   if (filesystemCreation?.isOpen !== true && found !== undefined && found === filesystemCreation?.uuid) {
     const subject = `array ${spec.name} (${array.uuid})`;
@@ -271,7 +272,7 @@ function ownArray(
 
 const resumed = (uuids: Partial<StorageOwnership>): StorageOwnership => ({
   isOurs: true,
-  isThere: false,
+  isPresent: false,
   hasFilesystem: false,
   ...uuids,
   findings: [],
@@ -279,7 +280,7 @@ const resumed = (uuids: Partial<StorageOwnership>): StorageOwnership => ({
 
 const adopted = (uuids: Partial<StorageOwnership>, findings: readonly Finding[]): StorageOwnership => ({
   isOurs: true,
-  isThere: true,
+  isPresent: true,
   hasFilesystem: true,
   ...uuids,
   findings,

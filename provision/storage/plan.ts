@@ -227,13 +227,13 @@ function planArray(spec: RaidSpec, field: string, input: StoragePlanInput): Stor
   const wipes = disks.flatMap((disk, index) =>
     planWipeIfNeeded(`raid:${spec.name}:wipe:${index}`, disk, spec, ownership, input),
   );
-  const startStep = ownership.isThere
+  const startStep = ownership.isPresent
     ? planRaidAssembleStep(spec.name, uuid, disks)
     : planRaidCreateStep(spec, uuid, members, spares);
   const arrays = [startStep, planRaidConfigStep(spec.name, uuid, disks.length)];
   const identities = disks.map((disk) => disk.identity);
   const record = { kind: "raid", name: spec.name, uuid, disks: identities } as const;
-  const found = ownership.isThere ? findArrayByUuid(input.inventory, uuid) : undefined;
+  const found = ownership.isPresent ? findArrayByUuid(input.inventory, uuid) : undefined;
   const created = findStorageCreationIntent(`raid:${spec.name}:create`, identities, input.intents);
   const array = {
     name: spec.name,
@@ -241,7 +241,7 @@ function planArray(spec: RaidSpec, field: string, input: StoragePlanInput): Stor
     disks,
     sizeBytes,
     ...(found === undefined ? {} : { found }),
-    ...(created === undefined ? {} : { madeAtMs: created.openedAtMs }),
+    ...(created === undefined ? {} : { createdAtMs: created.openedAtMs }),
   };
   if (spec.filesystem === "none") return { ...part, wipes, arrays, owned: [record], array };
 

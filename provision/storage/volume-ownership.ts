@@ -28,7 +28,7 @@ export interface LuksVolumeOwnership {
   /** True if this node owns the data, so neither consent nor a wipe is needed. */
   readonly isOurs: boolean;
   /** True if the volume's header exists, so it is opened instead of formatted. */
-  readonly isThere: boolean;
+  readonly isPresent: boolean;
   /** True if the node has no record of the volume, but the declared unlock method opens it. */
   readonly isFound: boolean;
   readonly hasFilesystem: boolean;
@@ -56,9 +56,9 @@ export interface LuksVolumeLocation {
    * The time when the array was created. It is absent for a disk, for an array that has yet to be created, or if it is
    * unknown.
    */
-  readonly madeAtMs?: number;
+  readonly createdAtMs?: number;
   /** True for an array that does not exist yet. */
-  readonly isMadeAnew: boolean;
+  readonly isNotCreatedYet: boolean;
 }
 
 /** The type that blkid reports for a LUKS header. */
@@ -74,7 +74,7 @@ export function diskToLuksLocation(disk: Disk): LuksVolumeLocation {
     name: `disk ${describeDisk(disk)}`,
     disks: [disk.identity],
     disk,
-    isMadeAnew: false,
+    isNotCreatedYet: false,
     ...(hasOnlyHeaders && uuids.size === 1 && only !== undefined ? { headerUuid: only } : {}),
     mayBeHalfFormatted: (uuid) =>
       disk.partitions.length === 0 &&
@@ -86,13 +86,13 @@ export function diskToLuksLocation(disk: Disk): LuksVolumeLocation {
  * Anything visible in an array that this node created is either its own or left over from before, because nothing else
  * writes there.
  */
-export function arrayToLuksLocation({ name, disks, found, madeAtMs }: PlannedArray): LuksVolumeLocation {
+export function arrayToLuksLocation({ name, disks, found, createdAtMs }: PlannedArray): LuksVolumeLocation {
   const uuid = found?.filesystemUuid;
   return {
     name: `array ${name}`,
     disks: disks.map((disk) => disk.identity),
-    isMadeAnew: found === undefined,
-    ...(madeAtMs === undefined ? {} : { madeAtMs }),
+    isNotCreatedYet: found === undefined,
+    ...(createdAtMs === undefined ? {} : { createdAtMs }),
     ...(uuid === undefined ? {} : { contentUuid: uuid }),
     ...(uuid !== undefined && found?.filesystemType === LUKS_SIGNATURE_TYPE ? { headerUuid: uuid } : {}),
     mayBeHalfFormatted: () => true,
@@ -100,13 +100,13 @@ export function arrayToLuksLocation({ name, disks, found, madeAtMs }: PlannedArr
 }
 
 const isArrayRecreated = (
-  { isMadeAnew, madeAtMs }: LuksVolumeLocation,
+  { isNotCreatedYet, createdAtMs }: LuksVolumeLocation,
   { ownLossSinceMs: since }: StoragePlanInput,
-): boolean => isMadeAnew || (since !== undefined && madeAtMs !== undefined && madeAtMs >= since);
+): boolean => isNotCreatedYet || (since !== undefined && createdAtMs !== undefined && createdAtMs >= since);
 
 const foreign = (findings: readonly Finding[], uuids: Partial<LuksVolumeOwnership> = {}): LuksVolumeOwnership => ({
   isOurs: false,
-  isThere: false,
+  isPresent: false,
   isFound: false,
   hasFilesystem: false,
   ...uuids,
@@ -169,7 +169,7 @@ export function determineLuksVolumeOwnership(
 function ownVolume(uuid: string, filesystemCreation: StorageCreationIntent | undefined): LuksVolumeOwnership {
   return {
     isOurs: true,
-    isThere: true,
+    isPresent: true,
     isFound: false,
     uuid,
     hasFilesystem: filesystemCreation?.isOpen === false,
@@ -195,7 +195,7 @@ function adoptProbedVolume(
     path,
     `volume ${name} (${uuid}) on ${location.name}, which the declared unlock method opens,`,
   );
-  const existing = { isOurs: true, isThere: true, isFound: true, uuid, findings: [note] };
+  const existing = { isOurs: true, isPresent: true, isFound: true, uuid, findings: [note] };
   if (filesystem === "none") return { ...existing, hasFilesystem: true };
   if (inside === undefined) return { ...existing, hasFilesystem: false };
   if (

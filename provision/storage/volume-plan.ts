@@ -100,9 +100,9 @@ const lintVolumeCapacity = (
   { name, filesystem }: LuksSpec,
   path: string,
   sizeBytes: number,
-  { isThere }: LuksVolumeOwnership,
+  { isPresent }: LuksVolumeOwnership,
 ): readonly Finding[] =>
-  isThere ? [] : lintFilesystemCapacity(`volume ${name} will have`, path, sizeBytes - LUKS_HEADER_BYTES, filesystem);
+  isPresent ? [] : lintFilesystemCapacity(`volume ${name} will have`, path, sizeBytes - LUKS_HEADER_BYTES, filesystem);
 
 function planVolumeSteps(
   spec: LuksSpec,
@@ -122,7 +122,7 @@ function planVolumeSteps(
   };
   const volumes: StorageStep[] = [
     ...(unlock === "passphrase" ? [planStorePassphraseStep(volume, `luks[${name}].${keyField(spec)}`)] : []),
-    ...(ownership.isThere ? [] : [planLuksFormatStep(volume)]),
+    ...(ownership.isPresent ? [] : [planLuksFormatStep(volume)]),
     // An adopted volume is not enrolled again, so it keeps any other keys that its owner added.
     ...(unlock === "tpm2" && !ownership.isFound ? [planLuksEnrollTpmStep(volume)] : []),
     planCrypttabStep(volume),

@@ -142,7 +142,7 @@ function networkArguments(options: VmOptions, resources: VmHostResources): strin
       "-device",
       `virtio-net-pci,netdev=lan,id=nic1,romfile=,mac=${options.lan.mac}`,
     );
-  for (const [index, mac] of (options.cards ?? []).entries()) {
+  for (const [index, mac] of (options.extraNicMacs ?? []).entries()) {
     argv.push("-netdev", `hubport,id=hub${index},hubid=0`);
     argv.push("-device", `virtio-net-pci,netdev=hub${index},id=card${index},romfile=,mac=${mac}`);
   }

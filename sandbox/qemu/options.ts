@@ -77,7 +77,7 @@ export interface VmOptions {
    * MAC addresses of extra network interfaces, which are connected only to each other through a hub. `setLink` calls
    * them `card0`, `card1`, ….
    */
-  readonly cards?: readonly string[];
+  readonly extraNicMacs?: readonly string[];
   /**
    * Adds a graphics card, for which the emulator has to draw every console line. The default is none, as on many
    * servers.

@@ -181,9 +181,9 @@ describe("a scheduled backup", () => {
     expect(await waiting).toBe("good");
 
     beginOperation(node.ports, "apply", { kind: "local" });
-    const beganMs = node.host.clock.monotonicMs();
+    const startedMs = node.host.clock.monotonicMs();
     expect(await runNextDay(node)).toContain("(apply) is still running");
-    expect(node.host.clock.monotonicMs() - beganMs).toBe(SCHEDULED_BACKUP_MAX_WAIT_MS);
+    expect(node.host.clock.monotonicMs() - startedMs).toBe(SCHEDULED_BACKUP_MAX_WAIT_MS);
     expect((await readBackupStatus(node))?.problem).toContain("(apply) is still running");
   });
 

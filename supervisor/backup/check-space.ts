@@ -11,7 +11,7 @@ import {
 import { ok, type Result } from "../../lib/core/result.ts";
 
 export interface BackupDirectoryFacts {
-  readonly folder: string;
+  readonly directory: string;
   readonly stateDir: string;
   /** The mount points that the document declares. */
   readonly declared: readonly string[];
@@ -37,9 +37,9 @@ const findContainingMount = (
  * the mount point of a missing disk is refused for both reading and writing.
  */
 export function checkBackupDirectory(facts: BackupDirectoryFacts): Result<MountedFilesystem, AppError> {
-  const { folder, stateDir, declared, mounts } = facts;
+  const { directory, stateDir, declared, mounts } = facts;
   if (mounts.length === 0) return fail("backup-folder", "failed to list the mounted filesystems");
-  const absent = declared.find((point) => isWithin(folder, point) && !mounts.some((mount) => mount.point === point));
+  const absent = declared.find((point) => isWithin(directory, point) && !mounts.some((mount) => mount.point === point));
   if (absent !== undefined) return fail("backup-folder", `the backup directory's disk is not mounted at ${absent}`);
   // These directories are emptied by a boot, a restore or a reset, or are included in every backup.
   const reservedDirectory = [
@@ -48,12 +48,12 @@ export function checkBackupDirectory(facts: BackupDirectoryFacts): Result<Mounte
     RESTORE_UPLOAD_DIRECTORY,
     ...K0S_STAGING_DIRECTORIES,
     ...["etcd", "db", "pki", "manifests", "helmhome", "images"].map((name) => `${K0S_DATA_DIR}/${name}`),
-  ].find((own) => isWithin(folder, own));
+  ].find((own) => isWithin(directory, own));
   if (reservedDirectory !== undefined)
     return fail("backup-folder", `${reservedDirectory} is reserved and cannot hold backups`, {
       hint: CHOOSE_OTHER_PATH_HINT,
     });
-  const containingMount = findContainingMount(folder, mounts);
+  const containingMount = findContainingMount(directory, mounts);
   // The root filesystem is the OS image, and any writable path under it that has no disk of its own is in memory.
   if (containingMount === undefined || containingMount.point === "/") {
     return fail("backup-folder", "the backup directory is not on a disk, so backups would be lost at the next boot", {
@@ -69,7 +69,7 @@ export function checkBackupDirectory(facts: BackupDirectoryFacts): Result<Mounte
  * below the 15% at which the kubelet evicts pods.
  */
 export function checkBackupFreeSpace(
-  facts: BackupDirectoryFacts & { readonly isForOther: boolean },
+  facts: BackupDirectoryFacts & { readonly isForOtherNode: boolean },
   requiredBytes: number,
 ): Result<void, AppError> {
   const containingMount = checkBackupDirectory(facts);
@@ -77,7 +77,7 @@ export function checkBackupFreeSpace(
   const { point, sizeBytes = 0, availableBytes = 0 } = containingMount.value;
   const isState = point === facts.stateDir;
   const sharesK0sFilesystem =
-    facts.isForOther && containingMount.value === findContainingMount(K0S_DATA_DIR, facts.mounts);
+    facts.isForOtherNode && containingMount.value === findContainingMount(K0S_DATA_DIR, facts.mounts);
   const reserve = Math.floor(
     isState ? sizeBytes / 2 : sharesK0sFilesystem ? sizeBytes / 5 : Math.min(sizeBytes / 10, GIB),
   );

@@ -38,7 +38,7 @@ import { recordBackupFailure, recordBackupSuccess } from "./records.ts";
 
 export interface BackupPlan {
   readonly name: string;
-  readonly maker: BackupSourceInfo;
+  readonly source: BackupSourceInfo;
   readonly recipients: readonly string[];
   readonly places: readonly BackupDestination[];
   readonly datastore: DatastoreKind;
@@ -107,7 +107,7 @@ export async function planBackup(
   const at = new Date(host.clock.nowMs()).toISOString();
   return ok({
     name: formatBackupFileName(baseline.hostname, cluster.id, at),
-    maker: { at, role, cluster, baseline },
+    source: { at, role, cluster, baseline },
     recipients,
     datastore,
     staging: k0sBackupStagingDirectory(datastore, listMountPoints(document)),
@@ -130,7 +130,7 @@ export async function executeBackupPlan(
   const created = await createAndCleanUp(ports, run, plan);
   if (!plan.isScheduled) return created;
   if (created.ok)
-    recordBackupSuccess(ports.state, { name: plan.name, at: plan.maker.at, sizeBytes: created.value.sizeBytes });
+    recordBackupSuccess(ports.state, { name: plan.name, at: plan.source.at, sizeBytes: created.value.sizeBytes });
   else recordBackupFailure(ports.state, ports.host.clock.nowMs(), formatErrorOnOneLine(created.error));
   return created;
 }
@@ -199,7 +199,7 @@ async function encryptAndStore(
 ): Promise<Result<CreatedBackup, AppError>> {
   const collected = await run.step(COLLECT_STEP, async () => {
     const prepared = await prepareStaging(ports, plan);
-    return prepared.ok ? collectBackupContent(ports, plan.maker, plan.staging) : prepared;
+    return prepared.ok ? collectBackupContent(ports, plan.source, plan.staging) : prepared;
   });
   if (!collected.ok) return collected;
   const encrypted = await run.step(ENCRYPT_STEP, () => encryptToFile(ports, plan, collected.value));

@@ -42,9 +42,9 @@ export function createScheduledBackupDestinations(
 const readDirectoryFacts = async (
   { host, paths: { stateDir } }: BackupDependencies,
   document: Document,
-  folder: string,
+  directory: string,
 ) => ({
-  folder,
+  directory,
   stateDir,
   declared: listMountPoints(document),
   mounts: await listMountedFilesystems(host),
@@ -54,10 +54,10 @@ const readDirectoryFacts = async (
 export async function listBackupDirectory(
   ports: BackupDependencies,
   document: Document,
-  folder: string,
+  directory: string,
 ): Promise<Result<readonly string[], AppError>> {
-  const checked = checkBackupDirectory(await readDirectoryFacts(ports, document, folder));
-  const listed = checked.ok ? await ports.host.files.list(folder) : checked;
+  const checked = checkBackupDirectory(await readDirectoryFacts(ports, document, directory));
+  const listed = checked.ok ? await ports.host.files.list(directory) : checked;
   return !listed.ok && listed.error.code === "ENOENT" ? ok([]) : listed;
 }
 
@@ -65,34 +65,34 @@ export async function listBackupDirectory(
 export function createDirectoryBackupDestination(
   ports: BackupDependencies,
   document: Document,
-  folder: string,
+  directory: string,
   sender?: string,
 ): BackupDestination {
   const { files } = ports.host;
-  const names = () => listBackupDirectory(ports, document, folder);
+  const names = () => listBackupDirectory(ports, document, directory);
   return {
-    name: folder,
+    name: directory,
     ...(sender !== undefined && { sender }),
     async list() {
       const listed = await names();
       if (!listed.ok) return listed;
       const found = [];
       for (const name of listed.value.filter((each) => parseBackupFileName(each) !== undefined)) {
-        const stat = await files.stat(`${folder}/${name}`, { noFollow: true });
+        const stat = await files.stat(`${directory}/${name}`, { noFollow: true });
         if (!stat.ok) return stat;
         if (stat.value?.kind === "file") found.push({ name, sizeBytes: stat.value.sizeBytes });
       }
       return ok(found);
     },
     put: (name, { sizeBytes, read }) =>
-      writeBackupToDirectory(ports, document, { folder, name }, { sizeBytes, chunks: read() }),
-    get: (name) => files.readChunks(`${folder}/${name}`),
-    remove: (name) => files.remove(`${folder}/${name}`),
+      writeBackupToDirectory(ports, document, { directory, name }, { sizeBytes, chunks: read() }),
+    get: (name) => files.readChunks(`${directory}/${name}`),
+    remove: (name) => files.remove(`${directory}/${name}`),
   };
 }
 
 export interface BackupFileTarget {
-  readonly folder: string;
+  readonly directory: string;
   readonly name: string;
   /** Set only for a backup from another node: the disk space that other senders' running uploads may still use. */
   readonly reservedBytes?: number;
@@ -102,21 +102,21 @@ export interface BackupFileTarget {
 export async function writeBackupToDirectory(
   ports: BackupDependencies,
   document: Document,
-  { folder, name, reservedBytes }: BackupFileTarget,
+  { directory, name, reservedBytes }: BackupFileTarget,
   { sizeBytes, chunks }: SizedStream,
 ): Promise<Result<void, AppError>> {
   const { files, exec } = ports.host;
-  const listed = await listBackupDirectory(ports, document, folder);
+  const listed = await listBackupDirectory(ports, document, directory);
   if (!listed.ok) return listed;
   // Only one backup is written to this directory at a time, so any partial file was left by a power loss.
-  for (const partial of listed.value.filter(isHalfWritten)) await files.remove(`${folder}/${partial}`);
-  const facts = await readDirectoryFacts(ports, document, folder);
+  for (const partial of listed.value.filter(isHalfWritten)) await files.remove(`${directory}/${partial}`);
+  const facts = await readDirectoryFacts(ports, document, directory);
   const spaceCheck = checkBackupFreeSpace(
-    { ...facts, isForOther: reservedBytes !== undefined },
+    { ...facts, isForOtherNode: reservedBytes !== undefined },
     sizeBytes + (reservedBytes ?? 0),
   );
   if (!spaceCheck.ok) return spaceCheck;
-  const path = `${folder}/${name}`;
+  const path = `${directory}/${name}`;
   const written = await files.write(path, chunks, { mode: 0o600 });
   // Drop the file from the page cache so that verification reads it from the disk.
   if (written.ok) await exec({ argv: ["dd", `if=${path}`, "iflag=nocache", "count=0"] });

@@ -101,7 +101,7 @@ export async function receiveBackupFromSender(
         hint,
       });
     }
-    return await writeBackupToDirectory(ports, document, { folder: destination.name, name, reservedBytes }, backup);
+    return await writeBackupToDirectory(ports, document, { directory: destination.name, name, reservedBytes }, backup);
   } finally {
     endTransfer.value();
   }

@@ -55,7 +55,7 @@ export function advanceArrayDialogue(state: ArrayStartDialogueState, input: Dial
 }
 
 function handleResponse(state: ArrayStartDialogueState, response: DialogueResponse): ArrayStartDialogueStep {
-  if (!response.ok && state.at === "sent" && response.isBegun === true)
+  if (!response.ok && state.at === "sent" && response.isOperationStarted === true)
     return endDialogueAfterFailure(response, HOW_TO_CHECK);
   // A start that failed late may have left the array running.
   if (!response.ok) return endDialogue(...response.lines, ...(state.at === "sent" ? [] : [NOTHING_CHANGED_MESSAGE]));

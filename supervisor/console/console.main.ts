@@ -142,7 +142,7 @@ async function runDialogueForKey(
       await runDialogue(terminal, startArrayDialogue(), { step: advanceArrayDialogue, perform: call, signal });
       return true;
     case "b":
-      if (view.otherBoard === undefined) return false;
+      if (view.diskMove === undefined) return false;
       await runDialogue(terminal, startMovedOrCloneDialogue(displayedNodeName(view)), {
         step: advanceMovedOrCloneDialogue,
         perform: createMovedOrCloneExecutor(host, paths, call),

@@ -8,10 +8,10 @@ import type { TypedLine } from "./typed-line.ts";
 export type DialogueResponse =
   | { readonly ok: true; readonly json: unknown }
   /**
-   * `lines` holds the error message, formatted for display. `isBegun` is set if the change was completed or started, or
+   * `lines` holds the error message, formatted for display. `isOperationStarted` is set if the change was completed or started, or
    * may have been because the response was lost.
    */
-  | { readonly ok: false; readonly lines: readonly string[]; readonly isBegun?: true };
+  | { readonly ok: false; readonly lines: readonly string[]; readonly isOperationStarted?: true };
 
 export type DialogueInput =
   TypedLine | { readonly kind: "answer"; readonly answer: DialogueResponse } | { readonly kind: "timeout" };
@@ -45,10 +45,10 @@ export function endDialogue(...lines: readonly string[]): { readonly lines: read
  * may have run.
  */
 export function endDialogueAfterFailure(
-  { lines, isBegun }: DialogueResponse & { readonly ok: false },
+  { lines, isOperationStarted }: DialogueResponse & { readonly ok: false },
   howToCheck: string | undefined,
 ): { readonly lines: readonly string[] } {
-  return isBegun === true && howToCheck !== undefined
+  return isOperationStarted === true && howToCheck !== undefined
     ? endDialogue(...lines, RESULT_UNKNOWN_MESSAGE, howToCheck)
     : endDialogue(...lines, NOTHING_CHANGED_MESSAGE);
 }

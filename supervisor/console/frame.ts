@@ -16,7 +16,7 @@ export const TERMINAL_ROWS = 24;
 
 /** Renders the list of available keys. Each key is followed by Enter, and Enter alone redraws everything. */
 export function renderKeyHelpLine(view: ConsoleView): string {
-  if (view.otherBoard !== undefined) return "keys: b moved or clone, l log, d disks, n network, p power, Enter";
+  if (view.diskMove !== undefined) return "keys: b moved or clone, l log, d disks, n network, p power, Enter";
   const more = view.boot?.mode === "live" ? " i install," : isNodeInService(view) ? " r previous," : "";
   // Only one of these keys is listed, so that the line fits in 80 columns.
   const last = hasLockedVolume(view) ? " u unlock," : isClockWrong(view) ? " s set time," : " c config,";
@@ -40,9 +40,9 @@ export const displayedNodeName = ({ node, hostname }: Pick<ConsoleView, "node" |
 export function renderStatusLines(view: ConsoleView): readonly string[] {
   return [
     ...renderIdentity(view),
-    ...(view.otherBoard === undefined
+    ...(view.diskMove === undefined
       ? []
-      : [`board: ${formatMovedDiskBlockReason(view.otherBoard)}`, `go on: ${MOVED_OR_CLONED_DISK_HINT}`]),
+      : [`board: ${formatMovedDiskBlockReason(view.diskMove)}`, `go on: ${MOVED_OR_CLONED_DISK_HINT}`]),
     ...renderCheck(view.node, "stood down"),
     ...renderWork(view),
     ...renderClaim(view),
@@ -93,7 +93,7 @@ export function fillInLastNodeStatus(view: ConsoleView, last: NodeAnswer | undef
 export function displayedNodePhase(view: ConsoleView): string {
   if (view.node !== undefined) return view.node.phase;
   if (view.boot?.mode === "live") return "live";
-  if (view.otherBoard !== undefined) return "degraded";
+  if (view.diskMove !== undefined) return "degraded";
   const state = view.bootstrap?.state;
   if (state === undefined) return "starting";
   if (state === "done") return "in-service";

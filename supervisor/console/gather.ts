@@ -62,13 +62,13 @@ export const createSocketApiCaller =
       return {
         ok: false,
         lines: formatApiErrorLines(json, response.status),
-        ...(response.status >= 500 || didRequestStartOperation(json) ? { isBegun: true } : {}),
+        ...(response.status >= 500 || didRequestStartOperation(json) ? { isOperationStarted: true } : {}),
       };
     };
     const pendingResponse = send().catch((error: unknown): DialogueResponse => ({
       ok: false,
       lines: ["the node's API is not responding"],
-      ...(isConnectFailure(error) ? {} : { isBegun: true }),
+      ...(isConnectFailure(error) ? {} : { isOperationStarted: true }),
     }));
     if (isLong !== true) return pendingResponse;
     const assumedAccepted = sleep(ASSUME_ACCEPTED_AFTER_MS).then((): DialogueResponse => ({ ok: true, json: {} }));
@@ -157,7 +157,7 @@ export async function collectConsoleView({
   events: readEvents,
   version,
 }: ConsoleViewSources): Promise<ConsoleView> {
-  const [response, events, addresses, enrollment, bootstrap, boot, hostname, otherBoard] = await Promise.all([
+  const [response, events, addresses, enrollment, bootstrap, boot, hostname, diskMove] = await Promise.all([
     get("/v1/node"),
     readEvents(),
     readAddresses(),
@@ -181,7 +181,7 @@ export async function collectConsoleView({
     ...(enrollment === undefined ? {} : { enrollment }),
     ...(status === undefined ? {} : { bootstrap: status }),
     ...(boot === undefined ? {} : { boot }),
-    ...(otherBoard === undefined ? {} : { otherBoard }),
+    ...(diskMove === undefined ? {} : { diskMove }),
     events,
   };
 }

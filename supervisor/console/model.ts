@@ -16,7 +16,7 @@ export interface ConsoleView {
   readonly enrollment?: EnrollmentDetails;
   readonly bootstrap?: BootstrapStatus;
   readonly boot?: BootFacts;
-  readonly otherBoard?: DiskMoveBetweenMachines;
+  readonly diskMove?: DiskMoveBetweenMachines;
   /** Recent events, oldest first. */
   readonly events: readonly EventRecord[];
 }

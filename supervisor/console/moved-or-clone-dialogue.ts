@@ -50,7 +50,9 @@ export function advanceMovedOrCloneDialogue(
     const { answer } = input;
     if (answer.ok) return endDialogue(SUCCESS_MESSAGES[state.request.is]);
     // A failure without the API may leave the decision recorded, so this dialogue never claims that nothing changed.
-    return answer.isBegun === true ? endDialogueAfterFailure(answer, HOW_TO_CHECK) : endDialogue(...answer.lines);
+    return answer.isOperationStarted === true
+      ? endDialogueAfterFailure(answer, HOW_TO_CHECK)
+      : endDialogue(...answer.lines);
   }
   if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   if (state.at === "choice") return handleChoice(state.name, input.kind === "text" ? input.text.toLowerCase() : "");

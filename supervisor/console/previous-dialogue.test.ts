@@ -74,7 +74,7 @@ describe("reapplying the previous document", () => {
   test("does not claim that nothing changed when a failed apply may have started", () => {
     const lost: DialogueInput = {
       kind: "answer",
-      answer: { ok: false, lines: ["the API does not answer"], isBegun: true },
+      answer: { ok: false, lines: ["the API does not answer"], isOperationStarted: true },
     };
     const sent = playDialogue([responseInput(previous), responseInput(plan), "n1", lost]).turn;
     expect([sent.state, sent.lines]).toEqual([

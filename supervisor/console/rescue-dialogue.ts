@@ -27,23 +27,27 @@ export type RescueMenuRequest =
 
 export type RescueMenuState =
   | { readonly at: "looking"; readonly before: readonly string[] }
-  | { readonly at: "menu"; readonly sight: RescueInspection }
+  | { readonly at: "menu"; readonly inspection: RescueInspection }
   | {
       readonly at: "systems";
-      readonly sight: RescueInspection;
+      readonly inspection: RescueInspection;
       readonly systems: readonly RescueTargetSystem[];
       readonly to: "re-key" | "reset";
     }
-  | { readonly at: "disks"; readonly sight: RescueInspection; readonly system: RescueTargetSystem }
+  | { readonly at: "disks"; readonly inspection: RescueInspection; readonly system: RescueTargetSystem }
   | { readonly at: "seeking" }
   /** Waits for systemd to stop the menu. The menu reappears only if that does not happen. */
   | { readonly at: "leaving"; readonly done: string }
   | { readonly at: "volumes"; readonly names: readonly string[] }
   | { readonly at: "key"; readonly name: string }
-  | { readonly at: "filesystems"; readonly sight: RescueInspection; readonly filesystems: readonly RescueFilesystem[] }
+  | {
+      readonly at: "filesystems";
+      readonly inspection: RescueInspection;
+      readonly filesystems: readonly RescueFilesystem[];
+    }
   | {
       readonly at: "confirm";
-      readonly sight: RescueInspection;
+      readonly inspection: RescueInspection;
       readonly words: string;
       readonly request: RescueMenuRequest;
       readonly done: string;
@@ -61,7 +65,7 @@ export const startRescueMenu = (before: readonly string[] = []): RescueMenuStep 
 
 export function advanceRescueMenu(state: RescueMenuState, input: DialogueInput): RescueMenuStep {
   if (input.kind === "answer") return handleResponse(state, input.answer);
-  if (state.at === "menu") return handleMenuKey(state.sight, input);
+  if (state.at === "menu") return handleMenuKey(state.inspection, input);
   if (state.at === "leaving") return input.kind === "timeout" ? startRescueMenu() : { state, lines: [] };
   if (isCancelInput(input)) return startRescueMenu([NOTHING_CHANGED_MESSAGE]);
   const number = input.kind === "text" && /^[1-9]\d?$/.test(input.text) ? Number(input.text) : 0;
@@ -82,16 +86,16 @@ export function advanceRescueMenu(state: RescueMenuState, input: DialogueInput):
     }
     case "systems": {
       const system = state.systems[number - 1];
-      const { sight, systems, to } = state;
-      if (system === undefined) return chooseSystem(sight, systems, to);
-      return to === "reset" ? chooseDisks(sight, system) : confirmReKey(sight, system);
+      const { inspection, systems, to } = state;
+      if (system === undefined) return chooseSystem(inspection, systems, to);
+      return to === "reset" ? chooseDisks(inspection, system) : confirmReKey(inspection, system);
     }
     case "disks":
-      if (number !== 1 && number !== 2) return chooseDisks(state.sight, state.system);
-      return confirmReset(state.sight, state.system, number === 2);
+      if (number !== 1 && number !== 2) return chooseDisks(state.inspection, state.system);
+      return confirmReset(state.inspection, state.system, number === 2);
     case "filesystems": {
       const found = state.filesystems[number - 1];
-      return found === undefined ? chooseFilesystem(state.sight) : confirmRepair(state.sight, found);
+      return found === undefined ? chooseFilesystem(state.inspection) : confirmRepair(state.inspection, found);
     }
     case "confirm":
       if (!matchesTypedPhrase(input, state.words))
@@ -119,10 +123,10 @@ function handleResponse(state: RescueMenuState, response: DialogueResponse): Res
   );
 }
 
-function showMenu(sight: RescueInspection, before: readonly string[]): RescueMenuStep {
-  const { systems, addresses, problems, isLive } = sight;
+function showMenu(inspection: RescueInspection, before: readonly string[]): RescueMenuStep {
+  const { systems, addresses, problems, isLive } = inspection;
   return {
-    state: { at: "menu", sight },
+    state: { at: "menu", inspection },
     lines: [
       ...before,
       ...formatForTerminal([
@@ -148,33 +152,37 @@ function showMenu(sight: RescueInspection, before: readonly string[]): RescueMen
   };
 }
 
-function handleMenuKey(sight: RescueInspection, input: DialogueInput): RescueMenuStep {
-  if (input.kind === "timeout" || input.kind === "junk") return { state: { at: "menu", sight }, lines: [] };
-  const name = sight.systems.length === 1 ? (sight.systems[0]?.name ?? "corium") : sight.hostname || "corium";
+function handleMenuKey(inspection: RescueInspection, input: DialogueInput): RescueMenuStep {
+  if (input.kind === "timeout" || input.kind === "junk") return { state: { at: "menu", inspection }, lines: [] };
+  const name =
+    inspection.systems.length === 1 ? (inspection.systems[0]?.name ?? "corium") : inspection.hostname || "corium";
   const leave = (way: "start" | "reboot" | "poweroff", what: string): RescueMenuStep =>
-    promptForConfirmation(sight, name, [`this will ${what}`], { do: "leave", way }, "request sent");
+    promptForConfirmation(inspection, name, [`this will ${what}`], { do: "leave", way }, "request sent");
   switch (input.kind === "text" ? input.text.toLowerCase() : "") {
     case "w":
-      if (!sight.isLive) return startRescueMenu(["to renew a node, use the rescue menu of the boot media"]);
+      if (!inspection.isLive) return startRescueMenu(["to renew a node, use the rescue menu of the boot media"]);
       return { state: { at: "sent", done: "" }, lines: [], request: { do: "ask-about-renewal" } };
     case "k":
-      return chooseSystem(sight, sight.systems, "re-key");
+      return chooseSystem(inspection, inspection.systems, "re-key");
     case "x":
-      return chooseSystem(sight, sight.systems, "reset");
+      return chooseSystem(inspection, inspection.systems, "reset");
     case "n":
       return promptForConfirmation(
-        sight,
+        inspection,
         name,
         ["this will request new IP addresses on all network interfaces"],
         { do: "addresses" },
         "",
       );
     case "f":
-      return chooseFilesystem(sight);
+      return chooseFilesystem(inspection);
     case "u":
       return { state: { at: "seeking" }, lines: ["checking for locked volumes"], request: { do: "volumes" } };
     case "s":
-      return leave("start", `leave the rescue menu and start the ${sight.isLive ? "live system" : "node"} normally`);
+      return leave(
+        "start",
+        `leave the rescue menu and start the ${inspection.isLive ? "live system" : "node"} normally`,
+      );
     case "r":
       return leave("reboot", "reboot the machine");
     case "o":
@@ -185,15 +193,15 @@ function handleMenuKey(sight: RescueInspection, input: DialogueInput): RescueMen
 }
 
 function chooseSystem(
-  sight: RescueInspection,
+  inspection: RescueInspection,
   systems: readonly RescueTargetSystem[],
   to: "re-key" | "reset",
 ): RescueMenuStep {
   const [first] = systems;
   if (first === undefined) return startRescueMenu([`no Corium installation found to ${to}`, NOTHING_CHANGED_MESSAGE]);
-  if (systems.length === 1) return to === "reset" ? chooseDisks(sight, first) : confirmReKey(sight, first);
+  if (systems.length === 1) return to === "reset" ? chooseDisks(inspection, first) : confirmReKey(inspection, first);
   return {
-    state: { at: "systems", sight, systems, to },
+    state: { at: "systems", inspection, systems, to },
     lines: formatForTerminal([
       `which installation do you want to ${to}?`,
       ...systems.map(({ name, disk, device }, at) => `  ${at + 1}  ${name}: ${device} on ${disk}`),
@@ -202,12 +210,12 @@ function chooseSystem(
   };
 }
 
-function chooseDisks(sight: RescueInspection, system: RescueTargetSystem): RescueMenuStep {
+function chooseDisks(inspection: RescueInspection, system: RescueTargetSystem): RescueMenuStep {
   const { name, problem } = system;
   if (problem !== undefined)
     return startRescueMenu(formatForTerminal([`cannot reset ${name}: ${problem}`, NOTHING_CHANGED_MESSAGE]));
   return {
-    state: { at: "disks", sight, system },
+    state: { at: "disks", inspection, system },
     lines: formatForTerminal([
       `reset ${name}: keep or wipe its data disks?`,
       "  1  keep them and their data",
@@ -218,7 +226,7 @@ function chooseDisks(sight: RescueInspection, system: RescueTargetSystem): Rescu
 }
 
 function confirmReset(
-  sight: RescueInspection,
+  inspection: RescueInspection,
   { name, device }: RescueTargetSystem,
   isWipingDisks: boolean,
 ): RescueMenuStep {
@@ -227,10 +235,10 @@ function confirmReset(
     `its data disks are ${isWipingDisks ? "WIPED" : "kept"}; the installed system is kept`,
   ];
   const done = `${name} will be reset the next time it boots from its own disk`;
-  return promptForConfirmation(sight, name, lines, { do: "reset", device, isWipingDisks }, done);
+  return promptForConfirmation(inspection, name, lines, { do: "reset", device, isWipingDisks }, done);
 }
 
-function confirmReKey(sight: RescueInspection, { name, device, problem }: RescueTargetSystem): RescueMenuStep {
+function confirmReKey(inspection: RescueInspection, { name, device, problem }: RescueTargetSystem): RescueMenuStep {
   if (problem !== undefined)
     return startRescueMenu(formatForTerminal([`cannot re-key ${name}: ${problem}`, NOTHING_CHANGED_MESSAGE]));
   const done = "re-keyed: after a normal boot, every console shows a new claim code";
@@ -238,7 +246,7 @@ function confirmReKey(sight: RescueInspection, { name, device, problem }: Rescue
     `re-key ${name}: the node stops trusting its operator CA and can be claimed again`,
     "its cluster membership, disks and documents are kept",
   ];
-  return promptForConfirmation(sight, name, lines, { do: "re-key", device }, done);
+  return promptForConfirmation(inspection, name, lines, { do: "re-key", device }, done);
 }
 
 function chooseVolume(names: readonly string[]): RescueMenuStep {
@@ -261,12 +269,12 @@ const promptForKey = (name: string): RescueMenuStep => ({
   isHidden: true,
 });
 
-function chooseFilesystem(sight: RescueInspection): RescueMenuStep {
-  const { filesystems } = sight;
+function chooseFilesystem(inspection: RescueInspection): RescueMenuStep {
+  const { filesystems } = inspection;
   if (filesystems.length === 0)
     return startRescueMenu(["no filesystem of a Corium installation found", NOTHING_CHANGED_MESSAGE]);
   return {
-    state: { at: "filesystems", sight, filesystems },
+    state: { at: "filesystems", inspection, filesystems },
     lines: formatForTerminal([
       "filesystems of Corium installations:",
       ...filesystems.map(
@@ -281,14 +289,14 @@ function chooseFilesystem(sight: RescueInspection): RescueMenuStep {
 const repairBlocker = ({ isMounted, problem }: RescueFilesystem): string | undefined =>
   isMounted ? "mounted, already checked before mounting" : problem;
 
-function confirmRepair(sight: RescueInspection, found: RescueFilesystem): RescueMenuStep {
+function confirmRepair(inspection: RescueInspection, found: RescueFilesystem): RescueMenuStep {
   const blocker = repairBlocker(found);
   if (blocker !== undefined)
     return startRescueMenu(formatForTerminal([`${found.device}: ${blocker}`, NOTHING_CHANGED_MESSAGE]));
   const words = found.device.replace(/^\/dev\//, "");
   const lines = [`this will check and repair ${found.device}; damaged data may be lost`];
   return promptForConfirmation(
-    sight,
+    inspection,
     words,
     lines,
     { do: "repair", device: found.device },
@@ -297,12 +305,12 @@ function confirmRepair(sight: RescueInspection, found: RescueFilesystem): Rescue
 }
 
 const promptForConfirmation = (
-  sight: RescueInspection,
+  inspection: RescueInspection,
   words: string,
   lines: readonly string[],
   request: RescueMenuRequest,
   done: string,
 ): RescueMenuStep => ({
-  state: { at: "confirm", sight, words, request, done },
+  state: { at: "confirm", inspection, words, request, done },
   lines: formatForTerminal([...lines, formatConfirmationPrompt(words), "(or q to go back)"]),
 });

@@ -67,7 +67,7 @@ function handleResponse(
   state: SetTimeDialogueState,
   { answer }: DialogueInput & { readonly kind: "answer" },
 ): SetTimeDialogueStep {
-  if (!answer.ok && state.at === "sent" && answer.isBegun === true)
+  if (!answer.ok && state.at === "sent" && answer.isOperationStarted === true)
     return endDialogueAfterFailure(answer, HOW_TO_CHECK);
   if (!answer.ok) return endDialogue(...answer.lines);
   const { now, synchronized, latest } = answer.json as TimeAnswer;

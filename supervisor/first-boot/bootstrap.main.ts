@@ -44,7 +44,7 @@ export const bootstrapCommand: CliCommandHandler = async (argv, io) => {
   // Only a system booted from disk persists part of /etc.
   const host =
     boot.mode === "disk"
-      ? createRealHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } })
+      ? createRealHost({ keptEtc: { directory: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } })
       : baseHost;
   const log = (line: string): void => io.err(`${line}\n`);
   const reporter = createBootstrapReporter(
@@ -80,8 +80,8 @@ export const bootstrapCommand: CliCommandHandler = async (argv, io) => {
     signal: io.signal,
   });
   // A manual dry run uses its own directory because it may run at the same time as the service.
-  const folder = `${paths.runDir}/seed/${options.isDry ? "dry-run" : "bootstrap"}`;
-  const readSeeds = createSeedReader(host, { boot, folder });
+  const directory = `${paths.runDir}/seed/${options.isDry ? "dry-run" : "bootstrap"}`;
+  const readSeeds = createSeedReader(host, { boot, directory });
   const find = async (): Promise<DocumentSearchResult> =>
     findDocument(host, { paths, boot, cmdline: await readCmdline(host), readSeeds });
   if (options.isDry) {

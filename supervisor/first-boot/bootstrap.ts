@@ -279,7 +279,7 @@ async function resolvePassphraseWithoutWaiting(
  * runs.
  */
 const hasStartedK0sInstall = ({ state }: Pick<BootstrapServices, "state">): boolean =>
-  state.operations.hasBegun("k0s:install");
+  state.operations.hasStarted("k0s:install");
 
 function createNodePorts(
   services: BootstrapServices,

@@ -46,8 +46,8 @@ async function printFirstBootPlan(
   { document, found }: ValidatedBootstrapDocument,
   io: CommandIo,
 ): Promise<number> {
-  const obstacle = findProvisioningBlocker(services, { document, found });
-  if (obstacle !== undefined) io.out(`before the first step: ${obstacle}\n`);
+  const blockedReason = findProvisioningBlocker(services, { document, found });
+  if (blockedReason !== undefined) io.out(`before the first step: ${blockedReason}\n`);
   const planned = await inspectAndPlanBootstrap(services, document, found.sha256, listSecretFields(document), {
     isDry: true,
   });

@@ -49,7 +49,7 @@ function createLiveSystem(
     },
     programs: { systemctl: () => "", ...fakeMediaPrograms(() => withStickAndDisc, plugged) },
   });
-  const readSeeds = createSeedReader(host, { boot, folder: "/run/corium/seed/bootstrap" });
+  const readSeeds = createSeedReader(host, { boot, directory: "/run/corium/seed/bootstrap" });
   const state = createInMemoryState();
   const executor: StepExecutor<InstallStep> = {
     argv: () => [],

@@ -20,12 +20,12 @@ export interface InstallValidation {
   /** The problems found. Any error means that the installation would be refused. */
   readonly findings: readonly Finding[];
   /** The selected disks that hold an installed Corium and would be erased. */
-  readonly givenUp: readonly Disk[];
+  readonly installedDisksToErase: readonly Disk[];
 }
 
 export interface InstallPreflight {
   offers(): Promise<Result<InstallOffersAnswer, AppError>>;
-  judge(install: InstallBlock, isOwnGivenUp: boolean): Promise<Result<InstallValidation, AppError>>;
+  validate(install: InstallBlock, isOwnGivenUp: boolean): Promise<Result<InstallValidation, AppError>>;
 }
 
 export function createInstallPreflight(
@@ -53,7 +53,7 @@ export function createInstallPreflight(
       const inspection = await inspectMachine();
       return inspection.ok ? ok(listInstallOffers(inspection.value)) : inspection;
     },
-    async judge(install, isOwnGivenUp) {
+    async validate(install, isOwnGivenUp) {
       const inspection = await inspectMachine();
       if (!inspection.ok) return inspection;
       const { findings } = planInstall({
@@ -67,7 +67,10 @@ export function createInstallPreflight(
         const found = resolveDiskRef(ref, inspection.value.inventory);
         return found.ok ? [found.value] : [];
       });
-      return ok({ findings, givenUp: named.filter((disk) => getRequiredWipeConsent(disk) === "wipe-own") });
+      return ok({
+        findings,
+        installedDisksToErase: named.filter((disk) => getRequiredWipeConsent(disk) === "wipe-own"),
+      });
     },
   };
 }

@@ -14,7 +14,7 @@ export interface DocumentSecrets {
    */
   readonly secrets: readonly string[];
   /** All other strings in add-on values and patches, because any of them could be a secret. */
-  readonly doubtful: readonly string[];
+  readonly possibleSecrets: readonly string[];
   readonly files: readonly string[];
 }
 
@@ -29,7 +29,10 @@ export function findDocumentSecrets(text: string): DocumentSecrets {
   const fields: unknown[] = [];
   const freeFormValues: unknown[] = [];
   const withoutSecretFields = redactRawDocument(raw, { mark: (_, value) => void fields.push(value) });
-  redactRawDocument(withoutSecretFields, { isForReaders: true, mark: (_, value) => void freeFormValues.push(value) });
+  redactRawDocument(withoutSecretFields, {
+    isForReadonlyRole: true,
+    mark: (_, value) => void freeFormValues.push(value),
+  });
   const values = freeFormValues.filter((value) => typeof value !== "string");
   const data = [
     ...values,
@@ -43,7 +46,7 @@ export function findDocumentSecrets(text: string): DocumentSecrets {
       ...named.filter(({ length }) => length >= MIN_NAMED_SECRET_LENGTH),
       ...stringsAtKey(sources, "url").flatMap(findUrlSecrets),
     ],
-    doubtful: secretStringsIn(values, true).filter(({ length }) => length >= MIN_POSSIBLE_SECRET_LENGTH),
+    possibleSecrets: secretStringsIn(values, true).filter(({ length }) => length >= MIN_POSSIBLE_SECRET_LENGTH),
     files: [...stringsAtKey(sources, "file"), ...stringsAtKey(sources, "authFile")],
   };
 }

@@ -57,7 +57,7 @@ export function createNodeSecretMasker(
       return found;
     });
     const found = [
-      ...documents.flatMap(({ secrets, doubtful }) => (isWary ? [...secrets, ...doubtful] : secrets)),
+      ...documents.flatMap(({ secrets, possibleSecrets }) => (isWary ? [...secrets, ...possibleSecrets] : secrets)),
       ...(await readSecretFiles(ports, new Set(documents.flatMap(({ files }) => files)), readReferenced)),
       ...(await readRenderedSecrets(ports)),
       ...(await readBootSecrets(ports, isWary)),

@@ -105,14 +105,14 @@ function node(): Node {
       handleApplyRequest(dependencies, {
         text: document,
         requester,
-        ownPatch: false,
+        acknowledgesPatch: false,
         isDryRun: false,
         ...(needsConfirmation ? { confirmWithinMs: 60_000 } : {}),
       }),
     confirm: (operation) =>
       confirmOrCancelApply(dependencies, operation, {
         word: "confirm",
-        decidedBy: { connection: 2, isOfNewCa: false },
+        decidedBy: { connection: 2, isFromNewCa: false },
       }),
   };
 }

@@ -22,9 +22,9 @@ export async function readDiskMoveMarker(
   { files }: Files,
   paths: NodePaths,
 ): Promise<DiskMoveBetweenMachines | undefined> {
-  const stat = await files.stat(paths.otherBoard);
+  const stat = await files.stat(paths.diskMove);
   if (!stat.ok || stat.value === null) return undefined;
-  const text = await files.readText(paths.otherBoard, { maxBytes: 4096 });
+  const text = await files.readText(paths.diskMove, { maxBytes: 4096 });
   const [recorded = UNKNOWN, found = UNKNOWN] = (text.ok ? text.value : "").match(/[0-9a-f-]{36}/g) ?? [];
   return { recorded, found };
 }

@@ -17,7 +17,7 @@ import { createCurrentDocumentReader } from "./current-document.ts";
 
 export interface VolumeUnlockResult {
   /** True if the volume was bound to the TPM again, so it unlocks automatically from the next boot. */
-  readonly isBoundAnew: boolean;
+  readonly isReboundToTpm: boolean;
   /** Errors from the steps after unlocking. The volume is open despite them. */
   readonly problems: readonly AppError[];
 }
@@ -68,9 +68,9 @@ export function createEncryptedVolumeService(host: Host, state: NodeStateStore):
       const opened = await unlockLuksVolume(host, volume, key);
       if (!opened.ok) return opened;
       read.forget();
-      const { isBoundAnew, problem } = opened.value;
+      const { isReboundToTpm, problem } = opened.value;
       addEvent("volume-unlocked", "info", `volume ${volume.name} was unlocked manually`);
-      if (isBoundAnew)
+      if (isReboundToTpm)
         addEvent(
           "volume-bound",
           "info",
@@ -79,7 +79,7 @@ export function createEncryptedVolumeService(host: Host, state: NodeStateStore):
       const started = await startDependentUnits(host, readDocument()?.document, volume.name);
       const problems = [...(problem === undefined ? [] : [problem]), ...started];
       for (const each of problems) addEvent("volume-problem", "warning", each.message);
-      return ok({ isBoundAnew, problems });
+      return ok({ isReboundToTpm, problems });
     },
   };
 }

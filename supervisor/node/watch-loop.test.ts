@@ -11,14 +11,14 @@ import { createWatcherStateStore, createWatcher } from "./watch-loop.ts";
 test("logs and retries a poll that throws, and does not lose a wake-up during a poll", async () => {
   const logged: string[] = [];
   const controller = new AbortController();
-  const look = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     if (logged.length === 2) return controller.abort();
     loop.wake();
     throw new Error("no answer");
   };
   const loop = createWatcher(
     { host: fakeHost(), emit: (line) => logged.push(line) },
-    { look, pollMs: undefined, failure: "blind" },
+    { poll, pollMs: undefined, failure: "blind" },
   );
   await loop.watch(controller.signal);
   expect(logged).toEqual(["blind: no answer", "blind: no answer"]);

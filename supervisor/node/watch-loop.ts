@@ -64,7 +64,7 @@ function parseWithSameShape<T>(empty: T, text: string): T {
 }
 
 interface WatchOptions {
-  readonly look: () => Promise<void>;
+  readonly poll: () => Promise<void>;
   /** State that is loaded before the first poll and saved after each one. */
   readonly memory?: WatcherStateStore<unknown>;
   /** The pause after each poll. If undefined, the watch sleeps until it is woken. */
@@ -90,13 +90,13 @@ export interface Watcher {
 
 export function createWatcher(
   { host, emit }: { readonly host: Pick<Host, "clock">; readonly emit: WatcherDependencies["emit"] },
-  { look, memory, pollMs, settleMs, bootMs, failure, isSlow }: WatchOptions,
+  { poll, memory, pollMs, settleMs, bootMs, failure, isSlow }: WatchOptions,
 ): Watcher {
   let pause = new AbortController();
   const wake = (): void => pause.abort();
 
   async function round(): Promise<void> {
-    await look();
+    await poll();
     await memory?.save();
   }
 

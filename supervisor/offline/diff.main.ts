@@ -54,7 +54,7 @@ export const diffCommand: CliCommandHandler = async (argv, io) => {
   // Offline there is no node key for fingerprinting secrets. The key is derived from both documents, which a reader of
   // the output does not have.
   const fingerprintKey = sha256Of(canonicalJson([baseline, proposal]));
-  const diff = diffDocuments(baseline, proposal, { fingerprintKey, ownPatch: flags.has("own-patch") });
+  const diff = diffDocuments(baseline, proposal, { fingerprintKey, acknowledgesPatch: flags.has("own-patch") });
   io.out(output === "text" ? formatDocumentDiff(diff) : formatAsJsonOrYaml(documentDiffToJson(diff), output));
   return EXIT_CODES[diff.result];
 };

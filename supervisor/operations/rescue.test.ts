@@ -81,7 +81,7 @@ function setUpRescue(
     }),
     unlock: async (_, { name }, key) =>
       key.reveal() === "right"
-        ? ok({ isBoundAnew: true })
+        ? ok({ isReboundToTpm: true })
         : fail("wrong-key", `the passphrase or recovery key does not unlock volume ${name}`),
   });
   const ran = (program: string): string[] => host.calls.filter((call) => call.startsWith(`exec ${program} `));

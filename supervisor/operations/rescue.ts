@@ -288,9 +288,9 @@ export function createRescueService(input: RescueDependencies): RescueService {
         if (!opened.ok) return opened;
         const message = `volume ${name} was unlocked from the rescue menu`;
         state.events.add({ atMs: host.clock.nowMs(), kind: "volume-unlocked", severity: "info", message });
-        const { isBoundAnew, problem } = opened.value;
+        const { isReboundToTpm, problem } = opened.value;
         return ok([
-          ...(isBoundAnew ? ["the TPM will unlock the volume again from the next boot"] : []),
+          ...(isReboundToTpm ? ["the TPM will unlock the volume again from the next boot"] : []),
           ...(problem === undefined ? [] : [`warning: ${problem.message}`]),
         ]);
       }),

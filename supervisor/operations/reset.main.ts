@@ -24,7 +24,7 @@ export const resetCommand: CliCommandHandler = async (argv, io) => {
     io.err("corium: a live system has no persistent state to reset\n");
     return 1;
   }
-  const host = createRealHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
+  const host = createRealHost({ keptEtc: { directory: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
   return executeReset({
     host,
     paths,

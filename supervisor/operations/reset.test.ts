@@ -246,7 +246,7 @@ describe("a reset of a disk booted in a different machine", () => {
   const OVERLAY = `${paths.keptEtc}/systemd/network/50-corium-wg0.netdev`;
   async function clone(intentOverrides: Partial<ResetIntent> = {}, node: Node = {}) {
     const fixture = await setUpReset({ role: "controller+worker", k0s: leavingCluster(), ...node }, intentOverrides);
-    for (const path of [ID, OVERLAY, paths.board, paths.otherBoard, "/var/lib/k0s/pki/ca.key"])
+    for (const path of [ID, OVERLAY, paths.board, paths.diskMove, "/var/lib/k0s/pki/ca.key"])
       fixture.host.put(path, "x");
     fixture.host.sync();
     const left = () => [ID, OVERLAY, paths.board, "/var/lib/k0s/pki/ca.key"].filter((path) => fixture.host.node(path));
@@ -284,7 +284,7 @@ describe("a reset of a disk booted in a different machine", () => {
       host.boot();
       host.put("/proc/self/mounts", "");
       // Decide on the hold as the initramfs would.
-      if (left().includes(paths.board)) host.put(paths.otherBoard, "x");
+      if (left().includes(paths.board)) host.put(paths.diskMove, "x");
       else expect([call, left()]).toEqual([call, []]);
       expect([call, await run(), k0s(), left()]).toEqual([call, 0, [], []]);
     }

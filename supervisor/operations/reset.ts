@@ -171,7 +171,7 @@ class Reset {
     return {
       isClone: this.#intent.isClone === true,
       warn: (message) => this.#warn(message),
-      hasBegunLeaving: () => this.#intent.isLeaving === true,
+      hasStartedLeaving: () => this.#intent.isLeaving === true,
       noteCordoning: () => this.#note({ isCordoning: true }),
       noteLeaving: () => this.#note({ isLeaving: true }),
       isErased: () => this.#records.isErased(),

@@ -43,7 +43,7 @@ export function createFenceWatcher(ports: FenceWatchDependencies): FenceWatcher 
     return stopped;
   }
 
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     const order = await readFenceOrder(ports);
     fenceReason = order === undefined ? undefined : formatFenceReason(order);
     if (order === undefined) {
@@ -65,7 +65,7 @@ export function createFenceWatcher(ports: FenceWatchDependencies): FenceWatcher 
   }
 
   const loop = createWatcher(ports, {
-    look,
+    poll,
     pollMs: POLL_MS,
     isSlow: true,
     failure: "fencing failed, so a stale controller may still be running",

@@ -37,7 +37,7 @@ import type { PlannedRestore, RestoreDependencies } from "./model.ts";
 import type { UploadedBackup } from "./upload.ts";
 
 type StaleControllers = RestoreRecord["former"];
-type InspectionResult = Promise<Result<Omit<PlannedRestore, "backup" | "answering">, AppError>>;
+type InspectionResult = Promise<Result<Omit<PlannedRestore, "backup" | "responding">, AppError>>;
 
 /**
  * `uploaded` is the archive that was decrypted with the operator's key. `documentText` optionally replaces the document
@@ -73,7 +73,7 @@ export async function inspectAndPlanRestore(
   return ok({
     ...inspection.value,
     backup: { ...backup, k0s },
-    answering: await findReachableStaleControllers(host, inspection.value.restored),
+    responding: await findReachableStaleControllers(host, inspection.value.restored),
   });
 }
 

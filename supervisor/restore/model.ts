@@ -42,7 +42,7 @@ export interface PlannedRestore {
   readonly text: string;
   readonly document: Document;
   /** The other controllers that still hold pre-restore data and were reachable during planning. */
-  readonly answering: RestoreRecord["former"];
+  readonly responding: RestoreRecord["former"];
   /** The cluster's current Nodes, or an empty list if the cluster does not respond. */
   readonly nodes: readonly string[];
   readonly findings: readonly Finding[];

@@ -8,7 +8,7 @@ import type { PlannedRestore } from "./model.ts";
 import { RESTORE_WORKLOAD_TIMEOUT_MS } from "./progress.ts";
 
 export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, "status" | "operation"> {
-  const { backup, restored, hostname, document, answering, findings, removals } = planned;
+  const { backup, restored, hostname, document, responding, findings, removals } = planned;
   const { manifest } = backup;
   const isInService = restored.firstBoot === undefined;
   const isSameDocument = planned.text === backup.document;
@@ -68,7 +68,7 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
       ),
       ...findings.map(formatFinding),
     ],
-    former: restored.former.map((each) => ({ ...each, isAnswering: answering.includes(each) })),
+    former: restored.former.map((each) => ({ ...each, isAnswering: responding.includes(each) })),
     isJoinable: restored.datastore === "etcd" && document.role !== "single",
     isOnDataDisk: isK0sDataOnDataDisk(document),
     secrets: listReferencedSecretFiles(document, (field) => !field.startsWith("join.")).map(({ name }) => name),

@@ -62,7 +62,7 @@ export function createRestoredWorkloadWatcher(
     };
   }
 
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     const awaited = readWorkloadRecovery(state.meta);
     if (awaited === undefined || awaited.state === "finished") return;
     const findings = await inspect(awaited, awaited.dueMs);
@@ -100,7 +100,7 @@ export function createRestoredWorkloadWatcher(
         : [{ name: "restore", message: formatProgress(progress) }];
     },
     ...createWatcher(ports, {
-      look,
+      poll,
       pollMs: () => (isUrgent() ? WAITING_POLL_MS : POLL_MS),
       isSlow: true,
       failure: "failed to check the restored workload",

@@ -51,7 +51,7 @@ function parseRules(text: string) {
   const cachedCheck = createLastValueCache<Readonly<Record<"isRightCaller" | "isRightAddress", boolean>>>();
   return {
     isListed,
-    judge: ({ address, calledAt }: RequestContext) =>
+    validate: ({ address, calledAt }: RequestContext) =>
       cachedCheck(`${address} ${calledAt ?? ""}`, () => ({
         isRightCaller: isAllowed(allowFrom, address),
         isRightAddress: listen.length === 0 || (calledAt !== undefined && isListed(calledAt)),
@@ -69,8 +69,8 @@ export function withAddressFilter(
   return (request, context) => {
     const text = readFileNow(API_ACCESS_FILE);
     if (text === undefined) return toFetchResponse(problem(503, `failed to read ${API_ACCESS_FILE}; try again`));
-    const { isListed, judge } = lastRules(text, () => parseRules(text));
-    const { isRightCaller, isRightAddress } = judge(context);
+    const { isListed, validate } = lastRules(text, () => parseRules(text));
+    const { isRightCaller, isRightAddress } = validate(context);
     if (isRightCaller && isRightAddress) {
       if (context.caller.kind === "operator") isSuspended = false;
       return handle(request, { ...context, isAddressAllowed: true });

@@ -244,7 +244,7 @@ describe("POST /v1/config", () => {
     putInService(api.state);
     const refused = await api.call("POST", "/v1/config", { as: operatorCaller("admin"), json: { document: SINGLE } });
     expect([refused.status, refused.json["reason"]]).toEqual([409, "immutable"]);
-    expect(api.applied[0]).toMatchObject({ isDryRun: false, ownPatch: false, requester: { name: "alice" } });
+    expect(api.applied[0]).toMatchObject({ isDryRun: false, acknowledgesPatch: false, requester: { name: "alice" } });
     const { headers } = await api.call("GET", "/v1/config");
     const etag = headers.get("etag") ?? "";
     api.outcome = {

@@ -38,7 +38,7 @@ export function requireRole(services: ApiServices, { role }: Route | BackupSende
       return respond(c, problem(401, "a valid client certificate is required", { reason: "no-certificate" }));
     }
     c.set("operator", caller);
-    if (caller.kind === "operator" && caller.isOfNewCa === true) await services.apply.greet(connection);
+    if (caller.kind === "operator" && caller.isFromNewCa === true) await services.apply.greet(connection);
     return hasRole(caller, role)
       ? next()
       : forbid(`this request requires the role ${role}, but your certificate has the role ${caller.role}`);

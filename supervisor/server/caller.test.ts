@@ -107,7 +107,7 @@ test("accepts both CAs while a new one awaits confirmation and reports which was
   waiting = next.certificate;
   expect(kinds()).toEqual(["operator", "operator"]);
   expect(
-    [authenticate(old), authenticate(bob)].map((caller) => caller.kind === "operator" && caller.isOfNewCa === true),
+    [authenticate(old), authenticate(bob)].map((caller) => caller.kind === "operator" && caller.isFromNewCa === true),
   ).toEqual([false, true]);
   // After a rollback, the connection that was just accepted is refused.
   waiting = undefined;

@@ -24,7 +24,7 @@ export type ApiCaller =
       readonly role: OperatorRole;
       readonly requester: Requester;
       /** The certificate was issued by the CA that is waiting to replace the pinned one. */
-      readonly isOfNewCa?: true;
+      readonly isFromNewCa?: true;
     }
   /** The caller is a node that may store backups here. `name` is its name in the running document. */
   | { readonly kind: "sender"; readonly name: string }
@@ -132,7 +132,7 @@ export function createAuthenticator(
       kind: "operator",
       role,
       requester: { kind: "operator", name, role, fingerprint, address: credentials.address },
-      ...(authority === cas.incoming ? { isOfNewCa: true } : {}),
+      ...(authority === cas.incoming ? { isFromNewCa: true } : {}),
     };
   };
   return (credentials) => {

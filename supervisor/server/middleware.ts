@@ -61,14 +61,14 @@ export function requireRouteAvailable(
   route: Route | BackupSenderRoute,
 ): MiddlewareHandler<ApiEnv> {
   return async (c, next) => {
-    const { stateProblem, otherBoard } = services;
+    const { stateProblem, diskMove } = services;
     if (stateProblem !== undefined && route.needsNoState !== true) {
       return respond(c, problem(503, formatErrorForResponse(stateProblem), { reason: stateProblem.code }));
     }
-    if (otherBoard !== undefined && !isRouteAllowedAfterDiskMove(route)) {
+    if (diskMove !== undefined && !isRouteAllowedAfterDiskMove(route)) {
       return respond(
         c,
-        problem(409, formatErrorForResponse(movedOrClonedDiskError(otherBoard)), { reason: "other-board" }),
+        problem(409, formatErrorForResponse(movedOrClonedDiskError(diskMove)), { reason: "other-board" }),
       );
     }
     return next();

@@ -103,7 +103,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const notify = createSystemdNotify(io.env["NOTIFY_SOCKET"]);
   const boot = await tryReadBootFacts(createRealHost(), paths);
   const isKeptEtc = options.isNode && boot?.mode !== "live";
-  const real = createRealHost(isKeptEtc ? { keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } } : {});
+  const real = createRealHost(isKeptEtc ? { keptEtc: { directory: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } } : {});
   const host: Host = { ...real, exec: withGcAfterLargeOutput(real.exec) };
 
   const opened = openState(paths);
@@ -132,8 +132,8 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const stopSignal = AbortSignal.any([io.signal, shutdown.signal]);
   const adopted = new AbortController();
   let recovering: Promise<void> | undefined;
-  const otherBoard = await readDiskMoveMarker(host, paths);
-  if (otherBoard !== undefined) await postponeInterruptedChangeRecovery(gate);
+  const diskMove = await readDiskMoveMarker(host, paths);
+  if (diskMove !== undefined) await postponeInterruptedChangeRecovery(gate);
   else if (stateProblem === undefined) {
     // The unit starts before k0s, so files that an apply left half written are rolled back before anything reads them.
     recovering = (await recoverInterruptedChanges({ ...gate, boot, emit }, stopSignal)).waiting;
@@ -151,7 +151,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const booted = boot === undefined ? {} : { boot };
   // With `--state-dir` the daemon does not run on a node, so it must not read the host's USB drives.
   const seeds = options.isNode
-    ? { readSeeds: createSeedReader(host, { ...booted, folder: `${paths.runDir}/seed/apid` }) }
+    ? { readSeeds: createSeedReader(host, { ...booted, directory: `${paths.runDir}/seed/apid` }) }
     : {};
   const lookup = { host, paths, state, ...booted, ...seeds };
   const findOwn = () => findNodeDocument(lookup);
@@ -210,7 +210,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     state,
     version,
     bootstrap,
-    otherBoard,
+    diskMove,
     lost: watches.membership.lost,
     addons: watches.addons.addons,
     etcd: watches.etcd.health,
@@ -263,7 +263,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     ...(boot?.mode === "live" && options.isNode
       ? { install: createInstallPreflight({ host, state, version, boot, readInventory: inventoryOf }) }
       : {}),
-    otherBoard,
+    diskMove,
     upgrades,
     isInstalled: upgrades !== undefined,
     ...(isKeptEtc ? { backups } : {}),
@@ -274,7 +274,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     ...(isKeptEtc ? { diskAdditions: watches.arrays.additions } : {}),
     arrayStarts: watches.arrays.starts,
     unfinishedJoins: watches.unfinishedJoins,
-    ...(isKeptEtc && stateProblem === undefined && otherBoard === undefined ? { standDown: watches.standDown } : {}),
+    ...(isKeptEtc && stateProblem === undefined && diskMove === undefined ? { standDown: watches.standDown } : {}),
     ...(isAdoptable ? { adopt: adoptThenRestart(gate, () => adopted.abort()) } : {}),
     ...(boot?.mode === "live"
       ? {}
@@ -327,7 +327,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const conditions = {
     hasState: stateProblem === undefined,
     isNode: options.isNode,
-    isOwnBoard: otherBoard === undefined,
+    isOwnBoard: diskMove === undefined,
   };
   const watching = watches.watch(conditions, stopSignal);
   if (conditions.isNode && conditions.hasState && boot !== undefined) {
@@ -394,5 +394,5 @@ function redactForReaders(text: string, key: string): string {
   const { raw } = parseDocument(text, { nowMs: 0 });
   const mark = (_path: string, value: unknown): string =>
     fingerprintSecret(key, typeof value === "string" ? value : JSON.stringify(value));
-  return stringify(redactRawDocument(raw, { isForReaders: true, mark }));
+  return stringify(redactRawDocument(raw, { isForReadonlyRole: true, mark }));
 }

@@ -36,7 +36,7 @@ export interface ApiServices {
    * Set when the system disk is in another machine and may be a clone. Changes that could reach the cluster are then
    * refused.
    */
-  readonly otherBoard?: DiskMoveBetweenMachines | undefined;
+  readonly diskMove?: DiskMoveBetweenMachines | undefined;
   /** Present while the node is unclaimed and can be claimed. */
   readonly enrollment?: ClaimCodeVerifier;
   readonly config: ConfigService;
@@ -133,5 +133,5 @@ export interface VolumeService {
   unlock(
     volume: RecordedLuksVolume,
     key: Secret,
-  ): Promise<Result<{ readonly isBoundAnew: boolean; readonly problems: readonly AppError[] }, AppError>>;
+  ): Promise<Result<{ readonly isReboundToTpm: boolean; readonly problems: readonly AppError[] }, AppError>>;
 }

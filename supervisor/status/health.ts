@@ -15,7 +15,7 @@ type Check = NodeAnswer["health"]["checks"][number];
 
 export interface NodeHealthInputs {
   readonly problems: readonly string[];
-  readonly otherBoard?: DiskMoveBetweenMachines | undefined;
+  readonly diskMove?: DiskMoveBetweenMachines | undefined;
   readonly isInService: boolean;
   readonly bootstrap: BootstrapStatus["state"];
   readonly kubernetes: NodeAnswer["kubernetes"];
@@ -49,16 +49,16 @@ export function evaluateHealthChecks(inputs: NodeHealthInputs): readonly Check[]
       ...(inputs.problems.length === 0 ? {} : { message: inputs.problems.join("; ") }),
     },
   ];
-  if (inputs.otherBoard !== undefined) {
+  if (inputs.diskMove !== undefined) {
     checks.push({
       name: "board",
       ok: false,
-      message: `${formatMovedDiskBlockReason(inputs.otherBoard)}; ${MOVED_OR_CLONED_DISK_HINT}`,
+      message: `${formatMovedDiskBlockReason(inputs.diskMove)}; ${MOVED_OR_CLONED_DISK_HINT}`,
     });
   }
   // The hints for a node in service would mislead while it is held back: a clone must not be given the original's
   // address.
-  const isServing = inputs.isInService && inputs.otherBoard === undefined;
+  const isServing = inputs.isInService && inputs.diskMove === undefined;
   if (inputs.bootstrap === "failed" && !inputs.isInService) {
     checks.push({
       name: "bootstrap",

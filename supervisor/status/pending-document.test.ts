@@ -24,7 +24,12 @@ test("reports the overlay against the pending document while an apply awaits con
     host: service.fake,
     collectors: { ...emptyStatusCollectors, overlay },
   });
-  const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false, confirmWithinMs: 60_000 } as const;
+  const request = {
+    requester: { kind: "local" },
+    acknowledgesPatch: false,
+    isDryRun: false,
+    confirmWithinMs: 60_000,
+  } as const;
   for (const [peers, word] of [
     [PEER, "confirm"],
     ["", "take-back"],
@@ -34,7 +39,7 @@ test("reports the overlay against the pending document while an apply awaits con
     await status.node();
     await confirmOrCancelApply(dependencies, outcome.answer.operation ?? "", {
       word,
-      decidedBy: { connection: 1, isOfNewCa: false },
+      decidedBy: { connection: 1, isFromNewCa: false },
     });
     await status.node();
   }

@@ -25,7 +25,7 @@ export interface StatusCache<T> {
 
 interface Snapshot<T> {
   readonly answer: Promise<T>;
-  readonly beganMs: number;
+  readonly startedMs: number;
   readonly revision: number;
   endedMs?: number;
   isOutdated?: true;
@@ -46,7 +46,7 @@ export function createStatusCache<T>(
 
   async function startSnapshot(): Promise<T> {
     next = undefined;
-    const snapshot: Snapshot<T> = { revision: revision(), beganMs: clock.monotonicMs(), answer: take() };
+    const snapshot: Snapshot<T> = { revision: revision(), startedMs: clock.monotonicMs(), answer: take() };
     latest = snapshot;
     try {
       return await snapshot.answer;
@@ -71,7 +71,7 @@ export function createStatusCache<T>(
     recent: () =>
       reuseIf(
         (snapshot) =>
-          clock.monotonicMs() - snapshot.beganMs < STATUS_CACHE_MAX_AGE_MS && snapshot.revision === revision(),
+          clock.monotonicMs() - snapshot.startedMs < STATUS_CACHE_MAX_AGE_MS && snapshot.revision === revision(),
       ),
     within: (maxAgeMs) => reuseIf(({ endedMs }) => endedMs === undefined || clock.monotonicMs() - endedMs < maxAgeMs),
     invalidate() {

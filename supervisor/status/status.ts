@@ -64,7 +64,7 @@ export interface NodeStatusDependencies {
   readonly state: NodeStateStore;
   readonly stateProblem?: AppError;
   readonly boot?: BootFacts;
-  readonly otherBoard?: DiskMoveBetweenMachines | undefined;
+  readonly diskMove?: DiskMoveBetweenMachines | undefined;
   readonly version: string;
   readonly bootstrap: BootstrapControl;
   readonly collectors: StatusCollectors;
@@ -120,7 +120,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     return ["a reset was interrupted while erasing this node: run `cctl reset` again, or reboot the node"];
   };
   const phaseOf = (bootstrap: BootstrapStatus["state"]): Phase => {
-    if (problems().length > 0 || input.otherBoard !== undefined) return "degraded";
+    if (problems().length > 0 || input.diskMove !== undefined) return "degraded";
     if (isInService()) return "in-service";
     if (bootstrap === "running") return "provisioning";
     if (state.claim.get() === undefined) return "maintenance";
@@ -192,7 +192,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const etcd = input.etcd?.();
     const checks = evaluateHealthChecks({
       problems: [...problems(), ...(await findInterruptedReset()), ...(await findStateDiskSpaceProblems(host, paths))],
-      otherBoard: input.otherBoard,
+      diskMove: input.diskMove,
       isInService: isInService(),
       bootstrap,
       kubernetes,

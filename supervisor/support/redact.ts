@@ -25,7 +25,7 @@ function maskKeys(value: unknown, keys: readonly string[]): unknown {
 export function redactDocumentForSupport(text: string): string {
   const raw = parseRawDocument(text);
   if (!isMap(raw)) throw new Error("the document cannot be parsed, so its secrets cannot be redacted");
-  return stringify(maskKeys(redactRawDocument(raw, { isForReaders: true }), ["content"]), { lineWidth: 0 });
+  return stringify(maskKeys(redactRawDocument(raw, { isForReadonlyRole: true }), ["content"]), { lineWidth: 0 });
 }
 
 /**

@@ -72,14 +72,14 @@ async function stageFromServer(behavior: ServerBehavior, path = "/b.raucb") {
   const started = await node.service().stage({ ...LOCAL_UPGRADE_REQUEST, url });
   if (started.ok) await started.value.ended;
   expect(JSON.stringify(node.database.prepare("SELECT * FROM entries").all())).not.toContain(SECRET);
-  const isThere = file.equals(node.host.node(INCOMING_BUNDLE_PATH)?.content ?? Buffer.of(0));
-  return { end: node.last()?.failureReason ?? node.last()?.phase, isThere, sentBytes };
+  const isPresent = file.equals(node.host.node(INCOMING_BUNDLE_PATH)?.content ?? Buffer.of(0));
+  return { end: node.last()?.failureReason ?? node.last()?.phase, isPresent, sentBytes };
 }
 
 test("downloads only the chunks that the running slot lacks, even through a redirect", async () => {
   for (const path of ["/b.raucb", "/moved/b.raucb"]) {
     const { sentBytes, ...rest } = await stageFromServer({}, path);
-    expect([rest, sentBytes < BUNDLE.length / 3]).toEqual([{ end: "succeeded", isThere: true }, true]);
+    expect([rest, sentBytes < BUNDLE.length / 3]).toEqual([{ end: "succeeded", isPresent: true }, true]);
   }
 });
 
@@ -96,7 +96,7 @@ test.each<[string, ServerBehavior]>([
   ["a chunk list for a longer file", { listed: Buffer.concat([SHARED, noise("long", 900_000), SHARED]) }],
   ["a stale chunk list that matches the file in the inbox", { listed: OTHER, inbox: OTHER }],
 ])("downloads the complete bundle despite %s", async (_, behavior) => {
-  expect(await stageFromServer(behavior)).toMatchObject({ end: "succeeded", isThere: true });
+  expect(await stageFromServer(behavior)).toMatchObject({ end: "succeeded", isPresent: true });
 });
 
 test.each<[string, ServerBehavior, string]>([

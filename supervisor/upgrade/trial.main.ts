@@ -26,7 +26,7 @@ const KEEPALIVE = "WATCHDOG=1\nEXTEND_TIMEOUT_USEC=180000000";
 
 export const trialBootCommand: CliCommandHandler = async (argv, io) => {
   const paths = nodePaths();
-  const host = createRealHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
+  const host = createRealHost({ keptEtc: { directory: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
   const boot = await tryReadBootFacts(host, paths);
   if (argv.length > 0 || boot?.slot === undefined || io.env["NOTIFY_SOCKET"] === undefined) {
     io.err("usage: corium trial (started by systemd, in the first boot after `cctl upgrade`)\n");

@@ -35,14 +35,14 @@ async function createWatchedNode(charts: readonly ChartConfig[]) {
     fake.put("/etc/k0s/k0s.yaml", JSON.stringify({ spec: { extensions: { helm: { charts: configured } } } }));
     await fake.systemd.restart(UNIT);
   };
-  const look = async () => {
+  const poll = async () => {
     await fake.clock.sleep(MINUTE_MS);
     await watcher.round();
     return watcher.addons();
   };
   const said = (): readonly string[] => state.events.since(0).map(({ message }) => message);
   await restart(charts);
-  return { k0s, fake, state, watcher, restart, look, said };
+  return { k0s, fake, state, watcher, restart, poll, said };
 }
 
 describe("the state of add-ons", () => {
@@ -50,21 +50,21 @@ describe("the state of add-ons", () => {
     const node = await createWatchedNode([{ name: "web", version: "1.0.0" }, { name: "db" }]);
     node.k0s.charts.fails = ({ releaseName }) => (releaseName === "web" ? "no matches for kind" : undefined);
     // The first failure is not reported, because the next attempt may succeed.
-    expect((await node.look())?.filter(({ problem }) => problem !== undefined)).toEqual([]);
+    expect((await node.poll())?.filter(({ problem }) => problem !== undefined)).toEqual([]);
     const db = { name: "db", state: "released", namespace: "apps", version: "9.9.9" };
-    expect(await node.look()).toEqual([db, { name: "web", state: "failing", problem: "no matches for kind" }] as never);
-    await node.look();
+    expect(await node.poll()).toEqual([db, { name: "web", state: "failing", problem: "no matches for kind" }] as never);
+    await node.poll();
     expect(node.said()).toEqual(["add-on web: no matches for kind"]);
     node.k0s.charts.fails = () => undefined;
     await node.fake.clock.sleep(20 * MINUTE_MS);
-    expect((await node.look())?.map(({ state }) => state)).toEqual(["released", "released"]);
+    expect((await node.poll())?.map(({ state }) => state)).toEqual(["released", "released"]);
     expect(node.said()).toContain("add-on web is healthy again");
   });
 
   test("reports a version that k0s parses as a number, which blocks every add-on", async () => {
     const node = await createWatchedNode([{ name: "web", version: "1.10" }, { name: "db" }]);
-    await node.look();
-    const [db, web] = (await node.look()) ?? [];
+    await node.poll();
+    const [db, web] = (await node.poll()) ?? [];
     expect([db?.state, web?.state]).toEqual(["pending", "refused"]);
     expect(web?.problem).toContain("no add-on in the cluster can be installed, upgraded or removed");
   });
@@ -72,16 +72,16 @@ describe("the state of add-ons", () => {
   test("reports an add-on that stays pending for too long", async () => {
     const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
     node.fake.programs.set("k0s", ({ argv }) => (argv.includes("get") ? JSON.stringify({ items: [] }) : ""));
-    expect((await node.look())?.[0]).toEqual({ name: "web", state: "pending" });
-    for (let minute = 0; minute < 17; minute += 1) await node.look();
+    expect((await node.poll())?.[0]).toEqual({ name: "web", state: "pending" });
+    for (let minute = 0; minute < 17; minute += 1) await node.poll();
     expect(node.watcher.addons()?.[0]?.problem).toContain("pending for 15 minutes with no progress from k0s");
   });
 
   test("clears a reported problem when woken after an apply", async () => {
     const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
     node.k0s.charts.fails = () => "no matches for kind";
-    await node.look();
-    expect((await node.look())?.[0]?.problem).toBe("no matches for kind");
+    await node.poll();
+    expect((await node.poll())?.[0]?.problem).toBe("no matches for kind");
     node.watcher.wake();
     expect(node.watcher.addons()?.[0]?.problem).toBeUndefined();
   });
@@ -89,8 +89,8 @@ describe("the state of add-ons", () => {
   test("does not repeat events after a daemon restart, and stops on abort", async () => {
     const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
     node.k0s.charts.fails = () => "no matches for kind";
-    await node.look();
-    await node.look();
+    await node.poll();
+    await node.poll();
     const again = createAddonWatcher({
       host: node.fake,
       state: node.state,
@@ -109,26 +109,26 @@ describe("the state of add-ons", () => {
   test("skips its checks while an operation runs", async () => {
     const node = await createWatchedNode([{ name: "web" }]);
     node.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
-    expect(await node.look()).toBeUndefined();
+    expect(await node.poll()).toBeUndefined();
   });
 
   test("charts are listed over HTTPS, and with kubectl only if that fails", async () => {
     const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
-    await node.look();
+    await node.poll();
     const runs = (): number => node.fake.calls.filter((call) => call.includes("kubectl")).length;
-    const [reports, runsBefore] = [await node.look(), runs()];
+    const [reports, runsBefore] = [await node.poll(), runs()];
     const body = Buffer.from(JSON.stringify({ items: node.k0s.charts.list() }));
     node.fake.put(ADMIN_KUBECONFIG_PATH, FAKE_KUBECONFIG);
     node.fake.setHttp(async ({ url }) => ok({ status: 200, url, body }));
-    expect([await node.look(), runs()]).toEqual([reports, runsBefore]);
+    expect([await node.poll(), runs()]).toEqual([reports, runsBefore]);
     node.fake.setHttp(async ({ url }) => ok({ status: 503, url, body }));
-    expect([await node.look(), runs()]).toEqual([reports, runsBefore + 1]);
+    expect([await node.poll(), runs()]).toEqual([reports, runsBefore + 1]);
   });
 
   test("runs kubectl only once on a node without add-ons", async () => {
     const node = await createWatchedNode([]);
-    await node.look();
-    await node.look();
+    await node.poll();
+    await node.poll();
     expect(node.fake.calls.filter((call) => call.includes("kubectl"))).toHaveLength(1);
   });
 });
@@ -137,9 +137,9 @@ describe("states that k0s cannot recover from by itself", () => {
   test("finishes removing a deleted add-on that was never installed", async () => {
     const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
     node.k0s.charts.fails = () => "no matches for kind";
-    await node.look();
+    await node.poll();
     node.k0s.charts.remove("web", node.fake.clock.nowMs());
-    await node.look();
+    await node.poll();
     expect(node.k0s.charts.objects.size).toBe(0);
     expect(node.said()).toEqual([
       expect.stringContaining("add-on web, which was stuck in k0s because the add-on was never installed"),
@@ -148,12 +148,12 @@ describe("states that k0s cannot recover from by itself", () => {
 
   test("restarts an upgrade that a power loss interrupted", async () => {
     const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
-    await node.look();
+    await node.poll();
     node.k0s.charts.pending.set("apps web 2", node.fake.clock.nowMs());
     await node.fake.clock.sleep(10_000);
     await node.restart([{ name: "web", version: "1.1.0" }]);
-    await node.look();
+    await node.poll();
     expect(node.said()).toEqual(["the upgrade of add-on web was interrupted and is being retried"]);
-    expect((await node.look())?.[0]).toMatchObject({ state: "released", version: "1.1.0" });
+    expect((await node.poll())?.[0]).toMatchObject({ state: "released", version: "1.1.0" });
   });
 });

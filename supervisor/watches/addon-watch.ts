@@ -122,7 +122,7 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
     const isHealthy = reports?.every((report) => report.state === "released" && report.problem === undefined) ?? true;
     return isHealthy && suspects.size === 0 ? POLL_MS : FAST_POLL_MS;
   };
-  const loop = createWatcher(watch, { look: poll, memory, pollMs, failure: "failed to check the add-ons" });
+  const loop = createWatcher(watch, { poll, memory, pollMs, failure: "failed to check the add-ons" });
   return {
     ...loop,
     addons: () => reports,

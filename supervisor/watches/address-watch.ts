@@ -42,7 +42,7 @@ export function createAddressWatcher(watch: AddressWatchDependencies): Watcher {
     reportChanges(watch, reported, next);
     memory.value = next;
   }
-  return createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "failed to check the node's addresses" });
+  return createWatcher(watch, { poll, memory, pollMs: POLL_MS, failure: "failed to check the node's addresses" });
 }
 
 async function findMissingAddresses({ host, recorded }: AddressWatchDependencies): Promise<readonly string[]> {

@@ -89,7 +89,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     imageOrder: createImageBundleOrderWatcher({ host, emit }),
     membership: createMembershipWatcher({ ...ports("membership.json"), node }),
     addons: createAddonWatcher({ ...ports("addons.json"), isController }),
-    unfinishedJoins: createUnfinishedJoinWatcher({ ...ports("half-members.json"), isAsked: mayHavePeers }),
+    unfinishedJoins: createUnfinishedJoinWatcher({ ...ports("half-members.json"), mayHavePeers }),
     etcd: createEtcdWatcher({ ...ports("etcd.json"), hasEtcd: mayHavePeers }),
     split: createClusterSplitWatcher({
       ...ports("split.json"),

@@ -46,7 +46,7 @@ export function createArrayWatcher(watch: ArrayWatchDependencies): Watcher {
     if (memory.value !== undefined) seen = now;
   }
   return createWatcher(watch, {
-    look: inspectIfChanged,
+    poll: inspectIfChanged,
     memory,
     pollMs: POLL_MS,
     failure: "failed to check the RAID arrays",

@@ -26,9 +26,9 @@ function worker() {
     },
     units: { "k0sworker.service": { activeState: "active", isEnabled: true } },
   });
-  const cluster = { answering: [BALANCER, ENDPOINT], apiServerAddresses: captured.data.apiServerAddresses };
+  const cluster = { responding: [BALANCER, ENDPOINT], apiServerAddresses: captured.data.apiServerAddresses };
   host.setHttp(async ({ url }) => {
-    if (!cluster.answering.includes(new URL(url).host)) return fail("refused", "connection refused");
+    if (!cluster.responding.includes(new URL(url).host)) return fail("refused", "connection refused");
     const data = { ...captured.data, apiServerAddresses: cluster.apiServerAddresses };
     return ok({ url, status: 200, body: Buffer.from(JSON.stringify({ ...captured, data })) });
   });
@@ -52,7 +52,7 @@ function worker() {
 test("reports a balancer that reaches no controller for a minute, once, and its recovery", async () => {
   const { cluster, watch, after, restarts, events } = worker();
   await after(0);
-  cluster.answering = [];
+  cluster.responding = [];
   for (const seconds of [0, 50]) await after(seconds);
   expect([watch.healthProblems(), events()]).toEqual([[], []]);
   for (const seconds of [10, 10]) await after(seconds);
@@ -62,14 +62,14 @@ test("reports a balancer that reaches no controller for a minute, once, and its 
       message: expect.stringContaining("cannot reach any controller at 10.77.0.22:6443, 10.77.0.23:6443"),
     },
   ]);
-  cluster.answering = [BALANCER];
+  cluster.responding = [BALANCER];
   await after(5);
   expect([watch.healthProblems(), events(), restarts()]).toEqual([[], ["error", "info"], 0]);
 });
 
 test("restarts k0s once, when the cluster publishes a new controller that responds", async () => {
   const { host, cluster, after, restarts } = worker();
-  cluster.answering = [ENDPOINT, RESTORED];
+  cluster.responding = [ENDPOINT, RESTORED];
   await after(5);
   cluster.apiServerAddresses = JSON.stringify(["10.77.0.9:6443"]);
   await after(5);
@@ -83,7 +83,7 @@ test("restarts k0s once, when the cluster publishes a new controller that respon
 
 test("does not restart k0s when the balancer is broken but already knows a live controller", async () => {
   const { cluster, after, restarts } = worker();
-  cluster.answering = [ENDPOINT, "10.77.0.22:6443"];
+  cluster.responding = [ENDPOINT, "10.77.0.22:6443"];
   for (const seconds of [5, 120]) await after(seconds);
   expect(restarts()).toBe(0);
 });

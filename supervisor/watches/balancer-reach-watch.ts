@@ -91,7 +91,7 @@ export function createBalancerReachabilityWatcher(
   }
 
   const loop = createWatcher(watch, {
-    look: poll,
+    poll,
     memory,
     pollMs: () => (failingSinceMs === undefined ? POLL_MS : FAILING_POLL_MS),
     isSlow: true,

@@ -58,7 +58,7 @@ export function createMissingBalancerWatcher(watch: MissingBalancerWatchDependen
         ? []
         : [{ name: "load balancer", message: describeMissingBalancer(memory.value.unit) }],
     ...createWatcher(watch, {
-      look: poll,
+      poll,
       memory,
       pollMs: POLL_MS,
       failure: "failed to check the node-local load balancer",

@@ -60,7 +60,7 @@ export function planCertificateWarnings(
 
 export function createCertificateWatcher(watch: CertificateWatchDependencies): Watcher {
   const failure = "failed to check certificate expiry";
-  return createWatcher(watch, { look: () => poll(watch), pollMs: POLL_MS, bootMs: BOOT_GRACE_MS, failure });
+  return createWatcher(watch, { poll: () => poll(watch), pollMs: POLL_MS, bootMs: BOOT_GRACE_MS, failure });
 }
 
 /** The reported thresholds are stored in the database, so that they survive a reboot. */

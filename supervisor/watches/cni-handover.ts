@@ -37,7 +37,7 @@ export function createCniHandoverWatcher(watch: CniHandoverWatchDependencies): W
     if (stack === undefined || node === undefined) return;
     isPublished = !canHaveMultipleControllers(node.document) || (await createHandoverConfigMap(watch.host, stack)).ok;
   }
-  return createWatcher(watch, { look: () => poll(watch).then(publish), pollMs: POLL_MS, isSlow: true, failure });
+  return createWatcher(watch, { poll: () => poll(watch).then(publish), pollMs: POLL_MS, isSlow: true, failure });
 }
 
 async function poll(watch: CniHandoverWatchDependencies): Promise<void> {

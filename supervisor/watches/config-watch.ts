@@ -71,7 +71,7 @@ export function createConfigWatcher(watch: ConfigWatchDependencies): Watcher {
 
   const loop: Watcher = createWatcher(watch, {
     // Refresh the watched files, because an apply may have added some.
-    look: () => poll().finally(() => fileWatch && updateFileWatch()),
+    poll: () => poll().finally(() => fileWatch && updateFileWatch()),
     pollMs: watch.pollMs,
     settleMs: SETTLE_MS,
     bootMs: BOOT_GRACE_MS,

@@ -52,7 +52,7 @@ export function createControllerAddressWatcher(watch: ControllerAddressWatchDepe
 
   const pollMs = (): number => (hasResponded ? POLL_MS : FIRST_POLL_MS);
   return createWatcher(watch, {
-    look: poll,
+    poll,
     pollMs,
     isSlow: true,
     failure: "failed to save the addresses of the other controllers",

@@ -132,7 +132,7 @@ export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
   return {
     health,
     healthProblems,
-    ...createWatcher(watch, { look: poll, memory, pollMs, isSlow: true, failure: "failed to watch etcd" }),
+    ...createWatcher(watch, { poll, memory, pollMs, isSlow: true, failure: "failed to watch etcd" }),
   };
 }
 

@@ -14,7 +14,7 @@ export function createImageBundleOrderWatcher(ports: Pick<WatcherDependencies, "
     if (!repaired.ok) ports.emit(formatError(repaired.error));
   }
   return createWatcher(ports, {
-    look: poll,
+    poll,
     pollMs: POLL_MS,
     bootMs: 60_000,
     failure: "failed to order the image bundles",

@@ -125,6 +125,6 @@ export function createManifestWatcher(watch: ManifestWatchDependencies): Manifes
       Object.entries(memory.value.standings).flatMap(([name, { message }]) =>
         message === undefined || !stacks().includes(name) ? [] : [{ name: `manifests ${name}`, message }],
       ),
-    ...createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "failed to check the manifests" }),
+    ...createWatcher(watch, { poll, memory, pollMs: POLL_MS, failure: "failed to check the manifests" }),
   };
 }

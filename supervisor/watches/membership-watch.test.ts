@@ -51,7 +51,7 @@ describe("querying membership with the kubelet's credentials", () => {
     expect(asked[0]).toMatchObject({
       url: "https://192.0.2.9:6443/api/v1/nodes/w1",
       trust: "the CA",
-      isTrustAlone: true,
+      isTrustExclusive: true,
       identity: { certificate: pemBlock("CERTIFICATE") },
     });
     expect(asked[0]?.identity?.privateKey.reveal()).toBe(pemBlock("EC PRIVATE KEY"));

@@ -74,6 +74,6 @@ export function createMembershipWatcher(watch: MembershipWatchDependencies): Mem
 
   return {
     lost: () => memory.value,
-    ...createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "failed to check cluster membership" }),
+    ...createWatcher(watch, { poll, memory, pollMs: POLL_MS, failure: "failed to check cluster membership" }),
   };
 }

@@ -138,14 +138,14 @@ describe("a mirrored system", () => {
     const { disks, tend, told, show, host } = mirror;
     const [, second] = disks;
     await tend();
-    second.isThere = false;
+    second.isPresent = false;
     show();
     await tend();
     expect(told).toEqual(["warning: the system disk mirror is degraded: only /dev/vda is in sync"]);
     expect(second.state).toBe("out");
     await markSlotBad(mirror);
     // The disk returns under a new name, because the kernel does not reuse a name that is still held.
-    second.isThere = true;
+    second.isPresent = true;
     second.name = "vdc";
     show();
     await tend();

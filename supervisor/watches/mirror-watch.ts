@@ -35,7 +35,7 @@ export const createSystemMirrorWatcher = (
   watch: SystemMirrorWatchDependencies & Pick<WatcherDependencies, "emit">,
 ): Watcher =>
   createWatcher(watch, {
-    look: createSystemMirrorReconciler(watch),
+    poll: createSystemMirrorReconciler(watch),
     pollMs: POLL_MS,
     failure: "failed to check the system disk mirror",
   });

@@ -20,7 +20,7 @@ export function createEtcdPeerAddressWatcher(
       });
   }
   return createWatcher(watch, {
-    look: poll,
+    poll,
     pollMs: POLL_MS,
     failure: "failed to update this controller's etcd peer address after the move",
     isSlow: true,

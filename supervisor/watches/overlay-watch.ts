@@ -51,6 +51,6 @@ export function createOverlayWatcher(watch: OverlayWatchDependencies): OverlayWa
 
   return {
     memory: () => memory.value,
-    ...createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "failed to check the overlays" }),
+    ...createWatcher(watch, { poll, memory, pollMs: POLL_MS, failure: "failed to check the overlays" }),
   };
 }

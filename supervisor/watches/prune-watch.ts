@@ -23,7 +23,7 @@ export function createDatabasePruneWatcher(
   }
   const pollMs = (): number => (removed > 0 ? BACKLOG_POLL_MS : POLL_MS);
   return createWatcher(ports, {
-    look: poll,
+    poll,
     pollMs,
     bootMs: BOOT_DELAY_MS,
     failure: "failed to prune old events, audit entries and operations",

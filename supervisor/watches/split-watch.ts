@@ -45,7 +45,7 @@ export function createClusterSplitWatcher(
       return message === undefined ? [] : [{ name: CLUSTER_SPLIT_CHECK_NAME, message }];
     },
     ...createWatcher(watch, {
-      look: poll,
+      poll,
       memory,
       pollMs: () => (isSettled ? POLL_MS : RECHECK_MS),
       isSlow: true,

@@ -50,7 +50,7 @@ export function createStaleControllerWatcher(
     const identity = { certificate: certificate.value, privateKey: new Secret("k0s's key", key.value) };
     const requestOptions = {
       trust: trust.value,
-      isTrustAlone: true,
+      isTrustExclusive: true,
       identity,
       timeoutMs: 5_000,
       maxBytes: 65_536,
@@ -101,7 +101,7 @@ export function createStaleControllerWatcher(
     healthProblems: () =>
       memory.value.map((controller) => ({ name: "former controller", message: describeStaleController(controller) })),
     ...createWatcher(watch, {
-      look: poll,
+      poll,
       memory,
       pollMs: POLL_MS,
       isSlow: true,

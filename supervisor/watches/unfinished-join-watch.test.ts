@@ -29,7 +29,7 @@ function cluster() {
   return { host, members, left };
 }
 
-async function runWatch({ host }: ReturnType<typeof cluster>, plan: Timeline, isAsked = true) {
+async function runWatch({ host }: ReturnType<typeof cluster>, plan: Timeline, mayHavePeers = true) {
   const state = createInMemoryState();
   const ending = new AbortController();
   const emit = (line: string): void => {
@@ -37,7 +37,13 @@ async function runWatch({ host }: ReturnType<typeof cluster>, plan: Timeline, is
   };
   const timed = withTimeline(host, [...plan, [plan.at(-1)?.[0] ?? 0, () => ending.abort()]]);
   const memoryPath = "/run/corium/half-members.json";
-  const halves = createUnfinishedJoinWatcher({ host: timed, state, isAsked: () => isAsked, memoryPath, emit });
+  const halves = createUnfinishedJoinWatcher({
+    host: timed,
+    state,
+    mayHavePeers: () => mayHavePeers,
+    memoryPath,
+    emit,
+  });
   await halves.watch(ending.signal);
   return { halves, state };
 }
@@ -117,7 +123,7 @@ test("a normal join that one poll happened to see does not fail the check before
   const halves = createUnfinishedJoinWatcher({
     host,
     state: createInMemoryState(),
-    isAsked: () => true,
+    mayHavePeers: () => true,
     memoryPath: "/run/h",
     emit: () => {},
   });

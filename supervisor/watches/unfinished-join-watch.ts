@@ -18,7 +18,7 @@ import {
 
 export interface UnfinishedJoinWatchDependencies extends WatcherDependencies {
   /** Returns true if this is a controller in service whose cluster uses etcd. */
-  readonly isAsked: () => boolean;
+  readonly mayHavePeers: () => boolean;
 }
 
 /** Maps each peer address to the monotonic time when it was first seen, and whether it was reported. */
@@ -41,7 +41,7 @@ const describeUnfinishedJoin = (address: string): string =>
   `controller ${address} started joining etcd but has not finished, which blocks other controllers from joining; if its join was interrupted, remove its etcd member with \`cctl remove-unfinished-member NODE\``;
 
 export function createUnfinishedJoinWatcher(watch: UnfinishedJoinWatchDependencies): UnfinishedJoinWatcher {
-  const { host, isAsked } = watch;
+  const { host, mayHavePeers } = watch;
   const memory = createWatcherStateStore<Memory>(watch, {});
   const isOverdue = ({ sinceMs }: Memory[string]): boolean => host.clock.monotonicMs() - sinceMs >= JOIN_GRACE_MS;
 
@@ -54,7 +54,7 @@ export function createUnfinishedJoinWatcher(watch: UnfinishedJoinWatchDependenci
   }
 
   async function poll(): Promise<void> {
-    if (!isAsked()) return;
+    if (!mayHavePeers()) return;
     // Starting k0s is expensive, so it is only asked to confirm what the local list shows.
     if ((await readLocalEtcdMembers(host))?.every(({ name }) => name !== "") === true) {
       memory.value = {};
@@ -92,7 +92,7 @@ export function createUnfinishedJoinWatcher(watch: UnfinishedJoinWatchDependenci
       return found;
     },
     ...createWatcher(watch, {
-      look: poll,
+      poll,
       memory,
       pollMs: POLL_MS,
       failure: "failed to check for unfinished etcd joins",

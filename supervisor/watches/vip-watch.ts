@@ -61,7 +61,7 @@ export function createVipWatcher(watch: VipWatchDependencies): VipWatcher {
   return {
     memory: () => memory.value,
     ...createWatcher(watch, {
-      look: poll,
+      poll,
       memory,
       pollMs: POLL_MS,
       failure: "failed to check the virtual IP",

@@ -51,7 +51,7 @@ async function readWebChart(): Promise<ChartState | undefined> {
 function applyWithFastClock(document: string): Promise<ApplyOutcome> {
   const { clock } = node.host;
   const host = { ...node.host, clock: { ...clock, monotonicMs: () => clock.monotonicMs() * 10 } };
-  const request = { text: document, requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
+  const request = { text: document, requester: { kind: "local" }, acknowledgesPatch: false, isDryRun: false } as const;
   return handleApplyRequest({ ...node.dependencies, host }, request);
 }
 

@@ -100,7 +100,7 @@ describe("removing an add-on from the document", () => {
     );
     const charts = [{ name: "own", chartname: "oci://r.example.com/own", namespace: "default" }];
     const replaced = documentWith({ addons: [addon("web"), addon("db")] }, { extensions: { helm: { charts } } });
-    const refused = await node.apply(replaced, { ownPatch: true });
+    const refused = await node.apply(replaced, { acknowledgesPatch: true });
     expect(refused).toMatchObject({
       status: 409,
       body: {
@@ -125,7 +125,7 @@ testNeeding(
     const patched = documentWith({}, { storage: { type: "kine", kine: { dataSource: "sqlite:///elsewhere.db" } } });
     const before = await node.host.systemd.status("k0scontroller.service");
     expect(await node.apply(patched)).toMatchObject({ status: 409, body: { reason: "patch-overrides" } });
-    expect(await node.apply(patched, { ownPatch: true, isDryRun: true })).toMatchObject({
+    expect(await node.apply(patched, { acknowledgesPatch: true, isDryRun: true })).toMatchObject({
       answer: { status: "planned" },
     });
     expect(await node.host.systemd.status("k0scontroller.service")).toEqual(before);
@@ -180,7 +180,12 @@ testNeeding(
     const document = documentWith({
       manifests: [{ name: "site", files: [{ name: "a.yaml", content: configMap("c") }] }],
     });
-    const request = { text: document, requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
+    const request = {
+      text: document,
+      requester: { kind: "local" },
+      acknowledgesPatch: false,
+      isDryRun: false,
+    } as const;
     const { host, state, dependencies } = node;
     const waiting = await handleApplyRequest(dependencies, { ...request, confirmWithinMs: 15_000 });
     expect(waiting).toMatchObject({ answer: { status: "awaiting-confirmation" } });

@@ -125,8 +125,8 @@ describe("a simulated node", () => {
       await apply(budget(1), pod("naked"));
       expect(parseDrainResult(await drain())).toEqual({
         kind: "refused",
-        said: "Pods that declare no controller: shop/naked",
-        cure: expect.any(String),
+        message: "Pods that declare no controller: shop/naked",
+        hint: expect.any(String),
       });
       await kubectl("delete", "pod", "naked", "-n", "shop");
       expect(parseDrainResult(await drain())).toEqual({ kind: "drained" });

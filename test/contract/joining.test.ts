@@ -101,7 +101,7 @@ describe("with a join token", () => {
       timeoutMs: 10_000,
       maxBytes: 65_536,
       trust: joinToken?.certificateAuthority ?? "",
-      isTrustAlone: true,
+      isTrustExclusive: true,
       bearer: joinToken?.bearer ?? new Secret("none", ""),
     });
     expect(answer.ok && answer.value.status).toBe(403);

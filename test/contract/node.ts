@@ -24,7 +24,10 @@ export interface ContractNode {
   readonly host: Host;
   readonly state: NodeStateStore;
   readonly dependencies: ApplyDependencies;
-  apply(document: string, more?: { readonly ownPatch?: boolean; readonly isDryRun?: boolean }): Promise<ApplyOutcome>;
+  apply(
+    document: string,
+    more?: { readonly acknowledgesPatch?: boolean; readonly isDryRun?: boolean },
+  ): Promise<ApplyOutcome>;
   close(): Promise<void>;
 }
 
@@ -77,7 +80,7 @@ export async function startContractNode(
       handleApplyRequest(dependencies, {
         text,
         requester: { kind: "local" },
-        ownPatch: false,
+        acknowledgesPatch: false,
         isDryRun: false,
         ...more,
       }),

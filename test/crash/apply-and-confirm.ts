@@ -10,13 +10,18 @@ import type { ApplyTestNode } from "../support/apply-test-node.ts";
  */
 export async function applyAndConfirm(
   service: ApplyTestNode,
-  change: Pick<ApplyRequest, "text" | "move" | "isInTurn" | "rotate">,
+  change: Pick<ApplyRequest, "text" | "move" | "isRollingStep" | "rotate">,
 ): Promise<boolean> {
   const dependencies = { ...service.dependencies, holdFor: () => new Promise<void>(() => undefined) };
-  const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false, confirmWithinMs: 60_000 } as const;
+  const request = {
+    requester: { kind: "local" },
+    acknowledgesPatch: false,
+    isDryRun: false,
+    confirmWithinMs: 60_000,
+  } as const;
   try {
     await handleApplyRequest(dependencies, { ...request, ...change });
-    const confirmation = { word: "confirm", decidedBy: { connection: 2, isOfNewCa: false } } as const;
+    const confirmation = { word: "confirm", decidedBy: { connection: 2, isFromNewCa: false } } as const;
     await confirmOrCancelApply(dependencies, service.state().operations.running()?.id ?? "", confirmation);
     return true;
   } catch (thrown) {

@@ -19,7 +19,7 @@ import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "
 
 const TIMEOUT_MS = 250_000;
 const requester = { kind: "local" } as const;
-const decidedBy = { connection: 2, isOfNewCa: true } as const;
+const decidedBy = { connection: 2, isFromNewCa: true } as const;
 
 const ca = async (name: string): Promise<string> =>
   (await createOperatorCa({ commonName: name, nowMs: Date.UTC(2026, 0, 1), random: realRandom })).certificate;
@@ -55,7 +55,7 @@ class Fixture {
 
   /** Applies the new document and returns the operation ID. Throws if the apply is refused. */
   async make(): Promise<string> {
-    const request = { text: NEW, requester, ownPatch: false, isDryRun: false, confirmWithinMs: 60_000 };
+    const request = { text: NEW, requester, acknowledgesPatch: false, isDryRun: false, confirmWithinMs: 60_000 };
     const outcome = await handleApplyRequest(this.dependencies, request);
     if (outcome.kind === "refused") throw new Error(outcome.body.error);
     return outcome.answer.operation ?? "";

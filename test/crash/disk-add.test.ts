@@ -216,7 +216,7 @@ describe("refuses without writing anything", () => {
   test("new storage in an apply, and suggests cctl disk add", async () => {
     const request = {
       text: DOCUMENT_WITH_STORAGE,
-      ownPatch: false,
+      acknowledgesPatch: false,
       isDryRun: true,
       requester: { kind: "local" },
     } as const;

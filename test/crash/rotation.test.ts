@@ -35,7 +35,11 @@ test.each(["before", "after"] as const)(
     for (let callNumber = 1, isCompleted = false; !isCompleted; callNumber += 1) {
       const service = createService();
       service.fake.dieAt(callNumber, fate);
-      isCompleted = await applyAndConfirm(service, { text, isInTurn: true, rotate: { "ha.authPass": "new-pass" } });
+      isCompleted = await applyAndConfirm(service, {
+        text,
+        isRollingStep: true,
+        rotate: { "ha.authPass": "new-pass" },
+      });
       service.fake.boot();
       expect(await recoverInterruptedApplies(service.reopen("the-next-boot"))).toMatchObject({ ok: true });
       const recorded = service.state().baseline.get()?.document.id === 1 ? "old-pass" : "new-pass";

@@ -128,7 +128,7 @@ function checkOutputs(document: Document, raw: unknown, secrets: readonly string
   );
   assertNoLeak("the redacted form", JSON.stringify(redactDocument(document)), secrets);
   const mark = (path: string): string => `<${path}>`;
-  assertNoLeak("what readers see", stringify(redactRawDocument(raw, { isForReaders: true, mark })), secrets);
+  assertNoLeak("what readers see", stringify(redactRawDocument(raw, { isForReadonlyRole: true, mark })), secrets);
   const same = diffDocuments(document, document, { fingerprintKey: KEY });
   assertThat(same.result === "unchanged", `it differs from itself: ${formatDocumentDiff(same)}`);
   for (const [a, b] of [

@@ -44,9 +44,9 @@ export function sendRawTlsRequests(
     socket.setTimeout(20_000, () => socket.destroy(new Error("timed out")));
     socket.on("secureConnect", sendNext);
     socket.on("session", (session) => options.onSession?.(session));
-    const beganMs = performance.now();
+    const startedMs = performance.now();
     const failWith = (why: string): void => {
-      const when = `${Math.round(performance.now() - beganMs)} ms and ${responses.length} answers`;
+      const when = `${Math.round(performance.now() - startedMs)} ms and ${responses.length} answers`;
       reject(new Error(`${why} after ${when} of: ${requests.join(", ")}`));
     };
     socket.on("error", ({ message }: Error) => failWith(message));

@@ -221,7 +221,7 @@ testNeeding(
         url: `${cluster.server}${path}`,
         timeoutMs: 10_000,
         maxBytes: 65_536,
-        isTrustAlone: true,
+        isTrustExclusive: true,
       } as const;
       const answer = await http({ ...request, trust: authority.certificate, identity });
       expect([path, answer.ok && answer.value.status]).toEqual([path, status]);

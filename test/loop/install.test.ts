@@ -196,7 +196,7 @@ describe.skipIf(reason !== undefined)("installing to two disks [needs root, loop
       espPartUuid: (readPartitionTable(device)[1]?.uuid ?? "").toLowerCase(),
       sectorBytes: 512,
       isInSync: true,
-      lacking: [],
+      missingRoles: [],
     });
     const [from, to] = [asMirror(first), asMirror(second)];
     expect(await syncBootloader(host, from, to)).toEqual({ ok: true, value: false });

@@ -81,7 +81,7 @@ const exec: Exec = (request) => {
 let window = Promise.withResolvers<void>();
 const own = { host: { ...fake, exec }, holdFor: () => window.promise, lastConnection: () => 1 };
 let dependencies = { ...service.dependencies, ...own };
-const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
+const request = { requester: { kind: "local" }, acknowledgesPatch: false, isDryRun: false } as const;
 
 function post(...peers: readonly object[]) {
   window = Promise.withResolvers();
@@ -91,7 +91,7 @@ async function apply(...peers: readonly object[]): Promise<void> {
   expect(await post(...peers)).toMatchObject({ answer: { status: "awaiting-confirmation", restarted: [] } });
 }
 async function confirm(): Promise<void> {
-  const confirmation = { word: "confirm", decidedBy: { connection: 2, isOfNewCa: false } } as const;
+  const confirmation = { word: "confirm", decidedBy: { connection: 2, isFromNewCa: false } } as const;
   const outcome = await confirmOrCancelApply(
     dependencies,
     service.state().operations.running()?.id ?? "",

@@ -21,7 +21,7 @@ const reason = loopTestSkipReason("mkfs.ext4", "sfdisk", "partx", "mount", "find
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
 
 const scratch = mkdtempSync(join(tmpdir(), "corium-seed-"));
-const folder = join(scratch, "mnt");
+const directory = join(scratch, "mnt");
 const devices: LoopDevice[] = [];
 afterEach(() => {
   for (const device of devices.splice(0)) device.detach();
@@ -66,7 +66,7 @@ function ext4(label: string, fill: (root: string) => void, sizeMib = 8): LoopDev
 }
 
 const readSeeds = (nodes: readonly Node[], boot?: BootFacts): Promise<Result<SeedScanResult, AppError>> =>
-  createSeedReader(hostWith(nodes), { folder, ...(boot === undefined ? {} : { boot }) })();
+  createSeedReader(hostWith(nodes), { directory, ...(boot === undefined ? {} : { boot }) })();
 
 async function read(nodes: readonly Node[], boot?: BootFacts) {
   const reading = await readSeeds(nodes, boot);
@@ -81,7 +81,7 @@ async function read(nodes: readonly Node[], boot?: BootFacts) {
   };
 }
 
-const isMounted = (): boolean => readFileSync("/proc/self/mounts", "utf8").includes(` ${folder} `);
+const isMounted = (): boolean => readFileSync("/proc/self/mounts", "utf8").includes(` ${directory} `);
 
 describe.skipIf(reason !== undefined)("a seed on a real device", () => {
   test("is read without a byte written, and is not mounted afterwards", async () => {
@@ -136,8 +136,8 @@ describe.skipIf(reason !== undefined)("a seed on a real device", () => {
 
   test("left mounted by a killed process can still be read", async () => {
     const device = ext4("CORIUM", (root) => writeFileSync(join(root, "config.yaml"), "role: single\n"));
-    mkdirSync(folder, { recursive: true });
-    runOrThrow("mount", "-o", "ro", device.path, folder);
+    mkdirSync(directory, { recursive: true });
+    runOrThrow("mount", "-o", "ro", device.path, directory);
     expect((await read([usbDrive(device)])).files[0]?.text).toBe("role: single\n");
     expect(isMounted()).toBe(false);
   });

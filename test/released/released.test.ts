@@ -105,7 +105,12 @@ describe.each(["founder", "joined", "worker", "alone"])("%s", (name) => {
     await start(node);
     await node.fake.systemd.start(unitOf(name));
     const document = node.fake.text("/etc/corium/config.yaml") ?? "";
-    const request = { text: document, requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
+    const request = {
+      text: document,
+      requester: { kind: "local" },
+      acknowledgesPatch: false,
+      isDryRun: false,
+    } as const;
     expect(await handleApplyRequest(node.gate, request)).toMatchObject({ answer: { status: "unchanged" } });
   });
 });

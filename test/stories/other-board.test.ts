@@ -37,13 +37,13 @@ const HOLD = `recorded=8f3c21d7-5b6e-4a90-b1c4-0cc47a19e2f5\nfound=${FOUND}\n`;
 
 async function createHeldNode(isHeld = true) {
   const host = createStatusTestHost({ programs: { systemctl: () => "" }, units: { "corium-reset.service": {} } });
-  if (isHeld) host.put(statusTestPaths.otherBoard, HOLD);
+  if (isHeld) host.put(statusTestPaths.diskMove, HOLD);
   const records = createInMemoryState();
   // The test process owns the operations, but on a copied disk their owner would be gone.
   const abandoned = () => [records.operations.running()].filter((each) => each !== undefined);
   const state = { ...records, operations: { ...records.operations, abandoned } };
   markBootstrapped(state);
-  const otherBoard = await readDiskMoveMarker(host, statusTestPaths);
+  const diskMove = await readDiskMoveMarker(host, statusTestPaths);
   const reset = createResetService({
     host,
     paths: statusTestPaths,
@@ -51,7 +51,7 @@ async function createHeldNode(isHeld = true) {
     version: "1",
     readInventory: async () => ok(getRecordedInventory("blank-pair")),
   });
-  const api = await fakeApi({ host, state, otherBoard, reset });
+  const api = await fakeApi({ host, state, diskMove, reset });
   const post = async (path: string, json = {}) => {
     const response = await api.call("POST", `/v1/${path}`, { json });
     return [response.status, response.json["reason"]];
@@ -73,12 +73,12 @@ async function createHeldNode(isHeld = true) {
       perform: createMovedOrCloneExecutor(host, statusTestPaths, call),
     });
   }
-  return { host, state, otherBoard, post, type };
+  return { host, state, diskMove, post, type };
 }
 
 test("health names both options (moved or clone), and so does a console without the API", async () => {
-  const { host, state, otherBoard } = await createHeldNode();
-  expect(await createTestStatusService(state, { host, otherBoard }).health(true)).toMatchObject({
+  const { host, state, diskMove } = await createHeldNode();
+  expect(await createTestStatusService(state, { host, diskMove }).health(true)).toMatchObject({
     status: "degraded",
     verdict: "unhealthy",
     problems: [expect.stringMatching(/^board: .*27e9a4b0.*cctl confirm-move.*--clone/)],

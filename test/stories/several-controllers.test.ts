@@ -270,7 +270,7 @@ async function stageOnFirstNode(body: { readonly blocks: string; readonly coordi
   } as const;
   const outcome = await services.apply.apply({
     text: document,
-    ownPatch: false,
+    acknowledgesPatch: false,
     isDryRun: false,
     isCoordinated: true,
     requester,

@@ -21,7 +21,7 @@ export interface FakeMirrorDisk {
   name: string;
   /** The installation ID from which its partition UUIDs are derived. */
   installation: string;
-  isThere: boolean;
+  isPresent: boolean;
   /** True if its partitions have never been array members. */
   isBlank: boolean;
   /** The md state shared by all of the disk's member partitions. */
@@ -52,7 +52,7 @@ export function fakeMirror(env: string): FakeMirror {
   const disk = (name: string, installation: string): FakeMirrorDisk => ({
     name,
     installation,
-    isThere: true,
+    isPresent: true,
     isBlank: false,
     state: "in_sync",
     hasRunAlone: false,
@@ -66,7 +66,7 @@ export function fakeMirror(env: string): FakeMirror {
     ]),
   });
   const disks = [disk("vda", MIRROR_INSTALLATION_ID), disk("vdb", deriveSecondDiskId(MIRROR_INSTALLATION_ID))] as const;
-  const presentDisks = (): readonly FakeMirrorDisk[] => disks.filter(({ isThere }) => isThere);
+  const presentDisks = (): readonly FakeMirrorDisk[] => disks.filter(({ isPresent }) => isPresent);
   const mounts = new Map<string, FakeMirrorDisk>();
   /** The arrays that have been written to. State and data are written from their first mount. */
   const written = new Set(["/dev/md124", "/dev/md125"]);
@@ -138,7 +138,7 @@ export function fakeMirror(env: string): FakeMirror {
       return "";
     }
     if (argv.includes("--remove")) {
-      for (const each of disks) if (!each.isThere && argv.includes("detached")) each.state = "out";
+      for (const each of disks) if (!each.isPresent && argv.includes("detached")) each.state = "out";
     } else if (found !== undefined) {
       found.state = "spare";
       found.isBlank = false;

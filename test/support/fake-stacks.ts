@@ -35,7 +35,7 @@ export function fakeStacks(): FakeStacks {
   const there = new Map<string, ManifestObject>();
   const lines: { readonly atMs: number; readonly text: string }[] = [];
   /** For each stack, the change that k0s is applying and the number of attempts made. */
-  const runs = new Map<string, { readonly stamp: string; readonly beganMs: number; tried: number }>();
+  const runs = new Map<string, { readonly stamp: string; readonly startedMs: number; tried: number }>();
   let tries = 0;
 
   function apply(stack: string, wanted: readonly ManifestObject[], atMs: number, isLast: boolean): boolean {
@@ -70,11 +70,11 @@ export function fakeStacks(): FakeStacks {
       const touchedMs = Math.max(...files.map((path) => fake.node(path)?.mtimeMs ?? 0));
       const stamp = `${touchedMs} ${files.join(" ")}`;
       const known = runs.get(stack);
-      const run = known?.stamp === stamp ? known : { stamp, beganMs: touchedMs + SECOND, tried: 0 };
+      const run = known?.stamp === stamp ? known : { stamp, startedMs: touchedMs + SECOND, tried: 0 };
       runs.set(stack, run);
       const wanted = files.flatMap((path) => parseManifestObjects(fake.text(path) ?? ""));
       for (const [index, afterMs] of TRIES_MS.entries()) {
-        const atMs = run.beganMs + afterMs;
+        const atMs = run.startedMs + afterMs;
         if (index < run.tried || atMs > fake.clock.nowMs()) continue;
         run.tried = index + 1;
         if (apply(stack, wanted, atMs, run.tried === TRIES_MS.length)) run.tried = TRIES_MS.length;

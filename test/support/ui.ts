@@ -126,7 +126,7 @@ export async function openUiSession({ origin, token }: Pick<RunningUi, "origin" 
   /** Waits until the node's row satisfies `isWanted`. By default, it waits until the node has been polled. */
   const row = (
     name: string,
-    isWanted = (found: OverviewNodeRow): boolean => found.looks > 0,
+    isWanted = (found: OverviewNodeRow): boolean => found.pollCount > 0,
   ): Promise<OverviewNodeRow> =>
     until(
       `the row of ${name}`,

@@ -193,7 +193,11 @@ async function changeKeys(
     return fail("no-such-key", "none of the nodes has that SSH key; nothing was changed", { details });
   }
   const [isText, isDryRun] = [context.output === "text", args.flags.has("dry-run")];
-  const show = isText ? context.io.out : context.io.ask === undefined || context.isAgreed ? undefined : context.io.err;
+  const show = isText
+    ? context.io.out
+    : context.io.ask === undefined || context.hasYesFlag
+      ? undefined
+      : context.io.err;
   for (const { found } of there) show?.(formatNodePlan(context, keyChange, found));
   if (!isDryRun) {
     const changes = there.map(({ node, found: { client, apply } }) => {

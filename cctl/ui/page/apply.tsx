@@ -53,7 +53,7 @@ export function ApplyTab({ node: { address: node, name, canChange } }: { node: O
     runBusy("applying… the node continues even if you close this page", async () => {
       const response = await callUiServer("apply", { node, plan: id, typed });
       return response.ok
-        ? { outcome: ok(response.value.said), waits: response.value.waits, isTyped: false }
+        ? { outcome: ok(response.value.message), waits: response.value.waits, isTyped: false }
         : { outcome: response };
     });
   if (!canChange && document === "") return <p class="quiet">{name} cannot be changed from this page right now.</p>;

@@ -30,7 +30,7 @@ export function FaultList({
             <StyledText line={fault.what} />
           </p>
           <p class="cure">
-            <StyledText line={fault.cure} />
+            <StyledText line={fault.hint} />
           </p>
         </li>
       ))}

@@ -45,7 +45,7 @@ function TabContent({ node, tab, refreshes }: Props) {
   if (tab === "logs" || tab === "events") return <LogFeed node={node.address} of={tab} />;
   return (
     <>
-      <NodeViewSections node={node.address} view={tab} cause={node.looks} />
+      <NodeViewSections node={node.address} view={tab} cause={node.pollCount} />
       {/* Listing disks makes the node read every disk, so this view reloads only on Refresh. */}
       {tab === "storage" && <NodeViewSections node={node.address} view="disks" cause={refreshes} />}
     </>

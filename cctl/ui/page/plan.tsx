@@ -15,7 +15,7 @@ export function PlanPanel({ plan, within, editor }: Props) {
       <h3 tabIndex={-1} ref={useAutoFocus<HTMLHeadingElement>(plan)}>
         Plan
       </h3>
-      {plan.obstacle !== undefined && <ErrorNotice text={plan.obstacle} />}
+      {plan.blockedReason !== undefined && <ErrorNotice text={plan.blockedReason} />}
       {plan.findings.map(({ severity, text, line, source }) => (
         <div class={`notice finding ${severity === "error" ? "is-bad" : "is-warn"}`}>
           <p>{text}</p>

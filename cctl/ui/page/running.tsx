@@ -13,23 +13,27 @@ type ActionResult = Result<string, string>;
 
 export function RunningOperations({ nodes }: { nodes: readonly OverviewNodeRow[] }) {
   const hash = useLocationHash();
-  const [outcome, setOutcome] = useState<{ readonly said: ActionResult; readonly id: string; readonly hash: string }>();
-  const isOver = (id: string): boolean => outcome?.id === id && outcome.said.ok;
+  const [outcome, setOutcome] = useState<{
+    readonly message: ActionResult;
+    readonly id: string;
+    readonly hash: string;
+  }>();
+  const isOver = (id: string): boolean => outcome?.id === id && outcome.message.ok;
   if (outcome !== undefined && outcome.hash !== hash) setOutcome(undefined);
   return (
     <div>
       {nodes.map((node) => {
         const { running, name } = node;
         if (running === undefined || isOver(running.id)) return null;
-        const tell = (said: ActionResult): void =>
+        const tell = (message: ActionResult): void =>
           setOutcome({
-            said: said.ok ? ok(`${name}: ${said.value}`) : err(said.error),
+            message: message.ok ? ok(`${name}: ${message.value}`) : err(message.error),
             id: running.id,
             hash: location.hash,
           });
         return <OperationBanner key={`${node.address} ${running.id}`} node={node} running={running} tell={tell} />;
       })}
-      {outcome && <ActionOutcome of={outcome.said} />}
+      {outcome && <ActionOutcome of={outcome.message} />}
     </div>
   );
 }
@@ -41,7 +45,7 @@ function OperationBanner({
 }: {
   node: OverviewNodeRow;
   running: RunningOperationInfo;
-  tell: (said: ActionResult) => void;
+  tell: (message: ActionResult) => void;
 }) {
   const [isBusy, setBusy] = useState(false);
   const section = useRef<HTMLElement>(null);

@@ -8,7 +8,7 @@ import { isAwaitingDocument, driftReasonsNotInHealthChecks } from "../../output/
 import type { FaultWithHint, NodeTabName } from "../model.ts";
 import { styledLine, styledLineWithCommands } from "./lines.ts";
 
-type NextStep = readonly [tab: NodeTabName, cure: string];
+type NextStep = readonly [tab: NodeTabName, hint: string];
 
 const DEFAULT_STEP: NextStep = [
   "events",
@@ -39,7 +39,7 @@ export function listNodeFaults(node: NodeAnswer, name: string): readonly FaultWi
   const fault = (subject: string, problem: string, [tab, hint]: NextStep): FaultWithHint => ({
     subject: escapeControlChars(subject),
     what: styledLineWithCommands(problem, name),
-    cure: styledLineWithCommands(hint, name),
+    hint: styledLineWithCommands(hint, name),
     tab,
   });
   const unit = node.kubernetes?.service.replace(/\.service$/, "") ?? "UNIT";
@@ -80,7 +80,7 @@ const PENDING_HINT = "apply the intended document; changes that cannot be applie
 export const faultFromError = (subject: string, { message, details = [], hint }: AppError): FaultWithHint => ({
   subject,
   what: styledLine([message, ...details].join("; ").replace(/\s+/g, " ")),
-  cure: styledLine((hint ?? "check the node's console").replace(/\n\s*/g, "; ")),
+  hint: styledLine((hint ?? "check the node's console").replace(/\n\s*/g, "; ")),
 });
 
 /**
@@ -92,6 +92,6 @@ export const faultFromFailedOperation = (
 ): FaultWithHint => ({
   subject: escapeControlChars(`${kind} ${phase}`),
   what: styledLine(failureReason.split("\n", 1)[0]),
-  cure: styledLineWithCommands(`run \`cctl operations NODE ${id}\` to see which steps completed`, name),
+  hint: styledLineWithCommands(`run \`cctl operations NODE ${id}\` to see which steps completed`, name),
   tab: "operations",
 });

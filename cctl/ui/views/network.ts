@@ -13,7 +13,7 @@ import { selectStatusRows, tableSection } from "./sections.ts";
 export function buildNetworkTabSections(node: NodeAnswer, all: readonly CachedNodeStatus[]): readonly PageSection[] {
   const namesWhere = (matches: (other: NodeAnswer) => boolean): string =>
     all
-      .filter(({ look }) => look?.status.ok === true && matches(look.status.value))
+      .filter(({ lastPoll }) => lastPoll?.status.ok === true && matches(lastPoll.status.value))
       .map(({ name }) => name)
       .join(" and ");
   const ownerOf = (key: string): string =>

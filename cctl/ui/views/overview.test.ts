@@ -20,9 +20,9 @@ const healthyNode: NodeAnswer = {
   config: { state: "in-sync", reasons: [] },
 };
 
-function cachedNode(look: Partial<NodePollResult>, name = "n1"): CachedNodeStatus {
-  const pollResult = { status: ok(healthyNode), atMs: 0, monotonicMs: 0, ...look };
-  return { address: name, name, looks: 1, look: pollResult, ageMs: 1_000, isStale: false };
+function cachedNode(lastPoll: Partial<NodePollResult>, name = "n1"): CachedNodeStatus {
+  const pollResult = { status: ok(healthyNode), atMs: 0, monotonicMs: 0, ...lastPoll };
+  return { address: name, name, pollCount: 1, lastPoll: pollResult, ageMs: 1_000, isStale: false };
 }
 
 function watching(more: Partial<Operation>, confirmation?: ObservedOperation["confirmation"]): Partial<NodePollResult> {
@@ -33,10 +33,10 @@ function watching(more: Partial<Operation>, confirmation?: ObservedOperation["co
   };
 }
 
-const rowOf = (look: Partial<NodePollResult>) => buildUiOverview([cachedNode(look)], "admin").nodes[0];
+const rowOf = (lastPoll: Partial<NodePollResult>) => buildUiOverview([cachedNode(lastPoll)], "admin").nodes[0];
 const textOf = (line: StyledLine): string => line.map(({ text }) => text).join("");
-const faultsOf = (look: Partial<NodePollResult>) =>
-  rowOf(look)?.faults.map(({ subject, what, cure }) => [subject, textOf(what), textOf(cure)]);
+const faultsOf = (lastPoll: Partial<NodePollResult>) =>
+  rowOf(lastPoll)?.faults.map(({ subject, what, hint }) => [subject, textOf(what), textOf(hint)]);
 
 test("shows each fault once, with the node's own hint and name, or else a default next step", () => {
   const checks = [
@@ -81,7 +81,7 @@ test("reports a problem when healthy controllers disagree on cluster settings", 
     );
   const { verdict, faults } = buildUiOverview([nodeNamed("a"), nodeNamed("b")], "admin");
   expect(verdict.word).toBe("Warning: the controllers of a cluster have different settings.");
-  expect(textOf(faults[0]?.cure ?? [])).toBe("cctl apply to all of them together fixes this");
+  expect(textOf(faults[0]?.hint ?? [])).toBe("cctl apply to all of them together fixes this");
 });
 
 test("shows a first boot as in progress, and tells the operator to apply a document to an unconfigured node", () => {

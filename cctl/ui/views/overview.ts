@@ -42,30 +42,30 @@ export function buildUiOverview(
 }
 
 function splitIntoFault(subject: string, text: string, at: RegExp): FaultWithHint {
-  const [what, cure] = text.trim().split(at);
-  return { subject, what: styledLine(what), cure: styledLine(cure) };
+  const [what, hint] = text.trim().split(at);
+  return { subject, what: styledLine(what), hint: styledLine(hint) };
 }
 
 function evaluateNode(seen: CachedNodeStatus, isAdmin: boolean): EvaluatedNode {
-  const { address, name, looks, look } = seen;
-  const baseRow = { address, name, looks, canChange: false, faults: [] };
+  const { address, name, pollCount, lastPoll } = seen;
+  const baseRow = { address, name, pollCount, canChange: false, faults: [] };
   const withoutStatus = (error: AppError): EvaluatedNode => {
     const state: StatusBadge = { word: STATE_BY_ERROR.get(error.code) ?? "no status", tone: "bad" };
     return { row: { ...baseRow, state, faults: [faultFromError("no status", error)] } };
   };
-  if (look === undefined) return { row: { ...baseRow, state: LOADING_BADGE } };
+  if (lastPoll === undefined) return { row: { ...baseRow, state: LOADING_BADGE } };
   try {
-    if (!look.status.ok) {
+    if (!lastPoll.status.ok) {
       const running = buildRunningOperationInfo(seen, false);
-      return { row: { ...withoutStatus(look.status.error).row, ...(running && { running }) } };
+      return { row: { ...withoutStatus(lastPoll.status.error).row, ...(running && { running }) } };
     }
-    const node = look.status.value;
+    const node = lastPoll.status.value;
     const skew = findVersionSkewError(version, node.os.booted.version);
     const canChange = isAdmin && skew === undefined;
     const running = buildRunningOperationInfo(seen, canChange);
     const faults = [...listNodeFaults(node, name)];
     if (skew !== undefined) faults.push(faultFromError("version", skew));
-    const last = look.watched?.operation;
+    const last = lastPoll.watched?.operation;
     if (last !== undefined && isFailedOrRolledBack(last)) faults.push(faultFromFailedOperation(last, name));
     const state = seen.isStale ? LOADING_BADGE : stateOf(node);
     return { node, row: { ...baseRow, state, canChange, faults, facts: factsOf(node), ...(running && { running }) } };

@@ -5,12 +5,12 @@ import type { RunningOperationInfo } from "../model.ts";
 import type { CachedNodeStatus } from "./snapshot.ts";
 
 export function buildRunningOperationInfo(
-  { look, ageMs }: CachedNodeStatus,
+  { lastPoll, ageMs }: CachedNodeStatus,
   canChange: boolean,
 ): RunningOperationInfo | undefined {
-  if (look?.watched === undefined || isOperationFinished(look.watched.operation.phase)) return undefined;
-  const { status, atMs } = look;
-  const { operation, doing, confirmation: waiting, atMs: readAtMs } = look.watched;
+  if (lastPoll?.watched === undefined || isOperationFinished(lastPoll.watched.operation.phase)) return undefined;
+  const { status, atMs } = lastPoll;
+  const { operation, doing, confirmation: waiting, atMs: readAtMs } = lastPoll.watched;
   const id = escapeControlChars(operation.id);
   const withStaleNote = (text: string): string => escapeControlChars(status.ok ? text : `last known state: ${text}`);
   const isPending = operation.phase === "awaiting-confirmation";

@@ -27,9 +27,9 @@ export interface NodePollResult {
 export interface CachedNodeStatus {
   readonly address: string;
   readonly name: string;
-  readonly looks: number;
+  readonly pollCount: number;
   /** The latest poll result. Undefined before the first poll. */
-  readonly look: NodePollResult | undefined;
+  readonly lastPoll: NodePollResult | undefined;
   readonly ageMs: number;
   readonly isStale: boolean;
 }

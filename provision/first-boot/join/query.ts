@@ -224,7 +224,7 @@ const createClusterClient =
       timeoutMs: REQUEST_TIMEOUT_MS,
       maxBytes: 4 * 1024 * 1024,
       trust: token.certificateAuthority ?? "",
-      isTrustAlone: true,
+      isTrustExclusive: true,
       ...options,
     });
     if (!response.ok) {

@@ -26,7 +26,7 @@ export interface StorageAdditionInput extends Omit<StoragePlanInput, "document" 
   /** The mount points that are currently in use. */
   readonly mounted: readonly string[];
   /** The new mount points that are files or are reached through a symbolic link. */
-  readonly noFolders: readonly string[];
+  readonly nonDirectories: readonly string[];
 }
 
 export interface AddedDisk {
@@ -154,14 +154,14 @@ function findMountPointProblem(
   point: string,
   input: StorageAdditionInput,
 ): readonly [message: string, hint: string] | undefined {
-  const { running, mounted, noFolders, written = [] } = input;
+  const { running, mounted, nonDirectories, written = [] } = input;
   const chooseAnother = "choose another mount point";
   if (overlapsK0sDirectory(point))
     return [
       `${point} is inside, or contains, a directory that k0s uses`,
       `${chooseAnother}; storage for k0s can only be added at first boot`,
     ];
-  if (noFolders.includes(point))
+  if (nonDirectories.includes(point))
     return [`${point} is not a directory, or its path contains a symbolic link`, chooseAnother];
   const below = [...mounted, ...listMountPoints(running)].find(
     (each) => each.startsWith(`${point}/`) && !written.some((ours) => ours.point === each),

@@ -117,8 +117,8 @@ async function rebuild(step: MirrorRebuildStep, { host, report }: StepContext): 
     const pair = await findPair(host, step);
     if (!pair.ok) return pair;
     const { source, target } = pair.value;
-    if (target.lacking.length > 0) {
-      return fail("member-failed", `${target.path} is no longer a member of ${target.lacking.join(", ")}`, {
+    if (target.missingRoles.length > 0) {
+      return fail("member-failed", `${target.path} is no longer a member of ${target.missingRoles.join(", ")}`, {
         hint: "the system is still running on the other disk; check `cctl status`, and use a different replacement disk",
       });
     }

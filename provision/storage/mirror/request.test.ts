@@ -13,7 +13,7 @@ const mirrorDiskAt = (path: string, isInSync: boolean): MirrorDisk => ({
   espPartUuid: "",
   sectorBytes: 512,
   isInSync,
-  lacking: isInSync ? [] : MIRRORED_PARTITION_ROLES,
+  missingRoles: isInSync ? [] : MIRRORED_PARTITION_ROLES,
 });
 const mirror = (...states: readonly (readonly [string, MirrorMemberState])[]): SystemMirror => ({
   arrays: MIRRORED_PARTITION_ROLES.map((role) => ({

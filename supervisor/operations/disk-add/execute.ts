@@ -184,10 +184,10 @@ async function replanAfterInterruption(
   const refusal = findings.find(({ severity }) => severity === "error");
   if (refusal !== undefined)
     return fail("refused", `adding storage was interrupted and cannot resume: ${formatFinding(refusal)}`);
-  const isAgreed =
+  const hasYesFlag =
     owned.every((each, index) => areSameDisks(each.disks, addition.made[index]?.disks ?? [])) &&
     disks.every(({ entry, isOverwritten }) => !isOverwritten || addition.overwritten.includes(entry));
-  if (!isAgreed)
+  if (!hasYesFlag)
     return fail("other-disks", "adding storage was interrupted, and the disks now differ from the confirmed ones");
   const ours = listOwnedStorageUuids({ owned: addition.made, intents: [] });
   const unknownUuid = listUuidsToOverwrite(plan.value).find(

@@ -112,11 +112,11 @@ export async function inspectDisksAndPlanAddition(
       ? undefined
       : await readLuksVolumeFacts(host, added, records, ({ name }) => readLocalPassphrase(host, added, name));
   if (volumes?.ok === false) return volumes;
-  const noFolders: string[] = [];
+  const nonDirectories: string[] = [];
   for (const point of listMountPoints(added)) {
     const isDirectory = await canBeDirectory(host, point);
     if (!isDirectory.ok) return isDirectory;
-    if (!isDirectory.value) noFolders.push(point);
+    if (!isDirectory.value) nonDirectories.push(point);
   }
   return ok(
     planStorageAddition({
@@ -129,7 +129,7 @@ export async function inspectDisksAndPlanAddition(
       hidden: await listFilesHiddenByMounts(host, added),
       written: await readInstalledMountUnits(host),
       mounted: (await listMountedFilesystems(host)).map(({ point }) => point),
-      noFolders,
+      nonDirectories,
       uuid: () => host.random.uuid(),
     }),
   );

@@ -70,7 +70,7 @@ async function handleRotateCa({
   if (!text.ok) return problem(409, formatErrorForResponse(text.error), { reason: text.error.code });
   const outcome = await services.apply.apply({
     text: text.value,
-    ownPatch: false,
+    acknowledgesPatch: false,
     isDryRun: false,
     confirmWithinMs: ROTATE_WITHIN_MS,
     isConfirmedByConnection: true,

@@ -122,11 +122,11 @@ export async function handleApplyConfig(
 
   const request = {
     text: text.value,
-    ownPatch: body.acknowledge === true,
+    acknowledgesPatch: body.acknowledge === true,
     isDryRun,
     secrets,
     ...(body.coordinated === true ? { isCoordinated: true } : {}),
-    ...(body.inTurn === true ? { isInTurn: true } : {}),
+    ...(body.inTurn === true ? { isRollingStep: true } : {}),
     ...(body.rotate === undefined ? {} : { rotate: body.rotate }),
     ...(body.move === undefined ? {} : { move: body.move }),
     ...(confirmWithinMs === undefined ? {} : { confirmWithinMs }),

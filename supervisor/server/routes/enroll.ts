@@ -136,7 +136,7 @@ async function checkCode(
 /** A node counts as a cluster member from the first start of k0s, not only once bootstrap has finished. */
 function isClusterMember(state: ApiServices["state"]): boolean {
   if (state.baseline.get() !== undefined || state.meta.get("in-service-at-ms") !== undefined) return true;
-  return state.operations.hasBegun("k0s:start");
+  return state.operations.hasStarted("k0s:start");
 }
 
 /**

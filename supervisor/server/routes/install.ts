@@ -76,9 +76,9 @@ async function handleInstall({
   if (installer === undefined) return notLive();
   const { disk, mirror, wipe = false, wipeOwn = false } = body;
   const block = { disk, ...(mirror === undefined ? {} : { mirror }), wipe };
-  const checked = await installer.judge(block, wipeOwn);
+  const checked = await installer.validate(block, wipeOwn);
   if (!checked.ok) return problem(503, formatErrorForResponse(checked.error), { reason: checked.error.code });
-  const { findings, givenUp } = checked.value;
+  const { findings, installedDisksToErase } = checked.value;
   if (hasErrors(findings)) {
     return problem(409, "this machine cannot be installed as requested, and nothing was changed; see problems", {
       reason: "refused",
@@ -97,11 +97,11 @@ async function handleInstall({
     });
   }
   // Record the consent before the document, so that whoever reads the document also finds the consent.
-  if (wipeOwn && givenUp.length > 0) {
+  if (wipeOwn && installedDisksToErase.length > 0) {
     recordWipeOwnConsent(state, {
       atMs: host.clock.nowMs(),
       by: describeRequester(requester),
-      disks: givenUp.map(({ identity }) => identity),
+      disks: installedDisksToErase.map(({ identity }) => identity),
     });
   }
   const refused = await acceptFirstBootDocument(services, text.value, requester, "install");

@@ -148,11 +148,11 @@ async function handleConfirmOrCancel(
   const { services, params, requestContext } = context;
   const operation = services.state.operations.get(params["id"] ?? "");
   if (operation === undefined) return unknownOperationProblem(context);
-  const isOfNewCa = requestContext.caller.kind === "operator" && requestContext.caller.isOfNewCa === true;
+  const isFromNewCa = requestContext.caller.kind === "operator" && requestContext.caller.isFromNewCa === true;
   const isLast = isQueryFlagSet(context.query.get("last"));
   const decidedBy = {
     connection: requestContext.connection,
-    isOfNewCa,
+    isFromNewCa,
     isAddressAllowed: requestContext.isAddressAllowed === true,
     isLast,
   };

@@ -129,7 +129,7 @@ async function handleRestore({
   }
   if (isDryRun) return jsonResponse(200, { status: "planned", ...description } satisfies RestoreAnswer);
 
-  const staleControllerCheck = refuseIfStaleControllersReachable(planned.value.answering);
+  const staleControllerCheck = refuseIfStaleControllersReachable(planned.value.responding);
   if (!staleControllerCheck.ok) return toProblemResponse(staleControllerCheck.error);
   const busy = await refuseBusy(services);
   if (busy !== undefined) return busy;

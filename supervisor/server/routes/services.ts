@@ -8,7 +8,7 @@ interface KnownUnit {
   readonly unit: string;
   readonly isRestartable: boolean;
   /** If true, the unit is listed even when systemd does not know it. */
-  readonly isAlwaysThere: boolean;
+  readonly isAlwaysListed: boolean;
 }
 
 /**
@@ -16,13 +16,13 @@ interface KnownUnit {
  * systemd.
  */
 export const EXPOSED_SYSTEMD_UNITS: readonly KnownUnit[] = [
-  { unit: "k0scontroller.service", isRestartable: true, isAlwaysThere: false },
-  { unit: "k0sworker.service", isRestartable: true, isAlwaysThere: false },
-  { unit: "corium-apid.service", isRestartable: false, isAlwaysThere: true },
-  { unit: "corium-bootstrap.service", isRestartable: false, isAlwaysThere: true },
-  { unit: "systemd-networkd.service", isRestartable: false, isAlwaysThere: false },
-  { unit: "systemd-resolved.service", isRestartable: false, isAlwaysThere: false },
-  { unit: "systemd-timesyncd.service", isRestartable: false, isAlwaysThere: false },
+  { unit: "k0scontroller.service", isRestartable: true, isAlwaysListed: false },
+  { unit: "k0sworker.service", isRestartable: true, isAlwaysListed: false },
+  { unit: "corium-apid.service", isRestartable: false, isAlwaysListed: true },
+  { unit: "corium-bootstrap.service", isRestartable: false, isAlwaysListed: true },
+  { unit: "systemd-networkd.service", isRestartable: false, isAlwaysListed: false },
+  { unit: "systemd-resolved.service", isRestartable: false, isAlwaysListed: false },
+  { unit: "systemd-timesyncd.service", isRestartable: false, isAlwaysListed: false },
 ];
 
 /** Finds an exposed unit by name, with or without the `.service` suffix. */
@@ -58,7 +58,7 @@ async function readService(
   known: KnownUnit,
 ): Promise<ServiceAnswer | undefined> {
   const status = await systemd.status(known.unit);
-  if (!status.ok || (status.value.loadState === "not-found" && !known.isAlwaysThere)) return undefined;
+  if (!status.ok || (status.value.loadState === "not-found" && !known.isAlwaysListed)) return undefined;
   const { activeState, subState, restarts } = status.value;
   return { unit: known.unit, activeState, subState, restarts, isRestartable: known.isRestartable };
 }

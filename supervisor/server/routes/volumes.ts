@@ -80,10 +80,10 @@ async function handleUnlockVolume(
   const key = new Secret(`luks[${volume.name}].key`, body.key.trim());
   const opened = await runChangeExclusively(services, () => services.volumes.unlock(volume, key));
   if (!opened.ok) return toProblemResponse(opened.error);
-  const { isBoundAnew, problems } = opened.value;
+  const { isReboundToTpm, problems } = opened.value;
   const response: UnlockAnswer = {
     volume: volume.name,
-    boundAnew: isBoundAnew,
+    boundAnew: isReboundToTpm,
     problems: problems.map(formatErrorForResponse),
   };
   return jsonResponse(200, response);

@@ -42,7 +42,7 @@ async function runSubcommand(
   emit: (text: string) => void,
 ): Promise<Result<void, AppError>> {
   const paths = nodePaths();
-  const host = createRealHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
+  const host = createRealHost({ keptEtc: { directory: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
   const boot = await tryReadBootFacts(host, paths);
   if (boot?.mode !== "disk") return fail("not-installed", "this machine is not an installed Corium node");
   const opened = openState(paths);

@@ -15,7 +15,7 @@ export function createUpgradeRequestWatcher(
   ports: Pick<WatcherDependencies, "host" | "emit"> & { readonly mayHaveWorkers: () => boolean },
 ): Watcher {
   const { host, emit } = ports;
-  const look = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     if (!ports.mayHaveWorkers()) return;
     const requesters = await listUpgradeRequestingNodes(host);
     // Ignore a failed request here. A separate health check reports that k0s is down.
@@ -24,7 +24,7 @@ export function createUpgradeRequestWatcher(
     if (!started.ok) emit(started.error.message);
   };
   return createWatcher(ports, {
-    look,
+    poll,
     pollMs: POLL_MS,
     isSlow: true,
     failure: "failed to check for upgrade requests from workers",

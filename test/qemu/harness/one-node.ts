@@ -44,7 +44,7 @@ export interface SingleVmNode {
   readonly close: () => Promise<void>;
 }
 
-type NodeVmOptions = Pick<VmOptions, "name" | "disks" | "cards" | "sharedLog" | "canWatchdogReset">;
+type NodeVmOptions = Pick<VmOptions, "name" | "disks" | "extraNicMacs" | "sharedLog" | "canWatchdogReset">;
 
 /** Creates a node that is powered off. `disks` are attached in addition to the system disk. */
 export async function openSingleVmNode(

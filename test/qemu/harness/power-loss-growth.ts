@@ -15,7 +15,7 @@ export interface GrowthScenario {
   /** Expects the node to have this item and all earlier ones, in working order. */
   readonly expectGained: (node: SingleVmNode, number: number) => Promise<void>;
   /** Throws unless an interrupted operation ended correctly. Returns whether it added the item. */
-  readonly judge: (node: SingleVmNode, number: number, finished: Operation) => Promise<boolean>;
+  readonly validate: (node: SingleVmNode, number: number, finished: Operation) => Promise<boolean>;
 }
 
 export async function runGrowthWithPowerLosses(node: SingleVmNode, scenario: GrowthScenario): Promise<void> {
@@ -54,7 +54,7 @@ export async function runGrowthWithPowerLosses(node: SingleVmNode, scenario: Gro
       return last?.endedAtMs !== undefined && last;
     });
     const hasStarted = finished.id !== earlier?.id;
-    const isAdded = hasStarted && (await scenario.judge(node, number, finished));
+    const isAdded = hasStarted && (await scenario.validate(node, number, finished));
     const when = hasStarted ? ((finished.endedAtMs ?? 0) > cutAtMs ? "during" : "after") : "before";
     cutTimings.push(when);
     process.stdout.write(

@@ -36,7 +36,7 @@ export const GROWTH: GrowthScenario = {
     );
   },
   /** Once its first step is recorded, the operation resumes by itself after a power loss. */
-  async judge(_node, _number, { phase, steps, failureReason }) {
+  async validate(_node, _number, { phase, steps, failureReason }) {
     if (steps.length > 0) expect(failureReason).toBeUndefined();
     return phase === "succeeded";
   },

@@ -37,7 +37,7 @@ export const GROWTH: GrowthScenario = {
     const pingScript = `${renderPeerNamespaceScript("newest", ADDED_PEERS[number] ?? FIRST_PEER)}\nip netns exec newest ping -c 1 -w 60 ${HUB_OVERLAY_ADDRESS}; ip netns delete newest`;
     await node.shell.must(pingScript, HUB_COMMAND_TIMEOUT_MS);
   },
-  async judge(node, number, { phase }) {
+  async validate(node, number, { phase }) {
     const isGained = phase === "succeeded";
     await expectHubPeers(node, upTo(isGained ? number : number - 1));
     return isGained;

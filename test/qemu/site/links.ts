@@ -16,7 +16,7 @@ const DIAGNOSTICS =
   "ip -d address; ip route; cat /proc/net/bonding/*; journalctl -b -n 60 --no-pager -u corium-apid -u systemd-networkd";
 
 /** The extra network interfaces that these cases need on the shared VM. */
-export const MACHINE = { cards: NIC_MACS };
+export const MACHINE = { extraNicMacs: NIC_MACS };
 
 const run = (node: SingleVmNode, script: string): Promise<string> =>
   node.shell.must(`{ ${script}; } || { ${DIAGNOSTICS}; false; }`, SLOW_MS);

@@ -8,7 +8,7 @@ import type { SingleVmNode } from "../harness/one-node.ts";
 import { MACHINE } from "./links.ts";
 
 const SLOW_MS = 600_000;
-const [FIRST, SECOND] = MACHINE.cards;
+const [FIRST, SECOND] = MACHINE.extraNicMacs;
 const LEASED = "10.0.2.15";
 const DIAGNOSTICS = "ip address; systemctl list-jobs; journalctl -b -n 60 --no-pager -u corium-apid -u k0scontroller";
 
