@@ -2,6 +2,7 @@
  * Tests node names: the status of several nodes, `cctl nodes`, `cctl rename`, and which node keeps a contested name.
  */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { parse as parseYaml } from "yaml";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { type CctlRunOptions, runCctl } from "../../test/support/run-cctl.ts";
 import { type ScriptedNode, startScriptedNode } from "../../test/support/scripted-node.ts";
@@ -194,6 +195,24 @@ describe("names", () => {
     const numbered = await cctlWithNodes({ n1: dead, n2: await startNode("n2") });
     expect((await numbered.cctl("status n4")).err).toContain("did you mean n1 or n2?");
     expect((await cctl("status Harbour")).status).toBe(0);
+  });
+
+  test.each([
+    ["json", JSON.parse],
+    ["yaml", parseYaml],
+  ])("trust and forget print the node's entry with -o %s", async (format, parse: (text: string) => unknown) => {
+    const { cctl, pins } = await cctlWithNodes({});
+    const run = async (line: string): Promise<unknown> => {
+      const result = await cctl(`${line} -o ${format}`);
+      expect(result.status).toBe(0);
+      return parse(result.out);
+    };
+    const trust = `trust ${dead.address} --fingerprint ${dead.fingerprint}`;
+    expect(await run(`${trust} --name n1`)).toStrictEqual(pin(dead, "n1"));
+    expect(await run("forget n1")).toStrictEqual(pin(dead, "n1"));
+    expect(await run(trust)).toStrictEqual(pin(dead));
+    expect(await run(`forget ${dead.address}`)).toStrictEqual(pin(dead));
+    expect(await pins()).toEqual([]);
   });
 
   test("rename refuses a name that is taken or invalid", async () => {

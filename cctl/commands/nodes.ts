@@ -138,6 +138,10 @@ async function forget(context: CctlContext, args: ParsedArguments): Promise<Resu
   const forgotten = await context.store.forget(text, context.clock);
   if (!forgotten.ok) return forgotten;
   const { address, name, fingerprint } = node.value;
+  if (context.output !== "text") {
+    printJsonOrYaml(context, { address, fingerprint, name });
+    return ok(cctlExitCodes.done);
+  }
   const nameFlag = name !== undefined && isValidLocalNodeName(name) ? ` --name ${name}` : "";
   // The undo command includes the fingerprint, so the operator does not need the node's console again.
   const undoCommand = `cctl trust ${address} --fingerprint ${fingerprint}${nameFlag}`;

@@ -9,6 +9,7 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { obtainVerifiedFingerprint } from "../client/fingerprint.ts";
 import { pinAndNameNode } from "../client/naming.ts";
+import { printJsonOrYaml } from "../client/print-response.ts";
 import { nodeHasName, nodeNameOrAddress } from "../store/pins.ts";
 
 export const trustCommand: CctlCommand = {
@@ -48,6 +49,10 @@ async function trust(context: CctlContext, args: ParsedArguments): Promise<Resul
   const chosen = args.flags.get("name");
   const pinned = await pinAndNameNode(context, { typed, target: target.value, fingerprint: fingerprint.value, chosen });
   if (!pinned.ok) return pinned;
+  if (context.output !== "text") {
+    printJsonOrYaml(context, { address: formattedAddress, fingerprint: fingerprint.value, name: pinned.value });
+    return ok(cctlExitCodes.done);
+  }
   const displayName = nodeNameOrAddress({
     address: formattedAddress,
     ...(pinned.value !== undefined && { name: pinned.value }),
