@@ -6,7 +6,7 @@ import type { CctlCommand } from "../cli/context.ts";
 export const addonRemoveCommand: CctlCommand = {
   words: ["addon", "remove"],
   operands: "ADDR NAME",
-  summary: "Uninstall an add-on so that it can be removed from the document",
+  summary: "Uninstall an add-on through a controller, so the document can drop it",
   example: "cctl addon remove node1 metallb --dry-run",
   flags: dryRunAndPlanIdFlags,
   async run(context, args) {

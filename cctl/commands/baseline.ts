@@ -15,7 +15,7 @@ import { readValidatedDocument } from "../cli/document-file.ts";
 export const baselineAdoptCommand: CctlCommand = {
   words: ["baseline", "adopt"],
   operands: "ADDR",
-  summary: "Restore a node's lost record of the document that it runs",
+  summary: "Restore a node's lost record of its document, if its files match",
   example: "cctl baseline adopt node1 -f node.yaml",
   flags: [
     {

@@ -102,7 +102,10 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
   const pinned = changed.ok ? await copyPinsToNewStore(context, newCa.value, nodes.value) : changed;
   if (!pinned.ok) return pinned;
   if (!isText) printRotated(context, args.positionals.length === 1, changes, responses);
-  const allReached = checkAllNodesWereReached(queried.value, "still using the old CA, so keep the old CA's directory");
+  const allReached = checkAllNodesWereReached(
+    queried.value,
+    "still use the old CA (keep its directory to manage them)",
+  );
   if (!allReached.ok) return allReached;
   if (isText) context.io.out(`Next: ${["cctl --dir", directory, "status", ...args.positionals].join(" ")}\n`);
   return ok(cctlExitCodes.done);

@@ -44,7 +44,7 @@ import { formatCertificateTable } from "./report.ts";
 export const pkiRevokeCommand: CctlCommand = {
   words: ["pki", "revoke"],
   operands: "[NAME]",
-  summary: "Revoke NAME's certificates on all nodes, or resend all revocations",
+  summary: "Revoke NAME's certificates on all known nodes, or resend revocations",
   example: "cctl pki revoke bob",
   flags: [
     { name: "file", short: "f", value: "FILE", help: "Revoke the certificate in FILE (- for standard input)" },
