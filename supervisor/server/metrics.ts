@@ -311,12 +311,12 @@ function diskHealthFamilies({ scrubs, trims, disks }: CareAnswer): readonly stri
     ),
     ...scrub(
       "corium_scrub_unreadable_sectors",
-      "Unreadable sectors that the last scrub found.",
+      "Sectors in the RAID members' bad block lists, as of the last scrub.",
       ({ last }) => last?.unreadableSectors,
     ),
     ...scrub(
       "corium_scrub_corrected_sectors",
-      "Sectors that the last scrub rewrote after read errors.",
+      "Sectors rewritten after read errors over the RAID members' lifetime, as of the last scrub.",
       ({ last }) => last?.correctedSectors,
     ),
     ...family(
