@@ -148,7 +148,7 @@ function describeSkipped({ hostname, role, standing }: ResetInput): readonly str
   const drain = `draining: this node cannot drain itself; on a controller, run: kubectl drain ${hostname}`;
   switch (standing.kind) {
     case "none":
-      return ["draining and leaving etcd: k0s is not installed on this node"];
+      return ["draining and leaving etcd: k0s was never installed, or an earlier reset has already started erasing it"];
     case "clone":
       return [
         `draining, leaving etcd and deleting the Node: this is a clone, and ${hostname} in the cluster is the original machine`,

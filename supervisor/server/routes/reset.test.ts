@@ -147,7 +147,9 @@ describe("POST /v1/lifecycle/reset", () => {
     host.put(paths.resetErasing, "");
     const again = await api.call("POST", route, { json: { confirm: "node1" } });
     expect(again.status).toBe(202);
-    expect(again.json["skipped"]).toEqual(["draining and leaving etcd: k0s is not installed on this node"]);
+    expect(again.json["skipped"]).toEqual([
+      "draining and leaving etcd: k0s was never installed, or an earlier reset has already started erasing it",
+    ]);
   });
 
   test("refuses with the cause when etcd is unreachable or would lose quorum", async () => {
