@@ -18,7 +18,7 @@ const commands: Readonly<Record<string, () => Promise<CliCommandHandler>>> = {
   console: async () => (await import("./supervisor/console/console.main.ts")).consoleCommand,
   diff: async () => (await import("./supervisor/offline/diff.main.ts")).diffCommand,
   "disk-care": async () => (await import("./supervisor/disk-health/disk-care.main.ts")).diskHealthCommand,
-  greet: async () => (await import("./supervisor/restore/greet.main.ts")).restorePeerCheckCommand,
+  greet: async () => (await import("./supervisor/restore/greet.main.ts")).checkPeersForRestoreCommand,
   install: async () => (await import("./supervisor/first-boot/install.main.ts")).installCommand,
   link: async () => (await import("./supervisor/node/link.main.ts")).linkProbeCommand,
   render: async () => (await import("./supervisor/offline/render.main.ts")).renderCommand,

@@ -9,7 +9,7 @@ import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/appl
 import { RENDER_VERSION } from "./render-version.ts";
 import { handleApplyRequest } from "./service/serve.ts";
 import type { ApplyDependencies } from "./service/model.ts";
-import { adoptBaseline, type BaselineAdoptionOutcome } from "./adopt.ts";
+import { adoptBaseline, type AdoptDocumentOutcome } from "./adopt.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -28,7 +28,7 @@ interface NodeWithoutBaseline {
   readonly fake: ReturnType<typeof createApplyTestNode>["fake"];
   readonly dependencies: ApplyDependencies;
   readonly state: NodeStateStore;
-  readonly adopt: (document: string, isDryRun?: boolean) => Promise<BaselineAdoptionOutcome>;
+  readonly adopt: (document: string, isDryRun?: boolean) => Promise<AdoptDocumentOutcome>;
 }
 
 /** Creates a node that runs this document but has lost the baseline row in its database. */

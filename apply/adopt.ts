@@ -5,7 +5,7 @@
 import type { AdoptAnswer, ConfigReason } from "../api/wire.ts";
 import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
-import { ALREADY_APPLIED_TIME } from "../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../config/load.ts";
 import { collectInlineSecrets } from "../config/secrets.ts";
 import { chooseAddressesToRecord } from "../k0s/addresses.ts";
 import { k0sUnitNameOf } from "../k0s/argv.ts";
@@ -23,12 +23,12 @@ import { beginOperation } from "../state/runner.ts";
 import { findHandEdits, backUpHandEditedFiles } from "./keep-hand-edits.ts";
 import { writeConfigFile } from "./config-file.ts";
 import { withStoredVrrpPassword } from "./vrrp-password.ts";
-import { type ExpectedNodeConfig, renderExpectedNode } from "./expected.ts";
+import { type ExpectedFilesAndUnits, renderExpectedFilesAndUnits } from "./expected.ts";
 import { ensureFingerprintKey } from "./fingerprint-key.ts";
 import { formatHandEditDiff } from "./hand-edit.ts";
 import { computeSecretFingerprints } from "./input-hash.ts";
 import { buildConfigBaseline } from "./new-baseline.ts";
-import type { RecordedNodeFacts } from "./plan.ts";
+import type { RecordedNodeIdentity } from "./plan.ts";
 import { type ApplyDependencies, busyApplyRefusal, type ApplyRefusal, applyRefusal } from "./service/model.ts";
 import { runStateTransaction } from "./transaction.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
@@ -36,20 +36,20 @@ import { findSecretPlaceholderField } from "../lib/core/rendered.ts";
 import { fillSecretPlaceholders } from "../provision/parts/change.ts";
 import { loadStoredOutboundPasswords } from "./passwords.ts";
 
-export interface BaselineAdoptionRequest {
+export interface AdoptDocumentRequest {
   readonly text: string;
   readonly isDryRun: boolean;
   readonly requester: Requester;
 }
 
-export type BaselineAdoptionOutcome = { readonly kind: "answer"; readonly answer: AdoptAnswer } | ApplyRefusal;
+export type AdoptDocumentOutcome = { readonly kind: "answer"; readonly answer: AdoptAnswer } | ApplyRefusal;
 
 export async function adoptBaseline(
   dependencies: ApplyDependencies,
-  request: BaselineAdoptionRequest,
-): Promise<BaselineAdoptionOutcome> {
+  request: AdoptDocumentRequest,
+): Promise<AdoptDocumentOutcome> {
   // Expiry dates are ignored: the document describes what already runs, even if something in it has expired since.
-  const { findings, document } = dependencies.parse(request.text, ALREADY_APPLIED_TIME);
+  const { findings, document } = dependencies.parse(request.text, NOW_MS_FOR_APPLIED_DOCUMENT);
   if (document === undefined) {
     return applyRefusal(400, "invalid-document", "the document is invalid, so nothing was recorded; see problems", {
       problems: findings,
@@ -99,7 +99,7 @@ export async function adoptBaseline(
 
 interface NodeComparison {
   readonly differences: readonly ConfigReason[];
-  readonly node: RecordedNodeFacts;
+  readonly node: RecordedNodeIdentity;
   readonly k0sVersion: string;
   readonly rendered: AppliedConfigBaseline["rendered"];
   readonly secrets: ReadonlyMap<string, Secret>;
@@ -174,12 +174,12 @@ function readYaml(text: string): unknown {
 async function compareRenderedFiles(
   { host, state }: ApplyDependencies,
   document: Document,
-  node: RecordedNodeFacts,
+  node: RecordedNodeIdentity,
   stored: ReadonlyMap<string, Secret>,
 ): Promise<Pick<NodeComparison, "differences" | "rendered" | "secrets">> {
   const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
   const handedOver = state.handover.done()?.stack;
-  const expected = renderExpectedNode({ document, node, owned: state.owned.list(), handedOver });
+  const expected = renderExpectedFilesAndUnits({ document, node, owned: state.owned.list(), handedOver });
   const secrets = new Map(stored);
   const differences: ConfigReason[] = [];
   const rendered: Record<string, string> = {};
@@ -215,7 +215,7 @@ async function compareRenderedFiles(
 async function findUnitDifference(
   host: Host,
   document: Document,
-  { k0s }: ExpectedNodeConfig,
+  { k0s }: ExpectedFilesAndUnits,
 ): Promise<readonly ConfigReason[]> {
   const path = k0sUnitFilePath(k0sUnitNameOf(document));
   const text = await host.files.readText(path);
@@ -227,7 +227,7 @@ async function findUnitDifference(
 
 async function recordAdoptedBaseline(
   { host, state, paths }: ApplyDependencies,
-  request: BaselineAdoptionRequest,
+  request: AdoptDocumentRequest,
   { document, node, k0sVersion, rendered, secrets }: NodeComparison & { readonly document: Document },
 ): Promise<Result<void, AppError>> {
   const source = [{ path: paths.config, recorded: undefined, content: request.text }];

@@ -25,13 +25,13 @@ import {
   restoreUndoSnapshotWithRetry,
   takeUndoSnapshot,
 } from "./undo/undo.ts";
-import type { UnrecordedChange, UndoRecord } from "./undo/model.ts";
+import type { UncommittedApply, UndoRecord } from "./undo/model.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
-import { manifestStackNamesOf, APPLY_STEPS } from "./steps.ts";
+import { manifestStackNamesOfFiles, APPLY_STEPS } from "./steps.ts";
 import { applyConfigPartFiles, fillSecretsAndValidateFiles } from "../provision/parts/change.ts";
 import { resolveWireguardKeys } from "./overlay.ts";
 import { resolveOutboundPasswords } from "./passwords.ts";
-import { checkConfigPath, replaceConfigFile } from "./config-file.ts";
+import { checkConfigFileNotDirectory, replaceConfigFile } from "./config-file.ts";
 import { withStoredVrrpPassword } from "./vrrp-password.ts";
 
 export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "text"> {
@@ -50,7 +50,7 @@ export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "te
   /** Returns the summary of the render inputs that is stored in the baseline. */
   readonly inputsWith: (
     secrets: ReadonlyMap<string, Secret>,
-  ) => Pick<UnrecordedChange, "inputHash" | "secretFingerprints" | "moved">;
+  ) => Pick<UncommittedApply, "inputHash" | "secretFingerprints" | "moved">;
   /** How long k0s may take to respond before the files are rolled back. */
   readonly timeoutMs?: number;
 }
@@ -61,7 +61,7 @@ export interface ApplyDocumentDependencies {
   readonly report: (message: string) => void;
   readonly onStep: (step: Pick<OperationStep, "id" | "title">, state: OperationStep["state"]) => void;
   /** Stores the document and the new baseline. Both are durable when this returns. */
-  readonly record: (change: UnrecordedChange) => Result<void, AppError>;
+  readonly record: (change: UncommittedApply) => Result<void, AppError>;
   /**
    * Runs between writing and restarting, to wait until the other controllers have written their files. An error rolls
    * the change back.
@@ -82,7 +82,7 @@ export interface ApplyDocumentDependencies {
    */
   readonly isFollower?: true;
   /** Waits for an operator to confirm the change before it is recorded. An error rolls the change back. */
-  readonly confirm?: (change: UnrecordedChange, record: UndoRecord) => Promise<Result<void, AppError>>;
+  readonly confirm?: (change: UncommittedApply, record: UndoRecord) => Promise<Result<void, AppError>>;
 }
 
 /** The state in which an apply left the node. */
@@ -121,7 +121,7 @@ export async function applyDocument(input: ApplyInput, ports: ApplyDocumentDepen
   const changes = await runStep(ports, APPLY_STEPS.check, () => prepareChanges(plan, secrets.value, host));
   if (!changes.ok) return { status: "failed", error: changes.error };
   const snapshot = await runStep(ports, APPLY_STEPS.snapshot, async () => {
-    const pathCheck = await checkConfigPath(host, paths.config);
+    const pathCheck = await checkConfigFileNotDirectory(host, paths.config);
     if (!pathCheck.ok) return pathCheck;
     const kept = await backUpHandEditedFiles(host, paths.stateDir, plan.handEdits ?? []);
     if (!kept.ok) return kept;
@@ -145,7 +145,7 @@ export async function applyDocument(input: ApplyInput, ports: ApplyDocumentDepen
   const charts = await chartsToAwait(ports, plan.charts, chartsBefore?.ok === true ? chartsBefore.value : new Map());
   const done = await restartUnits(input, ports, snapshot.value);
   if (!done.ok) return rollBack(ports, input, before, done.error);
-  const change: UnrecordedChange = {
+  const change: UncommittedApply = {
     text: input.text,
     rendered: digestsAfter(input.rendered, changes.value),
     ...input.inputsWith(secrets.value),
@@ -162,7 +162,7 @@ async function chartsToAwait(
   { host, isLast }: ApplyDocumentDependencies,
   names: readonly string[],
   beforeWrite: ReadonlyMap<string, ChartState>,
-): Promise<UnrecordedChange["charts"]> {
+): Promise<UncommittedApply["charts"]> {
   if (names.length === 0 || isLast?.() === false) return { names: [], before: [] };
   if (isLast === undefined) return { names, before: [...beforeWrite] };
   // The other controllers have restarted in the meantime, and one of them may already be the leader and run the new
@@ -180,7 +180,7 @@ export async function confirmAndRecordApply(
   input: Pick<ApplyInput, "timeoutMs">,
   ports: ApplyDocumentDependencies,
   before: PreApplyState,
-  change: UnrecordedChange,
+  change: UncommittedApply,
 ): Promise<ApplyDocumentResult> {
   const { record } = before;
   const { confirm } = ports;
@@ -205,7 +205,7 @@ export async function confirmAndRecordApply(
     const released = await runStep(ports, APPLY_STEPS.charts, () => waitForCharts(ports, wanted));
     if (!released.ok) return { status: "chart-failed", error: released.error };
   }
-  const stacks = manifestStackNamesOf(record.files.filter(({ after }) => after !== undefined));
+  const stacks = manifestStackNamesOfFiles(record.files.filter(({ after }) => after !== undefined));
   if (stacks.length > 0 && ports.isFollower !== true) {
     const applied = await runStep(ports, APPLY_STEPS.manifests, () =>
       waitForManifestStacks(ports, { stacks, sinceMs: record.atMs }),

@@ -4,7 +4,7 @@
  */
 import type { FieldChange, FieldClass, Removal } from "../api/wire.ts";
 import type { Document } from "../config/document.ts";
-import { normalizeReplacedDisks } from "../config/replaced-disks.ts";
+import { normalizeReplacedDiskRefs } from "../config/replaced-disks.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { ReplacedDisk } from "../lib/core/disk.ts";
 import type { ChartPresence } from "../k0s/charts/parse.ts";
@@ -12,10 +12,10 @@ import { k0sUnitNameOf } from "../k0s/argv.ts";
 import { renderKubeletDropIn } from "../k0s/kubelet.ts";
 import { isSameJson } from "./canonical.ts";
 import { buildClusterConfig } from "../k0s/cluster-config.ts";
-import { type RawFieldChange, diffFields, type FieldDiff, type RemovedListEntry } from "./fields.ts";
+import { type RawFieldChange, diffFields, type DocumentFieldChanges, type RemovedListEntry } from "./fields.ts";
 import { maskSecretsForDisplay } from "./fingerprint.ts";
 import { findRemovedManifestObjects } from "./objects.ts";
-import { findChangedPatchOverrides, listChartNames, isEquivalentK0sConfig } from "./overrides.ts";
+import { findManagedPathsChangedByPatch, listChartNames, isEquivalentK0sConfig } from "./overrides.ts";
 import { requestsOtherK0sVersion, alignEquivalentFields } from "./same-meaning.ts";
 import { renderProxyAndTrustFiles } from "../provision/outbound/render.ts";
 
@@ -114,7 +114,7 @@ const isChartUninstalled = (name: string | undefined, { chartPresences }: DiffOp
   name !== undefined && chartPresences?.get(name)?.is === "gone";
 
 /** Reclassifies removals that delete nothing from the cluster as ordinary safe changes. */
-function allowHarmlessRemovals({ changes, gone }: FieldDiff, options: DiffOptions): FieldDiff {
+function allowHarmlessRemovals({ changes, gone }: DocumentFieldChanges, options: DiffOptions): DocumentFieldChanges {
   const { handedOver } = options;
   const isHarmless = ({ list, name }: RemovedListEntry): boolean =>
     list === "addons" ? isChartUninstalled(name, options) : list === "manifests" && name === handedOver;
@@ -142,7 +142,11 @@ function allowHarmlessRemovals({ changes, gone }: FieldDiff, options: DiffOption
  * Accepts a change of kubernetes.version that only catches up with an upgrade already done. The change is recorded and
  * triggers no action.
  */
-function allowUpgradedVersion(found: FieldDiff, proposal: Document, { k0sVersion }: DiffOptions): FieldDiff {
+function allowUpgradedVersion(
+  found: DocumentFieldChanges,
+  proposal: Document,
+  { k0sVersion }: DiffOptions,
+): DocumentFieldChanges {
   if (k0sVersion === undefined || requestsOtherK0sVersion(proposal, k0sVersion)) return found;
   const relaxed = (change: RawFieldChange): RawFieldChange =>
     change.path === "kubernetes.version" ? { ...change, class: "spent" } : change;
@@ -153,7 +157,7 @@ function allowUpgradedVersion(found: FieldDiff, proposal: Document, { k0sVersion
  * Returns true if the change edits the stack that GitOps owns. Such an edit would have no effect. Dropping the stack is
  * allowed.
  */
-const isHandedOverStackEdited = (stack: string | undefined, { changes, gone }: FieldDiff): boolean => {
+const isHandedOverStackEdited = (stack: string | undefined, { changes, gone }: DocumentFieldChanges): boolean => {
   const at = `manifests[${stack}]`;
   return (
     stack !== undefined &&
@@ -225,8 +229,8 @@ const isPassword = ({ path }: FieldChange): boolean =>
 
 export function diffDocuments(running: Document, proposal: Document, options: DiffOptions): DocumentDiff {
   const replaced = options.replaced ?? [];
-  const before = normalizeReplacedDisks(running, replaced);
-  const after = alignEquivalentFields(before, normalizeReplacedDisks(proposal, replaced), options.k0sVersion);
+  const before = normalizeReplacedDiskRefs(running, replaced);
+  const after = alignEquivalentFields(before, normalizeReplacedDiskRefs(proposal, replaced), options.k0sVersion);
   const found = allowHarmlessRemovals(allowUpgradedVersion(diffFields(before, after), after, options), options);
   const { changes, gone } = found;
   const addresses = options.addresses ?? {};
@@ -237,7 +241,7 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
   const isRefusedClass = changes.some((change) => change.class === "immutable" || change.class === "own-verb");
   const isPatched = changes.some((change) => change.path === "k0s.patch");
   const overrides = isPatched
-    ? findChangedPatchOverrides(
+    ? findManagedPathsChangedByPatch(
         { config: configs.running, plain: k0sConfigOf(withoutPatch(running), addresses) },
         { config: configs.proposal, plain: k0sConfigOf(withoutPatch(proposal), addresses) },
       )

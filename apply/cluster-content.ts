@@ -41,7 +41,7 @@ export function hashClusterSettings(document: Document, key: string, handedOver?
 }
 
 /** Returns the hostname and etcd peer address by which k0s identifies this node. */
-export const controllerIdentityOf = ({
+export const hostnameAndEtcdAddressOf = ({
   hostname,
   addresses: { peerAddress },
 }: AppliedConfigBaseline): { readonly hostname: string; readonly peerAddress?: string } => ({

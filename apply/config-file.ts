@@ -39,7 +39,7 @@ export const writeConfigFile = (host: Host, path: string, text: string): Promise
  * Checks up front that the config file's path is not a directory. The file is written last, when it is too late to
  * refuse the apply.
  */
-export async function checkConfigPath(host: Host, path: string): Promise<Result<void, AppError>> {
+export async function checkConfigFileNotDirectory(host: Host, path: string): Promise<Result<void, AppError>> {
   const found = await host.files.stat(path, { noFollow: true });
   if (!found.ok) return found;
   if (found.value?.kind !== "directory") return ok(undefined);

@@ -22,14 +22,14 @@ export function parseConfirmWithin(text: string): number | undefined {
 }
 
 /** The error code for a change that was not confirmed before its deadline. */
-export const NOT_CONFIRMED_CODE = "not-confirmed";
+export const CONFIRMATION_TIMEOUT_CODE = "not-confirmed";
 
-export const notConfirmedError = (): AppError =>
-  appError(NOT_CONFIRMED_CODE, "the change was not confirmed in time", {
+export const confirmationTimeoutError = (): AppError =>
+  appError(CONFIRMATION_TIMEOUT_CODE, "the change was not confirmed in time", {
     hint: "apply the change again and confirm it over a new connection: cctl confirm ADDR ID",
   });
 
-export interface BootClockReading {
+export interface MonotonicClockReading {
   readonly bootId: string;
   readonly monotonicMs: number;
 }
@@ -38,7 +38,7 @@ export interface BootClockReading {
  * Returns true if the change was made during this boot and its confirmation deadline has not passed. A restarted daemon
  * keeps waiting for such a change.
  */
-export const isAwaitingConfirmation = ({ state, awaited }: UndoRecord, now: BootClockReading): boolean =>
+export const isAwaitingConfirmation = ({ state, awaited }: UndoRecord, now: MonotonicClockReading): boolean =>
   state === "open" && awaited !== undefined && awaited.bootId === now.bootId && awaited.untilMs > now.monotonicMs;
 
 /**

@@ -6,7 +6,7 @@ import { getAutoUpgradeAction } from "../config/auto-upgrade-action.ts";
 import { usableAgeRecipients } from "../config/age-key.ts";
 import type { DocumentDiff } from "./classify.ts";
 import { isSameJson } from "./canonical.ts";
-import { listBundlesToImport, isSameBundle } from "../provision/images/model.ts";
+import { listImageBundlesToImport, isSameImageBundle } from "../provision/images/model.ts";
 import type { NodeConfigPart } from "../provision/parts/table.ts";
 import { findPeerByKey } from "../wireguard/peer-changes.ts";
 
@@ -80,7 +80,9 @@ function describeBackups(running: Document, { backup }: Document): readonly stri
 
 function describeImages(running: Document, proposal: Document): readonly string[] {
   const onlyIn = (one: Document, other: Document) =>
-    listBundlesToImport(one).filter((bundle) => !listBundlesToImport(other).some((each) => isSameBundle(each, bundle)));
+    listImageBundlesToImport(one).filter(
+      (bundle) => !listImageBundlesToImport(other).some((each) => isSameImageBundle(each, bundle)),
+    );
   return [
     ...onlyIn(proposal, running).map(({ name }) => `image bundle ${name} is downloaded if missing, and k0s imports it`),
     ...onlyIn(running, proposal).map(
@@ -170,7 +172,7 @@ export function describeApplyEffects(running: Document, proposal: Document, diff
   return lines;
 }
 
-export function describeRollback(
+export function describeApplyRollback(
   diff: DocumentDiff,
   { fileCount, isConfirmed }: { readonly fileCount: number; readonly isConfirmed: boolean },
 ): readonly string[] {

@@ -8,10 +8,10 @@ import type { K0sUnitCommand } from "../k0s/model.ts";
 import type { OwnedStorage } from "../lib/core/disk.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { renderNodeConfig } from "../provision/parts/render.ts";
-import type { RecordedNodeFacts } from "./plan.ts";
+import type { RecordedNodeIdentity } from "./plan.ts";
 import type { StorageUuidLookup } from "../provision/storage/render.ts";
 
-export interface ExpectedNodeConfig {
+export interface ExpectedFilesAndUnits {
   readonly files: ReadonlyMap<string, RenderedFile>;
   /** The enabled units (k0s and timers), excluding mounts. */
   readonly units: readonly string[];
@@ -19,16 +19,21 @@ export interface ExpectedNodeConfig {
   readonly k0s?: K0sUnitCommand;
 }
 
-export interface ExpectedNodeInput {
+export interface ExpectedNodeConfigInput {
   readonly document: Document;
   /** The node's facts as recorded in the baseline. */
-  readonly node: RecordedNodeFacts;
+  readonly node: RecordedNodeIdentity;
   readonly owned: readonly OwnedStorage[];
   /** The manifest stack that GitOps now owns. */
   readonly handedOver?: string | undefined;
 }
 
-export function renderExpectedNode({ document, node, owned, handedOver }: ExpectedNodeInput): ExpectedNodeConfig {
+export function renderExpectedFilesAndUnits({
+  document,
+  node,
+  owned,
+  handedOver,
+}: ExpectedNodeConfigInput): ExpectedFilesAndUnits {
   const { hostname, machineId, addresses } = node;
   const rendered = renderNodeConfig({
     document,

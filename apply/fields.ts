@@ -5,7 +5,7 @@
 import type * as z from "zod";
 import { type FieldClass, getFieldMeta } from "../config/schema/meta.ts";
 import { documentSchema } from "../config/schema/root.ts";
-import { findFieldPatterns } from "../config/schema/table.ts";
+import { findDocumentFieldPatterns } from "../config/schema/table.ts";
 import { getSchemaShape } from "../config/schema/walk.ts";
 import { canonicalJson, isSameJson } from "./canonical.ts";
 
@@ -26,14 +26,14 @@ export interface RemovedListEntry {
   readonly entry: unknown;
 }
 
-export interface FieldDiff {
+export interface DocumentFieldChanges {
   readonly changes: readonly RawFieldChange[];
   readonly gone: readonly RemovedListEntry[];
 }
 
 type PlainObject = Readonly<Record<string, unknown>>;
 
-const UNORDERED_LIST_PATHS = findFieldPatterns(({ isSet }) => isSet === true);
+const UNORDERED_LIST_PATHS = findDocumentFieldPatterns(({ isSet }) => isSet === true);
 
 /**
  * Normalizes a field's value for comparison: lists whose order has no meaning are sorted and deduplicated. Other
@@ -63,7 +63,7 @@ const entriesByName = (entries: unknown): Map<string, PlainObject> =>
     ]),
   );
 
-export function diffFields(running: object, proposal: object): FieldDiff {
+export function diffFields(running: object, proposal: object): DocumentFieldChanges {
   const changes: RawFieldChange[] = [];
   const gone: RemovedListEntry[] = [];
 

@@ -10,7 +10,7 @@ import type { OperationHandle } from "../state/runner.ts";
 /** The error code for an apply that an operator cancelled. */
 export const CANCELLED_BY_OPERATOR_CODE = "taken-back";
 
-export type ApplyDecision = "confirm" | "take-back";
+export type ConfirmationDecision = "confirm" | "take-back";
 
 /** Describes the client that confirms or cancels a waiting apply. */
 export interface ApplyDecisionSender {
@@ -24,7 +24,7 @@ export interface ApplyDecisionSender {
   readonly isLast?: boolean;
 }
 
-export interface ApplyWaitOptions {
+export interface ConfirmationWaitOptions {
   /** Resolves when the wait times out or the signal aborts. */
   readonly sleep: (signal: AbortSignal) => Promise<void>;
   /** The message that the operation shows while it waits. */
@@ -43,18 +43,18 @@ export interface ApplyWaitOptions {
 
 export interface ApplyDecisionGate {
   /** Waits for a decision or the timeout. The apply calls this once. */
-  readonly wait: (run: OperationHandle, wait: ApplyWaitOptions) => Promise<Result<void, AppError>>;
+  readonly wait: (run: OperationHandle, wait: ConfirmationWaitOptions) => Promise<Result<void, AppError>>;
   /** Returns the options of the wait in progress, or undefined if the apply is not waiting. */
-  readonly current: () => ApplyWaitOptions | undefined;
-  readonly tell: (decision: ApplyDecision, sender: ApplyDecisionSender) => Result<void, AppError>;
+  readonly current: () => ConfirmationWaitOptions | undefined;
+  readonly tell: (decision: ConfirmationDecision, sender: ApplyDecisionSender) => Result<void, AppError>;
   /** Returns true if the confirmation marked this controller as the last one to restart. */
   readonly isLast: () => boolean;
 }
 
 /** Creates the handle on which an apply waits for an operator's decision. `onWait` is called when the wait begins. */
 export function createApplyDecisionGate(onWait: (run: OperationHandle) => void): ApplyDecisionGate {
-  const decided = Promise.withResolvers<ApplyDecision>();
-  let current: ApplyWaitOptions | undefined;
+  const decided = Promise.withResolvers<ConfirmationDecision>();
+  let current: ConfirmationWaitOptions | undefined;
   let isLast = false;
   return {
     current: () => current,

@@ -1,7 +1,7 @@
 /** Tests changes to `links`, `dns` and `time` on a bootstrapped node. */
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
-import { RESOLVED_CONFIG_FILE, TIMESYNCD_CONFIG_FILE, timeSyncDropInPath } from "../provision/network/render.ts";
+import { RESOLVED_CONFIG_FILE, TIMESYNCD_CONFIG_FILE, waitForTimeSyncDropInPath } from "../provision/network/render.ts";
 import { FAKE_INTERFACE_MACS, fakeNetwork } from "../test/support/fake-network.ts";
 import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/apply-test-node.ts";
 import { recoverInterruptedApplies } from "./recover.ts";
@@ -160,7 +160,9 @@ test("dns and time need no confirmation, leave the links alone, survive a boot a
   ]);
   fake.boot();
   const texts = () =>
-    [RESOLVED_CONFIG_FILE, TIMESYNCD_CONFIG_FILE, timeSyncDropInPath("k0scontroller")].map((path) => fake.text(path));
+    [RESOLVED_CONFIG_FILE, TIMESYNCD_CONFIG_FILE, waitForTimeSyncDropInPath("k0scontroller")].map((path) =>
+      fake.text(path),
+    );
   expect(texts()).toEqual([
     expect.stringContaining("DNS=192.0.2.53\nDomains=a.example ~.\n"),
     expect.stringContaining("NTP=\nNTP=192.0.2.1 b.example\n"),

@@ -27,7 +27,7 @@ import {
 } from "../wireguard/render.ts";
 import { withStoredVrrpPassword } from "./vrrp-password.ts";
 import { isSameJson } from "./canonical.ts";
-import { canHaveMultipleControllers, controllerIdentityOf } from "./cluster-content.ts";
+import { canHaveMultipleControllers, hostnameAndEtcdAddressOf } from "./cluster-content.ts";
 import { fingerprintSecret } from "./fingerprint.ts";
 import type { SecretUpdate } from "./plan.ts";
 import type { ApplyRequest } from "./service/model.ts";
@@ -140,7 +140,7 @@ async function findSkipReason(
     return { message: "a new key could lock you out", hint: "to use the new key, apply with --confirm-within 2m" };
   }
   if (!canHaveMultipleControllers(input.proposal)) return undefined;
-  const found = await readControlPlaneMembers(host, controllerIdentityOf(input.baseline));
+  const found = await readControlPlaneMembers(host, hostnameAndEtcdAddressOf(input.baseline));
   if (found.ok && found.value.members.length < 2) return undefined;
   return {
     message:

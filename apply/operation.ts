@@ -8,10 +8,10 @@ import { type AppError, appError, formatError } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import { waitForEtcdMembers } from "../k0s/cluster/query.ts";
-import { beginOperation, type OperationHandle, takeOverOperation } from "../state/runner.ts";
+import { beginOperation, type OperationHandle, takeOperationOwnership } from "../state/runner.ts";
 import {
   isAwaitingConfirmation,
-  notConfirmedError,
+  confirmationTimeoutError,
   checkConfirmerConnection,
   checkConfirmerNetworkAccess,
   formatAwaitingConfirmation,
@@ -23,7 +23,7 @@ import {
   confirmAndRecordApply,
 } from "./apply-document.ts";
 import { ensureFingerprintKey } from "./fingerprint-key.ts";
-import { type ApplyDecisionGate, CANCELLED_BY_OPERATOR_CODE, type ApplyWaitOptions } from "./hold.ts";
+import { type ApplyDecisionGate, CANCELLED_BY_OPERATOR_CODE, type ConfirmationWaitOptions } from "./hold.ts";
 import { hashRenderInputs, computeSecretFingerprints } from "./input-hash.ts";
 import { recordAddressMove, updateEtcdPeerUrl, waitForNewNodeAddress } from "./move/complete.ts";
 import { recoverInterruptedApplies } from "./recover.ts";
@@ -36,7 +36,7 @@ import {
 } from "./service/model.ts";
 import { listApplySteps } from "./steps.ts";
 import { setUndoRecordConfirmation, readUndoRecords } from "./undo/undo.ts";
-import type { UnconfirmedChange, UnrecordedChange, PendingOperatorCa, UndoRecord } from "./undo/model.ts";
+import type { UnconfirmedChange, UncommittedApply, PendingOperatorCa, UndoRecord } from "./undo/model.ts";
 import { runApplyUntilWaiting } from "./waiting.ts";
 import { runStateTransaction } from "./transaction.ts";
 
@@ -177,7 +177,7 @@ function confirmationWaitOptions(
   dependencies: ApplyDependencies,
   record: UndoRecord,
   awaited: UnconfirmedChange,
-): ApplyWaitOptions {
+): ConfirmationWaitOptions {
   const { host, holdFor, lastConnection } = dependencies;
   const remainingMs = (): number => awaited.untilMs - host.clock.monotonicMs();
   const leftMs = remainingMs();
@@ -185,7 +185,7 @@ function confirmationWaitOptions(
   return {
     sleep: holdFor ?? ((signal) => host.clock.sleep(leftMs, signal)),
     leftMs: remainingMs,
-    late: notConfirmedError(),
+    late: confirmationTimeoutError(),
     message: formatAwaitingConfirmation(record.operation, awaited, host.clock.nowMs() + leftMs),
     findRejection: (sender) =>
       checkConfirmerConnection(sender, awaited, since) ?? checkConfirmerNetworkAccess(sender, record),
@@ -203,7 +203,7 @@ export async function resumeConfirmationWaits(dependencies: ApplyDependencies): 
   for (const record of records.value) {
     const { operation, awaited } = record;
     if (awaited === undefined || !isAwaitingConfirmation(record, now)) continue;
-    const run = takeOverOperation(dependencies, operation);
+    const run = takeOperationOwnership(dependencies, operation);
     const answer = {
       status: "reconciled",
       fields: [],
@@ -239,7 +239,7 @@ function summarizeRenderInputs(
   { host, state }: ApplyDependencies,
   { baseline, proposal, plan: { move } }: PlannedApply,
   secrets: ReadonlyMap<string, Secret>,
-): Pick<UnrecordedChange, "inputHash" | "secretFingerprints" | "moved"> {
+): Pick<UncommittedApply, "inputHash" | "secretFingerprints" | "moved"> {
   const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
   // Secrets that the apply neither reads nor writes keep their recorded fingerprints: overlay keys, and files that an
   // older release rendered.
@@ -256,7 +256,7 @@ function summarizeRenderInputs(
 function recordBaseline(
   { host, state }: ApplyDependencies,
   { requester, newCa }: Pick<PlannedApply, "requester" | "newCa">,
-  { text, rendered, inputHash: hash, secretFingerprints: fingerprints, moved }: UnrecordedChange,
+  { text, rendered, inputHash: hash, secretFingerprints: fingerprints, moved }: UncommittedApply,
 ): Result<void, AppError> {
   const atMs = host.clock.nowMs();
   return runStateTransaction(state, () => {

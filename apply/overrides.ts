@@ -42,7 +42,10 @@ export interface PatchedK0sConfig {
  * Returns the managed k0s.yaml paths that differ between the two configurations, and the lists from which the new patch
  * drops entries of the document.
  */
-export function findChangedPatchOverrides(running: PatchedK0sConfig, proposal: PatchedK0sConfig): readonly string[] {
+export function findManagedPathsChangedByPatch(
+  running: PatchedK0sConfig,
+  proposal: PatchedK0sConfig,
+): readonly string[] {
   const [before, after] = [normalizeConfig(running.config), normalizeConfig(proposal.config)];
   const changed = MANAGED_PATHS.filter((path) => !isSameJson(valueAt(before, path), valueAt(after, path)));
   const lost = MANAGED_LIST_PATHS.filter((path) => {

@@ -6,7 +6,7 @@ import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import { resolveSecrets } from "../provision/first-boot/read-inputs.ts";
-import { isPasswordAffected, listOutboundPasswordFields } from "../provision/outbound/passwords.ts";
+import { isPasswordFieldChanged, listOutboundPasswordFields } from "../provision/outbound/passwords.ts";
 import { readProxyOrRegistryPassword } from "../provision/outbound/read.ts";
 
 /** Adds the node's stored copy of each proxy or registry password that comes from a source and is not in `known`. */
@@ -35,7 +35,7 @@ export async function resolveOutboundPasswords(
 ): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
   const stored = await loadStoredOutboundPasswords(host, proposal, known);
   const wanted = listOutboundPasswordFields(proposal).flatMap(({ path, source }) =>
-    source !== undefined && !known.has(path) && (!stored.has(path) || isPasswordAffected(fields, path))
+    source !== undefined && !known.has(path) && (!stored.has(path) || isPasswordFieldChanged(fields, path))
       ? [{ path, source }]
       : [],
   );

@@ -14,7 +14,7 @@ export interface ApplyPlanningContext {
   readonly paths: Pick<NodePaths, "stateDir" | "config">;
 }
 
-export async function planApplyOnNode(
+export async function planApplyFromNodeState(
   { host, state }: Pick<ApplyPlanningContext, "host" | "state">,
   baseline: AppliedConfigBaseline,
   change: Pick<ApplyPlanInput, "running" | "proposal" | "acknowledgesPatch" | "isConfirmed" | "newSecrets" | "move">,

@@ -16,22 +16,22 @@ import { K0S_CONFIG_PATH, type K0sUnitName } from "../k0s/paths.ts";
 import { renderNodeConfig, type RenderedNodeConfig } from "../provision/parts/render.ts";
 import type { OverwrittenHandEdit } from "./keep-hand-edits.ts";
 import { diffDocuments, type DocumentDiff } from "./classify.ts";
-import { describeApplyEffects, describeLockoutRisks, describeRollback } from "./consequences.ts";
+import { describeApplyEffects, describeLockoutRisks, describeApplyRollback } from "./consequences.ts";
 import { addressMoveToFieldChange, describeAddressMove, type AddressMove } from "./move/plan.ts";
 import { isEquivalentK0sConfig } from "./overrides.ts";
 import { formatMaskedDiff } from "./diff.ts";
 import { listConfigPartsForFiles } from "../provision/parts/table.ts";
 import { listSecretFields } from "../config/secrets.ts";
-import { findOverlayKeyField } from "../wireguard/render.ts";
+import { findFieldForOverlayKeyFile } from "../wireguard/render.ts";
 import { isSameJson } from "./canonical.ts";
 import {
-  isPasswordAffected,
+  isPasswordFieldChanged,
   isOutboundPasswordField,
   listPasswordPlaceholders,
 } from "../provision/outbound/passwords.ts";
 
 /** The node's identity and addresses as recorded in the baseline. They are never detected again. */
-export interface RecordedNodeFacts {
+export interface RecordedNodeIdentity {
   readonly hostname: string;
   readonly machineId: string;
   readonly addresses: RecordedNodeIps;
@@ -41,7 +41,7 @@ export interface RecordedNodeFacts {
 export interface ApplyPlanInput {
   readonly running: Document;
   readonly proposal: Document;
-  readonly node: RecordedNodeFacts;
+  readonly node: RecordedNodeIdentity;
   /** The node's secret key for computing the fingerprints that replace secrets. */
   readonly fingerprintKey: string;
   /** True if the operator takes responsibility for the settings that k0s.patch overrides. */
@@ -148,7 +148,7 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
       ...(move === undefined ? [] : describeAddressMove(proposal, move)),
       ...describeLockoutRisks(listConfigPartsForFiles(files)),
     ],
-    undo: describeRollback(diff, { fileCount: files.length, isConfirmed: input.isConfirmed === true }),
+    undo: describeApplyRollback(diff, { fileCount: files.length, isConfirmed: input.isConfirmed === true }),
     warnings: after.findings,
   };
 }
@@ -165,7 +165,7 @@ function changedFiles(
   const changes: PlannedFileChange[] = [];
   for (const [path, file] of next) {
     const oldFile = old.get(path);
-    const hasNewPassword = listPasswordPlaceholders(file).some((field) => isPasswordAffected(fields, field));
+    const hasNewPassword = listPasswordPlaceholders(file).some((field) => isPasswordFieldChanged(fields, field));
     if (oldFile !== undefined && !hasNewPassword && isSameFile(oldFile, file, input)) continue;
     changes.push({ action: "write", path, file, diff: formatMaskedDiff(path, oldFile?.content, file.content, key) });
   }
@@ -190,13 +190,14 @@ function changedFiles(
  * document field.
  */
 function keyOrSourceOf(file: RenderedFile, document: Document): unknown {
-  const field = listSecretFields(document).find(({ path }) => path === findOverlayKeyField(file));
+  const field = listSecretFields(document).find(({ path }) => path === findFieldForOverlayKeyFile(file));
   return field?.inline?.reveal() ?? field?.source;
 }
 
 function isSameFile(a: RenderedFile, b: RenderedFile, { running, proposal, newSecrets = [] }: ApplyPlanInput): boolean {
   if (newSecrets.some(({ usedIn }) => usedIn === a.path)) return false;
-  if (findOverlayKeyField(a) !== undefined) return isSameJson(keyOrSourceOf(a, running), keyOrSourceOf(b, proposal));
+  if (findFieldForOverlayKeyFile(a) !== undefined)
+    return isSameJson(keyOrSourceOf(a, running), keyOrSourceOf(b, proposal));
   if (a.content === b.content && a.mode === b.mode) return true;
   return (
     a.path === K0S_CONFIG_PATH &&

@@ -1,15 +1,15 @@
 /** Recovers from applies that a crash or power loss interrupted. Runs at daemon start and before each apply. */
-import { ALREADY_APPLIED_TIME } from "../config/load.ts";
-import { listMountPoints } from "../config/mount-points.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../config/load.ts";
+import { listDocumentMountPoints } from "../config/mount-points.ts";
 import { type AppError, appError } from "../lib/core/app-error.ts";
 import { err, ok, type Result } from "../lib/core/result.ts";
 import type { Operation } from "../state/model.ts";
 import { isOperationFinished } from "../state/model.ts";
-import { listInterruptedOperations, takeOverOperation } from "../state/runner.ts";
+import { listInterruptedOperations, takeOperationOwnership } from "../state/runner.ts";
 import { isAwaitingConfirmation } from "./confirmation.ts";
 import { finishRecordedApply } from "./config-file.ts";
 import { APPLY_STEPS } from "./steps.ts";
-import { parseRerenderRecord, rerenderUndoMarker } from "./rerender/model.ts";
+import { parseRerenderRecord, rerenderUndoRecordHash } from "./rerender/model.ts";
 import type { ApplyDependencies } from "./service/model.ts";
 import { readUndoRecords, type ApplyRecoveryResult, recoverOpenUndoRecords } from "./undo/undo.ts";
 import type { UndoRecord } from "./undo/model.ts";
@@ -25,7 +25,7 @@ export async function recoverInterruptedApplies(
   const baseline = state.baseline.get();
   const render = parseRerenderRecord(state.meta.get("rendered"));
   // A re-render does not write config.yaml, so there is nothing left to finish once it is recorded.
-  const rendered = render === undefined ? undefined : rerenderUndoMarker(render.operation);
+  const rendered = render === undefined ? undefined : rerenderUndoRecordHash(render.operation);
   const recovered = await recoverOpenUndoRecords({
     host,
     stateDir: paths.stateDir,
@@ -62,8 +62,8 @@ function isStillAwaitingConfirmation({ host, state }: ApplyDependencies, record:
 }
 
 function mountPointsIn({ parse }: ApplyDependencies, text: string): readonly string[] {
-  const { document } = parse(text, ALREADY_APPLIED_TIME);
-  return document === undefined ? [] : listMountPoints(document);
+  const { document } = parse(text, NOW_MS_FOR_APPLIED_DOCUMENT);
+  return document === undefined ? [] : listDocumentMountPoints(document);
 }
 
 /**
@@ -85,7 +85,7 @@ function endInterruptedOperation(
   const why = wasAwaited ? "the change was not confirmed before the node or its daemon stopped" : INTERRUPTED_REASON;
   const outcome = phase === "succeeded" ? { phase } : { phase, failureReason: `${why}; ${explanation}` };
   const message = `${kind} operation ${id} was interrupted; ${explanation}`;
-  takeOverOperation(dependencies, id).end(outcome, { kind: "apply-recovered", severity: "warning", message });
+  takeOperationOwnership(dependencies, id).end(outcome, { kind: "apply-recovered", severity: "warning", message });
 }
 
 const INTERRUPTED_REASON = "the operation was interrupted because the node or its daemon stopped";

@@ -22,7 +22,7 @@ const isMovedAddon = (field: FieldChange): boolean => field.class === "immutable
 const isNewStorage = (field: FieldChange): boolean =>
   /^(?:disks|raid|luks)\[[^\]]+\]$/.test(field.path) && field.old === undefined;
 
-export function findPlanRefusal({ diff, files }: ApplyPlan, context: RefusalContext): ApplyRefusal | undefined {
+export function findApplyRefusal({ diff, files }: ApplyPlan, context: RefusalContext): ApplyRefusal | undefined {
   const { isDryRun, confirmWithinMs, isCoordinated } = context;
   if (diff.reason === "handed-over") {
     const at = `manifests[${context.handedOver}]`;

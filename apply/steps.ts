@@ -27,7 +27,7 @@ export function listApplySteps(
   const held = waitKind === "hold" ? [APPLY_STEPS.hold] : [];
   const confirmed = waitKind === "confirm" ? [APPLY_STEPS.confirm] : [];
   const written = plan.files.filter(({ action }) => action === "write");
-  const manifests = isFollower || manifestStackNamesOf(written).length === 0 ? [] : [APPLY_STEPS.manifests];
+  const manifests = isFollower || manifestStackNamesOfFiles(written).length === 0 ? [] : [APPLY_STEPS.manifests];
   const end = [
     APPLY_STEPS.record,
     ...(plan.move?.hasPeerAddress === true ? [APPLY_STEPS.etcd] : []),
@@ -38,7 +38,7 @@ export function listApplySteps(
 }
 
 /** Returns the names of the manifest stacks that these files belong to. */
-export function manifestStackNamesOf(files: readonly { readonly path: string }[]): readonly string[] {
+export function manifestStackNamesOfFiles(files: readonly { readonly path: string }[]): readonly string[] {
   const inStacks = files.filter(({ path }) => path.startsWith(`${K0S_MANIFESTS_DIR}/`));
   return [...new Set(inStacks.map(({ path }) => path.slice(K0S_MANIFESTS_DIR.length + 1).split("/")[0] ?? ""))];
 }

@@ -8,7 +8,7 @@ import {
   createApplyDecisionGate,
   APPLY_NOT_WAITING_CODE,
   type ApplyDecisionSender,
-  type ApplyDecision,
+  type ConfirmationDecision,
 } from "./hold.ts";
 import { type ApplyDependencies, applyRefusal, type ApplyOutcome } from "./service/model.ts";
 
@@ -44,7 +44,7 @@ export function runApplyUntilWaiting(
 export async function confirmOrCancelApply(
   { state }: Pick<ApplyDependencies, "state">,
   operation: string,
-  { word, decidedBy }: { readonly word: ApplyDecision; readonly decidedBy: ApplyDecisionSender },
+  { word, decidedBy }: { readonly word: ConfirmationDecision; readonly decidedBy: ApplyDecisionSender },
 ): Promise<ApplyOutcome> {
   const apply = waiting.get(state);
   const delivered = apply?.run.id === operation ? apply.hold.tell(word, decidedBy) : undefined;

@@ -2,7 +2,7 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { decodeBootEnv, encodeBootEnv, createInitialBootEnv } from "./bootenv.ts";
 import type { BootEnv, BootSlot, BootSlotState } from "./bootenv.ts";
-import { evaluateBootStateRequest, parseBootStateRequest, getNextBootSlot } from "./bootstate.ts";
+import { evaluateBootStateRequest, parseBootStateArguments, getNextBootSlot } from "./bootstate.ts";
 import type { BootStateRequest } from "./bootstate.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -11,7 +11,7 @@ setDefaultTimeout(120_000);
 const ID = "0123456789abcdef0123456789abcdef";
 
 function applyCommand(env: BootEnv, command: string, booted: BootSlot): BootEnv {
-  const request = parseBootStateRequest(command.split(" "));
+  const request = parseBootStateArguments(command.split(" "));
   if (request === undefined) throw new Error(`no request: ${command}`);
   const outcome = evaluateBootStateRequest(env, request, booted);
   if (!outcome.ok) throw new Error(outcome.error.message);
@@ -132,6 +132,6 @@ test("rejects malformed bootstate commands", () => {
     "set-state A fine",
     "get-state A x",
   ]) {
-    expect(parseBootStateRequest(words.split(" "))).toBeUndefined();
+    expect(parseBootStateArguments(words.split(" "))).toBeUndefined();
   }
 });

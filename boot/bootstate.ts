@@ -67,7 +67,7 @@ const isSlot = (text: string | undefined): text is BootSlot => text === "A" || t
  * Parses the arguments of `corium bootstate`, or returns undefined if they are invalid. All commands but show and
  * mark-good are defined by RAUC.
  */
-export function parseBootStateRequest(argv: readonly string[]): BootStateRequest | undefined {
+export function parseBootStateArguments(argv: readonly string[]): BootStateRequest | undefined {
   const [kind, slot, verdict, ...rest] = argv;
   if (rest.length > 0) return undefined;
   if (

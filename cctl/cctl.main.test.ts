@@ -3,7 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { type FakeHost, fakeHost } from "../test/support/fake-host.ts";
 import { runCctl } from "../test/support/run-cctl.ts";
 import { cctlCommands, parseCctlCommandLine } from "./command-table.ts";
-import { globalFlags } from "./cli/context.ts";
+import { globalFlagSpecs } from "./cli/context.ts";
 import { parseCommandLineLazily } from "./run-command.ts";
 
 const cctl = (host: FakeHost, argv: readonly string[]): ReturnType<typeof runCctl> => runCctl(host, argv);
@@ -11,7 +11,7 @@ const cctl = (host: FakeHost, argv: readonly string[]): ReturnType<typeof runCct
 describe("usage", () => {
   test("a flag has the same shape in every command, so it can come before the command", () => {
     const seen = new Map<string, string>();
-    for (const { name, value, short } of [...globalFlags, ...cctlCommands.flatMap(({ flags }) => flags)]) {
+    for (const { name, value, short } of [...globalFlagSpecs, ...cctlCommands.flatMap(({ flags }) => flags)]) {
       const shape = `${value === undefined ? "switch" : "value"} ${short ?? ""}`;
       expect(seen.get(name) ?? shape).toBe(shape);
       seen.set(name, shape);

@@ -2,7 +2,7 @@
  * Entry point of cctl, the operator's client. It runs on the operator's machine and never on a node, because it holds
  * the CA key.
  */
-import { type CliCommandHandler, type CommandIo, isCtrlC } from "../lib/core/command.ts";
+import { type CliCommandHandler, type CommandIo, isAbortedByCtrlC } from "../lib/core/command.ts";
 import { realClock } from "../lib/host/clock.ts";
 import { createRealFiles } from "../lib/host/files.ts";
 import { realLargeFiles } from "../lib/host/large-files.ts";
@@ -32,5 +32,5 @@ export async function runCctlWithEnvironment(
   if (argv[0] === COMPLETION_SUBCOMMAND) return (await importRunCommand()).printCompletions(argv.slice(1), io, machine);
   const status =
     (await runIfOfflineCommand(argv, io)) ?? (await (await importRunCommand()).runCctlCommand(argv, io, machine));
-  return isCtrlC(io.signal) ? cctlExitCodes.interrupted : status;
+  return isAbortedByCtrlC(io.signal) ? cctlExitCodes.interrupted : status;
 }

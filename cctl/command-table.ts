@@ -21,7 +21,7 @@ import { diskAddCommand } from "./commands/disk-add.ts";
 import { enrollCommand } from "./commands/enroll.ts";
 import { pkiExportCommand } from "./commands/export-node.ts";
 import { knownNodeCommands } from "./commands/nodes.ts";
-import { handoverCommand } from "./commands/handover.ts";
+import { cniHandoverCommand } from "./commands/handover.ts";
 import { arrayStartCommand } from "./commands/array-start.ts";
 import { imagesCommands } from "./commands/images.ts";
 import { logCommands } from "./commands/logs.ts";
@@ -117,7 +117,7 @@ export const cctlCommands: readonly CctlCommand[] = [
   ...upgradeCommands,
   ...imagesCommands,
   ...timeCommands,
-  handoverCommand,
+  cniHandoverCommand,
   addonRemoveCommand,
   ...clusterCredentialCommands,
   ...sshAccessCommands,

@@ -1,7 +1,7 @@
 /** Parses and runs a cctl command that needs the local store, and builds its context. */
 import { type AppError, appError, fail, formatError } from "../lib/core/app-error.ts";
 import type { CommandIo } from "../lib/core/command.ts";
-import type { Clock, Files, LargeFiles, RandomSource } from "../lib/core/ports.ts";
+import type { Clock, Files, RandomAccessFileIo, RandomSource } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { type ParsedCommandLine, parseCommandLine } from "./cli/command-line.ts";
 import { formatShellCompletions, findDirFlagValue } from "./cli/completion.ts";
@@ -13,7 +13,7 @@ import { openCctlStore } from "./store/store.ts";
 
 export interface CctlHostEnvironment {
   readonly files: Files;
-  readonly largeFiles: LargeFiles;
+  readonly largeFiles: RandomAccessFileIo;
   readonly clock: Clock;
   readonly random: RandomSource;
 }
@@ -73,7 +73,7 @@ export async function runCctlCommand(
 /**
  * Makes large-file reads fail after Ctrl-C, because hashing a bundle takes long enough for the user to want to stop.
  */
-const withAbort = (files: LargeFiles, signal: AbortSignal): LargeFiles => ({
+const withAbort = (files: RandomAccessFileIo, signal: AbortSignal): RandomAccessFileIo => ({
   ...files,
   readAt: async (...read) => (signal.aborted ? fail("interrupted", "interrupted") : files.readAt(...read)),
 });

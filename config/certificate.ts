@@ -1,4 +1,4 @@
-import { loadNodeCrypto } from "../lib/core/builtin.ts";
+import { loadCryptoModule } from "../lib/core/builtin.ts";
 
 export interface CertificateSummary {
   readonly isCa: boolean;
@@ -102,4 +102,4 @@ function readDerChildren(der: Uint8Array, parent: DerElement): readonly DerEleme
   return found;
 }
 
-const readCertificate = (block: string) => new (loadNodeCrypto().X509Certificate)(block);
+const readCertificate = (block: string) => new (loadCryptoModule().X509Certificate)(block);

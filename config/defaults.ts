@@ -2,7 +2,7 @@ import * as z from "zod";
 import type { Document } from "./document.ts";
 import { getValueAtPath } from "./path.ts";
 import { getFieldMeta } from "./schema/meta.ts";
-import { type DocumentInput, documentSchema } from "./schema/root.ts";
+import { type DocumentBeforeDefaults, documentSchema } from "./schema/root.ts";
 import { selectUnionBranch, getSchemaShape } from "./schema/walk.ts";
 
 /**
@@ -10,7 +10,7 @@ import { selectUnionBranch, getSchemaShape } from "./schema/walk.ts";
  * compare equal. zod's own output is not used because it would reorder a selector and drop `__proto__` from a free-form
  * map.
  */
-export function withDocumentDefaults(input: DocumentInput): Document {
+export function withDocumentDefaults(input: DocumentBeforeDefaults): Document {
   function fill(schema: z.core.$ZodType, written: unknown, depth: number): unknown {
     const meta = getFieldMeta(schema);
     const normalized = meta.normal === undefined ? written : meta.normal(written as never, input);

@@ -1,7 +1,7 @@
 /**
  * Decides which keys a finding may print. A secret that lost its field name or colon ends up in the position of a key.
  */
-import { looksLikeSecretKey } from "./messages/codes.ts";
+import { containsEncodedKey } from "./messages/codes.ts";
 import { isMisspelling } from "./names.ts";
 import { isSecretFieldPath, type DocumentFieldPath } from "./path.ts";
 import { documentSchema } from "./schema/root.ts";
@@ -40,7 +40,7 @@ export function maskSecretKeysInPath(path: DocumentFieldPath): DocumentFieldPath
     const shape = next;
     next = shape === undefined || shape.kind === "anything" ? shape : descend(shape, part);
     if (typeof part === "number") return part;
-    if (shape?.kind === "record" || shape?.kind === "anything") return looksLikeSecretKey(part) ? HIDDEN : part;
+    if (shape?.kind === "record" || shape?.kind === "anything") return containsEncodedKey(part) ? HIDDEN : part;
     const known = shape === undefined ? undefined : fieldsOf(shape);
     return known?.includes(part) === true || isYamlKeySafeToPrint(part, known) ? part : HIDDEN;
   });

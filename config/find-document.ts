@@ -28,10 +28,10 @@ import type {
   DocumentSearchContext,
 } from "./source.ts";
 import {
-  mergeSeedDocuments,
-  validateConfigKernelArguments,
+  selectSoleSeedDocument,
+  validateDocumentSourceKernelArgs,
   decodeUtf8Strictly,
-  failDocumentSearch,
+  documentSearchFailure,
   evaluateDocumentSource,
   IGNORED_NOCLOUD_FILES,
   formatIgnoredSeedFileNote,
@@ -72,7 +72,7 @@ export async function findDocument(host: Host, context: DocumentSearchContext): 
   const notes: string[] = [...warningsForUnknownKernelArguments(list)];
   const value = findKernelArgumentValue(list, "corium.config");
   const pin = findKernelArgumentValue(list, "corium.config.sha256")?.toLowerCase();
-  const argumentError = validateConfigKernelArguments(value, pin);
+  const argumentError = validateDocumentSourceKernelArgs(value, pin);
   if (argumentError !== undefined) return { kind: "failed", error: argumentError, retryable: false, notes };
   const argument: Candidate | undefined =
     value === undefined || value === ""
@@ -138,7 +138,7 @@ async function noteShadowed(
  */
 async function findSeed(host: Host, context: DocumentSearchContext, notes: string[]): Promise<DocumentSearchResult> {
   const cloudInit = await host.files.stat(CLOUD_INIT);
-  if (!cloudInit.ok) return failDocumentSearch({ origin: CLOUD_INIT }, cloudInit.error, notes);
+  if (!cloudInit.ok) return documentSearchFailure({ origin: CLOUD_INIT }, cloudInit.error, notes);
   if (cloudInit.value !== null) return tryCandidate(fileCandidate(host, CLOUD_INIT_MERGED_CONFIG_PATH, false), notes);
   const serial = await host.files.readText(SMBIOS_SERIAL_PATH, { maxBytes: 4096 });
   notes.push(...listCloudInitWarnings(parseCmdline(context.cmdline), serial.ok ? serial.value : ""));
@@ -152,7 +152,7 @@ async function findSeed(host: Host, context: DocumentSearchContext, notes: strin
           withSecretsFromMedia(host, fileCandidate(host, `${directory}/user-data`, false), directory),
         ]);
   const seeds = (await context.readSeeds?.()) ?? ok<SeedScanResult>({ files: [], notes: [] });
-  if (!seeds.ok) return failDocumentSearch({ origin: "seed media" }, seeds.error, notes);
+  if (!seeds.ok) return documentSearchFailure({ origin: "seed media" }, seeds.error, notes);
   notes.push(...seeds.value.notes);
   const onOtherMedia = seeds.value.files.map((file): Candidate => ({
     ...file,
@@ -164,7 +164,7 @@ async function findSeed(host: Host, context: DocumentSearchContext, notes: strin
     if (found.kind === "failed") return found;
     if (found.kind === "found") foundSeeds.push(found);
   }
-  const agreed = mergeSeedDocuments(foundSeeds, notes);
+  const agreed = selectSoleSeedDocument(foundSeeds, notes);
   if (agreed.kind !== "none") return agreed;
   const bootMediaNote =
     directory === undefined ? undefined : await describeMissingFiles(host, directory, ["config.yaml", "user-data"]);
@@ -201,7 +201,7 @@ async function findPinned(
   notes: string[],
 ): Promise<DocumentSearchResult> {
   const read = await argument.read();
-  if (!read.ok) return failDocumentSearch(argument, read.error, notes);
+  if (!read.ok) return documentSearchFailure(argument, read.error, notes);
   const sha256 = sha256Of(read.value ?? new Uint8Array());
   if (sha256 !== pin) {
     const error = appError("sha256", `the document at ${argument.origin} does not match corium.config.sha256`, {
@@ -231,7 +231,7 @@ async function findPinned(
 
 async function tryCandidate(candidate: Candidate, notes: string[]): Promise<DocumentSearchResult> {
   const read = await candidate.read();
-  if (!read.ok) return failDocumentSearch(candidate, read.error, notes);
+  if (!read.ok) return documentSearchFailure(candidate, read.error, notes);
   const missing = read.value === null ? await candidate.missing?.() : undefined;
   if (missing !== undefined) return { kind: "none", notes, looked: [missing] };
   const found = evaluateDocumentSource(candidate, read.value, notes);

@@ -1,7 +1,7 @@
 import * as z from "zod";
 import { formatFieldDescription } from "./explain.ts";
 import { documentSchema } from "./schema/root.ts";
-import { type FieldMeta, getFieldMeta, type CustomFieldMeta } from "./schema/meta.ts";
+import { type FieldMeta, getFieldMeta, type DocumentFieldSchemaMeta } from "./schema/meta.ts";
 
 /**
  * Builds the JSON Schema (2020-12) for a document, standalone or inside a cloud-config. It covers keys, types and
@@ -58,7 +58,7 @@ const CUSTOM_KEYWORDS = Object.keys({
   rule: 0,
   since: 0,
   notYet: 0,
-} satisfies Record<keyof CustomFieldMeta, 0>);
+} satisfies Record<keyof DocumentFieldSchemaMeta, 0>);
 
 /**
  * Appends a field's validation rule to its description, because JSON Schema has no keyword for it and editors show the

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { Finding } from "../lib/core/finding.ts";
-import { ALREADY_APPLIED_TIME, parseDocument, type ParsedDocument } from "./load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument, type ParsedDocument } from "./load.ts";
 
 const nowMs = Date.UTC(2027, 0, 1);
 const parse = (text: string | Uint8Array): ParsedDocument => parseDocument(text, { file: "n.yaml", nowMs });
@@ -126,7 +126,7 @@ describe("null values", () => {
       { path, code: "missing", hint: expect.stringContaining("set a value") },
     ]);
     // A stored document keeps the meaning that it had when it was applied.
-    const stored = parseDocument(`role: single\n${text}\n`, { nowMs: ALREADY_APPLIED_TIME });
+    const stored = parseDocument(`role: single\n${text}\n`, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
     expect(stored.findings.filter(({ severity }) => severity === "error")).toEqual([]);
   });
 

@@ -4,13 +4,13 @@ import { withDocumentDefaults } from "./defaults.ts";
 import type { Document } from "./document.ts";
 import { collectSecretValues, maskKnownSecrets } from "./known-secrets.ts";
 import { reparseFreeFormAsYaml11 } from "./free-form-maps.ts";
-import { FINDING_CODES } from "./messages/codes.ts";
+import { DOCUMENT_FINDING_CODES } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
 import { hasCommentBelow, addPasteArtifactHints } from "./paste-artifacts.ts";
 import { formatDocumentPath, getValueAtPath, type DocumentFieldPath } from "./path.ts";
 import { VALIDATION_RULES } from "./rules/all.ts";
 import type { ValidationRuleContext } from "./rules/rule.ts";
-import { documentSchema, type DocumentDraft, type DocumentInput } from "./schema/root.ts";
+import { documentSchema, type PartiallyValidDocument, type DocumentBeforeDefaults } from "./schema/root.ts";
 import { findKeysWithoutValue } from "./schema/empty-keys.ts";
 import { validateAgainstSchema } from "./shape.ts";
 import { maskSecretKeysInPath } from "./displayed-keys.ts";
@@ -20,7 +20,7 @@ export interface ParseDocumentOptions {
   /** The file name to show in findings. */
   readonly file?: string;
   /**
-   * The current time, used to check certificate validity. Pass `ALREADY_APPLIED_TIME` for a document that the node
+   * The current time, used to check certificate validity. Pass `NOW_MS_FOR_APPLIED_DOCUMENT` for a document that the node
    * already runs.
    */
   readonly nowMs: number;
@@ -48,7 +48,7 @@ export interface ParsedDocument {
  * Pass this as `nowMs` to parse a document that the node already runs. It skips the checks that must not stop a running
  * node: certificate expiry, a clock that went backwards, and rules added in later releases.
  */
-export const ALREADY_APPLIED_TIME = Number.NaN;
+export const NOW_MS_FOR_APPLIED_DOCUMENT = Number.NaN;
 
 const ROOT_KEYS = Object.keys(documentSchema.shape);
 
@@ -81,7 +81,7 @@ export function parseDocument(text: string | Uint8Array, options: ParseDocumentO
   const all = addPasteArtifactHints(toPositionedFindings(decoded, [...problems, ...found], options.file), text);
   const result = { ...limitFindings(all), raw: decoded.root, positionOf };
   if (all.some(({ severity }) => severity === "error")) return result;
-  return { ...result, document: withDocumentDefaults(checked.value as DocumentInput) };
+  return { ...result, document: withDocumentDefaults(checked.value as DocumentBeforeDefaults) };
 }
 
 /**
@@ -102,11 +102,13 @@ function checkRules(
   value: unknown,
   options: ParseDocumentOptions & Pick<ValidationRuleContext, "hasCommentBelow">,
 ): readonly DocumentProblem[] {
-  const errors = problems.filter(({ code }) => FINDING_CODES[code].severity === "error").map(({ path }) => path);
+  const errors = problems
+    .filter(({ code }) => DOCUMENT_FINDING_CODES[code].severity === "error")
+    .map(({ path }) => path);
   const found: DocumentProblem[] = [];
   const offsetOf = (path: DocumentFieldPath): number => decoded.places.get(formatDocumentPath(path))?.value ?? -1;
   const context: ValidationRuleContext = {
-    draft: removeInvalidValues(value, errors) as DocumentDraft,
+    draft: removeInvalidValues(value, errors) as PartiallyValidDocument,
     nowMs: options.nowMs,
     isRunning: Number.isNaN(options.nowMs),
     ...(options.k0sVersions === undefined ? {} : { k0sVersions: options.k0sVersions }),
@@ -177,7 +179,7 @@ function toPositionedFindings(
         const { code } = found;
         const message = maskKnownSecrets(found.message, secrets);
         const hint = found.hint === undefined ? undefined : maskKnownSecrets(found.hint, secrets);
-        const { severity } = FINDING_CODES[code];
+        const { severity } = DOCUMENT_FINDING_CODES[code];
         const path = formatDocumentPath(maskSecretKeysInPath(found.path));
         const at = { ...(file === undefined ? {} : { file }), ...decoded.positionOf(offset) };
         return { severity, code, path, message, ...(hint === undefined ? {} : { hint }), ...at };

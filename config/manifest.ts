@@ -16,7 +16,7 @@ export type ParsedManifest =
   | { readonly kind: "broken"; readonly line: number }
   | { readonly kind: "too-deep" };
 
-export function parseManifest(content: string): ParsedManifest {
+export function parseKubernetesManifest(content: string): ParsedManifest {
   const lines = new LineCounter();
   const composed = parseYamlStream(content, lines, (document) => readObject(document, lines));
   if (composed.kind !== "composed") {

@@ -29,7 +29,7 @@ export function findReplacementDisk(
  * Rewrites each reference to a replaced RAID disk to one canonical form, whether it names the old or the new disk, so
  * that equivalent documents compare equal. Use the result only for comparison.
  */
-export function normalizeReplacedDisks(document: Document, replaced: readonly ReplacedDisk[]): Document {
+export function normalizeReplacedDiskRefs(document: Document, replaced: readonly ReplacedDisk[]): Document {
   if (replaced.length === 0) return document;
   const normalize = (array: string, ref: DeviceRef): DeviceRef => {
     const named = replaced.find((each) => each.array === array && refersToNewDisk(ref, each));

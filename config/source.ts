@@ -101,7 +101,7 @@ export function evaluateDocumentSource(
   const text = decodeUtf8Strictly(bytes);
   if (text === undefined) {
     if (!source.isOurs) return skipSource(source, "the content is not text", notes);
-    return failDocumentSearch(source, appError("not-utf8", "the content is not UTF-8 text"), notes);
+    return documentSearchFailure(source, appError("not-utf8", "the content is not UTF-8 text"), notes);
   }
   if (text.trim() === "") return skipSource(source, "the content is empty", notes);
   const { findings } = parseDocument(text, { nowMs: 0 });
@@ -111,7 +111,7 @@ export function evaluateDocumentSource(
     const isForOthers = !source.isOurs || /^\ufeff?#cloud-config/.test(text) || isOnlyComments(text);
     if (isForOthers) return skipSource(source, noConfiguration.message, notes);
     const hint = noConfiguration.hint === undefined ? {} : { hint: noConfiguration.hint };
-    return failDocumentSearch(source, appError("no-configuration", noConfiguration.message, hint), notes);
+    return documentSearchFailure(source, appError("no-configuration", noConfiguration.message, hint), notes);
   }
   const isScript = !source.isOurs && !/^corium:/m.test(text) && findings.some(({ code }) => code === "not-yaml");
   if (isScript) return skipSource(source, "the content is not YAML", notes);
@@ -122,7 +122,10 @@ export function evaluateDocumentSource(
  * Merges the documents found on seed media into one result. Fails if they differ, because it is then unclear which one
  * was intended.
  */
-export function mergeSeedDocuments(found: readonly FoundDocument[], notes: readonly string[]): DocumentSearchResult {
+export function selectSoleSeedDocument(
+  found: readonly FoundDocument[],
+  notes: readonly string[],
+): DocumentSearchResult {
   const [first, ...others] = found;
   if (first === undefined) return { kind: "none", notes };
   const other = others.find((each) => !isSameDocument(first.text, each.text));
@@ -146,7 +149,7 @@ function isSameDocument(a: string, b: string): boolean {
   return left !== undefined && isDeepStrictEqual(left, right);
 }
 
-export function failDocumentSearch(
+export function documentSearchFailure(
   { origin }: Pick<DocumentOrigin, "origin">,
   cause: AppError & { readonly retryable?: boolean },
   notes: readonly string[],
@@ -179,7 +182,7 @@ export function decodeUtf8Strictly(bytes: Uint8Array): string | undefined {
   }
 }
 
-export function validateConfigKernelArguments(
+export function validateDocumentSourceKernelArgs(
   value: string | undefined,
   pin: string | undefined,
 ): AppError | undefined {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { withOperatorCa } from "./with-operator-ca.ts";
+import { withOperatorCaInDocument } from "./with-operator-ca.ts";
 
 const PEM = "-----BEGIN CERTIFICATE-----\nMII\n-----END CERTIFICATE-----\n";
 const CA = "  operatorCA: |\n    -----BEGIN CERTIFICATE-----\n    MII\n    -----END CERTIFICATE-----\n";
@@ -12,7 +12,7 @@ describe("setting the operator CA in a document", () => {
     ["replaces operatorCAFrom", "api:\n  operatorCAFrom: { file: /x }\n", `api:\n${CA}`],
     ["works in a cloud-config", "corium:\n  role: single\n", undefined],
   ])("%s", (_, text, expected) => {
-    const result = withOperatorCa(text, PEM);
+    const result = withOperatorCaInDocument(text, PEM);
     if (expected === undefined)
       expect(result).toMatchObject({ ok: true, value: expect.stringContaining("operatorCA") });
     else expect(result).toEqual({ ok: true, value: expected });
@@ -20,6 +20,6 @@ describe("setting the operator CA in a document", () => {
 
   test("refuses to remove an anchor that is used elsewhere", () => {
     const text = "api:\n  operatorCAFrom: { file: &ca /etc/corium/ca.pem }\njoin:\n  tokenFrom: { file: *ca }\n";
-    expect(withOperatorCa(text, PEM)).toMatchObject({ ok: false, error: { code: "not-editable" } });
+    expect(withOperatorCaInDocument(text, PEM)).toMatchObject({ ok: false, error: { code: "not-editable" } });
   });
 });

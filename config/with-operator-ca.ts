@@ -19,7 +19,7 @@ const notEditable = (): Result<never, AppError> =>
  * Returns the validated document `text` with `api.operatorCA` set to `pem`. Comments and unrelated fields are
  * preserved.
  */
-export function withOperatorCa(text: string, pem: string): Result<string, AppError> {
+export function withOperatorCaInDocument(text: string, pem: string): Result<string, AppError> {
   const document = parseEditableYaml(text);
   // In a cloud-config, the configuration is under the `corium` key.
   const root = document.has("corium") ? document.get("corium", true) : document.contents;

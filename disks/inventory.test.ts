@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import type { DiskUserInventory } from "../lib/core/disk.ts";
+import type { DisksInUseInventory } from "../lib/core/disk.ts";
 import type { ExecRequest } from "../lib/core/ports.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { readDisksInUse, readDiskInventory } from "./read-inventory.ts";
@@ -152,7 +152,7 @@ describe("readInventory on a machine with a running array", () => {
   });
 });
 
-const pickUsageFields = ({ disks }: DiskUserInventory) =>
+const pickUsageFields = ({ disks }: DisksInUseInventory) =>
   disks.map(({ path, identity, users, isBootMedium }) => ({ path, identity, users, isBootMedium }));
 
 test("reads which disks are in use without probing any disk", async () => {

@@ -19,7 +19,7 @@ export interface DiskClaim {
 /**
  * Returns every reason why the claimed disks must not be touched. An empty list means that all of them may be wiped.
  */
-export function lintDiskClaims(claims: readonly DiskClaim[], inventory: DiskInventory): Finding[] {
+export function lintDisksClaimedByDocument(claims: readonly DiskClaim[], inventory: DiskInventory): Finding[] {
   return [...lintDuplicateClaims(claims), ...claims.flatMap((claim) => lintClaim(claim, claims, inventory))];
 }
 
@@ -35,7 +35,7 @@ function lintDuplicateClaims(claims: readonly DiskClaim[]): Finding[] {
 function lintClaim(claim: DiskClaim, claims: readonly DiskClaim[], inventory: DiskInventory): Finding[] {
   const { disk, field } = claim;
   const findings: Finding[] = [];
-  const readProblems = inventory.unknown.filter((line) => isMessageAboutDisk(line, disk));
+  const readProblems = inventory.unknown.filter((line) => isReadFailureForDisk(line, disk));
   if (readProblems.length > 0) {
     const message = `failed to inspect disk ${describeDisk(disk)}: ${readProblems.join("; ")}`;
     findings.push(
@@ -136,5 +136,5 @@ function describeArrayMembership(disk: Disk, inventory: DiskInventory): string {
 }
 
 /** Returns true if a read-failure message refers to this disk or to one of its partitions. */
-export const isMessageAboutDisk = (line: string, disk: Disk): boolean =>
+export const isReadFailureForDisk = (line: string, disk: Disk): boolean =>
   [disk.path, ...disk.partitions.map((part) => part.path)].some((path) => line.startsWith(`${path}:`));

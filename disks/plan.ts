@@ -2,7 +2,7 @@ import type { Disk, DiskIdentity } from "../lib/core/disk.ts";
 import { describeDiskContent, describeDisk } from "./describe.ts";
 import type { DiskFilesystemStep, DiskWipeStep, StepTargetDevice } from "./model.ts";
 
-export const toStepDevice = (disk: Disk): StepTargetDevice => ({ path: disk.path, identity: disk.identity });
+export const diskToStepTargetDevice = (disk: Disk): StepTargetDevice => ({ path: disk.path, identity: disk.identity });
 
 /**
  * Only the title mentions the data that will be lost. The rest of the step must stay identical if it is planned again
@@ -14,7 +14,7 @@ export function planDiskWipeStep(id: string, disk: Disk): DiskWipeStep {
     kind: "disk:wipe",
     id,
     title: `wipe ${describeDisk(disk)}${content === "" ? "" : `, erasing ${content}`}`,
-    device: toStepDevice(disk),
+    device: diskToStepTargetDevice(disk),
     destroys: [disk.identity],
   };
 }

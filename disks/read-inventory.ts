@@ -3,7 +3,7 @@
  */
 import type { AppError } from "../lib/core/app-error.ts";
 import { appError } from "../lib/core/app-error.ts";
-import type { DiskUserInventory, DiskInventory } from "../lib/core/disk.ts";
+import type { DisksInUseInventory, DiskInventory } from "../lib/core/disk.ts";
 import type { BootFacts } from "../lib/core/paths.ts";
 import type { Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
@@ -46,7 +46,7 @@ export const readDisksInUse = (
   host: Host,
   boot: BootFacts,
   options: DiskInventoryOptions = {},
-): Promise<Result<DiskUserInventory, AppError>> => readDisks(host, boot, options, () => []);
+): Promise<Result<DisksInUseInventory, AppError>> => readDisks(host, boot, options, () => []);
 
 async function readDisks(
   host: Host,

@@ -24,7 +24,7 @@ import type {
 import { checkFilesUpToDate, writeOutdatedFiles } from "../lib/files/write.ts";
 import { pathExists, waitForDevice } from "../lib/wait/device.ts";
 import { pollUntil } from "../lib/wait/poll.ts";
-import { isBusyFailure } from "./tool.ts";
+import { isDeviceBusyFailure } from "./tool.ts";
 
 const mkfsTimeoutMs = 60 * 60_000;
 
@@ -133,10 +133,12 @@ async function wipeNode(host: Host, path: string, report: StepContext["report"])
   const wipe = () => host.exec({ argv: wipefsArgv(path), timeoutMs: 120_000 });
   // Retry, because a background probe releases the disk within moments. A real user does not.
   const retry = { maxAttempts: 15, intervalMs: 1_000, onWait: () => report(`waiting for ${path} to be released`) };
-  const wiped = await pollUntil(host.clock, retry, wipe, (result) => !isBusyFailure(result));
+  const wiped = await pollUntil(host.clock, retry, wipe, (result) => !isDeviceBusyFailure(result));
   if (wiped.exitCode === 0) return ok(undefined);
   return fail("wipe-failed", `wipefs on ${path} failed: ${describeExecFailure(wiped)}`, {
-    hint: isBusyFailure(wiped) ? "the device is still in use, so wipefs did not erase it" : "see the error from wipefs",
+    hint: isDeviceBusyFailure(wiped)
+      ? "the device is still in use, so wipefs did not erase it"
+      : "see the error from wipefs",
   });
 }
 

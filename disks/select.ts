@@ -7,7 +7,7 @@ import { isSameDisk } from "../lib/core/disk.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
 import { describeDisk, describeDiskUser, matchesFormattedSize } from "./describe.ts";
-import { isMessageAboutDisk } from "./lint.ts";
+import { isReadFailureForDisk } from "./lint.ts";
 
 /**
  * Resolves a device path or selector to exactly one disk. On failure, the error lists every disk with its size in bytes
@@ -43,7 +43,7 @@ export function checkDiskUsability(
   if (exclusionReasons.length > 0) return { usable: false, reason: exclusionReasons.join("; ") };
   const busy = disk.users.find((user) => user.isBusy);
   if (busy !== undefined) return { usable: false, reason: `in use by ${describeDiskUser(busy, inventory)}` };
-  const readProblems = inventory.unknown.filter((line) => isMessageAboutDisk(line, disk));
+  const readProblems = inventory.unknown.filter((line) => isReadFailureForDisk(line, disk));
   if (readProblems.length > 0) return { usable: false, reason: `cannot be inspected: ${readProblems.join("; ")}` };
   const [holder] = disk.users;
   if (holder !== undefined)

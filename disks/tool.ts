@@ -23,4 +23,5 @@ function describeFailure(result: ExecResult): string {
   return last === undefined || last === "" ? `exit status ${result.exitCode}` : last;
 }
 
-export const isBusyFailure = ({ exitCode, stderr }: ExecResult): boolean => exitCode !== 0 && /busy/i.test(stderr);
+export const isDeviceBusyFailure = ({ exitCode, stderr }: ExecResult): boolean =>
+  exitCode !== 0 && /busy/i.test(stderr);

@@ -3,7 +3,7 @@ import type { AppError } from "../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { pollUntil } from "../lib/wait/poll.ts";
-import { ONE_MINUTE_MS, checkExitStatus, runOrFail, isBusyFailure } from "./tool.ts";
+import { ONE_MINUTE_MS, checkExitStatus, runOrFail, isDeviceBusyFailure } from "./tool.ts";
 
 export const temporaryMountDirectory = "/run/corium/install";
 
@@ -43,5 +43,5 @@ export function unmountWithRetry(
   retry = { maxAttempts: 15, intervalMs: 1_000 },
 ): Promise<ExecResult> {
   const unmount = () => host.exec({ argv: ["umount", point], timeoutMs });
-  return pollUntil(host.clock, retry, unmount, (result) => !isBusyFailure(result));
+  return pollUntil(host.clock, retry, unmount, (result) => !isDeviceBusyFailure(result));
 }

@@ -10,16 +10,16 @@ import { valid } from "semver";
 import { RENDER_VERSION } from "../apply/render-version.ts";
 import { raucCompatibleOf, type ImageRelease } from "../lib/bundle/model.ts";
 import { MIGRATIONS } from "../state/migrations/list.ts";
-import { buildUpgradeBundle, renderReleaseFiles } from "./build/bundle.ts";
-import { resolveBundleSigning } from "./build/signing.ts";
+import { buildUpgradeBundle, renderManifestAndRaucFiles } from "./build/bundle.ts";
+import { resolveUpgradeBundleSigning } from "./build/signing.ts";
 import { buildDebianBase } from "./build/base.ts";
 import { assembleRootTree, type RootImageOptions, buildRootImage } from "./build/image.ts";
 import { buildBootFiles } from "./build/initrd.ts";
-import { prepareK0sArtifact, getK0sArtifactVersion, formatSimulatorBanner } from "./build/k0s.ts";
+import { prepareK0sArtifact, getK0sArtifactVersion, formatK0sSimulatorWarning } from "./build/k0s.ts";
 import { exportBootloaderFiles, buildIso, buildPxeFiles } from "./build/media.ts";
 import { buildRootfs } from "./build/rootfs.ts";
 import { BuildError, runBuildTool, logBuildProgress } from "./build/run.ts";
-import { checkImageSizes } from "./image-content.ts";
+import { checkOsImageSizes } from "./image-content.ts";
 import { findPackageLockDrift, parsePackageLock } from "./package-lock.ts";
 import { compileBinary, readBuildVersion } from "./compile.ts";
 
@@ -149,7 +149,7 @@ async function build(): Promise<void> {
   // it.
   delete process.env["SOURCE_DATE_EPOCH"];
   const version = values.version ?? (await readBuildVersion(isRelease));
-  const { signer, keyring } = resolveBundleSigning({
+  const { signer, keyring } = resolveUpgradeBundleSigning({
     key: values["signing-key"],
     certificate: values["signing-cert"],
     keyring: values.keyring,
@@ -193,7 +193,7 @@ async function build(): Promise<void> {
     binary,
     k0s: k0s.tree,
     k0sName: k0s.name,
-    releaseFiles: renderReleaseFiles(release, keyring),
+    releaseFiles: renderManifestAndRaucFiles(release, keyring),
     ...(values.add !== undefined && { added: resolve(values.add) }),
     hasDevShell: values["dev-shell"],
     zstdLevel: isRelease ? 19 : 3,
@@ -216,7 +216,7 @@ async function build(): Promise<void> {
   const iso = join(out, `corium-${version}-amd64.iso`);
   buildIso(boot, image, iso, media);
   if (k0s.name === "sim" || k0s.name === "none") {
-    const problems = checkImageSizes({ rootBytes: Bun.file(image.file).size, isoBytes: Bun.file(iso).size });
+    const problems = checkOsImageSizes({ rootBytes: Bun.file(image.file).size, isoBytes: Bun.file(iso).size });
     if (problems.length > 0) throw new BuildError(problems.join("\n"));
   }
   buildPxeFiles(boot, image, join(out, "pxe"), media);
@@ -243,7 +243,7 @@ async function build(): Promise<void> {
     logBuildProgress(
       "this image trusts no signing key, so its nodes cannot install upgrade bundles and must be renewed from an ISO",
     );
-  if (k0s.name === "sim") process.stdout.write(`${formatSimulatorBanner()}\n`);
+  if (k0s.name === "sim") process.stdout.write(`${formatK0sSimulatorWarning()}\n`);
   if (k0s.name === "unlocked")
     logBuildProgress(`this image contains a k0s binary that is NOT listed in k0s/k0s.lock.json: ${values.k0s}`);
   if (k0s.name === "none") logBuildProgress("this image does not contain k0s");

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { checkImageSizes, findForbiddenImageFiles } from "./image-content.ts";
+import { checkOsImageSizes, findForbiddenImageFiles } from "./image-content.ts";
 
 test.each([
   "etc/systemd/system/multi-user.target.wants/ssh.service",
@@ -22,7 +22,7 @@ test("accepts units that are not enabled, and journald itself", () => {
 
 test("an image must fit the slots of 310 MiB that the first release made, and its ISO stay below 450 MB", () => {
   const limits = { rootBytes: 310 * 1024 * 1024, isoBytes: 449_999_999 };
-  expect(checkImageSizes(limits)).toEqual([]);
-  expect(checkImageSizes({ ...limits, rootBytes: limits.rootBytes + 1 })).toEqual([expect.stringContaining("slots")]);
-  expect(checkImageSizes({ ...limits, isoBytes: limits.isoBytes + 1 })).toEqual([expect.stringContaining("ISO")]);
+  expect(checkOsImageSizes(limits)).toEqual([]);
+  expect(checkOsImageSizes({ ...limits, rootBytes: limits.rootBytes + 1 })).toEqual([expect.stringContaining("slots")]);
+  expect(checkOsImageSizes({ ...limits, isoBytes: limits.isoBytes + 1 })).toEqual([expect.stringContaining("ISO")]);
 });

@@ -30,7 +30,7 @@ const MAX_ISO_BYTES = 450_000_000;
  * Checks the size of an image without k0s. An image with k0s has more headroom, because k0s was counted twice when the
  * slots were sized.
  */
-export function checkImageSizes({ rootBytes, isoBytes }: { rootBytes: number; isoBytes: number }): string[] {
+export function checkOsImageSizes({ rootBytes, isoBytes }: { rootBytes: number; isoBytes: number }): string[] {
   const slot = rootPartitionSizeBytes(FIRST_ROOT_BYTES);
   return [
     ...(rootBytes > slot

@@ -97,7 +97,7 @@ export const DPKG_EXCLUDED_PATHS = [
  * Paths that are removed only if keepalived is absent. Debian's keepalived cannot start without libperl, which its SNMP
  * support links to.
  */
-export const KEEPALIVED_ONLY_PATHS = ["usr/lib/x86_64-linux-gnu/libperl*"] as const;
+export const ROOTFS_PATHS_ONLY_FOR_KEEPALIVED = ["usr/lib/x86_64-linux-gnu/libperl*"] as const;
 
 /** The globs, relative to the root, that are removed before the squashfs is built. */
 export const PRUNED_IMAGE_PATHS = [

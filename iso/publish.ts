@@ -7,7 +7,7 @@ import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import {
-  BUNDLE_FILE_NAME_PATTERN,
+  UPGRADE_BUNDLE_FILE_NAME_PATTERN,
   RELEASE_INDEX_FILE,
   type IndexedRelease,
   MAX_RELEASE_INDEX_BYTES,
@@ -31,7 +31,7 @@ function listBundles(directory: string): readonly IndexedRelease[] {
   const files = readdirSync(directory).filter((name) => name.endsWith(".raucb"));
   return files.toSorted().map((file) => {
     const path = join(directory, file);
-    if (!BUNDLE_FILE_NAME_PATTERN.test(file))
+    if (!UPGRADE_BUNDLE_FILE_NAME_PATTERN.test(file))
       throw new BuildError(`${path}: a bundle's file name may contain only letters, digits and . _ + -`);
     const release = releaseSchema.safeParse(
       parseJson(read(`${path}.json`, "the build writes this file next to the bundle")),

@@ -7,7 +7,7 @@ import { EXIT_API_DISABLED, WATCHDOG_INTERVAL_MS } from "../supervisor/server/se
 import { DAEMON_GC_ENVIRONMENT } from "../lib/core/heap-environment.ts";
 import { ADMIN_KUBECONFIG_PATH } from "../k0s/paths.ts";
 import { nodePaths } from "../lib/core/paths.ts";
-import { UPGRADE_GRANT_TIMER, UPGRADE_GRANT_UNIT } from "../supervisor/upgrade/auto/grant-watch.ts";
+import { UPGRADE_LOCK_GRANT_TIMER_UNIT, UPGRADE_GRANT_UNIT } from "../supervisor/upgrade/auto/grant-watch.ts";
 import { renderInstalledGrubConfig, renderMediaGrubConfig } from "./grub.ts";
 import { IMAGE_PACKAGES, PRUNED_IMAGE_PATHS } from "./packages.ts";
 
@@ -201,7 +201,7 @@ describe("the API", () => {
 });
 
 test("the units that grant workers' requests match the names the daemon starts, and run only on controllers", () => {
-  expect(UPGRADE_GRANT_TIMER.replace(/timer$/, "service")).toBe(UPGRADE_GRANT_UNIT);
-  expect(readUnitValues(unit(UPGRADE_GRANT_TIMER), "OnCalendar")).toHaveLength(1);
+  expect(UPGRADE_LOCK_GRANT_TIMER_UNIT.replace(/timer$/, "service")).toBe(UPGRADE_GRANT_UNIT);
+  expect(readUnitValues(unit(UPGRADE_LOCK_GRANT_TIMER_UNIT), "OnCalendar")).toHaveLength(1);
   expect(readUnitValues(unit(UPGRADE_GRANT_UNIT), "ConditionPathExists")).toContain(ADMIN_KUBECONFIG_PATH);
 });

@@ -2,7 +2,7 @@ import { afterEach, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { timeSyncDropInPath } from "../provision/network/render.ts";
+import { waitForTimeSyncDropInPath } from "../provision/network/render.ts";
 
 const root = mkdtempSync(join(tmpdir(), "corium-time-"));
 afterEach(() => rmSync(root, { recursive: true, force: true }));
@@ -14,11 +14,11 @@ function touch(path: string): void {
 
 test.each([
   ["the clock is synchronized", () => touch("/run/systemd/timesync/synchronized")],
-  ["the document no longer requires it", () => rmSync(root + timeSyncDropInPath("k0sworker"))],
+  ["the document no longer requires it", () => rmSync(root + waitForTimeSyncDropInPath("k0sworker"))],
 ])(
   "prints a message and blocks k0s until %s",
   async (_, release) => {
-    touch(timeSyncDropInPath("k0sworker"));
+    touch(waitForTimeSyncDropInPath("k0sworker"));
     const env = { ...process.env, CORIUM_ROOT: root, CORIUM_POLL: "0.01" };
     const waiting = Bun.spawn([join(import.meta.dir, "rootfs/usr/lib/corium/wait-time")], { env });
     const output = await waiting.stdout.getReader().read();

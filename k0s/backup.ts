@@ -16,7 +16,7 @@ export const K0S_BACKUP_UNIT = "corium-k0s-backup.service";
 export const K0S_BACKUP_STAGING_LINK = "/run/corium/backup";
 
 /** The name of the file in the staging directory that receives the backup unit's standard output. */
-export const K0S_ARCHIVE_NAME = "k0s.tar.gz";
+export const K0S_BACKUP_ARCHIVE_NAME = "k0s.tar.gz";
 
 const DATASTORE_FILES = { etcd: ["etcd/member/snap/db"], sqlite: ["db/state.db", "db/state.db-wal"] } as const;
 
@@ -65,7 +65,7 @@ export async function takeK0sBackup(host: Host, directory: string): Promise<Resu
   if (!linked.ok) return linked;
   const started = await host.systemd.start(K0S_BACKUP_UNIT);
   await host.files.remove(K0S_BACKUP_STAGING_LINK);
-  if (started.ok) return ok(`${directory}/${K0S_ARCHIVE_NAME}`);
+  if (started.ok) return ok(`${directory}/${K0S_BACKUP_ARCHIVE_NAME}`);
   return fail("k0s-backup", `k0s backup failed: ${(await lastError(host)) ?? started.error.message}`);
 }
 

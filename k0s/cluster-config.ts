@@ -1,7 +1,7 @@
 import type { Addon, Document } from "../config/document.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import { isDualStack, overlayNodeAddress } from "./addresses.ts";
-import { mergePatch, type PlainMap, valueAt } from "./merge.ts";
+import { deepMergeK0sConfig, type PlainMap, valueAt } from "./merge.ts";
 import { quoteYamlString, formatPortableYaml } from "./yaml.ts";
 
 /** WireGuard's default MTU. VXLAN adds 50 bytes to each IPv4 pod packet inside it. */
@@ -140,5 +140,5 @@ export function buildUnpatchedClusterConfig(document: Document, addresses: Recor
 
 /** Builds the ClusterConfig that k0s gets, with `k0s.patch` merged last. Secrets appear as placeholders. */
 export function buildClusterConfig(document: Document, addresses: RecordedNodeIps): PlainMap {
-  return mergePatch(buildUnpatchedClusterConfig(document, addresses), document.k0s.patch) as PlainMap;
+  return deepMergeK0sConfig(buildUnpatchedClusterConfig(document, addresses), document.k0s.patch) as PlainMap;
 }

@@ -9,7 +9,7 @@ import type { Finding } from "../lib/core/finding.ts";
 import { joinsExistingCluster } from "./argv.ts";
 import { lintK0sPorts } from "./lint-ports.ts";
 import { valueAt } from "./merge.ts";
-import { findClusterConfigViolations, type SchemaPath, type K0sSchemaViolation } from "./schema.ts";
+import { findClusterConfigViolations, type K0sConfigFieldPath, type K0sSchemaViolation } from "./schema.ts";
 
 const VRRP = "spec.network.controlPlaneLoadBalancing.keepalived.vrrpInstances[0]";
 
@@ -38,7 +38,7 @@ const DOCUMENT_PATHS: readonly (readonly [string, DocumentFieldPath])[] = [
  * Translates a k0s.yaml path to a document path: in the patch if the patch sets it or its parent, otherwise the field
  * it is rendered from, and as a fallback in the patch.
  */
-function pathInDocument(patch: unknown, path: SchemaPath): DocumentFieldPath {
+function pathInDocument(patch: unknown, path: K0sConfigFieldPath): DocumentFieldPath {
   const inPatch = ["k0s", "patch", ...path];
   if (getValueAtPath(patch, path) !== undefined) return inPatch;
   if (path.length > 1 && getValueAtPath(patch, path.slice(0, -1)) !== undefined) return inPatch;
@@ -154,7 +154,7 @@ const withSampleSecrets = (value: unknown): unknown =>
 export function lintClusterConfig(config: unknown, patch: unknown, isAddressKnown: boolean): readonly Finding[] {
   const isKnownOnlyOnNode = ({ kind, path }: K0sSchemaViolation): boolean =>
     !isAddressKnown && kind === "missing" && formatDocumentPath(path) === `${VRRP}.unicastSourceIP` && isModelled(path);
-  const isModelled = (path: SchemaPath): boolean => getValueAtPath(patch, path.slice(0, -1)) === undefined;
+  const isModelled = (path: K0sConfigFieldPath): boolean => getValueAtPath(patch, path.slice(0, -1)) === undefined;
   const violations = findClusterConfigViolations(withSampleSecrets(config)).filter(
     (found) => !isKnownOnlyOnNode(found),
   );

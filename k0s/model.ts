@@ -40,7 +40,7 @@ export interface K0sInstallStep extends StepBase {
   readonly files: readonly RenderedFile[];
 }
 
-export interface K0sStartStep extends StepBase {
+export interface StartK0sUnitStep extends StepBase {
   readonly kind: "k0s:start";
   readonly unit: K0sUnitName;
   readonly isJoining: boolean;
@@ -55,4 +55,4 @@ export interface K0sReadyStep extends StepBase {
   readonly otherControllers?: readonly string[];
 }
 
-export type K0sStep = K0sTokenStep | K0sInstallStep | K0sStartStep | K0sReadyStep;
+export type K0sStep = K0sTokenStep | K0sInstallStep | StartK0sUnitStep | K0sReadyStep;

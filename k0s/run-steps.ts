@@ -16,7 +16,7 @@ import {
 } from "./cluster/split.ts";
 import { escapeSystemdArgument } from "./exec-start.ts";
 import { fillK0sSecrets, redactKnownSecrets } from "./fill.ts";
-import type { K0sInstallStep, K0sReadyStep, K0sStep, K0sStartStep, K0sTokenStep } from "./model.ts";
+import type { K0sInstallStep, K0sReadyStep, K0sStep, StartK0sUnitStep, K0sTokenStep } from "./model.ts";
 import { parseK0sUnitCommand } from "./parse.ts";
 import { runK0sCommand } from "./call.ts";
 import {
@@ -47,7 +47,7 @@ const START_TIMEOUT_MS = 5 * 60_000;
 /**
  * Runs `k0s config validate` on a config with its secrets filled in. k0s checks things that the schema cannot express.
  */
-export async function validateK0sConfig(
+export async function runK0sConfigValidate(
   host: Host,
   content: string,
   secrets: ReadonlyMap<string, Secret>,
@@ -153,7 +153,7 @@ async function persistUnit(unit: K0sUnitName, host: Host): Promise<Result<void, 
   return ok(undefined);
 }
 
-async function start(step: K0sStartStep, context: StepContext): Promise<Result<void, AppError>> {
+async function start(step: StartK0sUnitStep, context: StepContext): Promise<Result<void, AppError>> {
   const { host } = context;
   // Persist again, because the process may have died right after `k0s install`.
   const kept = await persistUnit(step.unit, host);

@@ -41,11 +41,11 @@ export interface K0sJsonSchema {
   readonly "x-hint"?: string;
 }
 
-export type SchemaPath = readonly (string | number)[];
+export type K0sConfigFieldPath = readonly (string | number)[];
 
 export interface K0sSchemaViolation {
   readonly kind: "unknown-key" | "missing" | "invalid";
-  readonly path: SchemaPath;
+  readonly path: K0sConfigFieldPath;
   readonly message: string;
   /** What k0s does with the value, if it does not reject it. */
   readonly effect?: string;
@@ -82,7 +82,7 @@ function resolve(schema: K0sJsonSchema): K0sJsonSchema {
   return root.$defs?.[schema.$ref.replace("#/$defs/", "")] ?? {};
 }
 
-function validate(schema: K0sJsonSchema, value: unknown, path: SchemaPath): K0sSchemaViolation[] {
+function validate(schema: K0sJsonSchema, value: unknown, path: K0sConfigFieldPath): K0sSchemaViolation[] {
   const found: K0sSchemaViolation[] = [];
   const ignored = schema["x-k0s-ignores"] === true ? { effect: "k0s ignores it" } : {};
   const invalid = (message: string, hint?: string): void =>
@@ -115,7 +115,7 @@ function validate(schema: K0sJsonSchema, value: unknown, path: SchemaPath): K0sS
   return found;
 }
 
-function validateString(schema: K0sJsonSchema, value: string, path: SchemaPath): K0sSchemaViolation[] {
+function validateString(schema: K0sJsonSchema, value: string, path: K0sConfigFieldPath): K0sSchemaViolation[] {
   const found: K0sSchemaViolation[] = [];
   const invalid = (message: string): void => void found.push({ kind: "invalid", path, message });
   const length = [...value].length;
@@ -135,7 +135,11 @@ function validateString(schema: K0sJsonSchema, value: string, path: SchemaPath):
   return found;
 }
 
-function validateList(schema: K0sJsonSchema, value: readonly unknown[], path: SchemaPath): K0sSchemaViolation[] {
+function validateList(
+  schema: K0sJsonSchema,
+  value: readonly unknown[],
+  path: K0sConfigFieldPath,
+): K0sSchemaViolation[] {
   const found: K0sSchemaViolation[] = [];
   const invalid = (message: string): void => void found.push({ kind: "invalid", path, message });
   if (schema.minItems !== undefined && value.length < schema.minItems)
@@ -165,7 +169,7 @@ function allowsNull(schema: K0sJsonSchema): boolean {
 function validateMap(
   schema: K0sJsonSchema,
   value: Readonly<Record<string, unknown>>,
-  path: SchemaPath,
+  path: K0sConfigFieldPath,
 ): K0sSchemaViolation[] {
   const found: K0sSchemaViolation[] = [];
   const missing = (key: string): void => {
@@ -198,7 +202,7 @@ function validateMap(
   return found;
 }
 
-function validateCombined(schema: K0sJsonSchema, value: unknown, path: SchemaPath): K0sSchemaViolation[] {
+function validateCombined(schema: K0sJsonSchema, value: unknown, path: K0sConfigFieldPath): K0sSchemaViolation[] {
   const found: K0sSchemaViolation[] = [];
   const holds = (one: K0sJsonSchema): boolean => validate(one, value, path).length === 0;
   for (const one of schema.allOf ?? []) found.push(...validate(one, value, path));

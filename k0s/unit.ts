@@ -32,10 +32,10 @@ export function unitCommandFromInstallArgv(installArgv: readonly string[]): K0sU
  * Returns true if two unit commands are equivalent. An equivalent unit is kept, and a different one needs `--force`.
  */
 export const isSameUnitCommand = (found: K0sUnitCommand, wanted: K0sUnitCommand): boolean =>
-  includesAllArguments(found, wanted) && includesAllArguments(wanted, found);
+  includesAllK0sArguments(found, wanted) && includesAllK0sArguments(wanted, found);
 
 /** Returns true if `one` has every argument of `other`. It may have more. */
-export function includesAllArguments(one: K0sUnitCommand, other: K0sUnitCommand): boolean {
+export function includesAllK0sArguments(one: K0sUnitCommand, other: K0sUnitCommand): boolean {
   if (one.binary !== other.binary || one.command !== other.command) return false;
   const isDefault = (name: string, value: string): boolean => DEFAULT_FLAGS.get(name) === value;
   return [...other.flags].every(

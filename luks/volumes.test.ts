@@ -13,7 +13,12 @@ import type { FakeHost } from "../test/support/fake-host.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import type { FakeLuks, FakeLuksKeySlot } from "../test/support/fake-luks.ts";
 import { fakeLuks } from "../test/support/fake-luks.ts";
-import { createLuksRecoveryKey, readTpmFacts, unlockLuksVolume, createLuksStatusReader } from "./volumes.ts";
+import {
+  createLuksRecoveryKey,
+  readTpmFacts,
+  unlockLuksVolumeAndRebindTpm,
+  createLuksStatusReader,
+} from "./volumes.ts";
 import type { RecordedLuksVolume } from "./model.ts";
 
 const uuid = "11111111-2222-4333-8444-555555555555";
@@ -79,7 +84,9 @@ describe("unlocking a volume manually", () => {
 
   test("opens with the recovery key and rebinds to the TPM after firmware changed its measurements", async () => {
     const { luks, host } = createLockedMachine();
-    expect(unwrap(await unlockLuksVolume(host, vault, secret("recovery-0")))).toEqual({ isReboundToTpm: true });
+    expect(unwrap(await unlockLuksVolumeAndRebindTpm(host, vault, secret("recovery-0")))).toEqual({
+      isReboundToTpm: true,
+    });
     expect(luks.open.get("corium-luks-vault")).toBe("/dev/vdb");
     expect(slotsOf(luks)).toEqual([recovery, { kind: "tpm2", opens: "a:new" }]);
     expect(host.paths("/run/corium")).toEqual([]);
@@ -91,14 +98,16 @@ describe("unlocking a volume manually", () => {
   test("enrolls a new slot for a replacement TPM even if its measurements are the same", async () => {
     const { luks, host } = createLockedMachine();
     luks.tpm = "b:7";
-    expect(unwrap(await unlockLuksVolume(host, vault, secret("recovery-0")))).toEqual({ isReboundToTpm: true });
+    expect(unwrap(await unlockLuksVolumeAndRebindTpm(host, vault, secret("recovery-0")))).toEqual({
+      isReboundToTpm: true,
+    });
     expect(slotsOf(luks)).toEqual([recovery, { kind: "tpm2", opens: "b:7" }]);
   });
 
   test("leaves the volume open and reports the error without retrying if rebinding fails", async () => {
     const { luks, host } = createLockedMachine();
     luks.isEnrolmentBroken = true;
-    const opened = unwrap(await unlockLuksVolume(host, vault, secret("recovery-0")));
+    const opened = unwrap(await unlockLuksVolumeAndRebindTpm(host, vault, secret("recovery-0")));
     expect(opened.isReboundToTpm).toBe(false);
     expect(formatError(opened.problem ?? { code: "", message: "" })).toContain("No such file or directory");
     expect(luks.open.has("corium-luks-vault")).toBe(true);
@@ -109,7 +118,7 @@ describe("unlocking a volume manually", () => {
 
   test("rejects a wrong key even if the TPM would unlock the volume", async () => {
     const { luks, host } = createMachine();
-    expect(errorCodeOf(await unlockLuksVolume(host, vault, secret("anything")))).toBe("wrong-key");
+    expect(errorCodeOf(await unlockLuksVolumeAndRebindTpm(host, vault, secret("anything")))).toBe("wrong-key");
     expect(luks.open.size).toBe(0);
   });
 
@@ -117,11 +126,13 @@ describe("unlocking a volume manually", () => {
     const { luks, host } = createLockedMachine();
     luks.tpm = undefined;
     host.drop("/sys/class/tpm/tpm0/tpm_version_major");
-    const opened = unwrap(await unlockLuksVolume(host, vault, secret("recovery-0")));
+    const opened = unwrap(await unlockLuksVolumeAndRebindTpm(host, vault, secret("recovery-0")));
     expect(opened.problem?.code).toBe("no-tpm2");
-    expect(errorCodeOf(await unlockLuksVolume(host, vault, secret("recovery-0")))).toBe("already-open");
+    expect(errorCodeOf(await unlockLuksVolumeAndRebindTpm(host, vault, secret("recovery-0")))).toBe("already-open");
     host.drop(`/dev/disk/by-uuid/${uuid}`);
-    expect(errorCodeOf(await unlockLuksVolume(host, { ...vault, name: "other" }, secret("x")))).toBe("missing");
+    expect(errorCodeOf(await unlockLuksVolumeAndRebindTpm(host, { ...vault, name: "other" }, secret("x")))).toBe(
+      "missing",
+    );
   });
 });
 

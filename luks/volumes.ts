@@ -226,7 +226,7 @@ export interface LuksUnlockResult {
  * If rebinding fails, the volume stays open and the error is reported once. `error.code` is `missing`, `already-open`,
  * `wrong-key` or the name of the program that failed.
  */
-export async function unlockLuksVolume(
+export async function unlockLuksVolumeAndRebindTpm(
   host: Host,
   volume: RecordedLuksVolume,
   key: Secret,

@@ -8,14 +8,14 @@ import { runMdadm } from "./mdadm.ts";
 import { parseMemberArrayUuid } from "./parse.ts";
 import type { DiskIdentitiesByKernelName, RunningArray, ExpectedArray } from "./report.ts";
 import { buildArrayReports } from "./report.ts";
-import { checkMemberCanRejoin, parseArrayEventCount, parseMemberSuperblockState } from "./rejoin.ts";
+import { checkRaidMemberCanRejoin, parseArrayEventCount, parseMemberSuperblockState } from "./rejoin.ts";
 import type { RaidMaintenanceAction, RaidArrayObservation, ReconnectedRaidDisk, WatchedArray } from "./watch.ts";
 
 /**
  * Returns a cheap fingerprint of the array state, using two reads and no external program. It changes when a disk
  * appears or disappears, when an array changes state, and with every 5% of sync progress.
  */
-export async function readArrayChangeFingerprint(host: Host): Promise<string> {
+export async function readRaidStateFingerprint(host: Host): Promise<string> {
   const mdstat = await host.files.readText("/proc/mdstat");
   const names = await host.files.list("/sys/class/block");
   const normalizedMdstat = (mdstat.ok ? mdstat.value : "")
@@ -82,7 +82,7 @@ async function findReturnedDisks(
       device,
       ...(serial === undefined ? {} : { serial }),
       sequence: sequence.ok ? sequence.value.trim() : "",
-      rejoinVerdict: checkMemberCanRejoin(view, { events, activeRoles: activeRoles(running) }),
+      rejoinVerdict: checkRaidMemberCanRejoin(view, { events, activeRoles: activeRoles(running) }),
     });
   }
   return found;

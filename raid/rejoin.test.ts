@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import { checkMemberCanRejoin, parseArrayEventCount, parseMemberSuperblockState } from "./rejoin.ts";
+import { checkRaidMemberCanRejoin, parseArrayEventCount, parseMemberSuperblockState } from "./rejoin.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -29,31 +29,31 @@ describe("deciding whether a returned disk may rejoin", () => {
   const running = { events: 34, activeRoles: [0] };
 
   test("accepts a disk pulled from a mirror that kept running", () => {
-    expect(checkMemberCanRejoin({ events: 20, slots: "AA", role: 1 }, running)).toBe("ours");
+    expect(checkRaidMemberCanRejoin({ events: 20, slots: "AA", role: 1 }, running)).toBe("ours");
   });
 
   test("accepts a disk whose slot a spare has taken", () => {
-    expect(checkMemberCanRejoin({ events: 20, slots: "AA", role: 1 }, { events: 40, activeRoles: [0, 1] })).toBe(
+    expect(checkRaidMemberCanRejoin({ events: 20, slots: "AA", role: 1 }, { events: 40, activeRoles: [0, 1] })).toBe(
       "ours",
     );
   });
 
   test("accepts a spare, which has no history", () => {
-    expect(checkMemberCanRejoin({ events: 34, slots: "AA" }, running)).toBe("ours");
+    expect(checkRaidMemberCanRejoin({ events: 34, slots: "AA" }, running)).toBe("ours");
   });
 
   // The kernel would accept each of these as in sync, and so merge two diverged filesystems.
   test("refuses a mirror half that ran on its own", () => {
-    expect(checkMemberCanRejoin({ events: 20, slots: ".A", role: 1 }, running)).toBe("diverged");
-    expect(checkMemberCanRejoin({ events: 50, slots: "AA", role: 1 }, running)).toBe("diverged");
+    expect(checkRaidMemberCanRejoin({ events: 20, slots: ".A", role: 1 }, running)).toBe("diverged");
+    expect(checkRaidMemberCanRejoin({ events: 50, slots: "AA", role: 1 }, running)).toBe("diverged");
     // These are the two halves of a two-copy RAID 10: roles 0 and 2 run here, and roles 1 and 3 ran elsewhere.
-    expect(checkMemberCanRejoin({ events: 20, slots: ".A.A", role: 1 }, { events: 34, activeRoles: [0, 2] })).toBe(
+    expect(checkRaidMemberCanRejoin({ events: 20, slots: ".A.A", role: 1 }, { events: 34, activeRoles: [0, 2] })).toBe(
       "diverged",
     );
   });
 
   test("accepts a disk that left an already degraded array", () => {
     const double = { events: 34, activeRoles: [0, 2, 3] };
-    expect(checkMemberCanRejoin({ events: 20, slots: ".AAA", role: 1 }, double)).toBe("ours");
+    expect(checkRaidMemberCanRejoin({ events: 20, slots: ".AAA", role: 1 }, double)).toBe("ours");
   });
 });

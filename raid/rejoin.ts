@@ -31,7 +31,7 @@ export function parseArrayEventCount(stdout: string): number | undefined {
  * are two signs of divergence: the member has more events than the array, or it lists none of the currently active
  * members as active.
  */
-export function checkMemberCanRejoin(
+export function checkRaidMemberCanRejoin(
   member: MemberSuperblockState,
   running: { readonly events: number; readonly activeRoles: readonly number[] },
 ): RaidRejoinVerdict {

@@ -92,7 +92,11 @@ const formatLabels = (members: readonly ExaminedRaidMember[]): string => members
  * Returns the explanation that an operator reads before confirming a start. `absent` lists the recorded disks on which
  * no superblock of the array could be read.
  */
-export function explainArrayStart(name: string, plan: ArrayStartPlan, absent: readonly string[]): readonly string[] {
+export function formatRaidStartPrompt(
+  name: string,
+  plan: ArrayStartPlan,
+  absent: readonly string[],
+): readonly string[] {
   const { start, level, expected, current, stale } = plan;
   const fate = start === "impossible" ? "will not be used" : "will be left out and then overwritten by the rebuild";
   const members = [

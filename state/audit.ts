@@ -1,4 +1,4 @@
-import type { HistoryEntryRepository, HistoryEntryRow } from "./entries.ts";
+import type { HistoryEntryRepository, HistoryLogRow } from "./entries.ts";
 import type { AuditRecord } from "./model.ts";
 
 /** The audit log, which records who made each request and its outcome. It never stores request bodies. */
@@ -28,7 +28,7 @@ export function createAuditRepository(entries: HistoryEntryRepository): AuditRep
   };
 }
 
-function toRecord(entry: HistoryEntryRow): AuditRecord {
+function toRecord(entry: HistoryLogRow): AuditRecord {
   const data = JSON.parse(entry.data) as Pick<AuditRecord, "requester" | "status">;
   return { seq: entry.seq, atMs: entry.at_ms, route: entry.subject, outcome: entry.kind, ...data };
 }

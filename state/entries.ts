@@ -1,8 +1,8 @@
 import type { Database } from "./sqlite.ts";
 
-export type HistoryStreamName = "operation" | "event" | "audit";
+export type HistoryLogKind = "operation" | "event" | "audit";
 
-export interface HistoryEntryRow {
+export interface HistoryLogRow {
   readonly seq: number;
   readonly at_ms: number;
   readonly boot_id: string;
@@ -13,7 +13,7 @@ export interface HistoryEntryRow {
 
 export interface NewHistoryEntryRow {
   readonly atMs: number;
-  readonly stream: HistoryStreamName;
+  readonly stream: HistoryLogKind;
   readonly subject: string;
   readonly kind: string;
   readonly data: unknown;
@@ -23,26 +23,26 @@ export interface NewHistoryEntryRow {
 export interface HistoryEntryRepository {
   append(entry: NewHistoryEntryRow): number;
   /** Returns the entries for one subject, oldest first. */
-  of(stream: HistoryStreamName, subject: string): readonly HistoryEntryRow[];
+  of(stream: HistoryLogKind, subject: string): readonly HistoryLogRow[];
   /** Returns the entries of one stream after `seq`, oldest first. */
-  since(stream: HistoryStreamName, seq: number, limit: number): readonly HistoryEntryRow[];
+  since(stream: HistoryLogKind, seq: number, limit: number): readonly HistoryLogRow[];
   /** Returns the most recent entries of one stream, oldest first. */
-  last(stream: HistoryStreamName, limit: number): readonly HistoryEntryRow[];
+  last(stream: HistoryLogKind, limit: number): readonly HistoryLogRow[];
   /** Returns the sequence number of a subject's newest entry, or 0 if it has none. */
-  lastSeq(stream: HistoryStreamName, subject: string): number;
+  lastSeq(stream: HistoryLogKind, subject: string): number;
 }
 
 export function createHistoryEntryRepository(database: Database, bootId: string): HistoryEntryRepository {
   const insert = database.prepare(
     "INSERT INTO entries (at_ms, boot_id, stream, subject, kind, data) VALUES (?, ?, ?, ?, ?, ?)",
   );
-  const of = database.prepare<[string, string], HistoryEntryRow>(
+  const of = database.prepare<[string, string], HistoryLogRow>(
     "SELECT * FROM entries WHERE stream = ? AND subject = ? ORDER BY seq",
   );
-  const since = database.prepare<[string, number, number], HistoryEntryRow>(
+  const since = database.prepare<[string, number, number], HistoryLogRow>(
     "SELECT * FROM entries WHERE stream = ? AND seq > ? ORDER BY seq LIMIT ?",
   );
-  const last = database.prepare<[string, number], HistoryEntryRow>(
+  const last = database.prepare<[string, number], HistoryLogRow>(
     "SELECT * FROM (SELECT * FROM entries WHERE stream = ? ORDER BY seq DESC LIMIT ?) ORDER BY seq",
   );
   const lastSeq = database.prepare<[string, string], { seq: number | null }>(

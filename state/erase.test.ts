@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { openErasableState } from "./erase.ts";
+import { openDatabaseForReset } from "./erase.ts";
 import { openState } from "./open.ts";
 import { openDatabase } from "./sqlite.ts";
 
@@ -59,7 +59,7 @@ function fill(): void {
 describe("the erased database", () => {
   test("keeps the installation and disk records, drops everything else, and waits for a new claim", () => {
     fill();
-    const erasable = openErasableState(statePaths());
+    const erasable = openDatabaseForReset(statePaths());
     expect(erasable.isErased()).toBe(false);
     expect(erasable.erase(erasure).ok).toBe(true);
     expect(erasable.isErased()).toBe(true);
@@ -82,7 +82,7 @@ describe("the erased database", () => {
 
   test("leaves no document secrets in its files, and no record of wiped disks", () => {
     fill();
-    const erasable = openErasableState(statePaths());
+    const erasable = openDatabaseForReset(statePaths());
     erasable.erase({ ...erasure, isKeepingDisks: false });
     expect([erasable.state?.owned.list(), erasable.state?.replacements.done()]).toEqual([[], []]);
     erasable.close();
@@ -95,7 +95,7 @@ describe("the erased database", () => {
       rmSync(statePaths().database, { force: true });
       if (content !== undefined) writeFileSync(statePaths().database, content);
       writeFileSync(statePaths().marker, "");
-      const erasable = openErasableState(statePaths());
+      const erasable = openDatabaseForReset(statePaths());
       expect(erasable.erase(erasure)).toEqual({ ok: true, value: undefined });
       expect(erasable.isErased()).toBe(true);
       erasable.close();

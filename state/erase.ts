@@ -23,19 +23,19 @@ const PRESERVED_META_KEYS = ["schema", "installation", "time-floor-ms"];
  */
 const DISK_TABLES = ["owned", "volumes", "replacements"];
 
-export interface StateEraseOptions {
+export interface DatabaseEraseOptions {
   readonly atMs: number;
   readonly isKeepingDisks: boolean;
   /** The message of the first event after the reset. */
   readonly message: string;
 }
 
-export interface ErasableState {
+export interface ErasableStateDatabase {
   /** The state before erasing. Absent if the database cannot be read. */
   readonly state?: NodeStateStore;
   readonly isErased: () => boolean;
   /** Erases the database durably, so that the old content cannot be recovered from the file. */
-  readonly erase: (options: StateEraseOptions) => Result<void, AppError>;
+  readonly erase: (options: DatabaseEraseOptions) => Result<void, AppError>;
   readonly close: () => void;
 }
 
@@ -43,7 +43,7 @@ export interface ErasableState {
  * Opens the database for a reset, whatever its condition, because a reset is also how a lost or damaged database is
  * recovered.
  */
-export function openErasableState(paths: Pick<NodePaths, "database">): ErasableState {
+export function openDatabaseForReset(paths: Pick<NodePaths, "database">): ErasableStateDatabase {
   const recreate = (): Database => {
     for (const suffix of ["-wal", "-shm", "-journal", ""]) rmSync(`${paths.database}${suffix}`, { force: true });
     const fresh = openDatabase(paths.database);
@@ -53,14 +53,14 @@ export function openErasableState(paths: Pick<NodePaths, "database">): ErasableS
   return createErasableState(openReadable(paths.database), recreate);
 }
 
-/** Creates an in-memory ErasableState for tests. */
-export function createInMemoryErasableState(): ErasableState & { readonly state: NodeStateStore } {
+/** Creates an in-memory ErasableStateDatabase for tests. */
+export function createInMemoryErasableDatabase(): ErasableStateDatabase & { readonly state: NodeStateStore } {
   const database = openDatabase(":memory:");
   migrateDatabase(database);
   return { ...createErasableState(database, () => database), state: createStateStore(database) };
 }
 
-function createErasableState(found: Database | undefined, recreate: () => Database): ErasableState {
+function createErasableState(found: Database | undefined, recreate: () => Database): ErasableStateDatabase {
   let database = found;
   const state = database === undefined ? undefined : createStateStore(database);
   return {
@@ -104,7 +104,7 @@ const isErased = (database: Database): boolean => {
   return isUnclaimed && meta.get("held") !== undefined && meta.get("in-service-at-ms") === undefined;
 };
 
-function eraseDatabase(database: Database, { atMs, isKeepingDisks, message }: StateEraseOptions): void {
+function eraseDatabase(database: Database, { atMs, isKeepingDisks, message }: DatabaseEraseOptions): void {
   // Overwrite deleted content, because documents may contain secrets.
   database.pragma("secure_delete = ON");
   const work = database.transaction(() => {

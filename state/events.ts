@@ -1,4 +1,4 @@
-import type { HistoryEntryRepository, HistoryEntryRow } from "./entries.ts";
+import type { HistoryEntryRepository, HistoryLogRow } from "./entries.ts";
 import type { EventRecord } from "./model.ts";
 
 export interface EventRepository {
@@ -21,7 +21,7 @@ export function createEventRepository(entries: HistoryEntryRepository): EventRep
   };
 }
 
-function toEvent(entry: HistoryEntryRow): EventRecord {
+function toEvent(entry: HistoryLogRow): EventRecord {
   const data = JSON.parse(entry.data) as Pick<EventRecord, "severity" | "message">;
   return { seq: entry.seq, atMs: entry.at_ms, kind: entry.kind, severity: data.severity, message: data.message };
 }

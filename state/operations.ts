@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 
 import type { Result } from "../lib/core/result.ts";
 import { err, ok } from "../lib/core/result.ts";
-import type { HistoryEntryRepository, HistoryEntryRow } from "./entries.ts";
+import type { HistoryEntryRepository, HistoryLogRow } from "./entries.ts";
 import type { Operation, OperationKind, OperationPhase, OperationStep, Requester } from "./model.ts";
 import { isOperationFinished } from "./model.ts";
 import type { ProcessIdentityTracker } from "./owners.ts";
@@ -162,7 +162,7 @@ export function createOperationRepository(
   };
 }
 
-function foldEntries(rows: readonly HistoryEntryRow[]): ReplayedOperation | undefined {
+function foldEntries(rows: readonly HistoryLogRow[]): ReplayedOperation | undefined {
   let folded: ReplayedOperation | undefined;
   for (const row of rows) {
     const kind = row.kind === "over" ? "phase" : row.kind;

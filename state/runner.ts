@@ -112,7 +112,7 @@ export function beginOperation(
 }
 
 /** Makes this process the owner of an operation that another process started. */
-export function takeOverOperation(ports: OperationRunnerDependencies, id: string): OperationHandle {
+export function takeOperationOwnership(ports: OperationRunnerDependencies, id: string): OperationHandle {
   ports.state.operations.adopt(id, ports.host.clock.nowMs());
   return getOperationHandle(ports, id);
 }

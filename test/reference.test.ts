@@ -8,7 +8,7 @@ import { CLOUD_INIT_MERGED_CONFIG_PATH } from "../config/find-document.ts";
 import { explainAllFields } from "../config/explain.ts";
 import { getFieldMeta } from "../config/schema/meta.ts";
 import { parseDocument } from "../config/load.ts";
-import { FINDING_CODES, type FindingCode } from "../config/messages/codes.ts";
+import { DOCUMENT_FINDING_CODES, type DocumentFindingCode } from "../config/messages/codes.ts";
 import { getValueAtPath, isSecretFieldPath } from "../config/path.ts";
 import { documentSchema } from "../config/schema/root.ts";
 import { listSchemaFields } from "../config/schema/walk.ts";
@@ -135,7 +135,7 @@ describe("every field of the schema", () => {
 describe("the catalogue of messages", () => {
   test("each code has a message, and each message a hint", () => {
     const given = new Set(sampleProblems.map(({ code }) => code));
-    expect(Object.keys(FINDING_CODES).filter((code) => !given.has(code as FindingCode))).toEqual([]);
+    expect(Object.keys(DOCUMENT_FINDING_CODES).filter((code) => !given.has(code as DocumentFindingCode))).toEqual([]);
     expect(sampleProblems.filter(({ hint }) => hint === undefined).map(({ message }) => message)).toEqual([]);
   });
 

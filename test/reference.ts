@@ -13,7 +13,7 @@ import { cctlCommands } from "../cctl/command-table.ts";
 import { offlineCommandUsages } from "../cctl/commands/offline.ts";
 import { AUTHENTICATED_ROUTES } from "../supervisor/server/routes/all.ts";
 import { explainAllFields, type FieldDocumentation } from "../config/explain.ts";
-import { FINDING_CODES } from "../config/messages/codes.ts";
+import { DOCUMENT_FINDING_CODES } from "../config/messages/codes.ts";
 import { PLANNING_FINDING_CODES } from "../provision/machine/finding-codes.ts";
 import { UNSUPPORTED_STORAGE_SECTIONS } from "../provision/storage/plan.ts";
 import { FIELD_CHANGE_EFFECT_DESCRIPTIONS, formatFieldType } from "../supervisor/offline/explain-text.ts";
@@ -89,12 +89,12 @@ function table(root: FieldDocumentation, rows: readonly FieldDocumentation[]): s
 }
 
 function findingsPage(): string {
-  const codes = Object.entries(FINDING_CODES).map(([code, { severity, meaning }]) => [
+  const codes = Object.entries(DOCUMENT_FINDING_CODES).map(([code, { severity, meaning }]) => [
     `[\`${code}\`](#${code})`,
     severity,
     meaning,
   ]);
-  const sections = Object.entries(FINDING_CODES).map(([code, { severity, meaning }]) => {
+  const sections = Object.entries(DOCUMENT_FINDING_CODES).map(([code, { severity, meaning }]) => {
     const messages = sampleProblems
       .filter((problem) => problem.code === code)
       .map(({ message, hint }) => [message, hint ?? ""] as const);

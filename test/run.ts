@@ -1,7 +1,7 @@
 /** The test runner behind `./dev test`; docs/development/testing.md describes it. */
 import { dirname, join } from "node:path";
 import { buildContainerNodeRootfs } from "../sandbox/container/image.ts";
-import { chooseTestK0s, toK0sEnvironment, type TestK0sChoice } from "../sandbox/container/k0s.ts";
+import { chooseTestK0s, k0sChoiceToEnvironment, type TestK0sChoice } from "../sandbox/container/k0s.ts";
 import { buildTestImage } from "./qemu/harness/image.ts";
 import { getInstalledBaseDisk } from "./qemu/harness/installed.ts";
 import { type TestSelection, parseTestSelection, TEST_RUNNER_USAGE } from "./runner/choose.ts";
@@ -47,7 +47,7 @@ async function main(argv: readonly string[]): Promise<number> {
     return 0;
   }
   // The runner's own check of skipped cases reads these variables too.
-  if (k0s !== undefined) Object.assign(process.env, toK0sEnvironment(k0s));
+  if (k0s !== undefined) Object.assign(process.env, k0sChoiceToEnvironment(k0s));
   const stop = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => stop.abort());
   return runTests(choice, {

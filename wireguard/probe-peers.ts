@@ -10,8 +10,8 @@ import {
 import type { WireguardInterfaceStatus } from "./model.ts";
 import { parseWgDump } from "./parse.ts";
 import { findWireguardPeerStatus } from "./peers.ts";
-import type { OverlayWatchState, WireguardPeerProbe, WatchedOverlay } from "./watch.ts";
-import { hasUnansweredTraffic, pingArgv, findPeerWatchState } from "./watch.ts";
+import type { OverlayWatchState, WireguardPingRequest, WatchedOverlay } from "./watch.ts";
+import { hasUnansweredTraffic, pingArgv, findWireguardPeerWatchState } from "./watch.ts";
 
 /** Reads all of the kernel's WireGuard interfaces. Returns an empty list if `wg` fails. */
 export async function readWireguardInterfaces(host: Host): Promise<readonly WireguardInterfaceStatus[]> {
@@ -25,7 +25,7 @@ export async function readWireguardInterfaces(host: Host): Promise<readonly Wire
  */
 export async function pingWireguardPeer(
   host: Host,
-  { kind, target, overlay, bytes }: WireguardPeerProbe,
+  { kind, target, overlay, bytes }: WireguardPingRequest,
 ): Promise<boolean | undefined> {
   const isAnswered = async (argv: readonly string[]): Promise<boolean | undefined> => {
     const result = await host.exec({ argv, timeoutMs: 10_000 });
@@ -58,7 +58,8 @@ export async function refreshPeerEndpoints(
     if (next === undefined || status === undefined) continue;
     const hasMoved = hasEndpointIpChanged(stale.address, addresses);
     // An idle peer is left alone. One that does not respond is tried at its next address.
-    if (!hasMoved && !hasUnansweredTraffic(findPeerWatchState(memory, stale.name, stale.publicKey), status)) continue;
+    if (!hasMoved && !hasUnansweredTraffic(findWireguardPeerWatchState(memory, stale.name, stale.publicKey), status))
+      continue;
     const set = await host.exec({ argv: buildWgSetEndpointArgv(stale, next), timeoutMs: 10_000 });
     if (set.exitCode === 0 && hasMoved)
       moves.push(`overlay ${stale.name}: peer ${stale.host} moved from ${stale.address} to ${next}`);

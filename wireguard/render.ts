@@ -73,7 +73,7 @@ export const overlayNameOfKeyPath = (path: string): string | undefined =>
   /\/([^/]+)(?:-[\da-f]{12}\.psk|\.key)$/.exec(path)?.[1];
 
 /** Returns the document field whose secret belongs in a rendered key file, or undefined for any other file. */
-export const findOverlayKeyField = (file: RenderedFile): string | undefined =>
+export const findFieldForOverlayKeyFile = (file: RenderedFile): string | undefined =>
   file.path.startsWith(`${WIREGUARD_KEY_DIRECTORY.path}/`) ? findSecretPlaceholderField(file) : undefined;
 
 /** Replaces the placeholder in a key file with its key. Any other file is returned unchanged. */
@@ -81,7 +81,7 @@ export function fillOverlayKeyPlaceholder(
   file: RenderedFile,
   secrets: ReadonlyMap<string, Secret>,
 ): Result<RenderedFile, AppError> {
-  const field = findOverlayKeyField(file);
+  const field = findFieldForOverlayKeyFile(file);
   if (field === undefined) return ok(file);
   const key = secrets.get(field)?.reveal().trim();
   return key === undefined

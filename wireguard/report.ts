@@ -3,7 +3,7 @@ import type { WireguardInterfaceStatus, NetworkctlLinkStatus, WireguardPeerStatu
 import type { WireguardPeerDiagnosis } from "./peers.ts";
 import { diagnoseWireguardPeer, findWireguardPeerStatus } from "./peers.ts";
 import type { OverlayWatchState, WatchedOverlay } from "./watch.ts";
-import { findPeerWatchState } from "./watch.ts";
+import { findWireguardPeerWatchState } from "./watch.ts";
 
 /** A WireGuard peer as the node's status reports it, in `NodeAnswer.overlay[].peers[]`. */
 export interface WireguardPeerReport extends WireguardPeerDiagnosis {
@@ -61,7 +61,7 @@ export function buildOverlayReport(wanted: WatchedOverlay, observation: OverlayO
       ? []
       : wanted.peers.map((peer) => {
           const found = findWireguardPeerStatus([status], wanted.name, peer.publicKey);
-          const history = findPeerWatchState(memory, wanted.name, peer.publicKey);
+          const history = findWireguardPeerWatchState(memory, wanted.name, peer.publicKey);
           return reportPeer(
             peer.publicKey,
             found,

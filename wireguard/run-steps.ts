@@ -18,7 +18,7 @@ import type { OverlayReport } from "./report.ts";
 import { isLinkUpWithAddresses, buildOverlayReport } from "./report.ts";
 import type { OverlayWatchState, WatchedOverlay } from "./watch.ts";
 import { readWireguardInterfaces } from "./probe-peers.ts";
-import { checkFilesUpToDate, findOutdatedFiles, writeFiles } from "../lib/files/write.ts";
+import { checkFilesUpToDate, findOutdatedRenderedFiles, writeFiles } from "../lib/files/write.ts";
 import { pollUntil } from "../lib/wait/poll.ts";
 
 const upTimeoutMs = 30_000;
@@ -160,7 +160,7 @@ async function usesKeysOnDisk({ name, sharedKeyPaths }: WireguardInterfaceStep, 
 
 async function bringUp(step: WireguardInterfaceStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
   // Only changed files are written, because rewriting a netdev, even unchanged, makes networkd drop all sessions.
-  const unwritten = await findOutdatedFiles(host, step.files);
+  const unwritten = await findOutdatedRenderedFiles(host, step.files);
   if (!unwritten.ok) return unwritten;
   const before = await readNetworkctlLink(host, step.name);
   // networkd does not change the MTU of an existing interface, nor its keys while the netdev is unchanged.

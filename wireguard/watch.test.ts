@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { WireguardPeerStatus } from "./model.ts";
-import type { OverlayWatchState, WireguardPeerProbe, WatchedOverlay } from "./watch.ts";
-import { evaluateOverlayPoll, hasUnansweredTraffic, pingArgv, withProbeResult } from "./watch.ts";
+import type { OverlayWatchState, WireguardPingRequest, WatchedOverlay } from "./watch.ts";
+import { evaluateOverlayPoll, hasUnansweredTraffic, pingArgv, withWireguardProbeResult } from "./watch.ts";
 
 const key = "STD2rTn0C9aHb+DNkcYnXFbNPo2gHX9/sCGGnafboTE=";
 const start = 1_800_000_000;
@@ -21,7 +21,7 @@ interface Observation {
 /** Runs the watch over a series of observations. `answer` supplies the result of each probe. */
 function runWatch(
   observations: readonly Observation[],
-  answer: (probe: WireguardPeerProbe) => boolean | undefined = () => undefined,
+  answer: (probe: WireguardPingRequest) => boolean | undefined = () => undefined,
   specs: readonly WatchedOverlay[] = [spec],
 ) {
   let memory: OverlayWatchState = [];
@@ -41,7 +41,7 @@ function runWatch(
     events.push(...update.events.map(({ severity, message }) => `${atSeconds} ${severity}: ${message}`));
     for (const probe of update.probes) {
       probes.push(`${atSeconds} ${probe.kind} ${probe.target} ${probe.bytes}`);
-      memory = withProbeResult(memory, probe, answer(probe), start + atSeconds);
+      memory = withWireguardProbeResult(memory, probe, answer(probe), start + atSeconds);
     }
   }
   return { memory, events, probes };

@@ -30,7 +30,7 @@ export interface WireguardPeerWatchState extends WireguardPeerHistory {
 export type OverlayWatchState = readonly WireguardPeerWatchState[];
 
 /** A request to ping a peer with two packets: small ones (`ping`) or ones of the overlay's full MTU (`size`). */
-export interface WireguardPeerProbe {
+export interface WireguardPingRequest {
   readonly kind: "ping" | "size";
   readonly overlay: string;
   readonly publicKey: string;
@@ -63,18 +63,18 @@ export function evaluateOverlayPoll(
   nowSeconds: number,
 ): {
   readonly memory: OverlayWatchState;
-  readonly probes: readonly WireguardPeerProbe[];
+  readonly probes: readonly WireguardPingRequest[];
   readonly events: readonly OverlayEvent[];
 } {
   const events: OverlayEvent[] = [];
-  const probes: WireguardPeerProbe[] = [];
+  const probes: WireguardPingRequest[] = [];
   const peers = specs
     // Skip an interface that does not exist yet or that networkd has dropped, because nothing is known about its peers.
     .filter(({ name }) => interfaces.some((each) => each.name === name))
     .flatMap((spec) => spec.peers.map((peer) => ({ spec, peer })));
   const next = peers.map(({ spec, peer }): WireguardPeerWatchState => {
     const status = findWireguardPeerStatus(interfaces, spec.name, peer.publicKey);
-    const before = findPeerWatchState(memory, spec.name, peer.publicKey);
+    const before = findWireguardPeerWatchState(memory, spec.name, peer.publicKey);
     const now = dropStaleFacts(before, status, nowSeconds);
     const ownKey = interfaces.find(({ name }) => name === spec.name)?.publicKey;
     const { state, cause } = diagnoseWireguardPeer({ ...spec, ownKey }, peer, status, now, nowSeconds);
@@ -96,9 +96,9 @@ export function evaluateOverlayPoll(
 }
 
 /** Records the result of a probe in the watch state. Pass undefined for an inconclusive result. */
-export function withProbeResult(
+export function withWireguardProbeResult(
   memory: OverlayWatchState,
-  probe: WireguardPeerProbe,
+  probe: WireguardPingRequest,
   didReply: boolean | undefined,
   nowSeconds: number,
 ): OverlayWatchState {
@@ -112,7 +112,7 @@ export function withProbeResult(
   });
 }
 
-export const findPeerWatchState = (
+export const findWireguardPeerWatchState = (
   memory: OverlayWatchState,
   overlay: string,
   publicKey: string,
@@ -149,7 +149,7 @@ function dueProbe(
   status: WireguardPeerStatus | undefined,
   { seen, pingedAt, sizedAt }: WireguardPeerWatchState,
   nowSeconds: number,
-): WireguardPeerProbe | undefined {
+): WireguardPingRequest | undefined {
   const base = { overlay: spec.name, publicKey: peer.publicKey, bytes: spec.mtu ?? WIREGUARD_DEFAULT_MTU };
   const isDue = (at: number | undefined, intervalSeconds: number): boolean =>
     at === undefined || nowSeconds - at >= intervalSeconds;

@@ -9,7 +9,7 @@ import { ensureFingerprintKey } from "../fingerprint-key.ts";
 import { hashRenderInputs } from "../input-hash.ts";
 import { manifestStackDirectory } from "./model.ts";
 
-export function baselineAfterHandover(
+export function baselineAfterCniHandover(
   { baseline, document }: { readonly baseline: AppliedConfigBaseline; readonly document: Document },
   stack: string,
   { host, state }: { readonly host: Host; readonly state: Pick<NodeStateStore, "meta"> },

@@ -3,12 +3,12 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
 import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
-import { startHandover, recoverHandover } from "./hand-over.ts";
+import { startCniHandover, recoverCniHandover } from "./hand-over.ts";
 import {
-  type HandoverDependencies,
-  refreshHandoverCondition,
-  type HandoverPlanResult,
-  planHandover,
+  type CniHandoverDependencies,
+  refreshCniHandoverCondition,
+  type CniHandoverPlanResult,
+  planCniHandover,
 } from "./inspect.ts";
 
 const CNI = `manifests: [{name: cni, files: [{name: a.yaml, content: "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}]}]
@@ -31,10 +31,10 @@ const setArgoApplication = (k0s: FakeK0s, sync = "Synced", health = "Healthy"): 
   });
 };
 
-async function handOver(dependencies: HandoverDependencies): Promise<HandoverPlanResult> {
-  const planned = await planHandover(dependencies);
+async function handOver(dependencies: CniHandoverDependencies): Promise<CniHandoverPlanResult> {
+  const planned = await planCniHandover(dependencies);
   if (planned.kind !== "planned") return planned;
-  const started = startHandover(dependencies, planned.plan, requester);
+  const started = startCniHandover(dependencies, planned.plan, requester);
   if (started.kind === "begun") await started.ended;
   return planned;
 }
@@ -103,7 +103,7 @@ describe("refuses without stopping k0s", () => {
     setArgoApplication(k0s);
     const node = createApplyTestNode(AUTOMATIC, k0s);
     node.state().handover.set({ status: "False", reason: "Failed", message: "it failed", atMs: 1 });
-    expect(await planHandover(node.dependencies)).toMatchObject({ kind: "planned" });
+    expect(await planCniHandover(node.dependencies)).toMatchObject({ kind: "planned" });
     expect(node.state().handover.condition()?.reason).toBe("Failed");
   });
 
@@ -116,9 +116,9 @@ describe("refuses without stopping k0s", () => {
 
   test("when another document was applied after planning", async () => {
     const node = createApplyTestNode(MANUAL);
-    const planned = await planHandover(node.dependencies);
+    const planned = await planCniHandover(node.dependencies);
     if (planned.kind !== "planned") throw new Error("refused");
-    const started = startHandover(node.dependencies, { ...planned.plan, document: 99 }, requester);
+    const started = startCniHandover(node.dependencies, { ...planned.plan, document: 99 }, requester);
     expect(started.kind).toBe("changed");
     expect([listServiceAndRenameCalls(node), stackLocation(node), node.state().operations.running()]).toEqual([
       [],
@@ -186,7 +186,7 @@ describe("interrupted at any host call", () => {
         const interrupted = dependencies.state.operations.list().filter(({ phase }) => phase === "running");
         // The test process still owns the operation, so mark it as abandoned. On a real node the owner has died.
         const operations = { ...dependencies.state.operations, abandoned: () => interrupted };
-        const recovered = await recoverHandover({ ...dependencies, state: { ...dependencies.state, operations } });
+        const recovered = await recoverCniHandover({ ...dependencies, state: { ...dependencies.state, operations } });
         expect(recovered.ok).toBe(true);
         const location = stackLocation(node);
         expect(location).not.toBe("neither");
@@ -216,10 +216,10 @@ test("recovery waits until the disk with k0s's data is mounted", async () => {
   if (!started.ok) throw new Error("busy");
   const operations = { ...node.state().operations, abandoned: () => [started.value] };
   const dependencies = { ...node.dependencies, state: { ...node.state(), operations } };
-  expect(await recoverHandover(dependencies)).toMatchObject({ ok: false, error: { code: "not-mounted" } });
+  expect(await recoverCniHandover(dependencies)).toMatchObject({ ok: false, error: { code: "not-mounted" } });
   expect(node.state().operations.running()).toBeDefined();
   node.fake.unitTable.set("var-lib-k0s.mount", { ...k0sUnitOf(node), activeState: "active" });
-  expect((await recoverHandover(dependencies)).ok).toBe(true);
+  expect((await recoverCniHandover(dependencies)).ok).toBe(true);
   expect(node.state().operations.list()[0]?.phase).toBe("failed");
 });
 
@@ -232,7 +232,7 @@ function k0sUnitOf(node: ApplyTestNode) {
 describe("the handover condition", () => {
   const refreshWith = async (document: string, k0s = fakeK0s({ slowness: 0 })) => {
     const node = createApplyTestNode(document, k0s);
-    await refreshHandoverCondition(node.dependencies);
+    await refreshCniHandoverCondition(node.dependencies);
     return node;
   };
 
@@ -256,10 +256,10 @@ describe("the handover condition", () => {
         .filter(({ kind }) => kind === "handover").length;
     const eventCount = events();
     await node.fake.clock.sleep(60_000);
-    await refreshHandoverCondition(node.dependencies);
+    await refreshCniHandoverCondition(node.dependencies);
     expect([node.state().handover.condition()?.atMs, events()]).toEqual([atMs, eventCount]);
     setArgoApplication(k0s);
-    await refreshHandoverCondition(node.dependencies);
+    await refreshCniHandoverCondition(node.dependencies);
     expect(node.state().handover.condition()).toMatchObject({ status: "True", reason: "Synced" });
     expect(events()).toBe(eventCount + 1);
   });
@@ -269,11 +269,11 @@ describe("the handover condition", () => {
     setArgoApplication(k0s);
     const node = await refreshWith(AUTOMATIC, k0s);
     k0s.kubectlFails = { exitCode: null, timedOut: true };
-    await refreshHandoverCondition(node.dependencies);
+    await refreshCniHandoverCondition(node.dependencies);
     expect(node.state().handover.condition()?.status).toBe("True");
     delete k0s.kubectlFails;
     setArgoApplication(k0s, "OutOfSync");
-    await refreshHandoverCondition(node.dependencies);
+    await refreshCniHandoverCondition(node.dependencies);
     expect(node.state().handover.condition()).toMatchObject({ status: "False", reason: "NotSynced" });
   });
 

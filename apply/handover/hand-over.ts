@@ -6,7 +6,7 @@
  */
 import { type AppError, appError, fail, formatError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { listMountPoints } from "../../config/mount-points.ts";
+import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { waitForEtcdMembers } from "../../k0s/cluster/query.ts";
 import { createHandoverConfigMap } from "../../k0s/cluster/handover-record.ts";
 import { waitForHelmIdle } from "../../k0s/charts/query.ts";
@@ -18,15 +18,15 @@ import {
   operationBusyResult,
   listInterruptedOperations,
   type OperationHandle,
-  takeOverOperation,
+  takeOperationOwnership,
 } from "../../state/runner.ts";
 import { findMissingMount, NOT_MOUNTED_CODE } from "../undo/undo.ts";
 import { runStateTransaction } from "../transaction.ts";
-import { baselineAfterHandover } from "./baseline.ts";
+import { baselineAfterCniHandover } from "./baseline.ts";
 import {
-  type HandoverDependencies,
-  type HandoverPlan,
-  readBaselineWithHandover,
+  type CniHandoverDependencies,
+  type CniHandoverPlan,
+  readBaselineWithCniHandover,
   readStackDirectoryMoveState,
 } from "./inspect.ts";
 import { handedOverStackDirectory, manifestStackDirectory } from "./model.ts";
@@ -39,22 +39,22 @@ const STEPS = {
   record: { id: "handover:record", title: "record the handover to GitOps" },
 } as const;
 
-export const HANDOVER_STEPS = Object.values(STEPS);
+export const CNI_HANDOVER_STEPS = Object.values(STEPS);
 
 /** The result of starting a handover. `changed` means that the node has changed since the plan was made. */
-export type HandoverStartResult = OperationStartResult | { readonly kind: "changed"; readonly operation: string };
+export type CniHandoverStartResult = OperationStartResult | { readonly kind: "changed"; readonly operation: string };
 
 /**
- * Starts the handover operation. The operation itself records the intent: after an interruption, `recoverHandover`
+ * Starts the handover operation. The operation itself records the intent: after an interruption, `recoverCniHandover`
  * checks where the directory is.
  */
-export function startHandover(
-  dependencies: HandoverDependencies,
-  plan: HandoverPlan,
+export function startCniHandover(
+  dependencies: CniHandoverDependencies,
+  plan: CniHandoverPlan,
   requester: Requester,
-): HandoverStartResult {
+): CniHandoverStartResult {
   const { state } = dependencies;
-  const begun = beginOperation(dependencies, "handover", requester, HANDOVER_STEPS);
+  const begun = beginOperation(dependencies, "handover", requester, CNI_HANDOVER_STEPS);
   if (!begun.ok) return operationBusyResult(begun.error);
   const run = begun.value;
   // The plan is rechecked here because only a running operation keeps others from changing the node.
@@ -65,11 +65,11 @@ export function startHandover(
   return { kind: "begun", operation: run.id, ended: executeHandover({ ...dependencies, run }, plan) };
 }
 
-interface HandoverContext extends HandoverDependencies {
+interface HandoverContext extends CniHandoverDependencies {
   readonly run: OperationHandle;
 }
 
-async function executeHandover(handover: HandoverContext, plan: HandoverPlan): Promise<void> {
+async function executeHandover(handover: HandoverContext, plan: CniHandoverPlan): Promise<void> {
   const { host, state, run } = handover;
   const done = await runHandoverSteps(handover, plan);
   if (done.ok) {
@@ -96,7 +96,7 @@ async function executeHandover(handover: HandoverContext, plan: HandoverPlan): P
   state.events.add({ atMs, kind: "handover-failed", severity: "error", message });
 }
 
-async function runHandoverSteps(handover: HandoverContext, plan: HandoverPlan): Promise<Result<void, AppError>> {
+async function runHandoverSteps(handover: HandoverContext, plan: CniHandoverPlan): Promise<Result<void, AppError>> {
   const { host, run } = handover;
   const stopped = await run.step(STEPS.stop, () => stopK0s(handover));
   if (!stopped.ok) return stopped;
@@ -127,7 +127,7 @@ async function stopK0s(handover: HandoverContext): Promise<Result<void, AppError
     : ok(undefined);
 }
 
-async function startK0s(handover: HandoverContext, { controlPlane }: HandoverPlan): Promise<Result<void, AppError>> {
+async function startK0s(handover: HandoverContext, { controlPlane }: CniHandoverPlan): Promise<Result<void, AppError>> {
   const { host, timeoutMs } = handover;
   const context = { host, report: handover.run.report };
   const status = await host.systemd.status(k0sServiceName(UNIT));
@@ -140,15 +140,15 @@ async function startK0s(handover: HandoverContext, { controlPlane }: HandoverPla
 
 /** Records the finished handover and the new baseline in one transaction. */
 function recordHandover(
-  { host, state, parse }: HandoverDependencies,
-  { stack, to }: Pick<HandoverPlan, "stack" | "to">,
+  { host, state, parse }: CniHandoverDependencies,
+  { stack, to }: Pick<CniHandoverPlan, "stack" | "to">,
 ): Result<void, AppError> {
-  const node = readBaselineWithHandover({ state, parse });
+  const node = readBaselineWithCniHandover({ state, parse });
   if (node === undefined) return fail("state", "this release cannot parse the node's recorded document");
   const atMs = host.clock.nowMs();
   return runStateTransaction(state, () => {
     state.handover.finish({ stack, keptAt: to, atMs });
-    state.baseline.set(baselineAfterHandover(node, stack, { host, state }));
+    state.baseline.set(baselineAfterCniHandover(node, stack, { host, state }));
   });
 }
 
@@ -158,7 +158,7 @@ function recordHandover(
  */
 async function rollBackHandover(
   handover: HandoverContext,
-  plan: HandoverPlan,
+  plan: CniHandoverPlan,
 ): Promise<Result<"was-out" | "was-in", AppError>> {
   const { host } = handover;
   const { report } = handover.run;
@@ -180,15 +180,15 @@ async function rollBackHandover(
  * Resolves an interrupted handover at each daemon start, before k0s is up. The handover succeeded if the directory was
  * moved and failed if it was not. Both states are consistent, so nothing is moved here.
  */
-export async function recoverHandover(dependencies: HandoverDependencies): Promise<Result<void, AppError>> {
+export async function recoverCniHandover(dependencies: CniHandoverDependencies): Promise<Result<void, AppError>> {
   const { host, state } = dependencies;
   const interrupted = listInterruptedOperations(state).find(({ settledBy }) => settledBy === "stack-folder");
-  const node = readBaselineWithHandover(dependencies);
+  const node = readBaselineWithCniHandover(dependencies);
   const stack =
     state.handover.done()?.stack ?? (node?.settings?.mode === "disabled" ? undefined : node?.settings?.stack);
   if (interrupted === undefined || node === undefined || stack === undefined) return ok(undefined);
   const [from, to] = [manifestStackDirectory(stack), handedOverStackDirectory(stack)];
-  const missing = await findMissingMount(host, [from], listMountPoints(node.document));
+  const missing = await findMissingMount(host, [from], listDocumentMountPoints(node.document));
   if (!missing.ok) return missing;
   if (missing.value !== undefined) {
     return fail(
@@ -209,7 +209,7 @@ export async function recoverHandover(dependencies: HandoverDependencies): Promi
     : "nothing had been changed";
   const message = `handover ${interrupted.id} was interrupted; ${outcome}`;
   const event = { kind: "handover-recovered", severity: "warning", message } as const;
-  const run = takeOverOperation(dependencies, interrupted.id);
+  const run = takeOperationOwnership(dependencies, interrupted.id);
   if (wasMoved) run.succeed(event);
   else run.fail(`the handover was interrupted because the node or its daemon stopped; ${outcome}`, event);
   // The daemon may have died between stopping and starting k0s.

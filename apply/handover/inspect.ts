@@ -3,55 +3,55 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Document } from "../../config/document.ts";
-import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { readControlPlaneMembers } from "../../k0s/cluster/query.ts";
 import type { ControlPlaneMembers } from "../../k0s/cluster/model.ts";
 import { readClusterObject } from "../../k0s/objects/query.ts";
 import type { AppliedConfigBaseline, CompletedCniHandover } from "../../state/model.ts";
-import { canHaveMultipleControllers, controllerIdentityOf } from "../cluster-content.ts";
+import { canHaveMultipleControllers, hostnameAndEtcdAddressOf } from "../cluster-content.ts";
 import type { ApplyDependencies } from "../service/model.ts";
 import {
   evaluateArgoApplication,
   handedOverStackDirectory,
   handoverConditionForMode,
   manifestStackDirectory,
-  type HandoverConditionState,
-  type HandoverSettings,
-  handoverSettingsOf,
+  type CniHandoverConditionState,
+  type CniHandoverSettings,
+  cniHandoverSettingsOf,
 } from "./model.ts";
 
-export type HandoverDependencies = Pick<ApplyDependencies, "host" | "state" | "version" | "parse" | "timeoutMs">;
+export type CniHandoverDependencies = Pick<ApplyDependencies, "host" | "state" | "version" | "parse" | "timeoutMs">;
 
 /** A cluster that is still starting may respond slowly. Nothing else blocks on this query. */
 const QUERY_TIMEOUT_MS = 20_000;
 
 /** The node's baseline, its parsed document and the document's handover settings. */
-export interface BaselineWithHandover {
+export interface BaselineWithCniHandover {
   readonly baseline: AppliedConfigBaseline;
   readonly document: Document;
-  readonly settings: HandoverSettings | undefined;
+  readonly settings: CniHandoverSettings | undefined;
 }
 
-export function readBaselineWithHandover({
+export function readBaselineWithCniHandover({
   state,
   parse,
-}: Pick<HandoverDependencies, "state" | "parse">): BaselineWithHandover | undefined {
+}: Pick<CniHandoverDependencies, "state" | "parse">): BaselineWithCniHandover | undefined {
   const baseline = state.baseline.get();
-  const document = baseline && parse(baseline.document.text, ALREADY_APPLIED_TIME).document;
+  const document = baseline && parse(baseline.document.text, NOW_MS_FOR_APPLIED_DOCUMENT).document;
   return baseline === undefined || document === undefined
     ? undefined
-    : { baseline, document, settings: handoverSettingsOf(document) };
+    : { baseline, document, settings: cniHandoverSettingsOf(document) };
 }
 
 /**
  * Evaluates and stores the handover condition. Only automatic mode queries the cluster. Returns undefined if this node
  * has nothing to hand over.
  */
-export async function refreshHandoverCondition(
-  dependencies: HandoverDependencies,
-): Promise<HandoverConditionState | undefined> {
+export async function refreshCniHandoverCondition(
+  dependencies: CniHandoverDependencies,
+): Promise<CniHandoverConditionState | undefined> {
   const { host, state } = dependencies;
-  const node = readBaselineWithHandover(dependencies);
+  const node = readBaselineWithCniHandover(dependencies);
   if (node?.settings === undefined || state.handover.done() !== undefined) return state.handover.condition();
   const condition = await readCondition(host, node, node.settings);
   const before = state.handover.condition();
@@ -73,22 +73,22 @@ export async function refreshHandoverCondition(
 /**
  * Returns true if an automatic handover has failed. It is not retried automatically, because each attempt stops k0s.
  */
-export const hasAutomaticHandoverFailed = (dependencies: HandoverDependencies): boolean =>
+export const hasAutomaticHandoverFailed = (dependencies: CniHandoverDependencies): boolean =>
   dependencies.state.handover.condition()?.reason === "Failed" &&
-  readBaselineWithHandover(dependencies)?.settings?.mode === "automatic";
+  readBaselineWithCniHandover(dependencies)?.settings?.mode === "automatic";
 
 async function readCondition(
   host: Host,
-  { baseline, document }: BaselineWithHandover,
-  settings: HandoverSettings,
-): Promise<HandoverConditionState> {
+  { baseline, document }: BaselineWithCniHandover,
+  settings: CniHandoverSettings,
+): Promise<CniHandoverConditionState> {
   if (settings.mode !== "automatic") return handoverConditionForMode(settings.mode);
   const condition = evaluateArgoApplication(
     settings.application,
     await readClusterObject(host, settings.application, QUERY_TIMEOUT_MS),
   );
   if (condition.status !== "True" || !canHaveMultipleControllers(document)) return condition;
-  const controlPlaneResult = await readControlPlaneMembers(host, controllerIdentityOf(baseline));
+  const controlPlaneResult = await readControlPlaneMembers(host, hostnameAndEtcdAddressOf(baseline));
   if (!controlPlaneResult.ok) return { status: "False", reason: "NoAnswer", message: controlPlaneResult.error.message };
   const { members } = controlPlaneResult.value;
   if (members.length < 2) return condition;
@@ -99,7 +99,7 @@ async function readCondition(
   };
 }
 
-export interface HandoverPlan {
+export interface CniHandoverPlan {
   /** The ID of the document that the node ran when the plan was made. */
   readonly document: number;
   readonly stack: string;
@@ -109,12 +109,12 @@ export interface HandoverPlan {
   readonly controlPlane?: ControlPlaneMembers;
 }
 
-export type HandoverPlanResult =
-  | { readonly kind: "planned"; readonly plan: HandoverPlan }
+export type CniHandoverPlanResult =
+  | { readonly kind: "planned"; readonly plan: CniHandoverPlan }
   | { readonly kind: "done"; readonly done: CompletedCniHandover; readonly controlPlane?: ControlPlaneMembers }
   | { readonly kind: "refused"; readonly status: 409 | 503; readonly reason: string; readonly error: string };
 
-const refused = (status: 409 | 503, reason: string, error: string): HandoverPlanResult => ({
+const refused = (status: 409 | 503, reason: string, error: string): CniHandoverPlanResult => ({
   kind: "refused",
   status,
   reason,
@@ -125,15 +125,15 @@ const refused = (status: 409 | 503, reason: string, error: string): HandoverPlan
  * Plans a handover or explains why it is refused, without changing anything. `knownCondition` is a condition that the
  * caller has just read, which saves a query.
  */
-export async function planHandover(
-  dependencies: HandoverDependencies,
-  knownCondition?: HandoverConditionState,
-): Promise<HandoverPlanResult> {
+export async function planCniHandover(
+  dependencies: CniHandoverDependencies,
+  knownCondition?: CniHandoverConditionState,
+): Promise<CniHandoverPlanResult> {
   const { host, state } = dependencies;
-  const node = readBaselineWithHandover(dependencies);
+  const node = readBaselineWithCniHandover(dependencies);
   if (node === undefined) return refused(409, "not-in-service", "this node is not part of a cluster yet");
   const controlPlaneResult = canHaveMultipleControllers(node.document)
-    ? await readControlPlaneMembers(host, controllerIdentityOf(node.baseline))
+    ? await readControlPlaneMembers(host, hostnameAndEtcdAddressOf(node.baseline))
     : undefined;
   const controlPlane = controlPlaneResult?.ok === true ? { controlPlane: controlPlaneResult.value } : {};
   const done = state.handover.done();

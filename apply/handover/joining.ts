@@ -9,7 +9,7 @@ import type { NodeStateStore } from "../../state/open.ts";
 import { readStackDirectoryMoveState } from "./inspect.ts";
 import { handedOverStackDirectory, manifestStackDirectory } from "./model.ts";
 
-export function createJoinHandoverDependencies(
+export function createJoinCniHandoverDependencies(
   host: Host,
   { handover }: Pick<NodeStateStore, "handover">,
 ): NodeStepDependencies["handover"] {

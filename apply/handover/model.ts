@@ -8,15 +8,15 @@ import type { KubectlGetResult, KubernetesObjectRef } from "../../k0s/objects/pa
 import { K0S_DATA_DIR, K0S_MANIFESTS_DIR } from "../../k0s/paths.ts";
 import type { CniHandoverCondition } from "../../state/model.ts";
 
-export type HandoverConditionState = Pick<CniHandoverCondition, "status" | "reason" | "message">;
+export type CniHandoverConditionState = Pick<CniHandoverCondition, "status" | "reason" | "message">;
 
 /** The handover settings from a document's `network.handover`. */
-export type HandoverSettings =
+export type CniHandoverSettings =
   | { readonly mode: "disabled" }
   | { readonly mode: "manual"; readonly stack: string }
   | { readonly mode: "automatic"; readonly stack: string; readonly application: KubernetesObjectRef };
 
-export function handoverSettingsOf({ network: { handover } }: Document): HandoverSettings | undefined {
+export function cniHandoverSettingsOf({ network: { handover } }: Document): CniHandoverSettings | undefined {
   if (handover === undefined) return undefined;
   const { mode, stack, application } = handover;
   // Validation has already refused a document that lacks a stack or application required by its mode.
@@ -33,7 +33,7 @@ export const manifestStackDirectory = (stack: string): string => `${K0S_MANIFEST
  */
 export const handedOverStackDirectory = (stack: string): string => `${K0S_DATA_DIR}/handed-over/${stack}`;
 
-export const handoverConditionForMode = (mode: "disabled" | "manual"): HandoverConditionState =>
+export const handoverConditionForMode = (mode: "disabled" | "manual"): CniHandoverConditionState =>
   mode === "disabled"
     ? { status: "False", reason: "Disabled", message: "network.handover.mode is disabled" }
     : {
@@ -56,9 +56,9 @@ const MAX_STATUS_LENGTH = 60;
 export function evaluateArgoApplication(
   { namespace, name }: KubernetesObjectRef,
   found: KubectlGetResult,
-): HandoverConditionState {
+): CniHandoverConditionState {
   const label = `Application ${namespace}/${name}`;
-  const notReady = (reason: HandoverConditionState["reason"], message: string): HandoverConditionState => ({
+  const notReady = (reason: CniHandoverConditionState["reason"], message: string): CniHandoverConditionState => ({
     status: "False",
     reason,
     message,

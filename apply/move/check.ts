@@ -19,8 +19,8 @@ import { predictNetworkState } from "../../provision/network/predict.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { canHaveMultipleControllers } from "../cluster-content.ts";
 import {
-  MOVE_BY_REJOIN_HINT,
-  MOVE_BY_RESTORE_HINT,
+  CHANGE_IP_BY_REJOIN_HINT,
+  CHANGE_IP_BY_RESTORE_HINT,
   ADDRESS_MOVE_REFUSED_CODE,
   controllerEndpointOf,
   hasLocalAddress,
@@ -63,9 +63,9 @@ export async function prepareAddressMove(
 
 type MoveCheckResult = Promise<Result<never, AppError> | undefined>;
 
-export const multiControllerMoveFailure = (what: string): Result<never, AppError> =>
+export const multiControllerIpChangeFailure = (what: string): Result<never, AppError> =>
   fail(ADDRESS_MOVE_REFUSED_CODE, `${what}, and the other controllers would keep using its old address`, {
-    hint: MOVE_BY_REJOIN_HINT,
+    hint: CHANGE_IP_BY_REJOIN_HINT,
   });
 
 /**
@@ -78,12 +78,12 @@ async function checkEtcdAllowsMove(host: Host, document: Document, { isHeld }: A
   if (!members.ok) {
     if (isHeld)
       return joinsExistingCluster(document)
-        ? multiControllerMoveFailure("this controller joined an existing cluster")
+        ? multiControllerIpChangeFailure("this controller joined an existing cluster")
         : undefined;
     return fail("etcd", "failed to check whether the cluster has other controllers", { cause: members.error });
   }
   if (members.value.length > 1) {
-    return multiControllerMoveFailure(
+    return multiControllerIpChangeFailure(
       `this node is one of several controllers (${members.value.map(({ name }) => name).join(", ")})`,
     );
   }
@@ -91,7 +91,7 @@ async function checkEtcdAllowsMove(host: Host, document: Document, { isHeld }: A
   if (own.ok) return undefined;
   return fail(ADDRESS_MOVE_REFUSED_CODE, "cannot update the peer address in etcd", {
     cause: own.error,
-    hint: MOVE_BY_RESTORE_HINT,
+    hint: CHANGE_IP_BY_RESTORE_HINT,
   });
 }
 

@@ -3,7 +3,7 @@
  * etcd.
  */
 import { readEtcdMemberIdAndCount, setEtcdPeerAddress } from "../../k0s/cluster/peer-url.ts";
-import { queryNodeAddresses } from "../../k0s/membership/query.ts";
+import { queryKubernetesNodeIps } from "../../k0s/membership/query.ts";
 import { waitForCondition, type K0sWaitContext } from "../../k0s/service/control.ts";
 import type { Document } from "../../config/document.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
@@ -13,8 +13,8 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { isSameIpAddress } from "../../provision/machine/addresses.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { canHaveMultipleControllers } from "../cluster-content.ts";
-import type { UnrecordedChange } from "../undo/model.ts";
-import { multiControllerMoveFailure } from "./check.ts";
+import type { UncommittedApply } from "../undo/model.ts";
+import { multiControllerIpChangeFailure } from "./check.ts";
 
 const NEW_ADDRESS_TIMEOUT_MS = 5 * 60_000;
 
@@ -30,14 +30,14 @@ export async function waitForNewNodeAddress(
   if (canHaveMultipleControllers(document)) {
     const own = await readEtcdMemberIdAndCount(host);
     if (!own.ok) return own;
-    if (own.value.count > 1) return multiControllerMoveFailure(`etcd has ${own.value.count} members`);
+    if (own.value.count > 1) return multiControllerIpChangeFailure(`etcd has ${own.value.count} members`);
   }
   if (document.role === "controller") return ok(undefined);
   return waitForCondition(context, {
     what: `the Kubernetes Node to report address ${to}`,
     timeoutMs: NEW_ADDRESS_TIMEOUT_MS,
     probe: async () => {
-      const found = await queryNodeAddresses(host, hostname.toLowerCase());
+      const found = await queryKubernetesNodeIps(host, hostname.toLowerCase());
       if (!found.ok) return ok(found.error.message);
       const hasNewAddress = found.value.some((address) => isSameIpAddress(address, to));
       return ok(hasNewAddress ? undefined : `the Node reports ${found.value.join(", ") || "no address"}`);
@@ -52,7 +52,7 @@ export async function waitForNewNodeAddress(
 export function recordAddressMove(
   { meta, events }: Pick<NodeStateStore, "meta" | "events">,
   before: RecordedNodeIps,
-  { addresses: { nodeIp, peerAddress }, hasPeerAddress }: NonNullable<UnrecordedChange["moved"]>,
+  { addresses: { nodeIp, peerAddress }, hasPeerAddress }: NonNullable<UncommittedApply["moved"]>,
   atMs: number,
 ): void {
   if (hasPeerAddress && peerAddress !== undefined) meta.set("peer-address-due", peerAddress);

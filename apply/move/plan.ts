@@ -54,8 +54,8 @@ export interface AddressMoveInput {
 }
 
 export const ADDRESS_MOVE_REFUSED_CODE = "cannot-move";
-export const MOVE_BY_RESTORE_HINT = "make a backup, reset the node, and restore the backup onto it with --config";
-export const MOVE_BY_REJOIN_HINT = "reset the node (its data disks are kept) and rejoin it at the new address";
+export const CHANGE_IP_BY_RESTORE_HINT = "make a backup, reset the node, and restore the backup onto it with --config";
+export const CHANGE_IP_BY_REJOIN_HINT = "reset the node (its data disks are kept) and rejoin it at the new address";
 
 const refuseMove = (message: string, hint: string): Result<never, AppError> =>
   fail(ADDRESS_MOVE_REFUSED_CODE, message, { hint });
@@ -123,7 +123,7 @@ function checkDocumentAllowsMove(document: Document): Result<never, AppError> | 
   if (document.ha.enabled && document.role !== "worker") {
     return refuseMove(
       "cannot move a controller that has a virtual IP, which is tied to the network of its own address",
-      `${MOVE_BY_REJOIN_HINT}; if it is the only controller, ${MOVE_BY_RESTORE_HINT}`,
+      `${CHANGE_IP_BY_REJOIN_HINT}; if it is the only controller, ${CHANGE_IP_BY_RESTORE_HINT}`,
     );
   }
   const patched = ["spec.api.address", "spec.storage.etcd.peerAddress"].find(
@@ -159,7 +159,10 @@ function checkTargetAddress(
   const isEndpoint =
     from !== undefined && parseIp(endpoint ?? "") !== undefined && isSameIpAddress(endpoint ?? "", from);
   if (!isEndpoint || isSameIpAddress(from, to)) return undefined;
-  return refuseMove(`the current address ${from} is cluster.endpoint, which cannot be changed`, MOVE_BY_RESTORE_HINT);
+  return refuseMove(
+    `the current address ${from} is cluster.endpoint, which cannot be changed`,
+    CHANGE_IP_BY_RESTORE_HINT,
+  );
 }
 
 /** Returns the endpoint that workers and kubeconfigs use for a controller, or undefined if they use its own address. */

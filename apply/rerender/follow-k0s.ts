@@ -3,7 +3,7 @@
  * A trial boot records the version itself.
  */
 import { k0sMinorDistance, imageReleaseSchema, RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
-import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { readK0sVersion } from "../../k0s/service/control.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { ensureFingerprintKey } from "../fingerprint-key.ts";
@@ -28,7 +28,7 @@ export async function recordChangedK0sVersion({ host, state, parse }: ApplyDepen
   const version = await readK0sVersion(host);
   const baseline = state.baseline.get();
   if (!version.ok || baseline === undefined || version.value === recorded) return;
-  const { document } = parse(baseline.document.text, ALREADY_APPLIED_TIME);
+  const { document } = parse(baseline.document.text, NOW_MS_FOR_APPLIED_DOCUMENT);
   if (document === undefined) return;
   const next = { ...baseline, k0sVersion: version.value, atMs: host.clock.nowMs() };
   runStateTransaction(state, () => {

@@ -4,7 +4,7 @@
  */
 import type { K0sUnitCommand } from "../../k0s/model.ts";
 import { parseK0sUnitCommand } from "../../k0s/parse.ts";
-import { includesAllArguments, replaceUnitCommand } from "../../k0s/unit.ts";
+import { includesAllK0sArguments, replaceUnitCommand } from "../../k0s/unit.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import type { Operation, RenderedFileDigests } from "../../state/model.ts";
 import { findConfigPartForPath } from "../../provision/parts/table.ts";
@@ -16,7 +16,7 @@ export const RERENDER_STEPS = [
 ] as const;
 
 /** The operation and render version of the last completed re-render. Stored next to the baseline. */
-export interface RerenderRecord {
+export interface LastConfigRerender {
   readonly operation: string;
   readonly renderVersion: number;
 }
@@ -25,10 +25,10 @@ export interface RerenderRecord {
  * Returns the value that a re-render stores in its undo record instead of a document hash, because its document is
  * already the baseline's.
  */
-export const rerenderUndoMarker = (operation: string): string => `render:${operation}`;
+export const rerenderUndoRecordHash = (operation: string): string => `render:${operation}`;
 
-export function parseRerenderRecord(text: string | undefined): RerenderRecord | undefined {
-  return text === undefined ? undefined : (JSON.parse(text) as RerenderRecord);
+export function parseRerenderRecord(text: string | undefined): LastConfigRerender | undefined {
+  return text === undefined ? undefined : (JSON.parse(text) as LastConfigRerender);
 }
 
 /**
@@ -93,7 +93,7 @@ export function planK0sUnitChange(
   digest: (content: string) => string,
 ): K0sUnitChange | undefined {
   const command = parseK0sUnitCommand(found.content);
-  if (!command.ok || includesAllArguments(command.value, wanted)) return undefined;
+  if (!command.ok || includesAllK0sArguments(command.value, wanted)) return undefined;
   const file = { path: found.path, mode: 0o644, content: replaceUnitCommand(found.content, wanted) };
-  return includesAllArguments(wanted, command.value) ? { file, recorded: digest(found.content) } : { file };
+  return includesAllK0sArguments(wanted, command.value) ? { file, recorded: digest(found.content) } : { file };
 }

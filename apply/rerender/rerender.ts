@@ -4,10 +4,10 @@
  * the rewrite atomic across a power loss.
  */
 import type { Document } from "../../config/document.ts";
-import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { collectInlineSecrets } from "../../config/secrets.ts";
-import { listMountPoints } from "../../config/mount-points.ts";
-import { validateK0sConfig } from "../../k0s/run-steps.ts";
+import { listDocumentMountPoints } from "../../config/mount-points.ts";
+import { runK0sConfigValidate } from "../../k0s/run-steps.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
 import type { K0sUnitCommand } from "../../k0s/model.ts";
 import { K0S_CONFIG_PATH, k0sUnitFilePath } from "../../k0s/paths.ts";
@@ -19,7 +19,7 @@ import type { AppliedConfigBaseline, NewEvent } from "../../state/model.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import { findHandEdits, backUpHandEditedFiles } from "../keep-hand-edits.ts";
 import { withStoredVrrpPassword } from "../vrrp-password.ts";
-import { renderExpectedNode } from "../expected.ts";
+import { renderExpectedFilesAndUnits } from "../expected.ts";
 import { ensureFingerprintKey } from "../fingerprint-key.ts";
 import { hashRenderInputs } from "../input-hash.ts";
 import type { PlannedFileChange } from "../plan.ts";
@@ -39,8 +39,8 @@ import {
   planRerender,
   planK0sUnitChange,
   RERENDER_STEPS,
-  rerenderUndoMarker,
-  type RerenderRecord,
+  rerenderUndoRecordHash,
+  type LastConfigRerender,
   type RerenderPlan,
   type K0sUnitChange,
   wasLastAppliedByOtherRelease,
@@ -75,7 +75,7 @@ export async function rerenderIfNeeded(
     renderVersion === baseline.renderVersion ||
     parseRerenderRecord(state.meta.get("rendered"))?.renderVersion === renderVersion;
   if (isDone && !wasLastAppliedByOtherRelease(state.operations.list(), version)) return undefined;
-  const { document } = dependencies.parse(baseline.document.text, ALREADY_APPLIED_TIME);
+  const { document } = dependencies.parse(baseline.document.text, NOW_MS_FOR_APPLIED_DOCUMENT);
   if (document === undefined) return undefined;
   const k0s = await host.systemd.status(k0sServiceName(k0sUnitNameOf(document)));
   if (!k0s.ok || isUnitActiveOrStarting(k0s.value)) return undefined;
@@ -118,7 +118,7 @@ export async function rerenderOnTrialBoot(
   const config = await host.files.readText(K0S_CONFIG_PATH);
   if (!config.ok) return config;
   const secrets = await withStoredVrrpPassword(host, collectInlineSecrets(document));
-  return secrets.ok ? validateK0sConfig(host, config.value, secrets.value) : secrets;
+  return secrets.ok ? runK0sConfigValidate(host, config.value, secrets.value) : secrets;
 }
 
 function renderedEvent(left: readonly string[]): NewEvent {
@@ -165,7 +165,7 @@ async function executeRerender(context: RerenderContext): Promise<Result<readonl
         files: write.map((file): PlannedFileChange => ({ action: "write", path: file.path, file, diff: "" })),
       },
       restarts: [],
-      documentSha256: rerenderUndoMarker(run.id),
+      documentSha256: rerenderUndoRecordHash(run.id),
     });
     if (!record.ok) return record;
     const all = await applyConfigPartFiles(noticeContextOf(context, "re-render"), write);
@@ -196,7 +196,7 @@ async function prepareRerender({
   const secrets = await withStoredVrrpPassword(host, collectInlineSecrets(document));
   if (!secrets.ok) return secrets;
   const handedOver = state.handover.done()?.stack;
-  const expected = renderExpectedNode({ document, node: baseline, owned: state.owned.list(), handedOver });
+  const expected = renderExpectedFilesAndUnits({ document, node: baseline, owned: state.owned.list(), handedOver });
   const files = [...expected.files.values()];
   const keyFiles = files.filter((file) => findSecretPlaceholderField(file) !== undefined);
   const untouched = new Set(keyFiles.map(({ path }) => path));
@@ -206,7 +206,7 @@ async function prepareRerender({
   const known = Object.entries(baseline.rendered).filter(([path]) => !untouched.has(path));
   const plan = planRerender(filled.value, Object.fromEntries(known), sha256Of);
   const config = plan.write.find(({ path }) => path === K0S_CONFIG_PATH);
-  const valid = config === undefined ? ok(undefined) : await validateK0sConfig(host, config.content, secrets.value);
+  const valid = config === undefined ? ok(undefined) : await runK0sConfigValidate(host, config.content, secrets.value);
   if (!valid.ok) return valid;
   const unit = await changedUnit(host, k0sUnitFilePath(k0sUnitNameOf(document)), expected.k0s);
   if (!unit.ok) return unit;
@@ -235,7 +235,7 @@ async function waitForMounts(
   plan: RerenderPlan,
 ): Promise<Result<RerenderPlan, AppError>> {
   const paths = plan.write.map(({ path }) => path);
-  const findMissing = () => findMissingMount(host, paths, listMountPoints(document));
+  const findMissing = () => findMissingMount(host, paths, listDocumentMountPoints(document));
   const missing = await pollUntil(
     host.clock,
     MOUNT_WAIT,
@@ -301,6 +301,6 @@ function recordRerender(
   };
   return runStateTransaction(state, () => {
     state.baseline.set(next);
-    state.meta.set("rendered", JSON.stringify({ operation: run.id, renderVersion } satisfies RerenderRecord));
+    state.meta.set("rendered", JSON.stringify({ operation: run.id, renderVersion } satisfies LastConfigRerender));
   });
 }

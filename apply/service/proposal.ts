@@ -1,6 +1,6 @@
 /** Parses the document of an apply on a node that already runs one. */
 import type { Document } from "../../config/document.ts";
-import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { isSameJson } from "../canonical.ts";
 
@@ -21,7 +21,7 @@ export function parseProposedDocument<Text>(
 ): ParsedProposedDocument {
   const parsed = parse(text, nowMs);
   if (parsed.document !== undefined) return parsed;
-  const { document: proposal } = parse(text, ALREADY_APPLIED_TIME);
+  const { document: proposal } = parse(text, NOW_MS_FOR_APPLIED_DOCUMENT);
   if (proposal === undefined) return parsed;
   const findings = parsed.findings.map((finding): Finding =>
     isUnchangedField(finding.path, proposal, running) ? { ...finding, severity: "warning" } : finding,

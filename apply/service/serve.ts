@@ -2,7 +2,7 @@
 import { parseCachedReleaseIndex } from "../../lib/bundle/index-model.ts";
 import type { ApplyAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
-import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { readControlPlaneMembers } from "../../k0s/cluster/query.ts";
@@ -10,7 +10,7 @@ import type { ControlPlaneMembers } from "../../k0s/cluster/model.ts";
 import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
 import { checkConfigPartsAgainstMachine } from "../../provision/parts/change.ts";
 import { resolveOperatorCa } from "../../provision/first-boot/read-operator-ca.ts";
-import { changesClusterContent, canHaveMultipleControllers, controllerIdentityOf } from "../cluster-content.ts";
+import { changesClusterContent, canHaveMultipleControllers, hostnameAndEtcdAddressOf } from "../cluster-content.ts";
 import { ensureFingerprintKey } from "../fingerprint-key.ts";
 import { checkUnicastPeersChange } from "../ha.ts";
 import { findSecretChanges } from "../new-secrets.ts";
@@ -18,10 +18,10 @@ import { lintOutdatedK0sVersion } from "../k0s-version.ts";
 import { checkLinkChanges } from "../links.ts";
 import { prepareAddressMove } from "../move/check.ts";
 import { ADDRESS_MOVE_REFUSED_CODE } from "../move/plan.ts";
-import { planApplyOnNode, addHandEditsToPlan } from "../plan-live.ts";
+import { planApplyFromNodeState, addHandEditsToPlan } from "../plan-live.ts";
 import { runApplyOperation } from "../operation.ts";
 import type { ApplyPlan } from "../plan.ts";
-import { findPlanRefusal } from "../refusal.ts";
+import { findApplyRefusal } from "../refusal.ts";
 import type { PendingOperatorCa } from "../undo/model.ts";
 import { runApplyUntilWaiting } from "../waiting.ts";
 import { parseProposedDocument } from "./proposal.ts";
@@ -51,7 +51,7 @@ export async function handleApplyRequest(
     );
   }
   // Expiry dates are ignored for the baseline: the node runs it even if a certificate has expired since.
-  const recorded = dependencies.parse(baseline.document.text, ALREADY_APPLIED_TIME);
+  const recorded = dependencies.parse(baseline.document.text, NOW_MS_FOR_APPLIED_DOCUMENT);
   const running = recorded.document;
   if (running === undefined) {
     const error =
@@ -78,7 +78,7 @@ export async function handleApplyRequest(
     );
   }
   const move = moveResult?.value;
-  const basePlan = await planApplyOnNode(dependencies, baseline, {
+  const basePlan = await planApplyFromNodeState(dependencies, baseline, {
     running,
     proposal,
     newSecrets: secrets.value.taken,
@@ -88,7 +88,7 @@ export async function handleApplyRequest(
   });
   const handedOver = state.handover.done()?.stack;
   const index = () => parseCachedReleaseIndex(state.meta.get("index"));
-  const planRefusal = findPlanRefusal(basePlan, {
+  const planRefusal = findApplyRefusal(basePlan, {
     ...request,
     index,
     ...(handedOver === undefined ? {} : { handedOver }),
@@ -169,7 +169,8 @@ async function withCurrentLeader({ host, state }: ApplyDependencies, outcome: Ap
   if (outcome.kind === "refused") return outcome;
   const { controlPlane: _old, ...answer } = outcome.answer;
   const baseline = state.baseline.get();
-  const now = baseline === undefined ? undefined : await readControlPlaneMembers(host, controllerIdentityOf(baseline));
+  const now =
+    baseline === undefined ? undefined : await readControlPlaneMembers(host, hostnameAndEtcdAddressOf(baseline));
   return { kind: "answer", answer: { ...answer, ...(now?.ok === true ? { controlPlane: now.value } : {}) } };
 }
 
@@ -213,7 +214,7 @@ async function checkControllerCoordination(
   const isMultiNode = isCoordinated || isRollingStep;
   if (!canHaveMultipleControllers(proposal) || !(isMultiNode || isUncoordinatedContentChange || isVrrpPasswordChange))
     return { kind: "several" };
-  const found = await readControlPlaneMembers(host, controllerIdentityOf(baseline));
+  const found = await readControlPlaneMembers(host, hostnameAndEtcdAddressOf(baseline));
   if (!(isUncoordinatedContentChange || isVrrpPasswordChange) || (found.ok && found.value.members.length < 2)) {
     return { kind: "several", ...(found.ok && isMultiNode ? { controlPlane: found.value } : {}) };
   }

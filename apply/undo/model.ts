@@ -17,7 +17,7 @@ export interface UndoFileEntry {
 }
 
 /** A change whose files are in place, with the data needed to record it and to wait for Helm. */
-export interface UnrecordedChange extends Pick<AppliedConfigBaseline, "rendered" | "inputHash" | "secretFingerprints"> {
+export interface UncommittedApply extends Pick<AppliedConfigBaseline, "rendered" | "inputHash" | "secretFingerprints"> {
   /** The document's text as submitted. */
   readonly text: string;
   /** For an address change, the new addresses to record and whether etcd's peer URL must be updated. */
@@ -32,7 +32,7 @@ export type PendingOperatorCa = Pick<NodeClaim, "operatorCA" | "fingerprint">;
  * An applied change that rolls back unless it is confirmed. It holds enough data for a restarted daemon to resume the
  * wait.
  */
-export interface UnconfirmedChange extends UnrecordedChange {
+export interface UnconfirmedChange extends UncommittedApply {
   readonly requester: Requester;
   readonly bootId: string;
   /** The confirmation deadline, on the monotonic clock of the boot `bootId`. */

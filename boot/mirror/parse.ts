@@ -40,7 +40,7 @@ const hasCoriumPartitionTable = (diskNode: LsblkDevice): boolean =>
     ),
   );
 
-export function buildSystemMirror(arrays: readonly MirrorArray[], tree: readonly LsblkDevice[]): SystemMirror {
+export function toSystemMirrorStatus(arrays: readonly MirrorArray[], tree: readonly LsblkDevice[]): SystemMirror {
   const disks = findPhysicalDisks({ tree, diskTypes: ["disk"] })
     .filter(({ top: diskNode }) => hasCoriumPartitionTable(diskNode))
     .map(({ top: diskNode }) => toDisk(diskNode, arrays));

@@ -6,7 +6,7 @@ import type { BootloaderHost } from "../esp.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { SystemMirror, MirrorArray, MirrorMember } from "./model.ts";
-import { buildSystemMirror, parseMirrorMemberState, findSystemArrayRole } from "./parse.ts";
+import { toSystemMirrorStatus, parseMirrorMemberState, findSystemArrayRole } from "./parse.ts";
 
 /** Reads the system arrays from sysfs alone, which is cheap enough to poll every few seconds. */
 export async function readMirrorArrays(
@@ -45,5 +45,5 @@ export async function readSystemMirror(
 ): Promise<Result<SystemMirror, AppError>> {
   const arrays = await readMirrorArrays(host, installation);
   const tree = await readBlockDeviceTree(host);
-  return tree.ok ? ok(buildSystemMirror(arrays, tree.value)) : tree;
+  return tree.ok ? ok(toSystemMirrorStatus(arrays, tree.value)) : tree;
 }

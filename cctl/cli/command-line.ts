@@ -11,7 +11,7 @@ import {
   UNKNOWN_FLAG_ERROR_PREFIX,
   parseArguments,
 } from "../../lib/core/arguments.ts";
-import { type OutputFormat, type CommandUsage, globalFlags, operandCountRange } from "./context.ts";
+import { type OutputFormat, type CommandUsage, globalFlagSpecs, operandCountRange } from "./context.ts";
 import { formatCommandHelp, formatCommandList, formatHelpOverview } from "./help.ts";
 
 export type ParsedCommandLine<C> =
@@ -109,12 +109,12 @@ export function resolveFlagSpecs(
   argv: readonly string[],
   commands: readonly CommandUsage[],
 ): { readonly meant?: CommandUsage; readonly specs: readonly FlagSpec[] } {
-  const all = [...globalFlags, ...commands.flatMap(({ flags }) => flags)];
+  const all = [...globalFlagSpecs, ...commands.flatMap(({ flags }) => flags)];
   const positionOf = ({ words }: CommandUsage): number => argv.indexOf(words[0] ?? "");
   const named = withAliases(commands)
     .filter(({ words }) => words.every((word) => argv.includes(word)))
     .toSorted((a, b) => positionOf(a) - positionOf(b) || b.words.length - a.words.length)
-    .map((meant) => ({ meant, specs: [...meant.flags, ...globalFlags, ...all.map(withoutShortName)] }));
+    .map((meant) => ({ meant, specs: [...meant.flags, ...globalFlagSpecs, ...all.map(withoutShortName)] }));
   const matching = named.find(({ meant, specs }) => {
     const parsed = parseArguments(argv, specs);
     return parsed.ok && findCommand(parsed.value.positionals, [meant]) !== undefined;
@@ -137,7 +137,7 @@ function flagHint(flag: string, command: CommandUsage | undefined): string {
   if (command?.operands.includes("ADDR") === true && ["n", "node", "nodes"].includes(name)) {
     return `give the node as an argument after the command: cctl ${nameOf(command)} ${command.operands}`;
   }
-  const known = [...globalFlags, ...(command?.flags ?? [])].map((each) => each.name);
+  const known = [...globalFlagSpecs, ...(command?.flags ?? [])].map((each) => each.name);
   const foreign = known.find((each) => each === foreignFlagNames.get(name));
   const near = foreign ?? (name.length > 1 ? findClosestWord(name, known) : undefined);
   return near === undefined ? helpCommandFor(command) : didYouMean([`--${near}`]);
@@ -209,7 +209,7 @@ function checkUsage(
       hint: verb ?? helpCommandFor(command),
     });
   }
-  const known = [...globalFlags, ...command.flags].map((flag) => flag.name);
+  const known = [...globalFlagSpecs, ...command.flags].map((flag) => flag.name);
   for (const flag of given.flags.keys()) {
     if (!known.includes(flag)) return fail("usage", `${name} has no flag --${flag}`, { hint: flagHint(flag, command) });
   }

@@ -5,8 +5,8 @@
  */
 import { type FlagSpec, parseArguments } from "../../lib/core/arguments.ts";
 import { findCommand, resolveFlagSpecs } from "./command-line.ts";
-import { COMPLETION_SUBCOMMAND, type CommandUsage, type CompletionValues, globalFlags } from "./context.ts";
-import { type PinnedNode, listCurrentPins, isValidLocalNodeName } from "../store/pins.ts";
+import { COMPLETION_SUBCOMMAND, type CommandUsage, type CompletionValues, globalFlagSpecs } from "./context.ts";
+import { type PinnedNode, listCurrentPinnedNodes, isValidLocalNodeName } from "../store/pins.ts";
 import type { CctlStore } from "../store/store.ts";
 
 /** Printed instead of candidates to tell the shell to complete file names. */
@@ -100,7 +100,7 @@ export async function formatShellCompletions(
   const pins = await store?.nodes();
   const values = (await resolveFlagSpecs(before, commands).meant?.values?.(store)) ?? {};
   const offer = findCompletions(before, word, commands, {
-    nodes: pins?.ok === true ? listCurrentPins(pins.value) : [],
+    nodes: pins?.ok === true ? listCurrentPinnedNodes(pins.value) : [],
     values,
   });
   if (offer === COMPLETE_FILES) return `${COMPLETE_FILES}\n`;
@@ -127,7 +127,7 @@ function findCompletions(
     return values === COMPLETE_FILES ? values : values.map(([text]) => [`${flag}=${text}`]);
   }
   if (word.startsWith("-")) {
-    return [...(meant?.flags ?? []), ...globalFlags].map(({ name, help }) => [`--${name}`, help]);
+    return [...(meant?.flags ?? []), ...globalFlagSpecs].map(({ name, help }) => [`--${name}`, help]);
   }
   const parsed = parseArguments(before, specs);
   // Parsing fails for offline commands, whose flags are unknown here. Their operands are files.

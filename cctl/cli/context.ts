@@ -1,7 +1,7 @@
 /** Defines the shape of a cctl command and the context that every command receives. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { CommandIo } from "../../lib/core/command.ts";
-import type { Clock, Files, LargeFiles, RandomSource } from "../../lib/core/ports.ts";
+import type { Clock, Files, RandomAccessFileIo, RandomSource } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { Colorizer } from "../output/printable.ts";
@@ -15,7 +15,7 @@ export type OutputFormat = "text" | "json" | "yaml";
 export interface CctlContext {
   readonly io: CommandIo;
   readonly files: Files;
-  readonly largeFiles: LargeFiles;
+  readonly largeFiles: RandomAccessFileIo;
   readonly clock: Clock;
   readonly random: RandomSource;
   readonly store: CctlStore;
@@ -59,7 +59,7 @@ export interface CctlCommand extends CommandUsage {
   readonly run: (context: CctlContext, args: ParsedArguments) => Promise<Result<number, AppError>>;
 }
 
-export const globalFlags: readonly FlagSpec[] = [
+export const globalFlagSpecs: readonly FlagSpec[] = [
   { name: "dir", value: "FOLDER", help: "Use this store directory (default: $CORIUM_DIR, else ~/.corium)" },
   {
     name: "output",

@@ -1,6 +1,6 @@
 /** Reads a document file and validates it with the same code that a node uses, before cctl sends anything. */
 import { dirname } from "node:path";
-import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { type SecretFileRef, listReferencedSecretFiles } from "../../config/secret-files.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
@@ -32,7 +32,7 @@ export async function readValidatedDocument(
   const read = file === "-" ? ok(await context.io.readStdin()) : await context.files.readText(file);
   if (!read.ok) return fail("document", `failed to read ${file}`, { cause: read.error });
   const displayName = file === "-" ? "standard input" : file;
-  const nowMs = target === "new node" ? context.clock.nowMs() : ALREADY_APPLIED_TIME;
+  const nowMs = target === "new node" ? context.clock.nowMs() : NOW_MS_FOR_APPLIED_DOCUMENT;
   const { findings, document } = checkDocumentOffline(read.value, { file: displayName, nowMs });
   if (document === undefined || hasErrors(findings)) {
     return fail("document", `${displayName} is invalid; nothing was sent`, {

@@ -1,7 +1,7 @@
 /** Formats the output of `cctl --help`, `cctl help all` and `cctl COMMAND --help`. */
 import type { FlagSpec } from "../../lib/core/arguments.ts";
 import { formatColumns, type LabeledRow } from "../../lib/core/columns.ts";
-import { type CommandUsage, globalFlags } from "./context.ts";
+import { type CommandUsage, globalFlagSpecs } from "./context.ts";
 
 /** The commands that bring a first node into service, in the order the operator runs them. */
 const firstSteps: readonly (readonly [string, string])[] = [
@@ -45,7 +45,7 @@ export function formatHelpOverview(commands: readonly CommandUsage[]): string {
     "usage: cctl COMMAND",
     `Getting started:\n${columns(firstSteps)}`,
     `Commands:\n${columns(rows)}`,
-    flagLines(globalFlags),
+    flagLines(globalFlagSpecs),
     `${ADDR_EXPLANATION}\nRun \`cctl help COMMAND\` for details, or \`cctl help all\` to list all commands.`,
   );
 }
@@ -54,7 +54,7 @@ export function formatHelpOverview(commands: readonly CommandUsage[]): string {
 export function formatCommandList(commands: readonly CommandUsage[]): string {
   const all = groupCommands(commands);
   const parts = all.map(([title, members]) => `${all.length > 1 ? `${title}:\n` : ""}${commandLines(members)}`);
-  return paragraphs("usage: cctl COMMAND", ...parts, flagLines(globalFlags));
+  return paragraphs("usage: cctl COMMAND", ...parts, flagLines(globalFlagSpecs));
 }
 
 /** Formats the help of one command, including its subcommands. */
@@ -64,7 +64,7 @@ export function formatCommandHelp(command: CommandUsage, subcommands: readonly C
   return paragraphs(
     `usage: cctl ${usageOf(command) + more}`,
     summary,
-    flagLines([...flags, ...globalFlags]),
+    flagLines([...flags, ...globalFlagSpecs]),
     subcommands.length === 0 ? "" : `Subcommands:\n${commandLines(subcommands)}`,
     operands.includes("ADDR") ? ADDR_EXPLANATION : "",
     example === undefined ? "" : `Example:\n  ${example}`,

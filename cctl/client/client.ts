@@ -13,13 +13,13 @@ import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { ErrorBody } from "../../api/wire.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { type NodeHttpRequest, openNodeConnection } from "../../lib/client/connection.ts";
-import { streamCallResponse } from "../../lib/client/stream-response.ts";
+import { streamHttpResponseBody } from "../../lib/client/stream-response.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { createRevocationSyncHook } from "./send-revocations.ts";
 import { fillNodeNameInResponse, fillNodeNameInJsonLine } from "./insert-node-name.ts";
 import { printRefusalUnlessText } from "./print-response.ts";
-import { formatNodeLabel, unknownNodeError, nodeNameOrAddress } from "../store/pins.ts";
+import { formatNodeNameAndAddress, unknownNodeError, nodeNameOrAddress } from "../store/pins.ts";
 
 export const connectTimeoutMs = 10_000;
 /** This timeout is long because an apply responds only after k0s is back up or the old files are restored. */
@@ -82,7 +82,7 @@ export async function createNodeClient(
       ? err(unknownNodeError(known.value, node, `${formattedAddress} is not in the local node list`, hint))
       : known;
   }
-  const label = formatNodeLabel(pinned);
+  const label = formatNodeNameAndAddress(pinned);
   const name = nodeNameOrAddress(pinned);
   const credentials = await readCredentials(context);
   if (!credentials.ok) return credentials;
@@ -123,7 +123,7 @@ export async function createNodeClient(
       }),
     download(path, limitBytes) {
       // The long timeout allows for the node having to fetch the file first.
-      const body = streamCallResponse((onStream) =>
+      const body = streamHttpResponseBody((onStream) =>
         call({ method: "GET", path, onStream, idleTimeoutMs: responseTimeoutMs }),
       );
       return limitStreamSize(body, limitBytes, appError("protocol", `the file from ${label} exceeds the size limit`));

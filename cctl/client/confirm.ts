@@ -8,7 +8,7 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "./client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { isYesReply } from "./fingerprint.ts";
-import { type ApiWriteOutcome, operationToResult, sendConfirmWithProgress } from "./follow.ts";
+import { type NodeApiWriteOutcome, operationToResult, sendConfirmWithProgress } from "./follow.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { reconnectTimeoutMs, reconnectIntervalMs } from "./read-stream.ts";
 
@@ -202,7 +202,7 @@ export async function waitForApplyPendingOrDone(
 }
 
 export function pendingChangeFromOutcome(
-  outcome: ApiWriteOutcome,
+  outcome: NodeApiWriteOutcome,
   plan: ApplyAnswer,
 ): { readonly id: string; readonly answer: ApplyAnswer } | undefined {
   const status = "awaiting-confirmation";

@@ -91,7 +91,7 @@ export async function followOperationUntilGone<Gone = never>(
   }
 }
 
-export type ApiWriteOutcome =
+export type NodeApiWriteOutcome =
   | { readonly kind: "answer"; readonly answer: ApiResponse }
   /** The response was lost, so the outcome comes from the operation record. That operation has not failed. */
   | { readonly kind: "operation"; readonly operation: Operation };
@@ -110,7 +110,7 @@ export async function sendWriteWithProgress(
     /** Follows the operation until it has an outcome, if the response was lost. */
     readonly follow?: typeof followOperation;
   },
-): Promise<Result<ApiWriteOutcome, AppError>> {
+): Promise<Result<NodeApiWriteOutcome, AppError>> {
   const before = await listOperations(client);
   if (!before.ok) return before;
   const stop = new AbortController();

@@ -6,7 +6,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type ApiResponse, createNodeClient } from "./client.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { type PinnedNode, listCurrentPins } from "../store/pins.ts";
+import { type PinnedNode, listCurrentPinnedNodes } from "../store/pins.ts";
 
 export interface NodeStatusResult {
   /** The node's local name, or else its address. */
@@ -46,7 +46,7 @@ export async function queryNodeStatuses(
     if (!warnings.has(text)) onWarning?.(text);
     warnings.add(text);
   };
-  const targets = names.length > 0 ? names : listCurrentPins(known.value).map(({ address }) => address);
+  const targets = names.length > 0 ? names : listCurrentPinnedNodes(known.value).map(({ address }) => address);
   const queries = targets.map(async (text) => {
     let refusal = "";
     const io = { ...context.io, out: (line: string) => void (refusal += line), err: warn };

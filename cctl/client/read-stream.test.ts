@@ -1,7 +1,7 @@
 /** Tests the stream reader against the real API routes, over a connection that each test can drop at any line. */
 import { describe, expect, test } from "bun:test";
 import { createApi } from "../../supervisor/server/app.ts";
-import { createLocalCaller } from "../../supervisor/server/caller.ts";
+import { localAdminIdentity } from "../../supervisor/server/caller.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { fakeApi } from "../../test/support/fake-api.ts";
@@ -19,7 +19,7 @@ async function createFlakyNode(dropAfterLines: number, onDrop: () => void = () =
   const journal = fakeJournal();
   const api = await fakeApi({ programs: { journalctl: journal.journalctl } });
   const stop = new AbortController();
-  const caller = createLocalCaller("local");
+  const caller = localAdminIdentity("local");
   const stream: NodeClient["stream"] = async (path, onLine) => {
     const gone = new AbortController();
     const unread = () => Promise.reject(new Error("no body"));

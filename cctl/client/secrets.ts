@@ -21,7 +21,7 @@ import { isYesReply } from "./fingerprint.ts";
 
 export type SecretsByName = Readonly<Record<string, string>>;
 
-export const secretFlag: FlagSpec = {
+export const secretFlagSpec: FlagSpec = {
   name: "secret",
   value: "NAME=FILE",
   help: `Send FILE to the node as ${secretFilePath("NAME")} (repeatable)`,

@@ -7,7 +7,7 @@ import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-er
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { formatNodeLabel, type PinnedNode, stripNodeNameFromError } from "../store/pins.ts";
+import { formatNodeNameAndAddress, type PinnedNode, stripNodeNameFromError } from "../store/pins.ts";
 import { readCertificateLedger, updateCertificateLedger } from "../store/revocation-ledger.ts";
 import {
   type CertificateLedgerEntry,
@@ -88,7 +88,7 @@ async function sendMissedRevocations(
   if (!sent.ok) {
     if (["unreachable", "interrupted"].includes(sent.error.code)) return sent;
     if (ERRORS_REPORTED_BY_NEXT_REQUEST.includes(sent.error.code)) return ok(undefined);
-    const reason = formatErrorOnOneLine(stripNodeNameFromError(formatNodeLabel(node), sent.error));
+    const reason = formatErrorOnOneLine(stripNodeNameFromError(formatNodeNameAndAddress(node), sent.error));
     return report(`warning: failed to notify ${label} that these certificates are revoked: ${holders}; ${reason}`);
   }
   if (sent.value.added > 0) report(`notified ${label} that these certificates are revoked: ${holders}`);

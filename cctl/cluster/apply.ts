@@ -19,20 +19,20 @@ import { stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 import {
-  type ListedController,
+  type ControllerWithStatus,
   checkAllControllersListed,
-  checkControllerRoles,
+  checkControllersOfOneCluster,
   isLeaderHostname,
   orderLeaderLast,
   findLeaderName,
 } from "./controllers.ts";
 
-interface PlannedController extends ListedController {
+interface PlannedController extends ControllerWithStatus {
   readonly client: NodeClient;
   readonly plan: ApplyAnswer;
 }
 
-export async function applyToControllers(
+export async function rollOutDocumentToControllers(
   context: CctlContext,
   args: ParsedArguments,
 ): Promise<Result<number, AppError>> {
@@ -102,7 +102,7 @@ async function planAll(
     if (!answer.ok) return queryFailedError(client, answer.error);
     found.push({ label: client.label, client, node: answer.value.json as NodeAnswer });
   }
-  const roles = checkControllerRoles(found, document.cluster);
+  const roles = checkControllersOfOneCluster(found, document.cluster);
   if (!roles.ok) return roles;
 
   const nodes: PlannedController[] = [];

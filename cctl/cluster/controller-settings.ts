@@ -13,18 +13,23 @@ import { readSecretFileToSend } from "../client/secrets.ts";
 import {
   createVipAnnounceHook,
   requestVipAnnouncement,
-  type RolloutController,
+  type RolloutControllerNode,
   loadClusterControllers,
   controllerRestartHooks,
 } from "./restarts.ts";
-import { type RolloutNode, runRollout, type RolloutStep, ROLLOUT_FLAGS } from "./rollout.ts";
+import {
+  type ConfigRolloutNode,
+  confirmAndRollOutToNodes,
+  type ConfigRolloutStep,
+  CONFIG_ROLLOUT_FLAGS,
+} from "./rollout.ts";
 
 const listFlags = (value: string): readonly FlagSpec[] => [
   { name: "add", value, help: "Add an entry to the list (repeatable)", isRepeatable: true },
   { name: "remove", value, help: "Remove an entry from the list (repeatable)", isRepeatable: true },
 ];
 
-export const createFileFlag = (help: string): FlagSpec => ({ name: "file", short: "f", value: "FILE", help });
+export const createFileFlagSpec = (help: string): FlagSpec => ({ name: "file", short: "f", value: "FILE", help });
 
 export const controllerSettingCommands: readonly CctlCommand[] = [
   {
@@ -33,7 +38,7 @@ export const controllerSettingCommands: readonly CctlCommand[] = [
     operands: "ADDR…",
     summary: "Change the names in the API server certificate on all controllers",
     example: "cctl cluster sans c1 c2 c3 --add k8s.example.net",
-    flags: [...listFlags("NAME"), ...ROLLOUT_FLAGS],
+    flags: [...listFlags("NAME"), ...CONFIG_ROLLOUT_FLAGS],
     run: changeNames,
   },
   {
@@ -41,7 +46,7 @@ export const controllerSettingCommands: readonly CctlCommand[] = [
     operands: "ADDR…",
     summary: "Change the virtual IP's unicast peers on all controllers",
     example: "cctl cluster peers c1 c2 c3 --add 10.0.0.14",
-    flags: [...listFlags("IP"), ...ROLLOUT_FLAGS],
+    flags: [...listFlags("IP"), ...CONFIG_ROLLOUT_FLAGS],
     run: changePeers,
   },
   {
@@ -49,7 +54,7 @@ export const controllerSettingCommands: readonly CctlCommand[] = [
     operands: "ADDR…",
     summary: "Rotate the VRRP password on all controllers",
     example: "cctl cluster password c1 c2 c3",
-    flags: [createFileFlag("Read the new password from this file"), ...ROLLOUT_FLAGS],
+    flags: [createFileFlagSpec("Read the new password from this file"), ...CONFIG_ROLLOUT_FLAGS],
     run: changePassword,
   },
 ];
@@ -76,11 +81,11 @@ function parseListChange({ repeated }: ParsedArguments): Result<ListChange, AppE
 }
 
 function buildListSteps(
-  members: readonly RolloutController[],
+  members: readonly RolloutControllerNode[],
   path: DocumentFieldPath,
-  changeOf: (member: RolloutController) => ListChange & { readonly list: readonly string[] },
-): Result<readonly RolloutStep[], AppError> {
-  const steps: RolloutStep[] = [];
+  changeOf: (member: RolloutControllerNode) => ListChange & { readonly list: readonly string[] },
+): Result<readonly ConfigRolloutStep[], AppError> {
+  const steps: ConfigRolloutStep[] = [];
   for (const member of members) {
     const { list, add, remove } = changeOf(member);
     const next = list.filter((entry) => !containsEntry(remove, entry));
@@ -101,7 +106,7 @@ async function changeNames(context: CctlContext, args: ParsedArguments): Promise
     ...change.value,
     list: document.cluster.subjectAltNames,
   }));
-  return steps.ok ? runRollout(context, args, steps.value, controllerRestartHooks(members.value)) : steps;
+  return steps.ok ? confirmAndRollOutToNodes(context, args, steps.value, controllerRestartHooks(members.value)) : steps;
 }
 
 async function changePeers(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
@@ -115,10 +120,11 @@ async function changePeers(context: CctlContext, args: ParsedArguments): Promise
 export async function rollOutUnicastPeers(
   context: CctlContext,
   args: Pick<ParsedArguments, "flags">,
-  members: readonly RolloutController[],
+  members: readonly RolloutControllerNode[],
   { add, remove }: ListChange,
 ): Promise<Result<number, AppError>> {
-  const ownAddressOf = ({ unicastSourceIp }: RolloutController): string[] => (unicastSourceIp ? [unicastSourceIp] : []);
+  const ownAddressOf = ({ unicastSourceIp }: RolloutControllerNode): string[] =>
+    unicastSourceIp ? [unicastSourceIp] : [];
   const activeController = members.find((member) => remove.some((entry) => containsEntry(ownAddressOf(member), entry)));
   if (activeController !== undefined) {
     return fail(
@@ -134,13 +140,13 @@ export async function rollOutUnicastPeers(
     remove,
     list: member.document.ha.unicastPeers,
   }));
-  return steps.ok ? runRollout(context, args, steps.value, controllerRestartHooks(members)) : steps;
+  return steps.ok ? confirmAndRollOutToNodes(context, args, steps.value, controllerRestartHooks(members)) : steps;
 }
 
 async function loadVipControllers(
   context: CctlContext,
   args: ParsedArguments,
-): Promise<Result<readonly RolloutController[], AppError>> {
+): Promise<Result<readonly RolloutControllerNode[], AppError>> {
   const members = await loadClusterControllers(context, args.positionals);
   const withoutHa = members.ok ? members.value.find(({ document }) => !document.ha.enabled) : undefined;
   return withoutHa === undefined
@@ -171,10 +177,10 @@ interface SecretField {
  * kept in a file is written by the node.
  */
 export function buildSecretRotationStep(
-  member: RolloutNode,
+  member: ConfigRolloutNode,
   secret: string,
   fields: readonly SecretField[],
-): Result<RolloutStep, AppError> {
+): Result<ConfigRolloutStep, AppError> {
   let document = member.text;
   for (const { path } of fields.filter(({ isInline }) => isInline)) {
     const text = withDocumentField(document, path, secret);
@@ -189,7 +195,7 @@ async function changePassword(context: CctlContext, args: ParsedArguments): Prom
   if (!password.ok) return password;
   const members = await loadVipControllers(context, args);
   if (!members.ok) return members;
-  const steps: RolloutStep[] = [];
+  const steps: ConfigRolloutStep[] = [];
   for (const member of members.value) {
     const isInline = member.document.ha.authPass !== undefined;
     const turn = buildSecretRotationStep(member, password.value, [
@@ -202,9 +208,9 @@ async function changePassword(context: CctlContext, args: ParsedArguments): Prom
   const twoHoldersNote =
     "until all controllers have the new password, two of them hold the virtual IP; connections to it may drop and reconnect";
   const notes = [...hooks.notes, ...(steps.length > 1 ? [twoHoldersNote] : [])];
-  return runRollout(context, args, steps, {
+  return confirmAndRollOutToNodes(context, args, steps, {
     ...hooks,
     notes,
-    during: createVipAnnounceHook<RolloutNode>(context, members.value, requestVipAnnouncement),
+    during: createVipAnnounceHook<ConfigRolloutNode>(context, members.value, requestVipAnnouncement),
   });
 }

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import type { NodeAnswer } from "../../api/wire.ts";
 import {
-  type ListedController,
+  type ControllerWithStatus,
   checkAllControllersListed,
-  checkControllerRoles,
+  checkControllersOfOneCluster,
   orderLeaderLast,
   findLeaderName,
 } from "./controllers.ts";
@@ -11,14 +11,14 @@ import {
 const MEMBERS = ["n1", "n2", "n3"];
 const controller = (
   hostname: string,
-  more: Partial<ListedController["controlPlane"] & object> = {},
-): ListedController => ({
+  more: Partial<ControllerWithStatus["controlPlane"] & object> = {},
+): ControllerWithStatus => ({
   label: hostname,
   hostname,
   controlPlane: { members: MEMBERS, self: hostname, leader: "n2", ...more },
 });
-const controllerWithoutK0s = (hostname: string): ListedController => ({ label: hostname, hostname });
-const memberErrorCode = (nodes: readonly ListedController[]): string | undefined => {
+const controllerWithoutK0s = (hostname: string): ControllerWithStatus => ({ label: hostname, hostname });
+const memberErrorCode = (nodes: readonly ControllerWithStatus[]): string | undefined => {
   const checked = checkAllControllersListed(nodes);
   return checked.ok ? undefined : checked.error.code;
 };
@@ -68,7 +68,10 @@ describe("checkMembers", () => {
 });
 
 describe("checkRoles", () => {
-  const node = (role: NodeAnswer["role"], cluster = "shop"): Parameters<typeof checkControllerRoles>[0][number] => ({
+  const node = (
+    role: NodeAnswer["role"],
+    cluster = "shop",
+  ): Parameters<typeof checkControllersOfOneCluster>[0][number] => ({
     label: "x",
     node: { hostname: "x", cluster, ...(role === undefined ? {} : { role }) },
   });
@@ -86,7 +89,7 @@ describe("checkRoles", () => {
     ["accepts controllers of the file's cluster", [node("controller"), node("controller+worker")], "shop", undefined],
     ["accepts a file with only add-ons", [node("controller"), node("controller")], undefined, undefined],
   ] as const)("%s", (_, nodes, cluster, code) => {
-    const checked = checkControllerRoles(nodes, cluster);
+    const checked = checkControllersOfOneCluster(nodes, cluster);
     expect(checked.ok ? undefined : checked.error.code).toBe(code);
   });
 });

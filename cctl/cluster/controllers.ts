@@ -3,7 +3,7 @@ import type { ControlPlaneAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 
-export interface ListedController {
+export interface ControllerWithStatus {
   /** The node's display label. */
   readonly label: string;
   readonly hostname: string;
@@ -15,7 +15,7 @@ export interface ListedController {
  * Checks, before any dry run, that all nodes are controllers of the same cluster. `cluster` is the cluster name in the
  * document file, if it has one.
  */
-export function checkControllerRoles(
+export function checkControllersOfOneCluster(
   nodes: readonly { readonly label: string; readonly node: Pick<NodeAnswer, "role" | "cluster" | "hostname"> }[],
   cluster: string | undefined,
 ): Result<void, AppError> {
@@ -48,7 +48,7 @@ export function checkControllerRoles(
  * Checks that the nodes are exactly the cluster's controllers. A controller that was left out would revert the change
  * as soon as it became the leader.
  */
-export function checkAllControllersListed(nodes: readonly ListedController[]): Result<void, AppError> {
+export function checkAllControllersListed(nodes: readonly ControllerWithStatus[]): Result<void, AppError> {
   // A node whose k0s is down is identified by its host name, which is its etcd member name unless a patch overrides
   // that.
   const memberNames = nodes.map(({ hostname, controlPlane }) => controlPlane?.self ?? hostname);
@@ -98,7 +98,7 @@ export function checkAllControllersListed(nodes: readonly ListedController[]): R
   return ok(undefined);
 }
 
-export const findLeaderName = (nodes: readonly ListedController[]): string | undefined =>
+export const findLeaderName = (nodes: readonly ControllerWithStatus[]): string | undefined =>
   nodes.find(({ controlPlane }) => controlPlane?.leader !== undefined)?.controlPlane?.leader;
 
 /** Compares in lower case, because Kubernetes names are always lower case. */

@@ -12,8 +12,8 @@ import type { CctlContext } from "../cli/context.ts";
 import {
   formatForgetNodeHint,
   type KnownNode,
-  groupPinsByNode,
-  joinNodeLabels,
+  groupPinnedAddressesByNode,
+  formatKnownNodeList,
   NO_KNOWN_NODES_ERROR,
   stripNodeNameFromError,
 } from "../store/pins.ts";
@@ -28,7 +28,7 @@ export async function resolveTargetNodes(
   if (names.length === 0) {
     const pins = await context.store.nodes();
     if (!pins.ok) return pins;
-    return pins.value.length > 0 ? ok(groupPinsByNode(pins.value)) : err(NO_KNOWN_NODES_ERROR);
+    return pins.value.length > 0 ? ok(groupPinnedAddressesByNode(pins.value)) : err(NO_KNOWN_NODES_ERROR);
   }
   const nodes = new Map<string, KnownNode>();
   for (const name of names) {
@@ -39,7 +39,7 @@ export async function resolveTargetNodes(
       // This call is made only to get the client's error message for an unknown node.
       const client = await createNodeClient(context, name);
       if (!client.ok) return client;
-    } else for (const node of groupPinsByNode([pinned])) nodes.set(node.fingerprint, node);
+    } else for (const node of groupPinnedAddressesByNode([pinned])) nodes.set(node.fingerprint, node);
   }
   return ok([...nodes.values()]);
 }
@@ -109,7 +109,7 @@ export async function fetchRunningDocument(client: NodeClient): Promise<Result<C
   return config.ok ? ok(config.value.json as ConfigAnswer) : config;
 }
 
-export interface PlannedNodeUpdate {
+export interface PlannedPerNodeAction {
   readonly node: KnownNode;
   /** Makes the change. Absent if the node is already in the desired state. */
   readonly make?: () => Promise<Result<unknown, AppError>>;
@@ -124,7 +124,7 @@ export async function confirmAndChangeEachNode(
   {
     changes,
     away,
-  }: { readonly changes: readonly PlannedNodeUpdate[]; readonly away: NodeQueryResults<unknown>["away"] },
+  }: { readonly changes: readonly PlannedPerNodeAction[]; readonly away: NodeQueryResults<unknown>["away"] },
   question: (labels: string) => string,
 ): Promise<Result<void, AppError>> {
   for (const { node, error } of away) {
@@ -133,13 +133,15 @@ export async function confirmAndChangeEachNode(
   }
   const pending = changes.filter(({ make }) => make !== undefined);
   const agreed =
-    pending.length === 0 ? ok(undefined) : await requireUserConfirmation(context, question(joinNodeLabels(pending)));
+    pending.length === 0
+      ? ok(undefined)
+      : await requireUserConfirmation(context, question(formatKnownNodeList(pending)));
   if (!agreed.ok) return agreed;
   for (const [at, { node, make }] of changes.entries()) {
     const result = (await make?.()) ?? ok(undefined);
     if (result.ok) continue;
     if (changes.length + away.length === 1) return result;
-    const stateOf = (other: PlannedNodeUpdate, index: number): string =>
+    const stateOf = (other: PlannedPerNodeAction, index: number): string =>
       index < at || other.make === undefined ? "up to date" : index === at ? "failed" : "unchanged";
     return fail(result.error.code, `stopped because the change failed on ${node.label}`, {
       cause: stripNodeNameFromError(node.label, result.error),
@@ -162,7 +164,7 @@ export function checkAllNodesWereReached(
   consequence: string,
 ): Result<void, AppError> {
   if (away.length === 0) return ok(undefined);
-  return fail("unreachable", `these nodes are unreachable and ${consequence}: ${joinNodeLabels(away)}`, {
+  return fail("unreachable", `these nodes are unreachable and ${consequence}: ${formatKnownNodeList(away)}`, {
     hint: `run the same command again when they are reachable; ${formatForgetNodeHint(away)}`,
   });
 }

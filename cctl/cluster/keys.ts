@@ -11,14 +11,14 @@ import { wireguardPrivateKeyFromBytes, deriveWireguardPublicKey } from "../../wi
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { selectOverlayFromFlags, overlayPeerNotFoundFailure, wireguardOverlayFlag } from "./overlay-peers.ts";
-import { createFileFlag, readNewSecretFromFileFlag, buildSecretRotationStep } from "./controller-settings.ts";
+import { createFileFlagSpec, readNewSecretFromFileFlag, buildSecretRotationStep } from "./controller-settings.ts";
 import {
-  type RolloutHooks,
-  type RolloutNode,
+  type ConfigRolloutHooks,
+  type ConfigRolloutNode,
   loadRolloutNodes,
-  runRollout,
-  type RolloutStep,
-  ROLLOUT_FLAGS,
+  confirmAndRollOutToNodes,
+  type ConfigRolloutStep,
+  CONFIG_ROLLOUT_FLAGS,
 } from "./rollout.ts";
 
 export const overlayKeyCommands: readonly CctlCommand[] = [
@@ -28,9 +28,9 @@ export const overlayKeyCommands: readonly CctlCommand[] = [
     summary: "Rotate the first node's overlay key and update its listed peers",
     example: "cctl cluster private-key node1 node2 node3",
     flags: [
-      createFileFlag("Read the new key from this file (omit if the node generates its key)"),
+      createFileFlagSpec("Read the new key from this file (omit if the node generates its key)"),
       wireguardOverlayFlag,
-      ...ROLLOUT_FLAGS,
+      ...CONFIG_ROLLOUT_FLAGS,
     ],
     run: changePrivateKey,
   },
@@ -39,7 +39,7 @@ export const overlayKeyCommands: readonly CctlCommand[] = [
     operands: "ADDR PEER",
     summary: "Rotate the preshared key between two nodes of an overlay",
     example: "cctl cluster preshared-key node1 node2",
-    flags: [createFileFlag("Read the new key from this file"), wireguardOverlayFlag, ...ROLLOUT_FLAGS],
+    flags: [createFileFlagSpec("Read the new key from this file"), wireguardOverlayFlag, ...CONFIG_ROLLOUT_FLAGS],
     run: changePresharedKey,
   },
 ];
@@ -52,7 +52,7 @@ const POLL_INTERVAL_MS = 5_000;
 
 /** One WireGuard interface on one node. */
 interface OverlayInterface {
-  readonly member: RolloutNode;
+  readonly member: ConfigRolloutNode;
   readonly spec: WireguardSpec;
   /** The interface's index in the document's `wireguard` list. */
   readonly at: number;
@@ -67,7 +67,7 @@ interface PeerLink extends OverlayInterface {
 
 const overlayStatusOf = (node: NodeAnswer, { name }: WireguardSpec) => node.overlay.find((one) => one.name === name);
 
-const interfacesOf = (member: RolloutNode): readonly OverlayInterface[] =>
+const interfacesOf = (member: ConfigRolloutNode): readonly OverlayInterface[] =>
   member.document.wireguard.map((spec, at) => ({
     member,
     spec,
@@ -76,7 +76,7 @@ const interfacesOf = (member: RolloutNode): readonly OverlayInterface[] =>
   }));
 
 /** Selects the overlay interface of the first node on the command line. The interface must be up. */
-function selectInterface(member: RolloutNode, args: ParsedArguments): Result<OverlayInterface, AppError> {
+function selectInterface(member: ConfigRolloutNode, args: ParsedArguments): Result<OverlayInterface, AppError> {
   const chosen = selectOverlayFromFlags(member, args);
   if (!chosen.ok) return chosen;
   const { spec } = chosen.value;
@@ -86,7 +86,7 @@ function selectInterface(member: RolloutNode, args: ParsedArguments): Result<Ove
 }
 
 /** Finds the node's interface that has one of these public keys as a peer. */
-function findPeerLink(member: RolloutNode, keys: readonly (string | undefined)[]): Result<PeerLink, AppError> {
+function findPeerLink(member: ConfigRolloutNode, keys: readonly (string | undefined)[]): Result<PeerLink, AppError> {
   for (const end of interfacesOf(member)) {
     const peerAt = end.spec.peers.findIndex(({ publicKey }) => keys.includes(publicKey));
     const peer = overlayStatusOf(member.node, end.spec)?.peers.find(({ publicKey }) => keys.includes(publicKey));
@@ -118,7 +118,7 @@ function keyRotationHooks(
   context: CctlContext,
   links: readonly PeerLink[],
   peerKey: () => string | undefined,
-): RolloutHooks {
+): ConfigRolloutHooks {
   const unproven = links.filter(({ wasUp }) => !wasUp).map(({ member }) => member.label);
   return {
     notes: [
@@ -172,13 +172,13 @@ async function changePrivateKey(context: CctlContext, args: ParsedArguments): Pr
   // If the node has yet to generate its key, the dry run uses a random placeholder key.
   const planned = publicKey ?? deriveWireguardPublicKey(wireguardPrivateKeyFromBytes(context.random.bytes(32)));
   for (const { member: peer, at, peerAt } of links) {
-    const bodyWith = (key: string | undefined): Result<RolloutStep["body"], AppError> => {
+    const bodyWith = (key: string | undefined): Result<ConfigRolloutStep["body"], AppError> => {
       const text = withDocumentField(peer.text, ["wireguard", at, "peers", peerAt, "publicKey"], key);
       return text.ok ? ok({ document: text.value }) : text;
     };
     const body = bodyWith(planned);
     if (!body.ok) return body;
-    const lateBody = async (): Promise<Result<RolloutStep["body"], AppError>> => {
+    const lateBody = async (): Promise<Result<ConfigRolloutStep["body"], AppError>> => {
       const isNew = (key: string | undefined): boolean => key !== end.value.publicKey;
       publicKey ??= await pollOverlayStatus(context, end.value, (now) =>
         isNew(now?.publicKey) ? now?.publicKey : undefined,
@@ -192,7 +192,7 @@ async function changePrivateKey(context: CctlContext, args: ParsedArguments): Pr
     publicKey === undefined
       ? ["the node generates its new key during the rollout; the public key above is a placeholder"]
       : [];
-  return runRollout(context, args, steps, { ...hooks, notes: [...generatedKeyNotes, ...hooks.notes] });
+  return confirmAndRollOutToNodes(context, args, steps, { ...hooks, notes: [...generatedKeyNotes, ...hooks.notes] });
 }
 
 /**
@@ -203,7 +203,7 @@ async function buildPrivateKeyStep(
   context: CctlContext,
   args: ParsedArguments,
   { member, spec, at }: OverlayInterface,
-): Promise<Result<{ readonly turn: RolloutStep; readonly publicKey: string | undefined }, AppError>> {
+): Promise<Result<{ readonly turn: ConfigRolloutStep; readonly publicKey: string | undefined }, AppError>> {
   const field = `wireguard[${spec.name}].privateKey`;
   if (spec.generateKey) {
     if (args.flags.has("file")) return fail("usage", `${member.label} generates its own key; omit --file`);
@@ -235,7 +235,7 @@ async function changePresharedKey(context: CctlContext, args: ParsedArguments): 
   if (!reverseLink.ok) return reverseLink;
   const forwardLink = findPeerLink(first, [reverseLink.value.publicKey]);
   if (!forwardLink.ok) return forwardLink;
-  const steps: RolloutStep[] = [];
+  const steps: ConfigRolloutStep[] = [];
   for (const { member, spec, at, peerAt } of [forwardLink.value, reverseLink.value]) {
     const isInline = spec.peers[peerAt]?.presharedKey !== undefined;
     const path = ["wireguard", at, "peers", peerAt, "presharedKey"];
@@ -245,5 +245,5 @@ async function changePresharedKey(context: CctlContext, args: ParsedArguments): 
     steps.push(turn.value);
   }
   const hooks = keyRotationHooks(context, [reverseLink.value], () => end.value.publicKey);
-  return runRollout(context, args, steps, hooks);
+  return confirmAndRollOutToNodes(context, args, steps, hooks);
 }

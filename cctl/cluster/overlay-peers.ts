@@ -8,7 +8,13 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
-import { type RolloutNode, loadRolloutNodes, runRollout, type RolloutStep, ROLLOUT_FLAGS } from "./rollout.ts";
+import {
+  type ConfigRolloutNode,
+  loadRolloutNodes,
+  confirmAndRollOutToNodes,
+  type ConfigRolloutStep,
+  CONFIG_ROLLOUT_FLAGS,
+} from "./rollout.ts";
 
 export const wireguardOverlayFlag: FlagSpec = {
   name: "overlay",
@@ -35,7 +41,7 @@ export const overlayPeerCommands: readonly CctlCommand[] = [
       endpointFlag,
       { name: "keepalive", value: "SECONDS", help: "Send keepalives at this interval (for a node behind NAT)" },
       wireguardOverlayFlag,
-      ...ROLLOUT_FLAGS,
+      ...CONFIG_ROLLOUT_FLAGS,
     ],
     run: addPeer,
   },
@@ -44,7 +50,7 @@ export const overlayPeerCommands: readonly CctlCommand[] = [
     operands: "ADDR…",
     summary: "Change the endpoint of an overlay peer on these nodes",
     example: 'cctl peer endpoint node1 node2 --key "$(cat node3.pub)" --endpoint 203.0.113.7:51820',
-    flags: [keyFlag, endpointFlag, wireguardOverlayFlag, ...ROLLOUT_FLAGS],
+    flags: [keyFlag, endpointFlag, wireguardOverlayFlag, ...CONFIG_ROLLOUT_FLAGS],
     async run(context, args) {
       const endpoint = args.flags.get("endpoint");
       if (endpoint === undefined) return fail("usage", "peer endpoint requires --endpoint HOST:PORT");
@@ -60,7 +66,7 @@ export const overlayPeerCommands: readonly CctlCommand[] = [
     operands: "ADDR…",
     summary: "Remove a peer from the overlay on these nodes",
     example: 'cctl peer remove node1 node2 --key "$(cat laptop.pub)"',
-    flags: [keyFlag, wireguardOverlayFlag, ...ROLLOUT_FLAGS],
+    flags: [keyFlag, wireguardOverlayFlag, ...CONFIG_ROLLOUT_FLAGS],
     run: (context, args) =>
       changePeer(context, args, ({ member, key, path }) =>
         path === undefined ? overlayPeerNotFoundFailure(member, key) : withDocumentField(member.text, path, undefined),
@@ -75,7 +81,7 @@ interface SelectedOverlay {
 }
 
 export function selectOverlayFromFlags(
-  { document, label }: RolloutNode,
+  { document, label }: ConfigRolloutNode,
   { flags }: ParsedArguments,
 ): Result<SelectedOverlay, AppError> {
   const name = flags.get("overlay");
@@ -91,11 +97,14 @@ export function selectOverlayFromFlags(
   );
 }
 
-export const overlayPeerNotFoundFailure = ({ label }: RolloutNode, key: string | undefined): Result<never, AppError> =>
+export const overlayPeerNotFoundFailure = (
+  { label }: ConfigRolloutNode,
+  key: string | undefined,
+): Result<never, AppError> =>
   fail("no-peer", `${label} has no peer with the key ${key}; nothing was changed on any node`);
 
 interface PeerLocation extends SelectedOverlay {
-  readonly member: RolloutNode;
+  readonly member: ConfigRolloutNode;
   readonly key: string;
   /** The peer's path in the document. Undefined if the node does not have this peer. */
   readonly path: DocumentFieldPath | undefined;
@@ -112,7 +121,7 @@ async function changePeer(
     return fail("usage", "--key must be the peer's public key, as printed by `cctl status` or `wg pubkey`");
   const members = await loadRolloutNodes(context, args.positionals);
   if (!members.ok) return members;
-  const steps: RolloutStep[] = [];
+  const steps: ConfigRolloutStep[] = [];
   for (const member of members.value) {
     const overlay = selectOverlayFromFlags(member, args);
     if (!overlay.ok) return overlay;
@@ -122,7 +131,7 @@ async function changePeer(
     if (!text.ok) return text;
     steps.push({ member, body: { document: text.value } });
   }
-  return runRollout(context, args, steps, { notes: [] });
+  return confirmAndRollOutToNodes(context, args, steps, { notes: [] });
 }
 
 async function addPeer(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {

@@ -5,8 +5,14 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { createFileFlag, readNewSecretFromFileFlag, buildSecretRotationStep } from "./controller-settings.ts";
-import { type RolloutNode, loadRolloutNodes, runRollout, type RolloutStep, ROLLOUT_FLAGS } from "./rollout.ts";
+import { createFileFlagSpec, readNewSecretFromFileFlag, buildSecretRotationStep } from "./controller-settings.ts";
+import {
+  type ConfigRolloutNode,
+  loadRolloutNodes,
+  confirmAndRollOutToNodes,
+  type ConfigRolloutStep,
+  CONFIG_ROLLOUT_FLAGS,
+} from "./rollout.ts";
 
 export const registryPasswordCommand: CctlCommand = {
   words: ["cluster", "registry-password"],
@@ -20,8 +26,8 @@ export const registryPasswordCommand: CctlCommand = {
       help: "Select a registry by host; repeat for all that share a password file",
       isRepeatable: true,
     },
-    createFileFlag("Read the new password from this file"),
-    ...ROLLOUT_FLAGS,
+    createFileFlagSpec("Read the new password from this file"),
+    ...CONFIG_ROLLOUT_FLAGS,
   ],
   run: changePassword,
 };
@@ -33,7 +39,7 @@ async function changePassword(context: CctlContext, args: ParsedArguments): Prom
   if (!password.ok) return password;
   const members = await loadRolloutNodes(context, args.positionals);
   if (!members.ok) return members;
-  const steps: RolloutStep[] = [];
+  const steps: ConfigRolloutStep[] = [];
   for (const member of members.value) {
     const { registries = [] } = member.document;
     const fields = [];
@@ -51,7 +57,7 @@ async function changePassword(context: CctlContext, args: ParsedArguments): Prom
     if (!turn.ok) return turn;
     steps.push(turn.value);
   }
-  return runRollout(context, args, steps, {
+  return confirmAndRollOutToNodes(context, args, steps, {
     notes: ["each node then tests the new password, so the registry must already accept it"],
     prove: () => tryLogins(context, members.value, hosts),
   });
@@ -63,7 +69,7 @@ async function changePassword(context: CctlContext, args: ParsedArguments): Prom
  */
 async function tryLogins(
   { io, output }: CctlContext,
-  members: readonly RolloutNode[],
+  members: readonly ConfigRolloutNode[],
   hosts: readonly string[],
 ): Promise<Result<void, AppError>> {
   for (const { client, label } of members) {

@@ -2,7 +2,7 @@
  * Implements `cctl cluster replace`. It removes a dead node from the cluster, creates a join token, joins the new node
  * and updates the VRRP peers.
  */
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import type { ApplyAnswer, JoinTokenAnswer, NodeAnswer, RemoveNodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -17,11 +17,11 @@ import { type DocumentFile, readValidatedDocument } from "../cli/document-file.t
 import { followOperation, listOperations, waitForNewBootstrap } from "../client/follow.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { readSecretFlags, secretFlag, type SecretsByName } from "../client/secrets.ts";
-import { checkControllerRoles } from "./controllers.ts";
+import { readSecretFlags, secretFlagSpec, type SecretsByName } from "../client/secrets.ts";
+import { checkControllersOfOneCluster } from "./controllers.ts";
 import { loadClusterControllers } from "./restarts.ts";
-import { createFileFlag, rollOutUnicastPeers } from "./controller-settings.ts";
-import { type RolloutNode, loadRolloutNodes, ROLLOUT_FLAGS } from "./rollout.ts";
+import { createFileFlagSpec, rollOutUnicastPeers } from "./controller-settings.ts";
+import { type ConfigRolloutNode, loadRolloutNodes, CONFIG_ROLLOUT_FLAGS } from "./rollout.ts";
 import { reconnectTimeoutMs } from "../client/read-stream.ts";
 
 export const clusterReplaceCommand: CctlCommand = {
@@ -30,15 +30,15 @@ export const clusterReplaceCommand: CctlCommand = {
   summary: "Replace the dead node named OLD with the claimed node NEW",
   example: "cctl cluster replace c2 10.0.0.15 -f c4.yaml --via c1",
   flags: [
-    createFileFlag("Read NEW's document from this file (must set join.tokenFrom)"),
+    createFileFlagSpec("Read NEW's document from this file (must set join.tokenFrom)"),
     {
       name: "via",
       value: "ADDR",
       help: "Use this running controller; with unicast peers, repeat for each one",
       isRepeatable: true,
     },
-    secretFlag,
-    ...ROLLOUT_FLAGS,
+    secretFlagSpec,
+    ...CONFIG_ROLLOUT_FLAGS,
   ],
   run: replaceNode,
 };
@@ -46,7 +46,7 @@ export const clusterReplaceCommand: CctlCommand = {
 interface Replacement {
   readonly old: string;
   readonly client: NodeClient;
-  readonly via: RolloutNode;
+  readonly via: ConfigRolloutNode;
   readonly document: DocumentFile;
   readonly secrets: SecretsByName;
   /** The name of the secret from which the document reads its join token. */
@@ -96,7 +96,7 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
   if (!secrets.ok) return secrets;
   const members = await loadRolloutNodes(context, addresses);
   if (!members.ok) return members;
-  const roles = checkControllerRoles(members.value, document.value.cluster);
+  const roles = checkControllersOfOneCluster(members.value, document.value.cluster);
   if (!roles.ok) return roles;
   const [via] = members.value;
   if (via === undefined) throw new Error("no controller was loaded for --via");
@@ -122,7 +122,7 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
   }
   if (
     hasPeers &&
-    parseDocument(document.value.text, { nowMs: ALREADY_APPLIED_TIME }).document?.ha.unicastPeers.length === 0
+    parseDocument(document.value.text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document?.ha.unicastPeers.length === 0
   ) {
     return fail("no-peers", `the controllers use unicast VRRP, but ${file} lists none of them in ha.unicastPeers`, {
       hint: "list them now: a node that joins without peers cannot get them later, and would hold the virtual IP at the same time as another controller",

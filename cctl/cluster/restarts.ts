@@ -6,12 +6,12 @@ import type { AnnounceAnswer, NodeAnswer } from "../../api/wire.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { checkAllControllersListed, checkControllerRoles } from "./controllers.ts";
-import { type RolloutHooks, type RolloutNode, loadRolloutNodes, dryRunRolloutStep } from "./rollout.ts";
+import { checkAllControllersListed, checkControllersOfOneCluster } from "./controllers.ts";
+import { type ConfigRolloutHooks, type ConfigRolloutNode, loadRolloutNodes, dryRunRolloutStep } from "./rollout.ts";
 
 const ANNOUNCE_EVERY_MS = 1_000;
 
-export interface RolloutController extends RolloutNode {
+export interface RolloutControllerNode extends ConfigRolloutNode {
   readonly unicastSourceIp: string | undefined;
 }
 
@@ -21,11 +21,11 @@ export interface RolloutController extends RolloutNode {
 export async function loadClusterControllers(
   context: CctlContext,
   addresses: readonly string[],
-): Promise<Result<readonly RolloutController[], AppError>> {
+): Promise<Result<readonly RolloutControllerNode[], AppError>> {
   const members = await loadRolloutNodes(context, addresses);
   if (!members.ok) return members;
   const isSingle = members.value.length === 1 && members.value[0]?.node.role === "single";
-  const roles = isSingle ? ok(undefined) : checkControllerRoles(members.value, undefined);
+  const roles = isSingle ? ok(undefined) : checkControllersOfOneCluster(members.value, undefined);
   if (!roles.ok) return roles;
   const found = [];
   for (const member of members.value) {
@@ -44,7 +44,7 @@ export async function loadClusterControllers(
  * Returns rollout hooks for restarting controllers. The holder of the virtual IP goes last, so that the address moves
  * only once.
  */
-export function controllerRestartHooks(all: readonly RolloutNode[]): RolloutHooks {
+export function controllerRestartHooks(all: readonly ConfigRolloutNode[]): ConfigRolloutHooks {
   return {
     notes:
       all.length === 2
@@ -65,7 +65,7 @@ export function controllerRestartHooks(all: readonly RolloutNode[]): RolloutHook
  * Asks a controller to announce the virtual IP on the network. Returns true only if it holds the address and announced
  * it.
  */
-export async function requestVipAnnouncement({ client }: RolloutNode): Promise<boolean> {
+export async function requestVipAnnouncement({ client }: ConfigRolloutNode): Promise<boolean> {
   const response = await client.post("/v1/lifecycle/announce", {});
   return response.ok && (response.value.json as AnnounceAnswer).announced;
 }

@@ -2,7 +2,7 @@
  * Rolls out one change to several nodes, one at a time. Each node applies it pending confirmation, and none is
  * confirmed until all have it. So all nodes roll back if one fails, and they do so on their own if cctl dies.
  */
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import type { Document } from "../../config/document.ts";
 import type { ApplyAnswer, ApplyBody, ConfigAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -19,7 +19,7 @@ import { stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 
-export const ROLLOUT_FLAGS: readonly FlagSpec[] = [
+export const CONFIG_ROLLOUT_FLAGS: readonly FlagSpec[] = [
   { name: "dry-run", help: "Show the plan without changing anything" },
   {
     name: "confirm-within",
@@ -28,7 +28,7 @@ export const ROLLOUT_FLAGS: readonly FlagSpec[] = [
   },
 ];
 
-export interface RolloutNode {
+export interface ConfigRolloutNode {
   readonly client: NodeClient;
   readonly label: string;
   readonly node: NodeAnswer;
@@ -37,26 +37,30 @@ export interface RolloutNode {
   readonly etag: string;
 }
 
-export interface RolloutStep {
-  readonly member: RolloutNode;
+export interface ConfigRolloutStep {
+  readonly member: ConfigRolloutNode;
   readonly body: Pick<ApplyBody, "document" | "rotate">;
   /**
    * Builds the request body at the time of the step, if it depends on the results of earlier steps. `body` is then used
    * only for the dry run.
    */
-  readonly lateBody?: () => Promise<Result<RolloutStep["body"], AppError>>;
+  readonly lateBody?: () => Promise<Result<ConfigRolloutStep["body"], AppError>>;
 }
 
 /** Hooks that customize a rollout for one kind of change. They apply both when rolling out and when rolling back. */
-export interface RolloutHooks {
+export interface ConfigRolloutHooks {
   /** Notes that are printed with the plan. */
   readonly notes: readonly string[];
   /** Chooses the next node. The default is the first remaining one. */
-  readonly next?: (remaining: readonly RolloutNode[]) => Promise<RolloutNode | undefined>;
+  readonly next?: (remaining: readonly ConfigRolloutNode[]) => Promise<ConfigRolloutNode | undefined>;
   /** Runs before each node is changed, but not during a rollback. An error prevents that node's change. */
-  readonly before?: (member: RolloutNode) => Promise<Result<unknown, AppError>>;
+  readonly before?: (member: ConfigRolloutNode) => Promise<Result<unknown, AppError>>;
   /** Wraps the change or rollback of one node. `remaining` lists the nodes that are still to come. */
-  readonly during?: <T>(member: RolloutNode, remaining: readonly RolloutNode[], work: () => Promise<T>) => Promise<T>;
+  readonly during?: <T>(
+    member: ConfigRolloutNode,
+    remaining: readonly ConfigRolloutNode[],
+    work: () => Promise<T>,
+  ) => Promise<T>;
   /** Verifies the change once all nodes have it. An error rolls the change back. */
   readonly prove?: () => Promise<Result<unknown, AppError>>;
 }
@@ -65,8 +69,8 @@ export interface RolloutHooks {
 export async function loadRolloutNodes(
   context: CctlContext,
   addresses: readonly string[],
-): Promise<Result<readonly RolloutNode[], AppError>> {
-  const members: RolloutNode[] = [];
+): Promise<Result<readonly ConfigRolloutNode[], AppError>> {
+  const members: ConfigRolloutNode[] = [];
   for (const address of addresses) {
     const opened = await createNodeClient(context, address);
     if (!opened.ok) return opened;
@@ -82,7 +86,7 @@ export async function loadRolloutNodes(
     const noPendingChange = await refuseIfChangePending(client);
     if (!noPendingChange.ok) return noPendingChange;
     const { document: text, etag } = config.value.json as ConfigAnswer;
-    const { document } = parseDocument(text, { nowMs: ALREADY_APPLIED_TIME });
+    const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
     if (document === undefined) {
       return fail("document", `failed to parse the document of ${label}; nothing was changed on any node`, {
         hint: "this command requires the admin role and a client at least as new as the node",
@@ -99,7 +103,7 @@ const nothingChangedError = (label: string, what: string, cause: AppError): Resu
   });
 
 export async function dryRunRolloutStep(
-  { member, body }: RolloutStep,
+  { member, body }: ConfigRolloutStep,
   confirmWithin?: string,
 ): Promise<Result<ApplyAnswer, AppError>> {
   const request = { ...body, inTurn: true, ...(confirmWithin === undefined ? {} : { confirmWithin }) };
@@ -109,21 +113,21 @@ export async function dryRunRolloutStep(
     : nothingChangedError(member.label, "did not accept the change", response.error);
 }
 
-interface PlannedStep extends RolloutStep {
+interface PlannedStep extends ConfigRolloutStep {
   readonly plan: ApplyAnswer;
 }
 
 interface PendingStep {
-  readonly member: RolloutNode;
+  readonly member: ConfigRolloutNode;
   readonly id: string;
 }
 
 /** Plans a rollout, prompts for confirmation and executes it. A node that already has the change is skipped. */
-export async function runRollout(
+export async function confirmAndRollOutToNodes(
   context: CctlContext,
   { flags }: Pick<ParsedArguments, "flags">,
-  steps: readonly RolloutStep[],
-  hooks: RolloutHooks,
+  steps: readonly ConfigRolloutStep[],
+  hooks: ConfigRolloutHooks,
 ): Promise<Result<number, AppError>> {
   const within = flags.get("confirm-within") ?? "30m";
   const all: PlannedStep[] = [];
@@ -166,9 +170,9 @@ export async function runRollout(
 }
 
 /** Runs `work` for one node at a time, in the order that the hooks choose, until it returns false. */
-async function forEachInHookOrder<T extends { readonly member: RolloutNode }>(
+async function forEachInHookOrder<T extends { readonly member: ConfigRolloutNode }>(
   all: readonly T[],
-  { next, during = (_member, _left, work) => work() }: RolloutHooks,
+  { next, during = (_member, _left, work) => work() }: ConfigRolloutHooks,
   work: (one: T) => Promise<boolean>,
 ): Promise<void> {
   let remaining = all;
@@ -185,11 +189,11 @@ async function forEachInHookOrder<T extends { readonly member: RolloutNode }>(
 async function executeRollout(
   context: CctlContext,
   steps: readonly PlannedStep[],
-  hooks: RolloutHooks,
+  hooks: ConfigRolloutHooks,
   within: string,
 ): Promise<Result<void, AppError>> {
   const pending: PendingStep[] = [];
-  let failed: { readonly member?: RolloutNode; readonly error: AppError } | undefined;
+  let failed: { readonly member?: ConfigRolloutNode; readonly error: AppError } | undefined;
   await forEachInHookOrder(steps, hooks, async (step) => {
     const { member } = step;
     const ready = (await hooks.before?.(member)) ?? ok(undefined);
@@ -233,7 +237,7 @@ async function executeRollout(
 const pathOf = ({ id }: PendingStep, verb: "confirm" | "cancel"): string =>
   `/v1/operations/${encodeURIComponent(id)}/${verb}`;
 
-function reportProgress({ io, output }: CctlContext, { label }: RolloutNode, what: string): void {
+function reportProgress({ io, output }: CctlContext, { label }: ConfigRolloutNode, what: string): void {
   if (output === "text") io.err(`${escapeControlChars(label)}: ${what}\n`);
 }
 
@@ -265,7 +269,7 @@ async function applyStep(
  */
 async function findRolledBackNode(
   pending: readonly PendingStep[],
-): Promise<{ member: RolloutNode; error: AppError } | undefined> {
+): Promise<{ member: ConfigRolloutNode; error: AppError } | undefined> {
   for (const { member, id } of pending) {
     const listed = await listOperations(member.client);
     if (!listed.ok) return { member, error: listed.error };

@@ -4,7 +4,7 @@
  */
 import { stringify } from "yaml";
 import type { Document } from "../../config/document.ts";
-import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { isDualStack } from "../../k0s/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
@@ -113,7 +113,7 @@ async function workerConfig(context: CctlContext, args: ParsedArguments): Promis
   if (!config.ok) return config;
   const nowMs = context.clock.nowMs();
   const running = (config.value.json as ConfigAnswer).document;
-  const { document } = checkDocumentOffline(running, { file: client.label, nowMs: ALREADY_APPLIED_TIME });
+  const { document } = checkDocumentOffline(running, { file: client.label, nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   if (document === undefined) return fail("document", `this client cannot parse the document of ${client.label}`);
   const name = args.flags.get("name");
   const workerSettings = { labels: labels.value, ...(name === undefined ? {} : { name }) };

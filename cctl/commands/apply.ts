@@ -16,16 +16,16 @@ import { followOperation, sendWriteWithProgress } from "../client/follow.ts";
 import {
   explainIfSecretsUnsupported,
   readSecretFlags,
-  secretFlag,
+  secretFlagSpec,
   type SecretsByName,
   collectSecretsNextToDocument,
 } from "../client/secrets.ts";
-import { applyToControllers } from "../cluster/apply.ts";
+import { rollOutDocumentToControllers } from "../cluster/apply.ts";
 import { formatOperationDetails } from "../output/lists.ts";
 import {
   formatApplyResult,
   formatConfigStatus,
-  listGuardedFieldPaths,
+  listLockoutRiskFields,
   formatApplyPlan,
   findChangedSecretWarnings,
 } from "../output/plan.ts";
@@ -52,10 +52,11 @@ export const applyCommands: readonly CctlCommand[] = [
         value: "DURATION",
         help: "Roll back unless confirmed within this time (5s to 1h)",
       },
-      secretFlag,
+      secretFlagSpec,
       ownPatchFlag,
     ],
-    run: (context, args) => (args.positionals.length > 1 ? applyToControllers(context, args) : apply(context, args)),
+    run: (context, args) =>
+      args.positionals.length > 1 ? rollOutDocumentToControllers(context, args) : apply(context, args),
   },
   {
     words: ["diff"],
@@ -121,7 +122,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
     printResponse<ApplyAnswer>(context, planned.value, (answer) => formatApplyPlan(answer, label, context.paint));
     return ok(cctlExitCodes.done);
   }
-  const guarded = listGuardedFieldPaths(plan);
+  const guarded = listLockoutRiskFields(plan);
   if (guarded.length > 0 && confirmWithin === undefined) {
     const hint =
       "pass --confirm-within 2m: the node then rolls back unless you confirm in that time over a new connection";

@@ -2,7 +2,7 @@
  * Implements `cctl ca rotate`, which switches nodes to a new operator CA. cctl proves that it holds a certificate of
  * the new CA. The first connection with that certificate confirms the change; without one, the node rolls back.
  */
-import { withOperatorCa } from "../../config/with-operator-ca.ts";
+import { withOperatorCaInDocument } from "../../config/with-operator-ca.ts";
 import type { ApplyAnswer, ApplyBody, CaNonceAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -14,12 +14,12 @@ import { type ApiResponse, type NodeClient, createNodeClient } from "../client/c
 import { refuseIfChangePending } from "../client/confirm.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { operationToResult } from "../client/follow.ts";
-import { type KnownNode, sortNamedPinsFirst, stripNodeNameFromError } from "../store/pins.ts";
+import { type KnownNode, sortNamedNodesFirst, stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import {
   queryEachNode,
   confirmAndChangeEachNode,
-  type PlannedNodeUpdate,
+  type PlannedPerNodeAction,
   resolveTargetNodes,
   fetchRunningDocument,
   checkAllNodesWereReached,
@@ -80,7 +80,7 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
   }
   const isText = context.output === "text";
   const responses = new Map<KnownNode, ApiResponse>();
-  const changes = queried.value.there.map(({ node, found: { address, isDone } }): PlannedNodeUpdate => {
+  const changes = queried.value.there.map(({ node, found: { address, isDone } }): PlannedPerNodeAction => {
     const report = (when: string): void => {
       if (isText) context.io.out(`${escapeControlChars(node.label)} ${when} trusts the CA in ${directory}\n`);
     };
@@ -115,7 +115,7 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
 function printRotated(
   context: CctlContext,
   isSingleNode: boolean,
-  changes: readonly PlannedNodeUpdate[],
+  changes: readonly PlannedPerNodeAction[],
   responses: ReadonlyMap<KnownNode, ApiResponse>,
 ): void {
   const rows = changes.map(({ node }) => ({
@@ -135,7 +135,7 @@ async function copyPinsToNewStore(
   if (!pins.ok) return pins;
   const selected = pins.value.filter(({ address }) => nodes.some(({ addresses }) => addresses.includes(address)));
   // Named entries are pinned last, because a name moves to the most recently pinned address.
-  for (const pin of sortNamedPinsFirst(selected).toReversed()) {
+  for (const pin of sortNamedNodesFirst(selected).toReversed()) {
     const pinned = await newCa.store.pin(pin, context.clock);
     if (!pinned.ok) return pinned;
   }
@@ -171,7 +171,7 @@ async function checkRotationState(
 async function dryRunRotation(client: NodeClient, { operatorCA }: NewCa): Promise<Result<unknown, AppError>> {
   const own = await fetchRunningDocument(client);
   if (!own.ok) return own;
-  const text = withOperatorCa(own.value.document, operatorCA);
+  const text = withOperatorCaInDocument(own.value.document, operatorCA);
   return text.ok ? client.post("/v1/config?dryRun=true", { document: text.value } satisfies ApplyBody) : text;
 }
 

@@ -5,7 +5,7 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { EnrollAnswer, EnrollBody } from "../../api/wire.ts";
-import { type NodeAddress, formatNodeAddress, isFingerprint } from "../../lib/core/node-address.ts";
+import { type NodeApiEndpoint, formatNodeAddress, isFingerprint } from "../../lib/core/node-address.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type ApiResponse, responseTimeoutMs, connectTimeoutMs, errorFromResponse } from "../client/client.ts";
 import { type NodeHttpResponse, openNodeConnection } from "../../lib/client/connection.ts";
@@ -19,7 +19,7 @@ import { escapeControlChars } from "../output/printable.ts";
 import { sendRevocationsAfterClaim } from "./revocation/revoke.ts";
 import {
   collectEnrollmentSecrets,
-  secretFlag,
+  secretFlagSpec,
   isSecretsUnsupportedResponse,
   secretsUnsupportedError,
 } from "../client/secrets.ts";
@@ -39,7 +39,7 @@ export const enrollCommand: CctlCommand = {
     },
     { name: "config", value: "FILE", help: "Send the document in FILE to the node (- for standard input)" },
     { name: "file", short: "f", value: "FILE", help: "Send the document in FILE (same as --config)" },
-    secretFlag,
+    secretFlagSpec,
     {
       name: "name",
       value: "NAME",
@@ -160,7 +160,7 @@ async function readClaimCode(
 /** Sends the enrollment request over a new connection that is pinned to the verified fingerprint. */
 async function postEnrollment(
   context: CctlContext,
-  address: NodeAddress,
+  address: NodeApiEndpoint,
   fingerprint: string,
   body: EnrollBody,
 ): Promise<Result<NodeHttpResponse, AppError>> {

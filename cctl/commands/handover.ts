@@ -14,7 +14,7 @@ import { followOperation } from "../client/follow.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import {
-  type ListedController,
+  type ControllerWithStatus,
   checkAllControllersListed,
   orderLeaderLast,
   findLeaderName,
@@ -22,12 +22,12 @@ import {
 
 const HANDOVER_PATH = "/v1/handover";
 
-interface PlannedController extends ListedController {
+interface PlannedController extends ControllerWithStatus {
   readonly client: NodeClient;
   readonly answer: HandoverAnswer;
 }
 
-export const handoverCommand: CctlCommand = {
+export const cniHandoverCommand: CctlCommand = {
   words: ["handover"],
   operands: "ADDR…",
   summary: "Hand the bootstrap CNI over to GitOps, intact (name every controller)",

@@ -5,7 +5,7 @@
 import { API_PORT, type ApplyAnswer, type ApplyBody, type ConfigAnswer } from "../../api/wire.ts";
 import { parseIp } from "../../config/ip.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { formatNodeAddress, type NodeAddress, parseNodeAddress } from "../../lib/core/node-address.ts";
+import { formatNodeAddress, type NodeApiEndpoint, parseNodeAddress } from "../../lib/core/node-address.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isSameIpAddress } from "../../provision/machine/addresses.ts";
 import { isOperationFinished, type Operation } from "../../state/model.ts";
@@ -113,14 +113,14 @@ async function loadDocumentText(
   return read.ok ? ok(read.value.text) : read;
 }
 
-const isOldAddress = ({ host }: NodeAddress, { move }: ApplyAnswer): boolean =>
+const isOldAddress = ({ host }: NodeApiEndpoint, { move }: ApplyAnswer): boolean =>
   move?.from !== undefined && parseIp(host) !== undefined && isSameIpAddress(host, move.from);
 
 /**
  * Returns where the node is reached after the move. A DNS name, a forwarded port or another interface's address is
  * assumed to still work.
  */
-const addressAfterMove = (before: NodeAddress, plan: ApplyAnswer): NodeAddress =>
+const addressAfterMove = (before: NodeApiEndpoint, plan: ApplyAnswer): NodeApiEndpoint =>
   isOldAddress(before, plan) ? { ...before, host: plan.move?.to ?? before.host } : before;
 
 /**
@@ -130,7 +130,7 @@ const addressAfterMove = (before: NodeAddress, plan: ApplyAnswer): NodeAddress =
 async function updatePinnedAddress(
   { store, clock }: CctlContext,
   { address, pinned }: ResolvedNode,
-  place: NodeAddress,
+  place: NodeApiEndpoint,
   plan: ApplyAnswer,
 ): Promise<Result<string | undefined, AppError>> {
   if (pinned === undefined || formatNodeAddress(place) === pinned.address) return ok(pinned?.name);
@@ -142,7 +142,7 @@ async function updatePinnedAddress(
 
 interface MoveRequest {
   readonly target: ResolvedNode;
-  readonly place: NodeAddress;
+  readonly place: NodeApiEndpoint;
   readonly here: NodeClient;
   readonly body: ApplyBody;
   readonly plan: ApplyAnswer;

@@ -8,9 +8,9 @@ import {
   LOCAL_NODE_NAME_RULE,
   NO_KNOWN_NODES_ERROR,
   type PinnedNode,
-  listCurrentPins,
+  listCurrentPinnedNodes,
   isValidLocalNodeName,
-  formatNodeLabel,
+  formatNodeNameAndAddress,
   unknownNodeError,
 } from "../store/pins.ts";
 import { escapeControlChars, formatAlignedTable } from "../output/printable.ts";
@@ -48,7 +48,7 @@ export const knownNodeCommands: readonly CctlCommand[] = [
 async function listPins(context: CctlContext): Promise<Result<number, AppError>> {
   const known = await context.store.nodes();
   if (!known.ok) return known;
-  const nodes = listCurrentPins(known.value);
+  const nodes = listCurrentPinnedNodes(known.value);
   const rows = nodes.map(({ name = "-", address, fingerprint }) => [name, address, fingerprint]);
   return printNodeTable(context, nodes, ["NAME", "ADDRESS", "FINGERPRINT"], rows);
 }
@@ -127,7 +127,7 @@ async function rename(context: CctlContext, args: ParsedArguments): Promise<Resu
   const renamed = await context.store.rename(address, name, context.clock);
   if (!renamed.ok) return renamed;
   if (context.output !== "text") printJsonOrYaml(context, { address, fingerprint, name });
-  else context.io.out(`renamed ${escapeControlChars(formatNodeLabel(node.value))} to ${name}\n`);
+  else context.io.out(`renamed ${escapeControlChars(formatNodeNameAndAddress(node.value))} to ${name}\n`);
   return ok(cctlExitCodes.done);
 }
 
@@ -146,7 +146,7 @@ async function forget(context: CctlContext, args: ParsedArguments): Promise<Resu
   // The undo command includes the fingerprint, so the operator does not need the node's console again.
   const undoCommand = `cctl trust ${address} --fingerprint ${fingerprint}${nameFlag}`;
   context.io.out(
-    `removed ${escapeControlChars(formatNodeLabel(node.value))} from the local node list\nTo undo: ${escapeControlChars(undoCommand)}\n`,
+    `removed ${escapeControlChars(formatNodeNameAndAddress(node.value))} from the local node list\nTo undo: ${escapeControlChars(undoCommand)}\n`,
   );
   return ok(cctlExitCodes.done);
 }

@@ -16,7 +16,7 @@ import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/contex
 import { ledgerEntryFromPem } from "../store/revocation-entry.ts";
 import { readCertificateLedger, updateCertificateLedger } from "../store/revocation-ledger.ts";
 import { listRevokedCertificates, withLedgerEntriesAdded } from "../store/revocation-model.ts";
-import { buildCertificateReport, formatCertificateReport } from "./revocation/report.ts";
+import { buildIssuedCertificateReport, formatIssuedCertificateReport } from "./revocation/report.ts";
 import { openCctlStore } from "../store/store.ts";
 
 const identityFlags: readonly FlagSpec[] = [
@@ -162,7 +162,7 @@ async function show(context: CctlContext): Promise<Result<number, AppError>> {
   if (!nodes.ok) return nodes;
   const ledger = await readCertificateLedger(store);
   if (!ledger.ok) return ledger;
-  const listed = buildCertificateReport(ledger.value, nodes.value, context.clock.nowMs());
+  const listed = buildIssuedCertificateReport(ledger.value, nodes.value, context.clock.nowMs());
   const report = {
     store: store.dir,
     ...(ca.value === undefined ? {} : { ca: describeCertificate(ca.value) }),
@@ -186,7 +186,7 @@ async function show(context: CctlContext): Promise<Result<number, AppError>> {
       ...toLabeledRows("certificate", describe(ownCertificate.value)),
       ...toLabeledRows("nodes", pins.length === 0 ? ["none"] : pins),
     ];
-    context.io.out(formatColumns(rows, { width: 14 }) + formatCertificateReport(listed));
+    context.io.out(formatColumns(rows, { width: 14 }) + formatIssuedCertificateReport(listed));
   }
   return ok(cctlExitCodes.done);
 }

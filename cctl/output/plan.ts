@@ -30,7 +30,7 @@ export function formatApplyPlan(answer: ApplyAnswer, label: string, paint: Color
 }
 
 /** Returns the changed fields that could lock the operator out, and therefore require `--confirm-within`. */
-export const listGuardedFieldPaths = ({ fields }: ApplyAnswer): readonly string[] =>
+export const listLockoutRiskFields = ({ fields }: ApplyAnswer): readonly string[] =>
   fields.filter((field) => field.class === "guarded").map(({ path }) => escapeControlChars(path));
 
 export function formatApplyResult(answer: ApplyAnswer): string {

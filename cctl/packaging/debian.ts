@@ -2,7 +2,7 @@
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { runBuildTool } from "../../iso/build/run.ts";
-import { type PackageBuildOptions, CCTL_ENTRY_POINT, CCTL_PACKAGE_DESCRIPTION } from "./model.ts";
+import { type CctlPackageBuildOptions, CCTL_ENTRY_POINT, CCTL_PACKAGE_DESCRIPTION } from "./model.ts";
 
 const COMPLETIONS = {
   bash: "usr/share/bash-completion/completions/cctl",
@@ -18,7 +18,7 @@ export interface DebianPackageContents {
 
 export function buildDebianPackage(
   { program, architecture, notices }: DebianPackageContents,
-  build: PackageBuildOptions,
+  build: CctlPackageBuildOptions,
 ): string {
   const root = join(build.work, architecture);
   const put = (path: string, content: string | Uint8Array): void => {

@@ -21,7 +21,7 @@ export const CCTL_PLATFORMS: Readonly<Record<CctlPlatform, { readonly runtime: s
 
 export const isCctlPlatform = (name: string): name is CctlPlatform => Object.hasOwn(CCTL_PLATFORMS, name);
 
-export interface PackageBuildOptions {
+export interface CctlPackageBuildOptions {
   readonly version: string;
   /** The output directory for the built packages. */
   readonly out: string;

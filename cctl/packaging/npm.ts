@@ -3,9 +3,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { runBuildTool } from "../../iso/build/run.ts";
 import own from "../../package.json" with { type: "json" };
-import { type PackageBuildOptions, CCTL_PACKAGE_DESCRIPTION } from "./model.ts";
+import { type CctlPackageBuildOptions, CCTL_PACKAGE_DESCRIPTION } from "./model.ts";
 
-export function buildNpmPackage(bundle: string, { version, out }: PackageBuildOptions): string {
+export function buildNpmPackage(bundle: string, { version, out }: CctlPackageBuildOptions): string {
   // The package has the repository's name, so that it and an installation from git replace each other.
   const { name, license, type, engines } = own;
   const manifest = {

@@ -6,7 +6,7 @@ import { parseArgs } from "node:util";
 import { BuildError, logBuildProgress, sha256File } from "../../iso/build/run.ts";
 import { readBuildVersion } from "../../iso/compile.ts";
 import { buildDebianPackage } from "./debian.ts";
-import { type PackageBuildOptions, isCctlPlatform, CCTL_PLATFORMS, REPOSITORY_ROOT_DIR } from "./model.ts";
+import { type CctlPackageBuildOptions, isCctlPlatform, CCTL_PLATFORMS, REPOSITORY_ROOT_DIR } from "./model.ts";
 import { writeCctlJsBundle } from "./node-bundle.ts";
 import { buildNpmPackage } from "./npm.ts";
 import { buildSingleFileBinary } from "./single-file.ts";
@@ -20,7 +20,7 @@ const USAGE = `usage: ./dev package [--release] [--out DIR] [KIND…]
   --out DIR      Write the packages to this directory (default: out/package)
 `;
 
-function buildPackages(kinds: readonly string[], build: PackageBuildOptions): void {
+function buildPackages(kinds: readonly string[], build: CctlPackageBuildOptions): void {
   const bundle = join(build.work, "npm");
   const notices = writeCctlJsBundle(bundle, build.version);
   const artifacts: string[] = [];

@@ -6,14 +6,14 @@ import { compileBinary } from "../../iso/compile.ts";
 import { JIT_THRESHOLD_MULTIPLIER } from "../../lib/core/jit.ts";
 import { stripMachOSignature } from "./mach-o.ts";
 import {
-  type PackageBuildOptions,
+  type CctlPackageBuildOptions,
   CCTL_ENTRY_POINT,
   type CctlPlatform,
   CCTL_PLATFORMS,
   REPOSITORY_ROOT_DIR,
 } from "./model.ts";
 
-export function buildSingleFileBinary(platform: CctlPlatform, { version, out }: PackageBuildOptions): string {
+export function buildSingleFileBinary(platform: CctlPlatform, { version, out }: CctlPackageBuildOptions): string {
   const path = join(out, `cctl-${platform}`);
   compileBinary(CCTL_ENTRY_POINT, path, version, [
     `--compile-jit-policy=${JIT_THRESHOLD_MULTIPLIER}`,

@@ -3,7 +3,7 @@ import { isIP } from "node:net";
 import { findClosestWord } from "../../config/names.ts";
 import { API_PORT } from "../../api/wire.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
-import { type NodeAddress, formatNodeAddress, parseNodeAddress } from "../../lib/core/node-address.ts";
+import { type NodeApiEndpoint, formatNodeAddress, parseNodeAddress } from "../../lib/core/node-address.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 
 export interface PinnedNode {
@@ -20,11 +20,11 @@ export const isValidLocalNodeName = (text: string): boolean =>
 export const LOCAL_NODE_NAME_RULE = "letters, digits, '-', '_' and '.' (not an IP address)";
 
 export interface ResolvedNode {
-  readonly address: NodeAddress;
+  readonly address: NodeApiEndpoint;
   readonly pinned?: PinnedNode;
 }
 
-export const formatNodeLabel = ({ name, address }: PinnedNode): string =>
+export const formatNodeNameAndAddress = ({ name, address }: PinnedNode): string =>
   name === undefined ? address : `${name} (${address})`;
 
 /**
@@ -72,14 +72,14 @@ export function withNodePinned(known: readonly PinnedNode[], node: PinnedNode): 
   return [...others, pinned].sort((a, b) => (a.address < b.address ? -1 : 1));
 }
 
-export const sortNamedPinsFirst = (pins: readonly PinnedNode[]): readonly PinnedNode[] =>
+export const sortNamedNodesFirst = (pins: readonly PinnedNode[]): readonly PinnedNode[] =>
   pins.toSorted((a, b) => Number(a.name === undefined) - Number(b.name === undefined));
 
 const sortNaturally = <T>(all: readonly T[], keyOf: (each: T) => string): readonly T[] =>
   all.toSorted((a, b) => keyOf(a).localeCompare(keyOf(b), "en", { numeric: true }));
 
 /** Returns the pins to display, sorted by name, without the former addresses of named nodes. */
-export const listCurrentPins = (known: readonly PinnedNode[]): readonly PinnedNode[] =>
+export const listCurrentPinnedNodes = (known: readonly PinnedNode[]): readonly PinnedNode[] =>
   sortNaturally(
     known.filter((node) => !known.some((other) => isFormerAddress(node, other))),
     ({ name, address }) => name ?? address,
@@ -94,18 +94,18 @@ export interface KnownNode {
   readonly addresses: readonly string[];
 }
 
-export function groupPinsByNode(known: readonly PinnedNode[]): readonly KnownNode[] {
-  const nodes = [...Map.groupBy(sortNamedPinsFirst(known), ({ fingerprint }) => fingerprint)].map(
+export function groupPinnedAddressesByNode(known: readonly PinnedNode[]): readonly KnownNode[] {
+  const nodes = [...Map.groupBy(sortNamedNodesFirst(known), ({ fingerprint }) => fingerprint)].map(
     ([fingerprint, own]) => ({
       fingerprint,
-      label: listCurrentPins(own).map(formatNodeLabel).join(", "),
+      label: listCurrentPinnedNodes(own).map(formatNodeNameAndAddress).join(", "),
       addresses: own.map(({ address }) => address),
     }),
   );
   return sortNaturally(nodes, ({ label }) => label);
 }
 
-export const joinNodeLabels = (rows: readonly { readonly node: KnownNode }[]): string =>
+export const formatKnownNodeList = (rows: readonly { readonly node: KnownNode }[]): string =>
   rows.map(({ node }) => node.label).join(", ");
 
 /** Formats a hint to run `cctl forget` for unreachable nodes that are gone for good. */
@@ -162,7 +162,7 @@ export function withNodeRenamed(
   const own = known.find((each) => each.address === address)?.fingerprint;
   const host = others.find((each) => name !== undefined && isAtHost(each, name) && each.fingerprint !== own);
   if (host !== undefined) {
-    return fail("name-taken", `${name} is the address of another node, ${formatNodeLabel(host)}`, {
+    return fail("name-taken", `${name} is the address of another node, ${formatNodeNameAndAddress(host)}`, {
       hint: `if that node is gone: cctl forget ${host.address}`,
     });
   }
@@ -186,7 +186,7 @@ export const withNodeForgotten = (known: readonly PinnedNode[], node: PinnedNode
 
 /** Builds the error for text that matches no pinned node. It suggests similar names, or else gives `hint`. */
 export function unknownNodeError(known: readonly PinnedNode[], text: string, message: string, hint: string): AppError {
-  const names = listCurrentPins(known).flatMap(({ name }) => name ?? []);
+  const names = listCurrentPinnedNodes(known).flatMap(({ name }) => name ?? []);
   // Suggest all similar names, because n4 is as close to n1 as it is to n2.
   const near = isValidLocalNodeName(text) ? names.filter((name) => findClosestWord(text, [name]) !== undefined) : [];
   if (near.length === 0) return appError("not-enrolled", message, { hint });

@@ -11,7 +11,7 @@ import { createNodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { createUiChangeHandlers } from "./changes.ts";
 import type { NodeStatusCache } from "./fleet.ts";
-import { type UiRpcMethods, type LogFeedLine, NODE_VIEW_NAMES } from "./model.ts";
+import { type UiRpcMethods, type UiLogFeedLine, NODE_VIEW_NAMES } from "./model.ts";
 import {
   type UiNodeRequestContext,
   streamNodeLogsOrEvents,
@@ -19,7 +19,7 @@ import {
   readLogUnitNames,
   fetchNodeTabSections,
 } from "./read-node.ts";
-import { createSilentContext } from "./silent-context.ts";
+import { createSilentCctlContext } from "./silent-context.ts";
 import { buildUiOverview } from "./views/overview.ts";
 
 type AsyncResult<T> = Promise<Result<T, AppError>>;
@@ -27,7 +27,11 @@ type AsyncResult<T> = Promise<Result<T, AppError>>;
 export interface UiBackend {
   /** Handles a request from the browser. `abortSignal` fires when the browser stops waiting. */
   readonly call: (name: string, body: unknown, abortSignal: AbortSignal) => AsyncResult<unknown>;
-  readonly feed: (body: unknown, onLine: (line: LogFeedLine) => void, abortSignal: AbortSignal) => AsyncResult<unknown>;
+  readonly feed: (
+    body: unknown,
+    onLine: (line: UiLogFeedLine) => void,
+    abortSignal: AbortSignal,
+  ) => AsyncResult<unknown>;
 }
 
 const node = z.string();
@@ -57,7 +61,7 @@ export function createUiBackend(context: CctlContext, fleet: NodeStatusCache): U
     if (!all.ok) return all;
     const seen = all.value.find((each) => each.address === address);
     if (seen === undefined) return fail("not-offered", "node not found among the nodes on this page");
-    const requestContext = createSilentContext(context, abortSignal);
+    const requestContext = createSilentCctlContext(context, abortSignal);
     const client = await createNodeClient(requestContext, address);
     return client.ok ? handler({ context: requestContext, client: client.value, seen, all: all.value }) : client;
   };

@@ -2,7 +2,7 @@
  * Handles the changes that the `cctl ui` page can make: planning, applying a shown plan, and confirming or rolling back
  * a pending change.
  */
-import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
@@ -18,7 +18,7 @@ import {
 import type { CctlContext } from "../cli/context.ts";
 import { followOperation, sendWriteWithProgress } from "../client/follow.ts";
 import { ansiColorizer } from "../output/printable.ts";
-import { formatApplyResult, listGuardedFieldPaths, formatApplyPlan } from "../output/plan.ts";
+import { formatApplyResult, listLockoutRiskFields, formatApplyPlan } from "../output/plan.ts";
 import type { UiApplyResult, UiRpcMethods, UiApplyPlan } from "./model.ts";
 import type { UiNodeRequestContext } from "./read-node.ts";
 import { attachSourceLines } from "./views/findings.ts";
@@ -44,7 +44,7 @@ export function createUiChangeHandlers(): ChangeHandlers {
   return {
     async plan({ context, client, seen }, { document, confirmWithin, ownsPatch }) {
       shown.delete(seen.address);
-      const checked = checkDocumentOffline(document, { file: "document", nowMs: ALREADY_APPLIED_TIME });
+      const checked = checkDocumentOffline(document, { file: "document", nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
       const findings = attachSourceLines(checked.findings, document);
       if (checked.document === undefined || hasErrors(checked.findings))
         return ok({ findings, listing: [], blockedReason: "The document is invalid; nothing was sent to the node." });
@@ -69,7 +69,7 @@ export function createUiChangeHandlers(): ChangeHandlers {
         const noPendingChange = await refuseIfChangePending(client);
         return noPendingChange.ok ? ok(plan) : noPendingChange;
       }
-      const guarded = listGuardedFieldPaths(answer);
+      const guarded = listLockoutRiskFields(answer);
       if (guarded.length > 0 && confirmWithin === "")
         return ok({ ...plan, blockedReason: `Changing ${guarded.join(", ")} could lock you out: ${CHOOSE_TIME}.` });
       const id = context.random.uuid();

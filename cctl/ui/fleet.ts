@@ -8,9 +8,9 @@ import { type Result, err, ok } from "../../lib/core/result.ts";
 import { isOperationFinished } from "../../state/model.ts";
 import { createNodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { NO_KNOWN_NODES_ERROR, type PinnedNode, listCurrentPins } from "../store/pins.ts";
+import { NO_KNOWN_NODES_ERROR, type PinnedNode, listCurrentPinnedNodes } from "../store/pins.ts";
 import { pollNode } from "./poll-node.ts";
-import { createSilentContext } from "./silent-context.ts";
+import { createSilentCctlContext } from "./silent-context.ts";
 import type { NodePollResult, CachedNodeStatus } from "./views/snapshot.ts";
 
 export const UI_POLL_INTERVALS_MS = { atRest: 15_000, busy: 3_000, urgent: 1_000 } as const;
@@ -57,7 +57,9 @@ export async function createNodeStatusCache(
     const known = await store.nodes();
     if (!known.ok) return known;
     return ok(
-      listCurrentPins(known.value).filter(({ fingerprint }) => names.length === 0 || chosen.value.has(fingerprint)),
+      listCurrentPinnedNodes(known.value).filter(
+        ({ fingerprint }) => names.length === 0 || chosen.value.has(fingerprint),
+      ),
     );
   };
   const entryOf = (address: string): CacheEntry => {
@@ -110,7 +112,7 @@ async function fingerprintsOf(context: CctlContext, names: readonly string[]): P
   const fingerprints = new Set<string>();
   for (const name of names) {
     // Creating a client rejects a bad name with the same error as every other command.
-    const client = await createNodeClient(createSilentContext(context), name);
+    const client = await createNodeClient(createSilentCctlContext(context), name);
     if (!client.ok) return client;
     const target = await context.store.resolve(name);
     if (target.ok && target.value.pinned !== undefined) fingerprints.add(target.value.pinned.fingerprint);

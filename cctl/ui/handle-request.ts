@@ -6,7 +6,7 @@ import { escapeControlChars } from "../output/printable.ts";
 import { uiStaticAssets } from "./assets.ts";
 import type { UiBackend } from "./calls.ts";
 import { type UiAccessGuards, uiSecurityHeaders } from "./guards.ts";
-import type { LogFeedLine, UiErrorBody } from "./model.ts";
+import type { UiLogFeedLine, UiErrorBody } from "./model.ts";
 
 /** A document is at most 1 MiB, and JSON escaping may double its size. */
 const MAX_BODY_BYTES = 2 * 1024 * 1024;
@@ -71,7 +71,7 @@ async function feed(
   disconnected: AbortSignal,
 ): Promise<void> {
   writeHeaders(response, 200, "application/x-ndjson").flushHeaders();
-  const write = (line: LogFeedLine | UiErrorBody): void => {
+  const write = (line: UiLogFeedLine | UiErrorBody): void => {
     if (response.writableLength > MAX_UNREAD_BYTES) response.destroy();
     else if (!disconnected.aborted) response.write(`${JSON.stringify(line)}\n`);
   };

@@ -26,7 +26,7 @@ export interface FaultWithHint {
   readonly tab?: NodeTabName;
 }
 
-export interface RunningOperationInfo {
+export interface UiRunningOperation {
   readonly id: string;
   readonly text: string;
   /** The time until the node rolls the change back. */
@@ -44,7 +44,7 @@ export interface OverviewNodeRow {
   readonly pollCount: number;
   readonly canChange: boolean;
   readonly faults: readonly FaultWithHint[];
-  readonly running?: RunningOperationInfo;
+  readonly running?: UiRunningOperation;
   /** Absent until the node has responded. */
   readonly facts?: {
     readonly is: string;
@@ -103,7 +103,7 @@ export interface UiApplyResult {
   readonly waits?: string;
 }
 
-export interface LogFeedLine {
+export interface UiLogFeedLine {
   readonly at: string;
   readonly source: string;
   readonly level: string;
@@ -139,7 +139,7 @@ export interface UiRpcMethods {
 }
 
 /**
- * The body of `POST /feed`, which responds with one `LogFeedLine` or `UiErrorBody` per line. An empty `unit` selects
+ * The body of `POST /feed`, which responds with one `UiLogFeedLine` or `UiErrorBody` per line. An empty `unit` selects
  * all units.
  */
 export type LogFeedRequest = NodeRequest<{ readonly of: "logs" | "events"; readonly unit: string }>;

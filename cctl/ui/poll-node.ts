@@ -8,7 +8,7 @@ import { type NodeClient, createNodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { formatOperationProgress } from "../client/follow.ts";
 import { queryNodeStatuses } from "../client/query-nodes.ts";
-import { createSilentContext } from "./silent-context.ts";
+import { createSilentCctlContext } from "./silent-context.ts";
 import type { NodePollResult, ObservedOperation } from "./views/snapshot.ts";
 
 /** A node that takes longer than this counts as unreachable. */
@@ -30,7 +30,7 @@ export async function pollNode(
   try {
     let warning: string | undefined;
     const options = { names: [address], withinMs: POLL_TIMEOUT_MS, onWarning: (text: string) => (warning = text) };
-    const results = await queryNodeStatuses(createSilentContext(context), options);
+    const results = await queryNodeStatuses(createSilentCctlContext(context), options);
     onWarning(warning);
     const status = results.ok
       ? (results.value[0]?.status ?? fail("store", "the node is no longer in the local node list"))
@@ -55,7 +55,10 @@ async function readOperation(
   address: string,
   id: string,
 ): Promise<ObservedOperation | undefined> {
-  const client = await createNodeClient(createSilentContext(context, AbortSignal.timeout(POLL_TIMEOUT_MS)), address);
+  const client = await createNodeClient(
+    createSilentCctlContext(context, AbortSignal.timeout(POLL_TIMEOUT_MS)),
+    address,
+  );
   if (!client.ok) return undefined;
   const response = await client.value.get(`/v1/operations/${encodeURIComponent(id)}`);
   if (!response.ok) return undefined;

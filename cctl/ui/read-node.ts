@@ -15,9 +15,9 @@ import type { NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readResumableStream } from "../client/read-stream.ts";
-import type { LogFeedLine, LogFeedRequest, PageSection, NodeViewName } from "./model.ts";
+import type { UiLogFeedLine, LogFeedRequest, PageSection, NodeViewName } from "./model.ts";
 import { feedLineForConnectionChange, feedLineFromEvent, feedLineFromLog } from "./views/feed.ts";
-import { styledLine } from "./views/lines.ts";
+import { uiStyledLine } from "./views/lines.ts";
 import type { CachedNodeStatus } from "./views/snapshot.ts";
 import { buildNetworkTabSections } from "./views/network.ts";
 import {
@@ -58,7 +58,7 @@ export async function fetchNodeTabSections(
     return fetchAndMap(client, "/v1/disks", ({ disks }: DisksAnswer) => buildDiskTabSections(disks));
   const status = seen.lastPoll?.status;
   if (status?.ok !== true)
-    return ok([{ title: "No status", note: styledLine("The node has not reported a status.", "quiet") }]);
+    return ok([{ title: "No status", note: uiStyledLine("The node has not reported a status.", "quiet") }]);
   switch (view) {
     case "status":
       return ok(buildStatusTabSections(status.value, seen.name));
@@ -99,7 +99,7 @@ export const fetchNodeDocument = (
 export function streamNodeLogsOrEvents(
   { context: { clock, io }, client }: UiNodeRequestContext,
   { of, unit }: LogFeedRequest,
-  onLine: (line: LogFeedLine) => void,
+  onLine: (line: UiLogFeedLine) => void,
 ): Promise<Result<void, AppError>> {
   return readResumableStream(
     { client, clock, signal: io.signal },

@@ -11,7 +11,7 @@ import type { PlannedUpgradeNode, UpgradeCommandOptions } from "./model.ts";
  * Returns the upgrade options for the node that makes the backup, which is encrypted to the operator's key as with
  * `cctl backup`.
  */
-export async function withPreUpgradeBackup(
+export async function prepareUpgradeBackupOptions(
   context: CctlContext,
   options: UpgradeCommandOptions,
 ): Promise<Result<UpgradeCommandOptions, AppError>> {

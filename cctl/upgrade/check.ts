@@ -10,7 +10,7 @@ import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { type CheckedUpgradeNode, type UpgradeNode, TRIAL_BOOT_ROUTES, type UpgradeCommandOptions } from "./model.ts";
 import { type UpgradeBundleFile, uploadUpgradeBundle } from "./upload.ts";
-import { trialBootTimeoutMs, startAndFollowUpgradeOperation, followUpgradeOperation } from "./watch.ts";
+import { upgradeUnreachableTimeoutMs, startAndFollowUpgradeOperation, followUpgradeOperation } from "./watch.ts";
 
 export const isBundleUrl = (bundle: string): boolean => /^[a-z][a-z0-9+.-]*:\/\//i.test(bundle);
 
@@ -82,7 +82,7 @@ export async function waitForRunningUpgrade(
     client,
     `operation ${operation.id} (${operation.kind}) is in progress; waiting for it to finish`,
   );
-  const finished = await followUpgradeOperation(context, client, operation.id, trialBootTimeoutMs(options));
+  const finished = await followUpgradeOperation(context, client, operation.id, upgradeUnreachableTimeoutMs(options));
   return finished.ok ? inspectNode(client) : finished;
 }
 

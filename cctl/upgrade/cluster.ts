@@ -3,18 +3,18 @@
  */
 import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
 import type { DrainAnswer, NodeAnswer } from "../../api/wire.ts";
-import { failWithLeaseHeld } from "../../k0s/cluster/lease.ts";
+import { upgradeLeaseHeldFailure } from "../../k0s/cluster/lease.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import type { ApiResponse, NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { createProgressLine } from "../client/follow.ts";
-import { type ListedController, checkAllControllersListed } from "../cluster/controllers.ts";
+import { type ControllerWithStatus, checkAllControllersListed } from "../cluster/controllers.ts";
 import { fetchUpgradeStatus, printNodeMessage } from "./check.ts";
 import type { UpgradeNode, UpgradeCommandOptions } from "./model.ts";
 import { isClusteredNode, isControllerNode, isWorkerNode, kubernetesNodeNameOf } from "./plan.ts";
-import { trialBootTimeoutMs, followUpgradeOperation } from "./watch.ts";
+import { upgradeUnreachableTimeoutMs, followUpgradeOperation } from "./watch.ts";
 import { reconnectTimeoutMs, reconnectIntervalMs } from "../client/read-stream.ts";
 
 /** How long a cluster may take to recover after one of its controllers was down. */
@@ -56,7 +56,7 @@ export async function loadClusterUpgradeContext(
   const controllers = [...others, ...members.filter(isControllerNode)];
   if (options.isClusterIgnored || members.length === 0 || controllers.length === 0) return ok(undefined);
 
-  const reports: ListedController[] = [];
+  const reports: ControllerWithStatus[] = [];
   let first: UpgradeClusterAnswer | undefined;
   let firstError: AppError | undefined;
   for (const { client, node } of controllers) {
@@ -88,7 +88,7 @@ export async function loadClusterUpgradeContext(
   const labels = nodes.map(({ client }) => client.label).toSorted();
   const run = sha256Of(JSON.stringify([nodes[0]?.client.own, labels])).slice(0, 8);
   if (lease !== undefined && !lease.holder.endsWith(run)) {
-    return failWithLeaseHeld({ holder: lease.holder, untilMs: Date.parse(lease.until) });
+    return upgradeLeaseHeldFailure({ holder: lease.holder, untilMs: Date.parse(lease.until) });
   }
   return ok({ context, options, controllers, members, run, first });
 }
@@ -142,7 +142,7 @@ export async function fetchUpgradeClusterState(
 export const acquireUpgradeLease = (cluster: ClusterUpgradeContext): Promise<Result<unknown, AppError>> =>
   post(cluster, "/v1/upgrade/lease", {
     run: cluster.run,
-    seconds: PREPARE_SECONDS + trialBootTimeoutMs(cluster.options) / 1000,
+    seconds: PREPARE_SECONDS + upgradeUnreachableTimeoutMs(cluster.options) / 1000,
   });
 
 /**

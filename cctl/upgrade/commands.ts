@@ -6,7 +6,7 @@ import { TRIAL_HEALTH_TIMEOUT_SECONDS } from "../../supervisor/upgrade/model.ts"
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes, globalFlags } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes, globalFlagSpecs } from "../cli/context.ts";
 import { formatUpgradeStatus } from "./output.ts";
 import { fetchUpgradeStatus } from "./check.ts";
 import type { UpgradeCommandOptions } from "./model.ts";
@@ -116,7 +116,8 @@ async function printUpgradeStatus(
   context: CctlContext,
   { positionals, flags }: ParsedArguments,
 ): Promise<Result<number, AppError>> {
-  const isAllowedFlag = (flag: string): boolean => flag === "status" || globalFlags.some(({ name }) => name === flag);
+  const isAllowedFlag = (flag: string): boolean =>
+    flag === "status" || globalFlagSpecs.some(({ name }) => name === flag);
   if (positionals.some(isBundle) || ![...flags.keys()].every(isAllowedFlag)) {
     return fail("usage", "upgrade --status accepts only nodes, not a bundle or other flags");
   }

@@ -9,7 +9,7 @@ import { printJsonOrYaml } from "../client/print-response.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatUpgradeRolloutPlan } from "./output.ts";
-import { reportPreUpgradeBackup, withPreUpgradeBackup, withoutPreUpgradeBackup } from "./backup.ts";
+import { reportPreUpgradeBackup, prepareUpgradeBackupOptions, withoutPreUpgradeBackup } from "./backup.ts";
 import {
   waitForRunningUpgrade,
   planUpgradeOnEachNode,
@@ -43,7 +43,7 @@ import {
   isWorkerNode,
 } from "./plan.ts";
 import { upgradeOutcomeFromError, upgradeOneNode } from "./upgrade-node.ts";
-import { type UpgradeBundleFile, readBundleFile } from "./upload.ts";
+import { type UpgradeBundleFile, readUpgradeBundleFile } from "./upload.ts";
 
 /** The rollout's state so far. A node that is missing from `outcomes` is untouched. */
 interface RolloutProgress {
@@ -95,7 +95,8 @@ async function executeRollout(
   progress: RolloutProgress,
 ): Promise<Result<void, AppError>> {
   const { bundle } = options;
-  const file = bundle === undefined || isBundleUrl(bundle) ? ok(undefined) : await readBundleFile(context, bundle);
+  const file =
+    bundle === undefined || isBundleUrl(bundle) ? ok(undefined) : await readUpgradeBundleFile(context, bundle);
   if (!file.ok) return file;
   const nodes = await loadUpgradeNodes(context, options.addresses);
   if (!nodes.ok) return nodes;
@@ -221,7 +222,7 @@ async function upgradeEachNode(
     if (next === undefined) return ok(undefined);
     const makesBackup = backupNodes.includes(next);
     const nodeOptions = makesBackup
-      ? await withPreUpgradeBackup(context, options)
+      ? await prepareUpgradeBackupOptions(context, options)
       : ok(withoutPreUpgradeBackup(options, next));
     if (!nodeOptions.ok) return nodeOptions;
     const held = cluster === undefined ? ok(undefined) : await acquireUpgradeLease(cluster);

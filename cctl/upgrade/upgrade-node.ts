@@ -18,7 +18,7 @@ import {
   type UpgradeCommandOptions,
 } from "./model.ts";
 import { decideDrain, isClusteredNode, isControllerNode } from "./plan.ts";
-import { trialBootTimeoutMs, startAndFollowUpgradeOperation } from "./watch.ts";
+import { upgradeUnreachableTimeoutMs, startAndFollowUpgradeOperation } from "./watch.ts";
 
 export async function upgradeOneNode(
   context: CctlContext,
@@ -104,7 +104,7 @@ async function trialBoot(
 ): Promise<Result<void, AppError>> {
   printNodeMessage(context, client, `rebooting into ${describeRelease(plan.to)}`);
   const request = { kind: "upgrade", path: TRIAL_BOOT_ROUTES[options.way], body: options.trial } as const;
-  const tried = await startAndFollowUpgradeOperation(context, client, request, trialBootTimeoutMs(options));
+  const tried = await startAndFollowUpgradeOperation(context, client, request, upgradeUnreachableTimeoutMs(options));
   if (!tried.ok && tried.error.code === "rolled-back") {
     return fail("rolled-back", `${client.label} rolled back to ${describeRelease(plan.from)}`, { cause: tried.error });
   }

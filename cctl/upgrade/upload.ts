@@ -2,7 +2,7 @@
  * Uploads an upgrade bundle to a node. Only the chunks that the node is missing are sent, so an interrupted upload
  * resumes.
  */
-import { MAX_BUNDLE_BYTES, type ChunkDigest, totalChunkBytes } from "../../lib/bundle/chunks.ts";
+import { MAX_UPGRADE_BUNDLE_BYTES, type ChunkDigest, totalChunkBytes } from "../../lib/bundle/chunks.ts";
 import { computeFileChunks } from "../../lib/bundle/read-chunks.ts";
 import type { OfferAnswer } from "../../api/upgrade.ts";
 import { formatSize } from "../../disks/describe.ts";
@@ -18,13 +18,16 @@ export interface UpgradeBundleFile {
   readonly pieces: readonly ChunkDigest[];
 }
 
-export async function readBundleFile(context: CctlContext, path: string): Promise<Result<UpgradeBundleFile, AppError>> {
+export async function readUpgradeBundleFile(
+  context: CctlContext,
+  path: string,
+): Promise<Result<UpgradeBundleFile, AppError>> {
   // The size limit keeps a device that was named by mistake from being read to its end.
-  const chunks = await computeFileChunks(context.largeFiles, path, MAX_BUNDLE_BYTES + 1);
+  const chunks = await computeFileChunks(context.largeFiles, path, MAX_UPGRADE_BUNDLE_BYTES + 1);
   if (!chunks.ok) return fail("bundle", "failed to read the bundle", { cause: chunks.error });
   const size = totalChunkBytes(chunks.value);
-  if (size > 0 && size <= MAX_BUNDLE_BYTES) return ok({ path, pieces: chunks.value });
-  const problem = size === 0 ? "empty" : `larger than ${formatSize(MAX_BUNDLE_BYTES)}`;
+  if (size > 0 && size <= MAX_UPGRADE_BUNDLE_BYTES) return ok({ path, pieces: chunks.value });
+  const problem = size === 0 ? "empty" : `larger than ${formatSize(MAX_UPGRADE_BUNDLE_BYTES)}`;
   return fail("bundle", `${path} is not a valid bundle: the file is ${problem}`);
 }
 

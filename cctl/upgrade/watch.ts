@@ -27,7 +27,7 @@ const STREAM_IDLE_TIMEOUT_MS = 20_000;
  * Returns how long a node may be unreachable during an upgrade: one boot, a trial that times out without an API, and a
  * second boot.
  */
-export const trialBootTimeoutMs = ({ trial }: UpgradeCommandOptions): number =>
+export const upgradeUnreachableTimeoutMs = ({ trial }: UpgradeCommandOptions): number =>
   (trial.settleSeconds ?? TRIAL_HEALTH_TIMEOUT_SECONDS.usual) * 1000 + 2 * reconnectTimeoutMs;
 
 /**

@@ -2,7 +2,7 @@
  * Lists every code that a document finding can have. The codes are a public contract (docs/reference/findings.md is
  * generated from them), so never change the meaning of one.
  */
-export const FINDING_CODES = {
+export const DOCUMENT_FINDING_CODES = {
   unreadable: { severity: "error", meaning: "the file does not exist or cannot be read" },
   "not-yaml": { severity: "error", meaning: "the file cannot be parsed as a single YAML 1.2 document" },
   "no-configuration": { severity: "error", meaning: "the file is valid YAML, but contains no corium configuration" },
@@ -67,16 +67,16 @@ export const FINDING_CODES = {
   overruled: { severity: "warning", meaning: "a field has no effect, because another field overrides it" },
 } as const satisfies Readonly<Record<string, { readonly severity: "error" | "warning"; readonly meaning: string }>>;
 
-export type FindingCode = keyof typeof FINDING_CODES;
+export type DocumentFindingCode = keyof typeof DOCUMENT_FINDING_CODES;
 
 /** A validation finding that has no path or position yet. */
 export interface ValidationProblem {
-  readonly code: FindingCode;
+  readonly code: DocumentFindingCode;
   readonly message: string;
   readonly hint?: string;
 }
 
-export const validationProblem = (code: FindingCode, message: string, hint?: string): ValidationProblem =>
+export const problem = (code: DocumentFindingCode, message: string, hint?: string): ValidationProblem =>
   hint === undefined ? { code, message } : { code, message, hint };
 
 /**
@@ -108,7 +108,7 @@ const isEncoded = (word: string): boolean =>
   [/[A-Z]/, /[a-z]/, /\d/].every((kind) => kind.test(word));
 
 /** Returns true if the text contains a word that looks like an encoded key, which messages must not show. */
-export const looksLikeSecretKey = (text: string): boolean => (text.match(ENCODED_WORD) ?? []).some(isEncoded);
+export const containsEncodedKey = (text: string): boolean => (text.match(ENCODED_WORD) ?? []).some(isEncoded);
 
 export const joinWithOr = (values: readonly (string | number)[]): string =>
   values.length < 2 ? values.join("") : `${values.slice(0, -1).join(", ")} or ${values.at(-1)}`;

@@ -1,7 +1,7 @@
 import { truncateYamlKey } from "../path.ts";
 import type { EmptyValuePolicy } from "../schema/meta.ts";
 import { valueTypeHints } from "./kinds.ts";
-import { joinWithOr, validationProblem, quoteUserText, type ValidationProblem } from "./codes.ts";
+import { joinWithOr, problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
 const emptyValueHint = "set a value (check for an unset template variable), or remove the line";
 
@@ -12,82 +12,66 @@ const emptyValueHint = "set a value (check for an unset template variable), or r
 export const yamlErrorMessages = {
   /** `code` is the system's error code, such as ENOENT or EISDIR. */
   unreadable: (code: string): ValidationProblem => {
-    if (code === "ENOENT") return validationProblem("unreadable", "file not found", "check the path");
+    if (code === "ENOENT") return problem("unreadable", "file not found", "check the path");
     if (code === "EISDIR")
-      return validationProblem("unreadable", "the path is a directory, not a file", "specify a file in the directory");
-    return validationProblem(
-      "unreadable",
-      `failed to read the file (${code})`,
-      "check the file's type and permissions",
-    );
+      return problem("unreadable", "the path is a directory, not a file", "specify a file in the directory");
+    return problem("unreadable", `failed to read the file (${code})`, "check the file's type and permissions");
   },
   tooLarge: (): ValidationProblem =>
-    validationProblem(
-      "not-yaml",
-      "the document is larger than 1 MiB",
-      "move large manifests elsewhere, e.g. into a Helm chart",
-    ),
+    problem("not-yaml", "the document is larger than 1 MiB", "move large manifests elsewhere, e.g. into a Helm chart"),
   halfCharacter: (code: "not-yaml" | "value" = "not-yaml"): ValidationProblem =>
-    validationProblem(
+    problem(
       code,
       "invalid Unicode character (a lone surrogate)",
       "write the complete character; half of a surrogate pair cannot be saved as UTF-8",
     ),
   nul: (): ValidationProblem =>
-    validationProblem(
-      "not-yaml",
-      "the document contains a NUL byte",
-      "remove the byte and save the file as plain text",
-    ),
+    problem("not-yaml", "the document contains a NUL byte", "remove the byte and save the file as plain text"),
   notUtf8: (): ValidationProblem =>
-    validationProblem("not-yaml", "the document is not UTF-8 text", "save the file as UTF-8; UTF-16 is not supported"),
-  tab: (): ValidationProblem => validationProblem("not-yaml", "a tab is used for indentation", "indent with spaces"),
+    problem("not-yaml", "the document is not UTF-8 text", "save the file as UTF-8; UTF-16 is not supported"),
+  tab: (): ValidationProblem => problem("not-yaml", "a tab is used for indentation", "indent with spaces"),
   directive: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "not-yaml",
       "YAML directives (%YAML, %TAG) are not supported",
       "remove the line; the document is always parsed as YAML 1.2",
     ),
   secondDocument: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "not-yaml",
       "the file contains more than one YAML document",
       "a file describes one node: remove the --- and everything after it",
     ),
   aliasWithoutAnchor: (): ValidationProblem =>
-    validationProblem("not-yaml", "an alias (*name) refers to an undefined anchor", "quote values that start with *"),
+    problem("not-yaml", "an alias (*name) refers to an undefined anchor", "quote values that start with *"),
   aliasBomb: (): ValidationProblem =>
-    validationProblem(
-      "not-yaml",
-      "aliases expand to more than 10,000 values",
-      "write the values out instead of using aliases",
-    ),
+    problem("not-yaml", "aliases expand to more than 10,000 values", "write the values out instead of using aliases"),
   tooDeep: (code: "not-yaml" | "value" = "not-yaml"): ValidationProblem =>
-    validationProblem(code, "values are nested more than 100 levels deep", "reduce the nesting"),
+    problem(code, "values are nested more than 100 levels deep", "reduce the nesting"),
   syntax: (code: string): ValidationProblem => {
     const [message, hint] = SYNTAX[code] ?? ["invalid YAML syntax"];
-    return validationProblem("not-yaml", message, hint);
+    return problem("not-yaml", message, hint);
   },
   moreProblems: (count: number): ValidationProblem =>
-    validationProblem(
+    problem(
       "more-problems",
       `and ${count} more findings, which are not shown`,
       "fix the findings above, then validate again",
     ),
   emptyDocument: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "no-configuration",
       "no corium configuration in this document: it is empty",
       "the smallest valid document is: role: single",
     ),
   notAMap: (kind: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "no-configuration",
       `no corium configuration in this document: it is ${kind}, not a map`,
       "the smallest valid document is: role: single",
     ),
   noConfiguration: (key: string | undefined, known: string | undefined): ValidationProblem =>
-    validationProblem(
+    problem(
       "no-configuration",
       "no corium configuration in this document",
       known === undefined
@@ -95,24 +79,24 @@ export const yamlErrorMessages = {
         : `did you mean ${quoteUserText(known)} instead of ${quoteUserText(truncateYamlKey(key ?? ""))}?`,
     ),
   coriumNotAMap: (kind: string): ValidationProblem =>
-    validationProblem("type", `corium: must be a map, got ${kind}`, "indent its fields below it, or write corium: {}"),
+    problem("type", `corium: must be a map, got ${kind}`, "indent its fields below it, or write corium: {}"),
   coriumTwice: (line: number): ValidationProblem =>
-    validationProblem("duplicate-key", `duplicate key corium: (first defined on line ${line})`, "merge the two blocks"),
+    problem("duplicate-key", `duplicate key corium: (first defined on line ${line})`, "merge the two blocks"),
   foreignKeys: (keys: readonly string[]): ValidationProblem => {
     const shown = keys.slice(0, 8).map(truncateYamlKey).join(", ");
     const more = keys.length > 8 ? ` and ${keys.length - 8} more` : "";
-    return validationProblem(
+    return problem(
       "foreign-keys",
       `keys outside corium: are ignored (no cloud-init in this image): ${shown}${more}`,
       "put all settings under the corium: key; set the host name with node.name",
     );
   },
   duplicateKey: (line: number): ValidationProblem =>
-    validationProblem("duplicate-key", `duplicate key, first defined on line ${line}`, "keep one of them"),
-  nonStringKey: (): ValidationProblem => validationProblem("type", "a key must be a string", "quote the key"),
+    problem("duplicate-key", `duplicate key, first defined on line ${line}`, "keep one of them"),
+  nonStringKey: (): ValidationProblem => problem("type", "a key must be a string", "quote the key"),
   template: (): ValidationProblem =>
-    validationProblem("template", "expected a value, got a template placeholder", valueTypeHints.template),
-  tag: (): ValidationProblem => validationProblem("type", "unknown YAML tag (!name)", "quote values that start with !"),
+    problem("template", "expected a value, got a template placeholder", valueTypeHints.template),
+  tag: (): ValidationProblem => problem("type", "unknown YAML tag (!name)", "quote values that start with !"),
   /** Pass `key` as undefined if it might be a secret. */
   unknownKey: (
     key: string | undefined,
@@ -132,28 +116,27 @@ export const yamlErrorMessages = {
       key === undefined
         ? "unknown key (not shown, because it may be a secret)"
         : `unknown key ${quoteUserText(truncateYamlKey(key))}`;
-    return validationProblem("unknown-key", shown, hint);
+    return problem("unknown-key", shown, hint);
   },
   valueless: (key: string, severity: EmptyValuePolicy): ValidationProblem =>
     severity === "refused"
-      ? validationProblem(
+      ? problem(
           "missing",
           `${key} has no value, and ignoring the key would make the document less restrictive`,
           emptyValueHint,
         )
-      : validationProblem("no-value", `${key} has no value and is ignored`, emptyValueHint),
-  missing: (what: string): ValidationProblem =>
-    validationProblem("missing", `${what} is required`, `add the field: ${what}: …`),
+      : problem("no-value", `${key} has no value and is ignored`, emptyValueHint),
+  missing: (what: string): ValidationProblem => problem("missing", `${what} is required`, `add the field: ${what}: …`),
   wrongType: (wanted: string, got: string, hint?: string): ValidationProblem =>
-    validationProblem("type", `expected ${wanted}, got ${got}`, hint),
+    problem("type", `expected ${wanted}, got ${got}`, hint),
   notOneOf: (values: readonly (string | number)[], got: string, near: string | undefined): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `expected ${joinWithOr(values)}, got ${got}`,
       near === undefined ? undefined : `did you mean ${near}?`,
     ),
   numberForm: (source: string, value: number): ValidationProblem =>
-    validationProblem("number-form", `${quoteUserText(source)} is parsed as ${value}`, `write ${value}`),
+    problem("number-form", `${quoteUserText(source)} is parsed as ${value}`, `write ${value}`),
 };
 
 const SYNTAX: Readonly<Record<string, readonly [message: string, hint?: string]>> = {

@@ -1,87 +1,79 @@
-import { validationProblem, quoteUserText, type ValidationProblem } from "./codes.ts";
+import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
 /** Messages about invalid host settings: kernel modules, the kubelet, logs and SSH keys. */
 export const hostValidationMessages = {
   moduleName: (text: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `${quoteUserText(text)} is not a valid kernel module name`,
       "use the name that `lsmod` shows, without .ko or parameters, e.g. ip_vs",
     ),
   moduleLoaded: (name: string): ValidationProblem =>
-    validationProblem(
-      "no-effect",
-      `module ${quoteUserText(name)} is already loaded on every node for k0s`,
-      "remove the entry",
-    ),
+    problem("no-effect", `module ${quoteUserText(name)} is already loaded on every node for k0s`, "remove the entry"),
   size: (text: string, range: string): ValidationProblem =>
-    validationProblem(
-      "value",
-      `${quoteUserText(text)} is not a size from ${range}`,
-      "use an integer with Mi or Gi, e.g. 512Mi",
-    ),
+    problem("value", `${quoteUserText(text)} is not a size from ${range}`, "use an integer with Mi or Gi, e.g. 512Mi"),
   cpu: (text: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `${quoteUserText(text)} is not a valid CPU quantity`,
       "use a number such as 2 or 0.5, or millicores such as 500m",
     ),
   percent: (text: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `${quoteUserText(text)} is not a percentage from 1% to 50%`,
       "use an integer with a percent sign, e.g. 10%",
     ),
   noKubelet: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "no-effect",
       "kubelet settings have no effect: a controller runs no kubelet",
       "move them to the documents of the nodes that run pods",
     ),
   profileOverruled: (key: string, field: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "overruled",
       `${field} overrides ${key} of the default worker profile on this node`,
       "remove one of the two, unless the profile is meant for other nodes",
     ),
   collector: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       "invalid URL for a journal collector",
       "use https:// or http:// with a host, port and plain path; omit any user, password, query and trailing /upload",
     ),
   sshKey: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       "invalid or incomplete SSH public key",
       "paste the line from a .pub file, without leading options: Ed25519, ECDSA, or RSA of at least 2048 bits",
     ),
   privateSshKey: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "compromised",
       "this is a private SSH key: treat it as compromised",
       "generate a new key pair, and paste the line from its .pub file",
     ),
   caller: (text: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `${quoteUserText(text)} is not a valid source IP address or range`,
       "e.g. 192.0.2.7, 192.0.2.0/24 or 2001:db8::/32",
     ),
   listenAddress: (text: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `${quoteUserText(text)} is not a valid listen address`,
       "use one of the node's IP addresses, without prefix or port (always 7443); omit the field to listen on all",
     ),
   emptyList: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       "an empty list would block all access",
       "add at least one entry, or omit the field for no restriction",
     ),
   sysctlNumbers: (text: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `the kernel would read only the leading numbers of ${quoteUserText(text)}`,
       "remove the text after the numbers",

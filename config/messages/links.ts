@@ -1,95 +1,78 @@
-import { validationProblem, quoteUserText, type ValidationProblem } from "./codes.ts";
+import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
 /** Messages about invalid `links`, `dns` and `time` settings. */
 export const networkValidationMessages = {
   address: (text: string): ValidationProblem =>
-    validationProblem(
-      "value",
-      `${quoteUserText(text)} is not a valid host IP address`,
-      "e.g. 192.0.2.1 or 2001:db8::1",
-    ),
+    problem("value", `${quoteUserText(text)} is not a valid host IP address`, "e.g. 192.0.2.1 or 2001:db8::1"),
   ownAddress: (text: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `${quoteUserText(text)} is not a host IP address with a prefix length`,
       "e.g. 192.0.2.10/24; the first and last address of a subnet cannot be used",
     ),
   name: (text: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `${quoteUserText(text)} is not a valid name for a new link`,
       "use up to 15 characters of a-z, 0-9, dots and hyphens, starting with a letter, e.g. bond0 or bond0.7",
     ),
   domain: (text: string): ValidationProblem =>
-    validationProblem("value", `${quoteUserText(text)} is not a valid domain name`, "e.g. site.example.net"),
+    problem("value", `${quoteUserText(text)} is not a valid domain name`, "e.g. site.example.net"),
   noDns: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "no-dns",
       "no link uses DHCP and no DNS server is set; without one, names do not resolve and CoreDNS crashes in a loop",
       "set dns.servers, unless the node gets one from another interface or from nameserver= at boot",
     ),
   kindMissing: (): ValidationProblem =>
-    validationProblem(
-      "missing",
-      "a link must have one of match, bond or vlan",
-      "for a physical interface, use e.g. match: eno1",
-    ),
-  nameMissing: (): ValidationProblem =>
-    validationProblem("missing", "a bond or a VLAN needs a name", "e.g. bond0 or vlan7"),
+    problem("missing", "a link must have one of match, bond or vlan", "for a physical interface, use e.g. match: eno1"),
+  nameMissing: (): ValidationProblem => problem("missing", "a bond or a VLAN needs a name", "e.g. bond0 or vlan7"),
   membersMissing: (): ValidationProblem =>
-    validationProblem("missing", "a bond needs at least one member interface", "e.g. members: [eno1, eno2]"),
+    problem("missing", "a bond needs at least one member interface", "e.g. members: [eno1, eno2]"),
   cardName: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       "a physical interface cannot be renamed",
       "remove name; match already identifies the interface",
     ),
   twice: (what: string, first: string): ValidationProblem =>
-    validationProblem(
-      "conflict",
-      `${quoteUserText(what)} is already used by ${first}`,
-      "remove or change one of the two",
-    ),
+    problem("conflict", `${quoteUserText(what)} is already used by ${first}`, "remove or change one of the two"),
   parent: (link: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "reference",
       `${quoteUserText(link)} is not an interface or bond in links`,
       "use the exact match or name of the parent entry; if it only carries VLANs, add an entry with only match",
     ),
   parentMtu: (mtu: number, most: number): ValidationProblem =>
-    validationProblem(
-      "conflict",
-      `MTU ${mtu} exceeds the parent link's MTU of ${most}`,
-      "raise the mtu of the parent link",
-    ),
+    problem("conflict", `MTU ${mtu} exceeds the parent link's MTU of ${most}`, "raise the mtu of the parent link"),
   ipv6Mtu: (mtu: number): ValidationProblem =>
-    validationProblem("conflict", `IPv6 needs an MTU of at least 1280, got ${mtu}`, "raise the mtu"),
+    problem("conflict", `IPv6 needs an MTU of at least 1280, got ${mtu}`, "raise the mtu"),
   offLink: (router: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `router ${quoteUserText(router)} is not another host in a subnet of this link`,
       "use a router address in the same subnet as one of the link's addresses",
     ),
   secondGateway: (family: number, first: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `the IPv${family} default gateway is already set by ${first}`,
       "for a backup gateway, add a route to 0.0.0.0/0 or ::/0 with a metric above 100",
     ),
   routeFamily: (to: string, via: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `${quoteUserText(to)} and ${quoteUserText(via)} are in different IP families`,
       "use a router in the same family (IPv4 or IPv6) as the destination",
     ),
   haMember: (card: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `${quoteUserText(card)} is a bond member and cannot hold the virtual IP`,
       "use the bond's name instead",
     ),
   virtual: (address: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `${quoteUserText(address)} is the virtual IP, which moves between controllers`,
       "give the link a different address",

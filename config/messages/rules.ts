@@ -1,5 +1,5 @@
 /** This file is one catalogue of the messages for rules that involve several fields, and holds no rule itself. */
-import { validationProblem, quoteUserText, type ValidationProblem } from "./codes.ts";
+import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 import { valueTypeHints } from "./kinds.ts";
 
 /** The names that messages use for IP address ranges. */
@@ -15,457 +15,409 @@ export const ipRangeLabelsForMessages = {
 /** Messages for validation rules that involve more than one field. */
 export const crossFieldValidationMessages = {
   roleMissing: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "missing",
       "role is required when the API is disabled",
       "set role; without the API, it cannot be set later",
     ),
   tokenMissing: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "missing",
       "a worker needs a join token",
       "set join.token or join.tokenFrom; create a token with `cctl join-token CONTROLLER`",
     ),
   joinWithoutToken: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "missing",
       "join has no token, so this controller would create a new cluster instead of joining one",
       "set join.token or join.tokenFrom, or remove join to create a new cluster",
     ),
   secretMissing: (first: string, second: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "missing",
       `either ${first} or ${second} is required`,
       `use ${second} to keep the secret out of the document`,
     ),
   keyMissing: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "missing",
       "one of privateKey, privateKeyFrom or generateKey is required",
       "set generateKey: true to generate a key on the node",
     ),
   sourceMissing: (): ValidationProblem =>
-    validationProblem(
-      "missing",
-      "either url or file is required",
-      "set url to an https URL, or file to a path on the node",
-    ),
+    problem("missing", "either url or file is required", "set url to an https URL, or file to a path on the node"),
   exclusive: (first: string, second: string): ValidationProblem =>
-    validationProblem("conflict", `${first} and ${second} are mutually exclusive`, "keep one of them"),
+    problem("conflict", `${first} and ${second} are mutually exclusive`, "keep one of them"),
   authFileWithoutUrl: (): ValidationProblem =>
-    validationProblem("conflict", "authFile can only be used with url", "remove authFile, or use url instead of file"),
+    problem("conflict", "authFile can only be used with url", "remove authFile, or use url instead of file"),
   singleJoins: (): ValidationProblem =>
-    validationProblem("role", "a node with role single cannot join a cluster", "remove join, or choose another role"),
+    problem("role", "a node with role single cannot join a cluster", "remove join, or choose another role"),
   notOnWorker: (what: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "role",
       `${what} can only be set on controllers, not on a worker`,
       "move the setting to the controllers' documents",
     ),
   patchOnWorker: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "no-effect",
       "a worker has no k0s.yaml, so the patch is ignored except for spec.network.dualStack",
       "move the patch to the controllers' documents",
     ),
   haRole: (role: string): ValidationProblem =>
-    validationProblem("role", `HA is not supported for role ${role}`, "use role controller or controller+worker"),
+    problem("role", `HA is not supported for role ${role}`, "use role controller or controller+worker"),
   notEnabled: (block: string, field: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `${field} is set, but ${block} is not enabled`,
       `set ${block}.enabled: true, or remove ${field}`,
     ),
   noRecipients: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "no-recipients",
       "no backups will be created: there is no public key to encrypt them to",
       "add the key that `cctl backup key` prints to backup.recipients",
     ),
   manyRecipients: (count: number, max: number): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `expected at most ${max} recipients, got ${count}`,
       "remove some; several operators can share one key",
     ),
   manySenders: (count: number, max: number): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `expected at most ${max} senders, got ${count}`,
       "store the backups of some senders on another node",
     ),
   duplicateSender: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       "another sender has the same fingerprint",
       "a fingerprint identifies one node: remove one of the entries",
     ),
   imagesWithoutPods: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "no-effect",
       "image bundles are not downloaded on a controller, which runs no pods",
       "move images to the workers' documents",
     ),
   imagesPulledAlways: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "overruled",
       "with pull policy Always, k0s pulls from the registries even if an image bundle has the image",
       "use IfNotPresent or Never",
     ),
   sendersWithoutApi: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "overruled",
       "this node cannot receive backups, because its API is disabled",
       "enable the API, or remove the senders",
     ),
   haEndpointMissing: (): ValidationProblem =>
-    validationProblem(
-      "missing",
-      "HA requires cluster.endpoint",
-      "set it to the virtual IP, or to a DNS name for the virtual IP",
-    ),
+    problem("missing", "HA requires cluster.endpoint", "set it to the virtual IP, or to a DNS name for the virtual IP"),
   haBoundary: (address: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `${quoteUserText(address)} is the network or broadcast address of its subnet`,
       "use a free host address in the subnet",
     ),
   haAddressMissing: (): ValidationProblem =>
-    validationProblem("missing", "HA requires a virtual IP", "e.g. virtualIP: 192.0.2.100/24"),
+    problem("missing", "HA requires a virtual IP", "e.g. virtualIP: 192.0.2.100/24"),
   haEndpoint: (endpoint: string, address: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `the cluster endpoint ${endpoint} is not the virtual IP ${address}`,
       "set cluster.endpoint to the virtual IP, or to a DNS name for it",
     ),
   sqliteController: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       "sqlite is only supported in a cluster with a single controller",
       "use etcd, or role single or controller+worker",
     ),
   sqliteJoin: (): ValidationProblem =>
-    validationProblem(
-      "conflict",
-      "a controller that uses sqlite cannot join a cluster; it would create a new one",
-      "use etcd",
-    ),
+    problem("conflict", "a controller that uses sqlite cannot join a cluster; it would create a new one", "use etcd"),
   sqliteHa: (): ValidationProblem =>
-    validationProblem("conflict", "HA requires etcd: sqlite cannot be shared between controllers", "use etcd"),
+    problem("conflict", "HA requires etcd: sqlite cannot be shared between controllers", "use etcd"),
   peerIsVirtual: (address: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `${address} is the virtual IP, not a peer`,
       "list the other controllers by their own addresses",
     ),
   peerFamily: (address: string, virtual: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `keepalived ignores peer ${address}, because its IP family differs from the virtual IP ${virtual}`,
       "list the other controllers by addresses in the same family as the virtual IP",
     ),
   overlayIsVirtual: (address: string, overlay: string | undefined): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `${address} is both the virtual IP and the address of overlay ${overlay ?? ""}`,
       "the virtual IP moves between nodes: choose an address that no interface uses",
     ),
   passwordComment: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "read-as-comment",
       "keepalived treats a password that starts with # or ! as a comment",
       "start the password with a letter or digit",
     ),
   notYet: (what: string): ValidationProblem =>
-    validationProblem("not-yet", what, "use another tool for this until a release implements it"),
+    problem("not-yet", what, "use another tool for this until a release implements it"),
   overlap: (what: string, range: string, other: string, otherRange: string): ValidationProblem =>
-    validationProblem("conflict", `${what} ${range} overlaps ${other} ${otherRange}`, "change one of the two ranges"),
+    problem("conflict", `${what} ${range} overlaps ${other} ${otherRange}`, "change one of the two ranges"),
   addressInRange: (address: string, other: string, range: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `the virtual IP ${address} is inside ${other} ${range}`,
       "choose an address outside that range",
     ),
   duplicateName: (kind: string, name: string): ValidationProblem =>
-    validationProblem("conflict", `two ${kind} are named ${quoteUserText(name)}`, "rename one of them"),
+    problem("conflict", `two ${kind} are named ${quoteUserText(name)}`, "rename one of them"),
   duplicateTaint: (key: string, effect: string): ValidationProblem =>
-    validationProblem("conflict", `duplicate taint ${key} with effect ${effect}`, "keep one of them"),
+    problem("conflict", `duplicate taint ${key} with effect ${effect}`, "keep one of them"),
   duplicateKeyOf: (what: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `another ${what} has the same public key`,
       "a key identifies one machine: merge the entries, or correct the key",
     ),
   undeclaredRepository: (name: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "reference",
       `no add-on declares the repository ${quoteUserText(name)}`,
       "declare it in one add-on with repository: {name, url}",
     ),
   notReadAsText: (text: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `k0s does not parse ${quoteUserText(text)} as a string, which stops it from installing, upgrading or removing any add-on`,
       "choose a name that is not a number or y, n, on, off, yes, no, true, false or null",
     ),
   repositoryTwice: (name: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `the repository ${quoteUserText(name)} is declared with two different URLs`,
       "rename one of them",
     ),
   handoverCni: (): ValidationProblem =>
-    validationProblem(
-      "conflict",
-      "a CNI handover requires cni: custom",
-      "set network.cni: custom, or remove the handover",
-    ),
+    problem("conflict", "a CNI handover requires cni: custom", "set network.cni: custom, or remove the handover"),
   handoverStack: (name: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "reference",
       `stack ${quoteUserText(name)} not found in manifests`,
       "use the name of the stack that installs the CNI",
     ),
   handoverNeeds: (mode: string, what: string): ValidationProblem =>
-    validationProblem("missing", `mode ${mode} requires ${what}`, `set ${what}, or set mode: disabled`),
+    problem("missing", `mode ${mode} requires ${what}`, `set ${what}, or set mode: disabled`),
   scheduleWithoutMode: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       "an upgrade schedule is set, but automatic is none",
       "set automatic to download or apply, or remove the schedule",
     ),
   upgradesWithoutSource: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "no-source",
       "the node cannot check for new releases: neither the document nor the image sets a source",
       "set upgrades.source.url",
     ),
   automaticWhileExternal: (automatic: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "overruled",
       `automatic: ${automatic} has no effect with mode external; the node only reports new releases`,
       "remove automatic or mode",
     ),
   claimedTwice: (device: string, other: string): ValidationProblem =>
-    validationProblem("conflict", `${device} is already used by ${other}`, "use each disk only once"),
+    problem("conflict", `${device} is already used by ${other}`, "use each disk only once"),
   mountTwice: (mount: string, other: string): ValidationProblem =>
-    validationProblem(
-      "conflict",
-      `${quoteUserText(mount)} is already the mount point of ${other}`,
-      "choose another directory",
-    ),
+    problem("conflict", `${quoteUserText(mount)} is already the mount point of ${other}`, "choose another directory"),
   mountWithoutFilesystem: (): ValidationProblem =>
-    validationProblem(
-      "conflict",
-      "mountPoint cannot be used with filesystem none",
-      "remove mountPoint, or choose ext4 or xfs",
-    ),
+    problem("conflict", "mountPoint cannot be used with filesystem none", "remove mountPoint, or choose ext4 or xfs"),
   fewMembers: (level: number, min: number, got: number): ValidationProblem =>
-    validationProblem(
-      "value",
-      `RAID ${level} needs at least ${min} devices, got ${got}`,
-      "add disks, or choose another level",
-    ),
+    problem("value", `RAID ${level} needs at least ${min} devices, got ${got}`, "add disks, or choose another level"),
   fewInVdev: (type: string, min: number, got: number): ValidationProblem =>
-    validationProblem(
-      "value",
-      `a ${type} needs at least ${min} devices, got ${got}`,
-      "add disks, or choose another type",
-    ),
+    problem("value", `a ${type} needs at least ${min} devices, got ${got}`, "add disks, or choose another type"),
   noVdevs: (): ValidationProblem =>
-    validationProblem("value", "a pool needs at least one vdev", "e.g. vdevs: [{type: mirror, devices: […]}]"),
+    problem("value", "a pool needs at least one vdev", "e.g. vdevs: [{type: mirror, devices: […]}]"),
   systemArray: (name: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `the array name ${quoteUserText(name)} is reserved for the system disk mirror`,
       "choose another name",
     ),
   arrayNumber: (name: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `mdadm treats ${quoteUserText(name)} as a device number, which another array may already use`,
       "use a word as the name, e.g. data",
     ),
   sparesOnStripe: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       "RAID 0 cannot use spares, because it has no redundancy",
       "remove spares, or choose another level",
     ),
   luksUndeclared: (name: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "reference",
       `array ${quoteUserText(name)} is not declared in raid`,
       "declare the array with filesystem: none, or use a disk",
     ),
   luksFilesystem: (name: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `the array ${quoteUserText(name)} cannot be encrypted: it has its own filesystem`,
       "set filesystem: none on the array",
     ),
   passphraseWithTpm: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       "a passphrase cannot be used with unlock: tpm2",
       "set unlock: passphrase, or remove the passphrase",
     ),
   sizesCross: (min: string, max: string): ValidationProblem =>
-    validationProblem("conflict", `minSize ${min} is greater than maxSize ${max}`, "swap them"),
+    problem("conflict", `minSize ${min} is greater than maxSize ${max}`, "swap them"),
   kindOnBus: (type: string, bus: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `no disk can have both type ${type} and bus ${bus}`,
       "remove one of them; type nvme and bus nvme always go together",
     ),
   unstableDevice: (path: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "unstable-device",
       `${path} may refer to a different disk after a reboot`,
       "use /dev/disk/by-id/… or a selector such as {serial: …}",
     ),
   diskTemplate: (value: string): ValidationProblem =>
-    validationProblem("node-refuses", `${quoteUserText(value)} will not match any disk`, valueTypeHints.template),
+    problem("node-refuses", `${quoteUserText(value)} will not match any disk`, valueTypeHints.template),
   secondNodeAddress: (other: string | undefined): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `${other ?? "another interface"} already provides the node address`,
       "set nodeAddress on only one interface",
     ),
   nodeAddressLinkLocal: (address: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `${address} is link-local, which Kubernetes does not accept as a node address`,
       "add another address to the overlay, e.g. 10.9.0.1/24",
     ),
   portTwice: (port: number, other: string | undefined): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `${other ?? "another interface"} already listens on port ${port}`,
       "use a different port for each interface",
     ),
   addressTwice: (address: string, other: string | undefined): ValidationProblem =>
-    validationProblem(
-      "conflict",
-      `${address} is already assigned to ${other ?? "another interface"}`,
-      "choose another address",
-    ),
+    problem("conflict", `${address} is already assigned to ${other ?? "another interface"}`, "choose another address"),
   ownKey: (): ValidationProblem =>
-    validationProblem(
-      "conflict",
-      "the peer's public key is this interface's own key",
-      "use the public key of the other machine",
-    ),
+    problem("conflict", "the peer's public key is this interface's own key", "use the public key of the other machine"),
   mtuIpv6: (mtu: number): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `the interface carries IPv6 (its own or a peer's), which needs an MTU of at least 1280, got ${mtu}`,
       "raise the mtu (see RFC 8200, section 5)",
     ),
   inTunnel: (range: string, what: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `${range} routes ${what} into the tunnel, making it unreachable`,
       "narrow allowedIPs to the networks behind the peer",
     ),
   nodeRefuses: (range: string, what: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "node-refuses",
       `${range} routes ${what} into the tunnel, which the node will refuse`,
       "narrow allowedIPs to the networks behind the peer",
     ),
   rangeTwice: (range: string, other: number): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       `${range} is already routed to peers[${other}]`,
       "the ranges of two peers may be nested, but not identical",
     ),
   rangeRepeated: (range: string): ValidationProblem =>
-    validationProblem("repeated", `${range} appears twice in this list`, "keep one of them"),
+    problem("repeated", `${range} appears twice in this list`, "keep one of them"),
   manifestBroken: (line: number): ValidationProblem =>
-    validationProblem("value", `invalid YAML on line ${line} of the manifest`, "line 1 is the first line of content"),
+    problem("value", `invalid YAML on line ${line} of the manifest`, "line 1 is the first line of content"),
   manifestNoObject: (index: number, what: string): ValidationProblem =>
-    validationProblem(
-      "value",
-      `YAML document ${index} of the manifest has no ${what}`,
-      "every object needs apiVersion and kind",
-    ),
+    problem("value", `YAML document ${index} of the manifest has no ${what}`, "every object needs apiVersion and kind"),
   manifestNoNamespace: (object: string, line: number): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `manifest line ${line}: ${object} has no metadata.namespace, so k0s will not create it`,
       "add metadata.namespace, e.g. default",
     ),
   manifestEmpty: (): ValidationProblem =>
-    validationProblem("value", "the manifest contains no Kubernetes objects", "add an object with apiVersion and kind"),
+    problem("value", "the manifest contains no Kubernetes objects", "add an object with apiVersion and kind"),
   noFiles: (): ValidationProblem =>
-    validationProblem("value", "a stack needs at least one file", "e.g. files: [{name: NAME.yaml, content: …}]"),
+    problem("value", "a stack needs at least one file", "e.g. files: [{name: NAME.yaml, content: …}]"),
   apiOffWith: (field: string): ValidationProblem =>
-    validationProblem(
-      "conflict",
-      `${field} is set, but the API is disabled`,
-      `set api.enabled: true, or remove ${field}`,
-    ),
+    problem("conflict", `${field} is set, but the API is disabled`, `set api.enabled: true, or remove ${field}`),
   insecureWithCa: (): ValidationProblem =>
-    validationProblem("conflict", "insecure and an operator CA are mutually exclusive", "remove insecure"),
+    problem("conflict", "insecure and an operator CA are mutually exclusive", "remove insecure"),
   insecureOutside: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "conflict",
       "insecure requires enabled: true and no operator CA",
       "set enabled: true explicitly, or remove insecure",
     ),
   caPrivateKey: (): ValidationProblem =>
-    validationProblem(
+    problem(
       "compromised",
       "operatorCA contains a private key: treat it as compromised",
       "create a new CA, and put only its certificate here",
     ),
   caCount: (count: number): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `expected exactly one PEM certificate, got ${count}`,
       "-----BEGIN CERTIFICATE----- … -----END CERTIFICATE-----",
     ),
   caBroken: (): ValidationProblem =>
-    validationProblem("value", "the certificate is malformed", "paste it again, from BEGIN to END"),
+    problem("value", "the certificate is malformed", "paste it again, from BEGIN to END"),
   caNotCa: (): ValidationProblem =>
-    validationProblem("value", "the certificate is not a CA certificate", "basicConstraints must include CA:TRUE"),
+    problem("value", "the certificate is not a CA certificate", "basicConstraints must include CA:TRUE"),
   caNoCertSign: (): ValidationProblem =>
-    validationProblem("value", "the CA is not allowed to sign certificates", "keyUsage must include keyCertSign"),
+    problem("value", "the CA is not allowed to sign certificates", "keyUsage must include keyCertSign"),
   caExpired: (until: string, now: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "expired",
       `the CA certificate expired on ${until} (the current date is ${now})`,
       "replace the CA certificate, or correct the clock if the date is wrong",
     ),
   caNotYet: (from: string, now: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "expired",
       `the CA certificate is not valid until ${from} (the current date is ${now})`,
       "correct the clock if the date is wrong",
     ),
   tokenForm: (why: string): ValidationProblem =>
-    validationProblem("value", `invalid k0s join token: ${why}`, "paste the single line that `cctl join-token` prints"),
+    problem("value", `invalid k0s join token: ${why}`, "paste the single line that `cctl join-token` prints"),
   tokenRole: (got: string, role: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "value",
       `the join token is for a ${got}, but this node is a ${role}`,
       `create a token with \`cctl join-token CONTROLLER --role ${role === "worker" ? "worker" : "controller"}\``,
     ),
   tokenServer: (server: string, endpoint: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "other-server",
       `the join token points to ${quoteUserText(server)}, but the cluster endpoint is ${quoteUserText(endpoint)}`,
       "ignore this if both reach the same cluster; otherwise create the token on the right cluster",
     ),
   tokenExpired: (until: string, now: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "expired",
       `the cluster CA in the join token expired on ${until} (the current date is ${now})`,
       "create a new token on a controller, or correct the clock if the date is wrong",
     ),
   unlistedVersion: (version: string): ValidationProblem =>
-    validationProblem(
+    problem(
       "unlisted-version",
       `this release does not list version ${version} as supported`,
       "a node refuses any version other than the one in its image",

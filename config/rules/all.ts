@@ -18,7 +18,7 @@ import { checkUnimplementedFields } from "./not-implemented.ts";
 import { validateProxyConfig, validateRegistriesConfig } from "./outbound.ts";
 import { validateRaidConfig } from "./raid.ts";
 import { checkIpRangeOverlaps, validateVipOutsideRanges } from "./ranges.ts";
-import { requireRoleIfApiDisabled } from "./role.ts";
+import { requireNodeRoleIfApiDisabled } from "./role.ts";
 import { type ValidationRule, checkUniqueNames } from "./rule.ts";
 import { checkDatastoreType } from "./storage.ts";
 import { validateWireguardAllowedIps } from "./tunnel.ts";
@@ -28,7 +28,7 @@ import { validateZfsConfig } from "./zfs.ts";
 
 /** Lists all cross-field validation rules. Their order decides the order of findings at the same position. */
 export const VALIDATION_RULES: readonly ValidationRule[] = [
-  requireRoleIfApiDisabled,
+  requireNodeRoleIfApiDisabled,
   checkIpRangeOverlaps,
   validateVipOutsideRanges,
   validateHandoverConfig,

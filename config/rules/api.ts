@@ -1,14 +1,19 @@
 import { hasPrivateKey, parsePemCertificates } from "../certificate.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import type { DocumentFieldPath } from "../path.ts";
-import { checkMutuallyExclusive, checkSecretSource, checkSecretNotBlank, type ValidationRuleContext } from "./rule.ts";
+import {
+  checkMutuallyExclusiveFields,
+  checkSecretSource,
+  checkSecretNotBlank,
+  type ValidationRuleContext,
+} from "./rule.ts";
 
 /** Validates the `api` block, which determines who may manage the node. */
 export function validateApiConfig(context: ValidationRuleContext): void {
   const { api } = context.draft;
   if (api === undefined) return;
   checkSecretSource(context, ["api", "operatorCAFrom"], api.operatorCAFrom);
-  checkMutuallyExclusive(context, ["api"], "operatorCA", "operatorCAFrom");
+  checkMutuallyExclusiveFields(context, ["api"], "operatorCA", "operatorCAFrom");
   if (api.enabled !== false) checkSecretNotBlank(context, ["api"], ["operatorCA", "operatorCAFrom"]);
   if (api.operatorCA !== undefined) checkOperatorCa(context, api.operatorCA);
   if (!context.isValidAt(["api", "enabled"])) return;

@@ -2,7 +2,7 @@ import { MAX_AGE_RECIPIENTS } from "../age-key.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { MAX_BACKUP_SENDERS } from "../schema/backup-store.ts";
 import {
-  checkMutuallyExclusive,
+  checkMutuallyExclusiveFields,
   checkSecretSource,
   definedEntriesWithIndex,
   type ValidationRuleContext,
@@ -34,7 +34,7 @@ export function validateBackupConfig(context: ValidationRuleContext): void {
   if (backup.s3 === undefined) return;
   checkSecretSource(context, [...S3, "secretAccessKeyFrom"], backup.s3.secretAccessKeyFrom);
   const secret = ["secretAccessKey", "secretAccessKeyFrom"] as const;
-  if (checkMutuallyExclusive(context, S3, ...secret) && !secret.some((field) => context.given([...S3, field]))) {
+  if (checkMutuallyExclusiveFields(context, S3, ...secret) && !secret.some((field) => context.given([...S3, field]))) {
     context.report([...S3, secret[0]], crossFieldValidationMessages.secretMissing(...secret));
   }
 }

@@ -1,7 +1,7 @@
 import { parseCidr, parseIp } from "../ip.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import {
-  checkMutuallyExclusive,
+  checkMutuallyExclusiveFields,
   checkSecretSource,
   definedEntriesWithIndex,
   type ValidationRuleContext,
@@ -52,7 +52,7 @@ function checkRequiredFields(context: ValidationRuleContext): void {
     context.report(["cluster", "endpoint"], crossFieldValidationMessages.haEndpointMissing());
   }
   if (!isGiven("virtualIP")) context.report(["ha", "virtualIP"], crossFieldValidationMessages.haAddressMissing());
-  const isOneAtMost = checkMutuallyExclusive(context, ["ha"], "authPass", "authPassFrom");
+  const isOneAtMost = checkMutuallyExclusiveFields(context, ["ha"], "authPass", "authPassFrom");
   if (isOneAtMost && !isGiven("authPass") && !isGiven("authPassFrom")) {
     context.report(["ha", "authPass"], crossFieldValidationMessages.secretMissing("authPass", "authPassFrom"));
   }

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { renderImageBundleList } from "../../provision/images/render.ts";
+import { renderImageBundleListFile } from "../../provision/images/render.ts";
 import { testRuleCases } from "../../test/support/rule-cases.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../load.ts";
 
 const HASH = "ab".repeat(32);
 const entry = (name: string, more = "", sha256 = HASH): string => `{name: ${name}, sha256: ${sha256}, ${more}}`;
@@ -33,8 +33,8 @@ testRuleCases([
 
 test("renders the same file regardless of order and hash case, and no file without bundles", () => {
   const rendered = (text: string) => {
-    const { document } = parseDocument(text, { nowMs: ALREADY_APPLIED_TIME });
-    return document && renderImageBundleList(document);
+    const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
+    return document && renderImageBundleListFile(document);
   };
   const plain = rendered(withImages(entry("a"), entry("b")));
   expect(plain).toHaveLength(1);

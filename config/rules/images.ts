@@ -1,7 +1,7 @@
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { getValueAtPath } from "../path.ts";
 import {
-  checkMutuallyExclusive,
+  checkMutuallyExclusiveFields,
   definedEntriesWithIndex,
   type ValidationRuleContext,
   checkUniqueNames,
@@ -14,7 +14,7 @@ export function validateImageBundlesConfig(context: ValidationRuleContext): void
   if (images.length === 0) return;
   checkUniqueNames(context, ["images"], images, "bundles");
   for (const [index] of definedEntriesWithIndex(images))
-    checkMutuallyExclusive(context, ["images", index], "seed", "url");
+    checkMutuallyExclusiveFields(context, ["images", index], "seed", "url");
   if (role === "controller") context.report(["images"], crossFieldValidationMessages.imagesWithoutPods());
   if (getValueAtPath(k0s?.patch, PULL_POLICY) === "Always")
     context.report(["k0s", "patch", ...PULL_POLICY], crossFieldValidationMessages.imagesPulledAlways());

@@ -2,14 +2,14 @@ import { yamlErrorMessages } from "../messages/decode.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { decodeJoinToken, TOKEN_WITHOUT_CA_REASON, checkTokenServerMatchesEndpoint } from "../token.ts";
 import { parsePemCertificates } from "../certificate.ts";
-import { checkMutuallyExclusive, checkSecretSource, type ValidationRuleContext } from "./rule.ts";
+import { checkMutuallyExclusiveFields, checkSecretSource, type ValidationRuleContext } from "./rule.ts";
 
 export function validateJoinConfig(context: ValidationRuleContext): void {
   const { join, role } = context.draft;
   const hasToken = context.given(["join", "token"]);
   const hasSource = context.given(["join", "tokenFrom"]);
   checkSecretSource(context, ["join", "tokenFrom"], join?.tokenFrom);
-  checkMutuallyExclusive(context, ["join"], "token", "tokenFrom");
+  checkMutuallyExclusiveFields(context, ["join"], "token", "tokenFrom");
   if (role === "single" && (hasToken || hasSource))
     context.report(["join"], crossFieldValidationMessages.singleJoins());
   if (role === "worker" && !hasToken && !hasSource && context.isValidAt(["join"])) {

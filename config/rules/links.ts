@@ -2,10 +2,10 @@ import { cidrContains, isLinkLocal, isUsableHostInSubnet, parseCidr, parseIp } f
 import { networkValidationMessages } from "../messages/links.ts";
 import { formatDocumentPath, type DocumentFieldPath } from "../path.ts";
 import { ETHERNET_MTU, normalizeInterfaceMatch, normalizeNetworkCidr, DEFAULT_ROUTE_METRIC } from "../schema/links.ts";
-import type { DocumentDraft } from "../schema/root.ts";
-import { checkMutuallyExclusive, definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
+import type { PartiallyValidDocument } from "../schema/root.ts";
+import { checkMutuallyExclusiveFields, definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
-type LinkDraft = NonNullable<NonNullable<DocumentDraft["links"]>[number]>;
+type LinkDraft = NonNullable<NonNullable<PartiallyValidDocument["links"]>[number]>;
 type ValueAtPath = readonly [path: DocumentFieldPath, text: string];
 
 /** Checks that physical interfaces, bonds and VLANs are consistent with each other and with the virtual IP. */
@@ -106,7 +106,7 @@ function checkKind(context: ValidationRuleContext, at: DocumentFieldPath): void 
   const [kind, other] = ["match", "bond", "vlan"].filter((field) => context.given([...at, field]));
   const hasName = context.given([...at, "name"]);
   if (kind === undefined) context.report([...at, "match"], networkValidationMessages.kindMissing());
-  else if (other !== undefined) checkMutuallyExclusive(context, at, kind, other);
+  else if (other !== undefined) checkMutuallyExclusiveFields(context, at, kind, other);
   else if (kind === "match" && hasName) context.report([...at, "name"], networkValidationMessages.cardName());
   else if (kind !== "match" && !hasName) context.report([...at, "name"], networkValidationMessages.nameMissing());
 }

@@ -2,7 +2,7 @@ import { parseRaidArrayName } from "../device.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import type { DocumentFieldPath } from "../path.ts";
 import {
-  checkMutuallyExclusive,
+  checkMutuallyExclusiveFields,
   checkSecretSource,
   definedEntriesWithIndex,
   checkUniqueNames,
@@ -33,7 +33,7 @@ export function validateLuksConfig(context: ValidationRuleContext): void {
 
 function checkPassphrase(context: ValidationRuleContext, path: DocumentFieldPath, unlock: string | undefined): void {
   const fields = ["passphrase", "passphraseFrom"].filter((field) => context.given([...path, field]));
-  if (!checkMutuallyExclusive(context, path, "passphrase", "passphraseFrom")) return;
+  if (!checkMutuallyExclusiveFields(context, path, "passphrase", "passphraseFrom")) return;
   if (!context.isValidAt([...path, "unlock"])) return;
   if (unlock !== "passphrase") {
     for (const field of fields) context.report([...path, field], crossFieldValidationMessages.passphraseWithTpm());

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { testRuleCases } from "../../test/support/rule-cases.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../load.ts";
 
 const object = "{apiVersion: v1, kind: Namespace}";
 const configMap = (namespace = ""): string =>
@@ -73,7 +73,7 @@ test("names the object that has no namespace, its line and the fix", () => {
 });
 
 test("accepts a missing namespace in a document that the node already runs", () => {
-  const { findings, document } = parseDocument(missingNamespace, { nowMs: ALREADY_APPLIED_TIME });
+  const { findings, document } = parseDocument(missingNamespace, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   expect(findings).toEqual([]);
   expect(document?.manifests).toHaveLength(1);
 });

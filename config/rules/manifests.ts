@@ -1,4 +1,4 @@
-import { parseManifest } from "../manifest.ts";
+import { parseKubernetesManifest } from "../manifest.ts";
 import { isNamespacedKind } from "../namespaced.ts";
 import { quoteUserText } from "../messages/codes.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
@@ -27,7 +27,7 @@ export function validateManifests(context: ValidationRuleContext): void {
  * at least one object.
  */
 function checkContent(context: ValidationRuleContext, path: DocumentFieldPath, content: string): void {
-  const manifest = parseManifest(content);
+  const manifest = parseKubernetesManifest(content);
   if (manifest.kind === "broken")
     return context.report(path, crossFieldValidationMessages.manifestBroken(manifest.line));
   if (manifest.kind === "too-deep") return context.report(path, yamlErrorMessages.tooDeep("value"));

@@ -2,7 +2,7 @@ import { proxyRegistryTrustMessages } from "../messages/outbound.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import type { DocumentFieldPath } from "../path.ts";
 import {
-  checkMutuallyExclusive,
+  checkMutuallyExclusiveFields,
   checkSecretSource,
   definedEntriesWithIndex,
   type ValidationRuleContext,
@@ -41,7 +41,7 @@ export function validateRegistriesConfig(context: ValidationRuleContext): void {
 /** Requires either a user with exactly one password field, or no credentials at all. */
 function checkLogin(context: ValidationRuleContext, block: DocumentFieldPath): void {
   const fields = ["password", "passwordFrom"] as const;
-  checkMutuallyExclusive(context, block, ...fields);
+  checkMutuallyExclusiveFields(context, block, ...fields);
   const hasPassword = fields.some((field) => context.given([...block, field]));
   const hasUser = context.given([...block, "user"]);
   if (hasUser && !hasPassword)

@@ -2,7 +2,7 @@ import type { ValidationProblem } from "../messages/codes.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import type { DocumentFieldPath } from "../path.ts";
-import type { DocumentDraft } from "../schema/root.ts";
+import type { PartiallyValidDocument } from "../schema/root.ts";
 
 /**
  * The input to a cross-field validation rule. Rules run even if other fields are invalid, as long as their own inputs
@@ -10,7 +10,7 @@ import type { DocumentDraft } from "../schema/root.ts";
  */
 export interface ValidationRuleContext {
   /** The document with all invalid values removed. List indexes are preserved. */
-  readonly draft: DocumentDraft;
+  readonly draft: PartiallyValidDocument;
   /** The caller's current time, used to check certificate validity. */
   readonly nowMs: number;
   /** True if the node already runs this document. Rules must then accept whatever an earlier release accepted. */
@@ -89,7 +89,7 @@ export function checkSecretSource(
 }
 
 /** Reports the later of two mutually exclusive fields if both are set. Returns true if there is no conflict. */
-export function checkMutuallyExclusive(
+export function checkMutuallyExclusiveFields(
   context: ValidationRuleContext,
   block: DocumentFieldPath,
   first: string,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { SAMPLE_WIREGUARD_KEY, OTHER_WIREGUARD_KEY, testRuleCases } from "../../test/support/rule-cases.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../load.ts";
 
 const tunnel = (allowed: string, more = "", other = "[10.9.0.3/32]"): string => `role: controller
 ${more}
@@ -38,6 +38,6 @@ describe("allowedIPs", () => {
   ]);
 
   test("are not checked in a document that the node already runs", () => {
-    expect(parseDocument(tunnel("192.0.2.0/24"), { nowMs: ALREADY_APPLIED_TIME }).findings).toEqual([]);
+    expect(parseDocument(tunnel("192.0.2.0/24"), { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).findings).toEqual([]);
   });
 });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { SAMPLE_WIREGUARD_KEY, testRuleCases } from "../../test/support/rule-cases.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../load.ts";
 
 const peer = (line: string): string => `role: single
 wireguard:
@@ -27,7 +27,7 @@ describe("a secret that is written without a value", () => {
   ]);
 
   test("is accepted in a document that the node already runs", () => {
-    expect(parseDocument(unsetCa, { nowMs: ALREADY_APPLIED_TIME }).findings).toEqual([]);
+    expect(parseDocument(unsetCa, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).findings).toEqual([]);
   });
 });
 

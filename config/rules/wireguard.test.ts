@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { SAMPLE_WIREGUARD_KEY, OTHER_WIREGUARD_KEY, testRuleCases } from "../../test/support/rule-cases.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../load.ts";
 
 const peer = (key: string, ranges: string, more = ""): string => `{publicKey: ${key}, allowedIPs: [${ranges}]${more}}`;
 /** RFC 7748, section 6.1: Alice's keys. */
@@ -150,6 +150,6 @@ test.each(["{name: '7', address: 10.9.0.1/24,", "{name: wg0, address: 169.254.9.
   (overlay) => {
     const text = `role: single\nwireguard: [${overlay} generateKey: true}]\n`;
     expect(parseDocument(text, { nowMs: Date.UTC(2026, 0, 1) }).document).toBeUndefined();
-    expect(parseDocument(text, { nowMs: ALREADY_APPLIED_TIME }).document?.role).toBe("single");
+    expect(parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document?.role).toBe("single");
   },
 );

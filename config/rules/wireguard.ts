@@ -1,11 +1,11 @@
-import { loadNodeCrypto } from "../../lib/core/builtin.ts";
+import { loadCryptoModule } from "../../lib/core/builtin.ts";
 import { cidrKey, isLinkLocal, clearCidrHostBits, parseCidr } from "../ip.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import type { DocumentFieldPath } from "../path.ts";
-import type { DeepPartial, DocumentInput } from "../schema/root.ts";
+import type { DeepPartial, DocumentBeforeDefaults } from "../schema/root.ts";
 import {
-  checkMutuallyExclusive,
+  checkMutuallyExclusiveFields,
   checkSecretSource,
   checkSecretNotBlank,
   definedEntriesWithIndex,
@@ -13,7 +13,7 @@ import {
   type ValidationRuleContext,
 } from "./rule.ts";
 
-type Interface = DeepPartial<NonNullable<DocumentInput["wireguard"]>[number]>;
+type Interface = DeepPartial<NonNullable<DocumentBeforeDefaults["wireguard"]>[number]>;
 
 export function validateWireguardConfig(context: ValidationRuleContext): void {
   const { wireguard } = context.draft;
@@ -87,7 +87,7 @@ const X25519_PKCS8_PREFIX = Buffer.from("302e020100300506032b656e04220420", "hex
 /** Derives the public key from a private key, like `wg pubkey`. */
 function derivePublicKey(privateKey: string): string {
   const der = Buffer.concat([X25519_PKCS8_PREFIX, Buffer.from(privateKey, "base64")]);
-  const { createPrivateKey, createPublicKey } = loadNodeCrypto();
+  const { createPrivateKey, createPublicKey } = loadCryptoModule();
   const key = createPublicKey(createPrivateKey({ key: der, format: "der", type: "pkcs8" }));
   return Buffer.from(key.export({ format: "jwk" }).x ?? "", "base64url").toString("base64");
 }
@@ -134,7 +134,7 @@ function checkPeers(context: ValidationRuleContext, path: DocumentFieldPath, { p
   for (const [index, peer] of definedEntriesWithIndex(peers)) {
     const peerPath = [...path, index];
     checkSecretSource(context, [...peerPath, "presharedKeyFrom"], peer.presharedKeyFrom);
-    checkMutuallyExclusive(context, peerPath, "presharedKey", "presharedKeyFrom");
+    checkMutuallyExclusiveFields(context, peerPath, "presharedKey", "presharedKeyFrom");
     checkSecretNotBlank(context, peerPath, ["presharedKey", "presharedKeyFrom"]);
     if (peer.publicKey !== undefined) {
       if (peer.publicKey === ownPublicKey)

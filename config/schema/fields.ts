@@ -52,7 +52,7 @@ export function integerRangeSchema(min: number, max: number): z.ZodInt {
 }
 
 /** The default length limit for lists whose consumer imposes none. */
-export const MAX_LIST_ENTRIES = 256;
+export const MAX_DOCUMENT_LIST_ENTRIES = 256;
 
 export const boundedListSchema = <T extends z.ZodType>(maxItems: number, item: T) =>
   z
@@ -68,7 +68,7 @@ export const boundedListSchema = <T extends z.ZodType>(maxItems: number, item: T
  * Creates a normalizer for a list whose order does not matter. It normalizes each entry, removes duplicates and sorts;
  * an empty list becomes undefined.
  */
-export const createSetNormalizer =
+export const createUnorderedListNormalizer =
   (normalize: (entry: string) => string) =>
   (list: readonly string[] = []): readonly string[] | undefined =>
     list.length === 0 ? undefined : [...new Set(list.map(normalize))].toSorted();

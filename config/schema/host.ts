@@ -15,11 +15,11 @@ import { invalidValueMessages } from "../messages/values.ts";
 import { formatMebibytes, parseMebibytes } from "../size.ts";
 import { isSshPublicKey, normalizeSshKeyLine } from "../ssh-key.ts";
 import {
-  createSetNormalizer,
+  createUnorderedListNormalizer,
   boundedListSchema,
   isSimpleHttpUrl,
   toZodIssue,
-  MAX_LIST_ENTRIES,
+  MAX_DOCUMENT_LIST_ENTRIES,
   normalizeUrl,
   checkedStringSchema,
   integerRangeSchema,
@@ -44,7 +44,7 @@ function size(minMiB: number, maxMiB: number) {
 export const normalizeKernelModuleName = (written: string): string => written.replaceAll("-", "_");
 
 export const kernelModulesSchema = boundedListSchema(
-  MAX_LIST_ENTRIES,
+  MAX_DOCUMENT_LIST_ENTRIES,
   checkedStringSchema((value) =>
     /^[A-Za-z0-9][\w-]{0,54}$/.test(value) ? undefined : hostValidationMessages.moduleName(value),
   ),
@@ -52,10 +52,10 @@ export const kernelModulesSchema = boundedListSchema(
   .optional()
   .meta({
     class: "host",
-    normal: createSetNormalizer(normalizeKernelModuleName),
+    normal: createUnorderedListNormalizer(normalizeKernelModuleName),
     description:
       "Kernel modules to load immediately and at every boot. A module removed from the list stays loaded until the next boot.",
-    rule: `names of modules included in the image; at most ${MAX_LIST_ENTRIES}`,
+    rule: `names of modules included in the image; at most ${MAX_DOCUMENT_LIST_ENTRIES}`,
     examples: [["ip_vs", "nbd"]],
   });
 
@@ -173,15 +173,15 @@ const sshKey = checkedStringSchema((value) => {
 
 export const sshAccessSchema = z
   .strictObject({
-    ssh: boundedListSchema(MAX_LIST_ENTRIES, sshKey)
+    ssh: boundedListSchema(MAX_DOCUMENT_LIST_ENTRIES, sshKey)
       .optional()
       .meta({
         class: "host",
-        normal: createSetNormalizer(normalizeSshKeyLine),
+        normal: createUnorderedListNormalizer(normalizeSshKeyLine),
         valueless: "told",
         description:
           "SSH public keys that may log in as root on port 22. The SSH server runs only while at least one key is set.",
-        rule: `lines from .pub files (ssh-ed25519 AAAA… ann@example.net), without options; at most ${MAX_LIST_ENTRIES}`,
+        rule: `lines from .pub files (ssh-ed25519 AAAA… ann@example.net), without options; at most ${MAX_DOCUMENT_LIST_ENTRIES}`,
         // The example is empty because no SSH key fits in the 80 columns of `explain`.
         examples: [[]],
       }),
@@ -193,7 +193,7 @@ const normalizeRange = (written: string): string =>
   normalizeIp(written.includes("/") ? written : `${written}/${written.includes(":") ? 128 : 32}`);
 
 export const apiListenSchema = boundedListSchema(
-  MAX_LIST_ENTRIES,
+  MAX_DOCUMENT_LIST_ENTRIES,
   checkedStringSchema((value) => {
     const ip = parseIp(value);
     return ip !== undefined && isAssignableAddress(ip) && !isLinkLocal(ip)
@@ -205,15 +205,15 @@ export const apiListenSchema = boundedListSchema(
   .meta({
     class: "guarded",
     valueless: "refused",
-    normal: createSetNormalizer(normalizeIp),
+    normal: createUnorderedListNormalizer(normalizeIp),
     description:
       "IP addresses on which the API serves operators. If omitted, or while the node has none of these addresses, all addresses are used.",
-    rule: `1 to ${MAX_LIST_ENTRIES} IP addresses; the port is always 7443`,
+    rule: `1 to ${MAX_DOCUMENT_LIST_ENTRIES} IP addresses; the port is always 7443`,
     examples: [["192.0.2.11"]],
   });
 
 export const apiAllowFromSchema = boundedListSchema(
-  MAX_LIST_ENTRIES,
+  MAX_DOCUMENT_LIST_ENTRIES,
   checkedStringSchema((value) => {
     const cidr = parseCidr(value);
     if (cidr?.hasHostBits === true) return invalidValueMessages.hostBits(value, clearCidrHostBits(value));
@@ -225,9 +225,9 @@ export const apiAllowFromSchema = boundedListSchema(
   .meta({
     class: "guarded",
     valueless: "refused",
-    normal: createSetNormalizer(normalizeRange),
+    normal: createUnorderedListNormalizer(normalizeRange),
     description:
       "Source addresses from which operators may connect to the API. Default: any. Requests between nodes need no entry.",
-    rule: `1 to ${MAX_LIST_ENTRIES} IP addresses or ranges`,
+    rule: `1 to ${MAX_DOCUMENT_LIST_ENTRIES} IP addresses or ranges`,
     examples: [["192.0.2.0/24", "2001:db8::7"]],
   });

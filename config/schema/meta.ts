@@ -12,7 +12,7 @@ export type FieldClass = "safe" | "host" | "guarded" | "spent" | "immutable" | "
 export type EmptyValuePolicy = "refused" | "told";
 
 /** Corium's own field metadata, for which JSON Schema has no keywords. */
-export interface CustomFieldMeta {
+export interface DocumentFieldSchemaMeta {
   /**
    * The change class. The diff treats a field with a class as one unit, whatever it contains. Every field must have a
    * class or be inside a field that has one.
@@ -48,10 +48,10 @@ export interface CustomFieldMeta {
 }
 
 declare module "zod" {
-  interface GlobalMeta extends CustomFieldMeta {}
+  interface GlobalMeta extends DocumentFieldSchemaMeta {}
 }
 
-export interface FieldMeta extends Readonly<CustomFieldMeta> {
+export interface FieldMeta extends Readonly<DocumentFieldSchemaMeta> {
   readonly description?: string;
   readonly default?: unknown;
   readonly examples?: readonly unknown[];

@@ -9,10 +9,10 @@ import { isDnsName } from "../names.ts";
 import {
   absentIfEmpty,
   absolutePathSchema,
-  createSetNormalizer,
+  createUnorderedListNormalizer,
   boundedListSchema,
   isSimpleHttpUrl,
-  MAX_LIST_ENTRIES,
+  MAX_DOCUMENT_LIST_ENTRIES,
   normalizeUrl,
   secretSourceSchema,
   checkedStringSchema,
@@ -46,7 +46,7 @@ const certificates = checkedStringSchema((pem) => {
 
 export const caTrustSchema = z
   .strictObject({
-    certificates: boundedListSchema(MAX_LIST_ENTRIES, certificates)
+    certificates: boundedListSchema(MAX_DOCUMENT_LIST_ENTRIES, certificates)
       .optional()
       .meta({
         class: "safe",
@@ -54,7 +54,7 @@ export const caTrustSchema = z
         valueless: "told",
         description:
           "CA certificates that Corium, k0s, Helm and containerd trust in addition to the public CAs. A change restarts k0s.",
-        rule: `one or more PEM certificates per entry, without private keys; at most ${MAX_LIST_ENTRIES} entries`,
+        rule: `one or more PEM certificates per entry, without private keys; at most ${MAX_DOCUMENT_LIST_ENTRIES} entries`,
         examples: [[CA_EXAMPLE]],
       }),
   })
@@ -129,16 +129,16 @@ export const proxySchema = z
     http: proxyUrl("http"),
     https: proxyUrl("https"),
     exceptions: boundedListSchema(
-      MAX_LIST_ENTRIES,
+      MAX_DOCUMENT_LIST_ENTRIES,
       checkedStringSchema((value) => (isException(value) ? undefined : proxyRegistryTrustMessages.exception(value))),
     )
       .optional()
       .meta({
         class: "safe",
-        normal: createSetNormalizer(normalizeException),
+        normal: createUnorderedListNormalizer(normalizeException),
         description:
           "Destinations that bypass the proxy, in addition to the cluster's ranges and the node's own subnets.",
-        rule: `a domain (including its subdomains), .domain (only its subdomains), an IP address or a range; at most ${MAX_LIST_ENTRIES}`,
+        rule: `a domain (including its subdomains), .domain (only its subdomains), an IP address or a range; at most ${MAX_DOCUMENT_LIST_ENTRIES}`,
         examples: [["example.net", "192.0.2.0/24"]],
       }),
     ...login("the proxy"),
@@ -203,12 +203,12 @@ const registry = z.strictObject({
   passwordFrom: secretSourceSchema("the registry password", "safe"),
 });
 
-export const registriesSchema = boundedListSchema(MAX_LIST_ENTRIES, registry)
+export const registriesSchema = boundedListSchema(MAX_DOCUMENT_LIST_ENTRIES, registry)
   .optional()
   .meta({
     entry: "safe",
     description:
       "Mirrors, CAs and credentials that containerd uses for registries. A change applies from the next pull, without restarting k0s.",
-    rule: `at most ${MAX_LIST_ENTRIES} entries; requires k0s 1.36 or later`,
+    rule: `at most ${MAX_DOCUMENT_LIST_ENTRIES} entries; requires k0s 1.36 or later`,
     examples: [[{ host: "docker.io", mirrors: ["https://registry.example.net:5000"] }]],
   });

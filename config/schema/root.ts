@@ -61,7 +61,7 @@ export type DeepReadonlyDefined<T> = T extends readonly (infer E)[]
     ? { readonly [K in keyof T]: DeepReadonlyDefined<Exclude<T[K], undefined>> }
     : T;
 
-export type DocumentInput = DeepReadonlyDefined<z.input<typeof documentSchema>>;
+export type DocumentBeforeDefaults = DeepReadonlyDefined<z.input<typeof documentSchema>>;
 
 /**
  * Makes every field and list item optional, to describe a document whose invalid values were removed. List indexes are
@@ -73,4 +73,4 @@ export type DeepPartial<T> = T extends readonly (infer E)[]
     ? { readonly [K in keyof T]?: DeepPartial<T[K]> | undefined }
     : T;
 
-export type DocumentDraft = DeepPartial<DocumentInput>;
+export type PartiallyValidDocument = DeepPartial<DocumentBeforeDefaults>;

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import * as z from "zod";
 import { documentSchema } from "./root.ts";
-import { DOCUMENT_FIELDS, buildFieldTable, findFieldPatterns, SECRET_FIELD_PATTERNS } from "./table.ts";
+import { DOCUMENT_FIELDS, buildFieldTable, findDocumentFieldPatterns, SECRET_FIELD_PATTERNS } from "./table.ts";
 import { findFieldSchema } from "./walk.ts";
 import { UNSUPPORTED_STORAGE_SECTIONS } from "../../provision/storage/plan.ts";
 import { isSecretFieldPath } from "../path.ts";
@@ -21,7 +21,7 @@ test("a nested field inherits its parent's class, except in a list that is compa
 });
 
 test("every secret source belongs to a hidden field whose value messages never show", () => {
-  const sources = findFieldPatterns(
+  const sources = findDocumentFieldPatterns(
     ({ pattern, shape }) => shape.kind === "map" && ("authFile" in shape.fields || pattern.endsWith(".passwordFrom")),
   );
   const secret = sources.filter((pattern) => pattern !== "api.operatorCAFrom");
@@ -30,7 +30,7 @@ test("every secret source belongs to a hidden field whose value messages never s
 });
 
 test("a node refuses exactly the lists that the schema marks as not implemented", () => {
-  expect(findFieldPatterns(({ notYet, shape }) => notYet !== undefined && shape.kind === "list")).toEqual(
+  expect(findDocumentFieldPatterns(({ notYet, shape }) => notYet !== undefined && shape.kind === "list")).toEqual(
     UNSUPPORTED_STORAGE_SECTIONS,
   );
 });

@@ -35,8 +35,8 @@ export const DOCUMENT_FIELDS: readonly DocumentField[] = [...TABLE.values()];
 /** Returns a field's change class, or undefined for a block or a list that is compared by name. */
 export const getFieldChangeClass = (pattern: string): FieldClass | undefined => TABLE.get(pattern)?.class;
 
-export const findFieldPatterns = (predicate: (field: DocumentField) => boolean): readonly string[] =>
+export const findDocumentFieldPatterns = (predicate: (field: DocumentField) => boolean): readonly string[] =>
   DOCUMENT_FIELDS.filter(predicate).map(({ pattern }) => pattern);
 
 /** The path patterns of all fields that hold a secret. `[]` in a pattern stands for every entry of a list. */
-export const SECRET_FIELD_PATTERNS = findFieldPatterns(({ hidden }) => hidden === "always");
+export const SECRET_FIELD_PATTERNS = findDocumentFieldPatterns(({ hidden }) => hidden === "always");

@@ -54,7 +54,10 @@ ${slotSections("A", 0)}
 ${slotSections("B", 1)}`;
 
 /** Returns the release manifest, the keyring and the RAUC configuration, keyed by their path in the image. */
-export const renderReleaseFiles = (release: ImageRelease, keyring: string): Readonly<Record<string, string>> => ({
+export const renderManifestAndRaucFiles = (
+  release: ImageRelease,
+  keyring: string,
+): Readonly<Record<string, string>> => ({
   [RELEASE_METADATA_FILE]: `${JSON.stringify(release, null, 2)}\n`,
   [BUNDLE_KEYRING_FILE]: keyring,
   "/etc/rauc/system.conf": systemConf(release),

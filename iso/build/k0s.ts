@@ -74,7 +74,7 @@ export function getK0sArtifactVersion({ name, tree }: K0sArtifact, version = k0s
   return { release: version, sim: `${k0sVersionLock.default}-sim`, none: "none" }[name];
 }
 
-export function formatSimulatorBanner(): string {
+export function formatK0sSimulatorWarning(): string {
   const line = "*".repeat(78);
   return [
     line,

@@ -21,7 +21,7 @@ import { MASKED_GENERATORS, MASKED_UNITS, RESCUE_TARGET_ALIASES } from "../masks
 import {
   PRUNED_IMAGE_PATHS,
   PRUNED_KERNEL_MODULES,
-  KEEPALIVED_ONLY_PATHS,
+  ROOTFS_PATHS_ONLY_FOR_KEEPALIVED,
   INITIAL_VAR_DIRECTORIES,
 } from "../packages.ts";
 import {
@@ -132,7 +132,7 @@ export function buildRootfs(
       MASKED_GENERATORS,
       RESCUE_TARGET_ALIASES,
       PRUNED_IMAGE_PATHS,
-      KEEPALIVED_ONLY_PATHS,
+      ROOTFS_PATHS_ONLY_FOR_KEEPALIVED,
       PRUNED_KERNEL_MODULES,
       INITIAL_VAR_DIRECTORIES,
     ],
@@ -149,7 +149,7 @@ export function buildRootfs(
     removeMatchingPaths(join(root, "usr/lib/modules", kernel, "kernel"), PRUNED_KERNEL_MODULES);
     runInChroot(root, ["depmod", kernel]);
     removeMatchingPaths(root, PRUNED_IMAGE_PATHS);
-    if (!existsSync(join(root, "usr/sbin/keepalived"))) removeMatchingPaths(root, KEEPALIVED_ONLY_PATHS);
+    if (!existsSync(join(root, "usr/sbin/keepalived"))) removeMatchingPaths(root, ROOTFS_PATHS_ONLY_FOR_KEEPALIVED);
     checkLibraries(root);
     const paths = new Glob("**").scanSync({ cwd: root, onlyFiles: false, followSymlinks: false });
     const problems = findForbiddenImageFiles([...paths]);

@@ -19,7 +19,7 @@ import { join } from "node:path";
 /** A build failure that the user can fix. It is caught once, in build.ts. */
 export class BuildError extends Error {}
 
-export interface BuildToolOptions {
+export interface BuildToolSpawnOptions {
   readonly cwd?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly input?: string | Uint8Array;
@@ -29,7 +29,7 @@ export interface BuildToolOptions {
  * Runs a program to completion and returns its stdout. If the program fails, throws a BuildError with the end of its
  * output.
  */
-export function runBuildTool(argv: readonly string[], options: BuildToolOptions = {}): string {
+export function runBuildTool(argv: readonly string[], options: BuildToolSpawnOptions = {}): string {
   const [program = ""] = argv;
   if (Bun.which(program) === null) {
     throw new BuildError(`${program} is not installed; run ./dev to see which Debian packages the build needs`);

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realRandom } from "../../lib/host/random.ts";
 import { createOperatorCa } from "../../lib/pki/issue.ts";
-import { ensureDevelopmentSigner, resolveBundleSigning } from "./signing.ts";
+import { ensureDevelopmentSigner, resolveUpgradeBundleSigning } from "./signing.ts";
 
 const top = mkdtempSync(join(tmpdir(), "corium-signing-"));
 afterAll(() => rmSync(top, { recursive: true }));
@@ -20,22 +20,24 @@ const both = join(top, "both.pem");
 writeFileSync(both, `${own.privateKey}\n${own.certificate}`);
 
 test("keeps a private key in the certificate file out of the keyring", () => {
-  const { keyring } = resolveBundleSigning({ ...NONE, key: both, certificate: both, keyring: both });
+  const { keyring } = resolveUpgradeBundleSigning({ ...NONE, key: both, certificate: both, keyring: both });
   expect(keyring.match(/BEGIN [A-Z ]+/g)).toEqual(["BEGIN CERTIFICATE", "BEGIN CERTIFICATE"]);
 });
 
 test("gives a release without a key an empty keyring, and generates no key", () => {
-  expect([resolveBundleSigning(NONE), existsSync(NONE.directory)]).toEqual([{ keyring: "" }, false]);
-  expect(() => resolveBundleSigning({ ...NONE, key: both })).toThrow("must be used together");
-  expect(() => resolveBundleSigning({ ...NONE, keyring: import.meta.path })).toThrow("contains no PEM certificate");
+  expect([resolveUpgradeBundleSigning(NONE), existsSync(NONE.directory)]).toEqual([{ keyring: "" }, false]);
+  expect(() => resolveUpgradeBundleSigning({ ...NONE, key: both })).toThrow("must be used together");
+  expect(() => resolveUpgradeBundleSigning({ ...NONE, keyring: import.meta.path })).toThrow(
+    "contains no PEM certificate",
+  );
 });
 
 describe.skipIf(Bun.which("openssl") === null)("the development signing key [needs openssl]", () => {
   const directory = join(top, "signing");
 
   test("is generated once and is accessible only to its owner", () => {
-    const signing = resolveBundleSigning({ ...NONE, isRelease: false, directory });
-    expect(resolveBundleSigning({ ...NONE, isRelease: false, directory })).toEqual(signing);
+    const signing = resolveUpgradeBundleSigning({ ...NONE, isRelease: false, directory });
+    expect(resolveUpgradeBundleSigning({ ...NONE, isRelease: false, directory })).toEqual(signing);
     expect(statSync(directory).mode & 0o077).toBe(0);
   });
 
@@ -43,6 +45,8 @@ describe.skipIf(Bun.which("openssl") === null)("the development signing key [nee
     const [signer, keyring] = [ensureDevelopmentSigner(directory), join(top, "keyring.pem")];
     writeFileSync(keyring, `${own.certificate}\n${readFileSync(signer.certificate, "utf8")}`);
     for (const options of [signer, { key: both, certificate: both, keyring }])
-      expect(() => resolveBundleSigning({ ...NONE, ...options })).toThrow("must not trust the development signing key");
+      expect(() => resolveUpgradeBundleSigning({ ...NONE, ...options })).toThrow(
+        "must not trust the development signing key",
+      );
   });
 });

@@ -74,7 +74,7 @@ function readCertificates(path: string): readonly X509Certificate[] {
   return found.map((pem) => new X509Certificate(pem));
 }
 
-export function resolveBundleSigning({
+export function resolveUpgradeBundleSigning({
   key,
   certificate,
   keyring,

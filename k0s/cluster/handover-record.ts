@@ -10,7 +10,7 @@ import { describeK0sFailure } from "../service/control.ts";
 
 const METADATA = { name: "corium-handover", namespace: "kube-system" } as const;
 
-export const HANDOVER_CONFIGMAP_API_PATH = `/api/v1/namespaces/${METADATA.namespace}/configmaps/${METADATA.name}`;
+export const CNI_HANDOVER_CONFIGMAP_API_PATH = `/api/v1/namespaces/${METADATA.namespace}/configmaps/${METADATA.name}`;
 
 /** Returns the name of the stack in the ConfigMap, or undefined if it has no valid one. */
 export function parseHandoverStackName(json: string): string | undefined {

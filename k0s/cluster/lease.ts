@@ -55,7 +55,9 @@ export async function acquireUpgradeLease(
   const spec = { holderIdentity: holder, leaseDurationSeconds: seconds, renewTime };
   const other = await compareAndSwap(host, holder, { annotations: { [LAST_HOLDER]: holder }, spec });
   if (!other.ok) return other;
-  return other.value === undefined ? ok({ holder, untilMs: nowMs + seconds * 1000 }) : failWithLeaseHeld(other.value);
+  return other.value === undefined
+    ? ok({ holder, untilMs: nowMs + seconds * 1000 })
+    : upgradeLeaseHeldFailure(other.value);
 }
 
 /**
@@ -72,7 +74,7 @@ export async function releaseUpgradeLease(
   return other.ok ? ok(undefined) : other;
 }
 
-export function failWithLeaseHeld({ holder, untilMs }: UpgradeLease): Result<never, AppError> {
+export function upgradeLeaseHeldFailure({ holder, untilMs }: UpgradeLease): Result<never, AppError> {
   const until = new Date(untilMs).toISOString().replace(/\.\d+/, "");
   return fail("lease-held", `${holder} is upgrading this cluster and holds the upgrade Lease until ${until}`, {
     hint: `wait for that upgrade to finish; if it was abandoned and no node is in a trial boot, run: kubectl delete lease -n ${NAMESPACE} ${NAME}`,

@@ -9,7 +9,7 @@ const RETRY = { timeoutMs: 30_000, intervalMs: 2_000 };
  * Removes this controller from etcd, or the member at `peerAddress`. etcd refuses with "unhealthy cluster" until it has
  * been connected to the remaining members for five seconds, so that error is retried.
  */
-export function leaveEtcd(host: Host, peerAddress?: string, timeoutMs = LEAVE_TIMEOUT_MS): Promise<ExecResult> {
+export function removeEtcdMember(host: Host, peerAddress?: string, timeoutMs = LEAVE_TIMEOUT_MS): Promise<ExecResult> {
   const args = ["etcd", "leave", ...(peerAddress === undefined ? [] : ["--peer-address", peerAddress])];
   const leave = (): Promise<ExecResult> => runK0sCommand(host, args, { timeoutMs });
   return pollUntil(

@@ -4,7 +4,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { runK0sCommand } from "../call.ts";
 import { describeK0sFailure, waitForCondition, type K0sWaitContext } from "../service/control.ts";
-import { leaveEtcd } from "./leave.ts";
+import { removeEtcdMember } from "./leave.ts";
 import type { ControlPlaneMembers } from "./model.ts";
 import { type EtcdMember, findOwnEtcdMember, parseEtcdMembers, hostOfPeerUrl } from "./members.ts";
 import { parseK0sLeader } from "./parse.ts";
@@ -41,7 +41,7 @@ export async function readJoiningEtcdPeers(host: Host): Promise<Result<readonly 
  * member it is given.
  */
 export async function removeJoiningEtcdPeer(host: Host, peerAddress: string): Promise<Result<void, AppError>> {
-  const result = await leaveEtcd(host, peerAddress, QUERY_TIMEOUT_MS);
+  const result = await removeEtcdMember(host, peerAddress, QUERY_TIMEOUT_MS);
   return result.exitCode === 0 ? ok(undefined) : fail("etcd", `k0s etcd leave: ${describeK0sFailure(result)}`);
 }
 

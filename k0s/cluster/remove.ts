@@ -8,7 +8,7 @@ import { describeK0sFailure } from "../service/control.ts";
 import { readNodeLeasesJson, readEtcdMembers } from "./query.ts";
 import { type EtcdMember, hostOfPeerUrl } from "./members.ts";
 import { parseControllerHeartbeats } from "./parse.ts";
-import { leaveEtcd } from "./leave.ts";
+import { removeEtcdMember } from "./leave.ts";
 
 /** How long to watch for heartbeats. A controller renews its Lease every five seconds. */
 const HEARTBEAT_WATCH_MS = 45_000;
@@ -87,7 +87,7 @@ export async function removeLostNode(
     if (result.exitCode !== 0)
       return fail("kubernetes", `k0s ${args.slice(0, 4).join(" ")}: ${describeK0sFailure(result)}`);
   }
-  const left = member === undefined ? undefined : await leaveEtcd(host, hostOfPeerUrl(member.url));
+  const left = member === undefined ? undefined : await removeEtcdMember(host, hostOfPeerUrl(member.url));
   if (left === undefined || left.exitCode === 0) return ok(undefined);
   return fail("kubernetes", `k0s etcd leave: ${describeK0sFailure(left)}`);
 }

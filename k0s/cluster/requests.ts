@@ -150,7 +150,7 @@ export async function listUpgradeRequestingNodes(
  * Writes a controller's response to a Node that requested an upgrade. With a `resourceVersion`, it fails with `changed`
  * if the Node was modified since it was read.
  */
-export function updateUpgradeRequestingNode(
+export function writeUpgradeLockResponse(
   host: Host,
   { name, resourceVersion }: { readonly name: string; readonly resourceVersion?: string },
   { answer, isUncordoned, isSettled }: UpgradeRequestUpdate,

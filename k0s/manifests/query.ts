@@ -8,7 +8,7 @@ import { findClusterObjects } from "../objects/query.ts";
 import {
   findLiveObject,
   apiKindKey,
-  parseUnknownKinds,
+  parseUnknownKubernetesKinds,
   parseManifestObjects,
   formatObjectName,
   type ManifestObject,
@@ -98,7 +98,7 @@ export async function areMissingKindsAvailable(
   { reasons }: ManifestRejection,
   wanted: readonly ManifestObject[],
 ): Promise<boolean> {
-  const missing = new Set(reasons.flatMap(parseUnknownKinds));
+  const missing = new Set(reasons.flatMap(parseUnknownKubernetesKinds));
   const samples = [...missing].flatMap((kind) => wanted.find((object) => apiKindKey(object) === kind) ?? []);
   if (samples.length === 0) return false;
   const found = await findClusterObjects(host, samples);

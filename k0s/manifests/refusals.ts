@@ -6,7 +6,7 @@ import { parseJson } from "../../lib/core/json.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { redactKnownSecrets } from "../fill.ts";
 import { valueAt } from "../merge.ts";
-import { apiKindKey, parseUnknownKinds, formatObjectName, type ManifestObject } from "../objects/batch.ts";
+import { apiKindKey, parseUnknownKubernetesKinds, formatObjectName, type ManifestObject } from "../objects/batch.ts";
 import { findSecretLikeValues } from "../secret-like.ts";
 
 export interface ManifestRejection {
@@ -73,7 +73,7 @@ export function formatManifestRejection(
 }
 
 function formatReason(reason: string, wanted: readonly ManifestObject[], redact: (text: string) => string): string {
-  const [unknown] = parseUnknownKinds(reason);
+  const [unknown] = parseUnknownKubernetesKinds(reason);
   if (unknown !== undefined) {
     const names = wanted.filter((object) => apiKindKey(object) === unknown).map(formatObjectName);
     const [apiVersion, kind] = unknown.split(" ");

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { parseJson } from "../../lib/core/json.ts";
 
 /** One run of a container. The times are from the clock of the pod's node. */
-export interface ContainerRun {
+export interface PodContainerRun {
   readonly startedAtMs: number;
   /** Absent while the container is running. */
   readonly finishedAtMs?: number;
@@ -19,7 +19,7 @@ export interface PodContainerStatus {
   /** The reason why the container is waiting, such as `CrashLoopBackOff`. Absent if it is not waiting. */
   readonly waitingReason?: string;
   /** The container's current and previous runs, if they exist. */
-  readonly runs: readonly ContainerRun[];
+  readonly runs: readonly PodContainerRun[];
 }
 
 export interface NodePod {
@@ -142,7 +142,7 @@ function toContainer({
   state,
   lastState,
 }: z.infer<typeof containerStatus>): PodContainerStatus {
-  const runs = [state.running, state.terminated, lastState.terminated].flatMap((each): readonly ContainerRun[] => {
+  const runs = [state.running, state.terminated, lastState.terminated].flatMap((each): readonly PodContainerRun[] => {
     if (!each?.startedAt) return [];
     const startedAtMs = Date.parse(each.startedAt);
     if (!each.finishedAt) return [{ startedAtMs, hasExited: false }];

@@ -91,7 +91,7 @@ export async function queryNodePods(host: Host, node: string): Promise<readonly 
 }
 
 /** Returns the internal IP addresses on the cluster's Node object for this node. */
-export async function queryNodeAddresses(host: Host, node: string): Promise<Result<readonly string[], AppError>> {
+export async function queryKubernetesNodeIps(host: Host, node: string): Promise<Result<readonly string[], AppError>> {
   const response = await requestAsKubelet(host, nodePath(node), MEMBERSHIP_TIMEOUT_MS);
   if (response === undefined) return fail("kubernetes", "the kubelet has not joined a cluster");
   if (!response.ok) return response;

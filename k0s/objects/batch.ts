@@ -1,5 +1,5 @@
 /** Parses the objects in manifests, and builds and parses the batch queries for them. */
-import { parseManifest } from "../../config/manifest.ts";
+import { parseKubernetesManifest } from "../../config/manifest.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { isMap, valueAt } from "../merge.ts";
@@ -34,7 +34,7 @@ function flattenObjects(value: unknown): readonly ManifestObject[] {
 
 /** Returns the objects in a manifest file, or none if it does not parse. */
 export function parseManifestObjects(content: string): readonly ManifestObject[] {
-  const manifest = parseManifest(content);
+  const manifest = parseKubernetesManifest(content);
   return manifest.kind === "objects" ? manifest.objects.flatMap(flattenObjects) : [];
 }
 
@@ -46,7 +46,7 @@ export const formatObjectName = ({ kind, namespace, name }: KubernetesObjectId):
  * Formats the input for `kubectl get -f -`. Each object is its own YAML document, because in a List one unknown kind
  * hides all other results.
  */
-export const formatKubectlGetInput = (wanted: readonly KubernetesObjectId[]): string =>
+export const formatKubectlGetStdin = (wanted: readonly KubernetesObjectId[]): string =>
   wanted
     .map(({ apiVersion, kind, namespace, name }) =>
       JSON.stringify({ apiVersion, kind, metadata: { name, ...(namespace === "" ? {} : { namespace }) } }),
@@ -91,7 +91,7 @@ const UNKNOWN_KIND = /no matches for kind "([^"]+)" in version "([^"]+)"/g;
 const CRD_ADVICE = /^ensure CRDs are installed first\]?$/;
 
 /** Extracts the unknown kinds from a Kubernetes client error, as kubectl and k0s print it. */
-export const parseUnknownKinds = (text: string): readonly string[] =>
+export const parseUnknownKubernetesKinds = (text: string): readonly string[] =>
   [...text.matchAll(UNKNOWN_KIND)].map(([, kind = "", apiVersion = ""]) => apiKindKey({ apiVersion, kind }));
 
 /**
@@ -105,7 +105,7 @@ export function parseKubectlBatch(
   if (result.exitCode === null || result.truncated) return undefined;
   if (result.exitCode !== 0) {
     for (const line of result.stderr.trim().split("\n")) {
-      const unknown = parseUnknownKinds(line);
+      const unknown = parseUnknownKubernetesKinds(line);
       if (unknown.length === 0 && !CRD_ADVICE.test(line)) return undefined;
       for (const kind of unknown) unknownKinds.add(kind);
     }

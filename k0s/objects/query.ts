@@ -11,7 +11,7 @@ import {
   type KubernetesObjectId,
   parseKubectlBatch,
   splitIntoKubectlBatches,
-  formatKubectlGetInput,
+  formatKubectlGetStdin,
   type ManifestObject,
 } from "./batch.ts";
 
@@ -43,7 +43,7 @@ export async function findClusterObjects(
   for (const batch of splitIntoKubectlBatches(wanted)) {
     const result = await runK0sCommand(host, args, {
       timeoutMs: BATCH_TIMEOUT_MS,
-      stdin: formatKubectlGetInput(batch),
+      stdin: formatKubectlGetStdin(batch),
     });
     const parsed = parseKubectlBatch(result);
     if (parsed === undefined) return fail("kubernetes", `k0s kubectl get: ${describeK0sFailure(result)}`);

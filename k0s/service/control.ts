@@ -91,7 +91,7 @@ export async function failWithK0sExitReason(
 
 const logsHint = (unit: K0sUnitName): string => `see the full log with \`cctl logs NODE --unit ${unit}\``;
 
-export interface WaitCondition {
+export interface K0sWaitCondition {
   /** The text that completes "waiting for …". */
   readonly what: string;
   readonly timeoutMs: number;
@@ -104,7 +104,10 @@ export interface WaitCondition {
 }
 
 /** Polls a condition until it holds or times out, reporting after each poll what is still missing. */
-export async function waitForCondition(context: K0sWaitContext, wait: WaitCondition): Promise<Result<void, AppError>> {
+export async function waitForCondition(
+  context: K0sWaitContext,
+  wait: K0sWaitCondition,
+): Promise<Result<void, AppError>> {
   const { clock } = context.host;
   const until = clock.monotonicMs() + wait.timeoutMs;
   for (;;) {

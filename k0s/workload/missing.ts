@@ -111,7 +111,7 @@ export function summarizeNode(node: unknown): NodeSummary {
   };
 }
 
-export const summarizeLease = (lease: unknown): readonly [name: string, renewedMs: number] => [
+export const toLeaseNameAndRenewTime = (lease: unknown): readonly [name: string, renewedMs: number] => [
   textAt(lease, "metadata", "name") ?? "",
   timeAt(lease, "spec", "renewTime"),
 ];

@@ -9,7 +9,7 @@ import { ADMIN_KUBECONFIG_PATH } from "../paths.ts";
 import {
   type ClusterWorkloadState,
   type PodControllerSummary,
-  summarizeLease,
+  toLeaseNameAndRenewTime,
   summarizeNode,
   summarizePod,
   summarizePodController,
@@ -44,7 +44,7 @@ export async function readClusterWorkloads(host: Host): Promise<Result<ClusterWo
   const leases = await listAllPages(
     host,
     "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases",
-    summarizeLease,
+    toLeaseNameAndRenewTime,
   );
   if (!leases.ok) return leases;
   const sets: PodControllerSummary[][] = [];

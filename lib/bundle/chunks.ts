@@ -8,7 +8,7 @@ import { createHash } from "node:crypto";
 import { z } from "zod";
 
 /** The size limit for a bundle, which is more than any slot can hold. */
-export const MAX_BUNDLE_BYTES = 4 * 1024 ** 3;
+export const MAX_UPGRADE_BUNDLE_BYTES = 4 * 1024 ** 3;
 
 /** A chunk of a file: its length in bytes and the first 128 bits of its SHA-256 in hex. */
 export type ChunkDigest = readonly [number, string];

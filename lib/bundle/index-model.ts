@@ -27,13 +27,13 @@ export interface ReleaseIndex {
 /**
  * Matches a plain bundle file name. Paths and URLs are not allowed, so an index can only refer to its own directory.
  */
-export const BUNDLE_FILE_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._+-]*\.raucb$/;
+export const UPGRADE_BUNDLE_FILE_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._+-]*\.raucb$/;
 
 export const releaseIndexSchema = z.object({
   format: z.literal(1),
   issuedAt: z.iso.datetime(),
   expiresAt: z.iso.datetime(),
-  releases: z.array(releaseSchema.extend({ file: z.string().regex(BUNDLE_FILE_NAME_PATTERN) })),
+  releases: z.array(releaseSchema.extend({ file: z.string().regex(UPGRADE_BUNDLE_FILE_NAME_PATTERN) })),
 });
 
 /** The last release index that a node accepted, reduced to the releases that were newer than its own. */

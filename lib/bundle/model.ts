@@ -44,7 +44,7 @@ export type ReleaseMetadata = Readonly<z.output<typeof releaseSchema>>;
 /** A release that is installed on a disk, identified by its dm-verity root hash. */
 export type InstalledRelease = ImageRelease & Pick<ReleaseMetadata, "digest">;
 
-export interface BundleManifest {
+export interface UpgradeBundleManifest {
   readonly release: ReleaseMetadata;
   /** The JSON Schema of the node document, without descriptions. */
   readonly documentSchema: Readonly<Record<string, unknown>>;

@@ -8,16 +8,16 @@ import { z } from "zod";
 import { type AppError, appError, fail } from "../core/app-error.ts";
 import { parseJson } from "../core/json.ts";
 import { ok, type Result } from "../core/result.ts";
-import { type BundleManifest, releaseSchema } from "./model.ts";
+import { type UpgradeBundleManifest, releaseSchema } from "./model.ts";
 
 const MAX_MANIFEST_BYTES = 4 * 1024 * 1024;
 
 const manifestSchema = z.object({ release: releaseSchema, documentSchema: z.record(z.string(), z.unknown()) });
 
-export const encodeBundleManifest = (manifest: BundleManifest): string =>
+export const encodeBundleManifest = (manifest: UpgradeBundleManifest): string =>
   gzipSync(JSON.stringify(manifest)).toString("base64");
 
-function decodeManifest(build: string): BundleManifest | undefined {
+function decodeManifest(build: string): UpgradeBundleManifest | undefined {
   try {
     const text = gunzipSync(Buffer.from(build, "base64"), { maxOutputLength: MAX_MANIFEST_BYTES }).toString();
     return manifestSchema.safeParse(parseJson(text)).data;
@@ -32,13 +32,13 @@ const infoSchema = z.object({
   bundle: z.object({ "verity-size": z.int(), "verity-salt": hex, "verity-hash": hex }),
 });
 
-export interface BundleInfo extends BundleManifest {
+export interface UpgradeBundleInfo extends UpgradeBundleManifest {
   /** The hash tree over the bundle's payload, stored between the payload and the signature. */
   readonly tree: { readonly sizeBytes: number; readonly salt: string; readonly rootHash: string };
 }
 
 /** Parses `rauc info --output-format=json-2` for a bundle with a valid signature. */
-export function parseRaucInfo(stdout: string): Result<BundleInfo, AppError> {
+export function parseRaucInfo(stdout: string): Result<UpgradeBundleInfo, AppError> {
   const info = infoSchema.safeParse(parseJson(stdout)).data;
   const manifest = info && decodeManifest(info.update.build);
   if (info === undefined || manifest === undefined) {

@@ -10,7 +10,7 @@ import { createRealHost } from "../host/real.ts";
 import type { Exec } from "../core/ports.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { parseRaucInfo, parseRaucError } from "./parse.ts";
-import { verifyBundle } from "./rauc.ts";
+import { verifyUpgradeBundle } from "./rauc.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -51,7 +51,7 @@ async function checkOutcome(bytes: Buffer, veritysetup: Exec): Promise<string> {
   const [path, rauc] = [join(directory, "bundle"), fakeHost({ programs: { rauc: () => INFO } }).exec];
   writeFileSync(path, bytes);
   const exec: Exec = (request) => (request.argv[0] === "rauc" ? rauc : veritysetup)(request);
-  const found = await verifyBundle({ exec }, realLargeFiles, { path, sizeBytes: bytes.length });
+  const found = await verifyUpgradeBundle({ exec }, realLargeFiles, { path, sizeBytes: bytes.length });
   return found.ok ? "whole" : found.error.code;
 }
 

@@ -1,8 +1,8 @@
 /** Verifies and installs bundles with RAUC, and adds the payload check that RAUC makes only while writing. */
 import { type AppError, fail } from "../core/app-error.ts";
-import type { ExecResult, Host, LargeFiles } from "../core/ports.ts";
+import type { ExecResult, Host, RandomAccessFileIo } from "../core/ports.ts";
 import { err, ok, type Result } from "../core/result.ts";
-import { type BundleInfo, damagedBundleError, parseRaucInfo, parseRaucError } from "./parse.ts";
+import { type UpgradeBundleInfo, damagedBundleError, parseRaucInfo, parseRaucError } from "./parse.ts";
 
 const HOUR_MS = 3_600_000;
 const BLOCK_BYTES = 4096;
@@ -16,11 +16,11 @@ const lastLine = ({ stderr, failure, exitCode }: ExecResult): string =>
  * Verifies a bundle's signature, then every byte against the signed hash tree. RAUC alone would notice a damaged
  * payload only while writing, with the slot half overwritten.
  */
-export async function verifyBundle(
+export async function verifyUpgradeBundle(
   host: Pick<Host, "exec">,
-  files: LargeFiles,
+  files: RandomAccessFileIo,
   { path, sizeBytes }: { readonly path: string; readonly sizeBytes: number },
-): Promise<Result<BundleInfo, AppError>> {
+): Promise<Result<UpgradeBundleInfo, AppError>> {
   const raucResult = await host.exec({ argv: ["rauc", "info", "--output-format=json-2", path] });
   if (raucResult.exitCode === null) return fail("rauc", `failed to run rauc: ${lastLine(raucResult)}`);
   const info = raucResult.exitCode === 0 ? parseRaucInfo(raucResult.stdout) : err(parseRaucError(raucResult.stderr));
@@ -51,7 +51,7 @@ const verify = (
   });
 
 /** Installs a bundle into the inactive slot. RAUC marks the slot bad first and leaves it so (iso/build/bundle.ts). */
-export async function installBundle(host: Pick<Host, "exec">, path: string): Promise<Result<void, AppError>> {
+export async function installUpgradeBundle(host: Pick<Host, "exec">, path: string): Promise<Result<void, AppError>> {
   const done = await host.exec({ argv: ["rauc", "install", path], timeoutMs: HOUR_MS });
   if (done.exitCode === 0) return ok(undefined);
   const reason = /^LastError: (.*)$/m.exec(`${done.stdout}\n${done.stderr}`)?.[1] ?? lastLine(done);

@@ -1,7 +1,7 @@
 /** Reads the chunk list of a file or device of any size, using only a few MiB of memory. */
 import type { AppError } from "../core/app-error.ts";
 import { parseJson } from "../core/json.ts";
-import type { LargeFiles } from "../core/ports.ts";
+import type { RandomAccessFileIo } from "../core/ports.ts";
 import { ok, type Result } from "../core/result.ts";
 import {
   computeChunkDigests,
@@ -16,7 +16,7 @@ const READ_BYTES = 4 * 1024 * 1024;
 
 /** Computes the chunks of a file or device. `limitBytes` is where a device's content ends. */
 export async function computeFileChunks(
-  files: LargeFiles,
+  files: RandomAccessFileIo,
   path: string,
   limitBytes = Number.POSITIVE_INFINITY,
 ): Promise<Result<readonly ChunkDigest[], AppError>> {
@@ -37,7 +37,7 @@ export async function computeFileChunks(
  * disk still holds those chunks.
  */
 export async function readStoredChunkList(
-  files: LargeFiles,
+  files: RandomAccessFileIo,
   path: string,
   hashOffsetBytes: number,
 ): Promise<readonly ChunkDigest[] | undefined> {

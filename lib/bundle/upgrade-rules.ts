@@ -10,7 +10,7 @@ export interface UpgradeOverrideFlags {
   readonly allowDowngrade?: boolean | undefined;
 }
 
-export interface UpgradeCandidate {
+export interface UpgradeCompatibilityInput {
   readonly running: InstalledRelease;
   readonly offered: InstalledRelease;
   /** The newest k0s version that has written this node's datastore. Absent on a worker. */
@@ -23,7 +23,7 @@ export interface UpgradeCandidate {
  * Checks whether a node may install the offered release. The checks that no consent can override come first, so that an
  * operator is never asked in vain.
  */
-export function checkUpgradeAllowed(candidate: UpgradeCandidate): Result<void, AppError> {
+export function checkUpgradeAllowed(candidate: UpgradeCompatibilityInput): Result<void, AppError> {
   const { running, offered, failed, consent } = candidate;
   const compatibility = checkCompatibility(candidate);
   if (!compatibility.ok) return compatibility;
@@ -50,7 +50,7 @@ export function checkUpgradeAllowed(candidate: UpgradeCandidate): Result<void, A
   return ok(undefined);
 }
 
-function checkCompatibility({ running, offered, datastoreK0s }: UpgradeCandidate): Result<void, AppError> {
+function checkCompatibility({ running, offered, datastoreK0s }: UpgradeCompatibilityInput): Result<void, AppError> {
   const { version } = offered;
   if (offered.architecture !== running.architecture) {
     return fail(

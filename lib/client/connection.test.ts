@@ -8,7 +8,7 @@ import { issueClientCertificate, createOperatorCa } from "../pki/issue.ts";
 import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
 import { fingerprintOfPem } from "../pki/fingerprint.ts";
 import type { CertificateAndKey } from "../pki/model.ts";
-import type { NodeAddress } from "../core/node-address.ts";
+import type { NodeApiEndpoint } from "../core/node-address.ts";
 import { type NodeHttpResponse, type NodeHttpRequest, openNodeConnection } from "./connection.ts";
 import type { AppError } from "../core/app-error.ts";
 import type { Result } from "../core/result.ts";
@@ -36,7 +36,7 @@ afterAll(() => {
 async function serve(
   onData: (socket: TLSSocket) => void,
   options: Parameters<typeof createServer>[0] = {},
-): Promise<{ address: NodeAddress; received: () => string }> {
+): Promise<{ address: NodeApiEndpoint; received: () => string }> {
   let received = "";
   const server = createServer({ key: node.privateKey, cert: node.certificate, ...options }, (socket) => {
     socket.on("error", () => undefined);
@@ -198,7 +198,7 @@ async function readResponse(text: string, splitPoints: readonly number[] = [], i
 }
 
 async function request(
-  { address }: { address: NodeAddress },
+  { address }: { address: NodeApiEndpoint },
   call: Partial<NodeHttpRequest> = {},
 ): Promise<Result<NodeHttpResponse, AppError>> {
   const opened = await openNodeConnection({ address, timeoutMs: 60_000 });

@@ -11,10 +11,10 @@ import { type ByteStream, type SizedStream, StreamError } from "../core/byte-str
 import { type Result, err, ok } from "../core/result.ts";
 import type { Secret } from "../core/secret.ts";
 import { fingerprintOfDer } from "../pki/fingerprint.ts";
-import { type NodeAddress, formatNodeAddress } from "../core/node-address.ts";
+import { type NodeApiEndpoint, formatNodeAddress } from "../core/node-address.ts";
 
 export interface NodeConnectOptions {
-  readonly address: NodeAddress;
+  readonly address: NodeApiEndpoint;
   /** The name of the node in messages. Defaults to its address. */
   readonly label?: string;
   /**

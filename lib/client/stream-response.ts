@@ -3,7 +3,7 @@ import { type ByteStream, StreamError } from "../core/byte-stream.ts";
 import type { Result } from "../core/result.ts";
 
 /** Makes a call when the first chunk is requested, and yields the body of its response. */
-export async function* streamCallResponse(
+export async function* streamHttpResponseBody(
   call: (onStream: (body: ByteStream) => void) => Promise<Result<unknown, AppError>>,
 ): ByteStream {
   const body = Promise.withResolvers<ByteStream>();

@@ -6,6 +6,6 @@ import type * as crypto from "node:crypto";
 import type * as net from "node:net";
 import type * as zlib from "node:zlib";
 
-export const loadNodeCrypto = () => require("node:crypto") as typeof crypto;
-export const loadNodeNet = () => require("node:net") as typeof net;
+export const loadCryptoModule = () => require("node:crypto") as typeof crypto;
+export const loadNetModule = () => require("node:net") as typeof net;
 export const loadNodeZlib = () => require("node:zlib") as typeof zlib;

@@ -27,4 +27,5 @@ export type CliCommandHandler = (argv: readonly string[], io: CommandIo) => Prom
 /** The abort reason that marks `signal` as aborted by SIGTERM. */
 export const SIGTERM_ABORT_REASON = new DOMException("The operation was aborted.", "AbortError");
 
-export const isCtrlC = (signal: AbortSignal): boolean => signal.aborted && signal.reason !== SIGTERM_ABORT_REASON;
+export const isAbortedByCtrlC = (signal: AbortSignal): boolean =>
+  signal.aborted && signal.reason !== SIGTERM_ABORT_REASON;

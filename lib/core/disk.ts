@@ -134,6 +134,6 @@ export interface OwnedStorage {
 }
 
 /** A reduced disk inventory that lists the disks and what uses them, but not their contents. */
-export interface DiskUserInventory {
+export interface DisksInUseInventory {
   readonly disks: readonly Pick<Disk, "path" | "identity" | "users" | "isBootMedium">[];
 }

@@ -95,7 +95,7 @@ export interface Files {
  * Provides random access to files and devices that do not fit in memory. Writes are in place, and are neither atomic
  * nor durable.
  */
-export interface LargeFiles {
+export interface RandomAccessFileIo {
   /** Reads `length` bytes at an offset. Returns fewer only at the end of the file. */
   readAt(path: string, offset: number, length: number): Promise<Result<Uint8Array, AppError>>;
   /** Writes bytes at an offset. A missing file is created with access for its owner only. */
@@ -109,7 +109,7 @@ export interface LargeFiles {
 }
 
 /** A bucket in an S3-compatible store. Objects are written completely or not at all. */
-export interface S3Bucket {
+export interface S3BucketClient {
   list(
     prefix: string,
     timeoutMs: number,
@@ -142,7 +142,7 @@ export type S3BucketOpener = (
     readonly accessKeyId: string;
     readonly secretAccessKey: Secret;
   },
-) => S3Bucket;
+) => S3BucketClient;
 
 export interface Clock {
   /** Returns the wall-clock time in milliseconds since the Unix epoch. */
@@ -249,7 +249,7 @@ export interface HttpClientResponse {
 export interface Host {
   readonly exec: Exec;
   readonly files: Files;
-  readonly large: LargeFiles;
+  readonly large: RandomAccessFileIo;
   readonly http: HttpClient;
   readonly clock: Clock;
   readonly random: RandomSource;

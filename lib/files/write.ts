@@ -23,7 +23,7 @@ async function isUpToDate({ files }: Host, file: RenderedFile): Promise<Result<b
 }
 
 /** Returns the generated files that are missing on the machine or differ in content or mode. */
-export async function findOutdatedFiles(
+export async function findOutdatedRenderedFiles(
   host: Host,
   files: readonly RenderedFile[],
 ): Promise<Result<readonly RenderedFile[], AppError>> {
@@ -40,7 +40,7 @@ export async function checkFilesUpToDate(
   host: Host,
   files: readonly RenderedFile[],
 ): Promise<Result<StepState, AppError>> {
-  const outdated = await findOutdatedFiles(host, files);
+  const outdated = await findOutdatedRenderedFiles(host, files);
   return outdated.ok ? ok(outdated.value.length === 0 ? "done" : "todo") : outdated;
 }
 
@@ -62,7 +62,7 @@ export async function writeFiles(
 }
 
 export async function writeOutdatedFiles(host: Host, files: readonly RenderedFile[]): Promise<Result<void, AppError>> {
-  const outdated = await findOutdatedFiles(host, files);
+  const outdated = await findOutdatedRenderedFiles(host, files);
   return outdated.ok ? writeFiles(host, outdated.value) : outdated;
 }
 

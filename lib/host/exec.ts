@@ -15,7 +15,7 @@ const KILL_AFTER_MS = 2_000;
 const GIVE_UP_AFTER_MS = 2_000;
 const SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-export interface ExecOptions {
+export interface RealExecOptions {
   /** The `PATH` for child processes. It defaults to the image's standard path and is never inherited. */
   readonly path?: string;
   /** Sends a signal to a process group. A test replaces this to simulate an unkillable process. */
@@ -28,7 +28,7 @@ type Kill = (pid: number | undefined, signal: "SIGTERM" | "SIGKILL") => void;
  * Creates the Exec that runs real programs. They get a fixed environment and inherit nothing, so that no stray variable
  * can change what a tool prints or loads. `LC_ALL=C` is set because the output parsers expect English.
  */
-export function createRealExec(options: ExecOptions = {}): Exec {
+export function createRealExec(options: RealExecOptions = {}): Exec {
   const base = { PATH: options.path ?? SYSTEM_PATH, HOME: "/root", LC_ALL: "C", TERM: "dumb" };
   return (request) => run(request, { ...base, ...request.env }, options.kill ?? killGroup);
 }

@@ -1,7 +1,7 @@
 import { constants } from "node:fs";
 import { type FileHandle, open, statfs } from "node:fs/promises";
 
-import type { LargeFiles } from "../core/ports.ts";
+import type { RandomAccessFileIo } from "../core/ports.ts";
 import { tryFileOperation } from "./files.ts";
 
 const WRITING = constants.O_WRONLY | constants.O_CREAT | constants.O_NOFOLLOW;
@@ -12,7 +12,7 @@ const withOpen = <T>(path: string, flags: number, use: (file: FileHandle) => Pro
     return await use(file);
   });
 
-export const realLargeFiles: LargeFiles = {
+export const realLargeFiles: RandomAccessFileIo = {
   readAt: (path, offset, length) =>
     withOpen(path, constants.O_RDONLY, async (file) => {
       const bytes = Buffer.allocUnsafe(length);

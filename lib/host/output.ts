@@ -15,7 +15,7 @@ const pendingWrites = new Set<Promise<void>>();
 let failure: NodeJS.ErrnoException | undefined;
 
 /** Returns the stdout or stderr stream and disables direct writes, which could otherwise overtake buffered output. */
-export function getOutputStream(name: StreamName): NodeJS.WriteStream {
+export function switchToBufferedOutput(name: StreamName): NodeJS.WriteStream {
   if (directBytes >= 0) for (const stream of [process.stdout, process.stderr]) stream.on("error", onError);
   directBytes = -1;
   return process[name];
@@ -26,7 +26,7 @@ export function writeOutput(name: StreamName, text: string): void {
   if (rest.length === 0) return;
   // Track each write's own callback, because the callback of a later empty write would fire immediately.
   const written = new Promise<void>((resolve) => {
-    getOutputStream(name).write(rest, (error) => {
+    switchToBufferedOutput(name).write(rest, (error) => {
       if (error) onError(error);
       resolve();
     });

@@ -3,7 +3,7 @@
  * status.
  */
 import { type CliCommandHandler, type CommandIo, SIGTERM_ABORT_REASON } from "../core/command.ts";
-import { flushOutput, getOutputStream, writeOutput } from "./output.ts";
+import { flushOutput, switchToBufferedOutput, writeOutput } from "./output.ts";
 
 const stopping = new AbortController();
 
@@ -76,12 +76,13 @@ async function readStdin(): Promise<string> {
   return new TextDecoder().decode(Buffer.concat(chunks));
 }
 
-const ask = async (question: string): Promise<string | undefined> => promptOn(question, getOutputStream("stderr"));
+const ask = async (question: string): Promise<string | undefined> =>
+  promptOn(question, switchToBufferedOutput("stderr"));
 
 /** Prompts without echo. In terminal mode readline does the echoing itself, and here its output is discarded. */
 async function askSecret(question: string): Promise<string | undefined> {
   const { Writable } = await import("node:stream");
-  getOutputStream("stderr").write(question);
+  switchToBufferedOutput("stderr").write(question);
   const answer = await promptOn("", new Writable({ write: (_chunk, _encoding, done) => done() }), true);
   writeOutput("stderr", "\n");
   return answer;

@@ -5,7 +5,7 @@ import type { NetworkLink, LinkAddress, MachineFacts } from "../machine/facts.ts
 import { renderK0sConfig } from "../../k0s/render.ts";
 import { makeDocument } from "../../test/support/document-fixture.ts";
 import { findLostNodeAddresses, selectNodeAddresses } from "../machine/addresses.ts";
-import { lintBootstrap, type NetworkProbeResults } from "./lint.ts";
+import { lintBootstrap, type NetworkConflictProbeResults } from "./lint.ts";
 
 const address = (cidr: string, isDynamic = false): LinkAddress => {
   const [ip = "", prefix = "24"] = cidr.split("/");
@@ -36,7 +36,7 @@ const machineFacts = (changes: Partial<MachineFacts> = {}): MachineFacts => ({
 const lint = (
   document: Document,
   facts = machineFacts(),
-  probes: NetworkProbeResults = { responding: [] },
+  probes: NetworkConflictProbeResults = { responding: [] },
   hasK0sRecord = false,
 ) => lintBootstrap({ document, facts, probes, hasK0sRecord });
 const findingCodes = (...args: Parameters<typeof lint>): string[] => lint(...args).map(({ code }) => code);

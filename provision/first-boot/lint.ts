@@ -25,7 +25,7 @@ import { splitEndpoint } from "../../wireguard/endpoints.ts";
 import { WIREGUARD_DEFAULT_MTU } from "../../wireguard/peers.ts";
 
 /** The results of probing the network, before planning, for conflicts with the cluster that the document describes. */
-export interface NetworkProbeResults {
+export interface NetworkConflictProbeResults {
   /** The MAC addresses that respond for the virtual IP. The field is absent if the probe could not run. */
   readonly holders?: readonly string[];
   /**
@@ -48,7 +48,7 @@ export interface NetworkProbeResults {
 export interface BootstrapLintInput {
   readonly document: Document;
   readonly facts: MachineFacts;
-  readonly probes: NetworkProbeResults;
+  readonly probes: NetworkConflictProbeResults;
   /** True if an earlier first-boot attempt on this node reached the k0s steps. */
   readonly hasK0sRecord: boolean;
 }
@@ -206,7 +206,7 @@ function lintRanges(document: Document, facts: MachineFacts): Finding[] {
 export function lintOverlayAllowedIps(
   document: Document,
   facts: Pick<MachineFacts, "links">,
-  { overlayEndpoints = [] }: NetworkProbeResults,
+  { overlayEndpoints = [] }: NetworkConflictProbeResults,
 ): Finding[] {
   const findings: Finding[] = [];
   const vip = document.ha.virtualIP?.split("/")[0];
@@ -368,7 +368,7 @@ function lintHa({ document, facts, probes, hasK0sRecord }: BootstrapLintInput): 
 function lintNewCluster(
   document: Document,
   vip: string,
-  { responding, holders = [], heard = [] }: NetworkProbeResults,
+  { responding, holders = [], heard = [] }: NetworkConflictProbeResults,
 ): Finding[] {
   if (document.join !== undefined) return [];
   if (responding.length > 0) {

@@ -3,7 +3,7 @@
  * them, so the node checks them itself and rolls back links that work worse than those it booted with.
  */
 import type { Document } from "../../config/document.ts";
-import { findOutdatedFiles } from "../../lib/files/write.ts";
+import { findOutdatedRenderedFiles } from "../../lib/files/write.ts";
 import { probeAddressOwners } from "../../k0s/vip/probe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
@@ -176,7 +176,7 @@ async function replaceLinkFiles(
   const existing = await listLinkFiles(host);
   if (!existing.ok) return existing;
   const removals = existing.value.filter((path) => !files.some((file) => file.path === path)).map((path) => ({ path }));
-  const unwritten = await findOutdatedFiles(host, files);
+  const unwritten = await findOutdatedRenderedFiles(host, files);
   return unwritten.ok
     ? applyConfigPartFiles({ host, reason: "first-boot", warn }, [...unwritten.value, ...removals])
     : unwritten;

@@ -12,7 +12,7 @@ import type { StepIntent } from "../../state/model.ts";
 import type { RestoreRecord } from "../../state/restored.ts";
 import type { K0sStep } from "../../k0s/model.ts";
 import type { MachineFacts } from "../machine/facts.ts";
-import type { NetworkProbeResults } from "./lint.ts";
+import type { NetworkConflictProbeResults } from "./lint.ts";
 import type { FirstBootNodeStep } from "./model.ts";
 import type { InstalledMountUnit } from "../storage/mount-plan.ts";
 import type { RenderedNodeConfig } from "../parts/render.ts";
@@ -34,7 +34,7 @@ import { hasNetworkSettings } from "../network/render.ts";
 import { renderNodeConfig } from "../parts/render.ts";
 import { isUrlBehindOverlay } from "../machine/secrets.ts";
 import {
-  withRestoreSteps,
+  withBackupRestoreSteps,
   lintJoinOnRestore,
   lintRestore,
   K0S_PATHS_REPLACED_BY_RESTORE,
@@ -55,7 +55,7 @@ export interface BootstrapInput {
   readonly document: Document;
   readonly documentSha256: string;
   readonly facts: MachineFacts;
-  readonly probes: NetworkProbeResults;
+  readonly probes: NetworkConflictProbeResults;
   readonly inventory: DiskInventory;
   readonly owned: readonly OwnedStorage[];
   readonly replaced?: readonly ReplacedDisk[];
@@ -147,7 +147,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
         ...(needsOverlayForChecks ? clusterChecks : []),
       ],
       manifests: step.files.length === 0 ? [] : [step, ...handoverSteps(input)],
-      "k0s-service": withRestoreSteps(k0s, document, rendered.hostname, restored),
+      "k0s-service": withBackupRestoreSteps(k0s, document, rendered.hostname, restored),
       timers: [step],
     };
     return stepsByPart[part.name] ?? (step.files.length === 0 ? [] : [step]);

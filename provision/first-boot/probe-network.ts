@@ -9,7 +9,7 @@ import { captureVrrpAdvertisements, probeAddressOwners } from "../../k0s/vip/pro
 import { splitEndpoint } from "../../wireguard/endpoints.ts";
 import { findOwnAddressOnLink, getVirtualIp, findVrrpLink } from "../machine/addresses.ts";
 import type { NetworkState } from "../machine/facts.ts";
-import type { NetworkProbeResults } from "./lint.ts";
+import type { NetworkConflictProbeResults } from "./lint.ts";
 import type { DnsLookupResult } from "../machine/secrets.ts";
 
 /**
@@ -21,7 +21,7 @@ export async function probeNetwork(
   document: Document,
   network: NetworkState,
   isCreatingCluster: boolean,
-): Promise<NetworkProbeResults> {
+): Promise<NetworkConflictProbeResults> {
   const [endpointAddresses, overlayEndpoints, secretServers] = await Promise.all([
     resolveEndpoint(host, document),
     resolveNames(host, peerNames(document)),

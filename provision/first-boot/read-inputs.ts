@@ -22,7 +22,7 @@ import {
   classifySecretFileError,
   classifySecretHttpError,
   classifySecretResponse,
-  classifySecretText,
+  toSecretFetchAttempt,
 } from "../machine/secrets.ts";
 import { resolveOutboundSettings, readOutboundSettings } from "../outbound/read.ts";
 import { readNetwork } from "../network/read.ts";
@@ -213,13 +213,13 @@ async function attemptSecret(
 ): Promise<SecretFetchAttempt> {
   if (source.file !== undefined) {
     const text = await host.files.readText(source.file, { maxBytes: 1_048_576 });
-    return text.ok ? classifySecretText(text.value, source.file) : classifySecretFileError(text.error, source.file);
+    return text.ok ? toSecretFetchAttempt(text.value, source.file) : classifySecretFileError(text.error, source.file);
   }
   let bearer: Secret | undefined;
   if (source.authFile !== undefined) {
     const text = await host.files.readText(source.authFile, { maxBytes: 65_536 });
     const auth = text.ok
-      ? classifySecretText(text.value, source.authFile)
+      ? toSecretFetchAttempt(text.value, source.authFile)
       : classifySecretFileError(text.error, source.authFile);
     if (auth.kind !== "value") return auth;
     bearer = new Secret(`${path}.authFile`, auth.text);

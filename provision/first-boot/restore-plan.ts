@@ -3,7 +3,7 @@
  * first boot.
  */
 import type { Document } from "../../config/document.ts";
-import { listMountPoints } from "../../config/mount-points.ts";
+import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { joinsExistingCluster } from "../../k0s/argv.ts";
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import type { Finding } from "../../lib/core/finding.ts";
@@ -44,7 +44,7 @@ export const RESTORE_CLEANUP_STEP = {
  * If a backup is being restored, adds the unpack step before and the cleanup step after the steps that install and
  * start k0s.
  */
-export function withRestoreSteps<S>(
+export function withBackupRestoreSteps<S>(
   k0sSteps: readonly S[],
   document: Document,
   hostname: string,
@@ -66,7 +66,7 @@ export function withRestoreSteps<S>(
  * disks.
  */
 export const isK0sDataOnDataDisk = (document: Document): boolean =>
-  listMountPoints(document).some((mountPoint) => `${K0S_DATA_DIR}/`.startsWith(`${mountPoint}/`));
+  listDocumentMountPoints(document).some((mountPoint) => `${K0S_DATA_DIR}/`.startsWith(`${mountPoint}/`));
 
 const restoreUnfitError = (path: string, message: string, hint: string): Finding => ({
   severity: "error",
@@ -87,7 +87,7 @@ export function lintRestore(document: Document, { datastore }: Pick<RestoreRecor
     ];
   }
   const { type } = document.storage;
-  const mountPoints = listMountPoints(document).filter((mountPoint) =>
+  const mountPoints = listDocumentMountPoints(document).filter((mountPoint) =>
     K0S_PATHS_REPLACED_BY_RESTORE.some((path) => `${mountPoint}/`.startsWith(`${path}/`)),
   );
   return [

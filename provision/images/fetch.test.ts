@@ -11,7 +11,7 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 import { fakeHost, type FakeHostOptions, MachineDied } from "../../test/support/fake-host.ts";
 import { fakeImageBundlePrograms, sampleImageBundle } from "../../test/support/fake-images.ts";
 import { fakeMediaHostFiles, fakeMediaPrograms } from "../../test/support/fake-media.ts";
-import { verifySeedBundles, createCopyImagesExecutor } from "../install/copy-images.ts";
+import { verifySeedImageBundles, createCopyImageBundlesExecutor } from "../install/copy-images.ts";
 import { applyConfigPartFiles } from "../parts/change.ts";
 import { INCOMING_IMAGES_DIRECTORY, type DeclaredImageBundle, imageBundlePath } from "./model.ts";
 import { IMAGE_BUNDLE_LIST_PATH } from "./render.ts";
@@ -147,13 +147,13 @@ test("an installation copies a bundle from the boot media, and detects a wrong h
   const boot = { mode: "live", medium: { device: "/dev/sr0", mountPoint: "/run/corium/medium" } } as const;
   const { host } = createMachine({ files: { "/run/corium/medium/corium/k0s.tar": k0s.content } }, {});
   const step = { kind: "install:images", id: "i", title: "", dataPath: "/dev/data", bundles: [SEEDED] } as const;
-  const wrong = await verifySeedBundles(host, { ...step, bundles: [{ ...SEEDED, sha256: shop.sha256 }] }, boot);
+  const wrong = await verifySeedImageBundles(host, { ...step, bundles: [{ ...SEEDED, sha256: shop.sha256 }] }, boot);
   expect(wrong.ok ? "" : formatError(wrong.error)).toContain(`the file's SHA-256 is ${k0s.sha256}`);
-  expect(await verifySeedBundles(host, step, boot)).toEqual(ok(undefined));
+  expect(await verifySeedImageBundles(host, step, boot)).toEqual(ok(undefined));
 
   for (const name of ["mkdir", "mount", "umount", "blockdev"]) host.programs.set(name, () => "");
   const context = { host, secrets: new Map(), report: () => {} };
-  const executor = createCopyImagesExecutor(boot);
+  const executor = createCopyImageBundlesExecutor(boot);
   expect(await executor.check(step, context)).toEqual(ok("todo"));
   expect(await executor.run(step, context)).toEqual(ok(undefined));
   expect(await executor.check(step, context)).toEqual(ok("done"));

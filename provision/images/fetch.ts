@@ -10,22 +10,22 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { downloadByteRange, DOWNLOAD_IDLE_TIMEOUT_MS } from "../machine/download-range.ts";
 import { readOutboundSettings } from "../outbound/read.ts";
-import { withSeedFile } from "../seed/read.ts";
+import { withMountedSeedFile } from "../seed/read.ts";
 import {
   type ImageBundle,
   INCOMING_IMAGES_DIRECTORY,
-  isSameBundle,
+  isSameImageBundle,
   MAX_IMAGE_BUNDLE_BYTES,
   type DeclaredImageBundle,
   imageBundlePath,
 } from "./model.ts";
-import { installImageBundle, moveBundleToImportLast } from "./order.ts";
+import { installImageBundle, moveImageBundleToImportLast } from "./order.ts";
 import { parseImageBundleList } from "./render.ts";
 import {
   copyImageBundle,
-  prepareBundleDirectory,
+  prepareImageBundleDirectory,
   removeImageBundles,
-  verifyAndSyncOrDeleteBundle,
+  verifyAndSyncOrDeleteImageBundle,
   readFileSizeBytes,
 } from "./store.ts";
 
@@ -54,7 +54,7 @@ export const imageBundleChangeHooks: FileChangeHooks = {
     const preferred = await preferReaddedBundles(host, before, wanted);
     if (!preferred.ok) return preferred;
     return removeImageBundles(host, PENDING_IMAGES_DIRECTORY, (bundle) =>
-      wanted.some((each) => isSameBundle(each, bundle)),
+      wanted.some((each) => isSameImageBundle(each, bundle)),
     );
   },
 };
@@ -66,9 +66,9 @@ async function preferReaddedBundles(
   wanted: readonly ImageBundle[],
 ): Promise<Result<void, AppError>> {
   const without = (all: readonly ImageBundle[], others: readonly ImageBundle[]): readonly ImageBundle[] =>
-    all.filter((bundle) => !others.some((other) => isSameBundle(other, bundle)));
+    all.filter((bundle) => !others.some((other) => isSameImageBundle(other, bundle)));
   for (const bundle of without(wanted, before)) {
-    const preferred = await moveBundleToImportLast(host, bundle, without(before, wanted));
+    const preferred = await moveImageBundleToImportLast(host, bundle, without(before, wanted));
     if (!preferred.ok) return preferred;
   }
   return ok(undefined);
@@ -80,18 +80,18 @@ async function installAllBundles(host: Host, wanted: readonly DeclaredImageBundl
     if ((await readFileSizeBytes(host, imageBundlePath(K0S_IMAGES_DIR, bundle))) !== undefined) continue;
     const path = imageBundlePath(INCOMING_IMAGES_DIRECTORY, bundle, "fetch");
     const result = await fetchBundle(host, bundle, path);
-    const sealed = result.ok ? await verifyAndSyncOrDeleteBundle(host, path, bundle) : result;
-    if (!sealed.ok) return bundleUnavailableError(bundle, sealed.error);
+    const sealed = result.ok ? await verifyAndSyncOrDeleteImageBundle(host, path, bundle) : result;
+    if (!sealed.ok) return imageBundleUnavailableError(bundle, sealed.error);
     fetched.push(bundle);
   }
   for (const bundle of fetched) {
     const moved = await installImageBundle(host, imageBundlePath(INCOMING_IMAGES_DIRECTORY, bundle, "fetch"), bundle);
-    if (!moved.ok) return bundleUnavailableError(bundle, moved.error);
+    if (!moved.ok) return imageBundleUnavailableError(bundle, moved.error);
   }
   return ok(undefined);
 }
 
-export const bundleUnavailableError = ({ name }: DeclaredImageBundle, { hint, ...cause }: AppError) =>
+export const imageBundleUnavailableError = ({ name }: DeclaredImageBundle, { hint, ...cause }: AppError) =>
   fail("images", `images: failed to get image bundle ${name}`, { cause, ...(hint !== undefined && { hint }) });
 
 async function fetchBundle(host: Host, bundle: DeclaredImageBundle, path: string): Promise<Result<void, AppError>> {
@@ -100,7 +100,9 @@ async function fetchBundle(host: Host, bundle: DeclaredImageBundle, path: string
   if (waitingBytes !== undefined) return copyImageBundle(host, waiting, path, waitingBytes);
   if (bundle.url !== undefined) return download(host, bundle.url, path);
   if (bundle.seed !== undefined)
-    return withSeedBundleFile(host, bundle.seed, (from, sizeBytes) => copyImageBundle(host, from, path, sizeBytes));
+    return withSeedImageBundleFile(host, bundle.seed, (from, sizeBytes) =>
+      copyImageBundle(host, from, path, sizeBytes),
+    );
   return fail("not-pushed", "the bundle has no seed or url, and no bundle with this name and SHA-256 was pushed", {
     hint: `cctl images push NODE FILE --name ${bundle.name}`,
   });
@@ -110,13 +112,18 @@ async function fetchBundle(host: Host, bundle: DeclaredImageBundle, path: string
  * Runs `use` on a file from the seed media, and fails if none has it. Pass `boot` on a live system to search its boot
  * media too.
  */
-export async function withSeedBundleFile(
+export async function withSeedImageBundleFile(
   host: Host,
   file: string,
   use: (path: string, sizeBytes: number) => Promise<Result<void, AppError>>,
   boot?: BootFacts,
 ): Promise<Result<void, AppError>> {
-  const found = await withSeedFile(host, { directory: SEED_MOUNT, ...(boot !== undefined && { boot }) }, file, use);
+  const found = await withMountedSeedFile(
+    host,
+    { directory: SEED_MOUNT, ...(boot !== undefined && { boot }) },
+    file,
+    use,
+  );
   if (!found.ok) return found;
   if (found.value) return ok(undefined);
   return fail("no-seed", `file ${file} was not found on any seed media`, {
@@ -142,7 +149,7 @@ async function download(host: Host, url: string, path: string): Promise<Result<v
     request,
     { offset: 0, length: MAX_IMAGE_BUNDLE_BYTES },
     async (offset, bytes) => {
-      const space = await prepareBundleDirectory(host, INCOMING_IMAGES_DIRECTORY, offset + bytes.length, offset);
+      const space = await prepareImageBundleDirectory(host, INCOMING_IMAGES_DIRECTORY, offset + bytes.length, offset);
       return space.ok ? host.large.writeAt(path, offset, bytes) : space;
     },
   );

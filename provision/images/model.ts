@@ -25,25 +25,26 @@ export const INCOMING_IMAGES_DIRECTORY = `${K0S_DATA_DIR}/incoming-images`;
  * The extension shows a bundle file's state: `tar` is complete, `part` is being pushed, and `fetch` is being fetched
  * for a document.
  */
-export type BundleFileExtension = "tar" | "part" | "fetch";
+export type ImageBundleFileExtension = "tar" | "part" | "fetch";
 
 export const imageBundlePath = (
   directory: string,
   { name, sha256 }: ImageBundle,
-  ending: BundleFileExtension = "tar",
+  ending: ImageBundleFileExtension = "tar",
 ): string => `${directory}/${name}-${sha256}.${ending}`;
 
 /** Parses a bundle's file name. Returns undefined for a file that Corium did not create. */
-export function parseBundleFileName(
+export function parseImageBundleFileName(
   file: string,
-): (ImageBundle & { readonly ending: BundleFileExtension }) | undefined {
+): (ImageBundle & { readonly ending: ImageBundleFileExtension }) | undefined {
   const [, name, sha256, ending] = /^([a-z0-9-]+)-([0-9a-f]{64})\.(tar|part|fetch)$/.exec(file) ?? [];
   return name === undefined || sha256 === undefined
     ? undefined
-    : { name, sha256, ending: ending as BundleFileExtension };
+    : { name, sha256, ending: ending as ImageBundleFileExtension };
 }
 
-export const isSameBundle = (a: ImageBundle, b: ImageBundle): boolean => a.name === b.name && a.sha256 === b.sha256;
+export const isSameImageBundle = (a: ImageBundle, b: ImageBundle): boolean =>
+  a.name === b.name && a.sha256 === b.sha256;
 
 export const notTarError = (subject: string) =>
   fail("not-tar", `${subject} is not an uncompressed tar archive`, {
@@ -51,7 +52,7 @@ export const notTarError = (subject: string) =>
   });
 
 /** A pure controller gets no bundles, because only the k0s worker imports them. */
-export const listBundlesToImport = ({
+export const listImageBundlesToImport = ({
   role,
   images = [],
 }: Partial<Pick<Document, "role" | "images">>): readonly DeclaredImageBundle[] => (role === "controller" ? [] : images);

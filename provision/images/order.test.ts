@@ -7,8 +7,8 @@ import { type FakeHost, fakeHost, MachineDied } from "../../test/support/fake-ho
 import { fakeImageBundlePrograms, sampleImageBundle } from "../../test/support/fake-images.ts";
 import { applyConfigPartFiles } from "../parts/change.ts";
 import { imageBundlePath } from "./model.ts";
-import { removeDanglingBundleLinks, repairBundleImportOrder } from "./order.ts";
-import { checkOrFinishBundlePush, writeBundleChunk } from "./push.ts";
+import { removeDanglingImageBundleLinks, repairImageBundleImportOrder } from "./order.ts";
+import { installImageBundleIfComplete, writeImageBundleChunk } from "./push.ts";
 import { IMAGE_BUNDLE_LIST_PATH } from "./render.ts";
 
 type Sample = ReturnType<typeof sampleImageBundle>;
@@ -36,9 +36,9 @@ async function importOrder(host: FakeHost): Promise<string[]> {
 async function push(host: FakeHost, bundle: Sample): Promise<void> {
   const bytes = Buffer.from(bundle.content);
   const pushed = { ...bundle, sizeBytes: bytes.length, isInService: true };
-  const started = await checkOrFinishBundlePush(host, pushed);
-  if (started.ok && started.value.state === "partial") await writeBundleChunk(host, pushed, 0, bytes);
-  expect(await checkOrFinishBundlePush(host, pushed)).toMatchObject({ value: { state: "in-place" } });
+  const started = await installImageBundleIfComplete(host, pushed);
+  if (started.ok && started.value.state === "partial") await writeImageBundleChunk(host, pushed, 0, bytes);
+  expect(await installImageBundleIfComplete(host, pushed)).toMatchObject({ value: { state: "in-place" } });
 }
 
 async function declareBundle(host: FakeHost, bundle: Sample, reason: FileChangeReason): Promise<void> {
@@ -90,9 +90,9 @@ test("bundles that an earlier release left are ordered by age, also if the repai
     fc.asyncProperty(anyOrder, fc.integer({ min: 1, max: 10 }), async (bundles, call) => {
       const host = await nodeFromEarlierRelease(bundles);
       host.dieAt(call, "after");
-      await repairBundleImportOrder(host).catch((error: unknown) => expect(error).toBeInstanceOf(MachineDied));
+      await repairImageBundleImportOrder(host).catch((error: unknown) => expect(error).toBeInstanceOf(MachineDied));
       host.boot();
-      await repairBundleImportOrder(host);
+      await repairImageBundleImportOrder(host);
       expect(await importOrder(host)).toEqual(pathsOf(bundles));
     }),
   ));
@@ -103,6 +103,6 @@ test("creates no link for bundles that already sort in order, and removes the li
   expect(host.paths(`${K0S_IMAGES_DIR}/`)).toEqual(pathsOf([first, second]));
   await push(host, first);
   await host.files.remove(first.path);
-  await removeDanglingBundleLinks(host);
+  await removeDanglingImageBundleLinks(host);
   expect(host.paths(`${K0S_IMAGES_DIR}/`)).toEqual([second.path]);
 });

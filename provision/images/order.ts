@@ -8,7 +8,7 @@ import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { type ImageBundle, parseBundleFileName, isSameBundle, imageBundlePath } from "./model.ts";
+import { type ImageBundle, parseImageBundleFileName, isSameImageBundle, imageBundlePath } from "./model.ts";
 
 /** Links are numbered up and down from here, and always have nine digits. */
 const MIDDLE_NUMBER = 500_000_000;
@@ -38,7 +38,7 @@ async function readDirectory(host: Host): Promise<Result<ImageDirectory, AppErro
   const links: BundleLink[] = [];
   for (const entry of listed.value) {
     const [, number, target = entry] = /^~(\d{9})-(.+)$/.exec(entry) ?? [];
-    const [bundle, path] = [parseBundleFileName(target), `${K0S_IMAGES_DIR}/${entry}`];
+    const [bundle, path] = [parseImageBundleFileName(target), `${K0S_IMAGES_DIR}/${entry}`];
     if (bundle?.ending !== "tar") continue;
     if (number !== undefined) {
       links.push({ ...bundle, path, number: Number(number) });
@@ -52,7 +52,7 @@ async function readDirectory(host: Host): Promise<Result<ImageDirectory, AppErro
 }
 
 const includes = (bundles: readonly ImageBundle[], bundle: ImageBundle): boolean =>
-  bundles.some((each) => isSameBundle(each, bundle));
+  bundles.some((each) => isSameImageBundle(each, bundle));
 
 const addLink = (host: Host, bundle: ImageBundle, number: number): AsyncResult =>
   host.files.symlink(
@@ -72,7 +72,7 @@ async function removeLinks(host: Host, links: readonly BundleLink[]): AsyncResul
  * Adds ordering links, by file age, for bundles that an earlier release left without any. Returns the resulting
  * directory contents.
  */
-export async function repairBundleImportOrder(host: Host): Promise<Result<ImageDirectory, AppError>> {
+export async function repairImageBundleImportOrder(host: Host): Promise<Result<ImageDirectory, AppError>> {
   const read = await readDirectory(host);
   if (!read.ok) return read;
   const { files, links } = read.value;
@@ -90,7 +90,7 @@ export async function repairBundleImportOrder(host: Host): Promise<Result<ImageD
 /** Links a bundle so that it is imported last. A running k0s imports the new link within seconds. */
 async function linkLast(host: Host, bundle: ImageBundle, { links }: ImageDirectory): AsyncResult {
   const linked = await addLink(host, bundle, (links.at(-1)?.number ?? MIDDLE_NUMBER) + 1);
-  const earlier = links.filter((link) => isSameBundle(link, bundle));
+  const earlier = links.filter((link) => isSameImageBundle(link, bundle));
   return linked.ok ? removeLinks(host, earlier) : linked;
 }
 
@@ -99,7 +99,7 @@ async function linkLast(host: Host, bundle: ImageBundle, { links }: ImageDirecto
  * skips dangling links.
  */
 export async function installImageBundle(host: Host, from: string, bundle: ImageBundle): AsyncResult {
-  const directory = await repairBundleImportOrder(host);
+  const directory = await repairImageBundleImportOrder(host);
   if (!directory.ok) return directory;
   const stat = await host.files.stat(from);
   if (!stat.ok) return stat;
@@ -114,23 +114,23 @@ export async function installImageBundle(host: Host, from: string, bundle: Image
  * Makes an installed bundle the last to be imported, if one of `competitors` (by default any bundle) is imported after
  * it.
  */
-export async function moveBundleToImportLast(
+export async function moveImageBundleToImportLast(
   host: Host,
   bundle: ImageBundle,
   competitors?: readonly ImageBundle[],
 ): AsyncResult {
-  const directory = await repairBundleImportOrder(host);
+  const directory = await repairImageBundleImportOrder(host);
   if (!directory.ok) return directory;
   const { files, links } = directory.value;
   const imports = [...files, ...links.filter((link) => includes(files, link))];
-  const position = imports.findLastIndex((each) => isSameBundle(each, bundle));
+  const position = imports.findLastIndex((each) => isSameImageBundle(each, bundle));
   const isOverridden =
     position !== -1 && imports.slice(position + 1).some((each) => includes(competitors ?? files, each));
   return isOverridden ? linkLast(host, bundle, directory.value) : ok(undefined);
 }
 
 /** Removes the links of deleted bundles. It must not run while a bundle is being installed. */
-export async function removeDanglingBundleLinks(host: Host): AsyncResult {
+export async function removeDanglingImageBundleLinks(host: Host): AsyncResult {
   const directory = await readDirectory(host);
   if (!directory.ok) return directory;
   const { files, links } = directory.value;

@@ -8,9 +8,14 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { type ImageBundle, INCOMING_IMAGES_DIRECTORY, isSameBundle, imageBundlePath } from "./model.ts";
-import { installImageBundle, moveBundleToImportLast } from "./order.ts";
-import { prepareBundleDirectory, removeImageBundles, verifyAndSyncOrDeleteBundle, readFileSizeBytes } from "./store.ts";
+import { type ImageBundle, INCOMING_IMAGES_DIRECTORY, isSameImageBundle, imageBundlePath } from "./model.ts";
+import { installImageBundle, moveImageBundleToImportLast } from "./order.ts";
+import {
+  prepareImageBundleDirectory,
+  removeImageBundles,
+  verifyAndSyncOrDeleteImageBundle,
+  readFileSizeBytes,
+} from "./store.ts";
 
 export interface ImageBundlePush extends ImageBundle {
   readonly sizeBytes: number;
@@ -26,29 +31,29 @@ const pushDirectories = ({ isInService }: ImageBundlePush) =>
  * Reports the progress of a push, and verifies and installs the bundle once all bytes have arrived. Refuses an
  * incomplete push if there is no space for the rest.
  */
-export async function checkOrFinishBundlePush(
+export async function installImageBundleIfComplete(
   host: Host,
   push: ImageBundlePush,
 ): Promise<Result<PushAnswer, AppError>> {
   const { partial, whole, state } = pushDirectories(push);
   const completed = ok({ reached: push.sizeBytes, state });
   if ((await readFileSizeBytes(host, imageBundlePath(whole, push))) !== undefined) {
-    const preferred = push.isInService ? await moveBundleToImportLast(host, push) : ok(undefined);
+    const preferred = push.isInService ? await moveImageBundleToImportLast(host, push) : ok(undefined);
     return preferred.ok ? completed : preferred;
   }
   const path = imageBundlePath(partial, push, "part");
   const cleared = await removeImageBundles(
     host,
     partial,
-    (each) => each.ending === "part" && !isSameBundle(each, push),
+    (each) => each.ending === "part" && !isSameImageBundle(each, push),
   );
   if (!cleared.ok) return cleared;
   const reached = (await readFileSizeBytes(host, path)) ?? 0;
   if (reached < push.sizeBytes) {
-    const space = await prepareBundleDirectory(host, partial, push.sizeBytes, reached);
+    const space = await prepareImageBundleDirectory(host, partial, push.sizeBytes, reached);
     return space.ok ? ok({ reached, state: "partial" }) : space;
   }
-  const sealed = await verifyAndSyncOrDeleteBundle(host, path, push);
+  const sealed = await verifyAndSyncOrDeleteImageBundle(host, path, push);
   if (!sealed.ok) return sealed;
   const moved = await (push.isInService
     ? installImageBundle(host, path, push)
@@ -57,7 +62,7 @@ export async function checkOrFinishBundlePush(
 }
 
 /** Writes one chunk of a pushed bundle. Bytes that the node already has may be sent again, but a gap is refused. */
-export async function writeBundleChunk(
+export async function writeImageBundleChunk(
   host: Host,
   push: ImageBundlePush,
   offset: number,

@@ -2,12 +2,12 @@
 import type { Document } from "../../config/document.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import { listBundlesToImport, type DeclaredImageBundle } from "./model.ts";
+import { listImageBundlesToImport, type DeclaredImageBundle } from "./model.ts";
 
 export const IMAGE_BUNDLE_LIST_PATH = "/etc/corium/images.json";
 
-export function renderImageBundleList(document: Document): readonly RenderedFile[] {
-  const bundles = listBundlesToImport(document)
+export function renderImageBundleListFile(document: Document): readonly RenderedFile[] {
+  const bundles = listImageBundlesToImport(document)
     .map(({ name, sha256, seed, url }) => ({ name, sha256, seed, url }))
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
   return bundles.length === 0

@@ -7,8 +7,8 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { hasTarMagic, TAR_BLOCK_BYTES } from "../../lib/archive/tar.ts";
 import {
   type ImageBundle,
-  parseBundleFileName,
-  type BundleFileExtension,
+  parseImageBundleFileName,
+  type ImageBundleFileExtension,
   MAX_IMAGE_BUNDLE_BYTES,
   notTarError,
 } from "./model.ts";
@@ -22,7 +22,7 @@ const COPIES_ON_DISK = 3;
 const RESERVED_BYTES = 256 * 1024 * 1024;
 
 export interface StoredImageBundle extends ImageBundle {
-  readonly ending: BundleFileExtension;
+  readonly ending: ImageBundleFileExtension;
   readonly path: string;
   readonly sizeBytes: number;
 }
@@ -35,7 +35,7 @@ export async function listImageBundles(
   if (!listed.ok) return listed.error.code === "ENOENT" ? ok([]) : listed;
   const found: StoredImageBundle[] = [];
   for (const file of listed.value) {
-    const [bundle, path] = [parseBundleFileName(file), `${directory}/${file}`];
+    const [bundle, path] = [parseImageBundleFileName(file), `${directory}/${file}`];
     const sizeBytes = await readFileSizeBytes({ files }, path);
     if (bundle !== undefined && sizeBytes !== undefined) found.push({ ...bundle, path, sizeBytes });
   }
@@ -66,7 +66,7 @@ export async function removeImageBundles(
  * Creates the directory and fails unless it has space for a bundle of this size, of which `writtenBytes` are already
  * stored.
  */
-export async function prepareBundleDirectory(
+export async function prepareImageBundleDirectory(
   host: Host,
   directory: string,
   sizeBytes: number,
@@ -88,7 +88,7 @@ export async function prepareBundleDirectory(
   );
 }
 
-export async function verifyImageBundle(
+export async function verifyContainerImageArchive(
   host: Host,
   path: string,
   { sha256 }: ImageBundle,
@@ -108,12 +108,12 @@ export async function verifyImageBundle(
 }
 
 /** Verifies a bundle file and syncs it to disk. If either fails, the file is removed. */
-export async function verifyAndSyncOrDeleteBundle(
+export async function verifyAndSyncOrDeleteImageBundle(
   host: Host,
   path: string,
   bundle: ImageBundle,
 ): Promise<Result<void, AppError>> {
-  const checked = await verifyImageBundle(host, path, bundle);
+  const checked = await verifyContainerImageArchive(host, path, bundle);
   const synced = checked.ok ? await runOrFail(host, ["sync", path], { timeoutMs: WHOLE_FILE_TIMEOUT_MS }) : checked;
   if (synced.ok) return ok(undefined);
   await host.files.remove(path);
@@ -127,7 +127,9 @@ export async function copyImageBundle(
   sizeBytes: number,
 ): Promise<Result<void, AppError>> {
   const removed = await host.files.remove(to);
-  const space = removed.ok ? await prepareBundleDirectory(host, to.slice(0, to.lastIndexOf("/")), sizeBytes) : removed;
+  const space = removed.ok
+    ? await prepareImageBundleDirectory(host, to.slice(0, to.lastIndexOf("/")), sizeBytes)
+    : removed;
   const copied = space.ok
     ? await runOrFail(host, ["cp", "--no-preserve=mode", from, to], { timeoutMs: WHOLE_FILE_TIMEOUT_MS })
     : space;

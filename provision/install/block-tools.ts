@@ -28,7 +28,7 @@ export async function filesHaveEqualContents(host: Host, a: string, b: string, b
 }
 
 /** Mounts a filesystem read-only to check whether a step is done. If it cannot be mounted, the step is not done. */
-export async function mountAndCheckStepDone(
+export async function checkInstallStepByMounting(
   host: Host,
   device: string,
   type: "ext4" | "vfat",

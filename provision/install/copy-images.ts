@@ -8,27 +8,37 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { StepExecutor } from "../../lib/core/step.ts";
 import { imageBundlePath } from "../images/model.ts";
-import { withSeedBundleFile, bundleUnavailableError } from "../images/fetch.ts";
-import { verifyImageBundle, copyImageBundle, verifyAndSyncOrDeleteBundle, readFileSizeBytes } from "../images/store.ts";
+import { withSeedImageBundleFile, imageBundleUnavailableError } from "../images/fetch.ts";
+import {
+  verifyContainerImageArchive,
+  copyImageBundle,
+  verifyAndSyncOrDeleteImageBundle,
+  readFileSizeBytes,
+} from "../images/store.ts";
 import type { InstallerCopyImagesStep } from "./model.ts";
 
 /** `root` is the mount point of the partition that will become /var. */
 const waitingDirectoryUnder = (root: string): string => PENDING_IMAGES_DIRECTORY.replace("/var", root);
 
 /** Checks that every bundle is on the seed media and has the document's hash. This runs before any disk is written. */
-export async function verifySeedBundles(
+export async function verifySeedImageBundles(
   host: Host,
   { bundles }: InstallerCopyImagesStep,
   boot: BootFacts,
 ): Promise<Result<void, AppError>> {
   for (const bundle of bundles) {
-    const checked = await withSeedBundleFile(host, bundle.seed, (path) => verifyImageBundle(host, path, bundle), boot);
-    if (!checked.ok) return bundleUnavailableError(bundle, checked.error);
+    const checked = await withSeedImageBundleFile(
+      host,
+      bundle.seed,
+      (path) => verifyContainerImageArchive(host, path, bundle),
+      boot,
+    );
+    if (!checked.ok) return imageBundleUnavailableError(bundle, checked.error);
   }
   return ok(undefined);
 }
 
-export const createCopyImagesExecutor = (boot?: BootFacts): StepExecutor<InstallerCopyImagesStep> => ({
+export const createCopyImageBundlesExecutor = (boot?: BootFacts): StepExecutor<InstallerCopyImagesStep> => ({
   argv: () => [],
   check: ({ dataPath, bundles }, { host }) =>
     withTemporaryMount(host, dataPath, "ext4", "ro", async (root) => {
@@ -46,15 +56,15 @@ export const createCopyImagesExecutor = (boot?: BootFacts): StepExecutor<Install
         ];
         if ((await readFileSizeBytes(host, finalPath)) !== undefined) continue;
         report(`copying ${bundle.seed}`);
-        const copied = await withSeedBundleFile(
+        const copied = await withSeedImageBundleFile(
           host,
           bundle.seed,
           (from, sizeBytes) => copyImageBundle(host, from, path, sizeBytes),
           boot,
         );
-        const sealed = copied.ok ? await verifyAndSyncOrDeleteBundle(host, path, bundle) : copied;
+        const sealed = copied.ok ? await verifyAndSyncOrDeleteImageBundle(host, path, bundle) : copied;
         const moved = sealed.ok ? await host.files.rename(path, finalPath) : sealed;
-        if (!moved.ok) return bundleUnavailableError(bundle, moved.error);
+        if (!moved.ok) return imageBundleUnavailableError(bundle, moved.error);
       }
       return ok(undefined);
     }),

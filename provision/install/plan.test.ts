@@ -14,7 +14,7 @@ import {
   UNFINISHED_STATE_PARTITION_NAME,
   renderInstallingSfdiskScript,
   matchesDiskLayout,
-  parseStatePartitionName,
+  stateLabelFromSfdiskJson,
 } from "./table.ts";
 import { blankDisk } from "../../test/support/disks.ts";
 
@@ -368,7 +368,7 @@ describe("the partition table", () => {
     expect(matchesDiskLayout(dump("data"), layout)).toBe(false);
     expect(matchesDiskLayout(dump(UNFINISHED_STATE_PARTITION_NAME, 1), layout)).toBe(false);
     for (const junk of ["", "{}", "[]", "null"]) expect(matchesDiskLayout(junk, layout)).toBe(false);
-    expect(parseStatePartitionName(dump(UNFINISHED_STATE_PARTITION_NAME))).toBe(UNFINISHED_STATE_PARTITION_NAME);
+    expect(stateLabelFromSfdiskJson(dump(UNFINISHED_STATE_PARTITION_NAME))).toBe(UNFINISHED_STATE_PARTITION_NAME);
   });
 
   test("is written with the state partition named corium-installing", () => {

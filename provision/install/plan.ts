@@ -23,8 +23,8 @@ import type {
   InstallerPartitionStep,
 } from "./model.ts";
 import { describeDisk, describeDiskUser, diskHoldsData } from "../../disks/describe.ts";
-import { lintDiskClaims } from "../../disks/lint.ts";
-import { toStepDevice, planDiskWipeStep } from "../../disks/plan.ts";
+import { lintDisksClaimedByDocument } from "../../disks/lint.ts";
+import { diskToStepTargetDevice, planDiskWipeStep } from "../../disks/plan.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
 import { encodeSlotEnv } from "../../boot/bootenv.ts";
 import { getPartitionByRole, planDiskLayout } from "../../boot/layout.ts";
@@ -41,7 +41,7 @@ import {
 import { hasErrors } from "../../lib/core/finding.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
-import { listBundlesToImport } from "../images/model.ts";
+import { listImageBundlesToImport } from "../images/model.ts";
 import { hasPartialGpt } from "./marker.ts";
 import type { DataStorageSections } from "./data-disk-lint.ts";
 import { lintSystemDiskNotUsedForData } from "./data-disk-lint.ts";
@@ -170,7 +170,7 @@ function lintTargets(targets: Targets, wipe: boolean, inventory: DiskInventory):
     if (user === undefined) return [];
     return [refusal("in-use", field, `disk ${describeDisk(disk)} is in use by ${describeDiskUser(user, inventory)}`)];
   });
-  return [...lintDiskClaims(claims, inventory), ...busy];
+  return [...lintDisksClaimedByDocument(claims, inventory), ...busy];
 }
 
 /**
@@ -269,7 +269,7 @@ function installSteps(
       kind: "install:partition",
       id: `install:partition${suffixOf(index)}`,
       title: `partition ${describeDisk(target.disk)}`,
-      device: toStepDevice(target.disk),
+      device: diskToStepTargetDevice(target.disk),
       layout: target.layout,
       destroys: [target.disk.identity],
     })),
@@ -309,7 +309,7 @@ function installSteps(
       id: "install:boot",
       title: isMirror ? "make both disks bootable" : "make the disk bootable",
       disks: layouts.map(({ disk, layout }) => ({
-        device: toStepDevice(disk),
+        device: diskToStepTargetDevice(disk),
         espPartUuid: getPartitionByRole(layout, "esp").partUuid,
       })),
       installation,
@@ -318,7 +318,7 @@ function installSteps(
 }
 
 function imagesSteps({ document }: InstallInput, dataPath: string): readonly InstallStep[] {
-  const bundles = listBundlesToImport(document).flatMap(({ name, sha256, seed }) =>
+  const bundles = listImageBundlesToImport(document).flatMap(({ name, sha256, seed }) =>
     seed === undefined ? [] : [{ name, sha256, seed }],
   );
   if (bundles.length === 0) return [];
@@ -351,7 +351,7 @@ function loaderStep(
     kind: "install:loader",
     id: `install:loader${suffixOf(index)}`,
     title: `write the boot loader for BIOS and UEFI${isMirror ? ` to ${describeDisk(disk)}` : ""}`,
-    device: toStepDevice(disk),
+    device: diskToStepTargetDevice(disk),
     biosPartUuid: bios.partUuid,
     biosStartBytes: bios.startBytes,
     biosSizeBytes: bios.sizeBytes,

@@ -10,7 +10,7 @@ import type { DiskWipeStep } from "../../disks/model.ts";
 import type { InstallerWriteDocumentStep, InstallStep } from "./model.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
-import { createCopyImagesExecutor } from "./copy-images.ts";
+import { createCopyImageBundlesExecutor } from "./copy-images.ts";
 import { systemArraysExecutor } from "./create-arrays.ts";
 import { createBootloaderInstallExecutor } from "./write-loader.ts";
 import { writeSlotExecutor } from "./write-slot.ts";
@@ -39,7 +39,7 @@ export function createInstallExecutors(
     "install:slot": writeSlotExecutor,
     "install:loader": createBootloaderInstallExecutor(bootFiles),
     "install:state": systemFilesystemsExecutor,
-    "install:images": createCopyImagesExecutor(boot),
+    "install:images": createCopyImageBundlesExecutor(boot),
     "install:document": {
       argv: () => [],
       check: async (step, { host }) =>

@@ -61,7 +61,7 @@ export function matchesDiskLayout(json: string, layout: DiskLayout): boolean {
  * Returns the name of the state partition from `sfdisk --json` output. The name shows whether the installation is
  * complete.
  */
-export const parseStatePartitionName = (json: string): string | undefined =>
+export const stateLabelFromSfdiskJson = (json: string): string | undefined =>
   parseSfdiskDump(json)?.partitions[STATE_PARTITION_NUMBER - 1]?.name;
 
 function parseSfdiskDump(json: string): z.infer<typeof sfdiskDumpSchema>["partitiontable"] | undefined {

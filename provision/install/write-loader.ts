@@ -18,7 +18,7 @@ import {
   partitionPathByUuid,
   flushAndSettleDevice,
   vfatFileMode,
-  mountAndCheckStepDone,
+  checkInstallStepByMounting,
 } from "./block-tools.ts";
 
 /** `bootFiles` is the directory in which the image build puts everything that the bootloader needs. */
@@ -126,7 +126,7 @@ async function checkLoader(
   const hasCode = await hasBootCode(host, step, bootFiles);
   if (!hasCode.ok) return hasCode;
   if (!hasCode.value) return ok("todo");
-  return mountAndCheckStepDone(host, partitionPathByUuid(step.espPartUuid), "vfat", async (mountPoint) => {
+  return checkInstallStepByMounting(host, partitionPathByUuid(step.espPartUuid), "vfat", async (mountPoint) => {
     for (const [to, from] of Object.entries(espFiles)) {
       if (!(await filesHaveEqualContents(host, `${bootFiles}/${from}`, `${mountPoint}/${to}`))) return false;
     }

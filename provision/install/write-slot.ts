@@ -9,7 +9,7 @@ import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
 import type { InstallerWriteSlotStep } from "./model.ts";
 import { GRUB_COMPATIBLE_EXT4_OPTIONS } from "../../boot/layout.ts";
 import { ok } from "../../lib/core/result.ts";
-import { filesHaveEqualContents, mountAndCheckStepDone } from "./block-tools.ts";
+import { filesHaveEqualContents, checkInstallStepByMounting } from "./block-tools.ts";
 
 export const writeSlotExecutor: StepExecutor<InstallerWriteSlotStep> = {
   argv: (step) => [ddArgv(`${step.image.directory}/root.img`, step.rootPath), formatBootPartitionArgv(step)],
@@ -42,7 +42,7 @@ async function checkSlot(step: InstallerWriteSlotStep, { host }: StepContext): P
   const { image, rootPath, bootPath, slotEnv } = step;
   const isRootWritten = await filesHaveEqualContents(host, `${image.directory}/root.img`, rootPath, image.rootBytes);
   if (!isRootWritten) return ok("todo");
-  return mountAndCheckStepDone(host, bootPath, "ext4", async (mountPoint) => {
+  return checkInstallStepByMounting(host, bootPath, "ext4", async (mountPoint) => {
     for (const name of ["vmlinuz", "initrd"]) {
       if (!(await filesHaveEqualContents(host, `${image.directory}/${name}`, `${mountPoint}/${name}`))) return false;
     }

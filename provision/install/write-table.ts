@@ -9,14 +9,19 @@ import { verifyDeviceIdentities } from "../../disks/run-steps.ts";
 import { BOOT_ENV_PATH, decodeBootEnv, createInitialBootEnv } from "../../boot/bootenv.ts";
 import { writeEspBootEnv } from "../../boot/esp.ts";
 import { ok } from "../../lib/core/result.ts";
-import { ddFromStdinArgv, partitionPathByUuid, flushAndSettleDevice, mountAndCheckStepDone } from "./block-tools.ts";
+import {
+  ddFromStdinArgv,
+  partitionPathByUuid,
+  flushAndSettleDevice,
+  checkInstallStepByMounting,
+} from "./block-tools.ts";
 import { renderInstallMarker } from "./marker.ts";
 import {
   renderInstallingSfdiskScript,
   matchesDiskLayout,
   STATE_PARTITION_NAME,
   STATE_PARTITION_NUMBER,
-  parseStatePartitionName,
+  stateLabelFromSfdiskJson,
 } from "./table.ts";
 
 const sfdiskArgv = (path: string): readonly string[] => [
@@ -87,12 +92,17 @@ async function checkBootable(step: MakeBootableStep, { host }: StepContext): Pro
   for (const { device, espPartUuid } of step.disks) {
     const dump = await host.exec({ argv: ["sfdisk", "--json", device.path], timeoutMs: ONE_MINUTE_MS });
     if (dump.exitCode !== 0 || !isComplete(dump)) return ok("todo");
-    const state = await mountAndCheckStepDone(host, partitionPathByUuid(espPartUuid), "vfat", async (mountPoint) => {
-      // The file may exist but be empty, because FAT makes a file's name durable before its size.
-      const bytes = await host.files.read(`${mountPoint}/${BOOT_ENV_PATH}`);
-      const env = bytes.ok ? decodeBootEnv(bytes.value) : bytes;
-      return env.ok && env.value.id === step.installation;
-    });
+    const state = await checkInstallStepByMounting(
+      host,
+      partitionPathByUuid(espPartUuid),
+      "vfat",
+      async (mountPoint) => {
+        // The file may exist but be empty, because FAT makes a file's name durable before its size.
+        const bytes = await host.files.read(`${mountPoint}/${BOOT_ENV_PATH}`);
+        const env = bytes.ok ? decodeBootEnv(bytes.value) : bytes;
+        return env.ok && env.value.id === step.installation;
+      },
+    );
     if (!state.ok || state.value === "todo") return state;
   }
   return ok("done");
@@ -103,7 +113,7 @@ async function checkBootable(step: MakeBootableStep, { host }: StepContext): Pro
  * table beside the new backup.
  */
 const isComplete = (dump: ExecResult): boolean =>
-  parseStatePartitionName(dump.stdout) === STATE_PARTITION_NAME && !/GPT table is corrupt/.test(dump.stderr);
+  stateLabelFromSfdiskJson(dump.stdout) === STATE_PARTITION_NAME && !/GPT table is corrupt/.test(dump.stderr);
 
 /**
  * Writes the boot environment, from which point the boot media's GRUB prefers this disk, and then renames the state

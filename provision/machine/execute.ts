@@ -7,7 +7,7 @@
  * decides what may be destroyed.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { DiskIdentity, DiskUserInventory } from "../../lib/core/disk.ts";
+import type { DiskIdentity, DisksInUseInventory } from "../../lib/core/disk.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
@@ -36,7 +36,7 @@ export interface StepExecutionOptions {
    * Reads the disk inventory. It is called before each destructive step, so a disk is touched only if it is found by
    * its identity.
    */
-  readonly inventory: () => Promise<Result<DiskUserInventory, AppError>>;
+  readonly inventory: () => Promise<Result<DisksInUseInventory, AppError>>;
   readonly onStep?: (step: StepBase, state: OperationStep["state"]) => void;
   /** Receives a description of the current work or wait. `undefined` clears it. */
   readonly onMessage?: (message: string | undefined) => void;

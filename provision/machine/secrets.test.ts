@@ -9,7 +9,7 @@ import {
   isUrlBehindOverlay,
   classifySecretHttpError,
   classifySecretResponse,
-  classifySecretText,
+  toSecretFetchAttempt,
 } from "./secrets.ts";
 
 describe("classifying an attempt to fetch a secret", () => {
@@ -22,8 +22,8 @@ describe("classifying an attempt to fetch a secret", () => {
       expect(classifySecretHttpError(appError(code, "x"), "u", true).kind).toBe("later");
     for (const code of ["tls", "too-large", "redirect"])
       expect(classifySecretHttpError(appError(code, "x"), "u", false).kind).toBe("never");
-    expect(classifySecretText(" \n", "u").kind).toBe("later");
-    expect(classifySecretText("token\n", "u")).toEqual({ kind: "value", text: "token" });
+    expect(toSecretFetchAttempt(" \n", "u").kind).toBe("later");
+    expect(toSecretFetchAttempt("token\n", "u")).toEqual({ kind: "value", text: "token" });
   });
 
   test("retries a certificate that is not valid yet only while the clock is unsynchronised", () => {

@@ -18,7 +18,7 @@ export type SecretFetchAttempt =
 export const secretRetryBackoffMs = (attempt: number): number => Math.min(2_000 * 2 ** Math.min(attempt, 10), 32_000);
 
 /** Trims the text, because a trailing newline is not part of the secret. Blank text is retried. */
-export function classifySecretText(text: string, source: string): SecretFetchAttempt {
+export function toSecretFetchAttempt(text: string, source: string): SecretFetchAttempt {
   const trimmed = text.trim();
   if (trimmed === "") return { kind: "later", error: appError("secret-blank", `the secret from ${source} is empty`) };
   return { kind: "value", text: trimmed };
@@ -34,7 +34,7 @@ export function classifySecretFileError(error: AppError, path: string): Exclude<
 const retryableStatuses = new Set([404, 408, 425, 429, 502, 503, 504]);
 
 export function classifySecretResponse(status: number, body: string, source: string): SecretFetchAttempt {
-  if (status === 200) return classifySecretText(body, source);
+  if (status === 200) return toSecretFetchAttempt(body, source);
   const error = appError("secret-status", `${source} responded with HTTP status ${status}`);
   return { kind: retryableStatuses.has(status) ? "later" : "never", error };
 }

@@ -18,7 +18,7 @@ export const NETWORKD_DIRECTORY = "/etc/systemd/network";
 export const NETWORKD_FILE_PREFIX = "40-corium-";
 export const RESOLVED_CONFIG_FILE = "/etc/systemd/resolved.conf.d/90-corium.conf";
 export const TIMESYNCD_CONFIG_FILE = "/etc/systemd/timesyncd.conf.d/90-corium.conf";
-export const timeSyncDropInPath = (unit: string): string =>
+export const waitForTimeSyncDropInPath = (unit: string): string =>
   `${SYSTEMD_UNIT_DIRECTORY}/${unit}.service.d/60-corium-time.conf`;
 
 /**
@@ -139,7 +139,7 @@ export function renderNtpFiles(document: Document): readonly RenderedFile[] {
       ? []
       : [configFile(TIMESYNCD_CONFIG_FILE, [["Time", "NTP=", `NTP=${servers.join(" ")}`]])]),
     ...(wait && document.role !== undefined
-      ? [configFile(timeSyncDropInPath(k0sUnitNameOf(document)), [waitSection])]
+      ? [configFile(waitForTimeSyncDropInPath(k0sUnitNameOf(document)), [waitSection])]
       : []),
   ];
 }

@@ -7,7 +7,7 @@ import { rerenderIfNeeded } from "../../apply/rerender/rerender.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import { confirmOrCancelApply } from "../../apply/waiting.ts";
 import type { Document } from "../../config/document.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import type { HttpRequest } from "../../lib/core/ports.ts";
 import { SITE_CA_PATH } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -27,7 +27,7 @@ afterEach(cleanUpApplyTestNodes);
 const textOf = (blocks: object): string => JSON.stringify({ role: "single", node: { name: "n1" }, ...blocks });
 
 function documentOf(blocks: object): Document {
-  const { document, findings } = parseDocument(textOf(blocks), { nowMs: ALREADY_APPLIED_TIME });
+  const { document, findings } = parseDocument(textOf(blocks), { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   if (document === undefined) throw new Error(JSON.stringify(findings));
   return document;
 }

@@ -86,5 +86,5 @@ export function parseProxyOrRegistryPassword(path: string, text: string): string
 }
 
 /** Returns true if any change affects this password, its source, or the whole entry that contains it. */
-export const isPasswordAffected = (changes: readonly { readonly path: string }[], field: string): boolean =>
+export const isPasswordFieldChanged = (changes: readonly { readonly path: string }[], field: string): boolean =>
   changes.some(({ path }) => path === field || path.startsWith(`${field}.`) || field.startsWith(`${path}.`));

@@ -2,7 +2,7 @@
  * The single code path that changes a node's configuration parts, for any reason. It runs the `before` hooks, writes
  * the files, reloads systemd and runs the `after` hooks.
  */
-import { checkFilesUpToDate, findOutdatedFiles, type DesiredFile, writeFiles } from "../../lib/files/write.ts";
+import { checkFilesUpToDate, findOutdatedRenderedFiles, type DesiredFile, writeFiles } from "../../lib/files/write.ts";
 import { K0S_CONFIG_PATH, SYSTEMD_UNIT_DIRECTORY } from "../../k0s/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { ChangedFile, FileChangeHooks, FileChangeContext } from "../../lib/core/change-hooks.ts";
@@ -22,7 +22,7 @@ import { type NodeConfigPart, findConfigPartForPath, NODE_CONFIG_PARTS, listConf
 import { wireguardPeerChangeHooks } from "../../wireguard/sync-peers.ts";
 import { sysctlChangeHooks } from "./set-sysctls.ts";
 import { fillK0sSecrets } from "../../k0s/fill.ts";
-import { validateK0sConfig } from "../../k0s/run-steps.ts";
+import { runK0sConfigValidate } from "../../k0s/run-steps.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { fillOverlayKeyPlaceholder } from "../../wireguard/render.ts";
 import { registryConfigChangeHooks } from "../outbound/check-k0s.ts";
@@ -61,7 +61,7 @@ export async function fillSecretsAndValidateFiles(
   if (!fits.ok) return fits;
   const filled = fillSecretPlaceholders(files, secrets);
   const config = filled.ok ? filled.value.find(({ path }) => path === K0S_CONFIG_PATH) : undefined;
-  const valid = config && (await validateK0sConfig(host, config.content, secrets));
+  const valid = config && (await runK0sConfigValidate(host, config.content, secrets));
   return valid?.ok === false ? valid : filled;
 }
 
@@ -158,7 +158,7 @@ export function createConfigPartStepExecutor(warn: FileChangeContext["warn"]): S
       const all = await fillSecretsAndValidateFiles({ host, secrets }, step.files);
       // Hooks need to see every file. Without hooks, correct files are not rewritten, because k0s reapplies a stack
       // whenever one of its files is written.
-      const files = all.ok && hooksOf(step) === undefined ? await findOutdatedFiles(host, all.value) : all;
+      const files = all.ok && hooksOf(step) === undefined ? await findOutdatedRenderedFiles(host, all.value) : all;
       const result = files.ok ? await applyConfigPartFiles({ host, reason: "first-boot", warn }, files.value) : files;
       if (result.ok) changed.add(step);
       return result;

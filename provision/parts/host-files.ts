@@ -19,7 +19,7 @@ function renderLinesFile(path: string, lines: readonly string[] = []): readonly 
 }
 
 /** Returns the lines of a rendered configuration file, without comments and blank lines. */
-export const parseConfigLines = (content = ""): readonly string[] => content.match(/^[^#\n].*/gm) ?? [];
+export const listNonCommentLines = (content = ""): readonly string[] => content.match(/^[^#\n].*/gm) ?? [];
 
 export const renderKernelModules = ({ node }: Document): readonly RenderedFile[] =>
   renderLinesFile(MODULES_LOAD_FILE, node.modules);

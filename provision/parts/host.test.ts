@@ -21,7 +21,7 @@ import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/
 import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import {
   JOURNALD_CONFIG_FILE,
-  parseConfigLines,
+  listNonCommentLines,
   MODULES_LOAD_FILE,
   API_ACCESS_FILE,
   SSH_KEYS_FILE,
@@ -120,7 +120,7 @@ test("passes a worker's kubelet limits along with its address, and restarts k0sw
   const proposal = documentOf(`${WORKER}${overlay}${limits}`);
   const [file] = renderKubeletDropIn(proposal, {});
   expect(file?.path).toContain("/k0sworker.service.d/");
-  expect(parseSystemdCommandLine(parseConfigLines(file?.content).at(-1)?.replace("ExecStart=", "") ?? "")).toEqual([
+  expect(parseSystemdCommandLine(listNonCommentLines(file?.content).at(-1)?.replace("ExecStart=", "") ?? "")).toEqual([
     "/usr/bin/k0s",
     "worker",
     "--kubelet-extra-args=--node-ip=10.9.0.7 --max-pods=50 --system-reserved=cpu=2000m,memory=1Gi --eviction-hard=memory.available<100Mi,nodefs.available<7%,imagefs.available<7%,nodefs.inodesFree<5%,imagefs.inodesFree<5%",
@@ -146,7 +146,7 @@ test("the settings can be added, undone, added again, kept across a reboot and r
   const k0s = pidOf("k0scontroller.service");
   await apply(ALL);
   expect(pidOf("k0scontroller.service")).not.toBe(k0s);
-  expect(parseConfigLines(fake.text(LOG_UPLOAD_CONFIG_FILE))).toEqual(["URL=https://logs.example.net:443/in"]);
+  expect(listNonCommentLines(fake.text(LOG_UPLOAD_CONFIG_FILE))).toEqual(["URL=https://logs.example.net:443/in"]);
   expect([filesOn(fake), running(fake)]).toEqual([FILES, [SSH_UNIT, LOG_UPLOAD_UNIT]]);
   fake.boot();
   setUpMachine(fake);

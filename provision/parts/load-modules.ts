@@ -3,25 +3,25 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { FileChangeHooks } from "../../lib/core/change-hooks.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { parseConfigLines } from "./host-files.ts";
+import { listNonCommentLines } from "./host-files.ts";
 
 const NO_MODULE_CODE = "no-module";
 
 export const kernelModuleChangeHooks: FileChangeHooks = {
   async check([file], host) {
-    for (const name of parseConfigLines(file?.next)) {
-      if (!parseConfigLines(file?.old).includes(name) && !(await wouldLoad(host, name))) return noModuleError(name);
+    for (const name of listNonCommentLines(file?.next)) {
+      if (!listNonCommentLines(file?.old).includes(name) && !(await wouldLoad(host, name))) return noModuleError(name);
     }
     return ok(undefined);
   },
   // Modules are loaded before any file is written, because a sysctl in the same document may need its module.
   async before([file], { host, reason, warn }) {
-    for (const name of parseConfigLines(file?.next)) {
+    for (const name of listNonCommentLines(file?.next)) {
       const loaded = await loadModule(host, name);
       if (loaded.ok) continue;
       // A driver whose device is missing must not stop the first boot, for example when a backup is restored on other
       // hardware.
-      const isNew = !parseConfigLines(file?.old).includes(name);
+      const isNew = !listNonCommentLines(file?.old).includes(name);
       if (reason === "apply" ? isNew : reason === "first-boot" && loaded.error.code === NO_MODULE_CODE) return loaded;
       warn(loaded.error.message);
     }

@@ -5,7 +5,7 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { ChangedFile, FileChangeHooks, FileChangeContext } from "../../lib/core/change-hooks.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { JOURNALD_CONFIG_FILE, parseConfigLines } from "./host-files.ts";
+import { JOURNALD_CONFIG_FILE, listNonCommentLines } from "./host-files.ts";
 
 export const SSH_UNIT = "corium-ssh.service";
 export const LOG_UPLOAD_UNIT = "corium-log-upload.service";
@@ -34,7 +34,7 @@ export const sshConfigChangeHooks: FileChangeHooks = {
 
 /** Returns the SSH keys without their comments. */
 const keysOf = (content: string | undefined): readonly string[] =>
-  parseConfigLines(content).map((line) => line.split(" ", 2).join(" "));
+  listNonCommentLines(content).map((line) => line.split(" ", 2).join(" "));
 
 /** Starts the unit if its file exists and stops it otherwise. */
 async function syncUnitWithFile(

@@ -5,7 +5,7 @@ import { recoverInterruptedApplies } from "../../apply/recover.ts";
 import { rerenderIfNeeded } from "../../apply/rerender/rerender.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import { confirmOrCancelApply } from "../../apply/waiting.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { type FakeHost, MachineDied } from "../../test/support/fake-host.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
@@ -17,7 +17,7 @@ afterEach(cleanUpApplyTestNodes);
 const FILE = "/etc/sysctl.d/90-corium.conf";
 const DEFAULTS = { "vm.swappiness": "60", "vm.dirty_ratio": "20", "vm.dirty_bytes": "0" };
 const documentWith = (sysctls: string): string => `role: single\nnode: {name: n1, sysctls: {${sysctls}}}\n`;
-const parse = (text: string) => parseDocument(text, { nowMs: ALREADY_APPLIED_TIME });
+const parse = (text: string) => parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
 const kernelValues = (fake: FakeHost): string =>
   Object.keys(DEFAULTS)
     .map((name) => fake.text(sysctlPath(name))?.trim())

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import type { Document } from "../../config/document.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
-import { findFieldPatterns } from "../../config/schema/table.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
+import { findDocumentFieldPatterns } from "../../config/schema/table.ts";
 import { isMap } from "../../k0s/merge.ts";
 import { renderK0sConfig } from "../../k0s/render.ts";
 import { isPersistentPath } from "../../lib/core/paths.ts";
@@ -12,7 +12,7 @@ import { PERSISTENT_ETC_PATHS, findConfigPartForPath, NODE_CONFIG_PARTS } from "
 const docs = join(import.meta.dir, "../../docs");
 const addresses = { apiAddress: "192.0.2.2" };
 const examples = await Array.fromAsync(new Bun.Glob("examples/*.yaml").scan(docs), async (name) => {
-  const { document } = parseDocument(await Bun.file(join(docs, name)).text(), { nowMs: ALREADY_APPLIED_TIME });
+  const { document } = parseDocument(await Bun.file(join(docs, name)).text(), { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   if (document === undefined) throw new Error(`${name} is not valid`);
   return document;
 });
@@ -47,7 +47,7 @@ test("every field that may change in service is rendered by some part", () => {
       return "can't be rendered without it";
     }
   };
-  const changeableFields = findFieldPatterns(
+  const changeableFields = findDocumentFieldPatterns(
     ({ class: changeClass, notYet }) => (changeClass === "safe" || changeClass === "guarded") && !notYet,
   );
   const unrendered = changeableFields

@@ -17,7 +17,7 @@ import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { CRYPTTAB_PATH } from "../../luks/render.ts";
 import { renderWireguard } from "../../wireguard/render.ts";
 import { renderBackupTimer } from "./backup-timer.ts";
-import { IMAGE_BUNDLE_LIST_PATH, renderImageBundleList } from "../images/render.ts";
+import { IMAGE_BUNDLE_LIST_PATH, renderImageBundleListFile } from "../images/render.ts";
 import {
   JOURNALD_CONFIG_FILE,
   MODULES_LOAD_FILE,
@@ -36,7 +36,7 @@ import {
   renderDnsFiles,
   renderNetworkdFiles,
   renderNtpFiles,
-  timeSyncDropInPath,
+  waitForTimeSyncDropInPath,
 } from "../network/render.ts";
 import { type StorageUuidLookup, renderStorageFiles } from "../storage/render.ts";
 import { renderUpgradeTimer } from "./timers.ts";
@@ -116,7 +116,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
     ...PART_DEFAULTS,
     name: "time",
     render: ({ document }) => renderNtpFiles(document),
-    places: ["/etc/systemd/timesyncd.conf.d/*-corium.conf", timeSyncDropInPath("k0s*")],
+    places: ["/etc/systemd/timesyncd.conf.d/*-corium.conf", waitForTimeSyncDropInPath("k0s*")],
     notice: "time",
   },
   {
@@ -187,7 +187,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
     ...PART_DEFAULTS,
     name: "images",
     shown: () => ({ title: "fetch the image bundles" }),
-    render: ({ document }) => renderImageBundleList(document),
+    render: ({ document }) => renderImageBundleListFile(document),
     places: [IMAGE_BUNDLE_LIST_PATH],
     notice: "images",
   },

@@ -1,7 +1,7 @@
 /** Checks whether the release on the boot media may replace the one that a node ran. */
 import { checkK0sVersionSkew, checkNotDowngrade } from "../../lib/bundle/upgrade-rules.ts";
 import { k0sMinorOf } from "../../lib/bundle/model.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
@@ -33,7 +33,7 @@ export function checkOsRenewalRelease(
   }
   const k0sCompatibility = checkK0sVersionSkew(medium, runs, { what: `the data of ${name}`, by: runs.k0sVersion });
   if (!k0sCompatibility.ok) return k0sCompatibility;
-  const { document, findings } = parseDocument(runs.document, { nowMs: ALREADY_APPLIED_TIME });
+  const { document, findings } = parseDocument(runs.document, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   if (document !== undefined) return ok(undefined);
   return fail("document", `the document of node ${name} is not valid for release ${version}`, {
     details: findings.filter(({ severity }) => severity === "error").flatMap((each) => formatFinding(each).split("\n")),

@@ -13,7 +13,7 @@ import { getSystemArrayName, deriveSystemArrayUuid, derivePartitionUuids } from 
 import { isOlderVersion } from "../../lib/bundle/upgrade-rules.ts";
 import { k0sMinorDistance } from "../../lib/bundle/model.ts";
 import { describeDisk } from "../../disks/describe.ts";
-import { toStepDevice } from "../../disks/plan.ts";
+import { diskToStepTargetDevice } from "../../disks/plan.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Disk } from "../../lib/core/disk.ts";
@@ -197,7 +197,7 @@ const loaderStep = (disk: Disk, index: number, installation: string): InstallBoo
   kind: "install:loader",
   id: index === 0 ? "renew:loader" : "renew:loader:mirror",
   title: `update the boot loader on ${describeDisk(disk)}`,
-  device: toStepDevice(disk),
+  device: diskToStepTargetDevice(disk),
   biosPartUuid: getSystemPartition(disk, "bios").partUuid,
   // The BIOS boot partition is the first partition of the layout.
   biosStartBytes: PARTITION_ALIGNMENT_BYTES,

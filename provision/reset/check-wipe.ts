@@ -1,6 +1,6 @@
 /** Checks that the data disks can be wiped, before a reset erases anything on the node. */
 import { describeDisk } from "../../disks/describe.ts";
-import { isMessageAboutDisk } from "../../disks/lint.ts";
+import { isReadFailureForDisk } from "../../disks/lint.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
@@ -13,7 +13,7 @@ export function checkDisksWipeable(
   { unknown }: Pick<DiskInventory, "unknown">,
 ): Result<void, AppError> {
   const unreadable = disks.flatMap((disk) => {
-    const lines = unknown.filter((line) => isMessageAboutDisk(line, disk));
+    const lines = unknown.filter((line) => isReadFailureForDisk(line, disk));
     return lines.length === 0 ? [] : [`disk ${describeDisk(disk)} cannot be fully read: ${lines.join("; ")}`];
   });
   if (unreadable.length === 0) return ok(undefined);

@@ -19,17 +19,17 @@ import type {
   ClusterExitStep,
   ResetDrainStep,
   ResetLeaveClusterStep,
-  ResetDependencies,
+  ResetStepDependencies,
   ClusterMembership,
 } from "./model.ts";
-import { leaveEtcd } from "../../k0s/cluster/leave.ts";
+import { removeEtcdMember } from "../../k0s/cluster/leave.ts";
 
 const UNITS = ["k0scontroller", "k0sworker"] as const;
 const TOOL_TIMEOUT_MS = 120_000;
 const DRAIN_TIMEOUT_MS = 120_000;
 const PEER_TIMEOUT_MS = 5_000;
 
-export function createLeaveClusterExecutors(ports: ResetDependencies): StepExecutorsByKind<ClusterExitStep> {
+export function createLeaveClusterExecutors(ports: ResetStepDependencies): StepExecutorsByKind<ClusterExitStep> {
   // Each process tries the drain once, because nothing on the machine shows whether a best-effort drain has already
   // run.
   let isDrained = false;
@@ -64,12 +64,16 @@ const deleteObjectCommands = ({ node, member }: ResetLeaveClusterStep): readonly
   ]);
 
 /** Drains the node and only warns on failure, because a reset must not be blocked by a pod that cannot be evicted. */
-async function drain({ node }: ResetDrainStep, context: StepContext, ports: ResetDependencies): Promise<void> {
+async function drain({ node }: ResetDrainStep, context: StepContext, ports: ResetStepDependencies): Promise<void> {
   const drained = await tryDrain(node, context, ports);
   if (!drained.ok) ports.warn(`${drained.error.message}; the reset will stop any pods that still run on this node`);
 }
 
-async function tryDrain(name: string, context: StepContext, ports: ResetDependencies): Promise<Result<void, AppError>> {
+async function tryDrain(
+  name: string,
+  context: StepContext,
+  ports: ResetStepDependencies,
+): Promise<Result<void, AppError>> {
   const { host } = context;
   const nodes = await readClusterNodes(host);
   if (!nodes.ok) return nodes;
@@ -91,7 +95,7 @@ async function tryDrain(name: string, context: StepContext, ports: ResetDependen
 async function hasLeft(
   { member }: ResetLeaveClusterStep,
   { host }: StepContext,
-  ports: ResetDependencies,
+  ports: ResetStepDependencies,
 ): Promise<Result<StepState, AppError>> {
   const members = await readEtcdMembers(host);
   if (members.ok) return ok(members.value.some(({ name }) => name === member) ? "todo" : "done");
@@ -101,7 +105,7 @@ async function hasLeft(
 async function leave(
   step: ResetLeaveClusterStep,
   { host, report }: StepContext,
-  ports: ResetDependencies,
+  ports: ResetStepDependencies,
 ): Promise<Result<void, AppError>> {
   // Delete the objects first, because this node's API server has no etcd once the member has left.
   for (const args of deleteObjectCommands(step)) {
@@ -114,7 +118,7 @@ async function leave(
   const noted = await ports.noteLeaving();
   if (!noted.ok) return noted;
   report(`waiting for member ${step.member} to leave etcd`);
-  const result = await leaveEtcd(host);
+  const result = await removeEtcdMember(host);
   if (result.exitCode === 0) return ok(undefined);
   return fail("leave", `k0s etcd leave: ${describeK0sFailure(result)}`);
 }

@@ -88,7 +88,7 @@ export interface ResetEraseDatabaseStep extends StepBase {
 }
 
 export type ClusterExitStep = ResetDrainStep | ResetLeaveClusterStep;
-export type ResetEraseStep =
+export type ResetErasePhaseStep =
   | ResetStopK0sStep
   | ResetUnmountStep
   | ResetK0sStep
@@ -116,7 +116,7 @@ export type ClusterMembership =
     };
 
 /** Gives the reset steps access to the node's stored records, as opposed to the machine itself. */
-export interface ResetDependencies {
+export interface ResetStepDependencies {
   readonly isClone: boolean;
   /** Reports a warning to the journal and the operation. */
   readonly warn: (message: string) => void;

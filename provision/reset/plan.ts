@@ -12,7 +12,7 @@ import type { Result } from "../../lib/core/result.ts";
 import { formatEtcdLeaveCommand } from "../../k0s/cluster/members.ts";
 import { luksDevicePathByUuid } from "../../luks/argv.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
-import type { ResetEraseStep, ClusterExitStep, ResetWipeHeadersStep, ClusterMembership } from "./model.ts";
+import type { ResetErasePhaseStep, ClusterExitStep, ResetWipeHeadersStep, ClusterMembership } from "./model.ts";
 import type { DocumentMountUnit } from "./mounts.ts";
 import { K0S_MOUNT_DIRECTORIES } from "./mounts.ts";
 import { checkDisksWipeable } from "./check-wipe.ts";
@@ -33,7 +33,7 @@ export interface ResetInput {
 
 export interface ResetPlan {
   readonly leave: readonly ClusterExitStep[];
-  readonly erase: readonly ResetEraseStep[];
+  readonly erase: readonly ResetErasePhaseStep[];
   readonly erased: readonly string[];
   readonly kept: readonly string[];
   /** Descriptions of what the reset does not clean up, on this machine or in the cluster. */

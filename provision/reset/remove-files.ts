@@ -7,7 +7,7 @@ import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { StepContext } from "../../lib/core/step.ts";
 import { NETWORKD_FILE_PREFIX, NETWORKD_DIRECTORY } from "../network/render.ts";
-import type { ResetDependencies } from "./model.ts";
+import type { ResetStepDependencies } from "./model.ts";
 import { overlayNameOfNetdevPath } from "../../wireguard/render.ts";
 import { findBlockingMounts } from "./unmount.ts";
 
@@ -19,10 +19,10 @@ const FINAL_MESSAGE_DELAY_MS = 2_000;
  * Removes the node's files. Only the persistent copy of /etc is cleaned, because the live one is discarded at reboot
  * and also shows the image's own files. The API is stopped first, because it would write some of the files again.
  */
-export async function removeFiles(
+export async function removeNodeFilesForReset(
   { host, report }: StepContext,
   paths: NodePaths,
-  ports: ResetDependencies,
+  ports: ResetStepDependencies,
 ): Promise<Result<void, AppError>> {
   const mounted = await findBlockingMounts(host, paths.stateDir);
   if (!mounted.ok) return mounted;
@@ -42,7 +42,7 @@ export async function removeFiles(
     // Deleting the interface also drops its keys. networkctl fails if the interface does not exist, which is ignored.
     if (overlay !== undefined) await host.exec({ argv: ["networkctl", "delete", overlay], timeoutMs: 20_000 });
   }
-  const files = await filesToRemove(host, paths, ports);
+  const files = await listFilesToRemoveOnReset(host, paths, ports);
   if (!files.ok) return files;
   for (const path of files.value) {
     const removed = await host.files.remove(path, { recursive: true });
@@ -55,10 +55,10 @@ export async function removeFiles(
  * Lists the files to remove. The state partition keeps the records (erased by the next step), this reset's own files
  * and the machine's identity.
  */
-export async function filesToRemove(
+export async function listFilesToRemoveOnReset(
   host: Host,
   paths: NodePaths,
-  { isClone }: ResetDependencies,
+  { isClone }: ResetStepDependencies,
 ): Promise<Result<readonly string[], AppError>> {
   const keptPaths = [
     ...["", "-wal", "-shm", "-journal"].map((suffix) => `${paths.database}${suffix}`),

@@ -9,14 +9,14 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { StepContext, StepState } from "../../lib/core/step.ts";
-import type { ResetDependencies } from "./model.ts";
+import type { ResetStepDependencies } from "./model.ts";
 import { K0S_MOUNT_DIRECTORIES } from "./mounts.ts";
-import { checkNothingMounted, LEFT_BY_K0S } from "./unmount.ts";
+import { checkResetPathsUnmounted, LEFT_BY_K0S } from "./unmount.ts";
 import { emptyDirectory, listDirectory, persistentCopyPath } from "./remove-files.ts";
 
 export const K0S_UNITS = ["k0scontroller", "k0sworker"] as const;
 
-export async function isK0sGone(host: Host, paths: NodePaths): Promise<Result<StepState, AppError>> {
+export async function checkK0sFilesRemoved(host: Host, paths: NodePaths): Promise<Result<StepState, AppError>> {
   for (const directory of [...K0S_MOUNT_DIRECTORIES, ...LEFT_BY_K0S]) {
     const names = await listDirectory(host, directory);
     if (!names.ok) return names;
@@ -34,9 +34,9 @@ export async function isK0sGone(host: Host, paths: NodePaths): Promise<Result<St
 export async function removeK0s(
   { host, report }: StepContext,
   paths: NodePaths,
-  ports: ResetDependencies,
+  ports: ResetStepDependencies,
 ): Promise<Result<void, AppError>> {
-  const mountCheck = await checkNothingMounted(host, paths);
+  const mountCheck = await checkResetPathsUnmounted(host, paths);
   if (!mountCheck.ok) return mountCheck;
   if (!ports.isClone) report("waiting for k0s reset");
   // A clone skips `k0s reset`, which tears pods down through their CNI plugin and could release the original's
@@ -48,7 +48,7 @@ export async function removeK0s(
     // A failed run has deleted what a retry would need, so the directories that it would have deleted are removed
     // directly.
     ports.warn(`k0s reset failed, so its directories are deleted directly: ${reason}`);
-    const recheck = await checkNothingMounted(host, paths);
+    const recheck = await checkResetPathsUnmounted(host, paths);
     if (!recheck.ok) return recheck;
   }
   for (const directory of [...K0S_MOUNT_DIRECTORIES, ...LEFT_BY_K0S]) {

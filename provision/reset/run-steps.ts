@@ -18,9 +18,9 @@ import { ok } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind, StepState } from "../../lib/core/step.ts";
 import { luksCloseArgv, luksMappingName } from "../../luks/argv.ts";
 import { isLuksVolumeOpen } from "../../luks/volumes.ts";
-import type { ResetEraseStep, ResetDependencies, ResetWipeHeadersStep } from "./model.ts";
-import { filesToRemove, removeFiles } from "./remove-files.ts";
-import { isK0sGone, K0S_UNITS, removeK0s } from "./remove-k0s.ts";
+import type { ResetErasePhaseStep, ResetStepDependencies, ResetWipeHeadersStep } from "./model.ts";
+import { listFilesToRemoveOnReset, removeNodeFilesForReset } from "./remove-files.ts";
+import { checkK0sFilesRemoved, K0S_UNITS, removeK0s } from "./remove-k0s.ts";
 import { findMountsToUnmount, unmountAll } from "./unmount.ts";
 
 const PODS_UNIT = "corium-pods.service";
@@ -46,8 +46,8 @@ const TOOL_TIMEOUT_MS = 120_000;
 
 export function createResetEraseExecutors(
   paths: NodePaths,
-  ports: ResetDependencies,
-): StepExecutorsByKind<ResetEraseStep> {
+  ports: ResetStepDependencies,
+): StepExecutorsByKind<ResetErasePhaseStep> {
   // The unmount runs once in every process, even if nothing is mounted, because at boot a mount may still be waiting
   // for its disk.
   let hasUnmounted = false;
@@ -72,7 +72,7 @@ export function createResetEraseExecutors(
     },
     "reset:k0s": {
       argv: () => (ports.isClone ? [] : [k0sArgvForDisplay("reset")]),
-      check: async (_, { host }) => isK0sGone(host, paths),
+      check: async (_, { host }) => checkK0sFilesRemoved(host, paths),
       run: (_, context) => removeK0s(context, paths, ports),
     },
     "reset:scrub": {
@@ -83,10 +83,10 @@ export function createResetEraseExecutors(
     "reset:files": {
       argv: () => [],
       check: async (_, { host }) => {
-        const files = await filesToRemove(host, paths, ports);
+        const files = await listFilesToRemoveOnReset(host, paths, ports);
         return files.ok ? ok(files.value.length === 0 ? "done" : "todo") : files;
       },
-      run: (_, context) => removeFiles(context, paths, ports),
+      run: (_, context) => removeNodeFilesForReset(context, paths, ports),
     },
     "reset:state": {
       argv: () => [],

@@ -82,7 +82,7 @@ export async function unmountAll({ host, report }: StepContext): Promise<Result<
 /**
  * Refuses to delete through a mount, because neither k0s nor Corium may delete what is on a data disk or a file server.
  */
-export async function checkNothingMounted(host: Host, { stateDir }: NodePaths): Promise<Result<void, AppError>> {
+export async function checkResetPathsUnmounted(host: Host, { stateDir }: NodePaths): Promise<Result<void, AppError>> {
   const known = await findMountsToUnmount(host);
   if (!known.ok) return known;
   const others = await findBlockingMounts(host, stateDir);

@@ -79,7 +79,7 @@ export function createSeedReader(
  * Finds a file in the root of the first seed media that has it, and calls `use` with its path while the media is
  * mounted. Returns false if none has it.
  */
-export async function withSeedFile(
+export async function withMountedSeedFile(
   host: Host,
   { boot, directory: mountPoint }: SeedReaderOptions,
   name: string,

@@ -8,7 +8,7 @@ import { escapeSystemdPath } from "../../lib/core/unit-escape.ts";
 import type { UnitFileEntry } from "../../lib/core/unit-file.ts";
 import { renderUnitFile } from "../../lib/core/unit-file.ts";
 
-export interface MountSpec {
+export interface MountPlanInput {
   readonly id: string;
   readonly name: string;
   readonly point: string;
@@ -28,7 +28,7 @@ const dependentServices = ["k0scontroller.service", "k0sworker.service", "corium
  * Plans a mount unit that finds its filesystem by UUID. With `nofail` the node boots and serves its API without the
  * data disk; only k0s waits for it, where necessary.
  */
-export function planMountStep(spec: MountSpec): DiskMountStep {
+export function planMountStep(spec: MountPlanInput): DiskMountStep {
   const { name, point, uuid, filesystem } = spec;
   const unit = `${escapeSystemdPath(point)}.mount`;
   const device = `/dev/disk/by-uuid/${uuid}`;

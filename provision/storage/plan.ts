@@ -7,10 +7,10 @@ import { findReplacementDisk } from "../../config/replaced-disks.ts";
 import type { DeviceRef, DiskSpec, RaidSpec } from "../../config/document.ts";
 import { describeDisk, describeDiskIdentity } from "../../disks/describe.ts";
 import { buildFilesystemLabel } from "../../disks/label.ts";
-import { lintDiskClaims } from "../../disks/lint.ts";
+import { lintDisksClaimedByDocument } from "../../disks/lint.ts";
 import type { DiskMountStep } from "../../disks/model.ts";
 import { compareMountDepth } from "../../disks/mount.ts";
-import { planFilesystemStep, toStepDevice } from "../../disks/plan.ts";
+import { planFilesystemStep, diskToStepTargetDevice } from "../../disks/plan.ts";
 import type { Disk, DiskIdentity, DiskInventory, OwnedStorage } from "../../lib/core/disk.ts";
 import { isSameDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
@@ -62,7 +62,7 @@ export function planStorage(originalInput: StoragePlanInput): StoragePlan {
     ...lintMountPointsEmpty(input),
     ...lintStaleK0sMounts(stale, hasK0sRecord),
     ...parts.flatMap((part) => part.findings),
-    ...lintDiskClaims(
+    ...lintDisksClaimedByDocument(
       parts.flatMap((part) => part.claims),
       inventory,
     ),
@@ -176,7 +176,7 @@ function planDisk(spec: DiskSpec, field: string, input: StoragePlanInput): Stora
   const uuid = ownership.filesystemUuid ?? input.uuid();
   const mkfsStep = planFilesystemStep({
     id: `disk:${spec.name}:filesystem`,
-    device: toStepDevice(disk),
+    device: diskToStepTargetDevice(disk),
     deviceName: `disk ${describeDisk(disk)}`,
     filesystem,
     uuid,

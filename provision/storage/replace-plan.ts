@@ -5,7 +5,7 @@
 import { deviceComparisonKey } from "../../config/device.ts";
 import type { DeviceRef, Document, RaidSpec } from "../../config/document.ts";
 import { describeDisk, describeDiskIdentity, diskHoldsData } from "../../disks/describe.ts";
-import { isMessageAboutDisk, lintDiskClaims } from "../../disks/lint.ts";
+import { isReadFailureForDisk, lintDisksClaimedByDocument } from "../../disks/lint.ts";
 import type { DiskWipeStep } from "../../disks/model.ts";
 import { planDiskWipeStep } from "../../disks/plan.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
@@ -119,7 +119,7 @@ function planResolvedReplacement(input: DiskReplacementInput, chosen: ResolvedRe
   const findings = [
     ...lintMemberSlot(chosen, oldMember !== undefined && oldMember.state !== "failed" && oldMember.state !== "spare"),
     ...lintNewDiskFits(chosen, inventory),
-    ...lintDiskClaims([{ disk, field: "new", wipe: request.isWipeAllowed, isOurs }], inventory),
+    ...lintDisksClaimedByDocument([{ disk, field: "new", wipe: request.isWipeAllowed, isOurs }], inventory),
     // A disk that an earlier request failed to add has this array's superblock and nothing of value.
     ...(isOurs || hasOnlyArraySuperblock(disk, record.uuid) ? [] : lintOwnDataProtected([disk], input, "new")),
   ];
@@ -176,7 +176,7 @@ function planResolvedReplacement(input: DiskReplacementInput, chosen: ResolvedRe
  * verified.
  */
 function lintOldDiskReadable(disk: Disk, { unknown }: DiskInventory): Finding[] {
-  const lines = unknown.filter((line) => isMessageAboutDisk(line, disk));
+  const lines = unknown.filter((line) => isReadFailureForDisk(line, disk));
   if (lines.length === 0) return [];
   const message = `cannot verify that the RAID superblock on the old disk ${describeDisk(disk)} is erased: ${lines.join("; ")}`;
   const hint = "physically destroy the disk before you dispose of it or pass it on";

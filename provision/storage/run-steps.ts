@@ -63,7 +63,7 @@ export const diskReplacementExecutors: StepExecutorsByKind<DiskReplacementStep> 
  * probed with the declared unlock method. This works only on plain disks, because a volume in an array cannot be opened
  * until the array runs.
  */
-export async function readLuksVolumeFacts(
+export async function probeLuksVolumes(
   host: Host,
   document: Pick<Document, "luks">,
   records: StorageOwnershipInput,

@@ -3,7 +3,7 @@ import { parseRaidArrayName } from "../../config/device.ts";
 import type { LuksSpec, RaidSpec } from "../../config/document.ts";
 import { buildFilesystemLabel } from "../../disks/label.ts";
 import type { DiskMountStep } from "../../disks/model.ts";
-import { planFilesystemStep, toStepDevice } from "../../disks/plan.ts";
+import { planFilesystemStep, diskToStepTargetDevice } from "../../disks/plan.ts";
 import { cryptsetupUnitName, luksMappingPath } from "../../luks/argv.ts";
 import { lintTpmBinding } from "../../luks/lint.ts";
 import type { Disk } from "../../lib/core/disk.ts";
@@ -67,7 +67,7 @@ export function planLuksVolume(
       ...lintVolumeCapacity(spec, path, disk.sizeBytes, ownership),
     ]),
     wipes: planWipeIfNeeded(`luks:${spec.name}:wipe`, disk, spec, ownership, input),
-    ...planVolumeSteps(spec, toStepDevice(disk), location, ownership, input),
+    ...planVolumeSteps(spec, diskToStepTargetDevice(disk), location, ownership, input),
   };
 }
 

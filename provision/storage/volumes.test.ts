@@ -18,7 +18,7 @@ import { fakeLuks } from "../../test/support/fake-luks.ts";
 import { makeStorageDocument } from "../../test/machines/machines.ts";
 import { executeSteps } from "../machine/execute.ts";
 import { planStorage } from "./plan.ts";
-import { readLuksVolumeFacts, storageStepExecutors } from "./run-steps.ts";
+import { probeLuksVolumes, storageStepExecutors } from "./run-steps.ts";
 
 const vault = (more: Partial<LuksSpec> = {}): LuksSpec => ({
   name: "vault",
@@ -77,7 +77,7 @@ async function provision(node: TestNode, spec: LuksSpec = vault(), ownLossSinceM
   const document = makeStorageDocument({ luks: [spec] });
   const records = { inventory: luks.inventory(), owned: node.owned, intents: state.journal.intents() };
   const secret = spec.passphrase === undefined ? undefined : new Secret(KEY, spec.passphrase);
-  const volumes = await readLuksVolumeFacts(host, document, records, async () => secret);
+  const volumes = await probeLuksVolumes(host, document, records, async () => secret);
   if (!volumes.ok) throw new Error(formatError(volumes.error));
   const plan = planStorage({
     document,

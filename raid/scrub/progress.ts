@@ -48,7 +48,7 @@ export const withScrubStarted = (run: ScrubProgress, syncState: ArraySyncState, 
   check: { setting: checkContextKey(bootId, syncState), mismatchesBefore: run.mismatches },
 });
 
-export const withScrubPaused = ({ part, position, mismatches }: ScrubProgress): ScrubProgress => ({
+export const toPausedScrubProgress = ({ part, position, mismatches }: ScrubProgress): ScrubProgress => ({
   part,
   position,
   mismatches,
@@ -65,13 +65,13 @@ export function advanceScrubProgress(
 ): ScrubProgress {
   if (run.check === undefined) return run;
   if (syncState === undefined || !syncState.isWhole || checkContextKey(bootId, syncState) !== run.check.setting)
-    return withScrubPaused(run);
+    return toPausedScrubProgress(run);
   const mismatches = run.check.mismatchesBefore + syncState.mismatches;
   if (syncState.action === "check") {
     const position = syncState.completed ?? 0;
     return position > run.position ? { ...run, position, mismatches } : run;
   }
   if (syncState.action !== "idle" || syncState.lastAction !== "check" || syncState.stoppedAt > 0)
-    return withScrubPaused(run);
+    return toPausedScrubProgress(run);
   return { part: run.part + 1, position: 0, mismatches };
 }

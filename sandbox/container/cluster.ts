@@ -1,9 +1,9 @@
 /** Renders the node documents for a cluster of container nodes, and boots such a cluster for tests. */
 import type { ContainerLab } from "./lab.ts";
-import { formatBridgeAddress } from "./network.ts";
+import { formatTestNetworkIp } from "./network.ts";
 import type { ContainerNode } from "./node.ts";
 
-export const TEST_CLUSTER_VIP = formatBridgeAddress(100);
+export const TEST_CLUSTER_VIP = formatTestNetworkIp(100);
 export const FIRST_BOOT_TIMEOUT_MS = 600_000;
 
 export type Role = "single" | "controller" | "controller+worker" | "worker";
@@ -29,7 +29,7 @@ export function renderTestNodeDocument(
   const { name, number, role, fields = "" } = member;
   const controllers = members.filter((each) => each.role !== "worker");
   const isHighlyAvailable = controllers.length > 1;
-  const endpoint = isHighlyAvailable ? TEST_CLUSTER_VIP : formatBridgeAddress(controllers[0]?.number ?? number);
+  const endpoint = isHighlyAvailable ? TEST_CLUSTER_VIP : formatTestNetworkIp(controllers[0]?.number ?? number);
   const lines = [
     `role: ${role}`,
     role === "single" ? "cluster: { name: demo }" : `cluster: { name: demo, endpoint: ${endpoint} }`,
@@ -42,7 +42,7 @@ export function renderTestNodeDocument(
   return `${lines.join("\n")}\n${fields}`;
 }
 
-export const joinTokenArguments = (founder: string, { role }: TestClusterNodeSpec): readonly string[] => [
+export const cctlJoinTokenArguments = (founder: string, { role }: TestClusterNodeSpec): readonly string[] => [
   "join-token",
   founder,
   "--role",
@@ -69,7 +69,7 @@ export async function bootContainerCluster(
     members.map(async (member, index) => {
       const node = await boot(member.name, member.number);
       const token =
-        index === 0 ? undefined : await lab.operator.must(joinTokenArguments(await founder.promise, member));
+        index === 0 ? undefined : await lab.operator.must(cctlJoinTokenArguments(await founder.promise, member));
       await lab.enroll(node, documentFor(member, token));
       await lab.operator.waitInService(member.name, FIRST_BOOT_TIMEOUT_MS);
       if (index === 0) founder.resolve(member.name);

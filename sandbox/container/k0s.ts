@@ -37,7 +37,7 @@ export function chooseTestK0s(
 }
 
 /** Returns the environment variables that make another process choose the same k0s without retrying the download. */
-export const toK0sEnvironment = ({ program, images }: TestK0sChoice): Readonly<Record<string, string>> => ({
+export const k0sChoiceToEnvironment = ({ program, images }: TestK0sChoice): Readonly<Record<string, string>> => ({
   CORIUM_K0S: program ?? "sim",
   CORIUM_K0S_IMAGES: images ?? "",
 });

@@ -47,7 +47,7 @@ async function saveLogs(node: ContainerNode): Promise<void> {
   await Bun.write(join(logs, `${node.name}.journal.log`), stdout);
 }
 
-export async function openContainerLab(): Promise<ContainerLab> {
+export async function createContainerTestLab(): Promise<ContainerLab> {
   const k0s = chooseTestK0s();
   const built = process.env["CORIUM_CONTAINER_ROOT"] ?? (await buildContainerNodeRootfs(k0s));
   const directory = createLabDirectory();

@@ -12,13 +12,13 @@ import { until } from "../until.ts";
 import { runProgramOrThrow, startBackgroundProcess } from "./process.ts";
 
 export const BRIDGE_NAME = "br0";
-export const GATEWAY_ADDRESS = QEMU_HOST_ADDRESS;
+export const CONTAINER_LAB_GATEWAY_ADDRESS = QEMU_HOST_ADDRESS;
 export const DNS_SERVER = "10.0.2.3";
 /** libslirp derives the MAC addresses of the gateway and the DNS server from their IP addresses. */
 const UPLINK_MACS = ["52:55:0a:00:02:02", "52:55:0a:00:02:03"];
 
 /** Returns the address 10.0.2.NUMBER. Nodes use the numbers 10 to 99; higher ones are free for virtual IPs. */
-export const formatBridgeAddress = (number: number): string => `10.0.2.${number}`;
+export const formatTestNetworkIp = (number: number): string => `10.0.2.${number}`;
 
 export interface BridgeNetwork {
   /** An argv prefix that runs a command in the bridge's network namespace, where it has the address 10.0.2.1. */
@@ -79,7 +79,7 @@ export async function createBridgeNetwork({
     const commands = [
       "link set lo up",
       `link add ${BRIDGE_NAME} address 02:00:00:00:00:01 type bridge`,
-      `address add ${formatBridgeAddress(1)}/24 dev ${BRIDGE_NAME}`,
+      `address add ${formatTestNetworkIp(1)}/24 dev ${BRIDGE_NAME}`,
       `link set ${BRIDGE_NAME} up`,
       `link set uplink master ${BRIDGE_NAME} up`,
       // slirp4netns ignores the destination MAC address, so it would reject packets for a node that is off.

@@ -4,16 +4,22 @@ import { randomUUID } from "node:crypto";
 import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
-import { attachSerial, type SerialConsole } from "../qemu/serial.ts";
+import { attachSerial, type SerialSession } from "../qemu/serial.ts";
 import { type GuestShell, addRunOrThrowMethod } from "../qemu/shell.ts";
 import { until } from "../until.ts";
-import { formatBridgeAddress, BRIDGE_NAME, DNS_SERVER, GATEWAY_ADDRESS, type BridgeNetwork } from "./network.ts";
+import {
+  formatTestNetworkIp,
+  BRIDGE_NAME,
+  DNS_SERVER,
+  CONTAINER_LAB_GATEWAY_ADDRESS,
+  type BridgeNetwork,
+} from "./network.ts";
 import {
   readChildPids,
   killIfPresent,
   runProgramOrThrow,
   readFileOrEmpty,
-  runProgram,
+  runSandboxHostProgram,
   startBackgroundProcess,
 } from "./process.ts";
 
@@ -38,7 +44,7 @@ export interface ContainerNode {
   /** The node's directory on the host. Its `var` and `state` subdirectories are the node's /var and /var/lib/corium. */
   readonly directory: string;
   /** Everything printed since the last `start`. */
-  readonly console: SerialConsole;
+  readonly console: SerialSession;
   /** Runs scripts as root inside the node. */
   readonly shell: GuestShell;
   /** The process that runs the node and outlives its reboots; undefined while the node is off. */
@@ -79,9 +85,9 @@ function prepareDirectory({ directory, number }: ContainerNodeOptions, mac: stri
   writeFileSync(join(boot, "kept"), `${PERSISTENT_ETC_PATHS.join("\n")}\n`);
   const installation = randomUUID().replaceAll("-", "");
   const settings = {
-    address: `${formatBridgeAddress(number)}/24`,
+    address: `${formatTestNetworkIp(number)}/24`,
     mac,
-    gateway: GATEWAY_ADDRESS,
+    gateway: CONTAINER_LAB_GATEWAY_ADDRESS,
     dns: DNS_SERVER,
     installation,
   };
@@ -139,7 +145,7 @@ export function createContainerNode(options: ContainerNodeOptions): ContainerNod
   prepareDirectory(options, mac);
   const consoleLog = join(directory, "console.log");
   let launcher: Bun.Subprocess | undefined;
-  let serial: SerialConsole | undefined;
+  let serial: SerialSession | undefined;
 
   const launcherPid = (): number | undefined =>
     launcher?.exitCode === null && launcher.signalCode === null ? launcher.pid : undefined;
@@ -157,20 +163,22 @@ export function createContainerNode(options: ContainerNodeOptions): ContainerNod
     const isUp = async (): Promise<boolean> => {
       if (launcherPid() === undefined) throw new Error(`${name} failed to boot:\n${readFileOrEmpty(consoleLog)}`);
       if (initPid() === undefined) return false;
-      return (await runProgram(inside(["systemctl", "is-active", "--quiet", "sysinit.target"]))).exitCode === 0;
+      return (
+        (await runSandboxHostProgram(inside(["systemctl", "is-active", "--quiet", "sysinit.target"]))).exitCode === 0
+      );
     };
     await until(`systemd to start on ${name}`, isUp, { limitMs, everyMs: 200 });
   };
   const shell = addRunOrThrowMethod(name, {
     waitReady,
-    run: async (script, timeoutMs) => await runProgram(inside(["sh", "-c", script]), timeoutMs),
+    run: async (script, timeoutMs) => await runSandboxHostProgram(inside(["sh", "-c", script]), timeoutMs),
   });
   const waitUntilOff = async (): Promise<void> => {
     await until(`${name} to power off`, async () => launcherPid() === undefined, { limitMs: SHUTDOWN_TIMEOUT_MS });
   };
   return {
     name,
-    address: formatBridgeAddress(number),
+    address: formatTestNetworkIp(number),
     mac,
     directory,
     shell,

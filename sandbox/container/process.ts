@@ -2,7 +2,11 @@
 import { openSync, closeSync, readFileSync } from "node:fs";
 import type { ShellResult } from "../qemu/shell.ts";
 
-export async function runProgram(argv: readonly string[], timeoutMs = 60_000, stdin?: string): Promise<ShellResult> {
+export async function runSandboxHostProgram(
+  argv: readonly string[],
+  timeoutMs = 60_000,
+  stdin?: string,
+): Promise<ShellResult> {
   const child = Bun.spawn([...argv], {
     stdin: stdin === undefined ? "ignore" : Buffer.from(stdin),
     stdout: "pipe",
@@ -20,7 +24,7 @@ export async function runProgram(argv: readonly string[], timeoutMs = 60_000, st
 
 /** Returns the program's standard output, and throws if it fails. */
 export async function runProgramOrThrow(argv: readonly string[], timeoutMs?: number, stdin?: string): Promise<string> {
-  const { exitCode, stdout, stderr } = await runProgram(argv, timeoutMs, stdin);
+  const { exitCode, stdout, stderr } = await runSandboxHostProgram(argv, timeoutMs, stdin);
   if (exitCode !== 0) throw new Error(`${argv.join(" ")} exited with ${exitCode}\n${stdout}${stderr}`);
   return stdout;
 }

@@ -1,7 +1,7 @@
 /** Builds the QEMU command line for a VM, without I/O. */
 import type { VmDiskOptions, MultiDiskWriteLog, VmOptions } from "./options.ts";
 
-export interface VmHostResources {
+export interface QemuHostPathsAndAccel {
   readonly accel: "tcg" | "kvm";
   /** The directory for QEMU's sockets. */
   readonly directory: string;
@@ -120,7 +120,7 @@ function diskArguments(disk: VmDiskOptions, index: number, path: string): string
   return argv;
 }
 
-function networkArguments(options: VmOptions, resources: VmHostResources): string[] {
+function networkArguments(options: VmOptions, resources: QemuHostPathsAndAccel): string[] {
   const user = ["user", "id=net0"];
   for (const [guest, host] of resources.ports) user.push(`hostfwd=tcp:127.0.0.1:${host}-:${guest}`);
   if (options.isIsolated === true) user.push("restrict=on");
@@ -149,7 +149,7 @@ function networkArguments(options: VmOptions, resources: VmHostResources): strin
   return argv;
 }
 
-export function buildQemuArgv(options: VmOptions, resources: VmHostResources): string[] {
+export function buildQemuArgv(options: VmOptions, resources: QemuHostPathsAndAccel): string[] {
   const at = (file: string): string => quote(`${resources.directory}/${file}`);
   const argv = ["qemu-system-x86_64", "-name", quote(options.name), "-machine", "q35"];
   // Nehalem has SSE 4.2, which Bun needs, and is the fastest CPU model under TCG. Model 28 is an Atom without

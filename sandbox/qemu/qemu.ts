@@ -3,7 +3,7 @@ import { closeSync, existsSync, openSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { QemuAccelerator } from "./accel.ts";
 import { openQmp, type QmpClient } from "./qmp.ts";
-import { attachSerial, connectUnix, EMULATOR_FAULT_MESSAGE, type SerialConsole } from "./serial.ts";
+import { attachSerial, connectUnix, EMULATOR_FAULT_MESSAGE, type SerialSession } from "./serial.ts";
 import type { SoftwareTpm } from "./tpm.ts";
 
 export interface QemuLaunchOptions {
@@ -29,8 +29,8 @@ export interface QemuLaunchOptions {
 export interface QemuProcess {
   readonly pid: number;
   readonly qmp: QmpClient;
-  readonly console: SerialConsole;
-  readonly shell?: SerialConsole;
+  readonly console: SerialSession;
+  readonly shell?: SerialSession;
   /** Resolves when QEMU has exited, after any call of `onBroken`. */
   readonly exited: Promise<void>;
   isGone(): boolean;

@@ -9,7 +9,7 @@ export interface SerialExpectOptions {
   readonly unless?: RegExp;
 }
 
-export interface SerialConsole {
+export interface SerialSession {
   /** Returns all output, without terminal escapes and carriage returns. */
   text(): string;
   tail(lines?: number): string;
@@ -58,7 +58,7 @@ export function stripTerminalEscapes(input: string): { readonly text: string; re
 }
 
 /** Starts recording a serial port. `onEmulatorFault` is called at most once. */
-export function attachSerial(socket: Readable | Duplex, name: string, onEmulatorFault?: () => void): SerialConsole {
+export function attachSerial(socket: Readable | Duplex, name: string, onEmulatorFault?: () => void): SerialSession {
   const decoder = new TextDecoder("utf-8");
   const waiters = new Set<Waiter>();
   let text = "";

@@ -2,7 +2,7 @@
  * A root shell for tests on the second serial port. It works with an image built with `--dev-shell` (bash on a
  * terminal) and with the mini guest.
  */
-import type { SerialConsole } from "./serial.ts";
+import type { SerialSession } from "./serial.ts";
 
 export interface ShellResult {
   readonly exitCode: number;
@@ -38,7 +38,7 @@ export const addRunOrThrowMethod = (name: string, shell: Omit<GuestShell, "must"
 /** The tty buffer holds 4096 bytes and there is no flow control, so longer scripts are sent in chunks. */
 const CHUNK_LENGTH = 1500;
 
-export function attachGuestShell(serial: SerialConsole, name: string): GuestShell {
+export function attachGuestShell(serial: SerialSession, name: string): GuestShell {
   let last: Promise<unknown> = Promise.resolve();
   let counter = 0;
 

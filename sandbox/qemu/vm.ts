@@ -8,7 +8,7 @@ import { buildDiskDeviceProperties, qemuDiskDeviceId, buildQemuArgv } from "./ar
 import type { VmDiskOptions, VmOptions } from "./options.ts";
 import { launchQemu } from "./qemu.ts";
 import type { QmpClient } from "./qmp.ts";
-import { EMULATOR_FAULT_MESSAGE, type SerialConsole } from "./serial.ts";
+import { EMULATOR_FAULT_MESSAGE, type SerialSession } from "./serial.ts";
 import { attachGuestShell, type GuestShell } from "./shell.ts";
 import { startSoftwareTpm } from "./tpm.ts";
 
@@ -16,7 +16,7 @@ export interface Vm {
   readonly name: string;
   readonly pid: number;
   /** The serial console on ttyS0. */
-  readonly console: SerialConsole;
+  readonly console: SerialSession;
   /** The root shell on ttyS1. Accessing it throws if the VM was started with `shell: false`. */
   readonly shell: GuestShell;
   readonly qmp: QmpClient;

@@ -5,12 +5,12 @@ import { CLAIM_LINE_PATTERN } from "../qemu/node.ts";
 import { followFirstBoot } from "./in-service.ts";
 import { DEV_UP_KUBECONFIG } from "./kubernetes.ts";
 import { DEV_UP_DIRECTORY } from "./machine.ts";
-import { DEV_UP_CCTL_PATH, runDevCommandOrThrow, printProgress, DEV_UP_CCTL_DIRECTORY } from "./progress.ts";
+import { DEV_UP_CCTL_PATH, runDevCommandOrThrow, printDevUpProgress, DEV_UP_CCTL_DIRECTORY } from "./progress.ts";
 import { until } from "../until.ts";
 import {
   renderTestNodeDocument,
   FIRST_BOOT_TIMEOUT_MS,
-  joinTokenArguments,
+  cctlJoinTokenArguments,
   type TestClusterNodeSpec,
   TEST_CLUSTER_VIP,
 } from "../container/cluster.ts";
@@ -99,7 +99,7 @@ async function enroll(network: BridgeNetwork, node: ContainerNode, document: str
     if (node.launcherPid() === undefined) throw new Error(`${node.name} has stopped:\n${node.console.tail(20)}`);
   };
   await followFirstBoot(node.name, FIRST_BOOT_TIMEOUT_MS / 1000, { everyMs: 1000, check });
-  printProgress(`${node.name}: in service`);
+  printDevUpProgress(`${node.name}: in service`);
 }
 
 async function provision(
@@ -112,7 +112,10 @@ async function provision(
   await enroll(network, founder.node, renderTestNodeDocument(founder.member, members));
   await Promise.all(
     joiners.map(async ({ member, node }) => {
-      const token = await runDevCommandOrThrow([DEV_UP_CCTL_PATH, ...joinTokenArguments(founder.member.name, member)]);
+      const token = await runDevCommandOrThrow([
+        DEV_UP_CCTL_PATH,
+        ...cctlJoinTokenArguments(founder.member.name, member),
+      ]);
       await enroll(network, node, renderTestNodeDocument(member, members, token));
     }),
   );
@@ -120,7 +123,7 @@ async function provision(
 
 /** Returns the output of `kubectl get nodes` once it lists every node as Ready. */
 async function waitUntilReady(founder: ContainerNode, count: number): Promise<string> {
-  printProgress("waiting for Kubernetes to report every node as Ready");
+  printDevUpProgress("waiting for Kubernetes to report every node as Ready");
   const listReady = async (): Promise<string | undefined> => {
     const table = await founder.kubectl(["get", "nodes"]).catch(() => "");
     return table.match(/^\S+ +Ready /gm)?.length === count ? table : undefined;
@@ -149,14 +152,14 @@ Each node's document and console log are in ${short(directory)}/NAME.
 }
 
 export async function startDevContainers(count: number, k0sOptions: TestK0sOptions): Promise<void> {
-  const k0s = chooseTestK0s(k0sOptions, printProgress);
-  printProgress(`building the image with ${k0s.name}`);
+  const k0s = chooseTestK0s(k0sOptions, printDevUpProgress);
+  printDevUpProgress(`building the image with ${k0s.name}`);
   await runDevCommandOrThrow([process.execPath, "iso/compile.ts"]);
   const built = await buildContainerNodeRootfs(k0s, "shown");
   mkdirSync(directory, { recursive: true });
   const root = join(directory, "root");
   await runProgramOrThrow(["cp", "-al", built, root]);
-  printProgress(`the image is built; starting ${count === 1 ? "one node" : `${count} nodes`}`);
+  printDevUpProgress(`the image is built; starting ${count === 1 ? "one node" : `${count} nodes`}`);
   const hasInternet = k0s.isReal && k0s.images === undefined;
   const network = await createBridgeNetwork({ log: join(directory, "network.log"), hasInternet, isDetached: true });
   const members = planMembers(count);
@@ -189,6 +192,6 @@ export async function startDevContainers(count: number, k0sOptions: TestK0sOptio
     DEV_UP_KUBECONFIG,
     "--force",
   ]);
-  printProgress("ready");
+  printDevUpProgress("ready");
   process.stdout.write(formatSummary(k0s, table));
 }

@@ -1,6 +1,6 @@
 /** Follows a node's first boot through cctl. */
 import type { NodeAnswer, OperationsAnswer } from "../../api/wire.ts";
-import { DEV_UP_CCTL_PATH, runDevCommand, printProgress } from "./progress.ts";
+import { DEV_UP_CCTL_PATH, runDevCommand, printDevUpProgress } from "./progress.ts";
 
 /** Returns the reason if the bootstrap has failed, in which case there is no point in waiting. */
 async function readBootstrapFailure(name: string): Promise<string | undefined> {
@@ -31,7 +31,7 @@ export async function followFirstBoot(
       if (node.bootstrapped && node.phase === "in-service") return;
       const { operation } = node;
       const activity = operation?.message ?? operation?.step ?? node.phase;
-      if (activity !== shown) printProgress(`${name}: ${activity}`);
+      if (activity !== shown) printDevUpProgress(`${name}: ${activity}`);
       shown = activity;
       const reason = operation === undefined ? await readBootstrapFailure(name) : undefined;
       if (reason !== undefined) throw new Error(`the first boot of ${name} failed: ${reason}`);

@@ -7,7 +7,7 @@ import { prepareK0sArtifact } from "../../iso/build/k0s.ts";
 import { computeCacheKey } from "../../iso/build/run.ts";
 import { k0sVersionLock } from "../../k0s/lock.ts";
 import { formatDevUpSummary } from "./summary.ts";
-import { chooseK0s, REAL_K0S_MEMORY_MIB, type ChooseK0sOptions } from "./k0s.ts";
+import { chooseK0s, REAL_K0S_MEMORY_MIB, type DevK0sBinaryOptions } from "./k0s.ts";
 
 setDefaultTimeout(120_000);
 
@@ -46,7 +46,7 @@ describe("an image", () => {
 });
 
 describe("./dev up", () => {
-  const choose = (overrides: Partial<ChooseK0sOptions>): object => {
+  const choose = (overrides: Partial<DevK0sBinaryOptions>): object => {
     const told: string[] = [];
     const missingUrl = `file://${join(directory, "nowhere")}`;
     const given = {

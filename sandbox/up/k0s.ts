@@ -14,7 +14,7 @@ export interface ChosenK0s {
   readonly name: string;
 }
 
-export interface ChooseK0sOptions {
+export interface DevK0sBinaryOptions {
   /** The value of `--k0s`: `sim` or a file path. If undefined, the release is downloaded. */
   readonly given: string | undefined;
   /** The free memory on the host. */
@@ -37,7 +37,7 @@ const SIMULATOR: ChosenK0s = {
 };
 
 /** Chooses the k0s to run. If it falls back to the simulator, it reports the reason through `emit`. */
-export function chooseK0s(options: ChooseK0sOptions, emit: (text: string) => void): ChosenK0s {
+export function chooseK0s(options: DevK0sBinaryOptions, emit: (text: string) => void): ChosenK0s {
   const { given, memoryMiB, limitSeconds = DOWNLOAD_TIMEOUT_SECONDS } = options;
   if (given === "sim") return SIMULATOR;
   const isLowOnMemory = memoryMiB < REAL_K0S_MEMORY_MIB;

@@ -107,7 +107,7 @@ export async function startDevVm(iso: string, phase: "install" | "run", k0s: Cho
 }
 
 /** Waits until QEMU has exited and released the disks, then removes its socket directory. */
-export async function waitForDevVmExit(machine: DevVm): Promise<void> {
+export async function waitForDevVmExitAndCleanUp(machine: DevVm): Promise<void> {
   while (isRecordedProcessAlive(machine)) await Bun.sleep(100);
   rmSync(machine.directory, { recursive: true, force: true });
 }

@@ -7,7 +7,7 @@ export const DEV_UP_CCTL_DIRECTORY = join(DEV_UP_DIRECTORY, "cctl");
 export const DEV_UP_CCTL_PATH = join(REPOSITORY_ROOT, "out/cctl");
 const startedMs = performance.now();
 
-export function printProgress(text: string): void {
+export function printDevUpProgress(text: string): void {
   const seconds = Math.round((performance.now() - startedMs) / 1000);
   process.stderr.write(
     `${process.stderr.isTTY === true ? "\r\u001b[K" : ""}${String(seconds).padStart(4)}s  ${text}\n`,
@@ -24,7 +24,7 @@ export async function waitWithProgress<T>(
   work: Promise<T>,
   lastLine: () => string,
 ): Promise<T> {
-  printProgress(`waiting for ${what} (at most ${limitSeconds} s)`);
+  printDevUpProgress(`waiting for ${what} (at most ${limitSeconds} s)`);
   const startMs = performance.now();
   const ticker = setInterval(() => {
     if (process.stderr.isTTY !== true) return;

@@ -24,7 +24,7 @@ import {
   type DevVm,
   type StartedDevVm,
   attachConsole,
-  waitForDevVmExit,
+  waitForDevVmExitAndCleanUp,
   DEV_UP_DIRECTORY,
   findRunningDevVm,
   startDevVm,
@@ -35,7 +35,7 @@ import {
   runDevCommandOrThrow,
   REPOSITORY_ROOT,
   runDevCommand,
-  printProgress,
+  printDevUpProgress,
   DEV_UP_CCTL_DIRECTORY,
   waitWithProgress,
 } from "./progress.ts";
@@ -66,10 +66,10 @@ async function buildIso(k0s: ChosenK0s): Promise<string> {
   mkdirSync(DEV_UP_DIRECTORY, { recursive: true });
   const document = join(DEV_UP_DIRECTORY, "node.yaml");
   await Bun.write(document, nodeDocument);
-  printProgress("compiling corium and cctl");
+  printDevUpProgress("compiling corium and cctl");
   await runDevCommandOrThrow([process.execPath, "iso/compile.ts"]);
   await runDevCommandOrThrow([join(REPOSITORY_ROOT, "out/corium"), "validate", document]);
-  printProgress(`building the ISO with this document and ${k0s.name}`);
+  printDevUpProgress(`building the ISO with this document and ${k0s.name}`);
   const argv = [process.execPath, "iso/build.ts", ...k0s.argv, "--config", document];
   argv.push("--args", NTP_SERVER_KERNEL_ARGUMENT, "--out", DEV_UP_DIRECTORY);
   // The build's output is passed through, so that the user sees its progress.
@@ -86,17 +86,19 @@ async function buildIso(k0s: ChosenK0s): Promise<string> {
 async function up(k0sOption: string | undefined): Promise<void> {
   const runningVm = findRunningDevVm();
   if (runningVm !== undefined) {
-    printProgress("the VM is already running; ./dev up --stop stops it");
+    printDevUpProgress("the VM is already running; ./dev up --stop stops it");
     return printSummary(runningVm);
   }
   destroyDevVm();
-  const k0s = chooseK0s({ given: k0sOption, memoryMiB: Math.floor(freemem() / 1024 / 1024) }, printProgress);
+  const k0s = chooseK0s({ given: k0sOption, memoryMiB: Math.floor(freemem() / 1024 / 1024) }, printDevUpProgress);
   if (k0s.program !== undefined && (await chooseQemuAccelerator()) !== "kvm") {
-    printProgress("KVM is not available, so the real k0s runs under emulation and takes about 20 minutes to start");
-    printProgress("`./dev up --container` skips the installation and starts k0s in under a minute");
+    printDevUpProgress(
+      "KVM is not available, so the real k0s runs under emulation and takes about 20 minutes to start",
+    );
+    printDevUpProgress("`./dev up --container` skips the installation and starts k0s in under a minute");
   }
   const iso = await buildIso(k0s);
-  printProgress("booting the ISO in a VM with one empty system disk and two empty data disks");
+  printDevUpProgress("booting the ISO in a VM with one empty system disk and two empty data disks");
   // The NTP server runs until this process exits, which happens once the node is in service.
   await startNtpServer();
   const attempt = (): Promise<DevVm | EmulatorFaultError> =>
@@ -107,7 +109,7 @@ async function up(k0sOption: string | undefined): Promise<void> {
   const machine = await retryOnEmulatorFault(attempt, {
     isBroken: (outcome) => outcome instanceof EmulatorFaultError,
     again: () => {
-      printProgress("the VM failed because of a QEMU emulation fault; retrying with a new VM");
+      printDevUpProgress("the VM failed because of a QEMU emulation fault; retrying with a new VM");
       destroyDevVm();
     },
   });
@@ -146,8 +148,8 @@ async function bringUp(iso: string, k0s: ChosenK0s): Promise<DevVm> {
     await waitWithProgress("the VM to install to its system disk and reboot", 1200, installed, lastLine);
     failed.catch(() => undefined);
   });
-  printProgress("installed; booting from the system disk");
-  await waitForDevVmExit(installing.machine);
+  printDevUpProgress("installed; booting from the system disk");
+  await waitForDevVmExitAndCleanUp(installing.machine);
   const started = await startDevVm(iso, "run", k0s);
   const { machine, qemu } = started;
   await withConsole(started, async (lastLine) => {
@@ -160,7 +162,7 @@ async function bringUp(iso: string, k0s: ChosenK0s): Promise<DevVm> {
       lastLine,
     );
     const [, code = "", fingerprint = ""] = claimLine;
-    printProgress(`read the claim code and fingerprint from the console: ${code}, ${fingerprint}`);
+    printDevUpProgress(`read the claim code and fingerprint from the console: ${code}, ${fingerprint}`);
     await claim(machine, qemu, code, fingerprint);
     const poll = {
       // Each request takes time from the emulated machine's own work.
@@ -177,14 +179,14 @@ async function bringUp(iso: string, k0s: ChosenK0s): Promise<DevVm> {
       lastLine,
     );
   });
-  printProgress("the node is in service");
+  printDevUpProgress("the node is in service");
   return machine;
 }
 
 async function claim({ apiPort }: DevVm, qemu: QemuProcess, code: string, fingerprint: string): Promise<void> {
   const address = `127.0.0.1:${apiPort}`;
   await runDevCommandOrThrow([DEV_UP_CCTL_PATH, "pki", "init", "--name", "dev"]);
-  printProgress(`claiming the node: cctl enroll ${address}`);
+  printDevUpProgress(`claiming the node: cctl enroll ${address}`);
   const argv = [
     DEV_UP_CCTL_PATH,
     "enroll",
@@ -202,7 +204,7 @@ async function claim({ apiPort }: DevVm, qemu: QemuProcess, code: string, finger
     if (status === 0) return;
     // Exit code 3 means unreachable. It is retried because a VM without KVM can be that slow on a busy host.
     if (status !== 3 || tries === 5 || qemu.isGone()) throw new Error(`cctl enroll exited with ${status}`);
-    printProgress("the node is not reachable yet; retrying");
+    printDevUpProgress("the node is not reachable yet; retrying");
   }
 }
 
@@ -255,7 +257,7 @@ async function upInContainers({ k0s, images, nodes = "1" }: Options): Promise<nu
   if (!/^[1-9]\d*$/.test(nodes) || Number(nodes) > MAX_CONTAINER_NODES)
     refuseUsage(`invalid --nodes ${JSON.stringify(nodes)}: expected a number from 1 to ${MAX_CONTAINER_NODES}`);
   if (areDevContainersRunning() || findRunningDevVm() !== undefined) {
-    printProgress("nodes are already running; `./dev up --stop` stops them");
+    printDevUpProgress("nodes are already running; `./dev up --stop` stops them");
     return 1;
   }
   destroyDevVm();
@@ -264,7 +266,7 @@ async function upInContainers({ k0s, images, nodes = "1" }: Options): Promise<nu
     await startDevContainers(Number(nodes), { k0s, images });
     return 0;
   } catch (error) {
-    printProgress(`failed: ${messageOf(error)}`);
+    printDevUpProgress(`failed: ${messageOf(error)}`);
     await destroyDevContainers();
     return 1;
   }
@@ -273,7 +275,7 @@ async function upInContainers({ k0s, images, nodes = "1" }: Options): Promise<nu
 async function upInVirtualMachine({ k0s, images, nodes }: Options): Promise<number> {
   if (nodes !== undefined || images !== undefined) refuseUsage("--nodes and --images need --container");
   if (areDevContainersRunning()) {
-    printProgress("container nodes are already running; `./dev up --stop` stops them");
+    printDevUpProgress("container nodes are already running; `./dev up --stop` stops them");
     return 1;
   }
   await destroyDevContainers();
@@ -281,9 +283,9 @@ async function upInVirtualMachine({ k0s, images, nodes }: Options): Promise<numb
     await up(k0s);
     return 0;
   } catch (error) {
-    printProgress(`failed: ${messageOf(error)}`);
+    printDevUpProgress(`failed: ${messageOf(error)}`);
     if (existsSync(join(DEV_UP_DIRECTORY, "console.log")))
-      printProgress(`full console log: ${join(DEV_UP_DIRECTORY, "console.log")}`);
+      printDevUpProgress(`full console log: ${join(DEV_UP_DIRECTORY, "console.log")}`);
     destroyDevVm();
     rmSync(DEV_UP_CCTL_DIRECTORY, { recursive: true, force: true });
     return 1;

@@ -1,7 +1,7 @@
 import type { Migration } from "./model.ts";
 
 /** Encrypted volumes get their own table, because older releases rely on the check constraint on `owned.kind`. */
-export const volumesMigration: Migration = {
+export const luksVolumesTableMigration: Migration = {
   number: 2,
   sql: `
     CREATE TABLE volumes (

@@ -1,5 +1,5 @@
 import { initialSchemaMigration } from "./0001-first.ts";
-import { volumesMigration } from "./0002-volumes.ts";
+import { luksVolumesTableMigration } from "./0002-volumes.ts";
 import { replacementsMigration } from "./0003-replacements.ts";
 import { secretFingerprintsMigration } from "./0004-secret-fingerprints.ts";
 import type { Migration } from "./model.ts";
@@ -11,7 +11,7 @@ import type { Migration } from "./model.ts";
  */
 export const MIGRATIONS: readonly Migration[] = [
   initialSchemaMigration,
-  volumesMigration,
+  luksVolumesTableMigration,
   replacementsMigration,
   secretFingerprintsMigration,
 ];

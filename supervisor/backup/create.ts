@@ -9,10 +9,10 @@ import type { BackupContent, BackupMetadata } from "../../lib/archive/model.ts";
 import { formatBackupFileName, findBackupsToPrune } from "../../lib/archive/names.ts";
 import { tapStream } from "../../lib/archive/stream.ts";
 import { usableAgeRecipients } from "../../config/age-key.ts";
-import { listMountPoints } from "../../config/mount-points.ts";
+import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import {
   type DatastoreKind,
-  K0S_ARCHIVE_NAME,
+  K0S_BACKUP_ARCHIVE_NAME,
   estimateDatastoreBytes,
   removeK0sBackupStaging,
   k0sBackupStagingDirectory,
@@ -23,7 +23,7 @@ import type { RereadablePayload } from "../../lib/core/byte-stream.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import type { OperationHandle } from "../../state/runner.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
-import { collectBackupContent, type BackupSourceInfo } from "./gather.ts";
+import { collectBackupContent, type PreBackupMetadata } from "./gather.ts";
 import { checkBackupStagingSpace } from "./check-space.ts";
 import {
   ON_DEMAND_BACKUP_DIR,
@@ -38,7 +38,7 @@ import { recordBackupFailure, recordBackupSuccess } from "./records.ts";
 
 export interface BackupPlan {
   readonly name: string;
-  readonly source: BackupSourceInfo;
+  readonly source: PreBackupMetadata;
   readonly recipients: readonly string[];
   readonly places: readonly BackupDestination[];
   readonly datastore: DatastoreKind;
@@ -110,7 +110,7 @@ export async function planBackup(
     source: { at, role, cluster, baseline },
     recipients,
     datastore,
-    staging: k0sBackupStagingDirectory(datastore, listMountPoints(document)),
+    staging: k0sBackupStagingDirectory(datastore, listDocumentMountPoints(document)),
     places: isScheduled
       ? createScheduledBackupDestinations(ports, document)
       : [createOnDemandBackupDestination(ports, document)],
@@ -186,7 +186,7 @@ async function encryptToFile(
     tapStream(chunks, (chunk) => hash.update(chunk)),
     { mode: 0o600 },
   );
-  const removed = written.ok ? await files.remove(`${staging}/${K0S_ARCHIVE_NAME}`) : written;
+  const removed = written.ok ? await files.remove(`${staging}/${K0S_BACKUP_ARCHIVE_NAME}`) : written;
   return removed.ok
     ? ok({ sizeBytes, opener, sha256: hash.digest("hex"), read: () => files.readChunks(path) })
     : removed;

@@ -1,12 +1,12 @@
 /** Implements the backup destinations: local directories, an S3 bucket and another node. */
 import { parseBackupFileName } from "../../lib/archive/names.ts";
 import type { Document } from "../../config/document.ts";
-import { listMountPoints } from "../../config/mount-points.ts";
+import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { collectInlineSecrets } from "../../config/secrets.ts";
 import { listMountedFilesystems } from "../../disks/read-inventory.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type SizedStream, StreamError } from "../../lib/core/byte-stream.ts";
-import type { S3Bucket } from "../../lib/core/ports.ts";
+import type { S3BucketClient } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { parseTemporaryFilePid } from "../../lib/core/temporary.ts";
 import { resolveSecrets } from "../../provision/first-boot/read-inputs.ts";
@@ -46,7 +46,7 @@ const readDirectoryFacts = async (
 ) => ({
   directory,
   stateDir,
-  declared: listMountPoints(document),
+  declared: listDocumentMountPoints(document),
   mounts: await listMountedFilesystems(host),
 });
 
@@ -133,7 +133,7 @@ function createBucketDestination(
   s3: S3,
 ): BackupDestination {
   const prefix = s3.folder === undefined ? "" : `${s3.folder}/`;
-  const open = async (): Promise<Result<S3Bucket, AppError>> => {
+  const open = async (): Promise<Result<S3BucketClient, AppError>> => {
     const { secretAccessKeyFrom: source } = s3;
     const fetched =
       source === undefined
@@ -147,7 +147,7 @@ function createBucketDestination(
   };
   let opened: ReturnType<typeof open> | undefined;
   const withBucket = async <T>(
-    work: (bucket: S3Bucket) => Promise<Result<T, AppError>>,
+    work: (bucket: S3BucketClient) => Promise<Result<T, AppError>>,
   ): Promise<Result<T, AppError>> => {
     const bucket = await (opened ??= open());
     return bucket.ok ? work(bucket.value) : bucket;

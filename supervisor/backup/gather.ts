@@ -22,7 +22,7 @@ import { readClusterStateForBackup } from "./cluster-facts.ts";
 import type { BackupDependencies } from "./model.ts";
 
 /** The backup metadata that is known before `k0s backup` runs. */
-export type BackupSourceInfo = Pick<BackupMetadata, "at" | "role" | "cluster"> & {
+export type PreBackupMetadata = Pick<BackupMetadata, "at" | "role" | "cluster"> & {
   readonly baseline: AppliedConfigBaseline;
 };
 
@@ -37,7 +37,7 @@ const MAX_FILE_BYTES = 16 * 1024 * 1024;
  */
 export async function collectBackupContent(
   ports: BackupDependencies,
-  { baseline, ...metadata }: BackupSourceInfo,
+  { baseline, ...metadata }: PreBackupMetadata,
   staging: string,
 ): Promise<CollectResult> {
   const { host, paths, version } = ports;

@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import { type NodeHttpRequest, openNodeConnection } from "../../lib/client/connection.ts";
-import { streamCallResponse } from "../../lib/client/stream-response.ts";
+import { streamHttpResponseBody } from "../../lib/client/stream-response.ts";
 import type { Document } from "../../config/document.ts";
 import { BACKUP_STORE_ROUTE } from "../../api/backup.ts";
 import { API_PORT } from "../../api/wire.ts";
@@ -58,7 +58,7 @@ export function createPeerBackupDestination(ports: BackupDependencies, receiver:
       );
     },
     get: (name, sizeBytes) =>
-      streamCallResponse((onStream) =>
+      streamHttpResponseBody((onStream) =>
         requestReceiver(
           ports,
           receiver,

@@ -10,9 +10,9 @@ import { openBackupDownload } from "./download.ts";
 import type { BackupDependencies, BackupDestination } from "./model.ts";
 import { createDirectoryBackupDestination, listBackupDirectory, writeBackupToDirectory } from "./destinations.ts";
 
-export type DocumentWithBackupStore = Document & Required<Pick<Document, "backupStore">>;
+export type BackupReceiverDocument = Document & Required<Pick<Document, "backupStore">>;
 
-export const hasBackupStore = (document: Document | undefined): document is DocumentWithBackupStore =>
+export const hasBackupStore = (document: Document | undefined): document is BackupReceiverDocument =>
   document?.backupStore !== undefined;
 
 /** This prefix ensures that a sender's name never maps to a directory that has another use. */
@@ -22,7 +22,7 @@ const MAX_NAME_LENGTH = 128;
 
 export const openReceivedBackupDirectory = (
   ports: BackupDependencies,
-  document: DocumentWithBackupStore,
+  document: BackupReceiverDocument,
   sender: string,
 ): BackupDestination =>
   createDirectoryBackupDestination(
@@ -38,7 +38,7 @@ export const openReceivedBackupDirectory = (
  */
 export async function listReceivedBackupDirectories(
   ports: BackupDependencies,
-  document: DocumentWithBackupStore,
+  document: BackupReceiverDocument,
 ): Promise<readonly BackupDestination[]> {
   const { path } = document.backupStore;
   const listed = await listBackupDirectory(ports, document, path);
@@ -63,7 +63,7 @@ export const createBackupTransferTracker = (): ActiveBackupTransfers => new Map(
 /** The context of one request from a node that stores its backups here. */
 export interface BackupStoreRequestContext {
   readonly ports: BackupDependencies;
-  readonly document: DocumentWithBackupStore;
+  readonly document: BackupReceiverDocument;
   readonly sender: string;
   readonly transfers: ActiveBackupTransfers;
 }
@@ -111,7 +111,7 @@ export async function receiveBackupFromSender(
  * Streams a stored backup back to the node that sent it. `requestDone` is aborted when the response has been sent or
  * the sender disconnects.
  */
-export async function streamBackupToSender(
+export async function streamBackupToOriginNode(
   context: BackupStoreRequestContext,
   name: string,
   requestDone: AbortSignal,

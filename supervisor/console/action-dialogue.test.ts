@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { PowerOrRetryDialogueStep } from "./action-dialogue.ts";
-import { startPowerDialogue, startRetryDialogue, advancePowerOrRetryDialogue } from "./action-dialogue.ts";
+import { startPowerDialogue, startBootstrapRetryDialogue, advancePowerOrRetryDialogue } from "./action-dialogue.ts";
 import type { DialogueInput } from "./dialogue.ts";
 import { parseTypedLine } from "./typed-line.ts";
 
@@ -52,7 +52,7 @@ describe("power", () => {
 
 describe("retry", () => {
   test("retries the newest failed bootstrap after its reason is shown and the node's name is typed", () => {
-    const turns = playDialogue(startRetryDialogue("n1"), [
+    const turns = playDialogue(startBootstrapRetryDialogue("n1"), [
       failedBootstrapResponse,
       "r",
       "n1",
@@ -65,17 +65,18 @@ describe("retry", () => {
 
   test("wipes the node's own data only when wipe-own is typed before the name", () => {
     expect(
-      playDialogue(startRetryDialogue("n1"), [failedBootstrapResponse, "w", "wipe-own n1"]).at(-1)?.request?.path,
+      playDialogue(startBootstrapRetryDialogue("n1"), [failedBootstrapResponse, "w", "wipe-own n1"]).at(-1)?.request
+        ?.path,
     ).toBe("/v1/operations/abc/retry?wipeOwn=true");
     expect(
-      playDialogue(startRetryDialogue("n1"), [failedBootstrapResponse, "w", "n1"]).at(-1)?.request,
+      playDialogue(startBootstrapRetryDialogue("n1"), [failedBootstrapResponse, "w", "n1"]).at(-1)?.request,
     ).toBeUndefined();
   });
 
   test("ends without a prompt when no operation has failed", () => {
     const none = responseInput({ operations: [{ id: "a", kind: "bootstrap", phase: "succeeded" }] });
-    expect(playDialogue(startRetryDialogue("n1"), [none]).at(-1)?.state).toBeUndefined();
-    expect(playDialogue(startRetryDialogue("n1"), [responseInput({ operations: [] })]).at(-1)?.lines[1]).toBe(
+    expect(playDialogue(startBootstrapRetryDialogue("n1"), [none]).at(-1)?.state).toBeUndefined();
+    expect(playDialogue(startBootstrapRetryDialogue("n1"), [responseInput({ operations: [] })]).at(-1)?.lines[1]).toBe(
       "nothing was changed",
     );
   });

@@ -32,7 +32,7 @@ export const startPowerDialogue = (name: string): PowerOrRetryDialogueStep => ({
   lines: ["power:", "  r  reboot the machine", "  s  shut down the machine", "r, s, or q to go back:"],
 });
 
-export const startRetryDialogue = (name: string): PowerOrRetryDialogueStep => ({
+export const startBootstrapRetryDialogue = (name: string): PowerOrRetryDialogueStep => ({
   state: { at: "looking", name },
   lines: ["checking for a failed installation or bootstrap"],
   request: { method: "GET", path: "/v1/operations" },

@@ -3,7 +3,7 @@
  * be started at boot.
  */
 import type { ArrayStartAnswer, StoppedArrayAnswer, StoppedArraysAnswer } from "../../api/wire.ts";
-import type { DialogueResponse, DialogueInput, DialogueStep } from "./dialogue.ts";
+import type { DialogueRequestResult, DialogueInput, DialogueStep } from "./dialogue.ts";
 import {
   formatConfirmationPrompt,
   isCancelInput,
@@ -24,7 +24,7 @@ export type ArrayStartDialogueStep = DialogueStep<ArrayStartDialogueState, Conso
 
 const HOW_TO_CHECK = "press a on the status screen to check whether the array is still stopped";
 
-export const startArrayDialogue = (): ArrayStartDialogueStep => ({
+export const startRaidStartDialogue = (): ArrayStartDialogueStep => ({
   state: { at: "looking" },
   lines: ["checking for stopped RAID arrays"],
   request: { method: "GET", path: "/v1/arrays/stopped" },
@@ -54,7 +54,7 @@ export function advanceArrayDialogue(state: ArrayStartDialogueState, input: Dial
   }
 }
 
-function handleResponse(state: ArrayStartDialogueState, response: DialogueResponse): ArrayStartDialogueStep {
+function handleResponse(state: ArrayStartDialogueState, response: DialogueRequestResult): ArrayStartDialogueStep {
   if (!response.ok && state.at === "sent" && response.isOperationStarted === true)
     return endDialogueAfterFailure(response, HOW_TO_CHECK);
   // A start that failed late may have left the array running.

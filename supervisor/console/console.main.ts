@@ -6,10 +6,10 @@ import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
 import { createRealHost } from "../../lib/host/real.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
-import { startPowerDialogue, startRetryDialogue, advancePowerOrRetryDialogue } from "./action-dialogue.ts";
-import { startArrayDialogue, advanceArrayDialogue } from "./array-dialogue.ts";
+import { startPowerDialogue, startBootstrapRetryDialogue, advancePowerOrRetryDialogue } from "./action-dialogue.ts";
+import { startRaidStartDialogue, advanceArrayDialogue } from "./array-dialogue.ts";
 import { startMovedOrCloneDialogue, advanceMovedOrCloneDialogue } from "./moved-or-clone-dialogue.ts";
-import { createMovedOrCloneExecutor } from "./moved-or-clone-request.ts";
+import { createMovedOrCloneDecisionHandler } from "./moved-or-clone-request.ts";
 import { runDialogue } from "./run-dialogue.ts";
 import {
   fillInLastNodeStatus,
@@ -20,7 +20,7 @@ import {
   renderStatusLines,
   renderStatusScreen,
 } from "./frame.ts";
-import { isNodeIdle, pauseWhileIdle, readDatabaseChangeStamp } from "./idle.ts";
+import { isNodeIdle, waitForConsoleRefresh, readDatabaseChangeStamp } from "./idle.ts";
 import { startInstallDialogue, advanceInstallDialogue } from "./install-dialogue.ts";
 import type { ConsoleView } from "./model.ts";
 import {
@@ -31,12 +31,12 @@ import {
   createLocalApiGetter,
 } from "./gather.ts";
 import { startPreviousDocumentDialogue, advancePreviousDocumentDialogue } from "./previous-dialogue.ts";
-import { type QueuedTerminal, createQueuedTerminal } from "./terminal.ts";
+import { type LineBufferedTerminal, createLineBufferedTerminal } from "./terminal.ts";
 import { runWithTty, type Tty } from "./tty.ts";
 import { parseTypedLine } from "./typed-line.ts";
 import { startSetTimeDialogue, advanceSetTimeDialogue } from "./time-dialogue.ts";
 import { startUnlockDialogue, advanceUnlockDialogue } from "./unlock-dialogue.ts";
-import { loadDetailView } from "./views.ts";
+import { loadConsoleDetailView } from "./views.ts";
 import { renderSerialOutput, renderSerialChanges, renderFullRepaint, renderChangedRows } from "./writer.ts";
 
 const usage = "usage: corium console TTY | corium console --once\n";
@@ -77,7 +77,7 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
   let displayedLines: readonly string[] | undefined;
   let lastNode: ConsoleView["node"];
   let misses = 0;
-  const terminal = createQueuedTerminal(tty, host, io.signal);
+  const terminal = createLineBufferedTerminal(tty, host, io.signal);
   let view: ConsoleView | undefined;
   while (!io.signal.aborted) {
     const line = await terminal.nextLine(0);
@@ -107,13 +107,13 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
     const isHealthy = fresh.node?.health.verdict === "healthy" && fresh.node.kubernetes?.nodeStarting !== true;
     const isUnchanged = async (): Promise<boolean> =>
       isHealthy && !io.signal.aborted && (await readDatabaseChangeStamp(host, paths)) === stamp;
-    if (isNodeIdle(view.node)) await pauseWhileIdle(terminal, host, isUnchanged);
+    if (isNodeIdle(view.node)) await waitForConsoleRefresh(terminal, host, isUnchanged);
     else if (!terminal.hasLine())
       await terminal.pause(Math.max(pollMs, Math.min(pauseToPollDurationRatio * tookMs, maxPauseMs)));
   }
 
   async function showDetailView(key: string): Promise<void> {
-    const lines = key === "" ? undefined : await loadDetailView(key, get);
+    const lines = key === "" ? undefined : await loadConsoleDetailView(key, get);
     if (lines === undefined) return;
     await tty.write(
       tty.isScreen
@@ -134,18 +134,18 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
 async function runDialogueForKey(
   key: string,
   view: ConsoleView,
-  terminal: QueuedTerminal,
+  terminal: LineBufferedTerminal,
   signal: AbortSignal,
 ): Promise<boolean> {
   switch (key) {
     case "a":
-      await runDialogue(terminal, startArrayDialogue(), { step: advanceArrayDialogue, perform: call, signal });
+      await runDialogue(terminal, startRaidStartDialogue(), { step: advanceArrayDialogue, perform: call, signal });
       return true;
     case "b":
       if (view.diskMove === undefined) return false;
       await runDialogue(terminal, startMovedOrCloneDialogue(displayedNodeName(view)), {
         step: advanceMovedOrCloneDialogue,
-        perform: createMovedOrCloneExecutor(host, paths, call),
+        perform: createMovedOrCloneDecisionHandler(host, paths, call),
         signal,
       });
       return true;
@@ -169,7 +169,7 @@ async function runDialogueForKey(
       });
       return true;
     case "t":
-      await runDialogue(terminal, startRetryDialogue(displayedNodeName(view)), {
+      await runDialogue(terminal, startBootstrapRetryDialogue(displayedNodeName(view)), {
         step: advancePowerOrRetryDialogue,
         perform: call,
         signal,

@@ -5,7 +5,7 @@
 import { toPrintableAscii, wrapConsoleLine, TERMINAL_COLUMNS } from "./frame.ts";
 import type { TypedLine } from "./typed-line.ts";
 
-export type DialogueResponse =
+export type DialogueRequestResult =
   | { readonly ok: true; readonly json: unknown }
   /**
    * `lines` holds the error message, formatted for display. `isOperationStarted` is set if the change was completed or started, or
@@ -14,7 +14,7 @@ export type DialogueResponse =
   | { readonly ok: false; readonly lines: readonly string[]; readonly isOperationStarted?: true };
 
 export type DialogueInput =
-  TypedLine | { readonly kind: "answer"; readonly answer: DialogueResponse } | { readonly kind: "timeout" };
+  TypedLine | { readonly kind: "answer"; readonly answer: DialogueRequestResult } | { readonly kind: "timeout" };
 
 export interface DialogueStep<S, R> {
   /** The next state, or undefined when the dialogue has ended. */
@@ -45,7 +45,7 @@ export function endDialogue(...lines: readonly string[]): { readonly lines: read
  * may have run.
  */
 export function endDialogueAfterFailure(
-  { lines, isOperationStarted }: DialogueResponse & { readonly ok: false },
+  { lines, isOperationStarted }: DialogueRequestResult & { readonly ok: false },
   howToCheck: string | undefined,
 ): { readonly lines: readonly string[] } {
   return isOperationStarted === true && howToCheck !== undefined

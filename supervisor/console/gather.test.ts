@@ -10,7 +10,7 @@ import {
   didRequestStartOperation,
   type LocalApiGetter,
 } from "./gather.ts";
-import { loadDetailView } from "./views.ts";
+import { loadConsoleDetailView } from "./views.ts";
 
 const addresses = JSON.stringify([
   {
@@ -95,10 +95,12 @@ test("shows the detail view for a key, nothing for an unknown key, and an error 
     path === "/v1/config/status"
       ? { text: '{"state":"drifted","reasons":[{"code":"x","message":"k0s.yaml was edited"}]}' }
       : { text: "nonsense" };
-  expect(await loadDetailView("c", get)).toEqual(["configuration: drifted", "  k0s.yaml was edited"]);
-  expect(await loadDetailView("d", get)).toEqual(["failed to parse the API response"]);
-  expect(await loadDetailView("constructor", get)).toBeUndefined();
-  expect(await loadDetailView("d", async () => ({ problem: "not answering yet" }))).toEqual(["api: not answering yet"]);
+  expect(await loadConsoleDetailView("c", get)).toEqual(["configuration: drifted", "  k0s.yaml was edited"]);
+  expect(await loadConsoleDetailView("d", get)).toEqual(["failed to parse the API response"]);
+  expect(await loadConsoleDetailView("constructor", get)).toBeUndefined();
+  expect(await loadConsoleDetailView("d", async () => ({ problem: "not answering yet" }))).toEqual([
+    "api: not answering yet",
+  ]);
 });
 
 test("fetches each event once and keeps the latest ones while the API is unreachable", async () => {

@@ -6,8 +6,8 @@ import type { ErrorBody, NodeAnswer } from "../../api/wire.ts";
 import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { EventRecord } from "../../state/model.ts";
-import type { DialogueResponse } from "./dialogue.ts";
-import type { ConsoleView, EnrollmentDetails } from "./model.ts";
+import type { DialogueRequestResult } from "./dialogue.ts";
+import type { ConsoleView, ClaimCodeAndFingerprint } from "./model.ts";
 import type { ConsoleApiRequest } from "./request.ts";
 import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
 import { readDiskMoveMarker } from "../node/machine-change.ts";
@@ -43,8 +43,8 @@ export const createLocalApiGetter =
  */
 export const createSocketApiCaller =
   (socket: string, sleep: (ms: number) => Promise<void>) =>
-  async ({ method, path, body, ifMatch, isLong }: ConsoleApiRequest): Promise<DialogueResponse> => {
-    const send = async (): Promise<DialogueResponse> => {
+  async ({ method, path, body, ifMatch, isLong }: ConsoleApiRequest): Promise<DialogueRequestResult> => {
+    const send = async (): Promise<DialogueRequestResult> => {
       const response = await fetch(`http://localhost${path}`, {
         unix: socket,
         method,
@@ -65,13 +65,13 @@ export const createSocketApiCaller =
         ...(response.status >= 500 || didRequestStartOperation(json) ? { isOperationStarted: true } : {}),
       };
     };
-    const pendingResponse = send().catch((error: unknown): DialogueResponse => ({
+    const pendingResponse = send().catch((error: unknown): DialogueRequestResult => ({
       ok: false,
       lines: ["the node's API is not responding"],
       ...(isConnectFailure(error) ? {} : { isOperationStarted: true }),
     }));
     if (isLong !== true) return pendingResponse;
-    const assumedAccepted = sleep(ASSUME_ACCEPTED_AFTER_MS).then((): DialogueResponse => ({ ok: true, json: {} }));
+    const assumedAccepted = sleep(ASSUME_ACCEPTED_AFTER_MS).then((): DialogueRequestResult => ({ ok: true, json: {} }));
     return Promise.race([pendingResponse, assumedAccepted]);
   };
 
@@ -161,7 +161,7 @@ export async function collectConsoleView({
     get("/v1/node"),
     readEvents(),
     readAddresses(),
-    readJson<EnrollmentDetails>(host, paths.enrollment),
+    readJson<ClaimCodeAndFingerprint>(host, paths.enrollment),
     host.files.readText(bootstrapStatusPath(paths.runDir), { maxBytes: 65_536 }),
     readJson<BootFacts>(host, paths.bootFacts, "mode"),
     host.files.readText("/proc/sys/kernel/hostname"),

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { pauseWhileIdle, readDatabaseChangeStamp } from "./idle.ts";
+import { waitForConsoleRefresh, readDatabaseChangeStamp } from "./idle.ts";
 
 /** Returns the second since the boot at which a pause that begins at `fromSecond` ends. */
 async function wakeSecond(fromSecond: number, { changesAt = Infinity, typesAt = Infinity } = {}): Promise<number> {
@@ -12,7 +12,7 @@ async function wakeSecond(fromSecond: number, { changesAt = Infinity, typesAt = 
     hasLine: () => second() >= typesAt,
     pause: (ms: number) => clock.sleep(Math.min(ms, (typesAt - second()) * 1000)),
   };
-  await pauseWhileIdle(terminal, { clock }, async () => second() < changesAt);
+  await waitForConsoleRefresh(terminal, { clock }, async () => second() < changesAt);
   return second();
 }
 

@@ -5,7 +5,7 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { QueuedTerminal } from "./terminal.ts";
+import type { LineBufferedTerminal } from "./terminal.ts";
 
 const CHECK_MS = 15_000;
 const REFRESH_MS = 60_000;
@@ -26,8 +26,8 @@ export async function readDatabaseChangeStamp(
  * Pauses until the next quarter of a minute, and while `isUnchanged` holds, until the next full minute. A typed line ends the
  * pause. All consoles count from the boot, so they wake together and share one status.
  */
-export async function pauseWhileIdle(
-  terminal: Pick<QueuedTerminal, "pause" | "hasLine">,
+export async function waitForConsoleRefresh(
+  terminal: Pick<LineBufferedTerminal, "pause" | "hasLine">,
   { clock }: Pick<Host, "clock">,
   isUnchanged: () => Promise<boolean>,
 ): Promise<void> {

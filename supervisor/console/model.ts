@@ -13,7 +13,7 @@ export interface ConsoleView {
   /** The node's status. It is undefined while the API is unreachable, and `apiProblem` then gives the reason. */
   readonly node?: NodeAnswer;
   readonly apiProblem?: string;
-  readonly enrollment?: EnrollmentDetails;
+  readonly enrollment?: ClaimCodeAndFingerprint;
   readonly bootstrap?: BootstrapStatus;
   readonly boot?: BootFacts;
   readonly diskMove?: DiskMoveBetweenMachines;
@@ -25,7 +25,7 @@ export interface ConsoleView {
  * The claim code and certificate fingerprint needed to claim the node during this boot. They are removed once the node
  * is claimed.
  */
-export interface EnrollmentDetails {
+export interface ClaimCodeAndFingerprint {
   readonly code?: string;
   readonly fingerprint?: string;
 }

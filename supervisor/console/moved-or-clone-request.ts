@@ -9,12 +9,12 @@ import type { Result } from "../../lib/core/result.ts";
 import { recordMoveToNewMachine, rebootAfterDiskMove } from "../node/machine-change.ts";
 import { RESET_UNIT, writeResetIntent } from "../node/reset-files.ts";
 import type { MovedOrCloneDecision } from "./moved-or-clone-dialogue.ts";
-import type { DialogueResponse } from "./dialogue.ts";
+import type { DialogueRequestResult } from "./dialogue.ts";
 import type { ConsoleApiRequest } from "./request.ts";
 
-export const createMovedOrCloneExecutor =
-  (host: Host, paths: NodePaths, call: (request: ConsoleApiRequest) => Promise<DialogueResponse>) =>
-  async (request: MovedOrCloneDecision): Promise<DialogueResponse> => {
+export const createMovedOrCloneDecisionHandler =
+  (host: Host, paths: NodePaths, call: (request: ConsoleApiRequest) => Promise<DialogueRequestResult>) =>
+  async (request: MovedOrCloneDecision): Promise<DialogueRequestResult> => {
     // The probe uses a route that needs the database, because an API without its database refuses both the moved and
     // the reset request.
     const probe = await call({ method: "GET", path: "/v1/operations" });

@@ -1,27 +1,27 @@
 import { expect, test } from "bun:test";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import type { OsRenewalCandidate } from "../first-boot/renew-system.ts";
+import type { InstallationWithRenewalPlan } from "../first-boot/renew-system.ts";
 import type { DialogueInput } from "./dialogue.ts";
-import { startRenewDialogue, type RenewDialogueRequest, advanceRenewDialogue } from "./renew-dialogue.ts";
+import { startOsRenewalDialogue, type RenewDialogueRequest, advanceOsRenewalDialogue } from "./renew-dialogue.ts";
 import { parseTypedLine } from "./typed-line.ts";
 
-const offer = (node: string): OsRenewalCandidate => ({
+const offer = (node: string): InstallationWithRenewalPlan => ({
   disks: `the disk of ${node}`,
   plan: ok({ installation: `id-${node}`, node, summary: [`node: ${node}`, "from: 1", "to: 2"] }),
 });
-const refused: OsRenewalCandidate = {
+const refused: InstallationWithRenewalPlan = {
   disks: "/dev/sdc",
   plan: fail("older", "it is older", { hint: "take a later one" }),
 };
 const responseInput = (json: unknown): DialogueInput => ({ kind: "answer", answer: { ok: true, json } });
 
-function playDialogue(offers: readonly OsRenewalCandidate[], ...inputs: readonly (string | DialogueInput)[]) {
+function playDialogue(offers: readonly InstallationWithRenewalPlan[], ...inputs: readonly (string | DialogueInput)[]) {
   const requests: RenewDialogueRequest[] = [];
-  let turn = startRenewDialogue();
+  let turn = startOsRenewalDialogue();
   for (const each of [responseInput(offers), ...inputs]) {
     if (turn.state === undefined) break;
-    turn = advanceRenewDialogue(turn.state, typeof each === "string" ? parseTypedLine(each) : each);
+    turn = advanceOsRenewalDialogue(turn.state, typeof each === "string" ? parseTypedLine(each) : each);
     if (turn.request !== undefined) requests.push(turn.request);
   }
   return { lines: turn.lines, requests };

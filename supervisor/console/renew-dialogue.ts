@@ -3,7 +3,7 @@
  * renew (replace its system and keep its data), sees the old and new release, and confirms.
  */
 import { formatError } from "../../lib/core/app-error.ts";
-import type { OsRenewalCandidate, OsRenewalResult } from "../first-boot/renew-system.ts";
+import type { InstallationWithRenewalPlan, OsRenewalResult } from "../first-boot/renew-system.ts";
 import type { DialogueInput, DialogueStep } from "./dialogue.ts";
 import {
   formatConfirmationPrompt,
@@ -19,24 +19,24 @@ export type RenewDialogueRequest =
 
 type RenewDialogueState =
   | { readonly at: "looking" }
-  | { readonly at: "choosing"; readonly offers: readonly OsRenewalCandidate[] }
+  | { readonly at: "choosing"; readonly offers: readonly InstallationWithRenewalPlan[] }
   | { readonly at: "confirm"; readonly words: string; readonly request: RenewDialogueRequest }
   | { readonly at: "sent" };
 
-export type RenewDialogueStep = DialogueStep<RenewDialogueState, RenewDialogueRequest>;
+export type OsRenewalDialogueStep = DialogueStep<RenewDialogueState, RenewDialogueRequest>;
 
-export const startRenewDialogue = (): RenewDialogueStep => ({
+export const startOsRenewalDialogue = (): OsRenewalDialogueStep => ({
   state: { at: "looking" },
   lines: ["searching for Corium installations"],
   request: { do: "list" },
 });
 
-export function advanceRenewDialogue(state: RenewDialogueState, input: DialogueInput): RenewDialogueStep {
+export function advanceOsRenewalDialogue(state: RenewDialogueState, input: DialogueInput): OsRenewalDialogueStep {
   if (input.kind === "answer") {
     const { answer } = input;
     if (!answer.ok) return endDialogue(...answer.lines);
     return state.at === "looking"
-      ? promptForInstallation(answer.json as readonly OsRenewalCandidate[])
+      ? promptForInstallation(answer.json as readonly InstallationWithRenewalPlan[])
       : reportOutcome(answer.json as OsRenewalResult);
   }
   if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
@@ -55,7 +55,7 @@ export function advanceRenewDialogue(state: RenewDialogueState, input: DialogueI
   }
 }
 
-function promptForInstallation(offers: readonly OsRenewalCandidate[]): RenewDialogueStep {
+function promptForInstallation(offers: readonly InstallationWithRenewalPlan[]): OsRenewalDialogueStep {
   const [first, ...more] = offers;
   if (first === undefined) return endDialogue("no Corium installation found", NOTHING_CHANGED_MESSAGE);
   if (more.length === 0) return promptForConfirmation(first);
@@ -69,7 +69,7 @@ function promptForInstallation(offers: readonly OsRenewalCandidate[]): RenewDial
   };
 }
 
-function promptForConfirmation({ disks, plan }: OsRenewalCandidate): RenewDialogueStep {
+function promptForConfirmation({ disks, plan }: InstallationWithRenewalPlan): OsRenewalDialogueStep {
   if (!plan.ok)
     return endDialogue(
       `cannot renew the installation on ${disks}:`,
@@ -89,7 +89,7 @@ function promptForConfirmation({ disks, plan }: OsRenewalCandidate): RenewDialog
   };
 }
 
-const reportOutcome = ({ node, isChanged }: OsRenewalResult): RenewDialogueStep =>
+const reportOutcome = ({ node, isChanged }: OsRenewalResult): OsRenewalDialogueStep =>
   isChanged
     ? endDialogue(`${node} was renewed; remove the boot media and reboot the machine`)
     : endDialogue(`${node} already has this release`, NOTHING_CHANGED_MESSAGE);

@@ -3,7 +3,7 @@
  * displayed name.
  */
 import type { RescueFilesystem, RescueTargetSystem, RescueInspection } from "../operations/rescue.ts";
-import type { DialogueResponse, DialogueInput, DialogueStep } from "./dialogue.ts";
+import type { DialogueRequestResult, DialogueInput, DialogueStep } from "./dialogue.ts";
 import { formatVolumeKeyPrompt } from "./unlock-dialogue.ts";
 import {
   formatConfirmationPrompt,
@@ -108,7 +108,7 @@ export function advanceRescueMenu(state: RescueMenuState, input: DialogueInput):
   }
 }
 
-function handleResponse(state: RescueMenuState, response: DialogueResponse): RescueMenuStep {
+function handleResponse(state: RescueMenuState, response: DialogueRequestResult): RescueMenuStep {
   if (state.at === "looking") {
     if (response.ok) return showMenu(response.json as RescueInspection, state.before);
     const emptyInspection = { isLive: false, hostname: "corium", systems: [], filesystems: [], addresses: [] };

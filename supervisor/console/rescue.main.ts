@@ -10,14 +10,14 @@ import { Secret } from "../../lib/core/secret.ts";
 import { version } from "../../lib/core/version.ts";
 import { readDiskInventory } from "../../disks/read-inventory.ts";
 import { createRealHost } from "../../lib/host/real.ts";
-import { unlockLuksVolume } from "../../luks/volumes.ts";
+import { unlockLuksVolumeAndRebindTpm } from "../../luks/volumes.ts";
 import { createOsRenewalExecutors } from "../../provision/renew/run-steps.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { tryReadBootFacts } from "../node/machine.ts";
 import { unpinOperatorCa } from "../node/re-key.ts";
 import { readBootMediaRelease } from "../first-boot/install.ts";
 import {
-  listOsRenewalCandidates,
+  listRenewableInstallations,
   renewInstalledOs,
   type SystemRenewalDependencies,
 } from "../first-boot/renew-system.ts";
@@ -25,11 +25,11 @@ import type { RescueService } from "../operations/rescue.ts";
 import { createRescueService } from "../operations/rescue.ts";
 import { createEncryptedVolumeService } from "../node/volumes.ts";
 import { runDialogue } from "./run-dialogue.ts";
-import { type DialogueResponse, formatForTerminal } from "./dialogue.ts";
-import { startRenewDialogue, type RenewDialogueRequest, advanceRenewDialogue } from "./renew-dialogue.ts";
+import { type DialogueRequestResult, formatForTerminal } from "./dialogue.ts";
+import { startOsRenewalDialogue, type RenewDialogueRequest, advanceOsRenewalDialogue } from "./renew-dialogue.ts";
 import type { RescueMenuRequest } from "./rescue-dialogue.ts";
 import { startRescueMenu, advanceRescueMenu } from "./rescue-dialogue.ts";
-import { createQueuedTerminal } from "./terminal.ts";
+import { createLineBufferedTerminal } from "./terminal.ts";
 import { runWithTty, type Tty } from "./tty.ts";
 
 export const rescueCommand: CliCommandHandler = async (argv, io) => {
@@ -58,17 +58,17 @@ async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
     openState,
     reKey: unpinOperatorCa,
     volumesOf: (state) => createEncryptedVolumeService(host, state),
-    unlock: unlockLuksVolume,
+    unlock: unlockLuksVolumeAndRebindTpm,
   });
-  const terminal = createQueuedTerminal(tty, host, io.signal);
+  const terminal = createLineBufferedTerminal(tty, host, io.signal);
   const report = (line: string): void => void terminal.write(`\r\n${formatForTerminal([line]).join("\r\n")}`);
   const live = { host, paths, boot, readInventory: readDisks, report };
-  const perform = async (request: RescueMenuRequest): Promise<DialogueResponse> => {
+  const perform = async (request: RescueMenuRequest): Promise<DialogueRequestResult> => {
     if (request.do !== "ask-about-renewal") return toDialogueResponse(await executeRescueRequest(rescue, request));
-    const performRenewal = async (renewRequest: RenewDialogueRequest): Promise<DialogueResponse> =>
+    const performRenewal = async (renewRequest: RenewDialogueRequest): Promise<DialogueRequestResult> =>
       toDialogueResponse(await executeRenewRequest(live, renewRequest));
-    await runDialogue(terminal, startRenewDialogue(), {
-      step: advanceRenewDialogue,
+    await runDialogue(terminal, startOsRenewalDialogue(), {
+      step: advanceOsRenewalDialogue,
       perform: performRenewal,
       signal: io.signal,
     });
@@ -92,7 +92,7 @@ async function openState(
   }
 }
 
-const toDialogueResponse = (result: Result<unknown, AppError>): DialogueResponse =>
+const toDialogueResponse = (result: Result<unknown, AppError>): DialogueRequestResult =>
   result.ok ? { ok: true, json: result.value } : { ok: false, lines: formatError(result.error).split("\n") };
 
 async function executeRenewRequest(
@@ -118,7 +118,7 @@ async function executeRenewRequest(
   };
   try {
     return await (request.do === "list"
-      ? listOsRenewalCandidates(ports)
+      ? listRenewableInstallations(ports)
       : renewInstalledOs(ports, request.installation, request.agreed));
   } finally {
     state.value.close();

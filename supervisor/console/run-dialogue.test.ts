@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { DialogueResponse, DialogueInput, DialogueStep } from "./dialogue.ts";
+import type { DialogueRequestResult, DialogueInput, DialogueStep } from "./dialogue.ts";
 import { runDialogue, type DialogueTerminal } from "./run-dialogue.ts";
 
 type State = "asked" | "sent";
@@ -22,7 +22,7 @@ function fakeTerminal(isScreen: boolean, typed: (string | undefined)[]) {
   };
   return { port, written: () => written, forgotten: () => forgotten };
 }
-const perform = async (): Promise<DialogueResponse> => ({ ok: true, json: {} });
+const perform = async (): Promise<DialogueRequestResult> => ({ ok: true, json: {} });
 
 describe("runDialogue", () => {
   test("writes plain lines without cursor control on a serial console", async () => {

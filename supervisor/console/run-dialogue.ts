@@ -1,12 +1,12 @@
 /** Runs a dialogue on a terminal: displays each step, executes its request, and waits for a line of input. */
-import type { DialogueResponse, DialogueInput, DialogueStep } from "./dialogue.ts";
+import type { DialogueRequestResult, DialogueInput, DialogueStep } from "./dialogue.ts";
 import { DIALOGUE_INPUT_TIMEOUT_MS } from "./dialogue.ts";
 import { parseTypedLine } from "./typed-line.ts";
 import { renderSerialOutput, renderFullRepaint } from "./writer.ts";
 
 export interface DialogueHandlers<S, R> {
   readonly step: (state: S, input: DialogueInput) => DialogueStep<S, R>;
-  readonly perform: (request: R) => Promise<DialogueResponse>;
+  readonly perform: (request: R) => Promise<DialogueRequestResult>;
   readonly signal?: AbortSignal;
 }
 

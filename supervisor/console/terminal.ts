@@ -6,7 +6,7 @@ import type { Tty } from "./tty.ts";
 /** The limit keeps a flooded serial port from filling the memory. */
 const MAX_QUEUED_LINES = 64;
 
-export interface QueuedTerminal extends DialogueTerminal {
+export interface LineBufferedTerminal extends DialogueTerminal {
   /** Returns true if a typed line is waiting in the queue. */
   readonly hasLine: () => boolean;
   /** Returns true if the next queued line is blank. */
@@ -21,11 +21,11 @@ export interface QueuedTerminal extends DialogueTerminal {
  */
 const sttyArgv = (path: string, isOn: boolean): string[] => ["stty", "-F", path, isOn ? "echo" : "-echo"];
 
-export function createQueuedTerminal(
+export function createLineBufferedTerminal(
   tty: Tty,
   { clock, exec }: Pick<Host, "clock" | "exec">,
   signal: AbortSignal,
-): QueuedTerminal {
+): LineBufferedTerminal {
   const queuedLines: string[] = [];
   let wake = new AbortController();
   tty.onLine((line) => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { DialogueResponse, DialogueInput } from "./dialogue.ts";
+import type { DialogueRequestResult, DialogueInput } from "./dialogue.ts";
 import { runDialogue, type DialogueTerminal } from "./run-dialogue.ts";
 import { parseTypedLine } from "./typed-line.ts";
 import type { UnlockDialogueStep } from "./unlock-dialogue.ts";
@@ -81,7 +81,10 @@ describe("on a terminal", () => {
         return canHide;
       },
     };
-    const perform = async (request: { readonly path: string; readonly body?: unknown }): Promise<DialogueResponse> => {
+    const perform = async (request: {
+      readonly path: string;
+      readonly body?: unknown;
+    }): Promise<DialogueRequestResult> => {
       asked.push(request.body ?? request.path);
       const json = request.body === undefined ? { storage: { volumes: [{ name: "v", state: "locked" }] } } : {};
       return { ok: true, json: { boundAnew: false, problems: [], ...json } };

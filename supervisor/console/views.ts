@@ -51,7 +51,7 @@ const views: Readonly<Record<string, DetailView>> = {
 };
 
 /** Fetches and renders the detail view for a console key. Returns undefined if the key has no view. */
-export async function loadDetailView(key: string, get: LocalApiGetter): Promise<readonly string[] | undefined> {
+export async function loadConsoleDetailView(key: string, get: LocalApiGetter): Promise<readonly string[] | undefined> {
   const view = Object.hasOwn(views, key) ? views[key] : undefined;
   if (view === undefined) return undefined;
   try {

@@ -6,7 +6,7 @@ import { nodePaths } from "../../lib/core/paths.ts";
 import { openState } from "../../state/open.ts";
 import { runDiskHealthChecks } from "./run.ts";
 import { createDiskIdentityReader } from "../node/disk-identities.ts";
-import { tryReadBootFacts, readMachineInfo } from "../node/machine.ts";
+import { tryReadBootFacts, readHostnameAndOsInfo } from "../node/machine.ts";
 
 export const diskHealthCommand: CliCommandHandler = async (argv, io) => {
   if (argv.length > 0) {
@@ -30,7 +30,7 @@ export const diskHealthCommand: CliCommandHandler = async (argv, io) => {
     return 1;
   }
   try {
-    const { machineId } = await readMachineInfo(host);
+    const { machineId } = await readHostnameAndOsInfo(host);
     const context = { host, state: opened.value, machineId, bootId: bootId.value.trim(), signal: io.signal };
     await runDiskHealthChecks(context, boot, createDiskIdentityReader(host));
     return 0;

@@ -2,7 +2,7 @@
  * Runs one round of SMART checks, trims and RAID scrubs. It takes a few seconds, or as long as a scrub runs
  * (docs/adr/0320-disk-care.md).
  */
-import { listMountPoints } from "../../config/mount-points.ts";
+import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { SYSTEM_ARRAY_NAME, listExpectedSystemArrays } from "../../boot/mirror/report.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
@@ -38,7 +38,10 @@ export async function runDiskHealthChecks(
       await pollSmartAndRecord(context, await identities());
       if (signal.aborted) return;
       const document = state.baseline.get() === undefined ? undefined : readDocument()?.document;
-      await runDueFstrims(context, [...SYSTEM_MOUNTS, ...(document === undefined ? [] : listMountPoints(document))]);
+      await runDueFstrims(context, [
+        ...SYSTEM_MOUNTS,
+        ...(document === undefined ? [] : listDocumentMountPoints(document)),
+      ]);
       nextRoundMs = host.clock.monotonicMs() + TIMER_INTERVAL_MS;
     }
     const dataArrays = listActiveOwnedStorage(state).flatMap(({ kind, name, uuid }) =>

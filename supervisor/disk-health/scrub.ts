@@ -4,7 +4,7 @@ import { readArraySyncStates, startRaidScrub, stopRaidScrub } from "../../raid/s
 import {
   advanceScrubProgress,
   INITIAL_SCRUB_PROGRESS,
-  withScrubPaused,
+  toPausedScrubProgress,
   withScrubStarted,
   type ArraySyncState,
 } from "../../raid/scrub/progress.ts";
@@ -67,7 +67,7 @@ export async function advanceRaidScrubs(context: DiskHealthContext, targets: rea
     if (record.run?.check === undefined || facts === undefined) continue;
     if (!isRebuilding) return true;
     // Record the pause first, because a check that is stopped before its first checkpoint looks like a finished one.
-    update(index, { ...record, run: withScrubPaused(record.run) });
+    update(index, { ...record, run: toPausedScrubProgress(record.run) });
     await stopRaidScrub(host, facts.device);
   }
   if (isRebuilding || all.some(({ action }) => action === "check" || action === "repair")) return false;

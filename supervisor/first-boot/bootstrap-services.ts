@@ -4,7 +4,7 @@
  */
 import type { FoundDocument as FoundSource, DocumentSearchResult } from "../../config/source.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { DiskUserInventory, DiskInventory } from "../../lib/core/disk.ts";
+import type { DisksInUseInventory, DiskInventory } from "../../lib/core/disk.ts";
 import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -34,7 +34,7 @@ export interface BootstrapServices {
    * Checks which disks are in use before each destructive step. Defaults to reading the full inventory, which gives the
    * same result but is slower.
    */
-  readonly readDiskUse?: () => Promise<Result<DiskUserInventory, AppError>>;
+  readonly readDiskUse?: () => Promise<Result<DisksInUseInventory, AppError>>;
   readonly executors: (ports: NodeStepDependencies) => StepExecutorsByKind<Exclude<ProvisionStep, RestoreStep>>;
   readonly installExecutors: (carryOver: InstallStateCopier) => StepExecutorsByKind<InstallStep>;
   readonly signal?: AbortSignal;

@@ -1,5 +1,5 @@
 /** Runs first boot, which turns a document into a running node or, on a live system, into an installed disk. */
-import { createJoinHandoverDependencies } from "../../apply/handover/joining.ts";
+import { createJoinCniHandoverDependencies } from "../../apply/handover/joining.ts";
 import type { Document, LuksSpec } from "../../config/document.ts";
 import type { SecretField } from "../../config/secrets.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -24,7 +24,7 @@ import { readMachineFacts, readImageBuildTimeMs, resolveSecrets } from "../../pr
 import { probeNetwork } from "../../provision/first-boot/probe-network.ts";
 import {
   listFilesHiddenByMounts,
-  readLuksVolumeFacts,
+  probeLuksVolumes,
   readInstalledMountUnits,
 } from "../../provision/storage/run-steps.ts";
 import { ensureBootEnvExists } from "../../boot/run-bootstate.ts";
@@ -33,12 +33,12 @@ import { readSystemMirror } from "../../boot/mirror/read.ts";
 import { getStatePartitionPath } from "../../boot/mirror/parse.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import { planBootstrap } from "../../provision/first-boot/plan.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { selectNodeAddresses } from "../../provision/machine/addresses.ts";
 import { findStaleConfigArtifacts } from "../../provision/first-boot/earlier/remove.ts";
 import { type StaleConfigArtifacts, listStaleConfigCandidates } from "../../provision/first-boot/earlier/plan.ts";
 import type { MachineFacts } from "../../provision/machine/facts.ts";
-import { isJoinTokenFromSource, JOIN_TOKEN_FROM_FIELD, recordJoinTokenSource } from "./join-token.ts";
+import { storedJoinTokenMatchesSource, JOIN_TOKEN_FROM_FIELD, recordJoinTokenSource } from "./join-token.ts";
 import {
   AWAITING_CLAIM_MESSAGE,
   isAwaitingDocumentAfterReset,
@@ -209,7 +209,7 @@ export async function inspectAndPlanBootstrap(
   const volumes =
     document.luks.length === 0
       ? undefined
-      : await readLuksVolumeFacts(host, document, records, (spec) =>
+      : await probeLuksVolumes(host, document, records, (spec) =>
           resolvePassphraseWithoutWaiting(host, document, spec, secrets, options.isDry),
         );
   if (volumes?.ok === false) return volumes;
@@ -248,7 +248,7 @@ async function findEarlierDocumentLeftovers(
 ): Promise<StaleConfigArtifacts> {
   const documents = state.documents
     .list()
-    .flatMap(({ text }) => parseDocument(text, { nowMs: ALREADY_APPLIED_TIME }).document ?? []);
+    .flatMap(({ text }) => parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document ?? []);
   const { hostname, machineId } = facts;
   const addresses = selectNodeAddresses(document, facts);
   return findStaleConfigArtifacts(
@@ -313,7 +313,7 @@ function createNodePorts(
         recordJoinTokenSource(state.meta, host.random, source, secret);
     },
     secrets,
-    handover: createJoinHandoverDependencies(host, state),
+    handover: createJoinCniHandoverDependencies(host, state),
     baseline: {
       isRecorded: (step) => isRecorded(services, step),
       record: (step, rendered) => {
@@ -348,7 +348,7 @@ function withFallback(
   if (volume !== undefined) return { ...secret, fallbackFile: luksPassphrasePath(volume) };
   if (secret.path !== JOIN_TOKEN_FROM_FIELD) return secret;
   const isFromSource = (stored: string): boolean =>
-    isJoinTokenFromSource(state.meta, host.random, secret.source, stored);
+    storedJoinTokenMatchesSource(state.meta, host.random, secret.source, stored);
   return { ...secret, fallbackFile: K0S_JOIN_TOKEN_PATH, isFromSource };
 }
 

@@ -12,7 +12,7 @@ import { openState } from "../../state/open.ts";
 import { listInterruptedOperations, getOperationHandle } from "../../state/runner.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
-export interface LiveStateCopyOptions {
+export interface InstallStateCopyOptions {
   readonly host: Host;
   /** The live system's state directory. */
   readonly stateDir: string;
@@ -33,7 +33,7 @@ export function createLiveStateCopier({
   snapshotTo,
   documentText,
   operation,
-}: LiveStateCopyOptions): InstallStateCopier {
+}: InstallStateCopyOptions): InstallStateCopier {
   const { files } = host;
 
   async function copyTree(from: string, to: string): Promise<Result<void, AppError>> {

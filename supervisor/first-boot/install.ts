@@ -15,7 +15,7 @@ import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { SITE_CA_PATH } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { selectPersistentKernelArguments, type FirmwareType, planInstall } from "../../provision/install/plan.ts";
-import { verifySeedBundles } from "../../provision/install/copy-images.ts";
+import { verifySeedImageBundles } from "../../provision/install/copy-images.ts";
 import { readInstallMarkers, unmountInstallLeftovers } from "../../provision/install/interrupted-install.ts";
 import type { BootMediaRelease } from "../../provision/renew/model.ts";
 import { createK0sVersionReader } from "../node/machine.ts";
@@ -79,7 +79,7 @@ async function install(
   const images = plan.steps.find((step) => step.kind === "install:images");
   if (images !== undefined) {
     reporter.emit({ state: "running", message: "checking the image bundles" });
-    const checked = await verifySeedBundles(host, images, services.boot);
+    const checked = await verifySeedImageBundles(host, images, services.boot);
     if (!checked.ok) return checked;
   }
   const storedAtMs = recordActiveDocument(services, obtained.found);

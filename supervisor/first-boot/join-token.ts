@@ -25,7 +25,7 @@ export function recordJoinTokenSource(
   meta.set("join-token", fingerprintSourceAndToken(meta, random, source, token.reveal()));
 }
 
-export const isJoinTokenFromSource = (
+export const storedJoinTokenMatchesSource = (
   meta: MetaStore,
   random: RandomSource,
   source: SecretSource,

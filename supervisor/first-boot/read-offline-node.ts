@@ -18,7 +18,7 @@ import type { AppliedConfigBaseline } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { SlotReleasesRecord } from "../upgrade/records.ts";
 
-export interface OfflineNodeReadDependencies {
+export interface InstalledStateReadDependencies {
   readonly host: Host;
   /** The live system's paths. */
   readonly paths: Pick<NodePaths, "tmpDir">;
@@ -26,7 +26,7 @@ export interface OfflineNodeReadDependencies {
 }
 
 export async function readOfflineNodeState(
-  ports: OfflineNodeReadDependencies,
+  ports: InstalledStateReadDependencies,
   device: string,
 ): Promise<Result<InstalledNodeRecord, AppError>> {
   const { host, paths } = ports;
@@ -68,7 +68,7 @@ async function extractStateFiles(host: Host, device: string, directory: string):
 }
 
 async function readCopy(
-  { host, openState }: OfflineNodeReadDependencies,
+  { host, openState }: InstalledStateReadDependencies,
   directory: string,
 ): Promise<Result<InstalledNodeRecord, AppError>> {
   const copy = nodePaths(directory);

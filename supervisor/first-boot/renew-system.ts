@@ -32,11 +32,11 @@ import {
   beginOperation,
   listInterruptedOperations,
   type OperationHandle,
-  takeOverOperation,
+  takeOperationOwnership,
 } from "../../state/runner.ts";
-import { type OfflineNodeReadDependencies, readOfflineNodeState } from "./read-offline-node.ts";
+import { type InstalledStateReadDependencies, readOfflineNodeState } from "./read-offline-node.ts";
 
-export interface SystemRenewalDependencies extends OfflineNodeReadDependencies {
+export interface SystemRenewalDependencies extends InstalledStateReadDependencies {
   /**
    * The live system's state. The renewal is recorded as an operation there and leaves no trace in the installed node's
    * state.
@@ -50,7 +50,7 @@ export interface SystemRenewalDependencies extends OfflineNodeReadDependencies {
 }
 
 /** An installation found on this machine, with its renewal plan or the reason it cannot be renewed. */
-export interface OsRenewalCandidate {
+export interface InstallationWithRenewalPlan {
   readonly disks: string;
   readonly plan: Result<Omit<OsRenewalPlan, "steps">, AppError>;
 }
@@ -62,13 +62,13 @@ export interface OsRenewalResult {
 }
 
 /** Lists the installations on this machine with their renewal plans, without writing to their disks. */
-export const listOsRenewalCandidates = (
+export const listRenewableInstallations = (
   ports: SystemRenewalDependencies,
-): Promise<Result<readonly OsRenewalCandidate[], AppError>> =>
+): Promise<Result<readonly InstallationWithRenewalPlan[], AppError>> =>
   runExclusively(ports, async () => {
     const inventory = await ports.readInventory();
     if (!inventory.ok) return inventory;
-    const candidates: OsRenewalCandidate[] = [];
+    const candidates: InstallationWithRenewalPlan[] = [];
     for (const each of findInstallations(inventory.value))
       candidates.push({
         disks: formatDiskList(each.disks),
@@ -101,7 +101,7 @@ async function runExclusively<T>(
   const run =
     interrupted === undefined
       ? beginOperation(runner, "renew", requester)
-      : ok(takeOverOperation(runner, interrupted.id));
+      : ok(takeOperationOwnership(runner, interrupted.id));
   if (!run.ok) return fail("busy", formatOperationBusyMessage(run.error));
   await unmountInstallLeftovers(host);
   const done = await work(run.value);

@@ -10,7 +10,7 @@ import {
   type OperationHandle,
   type OperationRunnerDependencies,
   getOperationHandle,
-  takeOverOperation,
+  takeOperationOwnership,
 } from "../../state/runner.ts";
 import type { BootstrapServices, FoundDocument } from "./bootstrap-services.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
@@ -51,7 +51,7 @@ export async function startOrResumeBootstrapOperation(
     const run =
       interrupted === undefined
         ? beginOperation(services, kind, { kind: "document" })
-        : ok(takeOverOperation(services, interrupted.id));
+        : ok(takeOperationOwnership(services, interrupted.id));
     if (run.ok) return run;
     reporter.emit({ state: "waiting", message: `waiting for operation ${run.error.id} (${run.error.kind}) to finish` });
     await host.clock.sleep(pollMs, signal);

@@ -2,8 +2,8 @@
  * Finds the secret values in a document and the secret files that it references. The document does not have to be
  * valid.
  */
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
-import { parseManifest } from "../../config/manifest.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
+import { parseKubernetesManifest } from "../../config/manifest.ts";
 import { getValueAtPath } from "../../config/path.ts";
 import { redactRawDocument } from "../../config/redact.ts";
 import { findSecretLikeValues } from "../../k0s/secret-like.ts";
@@ -22,7 +22,8 @@ export interface DocumentSecrets {
 const MIN_NAMED_SECRET_LENGTH = 6;
 const MIN_POSSIBLE_SECRET_LENGTH = 8;
 
-export const parseRawDocument = (text: string): unknown => parseDocument(text, { nowMs: ALREADY_APPLIED_TIME }).raw;
+export const parseRawDocument = (text: string): unknown =>
+  parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).raw;
 
 export function findDocumentSecrets(text: string): DocumentSecrets {
   const raw = parseRawDocument(text);
@@ -59,7 +60,7 @@ const stringsAtKey = (objects: readonly unknown[], key: string): readonly string
 
 /** A file that is not YAML is treated as one secret, so each of its lines is masked too. */
 function parseManifestObjects(content: string): readonly unknown[] {
-  const manifest = parseManifest(content);
+  const manifest = parseKubernetesManifest(content);
   return manifest.kind === "objects" ? manifest.objects : [{ secret: content }];
 }
 

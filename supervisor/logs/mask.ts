@@ -3,7 +3,7 @@
  * secret pattern.
  */
 
-export type SecretMask = (text: string) => string;
+export type SecretMasker = (text: string) => string;
 
 export const SECRET_PLACEHOLDER = "<secret>";
 /** A shorter value can occur in other words by chance, so it is masked only where its field name precedes it. */
@@ -36,7 +36,7 @@ const SECRET_PATTERNS: readonly RegExp[] = [
   /()\b[cbdefghijklnrtuv]{8}(?:-[cbdefghijklnrtuv]{8}){7}\b/g,
 ];
 
-export function createSecretMask(secrets: Iterable<string>): SecretMask {
+export function createSecretMask(secrets: Iterable<string>): SecretMasker {
   const forms = new Set([...secrets].flatMap(encodedForms).filter(({ length }) => length >= MIN_SECRET_LENGTH));
   // Indexing by prefix allows a single pass over the text, however many secrets there are.
   const formsByPrefix = Map.groupBy(forms, (form) => prefixHashAt(form, 0));

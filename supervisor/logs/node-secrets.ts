@@ -21,7 +21,7 @@ import { isSqliteError } from "../../state/sqlite.ts";
 import { WIREGUARD_KEY_DIRECTORY } from "../../wireguard/render.ts";
 import { withTimeoutFallback } from "../node/deadline.ts";
 import { type DocumentSecrets, findDocumentSecrets, findUrlSecrets } from "./document-secrets.ts";
-import { type SecretMask, createSecretMask } from "./mask.ts";
+import { type SecretMasker, createSecretMask } from "./mask.ts";
 
 export interface SecretMaskerDependencies {
   readonly host: Host;
@@ -44,11 +44,11 @@ const MAX_DOCUMENT_BYTES = 4 * 1024 * 1024;
 export function createNodeSecretMasker(
   ports: SecretMaskerDependencies,
   { isWary = false } = {},
-): () => Promise<SecretMask> {
+): () => Promise<SecretMasker> {
   const parsed = new Map<string, DocumentSecrets>();
   const known = new Set<string>();
   const readReferenced = createReferencedFileReader(ports);
-  let mask: SecretMask | undefined;
+  let mask: SecretMasker | undefined;
   return async () => {
     const documents = (await readDocumentTexts(ports)).map((text) => {
       const sha256 = sha256Of(text);

@@ -7,7 +7,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type JournalSelector, type JournalPageRequest, journalPositionAtTime } from "./argv.ts";
 import { JOURNAL_PAGE_LINES, readJournalPage } from "./journal.ts";
-import type { SecretMask } from "./mask.ts";
+import type { SecretMasker } from "./mask.ts";
 import type { JournalLine } from "./parse.ts";
 
 export interface JournalQuery {
@@ -26,7 +26,7 @@ export interface JournalQuery {
 export interface JournalSearchContext {
   readonly host: Pick<Host, "exec" | "clock">;
   /** Called for each non-empty page, because an apply may add a secret while the journal is being followed. */
-  readonly mask: () => Promise<SecretMask>;
+  readonly mask: () => Promise<SecretMasker>;
   readonly signal: AbortSignal;
 }
 
@@ -115,7 +115,7 @@ async function readMatchingPage(
   const page = await readJournalPage(host, source, { ...step, count });
   if (!page.ok) return page;
   const matching: JournalLine[] = [];
-  let masked: SecretMask | undefined;
+  let masked: SecretMasker | undefined;
   const startedMs = host.clock.monotonicMs();
   let lastYieldMs = startedMs;
   for (const [at, raw] of page.value.lines.entries()) {

@@ -93,7 +93,7 @@ export async function withArrayStartHint(
 /** For this long after boot, corium-arrays.service may still be waiting for an array to appear. */
 const BOOT_ASSEMBLY_WINDOW_MS = 150_000;
 
-export const toExpectedArray = ({ name, uuid, disks }: OwnedStorage): ExpectedArray => ({ name, uuid, disks });
+export const toExpectedRaidArray = ({ name, uuid, disks }: OwnedStorage): ExpectedArray => ({ name, uuid, disks });
 
 /** Returns true once the boot process has started all the arrays that it could. */
 export async function hasRaidAssemblyFinished(host: Host): Promise<boolean> {

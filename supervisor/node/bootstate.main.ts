@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import { createRealHost } from "../../lib/host/real.ts";
-import { parseBootStateRequest } from "../../boot/bootstate.ts";
+import { parseBootStateArguments } from "../../boot/bootstate.ts";
 import { runBootStateRequest } from "../../boot/run-bootstate.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { CliCommandHandler } from "../../lib/core/command.ts";
@@ -41,7 +41,7 @@ export function parseBootFacts(text: string): BootFacts | undefined {
 }
 
 export const bootstateCommand: CliCommandHandler = async (argv, io) => {
-  const request = parseBootStateRequest(argv);
+  const request = parseBootStateArguments(argv);
   if (request === undefined) {
     io.err(USAGE);
     return 2;

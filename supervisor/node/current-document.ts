@@ -2,7 +2,7 @@
  * Reads the node's current document: the applied one (the baseline), or else the one most recently given to the node.
  */
 import type { Document } from "../../config/document.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import type { StoredDocument } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
@@ -23,7 +23,7 @@ export function createCurrentDocumentReader(state: NodeStateStore): () => Curren
     if (cached !== undefined && cached.stored.sha256 === stored.sha256) return { ...cached, stored };
     // Skip time-dependent checks such as certificate expiry. They matter when a document is applied, not for one that
     // is already running.
-    const { document } = parseDocument(stored.text, { nowMs: ALREADY_APPLIED_TIME });
+    const { document } = parseDocument(stored.text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
     return document === undefined ? undefined : (cached = { stored, document });
   };
 }

@@ -11,7 +11,7 @@ export interface MachineInfo {
   readonly uptimeSeconds: number;
 }
 
-export async function readMachineInfo(host: Host): Promise<MachineInfo> {
+export async function readHostnameAndOsInfo(host: Host): Promise<MachineInfo> {
   const [hostname, machineId, release, kernel] = await Promise.all(
     ["/proc/sys/kernel/hostname", "/etc/machine-id", "/etc/os-release", "/proc/sys/kernel/osrelease"].map((path) =>
       readTrimmedFile(host, path),

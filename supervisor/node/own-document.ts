@@ -8,7 +8,7 @@ import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { findDocument } from "../../config/find-document.ts";
 import type { DocumentSearchContext } from "../../config/source.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
 import { resolveOperatorCa } from "../../provision/first-boot/read-operator-ca.ts";
 import type { NodeClaim } from "../../state/model.ts";
@@ -78,7 +78,7 @@ export async function readApiAccessSettings(
   // Skip time checks for the applied document, so that a disabled API stays disabled even if a certificate in the
   // document has expired.
   const { document } = parseDocument(lookup.text, {
-    nowMs: lookup.isRunning === true ? ALREADY_APPLIED_TIME : host.clock.nowMs(),
+    nowMs: lookup.isRunning === true ? NOW_MS_FOR_APPLIED_DOCUMENT : host.clock.nowMs(),
   });
   const api = document?.api;
   if (document === undefined || api === undefined) return defaultMode;

@@ -3,12 +3,12 @@
  * reads.
  */
 import type { ObservedFile, ObservedUnit } from "../../apply/drift.ts";
-import type { ExpectedNodeConfig } from "../../apply/expected.ts";
+import type { ExpectedFilesAndUnits } from "../../apply/expected.ts";
 import { formatHandEditDiff, restoreSecretPlaceholders } from "../../apply/hand-edit.ts";
 import type { Document } from "../../config/document.ts";
 import { parseK0sUnitCommand } from "../../k0s/parse.ts";
 import { K0S_CONFIG_PATH, K0S_MANIFESTS_DIR, SYSTEMD_UNIT_DIRECTORY } from "../../k0s/paths.ts";
-import { includesAllArguments, isSameUnitCommand } from "../../k0s/unit.ts";
+import { includesAllK0sArguments, isSameUnitCommand } from "../../k0s/unit.ts";
 import type { ReplacedDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -27,7 +27,7 @@ export interface RecordedNodeConfig {
   readonly fingerprintKey: string;
   /** Absent if this release cannot parse the recorded document. In that case only file digests are compared. */
   readonly document?: Document;
-  readonly expected?: ExpectedNodeConfig;
+  readonly expected?: ExpectedFilesAndUnits;
   /** The reason the recorded document could not be parsed, if `document` is absent. */
   readonly refused?: Finding;
 }
@@ -114,7 +114,7 @@ export async function findFilesRenderedDifferently(
   const unit = expected.units.find(isK0sUnit);
   const command = unit === undefined ? undefined : await readCommand(host, unit);
   if (unit !== undefined && command?.ok === true && expected.k0s !== undefined) {
-    if (!includesAllArguments(command.value, expected.k0s)) differing.push(`${SYSTEMD_UNIT_DIRECTORY}/${unit}`);
+    if (!includesAllK0sArguments(command.value, expected.k0s)) differing.push(`${SYSTEMD_UNIT_DIRECTORY}/${unit}`);
   }
   return differing;
 }
@@ -139,14 +139,14 @@ export async function readManagedUnitStatuses(
 async function readUnit(
   host: Host,
   name: string,
-  expected: ExpectedNodeConfig | undefined,
+  expected: ExpectedFilesAndUnits | undefined,
   isFromOtherRelease: boolean,
 ): Promise<ObservedUnit | undefined> {
   const status = await host.systemd.status(name);
   if (!status.ok) return undefined;
   if (!isK0sUnit(name) || expected?.k0s === undefined) return { name, status: status.value };
   const command = await readCommand(host, name);
-  const isAsInstalled = isFromOtherRelease ? includesAllArguments : isSameUnitCommand;
+  const isAsInstalled = isFromOtherRelease ? includesAllK0sArguments : isSameUnitCommand;
   const isOther = command !== undefined && !(command.ok && isAsInstalled(expected.k0s, command.value));
   return { name, status: status.value, isOther };
 }

@@ -50,7 +50,7 @@ export async function isResetInProgress({ files }: Files, paths: ResetPaths): Pr
 }
 
 /** Removes the intent file last. While it exists, the next boot resumes the reset and finds nothing left to do. */
-export async function removeResetFiles({ files }: Files, paths: ResetPaths): Promise<Result<void, AppError>> {
+export async function removeResetMarkerFiles({ files }: Files, paths: ResetPaths): Promise<Result<void, AppError>> {
   const removed = await files.remove(paths.resetErasing);
   return removed.ok ? files.remove(paths.resetIntent) : removed;
 }

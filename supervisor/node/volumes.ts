@@ -9,7 +9,7 @@ import type { Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { LuksStatusReader } from "../../luks/volumes.ts";
-import { createLuksRecoveryKey, unlockLuksVolume, createLuksStatusReader } from "../../luks/volumes.ts";
+import { createLuksRecoveryKey, unlockLuksVolumeAndRebindTpm, createLuksStatusReader } from "../../luks/volumes.ts";
 import type { RecordedLuksVolume } from "../../luks/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { escapeSystemdPath } from "../../lib/core/unit-escape.ts";
@@ -65,7 +65,7 @@ export function createEncryptedVolumeService(host: Host, state: NodeStateStore):
       return minted;
     },
     async unlock(volume, key) {
-      const opened = await unlockLuksVolume(host, volume, key);
+      const opened = await unlockLuksVolumeAndRebindTpm(host, volume, key);
       if (!opened.ok) return opened;
       read.forget();
       const { isReboundToTpm, problem } = opened.value;

@@ -19,7 +19,7 @@ export interface WatcherDependencies<Reads extends keyof NodeStateStore = never>
   readonly emit: (line: string) => void;
 }
 
-export function emitWatchEvents(
+export function recordWatcherEvents(
   { host, state }: Pick<WatcherDependencies, "host" | "state">,
   ...events: readonly NewEvent[]
 ): void {

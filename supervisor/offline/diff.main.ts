@@ -5,7 +5,7 @@ import type { FieldChange } from "../../api/wire.ts";
 import { diffDocuments, type DocumentDiff } from "../../apply/classify.ts";
 import { canonicalJson } from "../../apply/canonical.ts";
 import { parseProposedDocument } from "../../apply/service/proposal.ts";
-import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import type { CliCommandHandler } from "../../lib/core/command.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
 import { checkDocumentOffline } from "./check-document.ts";
@@ -37,7 +37,7 @@ export const diffCommand: CliCommandHandler = async (argv, io) => {
   // Both documents are parsed the way a node parses them: a problem that is already in the running document is no
   // reason to refuse.
   const before = await loadAndCheckDocument(baselineFile, io, (text, { file }) =>
-    checkDocumentOffline(text, { file, nowMs: ALREADY_APPLIED_TIME }),
+    checkDocumentOffline(text, { file, nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }),
   );
   const after = await loadAndCheckDocument(proposalFile, io, (text, { file, nowMs }) => {
     const check = (content: typeof text, atMs: number) => checkDocumentOffline(content, { file, nowMs: atMs });

@@ -5,7 +5,7 @@
 import type { ArrayStartAnswer, StoppedArrayAnswer } from "../../api/wire.ts";
 import { parseRaidArrayName } from "../../config/device.ts";
 import type { Document } from "../../config/document.ts";
-import { listMountPoints } from "../../config/mount-points.ts";
+import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { overlapsK0sDirectory } from "../../disks/mount.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
@@ -19,7 +19,7 @@ import { cryptsetupUnitName } from "../../luks/argv.ts";
 import { readArrayReports } from "../../raid/run-steps.ts";
 import { listNonMemberDisks } from "../../raid/plan.ts";
 import type { ExpectedArray } from "../../raid/report.ts";
-import { buildArrayStartConfirmToken, explainArrayStart } from "../../raid/start.ts";
+import { buildArrayStartConfirmToken, formatRaidStartPrompt } from "../../raid/start.ts";
 import { forceStartArray } from "../../raid/force-start.ts";
 import { formatOperationBusyMessage } from "../../state/model.ts";
 import { escapeSystemdPath } from "../../lib/core/unit-escape.ts";
@@ -56,7 +56,7 @@ export function createArrayStartService(ports: ArrayStartPorts): ArrayStartServi
 const toResponse = ({ name, plan, absent }: StoppedArray): StoppedArrayAnswer => ({
   name,
   start: plan.start,
-  explanation: explainArrayStart(name, plan, absent),
+  explanation: formatRaidStartPrompt(name, plan, absent),
   confirmation: buildArrayStartConfirmToken(plan),
 });
 
@@ -160,7 +160,7 @@ async function startDependentUnits({ systemd }: Host, document: Document, name: 
   const arrayMountPoints = [...document.raid.filter((each) => each.name === name), ...volumes].flatMap(
     ({ mountPoint }) => mountPoint ?? [],
   );
-  const mountPoints = listMountPoints(document).filter((point) =>
+  const mountPoints = listDocumentMountPoints(document).filter((point) =>
     arrayMountPoints.some((top) => `${point}/`.startsWith(`${top}/`)),
   );
   const units = mountPoints.map((point) => `${escapeSystemdPath(point)}.mount`);

@@ -3,7 +3,7 @@
  * power loss or a daemon restart the same operation resumes.
  */
 import type { Document } from "../../config/document.ts";
-import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
@@ -33,10 +33,10 @@ import {
   operationBusyResult,
   listInterruptedOperations,
   type OperationHandle,
-  takeOverOperation,
+  takeOperationOwnership,
 } from "../../state/runner.ts";
 import { isArrayStopped, withArrayStartHint } from "../node/array-stopped.ts";
-import { hasRaidAssemblyFinished, toExpectedArray } from "../node/array-stopped.ts";
+import { hasRaidAssemblyFinished, toExpectedRaidArray } from "../node/array-stopped.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
 
 export interface DiskReplaceDependencies {
@@ -82,11 +82,11 @@ export async function inspectAndPlanDiskReplacement(
   }
   const baseline = state.baseline.get();
   if (baseline === undefined) return fail("no-baseline", "this node is not in service yet, so it has no RAID arrays");
-  const { document } = ports.parse(baseline.document.text, ALREADY_APPLIED_TIME);
+  const { document } = ports.parse(baseline.document.text, NOW_MS_FOR_APPLIED_DOCUMENT);
   if (document === undefined) return fail("baseline-unreadable", "the node's stored document can no longer be parsed");
   const arrays = await readArrayReports(
     host,
-    owned.filter(({ kind }) => kind === "raid").map(toExpectedArray),
+    owned.filter(({ kind }) => kind === "raid").map(toExpectedRaidArray),
     await ports.identities(),
   );
   return ok(planArrayDiskReplacement({ ...common, document, arrays }));
@@ -114,7 +114,7 @@ export async function resumeDiskReplacement(ports: DiskReplaceDependencies, sign
   const { host, state } = ports;
   const replacement = state.replacements.open();
   const interrupted = listInterruptedOperations(state).find(({ kind }) => kind === "disk-replace");
-  const run = interrupted === undefined ? undefined : takeOverOperation(ports, interrupted.id);
+  const run = interrupted === undefined ? undefined : takeOperationOwnership(ports, interrupted.id);
   // The replacement was recorded as finished, but its operation was not.
   if (replacement === undefined) return run?.succeed();
   if (run === undefined) return state.replacements.end(replacement.id, "failed", host.clock.nowMs());

@@ -14,7 +14,7 @@ import { describeDisk } from "../../disks/describe.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import { formatEtcdLeaveCommand } from "../../k0s/cluster/members.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import type { unlockLuksVolume } from "../../luks/volumes.ts";
+import type { unlockLuksVolumeAndRebindTpm } from "../../luks/volumes.ts";
 import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
 import { getDiskInstallState } from "../../provision/install/ownership.ts";
 import type { NodeStateStore } from "../../state/open.ts";
@@ -81,7 +81,7 @@ export interface RescueDependencies {
   readonly openState: (paths: Pick<NodePaths, "database" | "marker">) => Promise<Result<NodeStateStore, AppError>>;
   readonly reKey: (state: NodeStateStore, atMs: number) => Result<string, AppError>;
   readonly volumesOf: (state: NodeStateStore) => Pick<EncryptedVolumeService, "known" | "read">;
-  readonly unlock: typeof unlockLuksVolume;
+  readonly unlock: typeof unlockLuksVolumeAndRebindTpm;
 }
 
 const CHECK_TIMEOUT_MS = 3_600_000;

@@ -12,7 +12,7 @@ import type { ResetPlan } from "../../provision/reset/plan.ts";
 import { planReset } from "../../provision/reset/plan.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
-import { readMachineInfo } from "../node/machine.ts";
+import { readHostnameAndOsInfo } from "../node/machine.ts";
 
 export interface ResetInspectionDependencies {
   readonly host: Host;
@@ -36,7 +36,7 @@ export async function readClusterMembershipForReset({
   if (isClone === true) return ok({ kind: "clone" });
   const document = state === undefined ? undefined : createCurrentDocumentReader(state)()?.document;
   const peerAddress = state?.baseline.get()?.addresses.peerAddress;
-  const hostname = state?.baseline.get()?.hostname ?? (await readMachineInfo(host)).hostname;
+  const hostname = state?.baseline.get()?.hostname ?? (await readHostnameAndOsInfo(host)).hostname;
   // Without the hostname the node's own etcd member would not be found, and it would seem to have left already.
   if (hostname === "") return fail("hostname", "failed to read the hostname");
   return readClusterMembership(host, {
@@ -55,7 +55,7 @@ export async function inspectAndPlanReset(
 ): Promise<Result<PlannedReset, AppError>> {
   const { host, state } = ports;
   const [machine, inventory, mounts] = [
-    await readMachineInfo(host),
+    await readHostnameAndOsInfo(host),
     await ports.readInventory(),
     await readMountUnits(host),
   ];

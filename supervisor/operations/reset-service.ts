@@ -11,7 +11,7 @@ import { describeRequester } from "../../state/requester.ts";
 import { beginOperation, listInterruptedOperations, getOperationHandle } from "../../state/runner.ts";
 import { movedOrClonedDiskError, DISK_NOT_MOVED_ERROR } from "../node/machine-change-hold.ts";
 import { readDiskMoveMarker } from "../node/machine-change.ts";
-import { isResetErasing, removeResetFiles, RESET_UNIT, writeResetIntent } from "../node/reset-files.ts";
+import { isResetErasing, removeResetMarkerFiles, RESET_UNIT, writeResetIntent } from "../node/reset-files.ts";
 import type { PlannedReset, ResetInspectionDependencies } from "./reset-plan.ts";
 import { readClusterMembershipForReset, inspectAndPlanReset } from "./reset-plan.ts";
 
@@ -99,7 +99,7 @@ export function createResetService(input: ResetServiceInput): ResetService {
       if (started.ok) return ok({ operation: id });
       // Nothing has been erased yet, so withdraw the request. If an earlier reset had started erasing, it resumes at
       // the next boot.
-      if (wasErasing.ok && !wasErasing.value) await removeResetFiles(host, paths);
+      if (wasErasing.ok && !wasErasing.value) await removeResetMarkerFiles(host, paths);
       return failToStart(started.error);
     },
   };

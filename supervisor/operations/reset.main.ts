@@ -7,7 +7,7 @@ import { createRealHost } from "../../lib/host/real.ts";
 import type { CliCommandHandler } from "../../lib/core/command.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
-import { openErasableState } from "../../state/erase.ts";
+import { openDatabaseForReset } from "../../state/erase.ts";
 import { tryReadBootFacts } from "../node/machine.ts";
 import { executeReset } from "./reset.ts";
 import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
@@ -30,7 +30,7 @@ export const resetCommand: CliCommandHandler = async (argv, io) => {
     paths,
     version,
     readInventory: () => readDiskInventory(host, boot),
-    openErasable: () => openErasableState(paths),
+    openErasable: () => openDatabaseForReset(paths),
     emit: (line) => io.err(`corium reset: ${line}\n`),
     signal: io.signal,
   });

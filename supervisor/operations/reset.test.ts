@@ -4,7 +4,7 @@ import { appError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import type { ResetIntent } from "../../provision/reset/model.ts";
-import { createInMemoryErasableState } from "../../state/erase.ts";
+import { createInMemoryErasableDatabase } from "../../state/erase.ts";
 import { recordUnfenceTime } from "../../state/restored.ts";
 import { getRecordedInventory } from "../../test/machines/machines.ts";
 import type { FakeHost, FakeProgram } from "../../test/support/fake-host.ts";
@@ -74,7 +74,7 @@ async function setUpReset(node: Node = {}, intentOverrides: Partial<ResetIntent>
   });
   publish(host);
   host.put(UNIT, "[Service]\n");
-  const records = createInMemoryErasableState();
+  const records = createInMemoryErasableDatabase();
   const { state } = records;
   const text = `role: ${role}\nnode: { name: node1 }\ncluster: { name: shop }\n`;
   recordBaseline(state, text, { hostname: "node1" });

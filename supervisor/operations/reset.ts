@@ -15,17 +15,17 @@ import type { IntentJournal } from "../../provision/machine/execute.ts";
 import { executeSteps } from "../../provision/machine/execute.ts";
 import { createResetEraseExecutors } from "../../provision/reset/run-steps.ts";
 import { createLeaveClusterExecutors } from "../../provision/reset/leave.ts";
-import type { ResetIntent, ResetDependencies, ClusterMembership } from "../../provision/reset/model.ts";
+import type { ResetIntent, ResetStepDependencies, ClusterMembership } from "../../provision/reset/model.ts";
 import { checkMayLeaveCluster } from "../../provision/reset/check-leave.ts";
-import type { ErasableState } from "../../state/erase.ts";
+import type { ErasableStateDatabase } from "../../state/erase.ts";
 import { isOperationFinished } from "../../state/model.ts";
-import { beginOperation, type OperationHandle, takeOverOperation } from "../../state/runner.ts";
+import { beginOperation, type OperationHandle, takeOperationOwnership } from "../../state/runner.ts";
 import { readDiskMoveMarker } from "../node/machine-change.ts";
 import {
   isResetErasing,
   markResetErasing,
   readResetIntent,
-  removeResetFiles,
+  removeResetMarkerFiles,
   writeResetIntent,
 } from "../node/reset-files.ts";
 import type { ResetInspectionDependencies } from "./reset-plan.ts";
@@ -34,7 +34,7 @@ import { readClusterMembershipForReset, inspectAndPlanReset } from "./reset-plan
 export interface ResetExecutionDependencies extends Pick<ResetInspectionDependencies, "host" | "readInventory"> {
   readonly paths: NodePaths;
   readonly version: string;
-  readonly openErasable: () => ErasableState;
+  readonly openErasable: () => ErasableStateDatabase;
   /** Writes a line to the journal and the console. */
   readonly emit: (line: string) => void;
   readonly signal?: AbortSignal;
@@ -74,11 +74,11 @@ export async function executeReset(ports: ResetExecutionDependencies): Promise<n
 
 class Reset {
   readonly #with: ResetExecutionDependencies;
-  readonly #records: ErasableState;
+  readonly #records: ErasableStateDatabase;
   #intent: ResetIntent;
   readonly #begun: OperationHandle | undefined;
 
-  constructor(ports: ResetExecutionDependencies, records: ErasableState, intent: ResetIntent) {
+  constructor(ports: ResetExecutionDependencies, records: ErasableStateDatabase, intent: ResetIntent) {
     this.#with = ports;
     this.#records = records;
     this.#intent = intent;
@@ -97,7 +97,7 @@ class Reset {
     }
     const erased = await this.#erase();
     if (!erased.ok) return this.#tryAfterRestart(erased.error);
-    const removed = await removeResetFiles(host, paths);
+    const removed = await removeResetMarkerFiles(host, paths);
     if (!removed.ok) return this.#tryAfterRestart(removed.error);
     emit("reset complete; the node reboots unclaimed and then waits to be claimed with a document");
     return this.#reboot();
@@ -166,7 +166,7 @@ class Reset {
     return { host, readInventory, isClone: this.#intent.isClone === true, ...(state === undefined ? {} : { state }) };
   }
 
-  #ports(): ResetDependencies {
+  #ports(): ResetStepDependencies {
     const { host } = this.#with;
     return {
       isClone: this.#intent.isClone === true,
@@ -224,7 +224,7 @@ class Reset {
       const undone = await setNodeCordon(host, node, undefined);
       if (!undone.ok) this.#warn(`${node} stays cordoned: ${undone.error.message}`);
     }
-    const removed = await removeResetFiles(host, paths);
+    const removed = await removeResetMarkerFiles(host, paths);
     if (!removed.ok) this.#warn(`failed to cancel the reset, so it resumes at the next boot: ${removed.error.message}`);
     return this.#fail(error);
   }
@@ -270,7 +270,7 @@ class Reset {
     if (state === undefined || this.#records.isErased()) return undefined;
     const known = this.#intent.operation === undefined ? undefined : state.operations.get(this.#intent.operation);
     const open = known !== undefined && !isOperationFinished(known.phase) ? known : state.operations.running();
-    if (open?.kind === "reset") return takeOverOperation({ host, state }, open.id);
+    if (open?.kind === "reset") return takeOperationOwnership({ host, state }, open.id);
     // No reset operation is open if the reset was requested at the rescue menu or is resuming after a failure.
     const run = beginOperation({ host, state, version }, "reset", known?.requester ?? { kind: "console" });
     return run.ok ? run.value : undefined;

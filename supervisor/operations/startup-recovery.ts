@@ -3,7 +3,7 @@
  * held back until the rollback is complete. Otherwise it would install a new add-on from the half-applied files, and
  * then uninstall it with its data once the files are restored.
  */
-import { recoverHandover } from "../../apply/handover/hand-over.ts";
+import { recoverCniHandover } from "../../apply/handover/hand-over.ts";
 import { resumeConfirmationWaits } from "../../apply/operation.ts";
 import { recoverInterruptedApplies } from "../../apply/recover.ts";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
@@ -14,7 +14,7 @@ import { finalizeInterruptedGoodTrial } from "../upgrade/keep-release.ts";
 import { needsFilesRolledBack, findInterruptedTrial, recoverInterruptedTrial } from "../upgrade/rollback.ts";
 import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { repairBundleImportOrder } from "../../provision/images/order.ts";
+import { repairImageBundleImportOrder } from "../../provision/images/order.ts";
 import { k0sStartBlockerPath } from "../node/k0s-hold.ts";
 import { isResetInProgress } from "../node/reset-files.ts";
 import { addConfigFileToHistory } from "../node/reconcile-document.ts";
@@ -103,7 +103,7 @@ async function recover(ports: StartupRecoveryDependencies): Promise<Result<void,
       ? recoverInterruptedTrial({ ...ports, boot: ports.boot })
       : applies;
   }
-  const handover = applies.ok ? await recoverHandover(ports) : applies;
+  const handover = applies.ok ? await recoverCniHandover(ports) : applies;
   return handover.ok ? recoverInterruptedRestore(ports) : handover;
 }
 
@@ -129,7 +129,7 @@ async function attemptRecovery(ports: StartupRecoveryDependencies): Promise<"ove
   finishInterruptedOperations(state, host.clock.nowMs(), { isResetting: await isResetInProgress(host, ports.paths) });
   await addConfigFileToHistory(ports);
   // Repair the import order now, because k0s imports the image bundles as soon as it starts.
-  const ordered = await repairBundleImportOrder(host);
+  const ordered = await repairImageBundleImportOrder(host);
   if (!ordered.ok) emit(formatError(ordered.error));
   const mayStart = boot === undefined ? ok(undefined) : await checkK0sNotOlderThanDatastore({ ...ports, boot });
   if (mayStart.ok) return (await releaseK0s(ports)).ok ? "over" : "waits";

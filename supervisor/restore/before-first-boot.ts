@@ -3,7 +3,7 @@
  * keeps its own claim, keys and disks.
  */
 import type { BackedUpNodeFile } from "../../lib/archive/model.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { findConfigPartForPath } from "../../provision/parts/table.ts";
@@ -71,7 +71,7 @@ async function restoreFileIfAbsent(
  * interface with the same name and overlay address.
  */
 function listOverlayKeyPaths({ backup, document }: PlannedRestore): readonly string[] {
-  const before = parseDocument(backup.document, { nowMs: ALREADY_APPLIED_TIME }).document?.wireguard ?? [];
+  const before = parseDocument(backup.document, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document?.wireguard ?? [];
   return document.wireguard
     .filter(({ name, address }) => before.some((old) => old.name === name && String(old.address) === String(address)))
     .flatMap(({ name }) => [overlayPrivateKeyPath(name), generatedWgKeyMarkerPath(name)]);

@@ -10,7 +10,7 @@ import { isK0sDataOnDataDisk } from "../../provision/first-boot/restore-plan.ts"
 import { stopK0sController } from "./datastore/swap.ts";
 import { readRestoreRecord } from "../../state/restored.ts";
 import { type RestorePeerChecker, createRestorePeerChecker } from "./peer-check.ts";
-import { type FencingDependencies, formatFenceReason, unfenceController, readFenceOrder } from "./fence.ts";
+import { type FencingDependencies, formatFenceReason, unfenceController, readControllerFenceFile } from "./fence.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import { type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
@@ -26,7 +26,7 @@ export interface FenceWatcher extends Watcher, Pick<RestorePeerChecker, "answer"
   readonly healthProblems: () => readonly HealthProblem[];
 }
 
-export function createFenceWatcher(ports: FenceWatchDependencies): FenceWatcher {
+export function createRestoreFenceWatcher(ports: FenceWatchDependencies): FenceWatcher {
   const { host, state, document } = ports;
   const { greet, answer } = createRestorePeerChecker(ports);
   let fenceReason: string | undefined;
@@ -44,7 +44,7 @@ export function createFenceWatcher(ports: FenceWatchDependencies): FenceWatcher 
   }
 
   async function poll(): Promise<void> {
-    const order = await readFenceOrder(ports);
+    const order = await readControllerFenceFile(ports);
     fenceReason = order === undefined ? undefined : formatFenceReason(order);
     if (order === undefined) {
       k0s = "left";
@@ -76,7 +76,7 @@ export function createFenceWatcher(ports: FenceWatchDependencies): FenceWatcher 
       fenceReason === undefined ? [] : [{ name: "stood down", message: `${fenceReason}: ${formatRecoveryHint()}` }],
     async answer(request) {
       const response = await answer(request);
-      if (response !== undefined && (await readFenceOrder(ports)) !== undefined) loop.wake();
+      if (response !== undefined && (await readControllerFenceFile(ports)) !== undefined) loop.wake();
       return response;
     },
     async overrule(who) {

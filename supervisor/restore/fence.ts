@@ -10,7 +10,7 @@ import { runInSequence } from "./datastore/run-in-sequence.ts";
 import { renameIfExists, startK0sController, type DatastoreSwapDependencies } from "./datastore/swap.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { recordUnfenceTime } from "../../state/restored.ts";
-import { emitWatchEvents } from "../node/watch-loop.ts";
+import { recordWatcherEvents } from "../node/watch-loop.ts";
 
 export interface FencingDependencies extends DatastoreSwapDependencies {
   readonly state: Pick<NodeStateStore, "meta" | "baseline" | "operations" | "events">;
@@ -34,7 +34,10 @@ const asidePath = (paths: DatastoreSwapDependencies["paths"]): string => `${fenc
  * Returns undefined if this controller is not fenced. As for the k0s unit, only the existence of the file matters, not
  * its content.
  */
-export async function readFenceOrder({ host, paths }: DatastoreSwapDependencies): Promise<FenceOrder | undefined> {
+export async function readControllerFenceFile({
+  host,
+  paths,
+}: DatastoreSwapDependencies): Promise<FenceOrder | undefined> {
   const text = await host.files.readText(fenceFilePath(paths));
   if (!text.ok) return undefined;
   return fenceOrderSchema.safeParse(parseJson(text.value)).data ?? { by: "another node", restoredAtMs: 0 };
@@ -48,10 +51,10 @@ export const formatFenceReason = ({ by, restoredAtMs }: FenceOrder): string =>
  * repeats its order.
  */
 export async function fenceController(node: FencingDependencies, order: FenceOrder): Promise<void> {
-  if ((await readFenceOrder(node)) !== undefined) return;
+  if ((await readControllerFenceFile(node)) !== undefined) return;
   const held = await node.host.files.write(fenceFilePath(node.paths), JSON.stringify(order), { mode: 0o644 });
   if (!held.ok) throw new Error(`failed to fence this stale controller: ${formatError(held.error)}`);
-  emitWatchEvents(node, { kind: "stood-down", severity: "error", message: formatFenceReason(order) });
+  recordWatcherEvents(node, { kind: "stood-down", severity: "error", message: formatFenceReason(order) });
 }
 
 /**
@@ -60,13 +63,13 @@ export async function fenceController(node: FencingDependencies, order: FenceOrd
  */
 export async function unfenceController(node: FencingDependencies, requesterName: string): StepResult {
   const { host, paths, state } = node;
-  const order = await readFenceOrder(node);
+  const order = await readControllerFenceFile(node);
   if (order === undefined) return fail("not-stood-down", "this node is not fenced; nothing was changed");
   recordUnfenceTime(state.meta, Math.max(host.clock.nowMs(), order.restoredAtMs));
   const released = await host.files.remove(fenceFilePath(paths));
   if (!released.ok) return released;
   const message = `${requesterName} unfenced this controller, overruling the restore on ${order.by}: k0s resumes with its pre-restore data`;
-  emitWatchEvents(node, { kind: "overruled", severity: "warning", message });
+  recordWatcherEvents(node, { kind: "overruled", severity: "warning", message });
   return startK0sController(host);
 }
 
@@ -79,7 +82,7 @@ export const setFenceFileAside = ({ host, paths }: DatastoreSwapDependencies): S
     () => deleteSetAsideFenceFile({ host, paths }),
     () => renameIfExists(host, fenceFilePath(paths), asidePath(paths)),
   ]);
-export const restoreFenceFile = ({ host, paths }: DatastoreSwapDependencies): StepResult =>
+export const moveFenceFileBack = ({ host, paths }: DatastoreSwapDependencies): StepResult =>
   renameIfExists(host, asidePath(paths), fenceFilePath(paths));
 export const deleteSetAsideFenceFile = ({ host, paths }: DatastoreSwapDependencies): StepResult =>
   host.files.remove(asidePath(paths));

@@ -7,9 +7,9 @@ import { formatError } from "../../lib/core/app-error.ts";
 import type { CliCommandHandler } from "../../lib/core/command.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { openState } from "../../state/open.ts";
-import { checkPeersForRestore } from "./peer-check.ts";
+import { fenceSelfIfClusterWasRestored } from "./peer-check.ts";
 
-export const restorePeerCheckCommand: CliCommandHandler = async (argv, io) => {
+export const checkPeersForRestoreCommand: CliCommandHandler = async (argv, io) => {
   if (argv.length > 0) {
     io.err("usage: corium greet\n");
     return 2;
@@ -20,7 +20,7 @@ export const restorePeerCheckCommand: CliCommandHandler = async (argv, io) => {
     io.err(`corium greet: ${formatError(opened.error)}\n`);
     return 1;
   }
-  await checkPeersForRestore({ host: createRealHost(), paths, state: opened.value }).finally(() =>
+  await fenceSelfIfClusterWasRestored({ host: createRealHost(), paths, state: opened.value }).finally(() =>
     opened.value.close(),
   );
   return 0;

@@ -4,7 +4,7 @@
  */
 import { findMissingMount, NOT_MOUNTED_CODE } from "../../apply/undo/undo.ts";
 import type { Document } from "../../config/document.ts";
-import { listMountPoints } from "../../config/mount-points.ts";
+import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { K0S_CONFIG_PATH } from "../../k0s/paths.ts";
 import { waitUntilK0sReady } from "../../k0s/service/control.ts";
 import { type AppError, appError, fail, formatError } from "../../lib/core/app-error.ts";
@@ -29,7 +29,7 @@ import {
   setOldDatastoreAside,
   startK0sController,
   type DatastoreSwapDependencies,
-  RESTORE_K0S_UNIT,
+  K0S_CONTROLLER_UNIT_NAME,
   runK0sRestore,
 } from "./datastore/swap.ts";
 import type { Requester } from "../../state/model.ts";
@@ -41,17 +41,17 @@ import {
   operationBusyResult,
   listInterruptedOperations,
   type OperationHandle,
-  takeOverOperation,
+  takeOperationOwnership,
 } from "../../state/runner.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
-import { emitWatchEvents } from "../node/watch-loop.ts";
+import { recordWatcherEvents } from "../node/watch-loop.ts";
 import type { PlannedRestore } from "./model.ts";
-import { deleteSetAsideFenceFile, restoreFenceFile, setFenceFileAside } from "./fence.ts";
+import { deleteSetAsideFenceFile, moveFenceFileBack, setFenceFileAside } from "./fence.ts";
 
 const STEPS = {
-  aside: { id: "restore:aside", title: `stop ${RESTORE_K0S_UNIT} and move its data aside` },
+  aside: { id: "restore:aside", title: `stop ${K0S_CONTROLLER_UNIT_NAME} and move its data aside` },
   unpack: RESTORE_UNPACK_STEP,
-  start: { id: "restore:start", title: `start ${RESTORE_K0S_UNIT} and wait until it responds` },
+  start: { id: "restore:start", title: `start ${K0S_CONTROLLER_UNIT_NAME} and wait until it responds` },
   tidy: RESTORE_CLEANUP_STEP,
   discard: { id: "restore:discard", title: "delete the pre-restore data" },
 } as const;
@@ -88,7 +88,7 @@ async function executeRestore(
   if (!stacks.ok) return failUnchanged(stacks.error);
   const config = await host.files.read(K0S_CONFIG_PATH);
   if (!config.ok) return failUnchanged(config.error);
-  const warn = (message: string): void => emitWatchEvents(node, { kind: "restore", severity: "warning", message });
+  const warn = (message: string): void => recordWatcherEvents(node, { kind: "restore", severity: "warning", message });
   const k0s = readStagedBackupRange(host.files, ACCEPTED_BACKUP_PATH, backup.k0s);
   const archive = buildK0sRestoreArchive(k0s, config.value, createRestoreEntryFilter(stacks.value), { host, warn });
   const tidy = async (): Promise<Result<void, AppError>> => {
@@ -103,7 +103,7 @@ async function executeRestore(
       run.step(STEPS.start, () =>
         runInSequence([
           () => startK0sController(host),
-          () => waitUntilK0sReady({ host, report: run.report }, { unit: RESTORE_K0S_UNIT }),
+          () => waitUntilK0sReady({ host, report: run.report }, { unit: K0S_CONTROLLER_UNIT_NAME }),
         ]),
       ),
     () => run.step(STEPS.tidy, tidy),
@@ -121,14 +121,14 @@ async function finish(node: NodePorts, run: OperationHandle): Promise<void> {
   );
   if (!discarded.ok) {
     const message = `failed to delete the pre-restore data, which uses disk space until the next restore: ${discarded.error.message}`;
-    emitWatchEvents(node, { kind: "restore", severity: "warning", message });
+    recordWatcherEvents(node, { kind: "restore", severity: "warning", message });
   }
   run.succeed({ kind: "restored", severity: "info", message: `the cluster was restored from a backup (${run.id})` });
 }
 
 async function rollBack(node: NodePorts, run: OperationHandle | undefined, cause: AppError): Promise<void> {
   const rolledBack = await runInSequence([
-    () => restoreFenceFile(node),
+    () => moveFenceFileBack(node),
     () => rollBackDatastoreSwap(node),
     () => startK0sController(node.host),
   ]);
@@ -140,7 +140,7 @@ async function rollBack(node: NodePorts, run: OperationHandle | undefined, cause
       });
   const message = `the restore failed: ${error.message}${rolledBack.ok ? "; rolled back to the pre-restore data" : ""}`;
   const event = { kind: "restore-failed", severity: "error", message } as const;
-  if (run === undefined) emitWatchEvents(node, event);
+  if (run === undefined) recordWatcherEvents(node, event);
   else run.end({ phase: rolledBack.ok ? "rolled-back" : "failed", failureReason: formatError(error) }, event);
 }
 
@@ -149,7 +149,7 @@ async function rollBack(node: NodePorts, run: OperationHandle | undefined, cause
  * mistaken for that data.
  */
 export async function checkK0sDataMounted(host: Host, document: Document): Promise<Result<void, AppError>> {
-  const missing = await findMissingMount(host, K0S_PATHS_REPLACED_BY_RESTORE, listMountPoints(document));
+  const missing = await findMissingMount(host, K0S_PATHS_REPLACED_BY_RESTORE, listDocumentMountPoints(document));
   if (!missing.ok || missing.value === undefined) return missing.ok ? ok(undefined) : missing;
   return fail(NOT_MOUNTED_CODE, `the k0s data is on ${missing.value}, which is not mounted`);
 }
@@ -169,7 +169,7 @@ export async function recoverInterruptedRestore(node: NodePorts): Promise<Result
   if (!mounted.ok) return mounted;
   const committed = await isDatastoreSwapCommitted(node);
   if (!committed.ok) return committed;
-  const run = interrupted === undefined ? undefined : takeOverOperation(node, interrupted.id);
+  const run = interrupted === undefined ? undefined : takeOperationOwnership(node, interrupted.id);
   const stateOf = (step: { readonly id: string }) =>
     interrupted?.steps.find(({ id }) => id === step.id)?.state ?? "pending";
   // Before the tidy step, a commit marker can only come from an earlier restore.

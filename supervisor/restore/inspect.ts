@@ -4,7 +4,7 @@ import { computeClusterId, prefixErrorWithFileName } from "../../lib/archive/arc
 import type { ValidatedBackup, BackupManifest } from "../../lib/archive/model.ts";
 import { collectStream } from "../../lib/archive/stream.ts";
 import type { Document } from "../../config/document.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { listSecretFields } from "../../config/secrets.ts";
 import { withoutJoinBlock } from "../../config/without-join.ts";
 import { readEtcdMembers } from "../../k0s/cluster/query.ts";
@@ -31,7 +31,7 @@ import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { readRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
 import { inspectAndPlanBootstrap } from "../first-boot/bootstrap.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
-import { readMachineInfo } from "../node/machine.ts";
+import { readHostnameAndOsInfo } from "../node/machine.ts";
 import { checkK0sDataMounted } from "./in-service.ts";
 import type { PlannedRestore, RestoreDependencies } from "./model.ts";
 import type { UploadedBackup } from "./upload.ts";
@@ -163,7 +163,7 @@ async function inspectBeforeFirstBoot(
   const { plan } = planned.value;
   if (hasErrors(plan.findings))
     return unfitFailure(plan.findings, `power off the remaining nodes of the old cluster, or ${hint}`);
-  const { machineId } = await readMachineInfo(ports.host);
+  const { machineId } = await readHostnameAndOsInfo(ports.host);
   const former = await listStaleControllers(ports.host, manifest, { machineId, addresses: plan.addresses });
   if (!former.ok) return former;
   return ok({
@@ -184,7 +184,7 @@ async function inspectBeforeFirstBoot(
 }
 
 const parseBackupDocument = ({ document }: ValidatedBackup): Document | undefined =>
-  parseDocument(document, { nowMs: ALREADY_APPLIED_TIME }).document;
+  parseDocument(document, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document;
 
 const createRestoreRecord = (
   { clock }: Host,

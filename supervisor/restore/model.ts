@@ -5,7 +5,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
-import type { Host, LargeFiles } from "../../lib/core/ports.ts";
+import type { Host, RandomAccessFileIo } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StagedBackupRange } from "./datastore/staged.ts";
 import type { ResourcesLostByRestore } from "./datastore/removals.ts";
@@ -18,7 +18,7 @@ export interface RestoreDependencies {
   readonly state: NodeStateStore;
   readonly paths: NodePaths;
   readonly version: string;
-  readonly freeBytes: LargeFiles["freeBytes"];
+  readonly freeBytes: RandomAccessFileIo["freeBytes"];
   readonly readInventory: () => Promise<Result<DiskInventory, AppError>>;
   /** Parses and fully validates a document given to this node. */
   readonly parse: (

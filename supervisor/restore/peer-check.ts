@@ -13,16 +13,21 @@ import { readNetwork } from "../../provision/network/read.ts";
 import { readClusterDataTimestamps, readRestoreRecord } from "../../state/restored.ts";
 import { withTimeoutFallback } from "../node/deadline.ts";
 import {
-  type PeerIdentity,
+  type RestorePeerIdentity,
   type RestorePeerMessage,
   MAX_PEER_MESSAGE_BYTES,
   RESTORE_PEER_CHECK_ROUTE,
   isFenceOrderFor,
   signPeerMessage,
   type SignedPeerMessage,
-  verifyPeerMessage,
+  verifyRestorePeerMessage,
 } from "./peer-message.ts";
-import { type FencingDependencies, peerControllersFilePath, readFenceOrder, fenceController } from "./fence.ts";
+import {
+  type FencingDependencies,
+  peerControllersFilePath,
+  readControllerFenceFile,
+  fenceController,
+} from "./fence.ts";
 
 /**
  * All peers are contacted in parallel, so a powered-off controller delays another controller's k0s start by at most
@@ -59,11 +64,11 @@ export function createRestorePeerChecker(node: FencingDependencies): RestorePeer
   }
 
   /** Returns undefined during a restore, because the node's data is not settled yet, and once the node is fenced. */
-  async function readOwnIdentity(): Promise<PeerIdentity | undefined> {
+  async function readOwnIdentity(): Promise<RestorePeerIdentity | undefined> {
     const [dates, baseline] = [readClusterDataTimestamps(state.meta), state.baseline.get()];
     if (dates === undefined || baseline === undefined || state.operations.running()?.kind === "restore")
       return undefined;
-    if ((await readFenceOrder(node)) !== undefined) return undefined;
+    if ((await readControllerFenceFile(node)) !== undefined) return undefined;
     const generation = { hostname: baseline.hostname, sinceMs: dates.sinceMs };
     if (dates.restore !== undefined) return { ...generation, addresses: [], restoredAtMs: dates.restore.atMs };
     const network = await readNetwork(host);
@@ -72,7 +77,7 @@ export function createRestorePeerChecker(node: FencingDependencies): RestorePeer
     return { ...generation, addresses: [...linkAddresses, ...Object.values(baseline.addresses)] };
   }
 
-  async function isStaleController({ sinceMs, addresses, restoredAtMs }: PeerIdentity): Promise<boolean> {
+  async function isStaleController({ sinceMs, addresses, restoredAtMs }: RestorePeerIdentity): Promise<boolean> {
     const [restore, restored] = [readClusterDataTimestamps(state.meta)?.restore, readRestoreRecord(state.meta)];
     if (restore === undefined || restored === undefined || sinceMs >= restore.atMs) return false;
     if (restoredAtMs !== undefined || restored.datastore === "sqlite") return true;
@@ -90,7 +95,10 @@ export function createRestorePeerChecker(node: FencingDependencies): RestorePeer
     return !known.some(({ address }) => peers.some((peer) => isSameIpAddress(peer, address)));
   }
 
-  async function handlePeerMessage(own: PeerIdentity, received: RestorePeerMessage): Promise<RestorePeerMessage> {
+  async function handlePeerMessage(
+    own: RestorePeerIdentity,
+    received: RestorePeerMessage,
+  ): Promise<RestorePeerMessage> {
     const { hostname, sinceMs, restoredAtMs } = received.from;
     if (restoredAtMs !== undefined && isFenceOrderFor(own, received))
       await fenceController(node, { by: hostname, restoredAtMs });
@@ -111,7 +119,9 @@ export function createRestorePeerChecker(node: FencingDependencies): RestorePeer
       timeoutMs: TIMEOUT_MS,
       maxBytes: MAX_PEER_MESSAGE_BYTES,
     });
-    return response.ok ? verifyPeerMessage(key, parseJson(new TextDecoder().decode(response.value.body))) : undefined;
+    return response.ok
+      ? verifyRestorePeerMessage(key, parseJson(new TextDecoder().decode(response.value.body)))
+      : undefined;
   }
 
   return {
@@ -129,7 +139,7 @@ export function createRestorePeerChecker(node: FencingDependencies): RestorePeer
     },
     async answer(request) {
       const key = await readKey();
-      const received = key === undefined ? undefined : verifyPeerMessage(key, request);
+      const received = key === undefined ? undefined : verifyRestorePeerMessage(key, request);
       const own = received === undefined ? undefined : await readOwnIdentity();
       if (key === undefined || received === undefined || own === undefined) return undefined;
       return signPeerMessage(key, await handlePeerMessage(own, received));
@@ -141,7 +151,7 @@ export function createRestorePeerChecker(node: FencingDependencies): RestorePeer
  * Runs before k0s starts. Asks every known controller whether the cluster was restored in the meantime, and fences this
  * node if it was.
  */
-export async function checkPeersForRestore(node: FencingDependencies): Promise<void> {
+export async function fenceSelfIfClusterWasRestored(node: FencingDependencies): Promise<void> {
   const peers = await node.host.files.readText(peerControllersFilePath(node.paths));
   if (peers.ok) await createRestorePeerChecker(node).greet(peers.value.match(/\S+/g) ?? []);
 }

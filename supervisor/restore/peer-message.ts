@@ -29,7 +29,7 @@ export const signedPeerMessageSchema = z.strictObject({
   mac: z.string().meta({ description: "HMAC-SHA-256 of `text`, keyed with the private key of the k0s CA" }),
 });
 
-export type PeerIdentity = Readonly<z.infer<typeof peerIdentitySchema>>;
+export type RestorePeerIdentity = Readonly<z.infer<typeof peerIdentitySchema>>;
 export type RestorePeerMessage = Readonly<z.infer<typeof peerMessageSchema>>;
 export type SignedPeerMessage = Readonly<z.infer<typeof signedPeerMessageSchema>>;
 
@@ -42,7 +42,7 @@ export function signPeerMessage(key: Secret, message: RestorePeerMessage): Signe
 }
 
 /** Returns the message, or undefined if it was not signed with this key. */
-export function verifyPeerMessage(key: Secret, input: unknown): RestorePeerMessage | undefined {
+export function verifyRestorePeerMessage(key: Secret, input: unknown): RestorePeerMessage | undefined {
   const { data } = signedPeerMessageSchema.safeParse(input);
   if (data === undefined) return undefined;
   const [actual, expected] = [Buffer.from(data.mac), Buffer.from(computeMac(key, data.text))];
@@ -51,5 +51,5 @@ export function verifyPeerMessage(key: Secret, input: unknown): RestorePeerMessa
 }
 
 /** A fence order names the data generation it applies to, so replaying it later cannot fence a newer generation. */
-export const isFenceOrderFor = (own: PeerIdentity, { standDown }: RestorePeerMessage): boolean =>
+export const isFenceOrderFor = (own: RestorePeerIdentity, { standDown }: RestorePeerMessage): boolean =>
   standDown?.hostname === own.hostname && standDown.sinceMs === own.sinceMs;

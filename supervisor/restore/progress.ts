@@ -10,7 +10,7 @@ import { type PostRestoreWorkloadStatus, readClusterDataTimestamps, readRestoreR
 export const RESTORE_WORKLOAD_TIMEOUT_MS = 10 * 60_000;
 
 /** Returns undefined unless a restore has passed the point where it could be rolled back. */
-export function readWorkloadRecovery(
+export function readPostRestoreWorkloadStatus(
   meta: Pick<KeyValueRepository, "get">,
 ): (PostRestoreWorkloadStatus & { readonly dueMs: number }) | undefined {
   const workload = readRestoreRecord(meta)?.workload;
@@ -20,7 +20,7 @@ export function readWorkloadRecovery(
 }
 
 export function readRestoreProgress(meta: Pick<KeyValueRepository, "get">): RestoreProgress {
-  const awaited = readWorkloadRecovery(meta);
+  const awaited = readPostRestoreWorkloadStatus(meta);
   return { state: awaited?.state ?? "none", missing: awaited?.missing ?? [], hints: awaited?.hints ?? [] };
 }
 

@@ -8,14 +8,17 @@ import { readClusterWorkloads } from "../../k0s/workload/snapshot.ts";
 import { type PostRestoreWorkloadStatus, readRestoreRecord, writeRestoreRecord } from "../../state/restored.ts";
 import {
   formatMissingWorkerHints,
-  readWorkloadRecovery,
+  readPostRestoreWorkloadStatus,
   readRestoreProgress,
   RESTORE_WORKLOAD_TIMEOUT_MS,
 } from "./progress.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
-import { emitWatchEvents, type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
+import { recordWatcherEvents, type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
-export interface WorkloadWatchDependencies extends Omit<WatcherDependencies<"meta" | "baseline">, "memoryPath"> {
+export interface RestoredWorkloadWatchDependencies extends Omit<
+  WatcherDependencies<"meta" | "baseline">,
+  "memoryPath"
+> {
   /** Returns this node's Node, or undefined on a controller that runs no pods. */
   readonly node: () => { readonly name: string } | undefined;
   /** Polls this node's load balancer immediately and returns true if it reaches no controller. */
@@ -41,7 +44,7 @@ function formatProgress({ state, missing, hints }: RestoreProgress): string {
 }
 
 export function createRestoredWorkloadWatcher(
-  ports: WorkloadWatchDependencies,
+  ports: RestoredWorkloadWatchDependencies,
 ): Watcher & { readonly healthProblems: () => readonly HealthProblem[] } {
   const { host, state } = ports;
   let runningSinceMs: number | undefined;
@@ -63,7 +66,7 @@ export function createRestoredWorkloadWatcher(
   }
 
   async function poll(): Promise<void> {
-    const awaited = readWorkloadRecovery(state.meta);
+    const awaited = readPostRestoreWorkloadStatus(state.meta);
     if (awaited === undefined || awaited.state === "finished") return;
     const findings = await inspect(awaited, awaited.dueMs);
     const restored = readRestoreRecord(state.meta);
@@ -78,7 +81,7 @@ export function createRestoredWorkloadWatcher(
     if (!Bun.deepEquals(workload, restored.workload)) writeRestoreRecord(state.meta, { ...restored, workload });
     if (next === awaited.state) return;
     runningSinceMs = undefined;
-    emitWatchEvents(
+    recordWatcherEvents(
       ports,
       isFinished
         ? { kind: "restore-finished", severity: "info", message: "the restore is finished: the workload is running" }
@@ -90,7 +93,7 @@ export function createRestoredWorkloadWatcher(
   const isUrgent = (): boolean =>
     state.meta.get("in-service-at-ms") === undefined ||
     runningSinceMs !== undefined ||
-    readWorkloadRecovery(state.meta)?.state === "waiting";
+    readPostRestoreWorkloadStatus(state.meta)?.state === "waiting";
 
   return {
     healthProblems() {

@@ -10,11 +10,11 @@ import { createLegacyServerCertificate } from "../../test/support/mint-server.ts
 import { API_ACCESS_FILE } from "../../provision/parts/host-files.ts";
 import { RESTORE_PEER_CHECK_ROUTE } from "../restore/peer-message.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import type { ApiCaller } from "./caller.ts";
+import type { ApiCallerIdentity } from "./caller.ts";
 import type { RequestHandler, RequestContext } from "./http-server.ts";
 import { listenOnTls } from "./listener.ts";
 import { jsonResponse } from "./problem.ts";
-import { refuseIfCallerLockedOut, withAddressFilter } from "./address-filter.ts";
+import { refuseIfCallerLockedOut, withClientIpAllowlist } from "./address-filter.ts";
 import { toFetchResponse } from "./response.ts";
 
 const fake = fakeHost();
@@ -24,7 +24,7 @@ const ports = {
   readFileNow: (path: string) => fake.text(path) ?? "",
   ownAddresses: () => ["127.0.0.1", "127.0.0.2", "127.0.0.3"],
 };
-const handle = withAddressFilter(echo, { ...ports, wasReKeyed: false });
+const handle = withClientIpAllowlist(echo, { ...ports, wasReKeyed: false });
 const server = await createLegacyServerCertificate({ hostname: "n1", nowMs: Date.now(), random: realRandom });
 const listener = await listenOnTls({ ...server, port: 0, authenticate: () => ({ kind: "unclaimed" }), handle });
 afterAll(() => listener.close());
@@ -58,14 +58,14 @@ test.each([
 test("admits other nodes without an allowFrom entry", async () => {
   fake.put(API_ACCESS_FILE, LISTEN_AND_ALLOW);
   expect(await request("127.0.2.5", "127.0.0.3", RESTORE_PEER_CHECK_ROUTE)).toContain("excepted");
-  const requestContext = { address: "2001:db8::9", caller: { kind: "sender" } as ApiCaller } as RequestContext;
+  const requestContext = { address: "2001:db8::9", caller: { kind: "sender" } as ApiCallerIdentity } as RequestContext;
   expect((await handle(new Request("http://node/v1/backup-store"), requestContext)).status).toBe(200);
 });
 
 test("suspends the address limits after re-keying until they admit an operator", async () => {
   fake.put(API_ACCESS_FILE, "allowFrom 198.51.100.0/24\n");
-  const reKeyed = withAddressFilter(echo, { ...ports, wasReKeyed: true });
-  const call = async (kind: ApiCaller["kind"], address: string) =>
+  const reKeyed = withClientIpAllowlist(echo, { ...ports, wasReKeyed: true });
+  const call = async (kind: ApiCallerIdentity["kind"], address: string) =>
     (await reKeyed(new Request("http://node/v1/node"), { address, caller: { kind } } as RequestContext)).text();
   expect(await call("unclaimed", "198.51.100.1")).toContain("in reach");
   expect(await call("unclaimed", "192.0.2.7")).toContain("excepted");

@@ -7,7 +7,7 @@ import type { Document } from "../../config/document.ts";
 import { cidrContains, parseCidr, parseIp } from "../../config/ip.ts";
 import { createLastValueCache } from "../../lib/core/memoize.ts";
 import { isSameIpAddress } from "../../provision/machine/addresses.ts";
-import { parseConfigLines, API_ACCESS_FILE } from "../../provision/parts/host-files.ts";
+import { listNonCommentLines, API_ACCESS_FILE } from "../../provision/parts/host-files.ts";
 import { RESTORE_PEER_CHECK_ROUTE } from "../restore/peer-message.ts";
 import type { RequestHandler, RequestContext } from "./http-server.ts";
 import { problem, type ErrorResponse } from "./problem.ts";
@@ -30,7 +30,7 @@ function isAllowed(ranges: readonly string[], address: string): boolean {
 const addressRefused = (message: string): Response =>
   toFetchResponse(problem(403, message, { reason: "not-in-reach" }));
 
-export interface AddressFilterDependencies {
+export interface ApiAllowlistDependencies {
   /** Returns the file's current text: empty if it does not exist, undefined if it cannot be read. */
   readonly readFileNow: (path: string) => string | undefined;
   readonly ownAddresses: () => readonly string[];
@@ -42,7 +42,7 @@ export interface AddressFilterDependencies {
 }
 
 function parseRules(text: string) {
-  const lines = parseConfigLines(text).map((line) => line.split(" "));
+  const lines = listNonCommentLines(text).map((line) => line.split(" "));
   const valuesOf = (key: string): readonly string[] =>
     lines.flatMap(([name, value = ""]) => (name === key ? value : []));
   const [listen, allowFrom] = [valuesOf("listen"), valuesOf("allowFrom")];
@@ -60,9 +60,9 @@ function parseRules(text: string) {
 }
 
 /** Applies the filter to the TLS port. The local socket is always served. */
-export function withAddressFilter(
+export function withClientIpAllowlist(
   handle: RequestHandler,
-  { readFileNow, ownAddresses, wasReKeyed }: AddressFilterDependencies,
+  { readFileNow, ownAddresses, wasReKeyed }: ApiAllowlistDependencies,
 ): RequestHandler {
   let isSuspended = wasReKeyed;
   const lastRules = createLastValueCache<ReturnType<typeof parseRules>>();

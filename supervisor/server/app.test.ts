@@ -4,9 +4,9 @@ import { applyRefusal, type ApplyOutcome } from "../../apply/service/model.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { fakeApi, operatorCaller } from "../../test/support/fake-api.ts";
-import type { ApiCaller } from "./caller.ts";
+import type { ApiCallerIdentity } from "./caller.ts";
 import { buildDocumentJsonSchema } from "../../config/json-schema.ts";
-import { OPERATOR_ROUTES } from "./routes/all.ts";
+import { ALL_OPERATOR_ROUTES } from "./routes/all.ts";
 
 const SINGLE = "role: single\n";
 
@@ -37,7 +37,7 @@ test("the OpenAPI document lists every route with its role and its body schema",
   const { call } = await fakeApi();
   const { json } = await call("GET", "/v1/openapi.json");
   const paths = json["paths"] as Record<string, Record<string, Record<string, unknown>>>;
-  for (const { method, path, role } of OPERATOR_ROUTES) {
+  for (const { method, path, role } of ALL_OPERATOR_ROUTES) {
     expect(paths[path.replaceAll(/:(\w+)/g, "{$1}")]?.[method.toLowerCase()]?.["x-corium-role"]).toBe(role);
   }
   expect(JSON.stringify(paths["/v1/config"]?.["post"]?.["requestBody"])).toContain('"acknowledge"');
@@ -56,14 +56,14 @@ describe("authorization", () => {
 
   test("every route refuses a lower role and callers without a role", async () => {
     const { call } = await fakeApi();
-    for (const route of OPERATOR_ROUTES) {
+    for (const route of ALL_OPERATOR_ROUTES) {
       const lower = { readonly: undefined, operator: "readonly", admin: "operator" } as const;
       const role = lower[route.role];
       if (role !== undefined) {
         const response = await call(route.method, concrete(route.path), { as: operatorCaller(role), json: {} });
         expect([route.path, response.status, response.json["reason"]]).toEqual([route.path, 403, "role"]);
       }
-      const strangers: readonly (readonly [ApiCaller, number])[] = [
+      const strangers: readonly (readonly [ApiCallerIdentity, number])[] = [
         [{ kind: "unclaimed" }, 409],
         [{ kind: "refused", error: { code: "wrong-ca", message: "no" } }, 401],
         [{ kind: "no-role", name: "bob", fingerprint: "SHA256:b" }, 403],
@@ -79,7 +79,7 @@ describe("authorization", () => {
 
   test("tells unauthorized callers what to do without revealing which routes exist", async () => {
     const { call } = await fakeApi();
-    const unclaimed: ApiCaller = { kind: "unclaimed" };
+    const unclaimed: ApiCallerIdentity = { kind: "unclaimed" };
     expect((await call("GET", "/v1/nothing", { as: unclaimed })).json["error"]).toStartWith("claim first");
     expect((await call("GET", "/v1/enroll", { as: unclaimed })).status).toBe(409);
     const noRole = await call("GET", "/v1/node", { as: { kind: "no-role", name: "bob", fingerprint: "SHA256:b" } });

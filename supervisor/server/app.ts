@@ -6,35 +6,35 @@ import { audit, exceptionToResponse } from "./audit.ts";
 import { authMiddleware, hasRole, requireRole } from "./authorize.ts";
 import { notModifiedIfCached } from "./etag.ts";
 import {
-  type ApiEnv,
+  type ApiHonoEnv,
   dryRunMiddleware,
   jsonBodyMiddleware,
-  parseUrl,
+  urlParsingMiddleware,
   requireRouteAvailable,
   respond,
 } from "./middleware.ts";
 import { problem } from "./problem.ts";
-import type { BackupSenderRoute, Route } from "./route.ts";
+import type { BackupStoreUploaderRoute, Route } from "./route.ts";
 import { AUTHENTICATED_ROUTES } from "./routes/all.ts";
-import { ENROLL_URL_PATH, handleEnroll } from "./routes/enroll.ts";
+import { ENROLL_URL_PATH, handleNodeClaimRequest } from "./routes/enroll.ts";
 import { handleRestorePeerCheck } from "./routes/fencing.ts";
 import type { ApiServices } from "./services.ts";
 
 /** These routes need no role, because each authenticates the request itself. */
 const ROUTES_WITHOUT_ROLE = [
-  { method: "POST", path: ENROLL_URL_PATH, run: handleEnroll },
+  { method: "POST", path: ENROLL_URL_PATH, run: handleNodeClaimRequest },
   { method: "POST", path: RESTORE_PEER_CHECK_ROUTE, run: handleRestorePeerCheck },
 ] as const;
 
-export function createApi(services: ApiServices): Hono<ApiEnv> {
-  const app = new Hono<ApiEnv>();
+export function createApi(services: ApiServices): Hono<ApiHonoEnv> {
+  const app = new Hono<ApiHonoEnv>();
   app.use(async (c, next) => {
     await next();
     c.res.headers.set("corium-version", services.version);
     // A refused or failed request may still have changed something, so the cached status is dropped for those too.
     if (c.req.method !== "GET" && c.req.method !== "HEAD") services.status.invalidate();
   });
-  app.use(authMiddleware(services), parseUrl);
+  app.use(authMiddleware(services), urlParsingMiddleware);
 
   for (const route of ROUTES_WITHOUT_ROLE) {
     app.post(route.path, dryRunMiddleware(route), async (c) => respond(c, await route.run(services, c.req, c.env)));
@@ -67,7 +67,7 @@ export function createApi(services: ApiServices): Hono<ApiEnv> {
   return app;
 }
 
-function runSenderRoute(services: ApiServices, route: BackupSenderRoute): Handler<ApiEnv> {
+function runSenderRoute(services: ApiServices, route: BackupStoreUploaderRoute): Handler<ApiHonoEnv> {
   return async (c) => {
     const header = (name: string): string | undefined => c.req.header(name);
     const { sender } = c.var;
@@ -75,7 +75,7 @@ function runSenderRoute(services: ApiServices, route: BackupSenderRoute): Handle
   };
 }
 
-function runRoute(services: ApiServices, route: Route): Handler<ApiEnv> {
+function runRoute(services: ApiServices, route: Route): Handler<ApiHonoEnv> {
   return async (c) => {
     const { requester, role } = c.var.operator;
     const response = await route.run({

@@ -3,9 +3,9 @@ import type { MiddlewareHandler } from "hono";
 
 import { isSqliteError } from "../../state/sqlite.ts";
 import { logExceptionAs500 } from "./http-server.ts";
-import { type ApiEnv, respond } from "./middleware.ts";
+import { type ApiHonoEnv, respond } from "./middleware.ts";
 import { type ErrorResponse, problem } from "./problem.ts";
-import type { BackupSenderRoute, Route } from "./route.ts";
+import type { BackupStoreUploaderRoute, Route } from "./route.ts";
 import type { ApiServices } from "./services.ts";
 
 /**
@@ -15,7 +15,7 @@ import type { ApiServices } from "./services.ts";
 const MAX_AUDITED_PATH_LENGTH = 200;
 
 /** Requests from a node that sends backups are not audited, or that node could fill the state partition. */
-export function audit(services: ApiServices, route: Route | BackupSenderRoute): MiddlewareHandler<ApiEnv> {
+export function audit(services: ApiServices, route: Route | BackupStoreUploaderRoute): MiddlewareHandler<ApiHonoEnv> {
   return async (c, next) => {
     await next();
     const { caller } = c.env;

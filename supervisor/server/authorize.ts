@@ -4,15 +4,15 @@ import type { MiddlewareHandler } from "hono";
 import { BACKUP_STORE_ROUTE } from "../../api/backup.ts";
 import { type OperatorRole, roleSatisfies } from "../../lib/core/operator-role.ts";
 import { RESTORE_PEER_CHECK_ROUTE } from "../restore/peer-message.ts";
-import type { ApiCaller } from "./caller.ts";
-import { type ApiEnv, respond } from "./middleware.ts";
+import type { ApiCallerIdentity } from "./caller.ts";
+import { type ApiHonoEnv, respond } from "./middleware.ts";
 import { formatErrorForResponse, type ErrorResponse, problem } from "./problem.ts";
-import type { BackupSenderRoute, Route } from "./route.ts";
+import type { BackupStoreUploaderRoute, Route } from "./route.ts";
 import { ALREADY_CLAIMED_RESPONSE, ENROLL_URL_PATH } from "./routes/enroll.ts";
 import type { ApiServices } from "./services.ts";
 
 /** Runs before every route, so that an unauthenticated client cannot find out which routes exist. */
-export function authMiddleware(services: ApiServices): MiddlewareHandler<ApiEnv> {
+export function authMiddleware(services: ApiServices): MiddlewareHandler<ApiHonoEnv> {
   return async (c, next) => {
     // A peer announcement is authenticated by its body, not by a client certificate.
     if (c.req.method === "POST" && c.req.path === RESTORE_PEER_CHECK_ROUTE) return next();
@@ -21,10 +21,13 @@ export function authMiddleware(services: ApiServices): MiddlewareHandler<ApiEnv>
   };
 }
 
-export const hasRole = (caller: ApiCaller, role: OperatorRole): boolean =>
+export const hasRole = (caller: ApiCallerIdentity, role: OperatorRole): boolean =>
   (caller.kind === "local" || caller.kind === "operator") && roleSatisfies(caller.role, role);
 
-export function requireRole(services: ApiServices, { role }: Route | BackupSenderRoute): MiddlewareHandler<ApiEnv> {
+export function requireRole(
+  services: ApiServices,
+  { role }: Route | BackupStoreUploaderRoute,
+): MiddlewareHandler<ApiHonoEnv> {
   return async (c, next) => {
     const { caller, connection } = c.env;
     const forbid = (message: string): Response => respond(c, problem(403, message, { reason: "role" }));
@@ -46,7 +49,7 @@ export function requireRole(services: ApiServices, { role }: Route | BackupSende
 }
 
 function refuseCaller(
-  caller: ApiCaller,
+  caller: ApiCallerIdentity,
   services: ApiServices,
   method: string,
   path: string,

@@ -35,7 +35,7 @@ const BATCH_BYTES = 4 * 1024 * 1024;
  * Streams a body that belongs at `offset` in a file, and returns the offset reached. `write` ends the upload by
  * returning an error response.
  */
-export async function readBodyInBatches(
+export async function streamBodyToWriter(
   context: RequestContext,
   { offset, limitBytes }: { readonly offset: number; readonly limitBytes: number },
   write: (offset: number, bytes: Uint8Array) => Promise<ErrorResponse | undefined>,

@@ -4,14 +4,14 @@ import type { Host } from "../../lib/core/ports.ts";
 const NONCE_LIFETIME_MS = 10 * 60_000;
 const NONCE_BYTES = 32;
 
-export interface CaChallenge {
+export interface CaChallengeNonceIssuer {
   /** Issues a new nonce and invalidates the previous one. */
   give(): string;
   /** Consumes the latest nonce. Returns undefined if it was already used or has expired. */
   take(): string | undefined;
 }
 
-export function createCaChallenge({ clock, random }: Pick<Host, "clock" | "random">): CaChallenge {
+export function createCaChallengeService({ clock, random }: Pick<Host, "clock" | "random">): CaChallengeNonceIssuer {
   let issued: { readonly nonce: string; readonly untilMs: number } | undefined;
   return {
     give() {

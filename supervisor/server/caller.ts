@@ -16,7 +16,7 @@ import type { NodeStateStore } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 
-export type ApiCaller =
+export type ApiCallerIdentity =
   /** The caller is root, on the Unix socket. */
   | { readonly kind: "local"; readonly role: OperatorRole; readonly requester: Requester }
   | {
@@ -37,7 +37,7 @@ export type ApiCaller =
   /** The claim cannot be read, so every caller is refused. */
   | { readonly kind: "undecided"; readonly error: AppError };
 
-export const createLocalCaller = (kind: "local" | "console"): ApiCaller => ({
+export const localAdminIdentity = (kind: "local" | "console"): ApiCallerIdentity => ({
   kind: "local",
   role: "admin",
   requester: { kind },
@@ -75,7 +75,7 @@ interface ClaimRecords {
   readonly revoked: WeakMap<ClientCertificateIdentity, boolean>;
 }
 
-export type Authenticator = (credentials: ConnectionCredentials) => ApiCaller;
+export type Authenticator = (credentials: ConnectionCredentials) => ApiCallerIdentity;
 
 /**
  * Creates the function that identifies the caller of a request. `newCa` returns the PEM of a CA that awaits
@@ -103,14 +103,14 @@ export function createAuthenticator(
   });
 
   const readDocument = createCurrentDocumentReader(state);
-  const identifySender = ({ certificate }: ConnectionCredentials): ApiCaller | undefined => {
+  const identifySender = ({ certificate }: ConnectionCredentials): ApiCallerIdentity | undefined => {
     if (certificate === undefined || state.baseline.get() === undefined) return undefined;
     const presented = fingerprintOfDer(certificate);
     const sender = readDocument()?.document.backupStore?.senders.find(({ fingerprint }) => fingerprint === presented);
     return sender && { kind: "sender", name: sender.name };
   };
 
-  const authenticate = (credentials: ConnectionCredentials): ApiCaller => {
+  const authenticate = (credentials: ConnectionCredentials): ApiCallerIdentity => {
     const { operatorCA, floorMs, revoked } = lastRecords(state.revision(), readRecords);
     if (operatorCA === undefined) return { kind: "unclaimed" };
     const cas = trustedCasFor(operatorCA);

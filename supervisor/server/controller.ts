@@ -1,6 +1,6 @@
 /** Guards the routes that only a controller in service can serve. */
 import type { Document } from "../../config/document.ts";
-import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { problem, type ErrorResponse } from "./problem.ts";
@@ -14,7 +14,7 @@ export interface RunningControllerConfig {
 /** Returns the document that the node runs, whatever its role. */
 export function readRunningDocument({ state, config }: ApiServices): Document | undefined {
   const text = state.baseline.get()?.document.text;
-  return text === undefined ? undefined : config.parse(text, ALREADY_APPLIED_TIME).document;
+  return text === undefined ? undefined : config.parse(text, NOW_MS_FOR_APPLIED_DOCUMENT).document;
 }
 
 /** Fails with a response that explains why this node cannot serve the request and which node can. */

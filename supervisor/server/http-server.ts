@@ -6,8 +6,8 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import { createFetchRequest } from "./request.ts";
-import type { ApiCaller } from "./caller.ts";
+import { rawHttpToFetchRequest } from "./request.ts";
+import type { ApiCallerIdentity } from "./caller.ts";
 import { startClientTimeout } from "./deadline.ts";
 import { toFetchResponse } from "./response.ts";
 import { type ErrorResponse, problem } from "./problem.ts";
@@ -20,12 +20,12 @@ export type ChunkConsumer = (bytes: Uint8Array) => Promise<boolean>;
 
 /** The caller, the connection and the body of a request. */
 export interface RequestContext {
-  readonly caller: ApiCaller;
+  readonly caller: ApiCallerIdentity;
   /**
    * Identifies the caller again, because the CA may have changed or the certificate may have been revoked or expired
    * since.
    */
-  readonly recheck: () => ApiCaller;
+  readonly recheck: () => ApiCallerIdentity;
   readonly address: string;
   /** The node's address that the client connected to. It is absent on the local socket. */
   readonly calledAt?: string | undefined;
@@ -72,7 +72,7 @@ export async function serveRequest(
   incoming.on("error", onDisconnect);
   const signal = (): AbortSignal =>
     isDisconnected ? AbortSignal.abort(REQUEST_ENDED) : (disconnect ??= new AbortController()).signal;
-  const request = createFetchRequest(incoming.method ?? "GET", incoming.url ?? "/", incoming.rawHeaders);
+  const request = rawHttpToFetchRequest(incoming.method ?? "GET", incoming.url ?? "/", incoming.rawHeaders);
   let isBodyRead = false;
   let response: Response;
   try {

@@ -18,7 +18,7 @@ import { handleMalformedRequests } from "./malformed-requests.ts";
 import type { ConnectionCredentials, Authenticator } from "./caller.ts";
 import type { ConnectionRegistry } from "./connections.ts";
 import { createConnectionRegistry } from "./connections.ts";
-import { createLocalCaller } from "./caller.ts";
+import { localAdminIdentity } from "./caller.ts";
 import { startClientTimeout } from "./deadline.ts";
 import type { RequestHandler } from "./http-server.ts";
 import { serveRequest } from "./http-server.ts";
@@ -307,7 +307,7 @@ export function listenOnSocket(options: SocketListenerOptions): Promise<ApiListe
   const numbers = new WeakMap<Socket, number>();
   const httpServer = createServer((incoming, outgoing) => {
     const isConsole = incoming.headers["corium-client"] === "console";
-    const recheck = () => createLocalCaller(isConsole ? "console" : "local");
+    const recheck = () => localAdminIdentity(isConsole ? "console" : "local");
     const connection = numbers.get(incoming.socket) ?? 0;
     void serveRequest(incoming, outgoing, { address: "", connection, recheck, limits, handle: options.handle });
   });

@@ -10,11 +10,11 @@ import { parseDryRunForRoute, type DryRunRoute, parseDryRunParameter, refuseDryR
 import type { RequestContext } from "./http-server.ts";
 import { formatErrorForResponse, ErrorResponse, problem } from "./problem.ts";
 import { type HttpResponse, toFetchResponse } from "./response.ts";
-import type { BackupSenderRoute, Route } from "./route.ts";
+import type { BackupStoreUploaderRoute, Route } from "./route.ts";
 import { isRouteAllowedAfterDiskMove } from "./routes/moved.ts";
 import type { ApiServices } from "./services.ts";
 
-export interface ApiEnv {
+export interface ApiHonoEnv {
   readonly Bindings: RequestContext;
   readonly Variables: {
     url: URL;
@@ -31,7 +31,7 @@ export interface ApiEnv {
   };
 }
 
-export function respond(c: Context<ApiEnv>, response: HttpResponse): Response {
+export function respond(c: Context<ApiHonoEnv>, response: HttpResponse): Response {
   if (response instanceof ErrorResponse) c.set("problem", response);
   if (c.req.method !== "HEAD" || typeof response.body === "string") return toFetchResponse(response);
   // Hono drops the body of a HEAD response without canceling it, and a stream may hold a file open.
@@ -39,14 +39,14 @@ export function respond(c: Context<ApiEnv>, response: HttpResponse): Response {
   return toFetchResponse({ ...response, body: "" });
 }
 
-export const parseUrl: MiddlewareHandler<ApiEnv> = (c, next) => {
+export const urlParsingMiddleware: MiddlewareHandler<ApiHonoEnv> = (c, next) => {
   const url = new URL(c.req.url);
   c.set("url", url);
   c.set("requestedDryRun", parseDryRunParameter(url.searchParams));
   return next();
 };
 
-export function dryRunMiddleware(route: DryRunRoute): MiddlewareHandler<ApiEnv> {
+export function dryRunMiddleware(route: DryRunRoute): MiddlewareHandler<ApiHonoEnv> {
   return async (c, next) => {
     const isDryRun = parseDryRunForRoute(route, c.var.requestedDryRun);
     if (!isDryRun.ok) return respond(c, isDryRun.error);
@@ -58,8 +58,8 @@ export function dryRunMiddleware(route: DryRunRoute): MiddlewareHandler<ApiEnv> 
 /** Refuses a route that the node cannot serve at the moment, whoever calls. */
 export function requireRouteAvailable(
   services: ApiServices,
-  route: Route | BackupSenderRoute,
-): MiddlewareHandler<ApiEnv> {
+  route: Route | BackupStoreUploaderRoute,
+): MiddlewareHandler<ApiHonoEnv> {
   return async (c, next) => {
     const { stateProblem, diskMove } = services;
     if (stateProblem !== undefined && route.needsNoState !== true) {
@@ -75,7 +75,7 @@ export function requireRouteAvailable(
   };
 }
 
-export function jsonBodyMiddleware(route: Route | BackupSenderRoute): MiddlewareHandler<ApiEnv> {
+export function jsonBodyMiddleware(route: Route | BackupStoreUploaderRoute): MiddlewareHandler<ApiHonoEnv> {
   return async (c, next) => {
     if (route.body === undefined) {
       const refusal = await refuseDryRunInBody(route, c.env);

@@ -22,7 +22,7 @@ import {
   emptyStatusCollectors,
   createTestStatusService,
 } from "../../test/support/status-fixture.ts";
-import { createAuthenticator, createLocalCaller } from "./caller.ts";
+import { createAuthenticator, localAdminIdentity } from "./caller.ts";
 import { readSmallFileSync } from "./listener.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "corium-remembered-"));
@@ -124,7 +124,7 @@ test("caches the status for a second, except for local callers and no-cache requ
   expect([await look(), await look()]).toEqual([1, 1]);
   await clock.sleep(STATUS_CACHE_MAX_AGE_MS);
   expect([await look(), await look()]).toEqual([2, 2]);
-  expect(await look({ as: createLocalCaller("local") })).toBe(3);
+  expect(await look({ as: localAdminIdentity("local") })).toBe(3);
   expect(await look({ headers: { "cache-control": "No-Cache" } })).toBe(4);
 });
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { createFetchRequest, getRequestPath } from "./request.ts";
+import { rawHttpToFetchRequest, getRequestPath } from "./request.ts";
 
 test.each([
   ["/v1/health", "/v1/health"],
@@ -12,15 +12,15 @@ test.each([
   ["/v1/x/%2e%2E/health", "/v1/health"],
   ["http://[", undefined],
 ])("the path of %s is %s", (target, path) => {
-  const request = createFetchRequest("GET", target);
+  const request = rawHttpToFetchRequest("GET", target);
   expect(request && getRequestPath(request)).toBe(path);
 });
 
 test("finds a header case-insensitively and joins repeated values", () => {
-  const request = createFetchRequest("GET", "/", ["If-Match", '"a"', "x", "if-match", "IF-MATCH", '"b"']);
+  const request = rawHttpToFetchRequest("GET", "/", ["If-Match", '"a"', "x", "if-match", "IF-MATCH", '"b"']);
   expect([request?.headers.get("if-match"), request?.headers.get("host")]).toEqual(['"a", "b"', null]);
 });
 
 test("never turns an unknown method into GET", () => {
-  expect(["PURGE", "TRACE", "BREW"].map((method) => createFetchRequest(method, "/")?.method)).not.toContain("GET");
+  expect(["PURGE", "TRACE", "BREW"].map((method) => rawHttpToFetchRequest(method, "/")?.method)).not.toContain("GET");
 });

@@ -4,7 +4,7 @@
 const ORIGIN = "http://node";
 
 /** `rawHeaders` alternates names and values. Returns undefined if the method, the target or a header is invalid. */
-export function createFetchRequest(
+export function rawHttpToFetchRequest(
   method: string,
   target: string,
   rawHeaders: readonly string[] = [],

@@ -83,7 +83,7 @@ interface SenderRouteOf<I extends OperationId> extends RouteDefinition<I> {
  * A route for a node that stores its backups here. `sender` is separate from the operator roles: neither includes the
  * other.
  */
-export type BackupSenderRoute = { [I in OperationId]: SenderRouteOf<I> }[OperationId];
+export type BackupStoreUploaderRoute = { [I in OperationId]: SenderRouteOf<I> }[OperationId];
 
 export const MAX_SMALL_BODY_BYTES = 64 * 1024;
 export const MAX_DOCUMENT_BODY_BYTES = 1024 * 1024;

@@ -16,7 +16,7 @@ import type { ApplyAnswer } from "../../api/wire.ts";
 import { problem, type ErrorResponse, formatErrorForResponse } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 import { overlayKeyPathsByField } from "../../wireguard/render.ts";
-import { isPasswordAffected, isOutboundPasswordField } from "../../provision/outbound/passwords.ts";
+import { isPasswordFieldChanged, isOutboundPasswordField } from "../../provision/outbound/passwords.ts";
 
 export const requestSecretsSchema = z.record(z.string(), z.string()).meta({
   description: `Secrets by name. Each is stored as a file under ${NODE_SECRETS_DIRECTORY} for the document to refer to, and is never returned by the API.`,
@@ -67,7 +67,7 @@ export async function storeSecretsWithoutDocument(
 }
 
 /** Stores the secrets before the apply reads them, and restores the previous ones if the apply is refused. */
-export async function applyWithSecrets(
+export async function storeSecretsAndApply(
   { host }: Pick<ApiServices, "host">,
   secrets: Secrets,
   apply: { readonly plan: () => Promise<ApplyOutcome>; readonly run: () => Promise<ApplyOutcome> },
@@ -101,7 +101,7 @@ export async function findMissingSecretsForApply(
     if (field.startsWith(OPERATOR_CA)) return changes(OPERATOR_CA) === true;
     if (field.startsWith("ha.")) return changes("ha.authPassFrom.") ?? true;
     if (field.startsWith("backup.")) return changes("backup.s3.") ?? true;
-    if (isOutboundPasswordField(field)) return plan === undefined || isPasswordAffected(plan.fields, field);
+    if (isOutboundPasswordField(field)) return plan === undefined || isPasswordFieldChanged(plan.fields, field);
     return plan?.files.some(({ path }) => path === fileOf.get(field)) ?? true;
   });
   const missing = await findMissingSecrets(

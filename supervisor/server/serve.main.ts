@@ -40,7 +40,7 @@ import { createBootstrapControl } from "../node/bootstrap-control.ts";
 import { createStatusCollectors } from "../status/collectors.ts";
 import { createInstallPreflight } from "../first-boot/installer.ts";
 import { createDiskIdentityReader } from "../node/disk-identities.ts";
-import { tryReadBootFacts, readMachineInfo } from "../node/machine.ts";
+import { tryReadBootFacts, readHostnameAndOsInfo } from "../node/machine.ts";
 import { warnAboutOtherInstallations } from "../node/other-systems.ts";
 import { findNodeDocument, readApiAccessSettings } from "../node/own-document.ts";
 import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
@@ -54,11 +54,11 @@ import { withTimeoutFallback } from "../node/deadline.ts";
 import { createWriteBufferedState } from "../node/buffered-state.ts";
 import { removeStaleTemporaryFiles } from "../node/temporary-files.ts";
 import { createDaemonWatches } from "../watches/all.ts";
-import { UPGRADE_GRANT_TIMER } from "../upgrade/auto/grant-watch.ts";
+import { UPGRADE_LOCK_GRANT_TIMER_UNIT } from "../upgrade/auto/grant-watch.ts";
 import { createEncryptedVolumeService, warnAboutMissingRecoveryKeys } from "../node/volumes.ts";
 import { createApi } from "./app.ts";
 import { createAuthenticator } from "./caller.ts";
-import { createCaChallenge } from "./ca-challenge.ts";
+import { createCaChallengeService } from "./ca-challenge.ts";
 import { createConnectionRegistry } from "./connections.ts";
 import type { ClaimCodeVerifier } from "./enrollment.ts";
 import { startListeners } from "./start-listeners.ts";
@@ -93,7 +93,7 @@ export const serveCommand: CliCommandHandler = async (argv, io) => {
   const status = await serve(options, io);
   // The daemon exits when the API is disabled, so a timer takes over granting the upgrade lock to workers.
   if (status === EXIT_API_DISABLED && options.isNode)
-    await createRealHost().systemd.start(UPGRADE_GRANT_TIMER, { noBlock: true });
+    await createRealHost().systemd.start(UPGRADE_LOCK_GRANT_TIMER_UNIT, { noBlock: true });
   return status;
 };
 
@@ -168,7 +168,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     return EXIT_API_DISABLED;
   }
 
-  const { hostname } = await readMachineInfo(host);
+  const { hostname } = await readHostnameAndOsInfo(host);
   const identity = await loadOrCreateServerIdentity(host, paths, hostname === "" ? "corium" : hostname);
   if (!identity.ok) {
     emit(formatError(identity.error));
@@ -267,7 +267,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     upgrades,
     isInstalled: upgrades !== undefined,
     ...(isKeptEtc ? { backups } : {}),
-    caChallenge: createCaChallenge(host),
+    caChallenge: createCaChallengeService(host),
     connections,
     volumes,
     disks: watches.arrays.disks,

@@ -1,7 +1,7 @@
 /** The services that routes use. The daemon supplies real ones, and tests supply fakes. */
-import type { ApplyDecisionSender, ApplyDecision } from "../../apply/hold.ts";
+import type { ApplyDecisionSender, ConfirmationDecision } from "../../apply/hold.ts";
 import type { ApplyOutcome, ApplyRequest } from "../../apply/service/model.ts";
-import type { BaselineAdoptionOutcome, BaselineAdoptionRequest } from "../../apply/adopt.ts";
+import type { AdoptDocumentOutcome, AdoptDocumentRequest } from "../../apply/adopt.ts";
 import type { Document } from "../../config/document.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
@@ -21,7 +21,7 @@ import type { ResetService } from "../operations/reset-service.ts";
 import type { RestoreService } from "../restore/model.ts";
 import type { ConfigStatusAnswer, DiskAnswer, HealthAnswer, NodeAnswer } from "../../api/wire.ts";
 import type { UpgradeService } from "../upgrade/model.ts";
-import type { CaChallenge } from "./ca-challenge.ts";
+import type { CaChallengeNonceIssuer } from "./ca-challenge.ts";
 import type { ConnectionRegistry } from "./connections.ts";
 import type { ClaimCodeVerifier } from "./enrollment.ts";
 
@@ -39,7 +39,7 @@ export interface ApiServices {
   readonly diskMove?: DiskMoveBetweenMachines | undefined;
   /** Present while the node is unclaimed and can be claimed. */
   readonly enrollment?: ClaimCodeVerifier;
-  readonly config: ConfigService;
+  readonly config: DocumentService;
   readonly bootstrap: BootstrapControl;
   readonly status: StatusService;
   readonly apply: ApplyService;
@@ -49,9 +49,9 @@ export interface ApiServices {
   readonly upgrades?: UpgradeService | undefined;
   /** The system booted from its disk. Otherwise /var is in memory or belongs to the host. */
   readonly isInstalled?: boolean;
-  readonly caChallenge: CaChallenge;
+  readonly caChallenge: CaChallengeNonceIssuer;
   readonly connections: Pick<ConnectionRegistry, "certified">;
-  readonly volumes: VolumeService;
+  readonly volumes: LuksVolumeService;
   /** Replaces a disk of an array. */
   readonly disks: RaidArrayService["disks"];
   /** Present only on a node. Elsewhere the disks belong to the host. */
@@ -62,7 +62,7 @@ export interface ApiServices {
   /** Removes the etcd members that were left by interrupted joins of other controllers. */
   readonly unfinishedJoins: Pick<UnfinishedJoinWatcher, "free">;
   /** Present only on a node in service that has lost its baseline, the record of what it runs. */
-  readonly adopt?: (request: BaselineAdoptionRequest) => Promise<BaselineAdoptionOutcome>;
+  readonly adopt?: (request: AdoptDocumentRequest) => Promise<AdoptDocumentOutcome>;
   /** Absent on the live system, which stores nothing. */
   readonly reset?: ResetService;
   /** Absent on the live system. */
@@ -82,7 +82,7 @@ export type NodeDocumentLookup =
   | { readonly kind: "found"; readonly text: string; readonly origin: string; readonly isRunning?: true }
   | { readonly kind: "failed"; readonly error: AppError };
 
-export interface ConfigService {
+export interface DocumentService {
   /** `nowMs` overrides the current time. */
   readonly parse: (text: string, nowMs?: number) => ParsedDocumentText;
   readonly findOwn: () => Promise<NodeDocumentLookup>;
@@ -122,12 +122,12 @@ export interface ApplyService {
   /** Confirms or rolls back an apply that awaits confirmation. */
   resume(
     operation: string,
-    told: { readonly word: ApplyDecision; readonly decidedBy: ApplyDecisionSender },
+    told: { readonly word: ConfirmationDecision; readonly decidedBy: ApplyDecisionSender },
   ): Promise<ApplyOutcome>;
 }
 
 /** Manages this node's encrypted volumes. */
-export interface VolumeService {
+export interface LuksVolumeService {
   known(): readonly RecordedLuksVolume[];
   recovery(volume: RecordedLuksVolume, isReplacing: boolean): Promise<Result<Secret, AppError>>;
   unlock(

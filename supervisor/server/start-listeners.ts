@@ -10,18 +10,18 @@ import {
   readSmallFileSync,
   type TlsListenerOptions,
 } from "./listener.ts";
-import { type AddressFilterDependencies, withAddressFilter } from "./address-filter.ts";
+import { type ApiAllowlistDependencies, withClientIpAllowlist } from "./address-filter.ts";
 import type { ServeOptions } from "./serve-options.ts";
 
 /** Opens the port first, so that a second daemon fails before it can take over the first one's socket. */
 export async function startListeners(
   { paths, port, address }: Pick<ServeOptions, "paths" | "port" | "address">,
   tls: Omit<TlsListenerOptions, "port" | "address"> & { readonly connections: ConnectionRegistry },
-  reach: Pick<AddressFilterDependencies, "wasReKeyed">,
+  reach: Pick<ApiAllowlistDependencies, "wasReKeyed">,
 ): Promise<Result<{ readonly remote: ApiListener; readonly local: ApiListener }, AppError>> {
   let remote: ApiListener | undefined;
   try {
-    const handle = withAddressFilter(tls.handle, {
+    const handle = withClientIpAllowlist(tls.handle, {
       ...reach,
       ownAddresses: listOwnAddresses,
       readFileNow: readSmallFileSync,

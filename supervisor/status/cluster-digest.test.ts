@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { CLUSTER_CA_KEY_PATH, readClusterConfigDigest } from "./cluster-digest.ts";
+import { CLUSTER_CA_KEY_PATH, readClusterSettingsDigest } from "./cluster-digest.ts";
 
 const first = `role: controller+worker
 node: {name: n1, labels: {rack: a}}
@@ -22,7 +22,7 @@ addons:
 
 async function digest(text: string, key: string | undefined): Promise<string | undefined> {
   const host = fakeHost({ files: key === undefined ? {} : { [CLUSTER_CA_KEY_PATH]: key } });
-  return readClusterConfigDigest(host, parseDocument(text, { nowMs: 0 }).document);
+  return readClusterSettingsDigest(host, parseDocument(text, { nowMs: 0 }).document);
 }
 
 test("is equal on two controllers with the same cluster-wide settings", async () => {
@@ -52,7 +52,7 @@ test("is undefined on a worker", async () => {
   const worker = parseDocument("role: controller\n", { nowMs: 0 }).document;
   if (worker === undefined) throw new Error("not valid");
   const host = fakeHost({ files: { [CLUSTER_CA_KEY_PATH]: "key" } });
-  expect(await readClusterConfigDigest(host, { ...worker, role: "worker" })).toBeUndefined();
+  expect(await readClusterSettingsDigest(host, { ...worker, role: "worker" })).toBeUndefined();
 });
 
 test("ignores a handed-over stack, whether or not the document still lists it", async () => {
@@ -61,7 +61,7 @@ test("ignores a handed-over stack, whether or not the document still lists it", 
   const read = (text: string, handedOver?: string) => {
     const { document } = parseDocument(`role: controller\n${text}`, { nowMs: 0 });
     if (document === undefined) throw new Error("not valid");
-    return readClusterConfigDigest(fakeHost({ files: { [CLUSTER_CA_KEY_PATH]: "key" } }), document, handedOver);
+    return readClusterSettingsDigest(fakeHost({ files: { [CLUSTER_CA_KEY_PATH]: "key" } }), document, handedOver);
   };
   const [kept, dropped] = [network + stack, "network: {cni: custom}\n"];
   expect(await read(kept, "cni")).toBe((await read(dropped, "cni")) ?? "");

@@ -15,7 +15,7 @@ export const CLUSTER_CA_KEY_PATH = `${K0S_DATA_DIR}/pki/ca.key`;
  * Returns a keyed digest of the document's cluster-wide settings. It is undefined on workers, and until k0s has created
  * or fetched its CA.
  */
-export async function readClusterConfigDigest(
+export async function readClusterSettingsDigest(
   host: Host,
   document: Document | undefined,
   handedOver?: string,

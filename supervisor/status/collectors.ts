@@ -1,5 +1,5 @@
 /** Creates the collectors that report each subsystem's status in the format of `NodeAnswer`. */
-import { listMountPoints } from "../../config/mount-points.ts";
+import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { readMountReports } from "../../disks/read-inventory.ts";
 import { combineSystemArrayReports, listExpectedSystemArrays } from "../../boot/mirror/report.ts";
 import type { VipWatchState } from "../../k0s/vip/watch.ts";
@@ -68,7 +68,7 @@ export function createStatusCollectors(
     },
     volumes: (document) => volumes.read(listKnownEncryptedVolumes(document, state)),
     care: () => readDiskHealthReport(state, identities),
-    mounts: (document) => readMountReports(host, document === undefined ? [] : listMountPoints(document)),
+    mounts: (document) => readMountReports(host, document === undefined ? [] : listDocumentMountPoints(document)),
     overlay: (document) => readOverlayReports(host, document?.wireguard ?? [], peers()),
     ha: (document) => readVipStatus(host, document, vip()),
     async addresses() {

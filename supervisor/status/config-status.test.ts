@@ -1,6 +1,6 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { ConfigReason } from "../../api/wire.ts";
-import { renderExpectedNode } from "../../apply/expected.ts";
+import { renderExpectedFilesAndUnits } from "../../apply/expected.ts";
 import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
 import { hashRenderInputs, computeSecretFingerprints } from "../../apply/input-hash.ts";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
@@ -79,7 +79,7 @@ function createNode(
   const host = fakeHost({ files: { "/etc/corium/vrrp": `${PASS}\n`, [paths.config]: text } });
   const document = documentOf(text);
   const facts = { hostname: "n1", machineId: "m", addresses: recorded.addresses ?? {} };
-  const { files, units } = renderExpectedNode({ document, node: facts, owned: [] });
+  const { files, units } = renderExpectedFilesAndUnits({ document, node: facts, owned: [] });
   const rendered: Record<string, string> = {};
   for (const { path, content, mode } of files.values()) {
     const filled = content.replace(/<secret:ha\.authPassFrom>/, PASS);

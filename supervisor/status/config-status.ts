@@ -5,7 +5,7 @@
 import type { ConfigReason, ConfigStatusAnswer } from "../../api/wire.ts";
 import { diffDocuments } from "../../apply/classify.ts";
 import { findDriftReasons, type ObservedNodeConfig } from "../../apply/drift.ts";
-import { renderExpectedNode } from "../../apply/expected.ts";
+import { renderExpectedFilesAndUnits } from "../../apply/expected.ts";
 import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
 import { fingerprintSecret } from "../../apply/fingerprint.ts";
 import {
@@ -20,13 +20,13 @@ import {
   listFileBackedSecrets,
 } from "../../apply/pending.ts";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { listSecretFields } from "../../config/secrets.ts";
 import { createLastValueCache } from "../../lib/core/memoize.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
-import { classifySecretText } from "../../provision/machine/secrets.ts";
+import { toSecretFetchAttempt } from "../../provision/machine/secrets.ts";
 import type { AppliedConfigBaseline, OperationKind } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import {
@@ -140,7 +140,7 @@ export function createConfigStatusReader(
     const handedOver = state.handover.done()?.stack;
     const id = `${baseline.document.id} ${baseline.atMs} ${replaced.length} ${handedOver ?? ""}`;
     const recorded = cachedRecorded(id, () => {
-      const { document, findings } = parseDocument(baseline.document.text, { nowMs: ALREADY_APPLIED_TIME });
+      const { document, findings } = parseDocument(baseline.document.text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
       const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
       const common = { id, baseline, replaced, handedOver, fingerprintKey };
       if (document === undefined) {
@@ -148,7 +148,11 @@ export function createConfigStatusReader(
         return refused === undefined ? common : { ...common, refused };
       }
       const owned = state.owned.list();
-      return { ...common, document, expected: renderExpectedNode({ document, node: baseline, owned, handedOver }) };
+      return {
+        ...common,
+        document,
+        expected: renderExpectedFilesAndUnits({ document, node: baseline, owned, handedOver }),
+      };
     });
     const [pendingReasons, driftedReasons] = await Promise.all([
       findPendingReasons(recorded, facts),
@@ -189,7 +193,7 @@ function compareWithBaseline(
   { baseline, document: before, ...recorded }: RecordedNodeConfig,
   text: string,
 ): ConfigFileDrift {
-  const { findings, document } = parseDocument(text, { nowMs: ALREADY_APPLIED_TIME });
+  const { findings, document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   if (document === undefined || before === undefined) {
     return { is: "invalid", first: findings.find(({ severity }) => severity === "error") };
   }
@@ -214,7 +218,7 @@ async function findChangedSecrets(
   for (const { path, file } of document === undefined ? [] : listFileBackedSecrets(listSecretFields(document))) {
     const known = baseline.secretFingerprints[path];
     const text = known === undefined ? undefined : await host.files.readText(file, { maxBytes: MAX_BYTES });
-    const now = text?.ok === true ? classifySecretText(text.value, file) : undefined;
+    const now = text?.ok === true ? toSecretFetchAttempt(text.value, file) : undefined;
     if (now?.kind === "value" && fingerprintSecret(fingerprintKey, now.text) !== known)
       reasons.push(secretChangedReason(path, file));
   }

@@ -1,6 +1,6 @@
 /** Reports the status of the CNI handover to GitOps. */
 import type { NodeAnswer } from "../../api/wire.ts";
-import { handoverSettingsOf } from "../../apply/handover/model.ts";
+import { cniHandoverSettingsOf } from "../../apply/handover/model.ts";
 import type { Document } from "../../config/document.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
@@ -10,7 +10,7 @@ export function readCniHandoverStatus(
   document: Document | undefined,
 ): NodeAnswer["handover"] {
   const [condition, done] = [handover.condition(), handover.done()];
-  const desired = document === undefined ? undefined : handoverSettingsOf(document);
+  const desired = document === undefined ? undefined : cniHandoverSettingsOf(document);
   if (condition === undefined || (desired === undefined && done === undefined)) return undefined;
   const { status, reason, message, atMs } = condition;
   const stack = done?.stack ?? (desired?.mode === "disabled" ? undefined : desired?.stack);

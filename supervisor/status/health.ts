@@ -41,7 +41,7 @@ export interface NodeHealthInputs {
 const WORKING_ARRAY_STATES = new Set(["healthy", "checking", "resyncing", "reshaping"]);
 const FAILED_ARRAY_STATES = new Set(["failed", "inactive", "missing"]);
 
-export function evaluateHealthChecks(inputs: NodeHealthInputs): readonly Check[] {
+export function evaluateNodeHealthChecks(inputs: NodeHealthInputs): readonly Check[] {
   const checks: Check[] = [
     {
       name: "state",

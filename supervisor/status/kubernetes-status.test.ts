@@ -5,7 +5,7 @@ import { createInMemoryState } from "../../state/open.ts";
 import type { FakeUnit } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import type { NodeReadiness } from "../node/first-start.ts";
-import { evaluateHealthChecks } from "./health.ts";
+import { evaluateNodeHealthChecks } from "./health.ts";
 import { readKubernetesStatus } from "./kubernetes-status.ts";
 
 /** Returns the Kubernetes status and the health checks that fail because of it. */
@@ -30,7 +30,7 @@ function failedChecks(kubernetes: K0sStanding | undefined): readonly (string | u
     lost: undefined,
     healthProblems: [],
   } as const;
-  return evaluateHealthChecks({ ...nothing, ...rest, kubernetes })
+  return evaluateNodeHealthChecks({ ...nothing, ...rest, kubernetes })
     .filter(({ ok }) => !ok)
     .map(({ name, message }) => `${name}: ${message}`);
 }

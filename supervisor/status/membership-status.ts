@@ -5,7 +5,7 @@ import type { NodeMembershipStatus } from "../../k0s/membership/parse.ts";
  * A loss of cluster membership that two consecutive checks have confirmed. The object is empty while the node is a
  * member.
  */
-export interface MembershipLoss {
+export interface ClusterMembershipLoss {
   readonly is?: Exclude<NodeMembershipStatus, "known">;
   readonly sinceMs?: number;
   /** A hint on how to rejoin the cluster. */
@@ -19,7 +19,7 @@ export const MEMBERSHIP_LOSS_MESSAGES: Readonly<Record<Exclude<NodeMembershipSta
 };
 
 /** Formats a membership loss with its start time and recovery hint. Returns undefined if there is none. */
-export const formatMembershipLoss = ({ is, sinceMs, cure }: MembershipLoss): string | undefined =>
+export const formatMembershipLoss = ({ is, sinceMs, cure }: ClusterMembershipLoss): string | undefined =>
   is === undefined
     ? undefined
     : `${MEMBERSHIP_LOSS_MESSAGES[is]} (since ${new Date(sinceMs ?? 0).toISOString()}); ${cure ?? ""}`;

@@ -1,7 +1,7 @@
 /** While an apply awaits confirmation, the node already runs its document, but the baseline still holds the old one. */
 import { readUndoRecords } from "../../apply/undo/undo.ts";
 import type { Document } from "../../config/document.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
@@ -24,7 +24,7 @@ export function createPendingDocumentReader(
       ? records.value.find(({ operation }) => operation === running.id)?.awaited?.text
       : undefined;
     if (text === undefined) return undefined;
-    cached = { id: running.id, document: parseDocument(text, { nowMs: ALREADY_APPLIED_TIME }).document };
+    cached = { id: running.id, document: parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document };
     return cached.document;
   };
 }

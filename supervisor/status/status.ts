@@ -16,20 +16,20 @@ import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { toCertificateStatus, readCertificateExpiries, formatCertificateExpiries } from "../node/certificates.ts";
 import { readAutoUpgradeStatus } from "./auto-upgrade-status.ts";
 import { createPendingDocumentReader } from "./pending-document.ts";
-import { readClusterConfigDigest } from "./cluster-digest.ts";
+import { readClusterSettingsDigest } from "./cluster-digest.ts";
 import { type ObservedNodeFacts, type ConfigStatus, createConfigStatusReader } from "./config-status.ts";
 import { createBackupStatusReader } from "../backup/status.ts";
 import { findFailingDisks } from "../disk-health/report.ts";
 import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
-import { detectClockSetBack, describeFailedChecks, evaluateHealthChecks, overallHealthVerdict } from "./health.ts";
+import { detectClockSetBack, describeFailedChecks, evaluateNodeHealthChecks, overallHealthVerdict } from "./health.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import { readCniHandoverStatus } from "./handover-status.ts";
 import type { CurrentNodeDocument } from "../node/current-document.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
-import { type MembershipLoss, formatMembershipLoss } from "./membership-status.ts";
+import { type ClusterMembershipLoss, formatMembershipLoss } from "./membership-status.ts";
 import type { NodeReadiness } from "../node/first-start.ts";
 import { readKubernetesStatus } from "./kubernetes-status.ts";
-import { createK0sVersionReader, readMachineInfo } from "../node/machine.ts";
+import { createK0sVersionReader, readHostnameAndOsInfo } from "../node/machine.ts";
 import type { UpgradeService } from "../upgrade/model.ts";
 import { awaitStatusPart } from "./status-timeout.ts";
 import { createStatusCache } from "./snapshot-cache.ts";
@@ -70,7 +70,7 @@ export interface NodeStatusDependencies {
   readonly collectors: StatusCollectors;
   readonly upgrades?: Pick<UpgradeService, "status"> | undefined;
   /** Returns the loss of cluster membership that the membership watch has detected, if any. */
-  readonly lost?: () => MembershipLoss;
+  readonly lost?: () => ClusterMembershipLoss;
   /** Returns the state of the cluster's add-ons from the add-on watch. */
   readonly addons?: () => NodeAnswer["addons"];
   /** Returns the etcd members from the etcd watch. */
@@ -139,7 +139,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
   const collect = async (): Promise<NodeAnswer> => {
     const known = readKnown();
     const document = known?.document;
-    const machine = await readMachineInfo(host);
+    const machine = await readHostnameAndOsInfo(host);
     const unread: string[] = [];
     const collectList = async <T>(name: string, work: Promise<readonly T[]>): Promise<readonly T[]> => {
       const found = await awaitStatusPart<readonly T[] | undefined>(work, undefined);
@@ -163,7 +163,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       hardware,
       certificateExpiries,
     ] = await Promise.all([
-      readClusterConfigDigest(
+      readClusterSettingsDigest(
         host,
         state.baseline.get() === undefined ? undefined : document,
         state.handover.done()?.stack,
@@ -190,7 +190,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     // An overlay address never counts as lost. A down overlay has its own check, and a DHCP reservation would not help.
     const overlayAddresses = overlay.flatMap((each) => each.addresses.map((cidr) => cidr.split("/")[0] ?? ""));
     const etcd = input.etcd?.();
-    const checks = evaluateHealthChecks({
+    const checks = evaluateNodeHealthChecks({
       problems: [...problems(), ...(await findInterruptedReset()), ...(await findStateDiskSpaceProblems(host, paths))],
       diskMove: input.diskMove,
       isInService: isInService(),
@@ -295,7 +295,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     async config() {
       const document = readKnown()?.document;
       const [{ hostname }, arrays, mounts, links, addresses] = await Promise.all([
-        readMachineInfo(host),
+        readHostnameAndOsInfo(host),
         awaitStatusPart(collectors.arrays(document), []),
         awaitStatusPart(collectors.mounts(document), []),
         awaitStatusPart(collectors.overlay(document), []),

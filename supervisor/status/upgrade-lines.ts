@@ -4,7 +4,10 @@ import type { ReleaseAnswer, UpgradeAnswer } from "../../api/upgrade.ts";
 /** Formats a release as its version and the start of its digest, which distinguishes two builds of one version. */
 export const describeRelease = ({ version, digest }: ReleaseAnswer): string => `${version} (${digest.slice(0, 8)})`;
 
-export type LabeledReleaseLine = readonly [label: "running" | "kept" | "target" | "previous" | "failed", text: string];
+export type LabeledUpgradeStatusLine = readonly [
+  label: "running" | "kept" | "target" | "previous" | "failed",
+  text: string,
+];
 
 export function formatReleaseLines({
   running,
@@ -12,9 +15,9 @@ export function formatReleaseLines({
   target,
   previous,
   failed,
-}: UpgradeAnswer): readonly LabeledReleaseLine[] {
+}: UpgradeAnswer): readonly LabeledUpgradeStatusLine[] {
   const withK0s = (release: ReleaseAnswer): string => `${describeRelease(release)}, k0s ${release.k0sVersion}`;
-  const lines: LabeledReleaseLine[] = [["running", withK0s(running)]];
+  const lines: LabeledUpgradeStatusLine[] = [["running", withK0s(running)]];
   if (kept !== undefined) lines.push(["kept", `${withK0s(kept)}, starts at the next boot`]);
   if (target !== undefined) {
     lines.push(["target", `${withK0s(target)}, ${target.state === "trial" ? "on trial" : "staged"}`]);

@@ -5,7 +5,7 @@
 import { promisify } from "node:util";
 import { zstdCompress } from "node:zlib";
 import { fitsUstarNameFields, type InMemoryTarFile, packTar } from "../../lib/archive/tar.ts";
-import type { SecretMask } from "../logs/mask.ts";
+import type { SecretMasker } from "../logs/mask.ts";
 import { createNodeSecretMasker } from "../logs/node-secrets.ts";
 import { withTimeoutFallback } from "../node/deadline.ts";
 import {
@@ -76,7 +76,7 @@ const LINES_PER_YIELD = 500;
 
 async function renderMasked(
   content: SupportPartContent,
-  mask: SecretMask,
+  mask: SecretMasker,
   { host }: SupportArchiveDependencies,
 ): Promise<string> {
   if ("json" in content) {

@@ -13,7 +13,7 @@ import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import { createPreUpgradeBackup, checkPreUpgradeBackupPossible } from "./pre-upgrade-backup.ts";
 import { readPreStartHealth, captureKubernetesHealth } from "./inspect.ts";
 import {
-  type UpgradeRequestOptions,
+  type OsUpgradeStartOptions,
   TRIAL_HEALTH_TIMEOUT_SECONDS,
   type UpgradeStartResult,
   type UpgradeDependencies,
@@ -21,7 +21,7 @@ import {
 import { findDatastoreToConvert, planUpgrade } from "./plan.ts";
 import { type ReleaseInSlot, type TrialBootRecord, trialFlagPath, writeTrialRecord } from "./records.ts";
 import { verifySlotHoldsRelease } from "./slots.ts";
-import { takePreUpgradeSnapshot } from "./snapshot.ts";
+import { snapshotStateBeforeUpgrade } from "./snapshot.ts";
 import { upgradeBusyFailure, findDatastoreK0sVersion, type NodeSlotState, readNodeSlotState } from "./status.ts";
 import { UPGRADE_STEPS_WITHOUT_BACKUP, UPGRADE_STEPS } from "./steps.ts";
 import { rollBackTrial } from "./rollback.ts";
@@ -34,7 +34,7 @@ type TrialParameters = Pick<TrialBootRecord, "isRollback" | "from" | "to" | "set
 
 export async function startTrialBoot(
   ports: UpgradeDependencies,
-  request: TrialBootBody & UpgradeRequestOptions,
+  request: TrialBootBody & OsUpgradeStartOptions,
   isRollback: boolean,
 ): Promise<UpgradeStartResult> {
   const node = await readNodeSlotState(ports);
@@ -148,7 +148,7 @@ async function recordTrial(
   const ground = await readPreStartHealth(ports, document);
   if (!ground.ok) return ground;
   const before = { ground: ground.value, cluster: await captureKubernetesHealth(ports, document) };
-  const snapshot = await takePreUpgradeSnapshot(ports, node);
+  const snapshot = await snapshotStateBeforeUpgrade(ports, node);
   if (!snapshot.ok) return snapshot;
   const flagged = await host.files.write(trialFlagPath(paths.stateDir, parameters.to.slot), "", { mode: 0o600 });
   if (!flagged.ok) return flagged;

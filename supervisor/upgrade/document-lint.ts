@@ -1,7 +1,7 @@
 /** Finds the parts of the node's running document that another release's schema would reject. */
 import { z } from "zod";
 import { buildMinimalJsonSchema } from "../../config/json-schema.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { formatDocumentPath, type DocumentFieldPath } from "../../config/path.ts";
 import { maskSecretKeysInPath } from "../../config/displayed-keys.ts";
 
@@ -40,7 +40,7 @@ function findSchemaErrors(schema: JsonSchema, raw: unknown): ReadonlyMap<string,
  * and alternative spellings, so errors that the running release's own schema also reports are ignored.
  */
 export function findDocumentErrorsUnderSchema(text: string, schema: JsonSchema): readonly string[] {
-  const { raw, positionOf } = parseDocument(text, { nowMs: ALREADY_APPLIED_TIME });
+  const { raw, positionOf } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   const errors = findSchemaErrors(schema, raw);
   if (errors.size === 0) return [];
   const currentErrors = findSchemaErrors(buildMinimalJsonSchema(), raw);

@@ -4,7 +4,7 @@
  */
 import { totalRangeLength, type BundleByteRange } from "../../lib/bundle/assemble.ts";
 import {
-  MAX_BUNDLE_BYTES,
+  MAX_UPGRADE_BUNDLE_BYTES,
   MAX_CHUNK_LIST_BYTES,
   type ChunkDigest,
   chunkListSchema,
@@ -22,7 +22,12 @@ import {
   DOWNLOAD_IDLE_TIMEOUT_MS,
   type WriteAtOffset,
 } from "../../provision/machine/download-range.ts";
-import { appendToIncomingBundle, deleteIncomingBundle, INCOMING_BUNDLE_PATH, prefillIncomingBundle } from "./inbox.ts";
+import {
+  appendToIncomingBundle,
+  deleteIncomingUpgradeBundle,
+  INCOMING_BUNDLE_PATH,
+  prefillIncomingBundle,
+} from "./inbox.ts";
 import type { UpgradeDependencies } from "./model.ts";
 import { readOutboundSettings } from "../../provision/outbound/read.ts";
 
@@ -38,7 +43,7 @@ interface Download {
 const CHUNK_LIST_MISMATCH = "other-file";
 const chunkListMismatch = () => fail(CHUNK_LIST_MISMATCH, "the chunk list does not match the bundle");
 
-export async function downloadBundle(
+export async function downloadUpgradeBundle(
   ports: UpgradeDependencies,
   url: string,
   report: (message: string) => void,
@@ -50,7 +55,7 @@ export async function downloadBundle(
   const request = {
     url,
     timeoutMs: DOWNLOAD_IDLE_TIMEOUT_MS,
-    maxBytes: MAX_BUNDLE_BYTES,
+    maxBytes: MAX_UPGRADE_BUNDLE_BYTES,
     ...(await readOutboundSettings(host)),
     ...pinned,
   };
@@ -62,7 +67,7 @@ export async function downloadBundle(
   const job = { ports, request, report };
   const assembled = chunks === undefined ? chunkListMismatch() : await fetchMissing(job, chunks);
   if (assembled.ok || assembled.error.code !== CHUNK_LIST_MISMATCH) return assembled;
-  const emptied = await deleteIncomingBundle(ports);
+  const emptied = await deleteIncomingUpgradeBundle(ports);
   const write = withProgressReports(job, "", (offset, bytes) => appendToIncomingBundle(ports, offset, bytes));
   const fetchResult = emptied.ok ? await downloadByteRange(host, request, WHOLE, write) : emptied;
   return fetchResult.ok ? ok(undefined) : fetchResult;
@@ -106,4 +111,4 @@ function withProgressReports(
   };
 }
 
-const WHOLE: BundleByteRange = { offset: 0, length: MAX_BUNDLE_BYTES };
+const WHOLE: BundleByteRange = { offset: 0, length: MAX_UPGRADE_BUNDLE_BYTES };

@@ -1,7 +1,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { createHash } from "node:crypto";
 import { computeChunkDigests, buildChunkListTrailer, MAX_CHUNK_BYTES } from "../../lib/bundle/chunks.ts";
-import type { LargeFiles } from "../../lib/core/ports.ts";
+import type { RandomAccessFileIo } from "../../lib/core/ports.ts";
 import { buildFakeUpgradeBundle } from "../../test/support/two-slots-tools.ts";
 import { LOCAL_UPGRADE_REQUEST, NEW_RELEASE, OLD_RELEASE, TwoSlotMachine } from "../../test/support/two-slots.ts";
 import { INCOMING_BUNDLE_PATH } from "./inbox.ts";
@@ -30,7 +30,7 @@ function nodeWith(image: Buffer) {
   const ports = node.ports();
   const send = async () => {
     let [readBytes, sentBytes] = [0, 0];
-    const readAt: LargeFiles["readAt"] = (path, offset, length) => {
+    const readAt: RandomAccessFileIo["readAt"] = (path, offset, length) => {
       if (path === root) readBytes += length;
       return ports.host.large.readAt(path, offset, length);
     };

@@ -8,22 +8,22 @@ import {
   type BundleChunkSource,
   type BundleByteRange,
 } from "../../lib/bundle/assemble.ts";
-import type { BundleInfo } from "../../lib/bundle/parse.ts";
+import type { UpgradeBundleInfo } from "../../lib/bundle/parse.ts";
 import {
   computeChunkDigests,
-  MAX_BUNDLE_BYTES,
+  MAX_UPGRADE_BUNDLE_BYTES,
   MAX_CHUNK_BYTES,
   type ChunkDigest,
   totalChunkBytes,
 } from "../../lib/bundle/chunks.ts";
-import { verifyBundle } from "../../lib/bundle/rauc.ts";
+import { verifyUpgradeBundle } from "../../lib/bundle/rauc.ts";
 import { readStoredChunkList, computeFileChunks } from "../../lib/bundle/read-chunks.ts";
 import { findKernelArgumentValue, parseCmdline } from "../../config/cmdline.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { withTemporaryMount } from "../../disks/with-mount.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { UPGRADE_BUNDLE_DIRECTORY } from "../../lib/core/paths.ts";
-import type { FileStat, LargeFiles } from "../../lib/core/ports.ts";
+import type { FileStat, RandomAccessFileIo } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { UpgradeDependencies } from "./model.ts";
 import { findSlotDevices, type SlotDevices } from "./slots.ts";
@@ -41,11 +41,12 @@ export async function readIncomingBundleSize({ host }: Pick<UpgradeDependencies,
   return stat.ok ? (stat.value?.sizeBytes ?? 0) : 0;
 }
 
-export const deleteIncomingBundle = ({ host }: Pick<UpgradeDependencies, "host">): Promise<Result<void, AppError>> =>
-  host.files.remove(INCOMING_BUNDLE_PATH);
+export const deleteIncomingUpgradeBundle = ({
+  host,
+}: Pick<UpgradeDependencies, "host">): Promise<Result<void, AppError>> => host.files.remove(INCOMING_BUNDLE_PATH);
 
 /** Fails unless the data partition has room for `moreBytes` plus a reserve. */
-export async function checkBundleFreeSpace(
+export async function checkUpgradeBundleSpace(
   { host }: UpgradeDependencies,
   moreBytes: number,
 ): Promise<Result<void, AppError>> {
@@ -71,16 +72,17 @@ export async function appendToIncomingBundle(
   offset: number,
   bytes: Uint8Array,
 ): Promise<Result<void, AppError>> {
-  if (offset + bytes.length > MAX_BUNDLE_BYTES) return tooLarge();
-  const emptied = offset === 0 ? await deleteIncomingBundle(ports) : ok(undefined);
-  const spaceCheck = emptied.ok ? await checkBundleFreeSpace(ports, bytes.length) : emptied;
+  if (offset + bytes.length > MAX_UPGRADE_BUNDLE_BYTES) return tooLarge();
+  const emptied = offset === 0 ? await deleteIncomingUpgradeBundle(ports) : ok(undefined);
+  const spaceCheck = emptied.ok ? await checkUpgradeBundleSpace(ports, bytes.length) : emptied;
   if (spaceCheck.ok) return ports.host.large.writeAt(INCOMING_BUNDLE_PATH, offset, bytes);
   // A stream cannot be resumed, so the partial file would only keep the disk full.
-  await deleteIncomingBundle(ports);
+  await deleteIncomingUpgradeBundle(ports);
   return spaceCheck;
 }
 
-const tooLarge = () => fail("too-large", `the bundle is too large: the limit is ${formatSize(MAX_BUNDLE_BYTES)}`);
+const tooLarge = () =>
+  fail("too-large", `the bundle is too large: the limit is ${formatSize(MAX_UPGRADE_BUNDLE_BYTES)}`);
 
 /**
  * Resizes the inbox for this bundle, fills in the chunks that the node already has and returns the ranges that are
@@ -97,9 +99,9 @@ export async function prefillIncomingBundle(
   const { host } = ports;
   const { large } = host;
   const sizeBytes = totalChunkBytes(wanted);
-  if (sizeBytes > MAX_BUNDLE_BYTES) return tooLarge();
+  if (sizeBytes > MAX_UPGRADE_BUNDLE_BYTES) return tooLarge();
   const existingBytes = await readIncomingBundleSize(ports);
-  const spaceCheck = await checkBundleFreeSpace(ports, sizeBytes - existingBytes);
+  const spaceCheck = await checkUpgradeBundleSpace(ports, sizeBytes - existingBytes);
   const sized =
     spaceCheck.ok && existingBytes !== sizeBytes ? await large.resize(INCOMING_BUNDLE_PATH, sizeBytes) : spaceCheck;
   const present = sized.ok ? await computeFileChunks(large, INCOMING_BUNDLE_PATH, existingBytes) : sized;
@@ -131,7 +133,7 @@ const zeros = (): BundleChunkSource => ({
  * that could not be read from disk.
  */
 async function fill(
-  large: LargeFiles,
+  large: RandomAccessFileIo,
   { copies, missing }: ReturnType<typeof planBundleAssembly>,
 ): Promise<Result<readonly BundleByteRange[], AppError>> {
   const unread: BundleByteRange[] = [];
@@ -144,7 +146,7 @@ async function fill(
   return ok([...missing, ...unread]);
 }
 
-async function scanChunks(large: LargeFiles, path: string, limitBytes?: number): Promise<BundleChunkSource> {
+async function scanChunks(large: RandomAccessFileIo, path: string, limitBytes?: number): Promise<BundleChunkSource> {
   const pieces = await computeFileChunks(large, path, limitBytes);
   return { path, pieces: pieces.ok ? pieces.value : [] };
 }
@@ -159,9 +161,9 @@ async function findRunningSlot(
   return hashOffsetBytes > 0 ? { ...slots.value[boot.slot], hashOffsetBytes } : undefined;
 }
 
-export interface IncomingBundleDependencies extends UpgradeDependencies {
+export interface UpgradeBundleInboxDependencies extends UpgradeDependencies {
   /** Verifies the bundle's signature and integrity, and returns its metadata. */
-  readonly checkInbox: () => Promise<Result<BundleInfo, AppError>>;
+  readonly checkInbox: () => Promise<Result<UpgradeBundleInfo, AppError>>;
 }
 
 /**
@@ -169,10 +171,10 @@ export interface IncomingBundleDependencies extends UpgradeDependencies {
  * this process clear the cache. Writes from another process, such as the timer, are detected by the file's modification
  * time.
  */
-export function withCachedBundleCheck(ports: UpgradeDependencies): IncomingBundleDependencies {
+export function withCachedBundleCheck(ports: UpgradeDependencies): UpgradeBundleInboxDependencies {
   const { host } = ports;
   const { large } = host;
-  let cached: { readonly stat: FileStat; readonly info: BundleInfo } | undefined;
+  let cached: { readonly stat: FileStat; readonly info: UpgradeBundleInfo } | undefined;
   return {
     ...ports,
     host: {
@@ -191,7 +193,7 @@ export function withCachedBundleCheck(ports: UpgradeDependencies): IncomingBundl
         return fail("no-bundle", "no bundle has been uploaded to this node", { hint: "cctl upgrade NODE FILE" });
       }
       if (cached?.stat.mtimeMs === stat.mtimeMs && cached.stat.sizeBytes === stat.sizeBytes) return ok(cached.info);
-      const checked = await verifyBundle(host, large, { path: INCOMING_BUNDLE_PATH, sizeBytes: stat.sizeBytes });
+      const checked = await verifyUpgradeBundle(host, large, { path: INCOMING_BUNDLE_PATH, sizeBytes: stat.sizeBytes });
       cached = checked.ok ? { stat, info: checked.value } : undefined;
       return checked;
     },

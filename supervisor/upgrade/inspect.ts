@@ -1,6 +1,6 @@
 /** Inspects the node's health for the gates of a trial boot: once before the reboot and repeatedly after it. */
 import type { Document } from "../../config/document.ts";
-import { listMountPoints } from "../../config/mount-points.ts";
+import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { API_PORT } from "../../api/wire.ts";
 import { readMountReports } from "../../disks/read-inventory.ts";
 import { queryNodePods, queryNodeReadiness } from "../../k0s/membership/query.ts";
@@ -20,7 +20,7 @@ import { readNameservers } from "../../provision/first-boot/read-inputs.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import { selectPersistentKernelArguments } from "../../provision/install/plan.ts";
 import { findKubeletIdentity } from "../node/first-start.ts";
-import { readMachineInfo } from "../node/machine.ts";
+import { readHostnameAndOsInfo } from "../node/machine.ts";
 import type { RecordedKubernetesHealth, NodeKubernetesSnapshot, PreStartHealth } from "./regressions.ts";
 import type { UpgradeDependencies } from "./model.ts";
 import { buildPodExpectations } from "./workload.ts";
@@ -60,10 +60,10 @@ export async function readPreStartHealth(
   const present = links.flatMap((link) => listGlobalAddresses(link).map(({ address }) => address));
   const recorded = state.baseline.get()?.addresses ?? {};
   const missing = findLostNodeAddresses(recorded, present);
-  const mounts = await readMountReports(host, listMountPoints(document));
+  const mounts = await readMountReports(host, listDocumentMountPoints(document));
   return ok({
     hasDaemon: await hasDaemon(ports),
-    hostname: (await readMachineInfo(host)).hostname,
+    hostname: (await readHostnameAndOsInfo(host)).hostname,
     links: links.map(({ name }) => name),
     addresses: findLostNodeAddresses(recorded, []).filter((address) => !missing.includes(address)),
     hasDefaultRoute: findDefaultRoute(network.value.routes) !== undefined,

@@ -2,9 +2,9 @@
 import { lt } from "semver";
 import { type AppError, appError } from "../../lib/core/app-error.ts";
 import type { OperationOutcome } from "../../state/operations.ts";
-import { listInterruptedOperations, type OperationHandle, takeOverOperation } from "../../state/runner.ts";
+import { listInterruptedOperations, type OperationHandle, takeOperationOwnership } from "../../state/runner.ts";
 import { deleteDatastoreColdCopy } from "./cold-copy.ts";
-import { deleteIncomingBundle } from "./inbox.ts";
+import { deleteIncomingUpgradeBundle } from "./inbox.ts";
 import type { UpgradeNodeDependencies } from "./model.ts";
 import {
   readSlotReleases,
@@ -31,7 +31,7 @@ export async function finalizeGoodTrialBoot(
   const { host, paths, state } = ports;
   const { from, to, isRollback } = trial;
   await deleteDatastoreColdCopy(host, trial.operation);
-  await deleteIncomingBundle(ports);
+  await deleteIncomingUpgradeBundle(ports);
   const releases = { ...withoutFailedRelease(readSlotReleases(state, to), to.release), good: to.slot, isStaged: false };
   const isOldReleaseAbandoned = isRollback || lt(to.release.version, from.release.version);
   const reason = `it was replaced by a ${isRollback ? "rollback" : "downgrade"}`;
@@ -62,7 +62,7 @@ export async function finalizeInterruptedGoodTrial(ports: UpgradeNodeDependencie
     return;
   const flag = await host.files.stat(trialFlagPath(paths.stateDir, trial.to.slot));
   if (!flag.ok || flag.value !== null) return;
-  const run = takeOverOperation(ports, trial.operation);
+  const run = takeOperationOwnership(ports, trial.operation);
   run.onStep(UPGRADE_STEPS.gateB, "failed");
   await finalizeGoodTrialBoot(
     ports,

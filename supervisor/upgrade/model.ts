@@ -21,7 +21,7 @@ export interface UpgradeDependencies extends UpgradeNodeDependencies {
 /** The minimum, default and maximum time after boot within which a release must be as healthy as the previous one. */
 export const TRIAL_HEALTH_TIMEOUT_SECONDS = { least: 60, usual: 900, most: 86_400 } as const;
 
-export interface UpgradeRequestOptions {
+export interface OsUpgradeStartOptions {
   readonly requester: Requester;
   readonly isDryRun: boolean;
 }
@@ -48,9 +48,9 @@ export interface UpgradeService {
    */
   readonly receive: (offset: number, bytes: Uint8Array, isStream?: boolean) => Promise<Result<void, UpgradeRefusal>>;
   /** Verifies the whole bundle and then writes it to the inactive slot. */
-  readonly stage: (request: StageUpgradeBody & UpgradeRequestOptions) => Promise<UpgradeStartResult>;
+  readonly stage: (request: StageUpgradeBody & OsUpgradeStartOptions) => Promise<UpgradeStartResult>;
   /** Boots the staged release once. The release is kept if it passes both health gates. */
-  readonly apply: (request: TrialBootBody & UpgradeRequestOptions) => Promise<UpgradeStartResult>;
+  readonly apply: (request: TrialBootBody & OsUpgradeStartOptions) => Promise<UpgradeStartResult>;
   /** Boots the previous release once. The release is kept if it passes both health gates. */
-  readonly rollback: (request: TrialBootBody & UpgradeRequestOptions) => Promise<UpgradeStartResult>;
+  readonly rollback: (request: TrialBootBody & OsUpgradeStartOptions) => Promise<UpgradeStartResult>;
 }

@@ -84,7 +84,7 @@ export function readSlotReleases({ meta }: Store, booted: ReleaseInSlot): SlotRe
 export const writeSlotReleases = ({ meta }: Store, releases: SlotReleasesRecord): void =>
   meta.set("releases", JSON.stringify(releases));
 
-export const withStagedRelease = (
+export const withReleaseStagedInSlot = (
   releases: SlotReleasesRecord,
   slot: BootSlot,
   staged: InstalledRelease | undefined,

@@ -7,7 +7,7 @@ import { k0sUnitNameOf } from "../../k0s/argv.ts";
 import { isUnitActiveOrStarting, k0sServiceName } from "../../k0s/service/control.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { listInterruptedOperations, takeOverOperation } from "../../state/runner.ts";
+import { listInterruptedOperations, takeOperationOwnership } from "../../state/runner.ts";
 import { restoreDatastoreColdCopy, FAILED_TRIAL_DATASTORE_PATH } from "./cold-copy.ts";
 import type { UpgradeNodeDependencies } from "./model.ts";
 import {
@@ -17,13 +17,13 @@ import {
   type TrialBootRecord,
   trialFlagPath,
   withFailedRelease,
-  withStagedRelease,
+  withReleaseStagedInSlot,
   writeSlotReleases,
   writeTrialRecord,
 } from "./records.ts";
 import { readBootEnv } from "./slots.ts";
 import { checkTrialMountsPresent, restorePreUpgradeSnapshot } from "./snapshot.ts";
-import { readInServiceConfig } from "./status.ts";
+import { readAppliedConfig } from "./status.ts";
 
 type TrialWithVerdict = TrialBootRecord & Required<Pick<TrialBootRecord, "verdict">>;
 
@@ -105,7 +105,7 @@ async function restoreFilesAndDatastore(
 ): Promise<Result<void, AppError>> {
   const { host, state } = ports;
   if (!needsFilesRolledBack(trial)) return ok(undefined);
-  const node = readInServiceConfig(ports);
+  const node = readAppliedConfig(ports);
   if (!node.ok) return node;
   const mounted = await checkTrialMountsPresent(ports, node.value);
   if (!mounted.ok) return mounted;
@@ -146,7 +146,7 @@ export async function rollBackTrial(
     const failure = { release: to.release, atMs: host.clock.nowMs(), reason: verdict.reason };
     writeSlotReleases(
       state,
-      withFailedRelease(isRollback ? releases : withStagedRelease(releases, to.slot, undefined), failure),
+      withFailedRelease(isRollback ? releases : withReleaseStagedInSlot(releases, to.slot, undefined), failure),
     );
   }
   if (verdict.isBlameless && reached === undefined) {
@@ -172,7 +172,7 @@ async function endTrialOperation(
   message: string,
 ): Promise<Result<void, AppError>> {
   const { host, paths, state } = ports;
-  const run = takeOverOperation(ports, trial.operation);
+  const run = takeOperationOwnership(ports, trial.operation);
   state.transaction(() => {
     for (const step of state.operations.get(run.id)?.steps ?? [])
       if (step.state === "running") run.onStep(step, "failed");

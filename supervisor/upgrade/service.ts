@@ -12,7 +12,7 @@ import {
 import type { UpgradeRefusal, UpgradeDependencies, UpgradeService } from "./model.ts";
 import { readUpgradeStatus } from "./report.ts";
 import { readBootedRelease } from "./slots.ts";
-import { stageBundle } from "./stage.ts";
+import { stageUpgradeBundle } from "./stage.ts";
 import { checkNoOperationRunning } from "./status.ts";
 
 export function createUpgradeService(basePorts: UpgradeDependencies): UpgradeService {
@@ -58,7 +58,7 @@ export function createUpgradeService(basePorts: UpgradeDependencies): UpgradeSer
           hint: "offer the bundle again",
         });
       }),
-    stage: (request) => runExclusively(() => stageBundle(ports, request)),
+    stage: (request) => runExclusively(() => stageUpgradeBundle(ports, request)),
     apply: (request) => runExclusively(() => startTrialBoot(ports, request, false)),
     rollback: (request) => runExclusively(() => startTrialBoot(ports, request, true)),
   };

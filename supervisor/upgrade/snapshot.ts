@@ -2,9 +2,9 @@
  * Saves what a new release may change before it boots: the rendered files, their record and a copy of the database. A
  * rollback restores the first two. The database is never rolled back, and its copy exists only for manual repair.
  */
-import { renderExpectedNode } from "../../apply/expected.ts";
+import { renderExpectedFilesAndUnits } from "../../apply/expected.ts";
 import { findMissingMount, NOT_MOUNTED_CODE } from "../../apply/undo/undo.ts";
-import { listMountPoints } from "../../config/mount-points.ts";
+import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { formatSize } from "../../disks/describe.ts";
 import type { DesiredFile } from "../../lib/files/write.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
@@ -18,7 +18,7 @@ import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 import type { UpgradeNodeDependencies, UpgradeDependencies } from "./model.ts";
 import { type TrialBootRecord, writeSlotReleases } from "./records.ts";
-import type { InServiceConfig, NodeSlotState } from "./status.ts";
+import type { AppliedDocumentAndBaseline, NodeSlotState } from "./status.ts";
 
 const MAX_SNAPSHOTS = 3;
 /** This much space on the state partition stays free for the database. */
@@ -41,10 +41,10 @@ const contentFilePath = (directory: string): string => `${directory}/files.json`
  */
 export async function checkTrialMountsPresent(
   { host }: UpgradeNodeDependencies,
-  { baseline, document }: InServiceConfig,
+  { baseline, document }: AppliedDocumentAndBaseline,
 ): Promise<Result<void, AppError>> {
   const paths = [...Object.keys(baseline.rendered), `${K0S_DATA_DIR}/db`];
-  const missing = await findMissingMount(host, paths, listMountPoints(document));
+  const missing = await findMissingMount(host, paths, listDocumentMountPoints(document));
   if (!missing.ok) return missing;
   if (missing.value === undefined) return ok(undefined);
   return fail(NOT_MOUNTED_CODE, `${missing.value} is not mounted, but it holds files that a trial boot may change`);
@@ -52,12 +52,12 @@ export async function checkTrialMountsPresent(
 
 async function readSnapshotContent(
   ports: UpgradeNodeDependencies,
-  node: InServiceConfig,
+  node: AppliedDocumentAndBaseline,
 ): Promise<Result<SnapshotContent, AppError>> {
   const [{ host, state }, { baseline, document }] = [ports, node];
   const mounted = await checkTrialMountsPresent(ports, node);
   if (!mounted.ok) return mounted;
-  const expected = renderExpectedNode({ document, node: baseline, owned: state.owned.list() }).files;
+  const expected = renderExpectedFilesAndUnits({ document, node: baseline, owned: state.owned.list() }).files;
   const files: SnapshotContent["files"][number][] = [];
   for (const path of [...Object.keys(baseline.rendered), k0sUnitFilePath(k0sUnitNameOf(document))]) {
     const stat = await host.files.stat(path);
@@ -80,7 +80,7 @@ async function readSnapshotContent(
 }
 
 /** Returns the snapshot's directory. A retry on an unchanged node reuses the existing snapshot. */
-export async function takePreUpgradeSnapshot(
+export async function snapshotStateBeforeUpgrade(
   ports: UpgradeDependencies,
   node: NodeSlotState,
 ): Promise<Result<string, AppError>> {
@@ -141,7 +141,7 @@ async function copyDatabase(
 export async function restorePreUpgradeSnapshot(
   ports: UpgradeNodeDependencies,
   { snapshot: directory, from }: TrialBootRecord,
-  { baseline, document }: InServiceConfig,
+  { baseline, document }: AppliedDocumentAndBaseline,
 ): Promise<Result<void, AppError>> {
   const { host, state } = ports;
   const warn = (message: string) =>

@@ -5,7 +5,7 @@
  */
 import { checkUpgradeAllowed } from "../../lib/bundle/upgrade-rules.ts";
 import type { ReleaseMetadata } from "../../lib/bundle/model.ts";
-import { installBundle, verifyRootPartition } from "../../lib/bundle/rauc.ts";
+import { installUpgradeBundle, verifyRootPartition } from "../../lib/bundle/rauc.ts";
 import type { BootSlot } from "../../boot/bootenv.ts";
 import type { StageUpgradeBody, UpgradePlan } from "../../api/upgrade.ts";
 import { formatSize } from "../../disks/describe.ts";
@@ -13,11 +13,11 @@ import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import { findDocumentErrorsUnderSchema } from "./document-lint.ts";
-import { downloadBundle } from "./download.ts";
-import { INCOMING_BUNDLE_PATH, type IncomingBundleDependencies } from "./inbox.ts";
-import type { UpgradeRequestOptions, UpgradeStartResult, UpgradeDependencies } from "./model.ts";
+import { downloadUpgradeBundle } from "./download.ts";
+import { INCOMING_BUNDLE_PATH, type UpgradeBundleInboxDependencies } from "./inbox.ts";
+import type { OsUpgradeStartOptions, UpgradeStartResult, UpgradeDependencies } from "./model.ts";
 import { planUpgrade } from "./plan.ts";
-import { withStagedRelease, writeSlotReleases } from "./records.ts";
+import { withReleaseStagedInSlot, writeSlotReleases } from "./records.ts";
 import {
   verifySlotHoldsRelease,
   findSlotDevices,
@@ -41,9 +41,9 @@ interface CheckedBundle {
   readonly isStaged: boolean;
 }
 
-export async function stageBundle(
-  ports: IncomingBundleDependencies,
-  request: StageUpgradeBody & UpgradeRequestOptions,
+export async function stageUpgradeBundle(
+  ports: UpgradeBundleInboxDependencies,
+  request: StageUpgradeBody & OsUpgradeStartOptions,
 ): Promise<UpgradeStartResult> {
   const node = await readNodeSlotState(ports);
   if (!node.ok) return node;
@@ -74,12 +74,12 @@ export async function stageBundle(
 }
 
 async function fetchAndStage(
-  ports: IncomingBundleDependencies,
+  ports: UpgradeBundleInboxDependencies,
   node: NodeSlotState,
-  request: StageUpgradeBody & UpgradeRequestOptions & { readonly url: string },
+  request: StageUpgradeBody & OsUpgradeStartOptions & { readonly url: string },
   run: OperationHandle,
 ): Promise<void> {
-  const fetched = await run.step(STEPS.download, () => downloadBundle(ports, request.url, run.report));
+  const fetched = await run.step(STEPS.download, () => downloadUpgradeBundle(ports, request.url, run.report));
   run.report(undefined);
   const checked = fetched.ok ? await run.step(STEPS.check, () => checkBundleFits(ports, node, request)) : fetched;
   if (!checked.ok) return failOperation(run, checked.error);
@@ -91,7 +91,7 @@ const failOperation = (run: OperationHandle, error: AppError): void =>
 
 /** Verifies the bundle and checks that its release fits this node, without writing anything. */
 async function checkBundleFits(
-  ports: IncomingBundleDependencies,
+  ports: UpgradeBundleInboxDependencies,
   node: NodeSlotState,
   consent: StageUpgradeBody,
 ): Promise<Result<CheckedBundle, AppError>> {
@@ -141,10 +141,10 @@ async function writeToSlot(
   const { host, state } = ports;
   const { slot } = node.other;
   const written = await run.step(STEPS.write, async () => {
-    writeSlotReleases(state, withStagedRelease(node.releases, slot, undefined));
+    writeSlotReleases(state, withReleaseStagedInSlot(node.releases, slot, undefined));
     run.report(`writing ${formatSize(release.rootBytes + release.bootBytes)} into slot ${slot}`);
     const linked = await createSlotSymlinks(ports, slots);
-    return linked.ok ? installBundle(host, INCOMING_BUNDLE_PATH) : linked;
+    return linked.ok ? installUpgradeBundle(host, INCOMING_BUNDLE_PATH) : linked;
   });
   if (!written.ok) return failOperation(run, written.error);
   const verified = await run.step(STEPS.verify, async () => {
@@ -153,6 +153,6 @@ async function writeToSlot(
     return read.ok ? writeSlotEnv(ports, slots[slot], release) : read;
   });
   if (!verified.ok) return failOperation(run, verified.error);
-  writeSlotReleases(state, withStagedRelease(node.releases, slot, release));
+  writeSlotReleases(state, withReleaseStagedInSlot(node.releases, slot, release));
   run.succeed({ kind: "staged", severity: "info", message: `release ${release.version} is staged in slot ${slot}` });
 }

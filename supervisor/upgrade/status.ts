@@ -2,7 +2,7 @@
 import { otherSlot, type BootSlot } from "../../boot/bootenv.ts";
 import { type InstalledRelease, k0sMinorDistance } from "../../lib/bundle/model.ts";
 import type { Document } from "../../config/document.ts";
-import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { type AppliedConfigBaseline, formatOperationBusyMessage, type Operation } from "../../state/model.ts";
@@ -16,12 +16,12 @@ import {
 } from "./records.ts";
 import { readBootedRelease, readBootEnv } from "./slots.ts";
 
-export interface InServiceConfig {
+export interface AppliedDocumentAndBaseline {
   readonly baseline: AppliedConfigBaseline;
   readonly document: Document;
 }
 
-export interface NodeSlotState extends InServiceConfig {
+export interface NodeSlotState extends AppliedDocumentAndBaseline {
   readonly booted: ReleaseInSlot;
   readonly releases: SlotReleasesRecord;
   /** The slot that is not marked good, and the release it holds. */
@@ -36,14 +36,17 @@ export function checkNoOperationRunning({ state }: Pick<UpgradeDependencies, "st
   return running === undefined ? ok(undefined) : upgradeBusyFailure(running);
 }
 
-export function readInServiceConfig({ state, parse }: UpgradeNodeDependencies): Result<InServiceConfig, AppError> {
+export function readAppliedConfig({
+  state,
+  parse,
+}: UpgradeNodeDependencies): Result<AppliedDocumentAndBaseline, AppError> {
   const baseline = state.baseline.get();
   if (baseline === undefined) {
     return fail("not-in-service", "this node is not in service", {
       hint: "apply a document first, or install the node from the newer ISO",
     });
   }
-  const { document, findings } = parse(baseline.document.text, ALREADY_APPLIED_TIME);
+  const { document, findings } = parse(baseline.document.text, NOW_MS_FOR_APPLIED_DOCUMENT);
   if (document !== undefined) return ok({ baseline, document });
   const details = findings
     .filter(({ severity }) => severity === "error")
@@ -55,7 +58,7 @@ export async function readNodeSlotState(ports: UpgradeDependencies): Promise<Res
   const booted = await readBootedRelease(ports);
   if (!booted.ok) return booted;
   const idleCheck = checkNoOperationRunning(ports);
-  const node = idleCheck.ok ? readInServiceConfig(ports) : idleCheck;
+  const node = idleCheck.ok ? readAppliedConfig(ports) : idleCheck;
   if (!node.ok) return node;
   const env = await readBootEnv(ports);
   if (!env.ok) return env;
@@ -80,7 +83,7 @@ export async function checkK0sNotOlderThanDatastore(ports: UpgradeNodeDependenci
   const [baseline, booted] = [ports.state.baseline.get(), await readBootedRelease(ports)];
   if (baseline === undefined || !booted.ok || k0sMinorDistance(baseline, booted.value.release) >= 0)
     return ok(undefined);
-  const node = readInServiceConfig(ports);
+  const node = readAppliedConfig(ports);
   if (node.ok && node.value.document.role === "worker") return ok(undefined);
   const message = `refusing to start k0s ${booted.value.release.k0sVersion} on a datastore written by the newer k0s ${baseline.k0sVersion}`;
   return fail("k0s-older", message, { hint: "boot the newer release: reboot the machine, or upgrade it" });

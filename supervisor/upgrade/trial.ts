@@ -8,13 +8,13 @@ import { runBootStateRequest } from "../../boot/run-bootstate.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { runOrFail } from "../../disks/tool.ts";
-import { type OperationHandle, takeOverOperation } from "../../state/runner.ts";
+import { type OperationHandle, takeOperationOwnership } from "../../state/runner.ts";
 import { createDatastoreColdCopy } from "./cold-copy.ts";
 import { TRIAL_EXTERNAL_FAILURE_CODE, waitForPreStartHealthGate, waitForKubernetesHealthGate } from "./gates.ts";
 import type { UpgradeNodeDependencies } from "./model.ts";
 import { readTrialRecord, isBootedRelease, type TrialBootRecord, trialFlagPath, writeTrialRecord } from "./records.ts";
 import { readBootEnv } from "./slots.ts";
-import { type InServiceConfig, readInServiceConfig } from "./status.ts";
+import { type AppliedDocumentAndBaseline, readAppliedConfig } from "./status.ts";
 import { finalizeGoodTrialBoot } from "./keep-release.ts";
 import { UPGRADE_STEPS } from "./steps.ts";
 
@@ -37,7 +37,7 @@ export async function runTrialBoot(ports: TrialBootDependencies): Promise<"over"
     if (boot.slot !== undefined) await host.files.remove(trialFlagPath(ports.paths.stateDir, boot.slot));
     return "over";
   }
-  const context = { ports, trial, run: takeOverOperation(ports, trial.operation) };
+  const context = { ports, trial, run: takeOperationOwnership(ports, trial.operation) };
   context.run.onStep(UPGRADE_STEPS.reboot, "done");
   const passed = await runGates(context);
   if (passed.ok || (await isSlotKept(context))) {
@@ -65,7 +65,7 @@ async function runGates(context: TrialContext): Promise<Result<unknown, AppError
   const { ports, trial, run } = context;
   const { host, state, boot } = ports;
   const markGood = () => run.step(UPGRADE_STEPS.good, () => runBootStateRequest(host, boot, { kind: "mark-good" }));
-  const node = readInServiceConfig(ports);
+  const node = readAppliedConfig(ports);
   if (!node.ok) return node;
   const { document } = node.value;
   // If power was lost after the slot was marked good, there is no rollback to prepare for.
@@ -87,7 +87,10 @@ async function runGates(context: TrialContext): Promise<Result<unknown, AppError
   return gateB.ok ? markGood() : gateB;
 }
 
-async function prepareForK0s(context: TrialContext, node: InServiceConfig): Promise<Result<unknown, AppError>> {
+async function prepareForK0s(
+  context: TrialContext,
+  node: AppliedDocumentAndBaseline,
+): Promise<Result<unknown, AppError>> {
   const { ports, trial, run } = context;
   writeTrialRecord(ports.state, { ...trial, reached: trial.reached ?? "gate-a" });
   const passed = await run.step(UPGRADE_STEPS.gateA, () => waitForPreStartHealthGate(context, node.document));

@@ -9,7 +9,7 @@ import { isBlockedByHelmOperation } from "../../k0s/charts/pending.ts";
 import { type AddonReport, buildAddonReports } from "../../k0s/charts/report.ts";
 import {
   createWatcherStateStore,
-  emitWatchEvents,
+  recordWatcherEvents,
   type Watcher,
   createWatcher,
   type WatcherDependencies,
@@ -51,7 +51,7 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
   const pendingSinceMs = new Map<string, number>();
 
   const emitEvent = (severity: "info" | "error", message: string): void => {
-    emitWatchEvents(watch, { kind: "addon", severity, message });
+    recordWatcherEvents(watch, { kind: "addon", severity, message });
   };
 
   const reportChanges = async (found: readonly AddonReport[]): Promise<void> => {

@@ -6,7 +6,7 @@ import { isAddressAssignedHere } from "../../k0s/vip/probe.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import {
   createWatcherStateStore,
-  emitWatchEvents,
+  recordWatcherEvents,
   type Watcher,
   createWatcher,
   type WatcherDependencies,
@@ -55,10 +55,10 @@ async function findMissingAddresses({ host, recorded }: AddressWatchDependencies
 function reportChanges(watch: AddressWatchDependencies, before: readonly string[], now: readonly string[]): void {
   for (const address of now.filter((each) => !before.includes(each))) {
     const message = `address ${address} is not assigned to any interface; this node was bootstrapped with it, and k0s cannot start without it`;
-    emitWatchEvents(watch, { kind: "address-gone", severity: "error", message });
+    recordWatcherEvents(watch, { kind: "address-gone", severity: "error", message });
   }
   for (const address of before.filter((each) => !now.includes(each))) {
-    emitWatchEvents(watch, {
+    recordWatcherEvents(watch, {
       kind: "address-back",
       severity: "info",
       message: `address ${address} is assigned to this node again`,

@@ -13,25 +13,25 @@ import { createRaidArrayService } from "./array-service.ts";
 import { createMissingBalancerWatcher } from "./balancer-watch.ts";
 import { createBalancerReachabilityWatcher } from "./balancer-reach-watch.ts";
 import { createCertificateWatcher } from "./certificate-watch.ts";
-import { type CniHandoverWatchDependencies, createCniHandoverWatcher } from "./cni-handover.ts";
-import { type ConfigWatchDependencies, createConfigWatcher } from "./config-watch.ts";
+import { type CniHandoverWatchDependencies, createCniHandoverReconciler } from "./cni-handover.ts";
+import { type ConfigWatchDependencies, createConfigDriftWatcher } from "./config-watch.ts";
 import { createEtcdWatcher } from "./etcd-watch.ts";
 import { createClusterSplitWatcher } from "./split-watch.ts";
 import { createStaleControllerWatcher } from "./stale-controller-watch.ts";
 import { createUnfinishedJoinWatcher } from "./unfinished-join-watch.ts";
-import { createImageBundleOrderWatcher } from "./image-order-watch.ts";
-import { createManifestWatcher } from "./manifest-watch.ts";
-import { createMembershipWatcher } from "./membership-watch.ts";
+import { createImageBundleOrderReconciler } from "./image-order-watch.ts";
+import { createManifestStackReconciler } from "./manifest-watch.ts";
+import { createNodeMembershipWatcher } from "./membership-watch.ts";
 import { createSystemMirrorWatcher } from "./mirror-watch.ts";
 import { createEtcdPeerAddressWatcher } from "./move-watch.ts";
 import { createOverlayWatcher } from "./overlay-watch.ts";
 import { createControllerAddressWatcher } from "./controller-addresses-watch.ts";
 import { createDatabasePruneWatcher } from "./prune-watch.ts";
 import { createRestoredWorkloadWatcher } from "../restore/workload-watch.ts";
-import { createFenceWatcher } from "../restore/fence-watch.ts";
-import { createUpgradeRequestWatcher } from "../upgrade/auto/grant-watch.ts";
+import { createRestoreFenceWatcher } from "../restore/fence-watch.ts";
+import { createUpgradeLockGrantWatcher } from "../upgrade/auto/grant-watch.ts";
 import { createVipWatcher } from "./vip-watch.ts";
-import { emitWatchEvents } from "../node/watch-loop.ts";
+import { recordWatcherEvents } from "../node/watch-loop.ts";
 
 type DaemonDependencies = CniHandoverWatchDependencies &
   DiskAddDependencies &
@@ -61,7 +61,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     return known !== undefined && canHaveMultipleControllers(known);
   };
 
-  const config = createConfigWatcher({
+  const config = createConfigDriftWatcher({
     ...ports("config-state.json"),
     ...daemon.config,
     paths,
@@ -85,9 +85,9 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       emit,
       read: () => readCertificateExpiries(host, paths, state),
     }),
-    handover: createCniHandoverWatcher(daemon),
-    imageOrder: createImageBundleOrderWatcher({ host, emit }),
-    membership: createMembershipWatcher({ ...ports("membership.json"), node }),
+    handover: createCniHandoverReconciler(daemon),
+    imageOrder: createImageBundleOrderReconciler({ host, emit }),
+    membership: createNodeMembershipWatcher({ ...ports("membership.json"), node }),
     addons: createAddonWatcher({ ...ports("addons.json"), isController }),
     unfinishedJoins: createUnfinishedJoinWatcher({ ...ports("half-members.json"), mayHavePeers }),
     etcd: createEtcdWatcher({ ...ports("etcd.json"), hasEtcd: mayHavePeers }),
@@ -97,8 +97,8 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     }),
     former: createStaleControllerWatcher({ ...ports("former.json"), paths }),
     peers: createControllerAddressWatcher({ host, paths, emit, document: inServiceDocument }),
-    standDown: createFenceWatcher({ host, paths, state, emit, document: inServiceDocument }),
-    turns: createUpgradeRequestWatcher({
+    standDown: createRestoreFenceWatcher({ host, paths, state, emit, document: inServiceDocument }),
+    turns: createUpgradeLockGrantWatcher({
       host,
       emit,
       mayHaveWorkers: () => isController() && inServiceDocument()?.role !== "single",
@@ -106,7 +106,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     balancer: createMissingBalancerWatcher({ ...ports("balancer.json"), node }),
     balancerReach,
     restore: createRestoredWorkloadWatcher({ host, state, emit, node, isBalancerDown: balancerReach.isDown }),
-    manifests: createManifestWatcher({ ...ports("manifests.json"), stateDir: paths.stateDir, stacks }),
+    manifests: createManifestStackReconciler({ ...ports("manifests.json"), stateDir: paths.stateDir, stacks }),
   };
 
   return {
@@ -140,7 +140,7 @@ function startMirrorWatch(daemon: DaemonDependencies, installation: string, sign
     host: daemon.host,
     installation,
     tell: (severity, message) =>
-      signal.aborted ? undefined : emitWatchEvents(daemon, { kind: "mirror", severity, message }),
+      signal.aborted ? undefined : recordWatcherEvents(daemon, { kind: "mirror", severity, message }),
     isReplaced: () => daemon.state.replacements.open()?.array === SYSTEM_ARRAY_NAME,
   }).watch(signal);
 }

@@ -3,7 +3,7 @@ import type { OwnedStorage } from "../../lib/core/disk.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { readArrayChangeFingerprint } from "../../raid/maintain.ts";
+import { readRaidStateFingerprint } from "../../raid/maintain.ts";
 import type { ArrayWatchState } from "../../raid/watch.ts";
 import { createArrayWatcher, inspectAndRepairArrays } from "./array-watch.ts";
 import { createWatcherStateStore } from "../node/watch-loop.ts";
@@ -185,7 +185,7 @@ test("the change check notices disks and states, but not the speed of a rebuild"
       "/proc/mdstat",
       `md127 : active raid1 vdd[2] vdb[0]\n      203776 blocks super 1.2 [2/1] [U_]\n      [=====>...............]  recovery = ${percent}% (60032/203776) finish=${speed}min speed=60032K/sec\n      bitmap: 1/1 pages [4KB], 65536KB chunk\n`,
     );
-    return readArrayChangeFingerprint(host);
+    return readRaidStateFingerprint(host);
   };
   expect(await at("29.3", "0.1")).toBe(await at("29.9", "2.4"));
   expect(await at("29.3", "0.1")).not.toBe(await at("31.0", "0.1"));

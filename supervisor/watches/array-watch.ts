@@ -9,19 +9,19 @@ import type { ExpectedArray } from "../../raid/report.ts";
 import { formatArrayStartHint } from "../../raid/start.ts";
 import type { RaidMaintenanceAction, ArrayWatchState } from "../../raid/watch.ts";
 import { planArrayMaintenance } from "../../raid/watch.ts";
-import { executeArrayAction, readArrayChangeFingerprint, inspectArrays } from "../../raid/maintain.ts";
+import { executeArrayAction, readRaidStateFingerprint, inspectArrays } from "../../raid/maintain.ts";
 import { withArrayStartHint } from "../node/array-stopped.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
 import { listActiveOwnedStorage } from "../node/storage-in-use.ts";
 import {
   type WatcherStateStore,
   createWatcherStateStore,
-  emitWatchEvents,
+  recordWatcherEvents,
   type Watcher,
   createWatcher,
   type WatcherDependencies,
 } from "../node/watch-loop.ts";
-import { hasRaidAssemblyFinished, toExpectedArray } from "../node/array-stopped.ts";
+import { hasRaidAssemblyFinished, toExpectedRaidArray } from "../node/array-stopped.ts";
 
 export interface ArrayWatchDependencies extends WatcherDependencies<"owned" | "meta" | "operations" | "replacements"> {
   readonly identities: DiskIdentityReader;
@@ -38,7 +38,7 @@ export function createArrayWatcher(watch: ArrayWatchDependencies): Watcher {
   async function inspectIfChanged(): Promise<void> {
     const arrays = listActiveOwnedStorage(watch.state).filter(({ kind }) => kind === "raid");
     if (arrays.length === 0) return;
-    const now = await readArrayChangeFingerprint(host);
+    const now = await readRaidStateFingerprint(host);
     if (now === seen && host.clock.monotonicMs() - inspectedAtMs < FULL_INSPECTION_INTERVAL_MS) return;
     inspectedAtMs = host.clock.monotonicMs();
     await inspectAndRepairArrays(watch, arrays, memory);
@@ -66,20 +66,20 @@ export async function inspectAndRepairArrays(
   const isFirst = memory.value === undefined;
   const leaving = state.replacements.open()?.old;
   const wanted = arrays
-    .map(toExpectedArray)
+    .map(toExpectedRaidArray)
     .map((array) => (leaving === undefined ? array : withoutDisk(array, leaving)));
   const identities = await watch.identities();
   const found = await inspectArrays(host, wanted, identities);
   if (isFirst && found.arrays.some(({ path }) => path === undefined) && !(await hasRaidAssemblyFinished(host))) return;
   const actionable = isProvisioning(state) ? { ...found, returned: [] } : found;
   const decided = planArrayMaintenance(memory.value, actionable, leaving?.serial === undefined ? [] : [leaving.serial]);
-  emitWatchEvents(watch, ...decided.events);
+  recordWatcherEvents(watch, ...decided.events);
   for (const array of isFirst ? found.arrays : []) {
     const recorded = arrays.find(({ uuid }) => uuid === array.uuid);
     const { awaitsStart } = await withArrayStartHint(watch, array, recorded, identities);
     if (awaitsStart === undefined) continue;
     const message = `array ${array.name}: ${formatArrayStartHint(array.name, awaitsStart)}`;
-    emitWatchEvents(watch, { kind: "array-awaits-start", severity: "error", message });
+    recordWatcherEvents(watch, { kind: "array-awaits-start", severity: "error", message });
   }
   memory.value = decided.memory;
   // Save before the actions, which may take a long time.
@@ -92,7 +92,7 @@ async function runAction(watch: ArrayWatchDependencies, action: RaidMaintenanceA
   if (result.ok) return;
   watch.emit(formatError(result.error));
   if (action.kind !== "re-add") return;
-  emitWatchEvents(watch, {
+  recordWatcherEvents(watch, {
     kind: "array-member-refused",
     severity: "warning",
     message: `array ${action.name}: ${action.device} reappeared but could not be re-added: ${result.error.details?.at(-1) ?? result.error.message}`,

@@ -10,7 +10,7 @@ import { isEndpointResponding } from "../../provision/first-boot/probe-network.t
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
   createWatcherStateStore,
-  emitWatchEvents,
+  recordWatcherEvents,
   type Watcher,
   createWatcher,
   type WatcherDependencies,
@@ -56,7 +56,7 @@ export function createBalancerReachabilityWatcher(
     memory.value = { ...memory.value, restartedFor };
     await memory.save();
     const message = `restarting ${unit}: the node-local load balancer knows only ${targets.join(", ")}, but the controllers are now at ${restartedFor}`;
-    emitWatchEvents(watch, { kind: "balancer", severity: "warning", message });
+    recordWatcherEvents(watch, { kind: "balancer", severity: "warning", message });
     const restarted = await host.systemd.restart(k0sServiceName(unit));
     if (!restarted.ok) watch.emit(`failed to restart ${unit}: ${restarted.error.message}`);
   }
@@ -66,7 +66,7 @@ export function createBalancerReachabilityWatcher(
     const probed = unit === undefined ? undefined : await probeNodeLocalLb(host);
     if (unit === undefined || probed === undefined || probed.ok) {
       if (probed?.ok === true && Object.keys(memory.value).length > 0) {
-        emitWatchEvents(watch, {
+        recordWatcherEvents(watch, {
           kind: "balancer",
           severity: "info",
           message: "the node-local load balancer can reach a controller again",
@@ -85,7 +85,7 @@ export function createBalancerReachabilityWatcher(
       const known = targets.length === 0 ? "" : ` at ${targets.join(", ")}`;
       const message = `the node-local load balancer cannot reach any controller${known} (${probed.error.message}); check the controllers and this node's nllb-* pod; \`cctl restart NODE ${unit}\` makes k0s reload the controller addresses`;
       memory.value = { ...memory.value, message };
-      emitWatchEvents(watch, { kind: "balancer", severity: "error", message });
+      recordWatcherEvents(watch, { kind: "balancer", severity: "error", message });
     }
     if (targets.length > 0) await restartIfStranded(unit, targets);
   }

@@ -8,7 +8,7 @@ import type { K0sUnitName } from "../../k0s/paths.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
   createWatcherStateStore,
-  emitWatchEvents,
+  recordWatcherEvents,
   type Watcher,
   createWatcher,
   type WatcherDependencies,
@@ -48,7 +48,7 @@ export function createMissingBalancerWatcher(watch: MissingBalancerWatchDependen
     if ((isMissing && !isConfirmed) || isMissing === (memory.value.unit !== undefined)) return;
     memory.value = isMissing ? { unit } : {};
     if (isMissing) {
-      emitWatchEvents(watch, { kind: "balancer", severity: "warning", message: describeMissingBalancer(unit) });
+      recordWatcherEvents(watch, { kind: "balancer", severity: "warning", message: describeMissingBalancer(unit) });
     }
   }
 

@@ -1,7 +1,7 @@
 /** Emits one event each at 60, 30 and 7 days before a certificate expires, and one on expiry. */
 import type { NewEvent } from "../../state/model.ts";
 import { type CertificateExpiry, DAY_MS, formatCertificateExpiries } from "../node/certificates.ts";
-import { emitWatchEvents, type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
+import { recordWatcherEvents, type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
 export interface CertificateWatchDependencies extends Omit<WatcherDependencies<"meta">, "memoryPath"> {
   readonly read: () => Promise<readonly CertificateExpiry[]>;
@@ -69,7 +69,7 @@ async function poll(watch: CertificateWatchDependencies): Promise<void> {
   const atMs = host.clock.nowMs();
   const before = state.meta.get("told-certificates") ?? "{}";
   const { told, events } = planCertificateWarnings(JSON.parse(before) as CertificateWarningHistory, await read(), atMs);
-  emitWatchEvents(watch, ...events);
+  recordWatcherEvents(watch, ...events);
   const after = JSON.stringify(told);
   if (after !== before) state.meta.set("told-certificates", after);
 }

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
 import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
-import { createCniHandoverWatcher } from "./cni-handover.ts";
+import { createCniHandoverReconciler } from "./cni-handover.ts";
 
 const AUTOMATIC = `role: single
 node: {name: n1}
@@ -46,7 +46,7 @@ async function runWatch(
     if (fake.clock.monotonicMs() >= until) signal.abort();
   };
   const host = { ...fake, clock: { ...fake.clock, sleep } };
-  await createCniHandoverWatcher({ ...service.dependencies, host, emit: (line) => expect(line).toBe("") }).watch(
+  await createCniHandoverReconciler({ ...service.dependencies, host, emit: (line) => expect(line).toBe("") }).watch(
     signal.signal,
   );
   return queries.map((atMs) => (atMs - (queries[0] ?? 0)) / 1000);
@@ -127,7 +127,7 @@ test("stops immediately, even while a query is outstanding", async () => {
     return never.promise;
   });
   const signal = new AbortController();
-  const watching = createCniHandoverWatcher({ ...service.dependencies, emit: () => undefined }).watch(signal.signal);
+  const watching = createCniHandoverReconciler({ ...service.dependencies, emit: () => undefined }).watch(signal.signal);
   await queries.promise;
   signal.abort();
   await watching;

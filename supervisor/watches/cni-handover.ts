@@ -3,20 +3,20 @@
  * else. It hands over only if this is the sole controller, and never retries a failed handover.
  */
 import { canHaveMultipleControllers } from "../../apply/cluster-content.ts";
-import { startHandover } from "../../apply/handover/hand-over.ts";
+import { startCniHandover } from "../../apply/handover/hand-over.ts";
 import {
-  type HandoverDependencies,
+  type CniHandoverDependencies,
   hasAutomaticHandoverFailed,
-  refreshHandoverCondition,
-  readBaselineWithHandover,
-  planHandover,
+  refreshCniHandoverCondition,
+  readBaselineWithCniHandover,
+  planCniHandover,
 } from "../../apply/handover/inspect.ts";
 import { createHandoverConfigMap } from "../../k0s/cluster/handover-record.ts";
 import { type Watcher, createWatcher } from "../node/watch-loop.ts";
 
 const POLL_MS = 30_000;
 
-export interface CniHandoverWatchDependencies extends HandoverDependencies {
+export interface CniHandoverWatchDependencies extends CniHandoverDependencies {
   readonly emit: (line: string) => void;
 }
 
@@ -24,7 +24,7 @@ export interface CniHandoverWatchDependencies extends HandoverDependencies {
  * Creates the watch that hands the CNI over to GitOps. A handover that is interrupted by a daemon stop is picked up at
  * the next start.
  */
-export function createCniHandoverWatcher(watch: CniHandoverWatchDependencies): Watcher {
+export function createCniHandoverReconciler(watch: CniHandoverWatchDependencies): Watcher {
   const failure = "failed to check the CNI handover";
   let isPublished = false;
   /**
@@ -33,7 +33,7 @@ export function createCniHandoverWatcher(watch: CniHandoverWatchDependencies): W
    */
   async function publish(): Promise<void> {
     const stack = watch.state.handover.done()?.stack;
-    const node = stack === undefined || isPublished ? undefined : readBaselineWithHandover(watch);
+    const node = stack === undefined || isPublished ? undefined : readBaselineWithCniHandover(watch);
     if (stack === undefined || node === undefined) return;
     isPublished = !canHaveMultipleControllers(node.document) || (await createHandoverConfigMap(watch.host, stack)).ok;
   }
@@ -42,13 +42,13 @@ export function createCniHandoverWatcher(watch: CniHandoverWatchDependencies): W
 
 async function poll(watch: CniHandoverWatchDependencies): Promise<void> {
   if (watch.state.handover.done() !== undefined || hasAutomaticHandoverFailed(watch)) return;
-  const condition = await refreshHandoverCondition(watch);
+  const condition = await refreshCniHandoverCondition(watch);
   if (condition?.reason !== "Synced") return;
-  const planned = await planHandover(watch, condition);
+  const planned = await planCniHandover(watch, condition);
   if (planned.kind !== "planned") return;
   // Several controllers must hand over one at a time with the leader last, which needs a coordinator that sees them
   // all.
   if ((planned.plan.controlPlane?.members.length ?? 1) > 1) return;
-  const started = startHandover(watch, planned.plan, { kind: "document" });
+  const started = startCniHandover(watch, planned.plan, { kind: "document" });
   if (started.kind === "begun") await started.ended;
 }

@@ -6,7 +6,7 @@ import type { EventRecord } from "../../state/model.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { createConfigWatcher } from "./config-watch.ts";
+import { createConfigDriftWatcher } from "./config-watch.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -35,7 +35,7 @@ function createFixture() {
   let watched: readonly string[] = [];
   const begin = (before: () => Promise<void> = async () => undefined) => {
     const ending = new AbortController();
-    const watcher = createConfigWatcher({
+    const watcher = createConfigDriftWatcher({
       host,
       state,
       paths,

@@ -11,7 +11,7 @@ import type { FileWatcher } from "../../lib/core/ports.ts";
 import { type ConfigStatus, CONFIG_WRITING_OPERATIONS } from "../status/config-status.ts";
 import {
   createWatcherStateStore,
-  emitWatchEvents,
+  recordWatcherEvents,
   type Watcher,
   createWatcher,
   type WatcherDependencies,
@@ -41,7 +41,7 @@ const BOOT_GRACE_MS = 60_000;
 const MAX_EVENTS_PER_CHECK = 5;
 const MAX_DOCUMENT_BYTES = 2 * 1024 * 1024;
 
-export function createConfigWatcher(watch: ConfigWatchDependencies): Watcher {
+export function createConfigDriftWatcher(watch: ConfigWatchDependencies): Watcher {
   const memory = createWatcherStateStore<readonly string[]>(watch, []);
   /** The watch on the files whose changes trigger a check. It is undefined after the watcher has stopped. */
   let fileWatch: { readonly key: string; readonly files: ReturnType<FileWatcher> } | undefined;
@@ -140,15 +140,15 @@ async function readConfirmedReasons(
 function reportChanges(watch: ConfigWatchDependencies, changes: "in-sync" | readonly ConfigReason[]): void {
   if (changes === "in-sync") {
     const message = "the node is back in sync with the applied document";
-    emitWatchEvents(watch, { kind: "config-in-sync", severity: "info", message });
+    recordWatcherEvents(watch, { kind: "config-in-sync", severity: "info", message });
     return;
   }
   for (const { class: effect, message } of changes.slice(0, MAX_EVENTS_PER_CHECK)) {
     const kind = effect === undefined ? "config-drifted" : "config-pending";
-    emitWatchEvents(watch, { kind, severity: "warning", message });
+    recordWatcherEvents(watch, { kind, severity: "warning", message });
   }
   const more = changes.length - MAX_EVENTS_PER_CHECK;
   if (more <= 0) return;
   const message = `${more} more configuration differences; \`cctl diff\` shows all of them`;
-  emitWatchEvents(watch, { kind: "config-drifted", severity: "warning", message });
+  recordWatcherEvents(watch, { kind: "config-drifted", severity: "warning", message });
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { servePeerPort } from "../../test/support/fake-peer-port.ts";
@@ -11,7 +11,7 @@ test("k0s is started for the first list of controllers, and afterwards only when
   const host = fakeHost({ programs: { k0s: () => JSON.stringify({ members: Object.fromEntries(members) }) } });
   servePeerPort(host, () => members);
   const paths = nodePaths();
-  const { document } = parseDocument("role: controller\n", { nowMs: ALREADY_APPLIED_TIME });
+  const { document } = parseDocument("role: controller\n", { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   const watch = createControllerAddressWatcher({ host, paths, emit: () => {}, document: () => document });
   for (let round = 0; round < 3; round++) await watch.round();
   expect(host.calls.filter((call) => call.includes("member-list"))).toHaveLength(1);

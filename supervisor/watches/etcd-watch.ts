@@ -8,7 +8,7 @@ import { describeDownEtcdMember, describeEtcdQuorum, ETCD_QUORUM_CHECK_NAME } fr
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
   createWatcherStateStore,
-  emitWatchEvents,
+  recordWatcherEvents,
   type Watcher,
   createWatcher,
   type WatcherDependencies,
@@ -66,11 +66,15 @@ export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
     const [wereDown, areDown] = [downMembers(before), downMembers(now)];
     for (const member of areDown.filter(({ address }) => !wereDown.some((one) => one.address === address))) {
       const severity = now.quorumMargin < 0 ? "error" : "warning";
-      emitWatchEvents(watch, { kind: "etcd", severity, message: `etcd member ${describeDownEtcdMember(member, now)}` });
+      recordWatcherEvents(watch, {
+        kind: "etcd",
+        severity,
+        message: `etcd member ${describeDownEtcdMember(member, now)}`,
+      });
     }
     for (const { name, address } of wereDown.filter((was) => !areDown.some((one) => one.address === was.address))) {
       const change = now.members.some((one) => one.address === address) ? "is up again" : "was removed";
-      emitWatchEvents(watch, {
+      recordWatcherEvents(watch, {
         kind: "etcd",
         severity: "info",
         message: `etcd member ${name} ${change}; ${describeEtcdQuorum(now)}`,
@@ -87,7 +91,7 @@ export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
     if (memory.value.ownFailure !== undefined || clock.monotonicMs() - ownSilentSinceMs < OWN_LOST_AFTER_MS) return;
     const ownFailure = `etcd on this node is not responding: ${reason}; see \`cctl logs NODE k0scontroller\``;
     memory.value = { ...memory.value, ownFailure };
-    emitWatchEvents(watch, { kind: "etcd", severity: "error", message: ownFailure });
+    recordWatcherEvents(watch, { kind: "etcd", severity: "error", message: ownFailure });
   }
 
   async function poll(): Promise<void> {
@@ -100,7 +104,7 @@ export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
     if (!probes.ok) return noteOwnFailure(probes.error.message);
     ownSilentSinceMs = undefined;
     if (memory.value.ownFailure !== undefined) {
-      emitWatchEvents(watch, { kind: "etcd", severity: "info", message: "etcd on this node is responding again" });
+      recordWatcherEvents(watch, { kind: "etcd", severity: "info", message: "etcd on this node is responding again" });
     }
     const etcd = assess(probes.value);
     // After a boot, a member that has never responded must not be shown as up during its grace period.

@@ -3,14 +3,14 @@
  * started.
  */
 import { formatError } from "../../lib/core/app-error.ts";
-import { repairBundleImportOrder } from "../../provision/images/order.ts";
+import { repairImageBundleImportOrder } from "../../provision/images/order.ts";
 import { type Watcher, type WatcherDependencies, createWatcher } from "../node/watch-loop.ts";
 
 const POLL_MS = 300_000;
 
-export function createImageBundleOrderWatcher(ports: Pick<WatcherDependencies, "host" | "emit">): Watcher {
+export function createImageBundleOrderReconciler(ports: Pick<WatcherDependencies, "host" | "emit">): Watcher {
   async function poll(): Promise<void> {
-    const repaired = await repairBundleImportOrder(ports.host);
+    const repaired = await repairImageBundleImportOrder(ports.host);
     if (!repaired.ok) ports.emit(formatError(repaired.error));
   }
   return createWatcher(ports, {

@@ -4,7 +4,7 @@ import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeStacks } from "../../test/support/fake-stacks.ts";
 import { type Timeline, withTimeline } from "../../test/support/timeline.ts";
-import { createManifestWatcher } from "./manifest-watch.ts";
+import { createManifestStackReconciler } from "./manifest-watch.ts";
 
 const STACK_DIRECTORY = "/var/lib/k0s/manifests/site";
 const WIDGET = "widgets.example.org/v1 Widget";
@@ -33,7 +33,7 @@ async function runWatch(
     throw new Error(line);
   };
   const timed = withTimeline(host, [...plan, [plan.at(-1)?.[0] ?? 0, () => ending.abort()]]);
-  const watcher = createManifestWatcher({
+  const watcher = createManifestStackReconciler({
     host: timed,
     state,
     stateDir: "/var/lib/corium",

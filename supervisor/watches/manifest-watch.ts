@@ -18,11 +18,11 @@ import {
   type RejectedStackState,
 } from "../../k0s/manifests/retry.ts";
 import { findClusterObjects } from "../../k0s/objects/query.ts";
-import { findLiveObject, parseUnknownKinds } from "../../k0s/objects/batch.ts";
+import { findLiveObject, parseUnknownKubernetesKinds } from "../../k0s/objects/batch.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
   createWatcherStateStore,
-  emitWatchEvents,
+  recordWatcherEvents,
   type Watcher,
   createWatcher,
   type WatcherDependencies,
@@ -51,7 +51,7 @@ export interface ManifestWatcher extends Watcher {
   readonly healthProblems: () => readonly HealthProblem[];
 }
 
-export function createManifestWatcher(watch: ManifestWatchDependencies): ManifestWatcher {
+export function createManifestStackReconciler(watch: ManifestWatchDependencies): ManifestWatcher {
   const { host, state, stateDir, stacks, emit } = watch;
   const memory = createWatcherStateStore<Memory>(watch, { afterMs: 0, standings: {} });
   const leaving = new Map<string, number>();
@@ -102,15 +102,15 @@ export function createManifestWatcher(watch: ManifestWatchDependencies): Manifes
       // If objects are still missing, another controller may be the leader now and will report them.
       if (isApplied && refused.message !== undefined) {
         const message = `k0s has now applied manifest stack ${name}, which it had partly rejected`;
-        emitWatchEvents(watch, { kind: "manifests", severity: "info", message });
+        recordWatcherEvents(watch, { kind: "manifests", severity: "info", message });
       }
       return undefined;
     }
     const message = formatManifestRejection(refused.refusal, wanted);
     if (refused.message === undefined) {
-      emitWatchEvents(watch, { kind: "manifests", severity: "error", message });
+      recordWatcherEvents(watch, { kind: "manifests", severity: "error", message });
     }
-    const isKindMissing = refused.refusal.reasons.flatMap(parseUnknownKinds).length > 0;
+    const isKindMissing = refused.refusal.reasons.flatMap(parseUnknownKubernetesKinds).length > 0;
     const shouldRetry = isKindMissing
       ? await areMissingKindsAvailable(host, refused.refusal, wanted)
       : isStackRetryDue(refused, nowMs);

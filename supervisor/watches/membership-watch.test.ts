@@ -7,7 +7,7 @@ import { err, ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { type NodeRegistrationStage, readNodeRegistrationStage } from "../node/first-start.ts";
-import { createMembershipWatcher } from "./membership-watch.ts";
+import { createNodeMembershipWatcher } from "./membership-watch.ts";
 import { formatMembershipLoss } from "../status/membership-status.ts";
 
 const PEM = "/var/lib/k0s/kubelet/pki/kubelet-client-current.pem";
@@ -139,7 +139,7 @@ async function runWatch(
     cluster.says = plan[round] ?? 200;
     if (round === plan.length) ending.abort();
   };
-  const watcher = createMembershipWatcher({
+  const watcher = createNodeMembershipWatcher({
     host: { ...host, clock: { ...host.clock, sleep } },
     state,
     node: () => ({ name: "w1", unit }),

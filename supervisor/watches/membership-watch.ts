@@ -12,20 +12,20 @@ import {
 } from "../node/first-start.ts";
 import {
   createWatcherStateStore,
-  emitWatchEvents,
+  recordWatcherEvents,
   type Watcher,
   createWatcher,
   type WatcherDependencies,
 } from "../node/watch-loop.ts";
-import { type MembershipLoss, MEMBERSHIP_LOSS_MESSAGES } from "../status/membership-status.ts";
+import { type ClusterMembershipLoss, MEMBERSHIP_LOSS_MESSAGES } from "../status/membership-status.ts";
 
-export interface MembershipWatchDependencies extends WatcherDependencies<"meta" | "bootId"> {
+export interface NodeMembershipWatchDependencies extends WatcherDependencies<"meta" | "bootId"> {
   /** Returns the node's Kubernetes name and k0s unit, or undefined unless it is in service with a kubelet. */
   readonly node: () => ReturnType<typeof findKubeletIdentity>;
 }
 
-export interface MembershipWatcher extends Watcher {
-  readonly lost: () => MembershipLoss;
+export interface NodeMembershipWatcher extends Watcher {
+  readonly lost: () => ClusterMembershipLoss;
 }
 
 const POLL_MS = 60_000;
@@ -41,9 +41,9 @@ function recoveryHint(membership: Exclude<NodeMembershipStatus, "known">, unit: 
     : `check that the API server address points to the right cluster; if the cluster was recreated, ${REJOIN_HINT}`;
 }
 
-export function createMembershipWatcher(watch: MembershipWatchDependencies): MembershipWatcher {
+export function createNodeMembershipWatcher(watch: NodeMembershipWatchDependencies): NodeMembershipWatcher {
   const { host, state } = watch;
-  const memory = createWatcherStateStore<MembershipLoss>(watch, {});
+  const memory = createWatcherStateStore<ClusterMembershipLoss>(watch, {});
   let before: NodeMembershipStatus | undefined;
 
   const poll = async (): Promise<void> => {
@@ -60,7 +60,7 @@ export function createMembershipWatcher(watch: MembershipWatchDependencies): Mem
     if (!isConfirmed || now === (memory.value.is ?? "known")) return;
     if (now === "known") {
       memory.value = {};
-      emitWatchEvents(watch, {
+      recordWatcherEvents(watch, {
         kind: "membership",
         severity: "info",
         message: "this node is a member of the cluster again",
@@ -68,7 +68,7 @@ export function createMembershipWatcher(watch: MembershipWatchDependencies): Mem
     } else {
       memory.value = { is: now, sinceMs: host.clock.nowMs(), cure: recoveryHint(now, node.unit) };
       const message = `${MEMBERSHIP_LOSS_MESSAGES[now]}; ${memory.value.cure ?? ""}`;
-      emitWatchEvents(watch, { kind: "membership", severity: "error", message });
+      recordWatcherEvents(watch, { kind: "membership", severity: "error", message });
     }
   };
 

@@ -1,6 +1,6 @@
 /** Updates this controller's peer address in etcd after a move whose operation failed to do so or was interrupted. */
 import { updateEtcdPeerUrl } from "../../apply/move/complete.ts";
-import { emitWatchEvents, type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
+import { recordWatcherEvents, type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
 const POLL_MS = 30_000;
 
@@ -13,7 +13,7 @@ export function createEtcdPeerAddressWatcher(
     if (address === undefined || state.operations.running() !== undefined) return;
     const updated = await updateEtcdPeerUrl(host, state);
     if (updated.ok)
-      emitWatchEvents(watch, {
+      recordWatcherEvents(watch, {
         kind: "moved",
         severity: "info",
         message: `updated this controller's etcd peer address to ${address}`,

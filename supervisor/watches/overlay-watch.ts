@@ -4,11 +4,11 @@
  * are silent or new.
  */
 import type { OverlayWatchState, WatchedOverlay } from "../../wireguard/watch.ts";
-import { evaluateOverlayPoll, withProbeResult } from "../../wireguard/watch.ts";
+import { evaluateOverlayPoll, withWireguardProbeResult } from "../../wireguard/watch.ts";
 import { pingWireguardPeer, readWireguardInterfaces, refreshPeerEndpoints } from "../../wireguard/probe-peers.ts";
 import {
   createWatcherStateStore,
-  emitWatchEvents,
+  recordWatcherEvents,
   type Watcher,
   createWatcher,
   type WatcherDependencies,
@@ -39,13 +39,13 @@ export function createOverlayWatcher(watch: OverlayWatchDependencies): OverlayWa
     const interfaces = await readWireguardInterfaces(host);
     const decided = evaluateOverlayPoll(memory.value, specs, interfaces, host.clock.nowMs() / 1000);
     memory.value = decided.memory;
-    emitWatchEvents(watch, ...decided.events);
+    recordWatcherEvents(watch, ...decided.events);
     for (const message of await refreshPeerEndpoints(host, specs, interfaces, memory.value)) {
-      emitWatchEvents(watch, { kind: "overlay-endpoint", severity: "info", message });
+      recordWatcherEvents(watch, { kind: "overlay-endpoint", severity: "info", message });
     }
     for (const probe of decided.probes) {
       const probeResult = await pingWireguardPeer(host, probe);
-      memory.value = withProbeResult(memory.value, probe, probeResult, host.clock.nowMs() / 1000);
+      memory.value = withWireguardProbeResult(memory.value, probe, probeResult, host.clock.nowMs() / 1000);
     }
   };
 

@@ -6,7 +6,7 @@ import type { HealthProblem } from "../node/health-problem.ts";
 import {
   createWatcher,
   createWatcherStateStore,
-  emitWatchEvents,
+  recordWatcherEvents,
   type Watcher,
   type WatcherDependencies,
 } from "../node/watch-loop.ts";
@@ -35,7 +35,7 @@ export function createClusterSplitWatcher(
     if (!split.ok) return;
     const message = split.value && `${describeClusterSplit(split.value)}; ${formatClusterSplitHint(split.value)}`;
     if (message !== undefined && message !== memory.value.message)
-      emitWatchEvents(watch, { kind: "etcd", severity: "error", message });
+      recordWatcherEvents(watch, { kind: "etcd", severity: "error", message });
     memory.value = message === undefined ? {} : { message };
   }
 

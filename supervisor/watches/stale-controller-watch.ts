@@ -10,11 +10,11 @@ import { isSameIpAddress } from "../../provision/machine/addresses.ts";
 import { formatControllerProbeAddress } from "../restore/datastore/stale-controllers.ts";
 import type { DatastoreSwapDependencies } from "../restore/datastore/swap.ts";
 import { readRestoreRecord, writeRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
-import { readFenceOrder } from "../restore/fence.ts";
+import { readControllerFenceFile } from "../restore/fence.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
   createWatcherStateStore,
-  emitWatchEvents,
+  recordWatcherEvents,
   type Watcher,
   createWatcher,
   type WatcherDependencies,
@@ -80,7 +80,7 @@ export function createStaleControllerWatcher(
     const restored = readRestoreRecord(state.meta);
     if (restored === undefined || state.operations.running() !== undefined) return;
     // After a later restore this node is itself stale, and must not advise resetting the others.
-    const shouldProbe = restored.former.length > 0 && (await readFenceOrder(watch)) === undefined;
+    const shouldProbe = restored.former.length > 0 && (await readControllerFenceFile(watch)) === undefined;
     const responding = shouldProbe ? await findRespondingWithOurKeys(restored) : [];
     const found =
       responding.length > 0 && restored.datastore === "etcd" ? await excludeEtcdMembers(responding) : responding;
@@ -88,7 +88,7 @@ export function createStaleControllerWatcher(
     for (const controller of found.filter(
       ({ address }) => !memory.value.some((reported) => reported.address === address),
     )) {
-      emitWatchEvents(watch, {
+      recordWatcherEvents(watch, {
         kind: "former-controller",
         severity: "error",
         message: describeStaleController(controller),

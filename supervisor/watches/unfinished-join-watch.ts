@@ -10,7 +10,7 @@ import type { Result } from "../../lib/core/result.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
   createWatcherStateStore,
-  emitWatchEvents,
+  recordWatcherEvents,
   type Watcher,
   createWatcher,
   type WatcherDependencies,
@@ -64,7 +64,7 @@ export function createUnfinishedJoinWatcher(watch: UnfinishedJoinWatchDependenci
     if (!(await refreshUnfinished()).ok) return;
     for (const [address, known] of Object.entries(memory.value)) {
       if (known.isTold === true || !isOverdue(known)) continue;
-      emitWatchEvents(watch, { kind: "half-member", severity: "error", message: describeUnfinishedJoin(address) });
+      recordWatcherEvents(watch, { kind: "half-member", severity: "error", message: describeUnfinishedJoin(address) });
       memory.value = { ...memory.value, [address]: { ...known, isTold: true } };
     }
   }

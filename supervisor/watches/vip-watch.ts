@@ -11,7 +11,7 @@ import { findOwnAddressOnLink, getVirtualIp, findVrrpLink } from "../../provisio
 import { readNetwork } from "../../provision/network/read.ts";
 import {
   createWatcherStateStore,
-  emitWatchEvents,
+  recordWatcherEvents,
   type Watcher,
   createWatcher,
   type WatcherDependencies,
@@ -34,7 +34,7 @@ export function createVipWatcher(watch: VipWatchDependencies): VipWatcher {
   let probedAtMs = Number.NEGATIVE_INFINITY;
 
   const applyDecision = (decided: VipWatchUpdate): void => {
-    emitWatchEvents(watch, ...decided.events);
+    recordWatcherEvents(watch, ...decided.events);
     memory.value = decided.memory;
   };
 

@@ -12,8 +12,8 @@ import {
   FIRST_BOOT_TIMEOUT_MS,
   type TestClusterNodeSpec,
 } from "../../sandbox/container/cluster.ts";
-import { type ContainerLab, openContainerLab } from "../../sandbox/container/lab.ts";
-import { GATEWAY_ADDRESS } from "../../sandbox/container/network.ts";
+import { type ContainerLab, createContainerTestLab } from "../../sandbox/container/lab.ts";
+import { CONTAINER_LAB_GATEWAY_ADDRESS } from "../../sandbox/container/network.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { nodeJsBinDirectory } from "../runner/needs.ts";
 import { TEST_S3_CREDENTIALS, type FakeS3Server, startFakeS3Server } from "../support/s3-server.ts";
@@ -129,7 +129,7 @@ async function openRig(lab: ContainerLab, s3: FakeS3Server): Promise<Rig> {
   const [source] = (await bootContainerCluster(lab, [SOURCE])) as [ContainerNode];
   const recipient = (await operator.must(["backup", "key"])).trim();
   const fingerprint = /(SHA256:\S+) +10\./.exec(await operator.must(["pki", "show"]))?.[1];
-  const endpoint = s3.endpoint.replace("127.0.0.1", GATEWAY_ADDRESS);
+  const endpoint = s3.endpoint.replace("127.0.0.1", CONTAINER_LAB_GATEWAY_ADDRESS);
   // The node is its own receiver, so the daemon's peak covers both ends of that transfer.
   const blocks = {
     backupStore: { senders: [{ name: source.name, fingerprint }] },
@@ -164,7 +164,7 @@ export const backupBenchmark: Benchmark = {
   title: "cctl backup and cctl restore of a container node, against tar | gzip | age of its datastore",
   async run() {
     if (process.getuid?.() !== 0 || Bun.which("age") === null) return ["not measured: it needs root and age"];
-    const [lab, s3] = [await openContainerLab(), startFakeS3Server()];
+    const [lab, s3] = [await createContainerTestLab(), startFakeS3Server()];
     const lines = [lab.k0s.isReal ? "with a real k0s" : "with the k0s simulator"];
     try {
       const rig = await openRig(lab, s3);

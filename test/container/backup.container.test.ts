@@ -6,12 +6,12 @@
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { until } from "../../sandbox/until.ts";
 import { bootContainerCluster, FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
-import { openContainerLab } from "../../sandbox/container/lab.ts";
+import { createContainerTestLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 
 setDefaultTimeout(FIRST_BOOT_TIMEOUT_MS);
 
-const lab = await openContainerLab();
+const lab = await createContainerTestLab();
 afterAll(() => lab.close());
 
 const LIST_STAGED_FILES =

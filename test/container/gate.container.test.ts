@@ -10,13 +10,13 @@ import type { RecordedKubernetesHealth } from "../../supervisor/upgrade/regressi
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
 import { bootContainerCluster, FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
-import { openContainerLab } from "../../sandbox/container/lab.ts";
+import { createContainerTestLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { fetchWebServerPage, NEEDS_REAL_PODS, renderWebServerManifest, WORKLOAD_IMAGE } from "./harness/workload.ts";
 
 setDefaultTimeout(FIRST_BOOT_TIMEOUT_MS);
 
-const lab = await openContainerLab();
+const lab = await createContainerTestLab();
 afterAll(() => lab.close());
 let node: ContainerNode;
 

@@ -24,11 +24,11 @@ import {
   setArgoApplicationState,
   takeOverCniObject,
 } from "./harness/gitops.ts";
-import { openContainerLab } from "../../sandbox/container/lab.ts";
+import { createContainerTestLab } from "../../sandbox/container/lab.ts";
 
 type Handover = NonNullable<NodeAnswer["handover"]>;
 
-const lab = await openContainerLab();
+const lab = await createContainerTestLab();
 const charts = await startChartRepository();
 afterAll(async () => {
   charts.stop();

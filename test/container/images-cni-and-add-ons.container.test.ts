@@ -12,16 +12,16 @@ import { until } from "../../sandbox/until.ts";
 import {
   renderTestNodeDocument,
   FIRST_BOOT_TIMEOUT_MS,
-  joinTokenArguments,
+  cctlJoinTokenArguments,
   type TestClusterNodeSpec,
 } from "../../sandbox/container/cluster.ts";
-import { openContainerLab } from "../../sandbox/container/lab.ts";
+import { createContainerTestLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { NEEDS_REAL_PODS } from "./harness/workload.ts";
 
 setDefaultTimeout(FIRST_BOOT_TIMEOUT_MS);
 
-const lab = await openContainerLab();
+const lab = await createContainerTestLab();
 const charts = await startChartRepository();
 afterAll(async () => {
   charts.stop();
@@ -97,7 +97,7 @@ testNeeding([NEEDS_REAL_PODS], "the newer image keeps the tag after k0s has impo
 test("a controller that joins after the hand-over of the CNI does not bring the stack back", async () => {
   await until("the API server", async () => (await n1.shell.run("k0s kubectl get ns site-cni")).exitCode === 0, WAIT);
   await operator.must(["handover", "n1", "--yes"], FIRST_BOOT_TIMEOUT_MS);
-  const n2 = await enroll(N2, await operator.must(joinTokenArguments("n1", N2)));
+  const n2 = await enroll(N2, await operator.must(cctlJoinTokenArguments("n1", N2)));
   expect(await n2.shell.must("ls /var/lib/k0s/manifests")).not.toContain("site-cni");
   expect(await operator.status("n2")).toMatchObject({ handover: { reason: "HandedOver", stack: "site-cni" } });
 });

@@ -7,7 +7,7 @@ import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { readFileSync, readlinkSync } from "node:fs";
 import { testNeeding } from "../runner/needs.ts";
 import { bootContainerCluster, FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
-import { openContainerLab } from "../../sandbox/container/lab.ts";
+import { createContainerTestLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { runProgramOrThrow } from "../../sandbox/container/process.ts";
 import { fetchWebServerPage, NEEDS_REAL_PODS, renderWebServerManifest } from "./harness/workload.ts";
@@ -16,7 +16,7 @@ setDefaultTimeout(FIRST_BOOT_TIMEOUT_MS);
 
 const hostLinks = (): Promise<string> => runProgramOrThrow(["ls", "/sys/class/net"]);
 const linksBefore = await hostLinks();
-const lab = await openContainerLab();
+const lab = await createContainerTestLab();
 afterAll(() => lab.close());
 let node: ContainerNode;
 

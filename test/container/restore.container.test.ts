@@ -17,7 +17,7 @@ import {
   type TestClusterNodeSpec,
   TEST_CLUSTER_VIP,
 } from "../../sandbox/container/cluster.ts";
-import { type ContainerLab, openContainerLab } from "../../sandbox/container/lab.ts";
+import { type ContainerLab, createContainerTestLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { listClusterObjects } from "./harness/objects.ts";
 import { fetchWebServerPage, NEEDS_REAL_PODS, renderVolumeChart, renderWebServerManifest } from "./harness/workload.ts";
@@ -38,7 +38,7 @@ let charts: Awaited<ReturnType<typeof startChartRepository>>;
 
 function useLab(volumeNode: string): void {
   beforeAll(async () => {
-    [lab, charts] = await Promise.all([openContainerLab(), startChartRepository(renderVolumeChart(volumeNode))]);
+    [lab, charts] = await Promise.all([createContainerTestLab(), startChartRepository(renderVolumeChart(volumeNode))]);
   });
   afterAll(async () => {
     charts.stop();

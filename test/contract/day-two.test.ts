@@ -5,10 +5,10 @@
  */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout } from "bun:test";
 import { stringify } from "yaml";
-import { startHandover } from "../../apply/handover/hand-over.ts";
+import { startCniHandover } from "../../apply/handover/hand-over.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import { removeRolledBackStacks } from "../../apply/undo/remove-stacks.ts";
-import { refreshHandoverCondition, planHandover } from "../../apply/handover/inspect.ts";
+import { refreshCniHandoverCondition, planCniHandover } from "../../apply/handover/inspect.ts";
 import {
   areMissingKindsAvailable,
   readManifestRejections,
@@ -217,9 +217,9 @@ describe("the hand-over of the CNI", () => {
     ],
   });
   const handOver = async (): Promise<void> => {
-    const planned = await planHandover(node.dependencies);
+    const planned = await planCniHandover(node.dependencies);
     if (planned.kind !== "planned") throw new Error(JSON.stringify(planned));
-    const started = startHandover(node.dependencies, planned.plan, { kind: "local" });
+    const started = startCniHandover(node.dependencies, planned.plan, { kind: "local" });
     if (started.kind !== "begun") throw new Error(started.kind);
     await started.ended;
   };
@@ -260,7 +260,7 @@ describe("the hand-over of the CNI", () => {
     async () => {
       await startNode(documentWith(handover("automatic")));
       const reason = async (): Promise<string | undefined> =>
-        (await refreshHandoverCondition(node.dependencies))?.reason;
+        (await refreshCniHandoverCondition(node.dependencies))?.reason;
       expect(await reason()).toBe("WaitingForArgoCD");
       await applyManifest(ARGO_APPLICATION_CRD);
       expect(await reason()).toBe("WaitingForArgoCD");

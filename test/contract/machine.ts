@@ -16,7 +16,7 @@ import { createNodeStepExecutors } from "../../provision/first-boot/steps.ts";
 import { createInMemoryState, type NodeStateStore } from "../../state/open.ts";
 import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { createBootstrapReporter } from "../../supervisor/first-boot/reporter.ts";
-import { checkPeersForRestore } from "../../supervisor/restore/peer-check.ts";
+import { fenceSelfIfClusterWasRestored } from "../../supervisor/restore/peer-check.ts";
 import { peerControllersFilePath, fenceFilePath } from "../../supervisor/restore/fence.ts";
 import { wireguardExecutors } from "../../wireguard/run-steps.ts";
 import { type FakeApi, fakeApi } from "../support/fake-api.ts";
@@ -61,7 +61,7 @@ export async function createContractMachine(controller: SimulatedController): Pr
   /** Starts k0s under the same condition as the real unit (iso/rootfs/usr/lib/corium/may-start). */
   const start: Host["systemd"]["start"] = async (name) => {
     const exists = (path: string): boolean => existsSync(k0s.host(path));
-    if (exists(peerControllersFilePath(paths))) await checkPeersForRestore({ host, paths, state });
+    if (exists(peerControllersFilePath(paths))) await fenceSelfIfClusterWasRestored({ host, paths, state });
     return exists(fenceFilePath(paths)) ? ok(undefined) : own.systemd.start(name);
   };
   const restart: typeof start = async (name) => (name === UNIT ? own.systemd.restart(name) : ok(undefined));

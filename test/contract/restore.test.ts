@@ -15,7 +15,7 @@ import { createCurrentDocumentReader } from "../../supervisor/node/current-docum
 import { loadOrCreateServerIdentity } from "../../supervisor/node/server-identity.ts";
 import { createStaleControllerWatcher } from "../../supervisor/watches/stale-controller-watch.ts";
 import { createControllerAddressWatcher } from "../../supervisor/watches/controller-addresses-watch.ts";
-import { type FenceWatcher, createFenceWatcher } from "../../supervisor/restore/fence-watch.ts";
+import { type FenceWatcher, createRestoreFenceWatcher } from "../../supervisor/restore/fence-watch.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { uploadAndRestoreBackup, createDecryptedBackup } from "../support/restoring.ts";
 import { SIM_DATASTORE_PATHS } from "../qemu/k0s-sim/store.ts";
@@ -61,7 +61,7 @@ const portsOf = ({ host, state }: ContractMachine) => ({
 /** Starts the machine's API on its own address, and the watcher that fences it and its peers. */
 async function serve(machine: ContractMachine): Promise<FenceWatcher> {
   const { host, state, api, address } = machine;
-  const standDown = createFenceWatcher(portsOf(machine));
+  const standDown = createRestoreFenceWatcher(portsOf(machine));
   const identity = await loadOrCreateServerIdentity(host, nodePaths(), "corium");
   if (!identity.ok) throw new Error(identity.error.message);
   const { fetch: handle } = createApi({ ...api.services, standDown });

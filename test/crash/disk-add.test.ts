@@ -1,7 +1,7 @@
 /** Tests adding storage to a node in service: refusals, rollbacks and a crash at every call. */
 // budget: 900 s
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { renderExpectedNode } from "../../apply/expected.ts";
+import { renderExpectedFilesAndUnits } from "../../apply/expected.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import type { AddStorageAnswer } from "../../api/arrays.ts";
 import { readDiskInventory } from "../../disks/read-inventory.ts";
@@ -147,7 +147,7 @@ test("records the new storage and does not rewrite existing disks", async () => 
   const [baseline, document] = [state.baseline.get(), node.parse(DOCUMENT_WITH_STORAGE, 0).document];
   if (baseline === undefined || document === undefined) throw new Error("nothing is recorded");
   expect(baseline.inputHash).not.toBe(hash);
-  const { files } = renderExpectedNode({ document, node: baseline, owned: state.owned.list() });
+  const { files } = renderExpectedFilesAndUnits({ document, node: baseline, owned: state.owned.list() });
   expect(Object.keys(baseline.rendered)).toHaveLength(3);
   for (const [path, sum] of Object.entries(baseline.rendered))
     expect(sha256Of(files.get(path)?.content ?? "")).toBe(sum);
@@ -297,7 +297,7 @@ test("reports no drift for a disk and an array with the same name", async () => 
   expect(await addStorageAndWait(node, text)).toBeUndefined();
   const [baseline, document] = [state.baseline.get(), node.parse(text, 0).document];
   if (baseline === undefined || document === undefined) throw new Error("nothing is recorded");
-  const { files } = renderExpectedNode({ document, node: baseline, owned: state.owned.list() });
+  const { files } = renderExpectedFilesAndUnits({ document, node: baseline, owned: state.owned.list() });
   for (const path of Object.keys(baseline.rendered)) expect(files.get(path)?.content).toBe(host.text(path) ?? "");
 });
 

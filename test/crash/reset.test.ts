@@ -8,7 +8,7 @@ import { nodePaths } from "../../lib/core/paths.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { parseResetIntent, renderResetIntent } from "../../provision/reset/intent.ts";
 import type { ResetIntent } from "../../provision/reset/model.ts";
-import { createInMemoryErasableState } from "../../state/erase.ts";
+import { createInMemoryErasableDatabase } from "../../state/erase.ts";
 import { executeReset } from "../../supervisor/operations/reset.ts";
 import { isResetInProgress } from "../../supervisor/node/reset-files.ts";
 import type { FakeHost, FakeProgram } from "../support/fake-host.ts";
@@ -88,7 +88,7 @@ interface Sabotage {
 
 function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage = {}): CrashTestSubject {
   const machine = new SimulatedBlockLayer(disks());
-  const records = createInMemoryErasableState();
+  const records = createInMemoryErasableDatabase();
   const violations: string[] = [];
   /** The container mounts that a running k0s creates. They disappear in a power loss. */
   let leftovers: readonly string[] = [];

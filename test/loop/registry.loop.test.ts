@@ -15,7 +15,7 @@ import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { imageBundlePath } from "../../provision/images/model.ts";
-import { renderImageBundleList } from "../../provision/images/render.ts";
+import { renderImageBundleListFile } from "../../provision/images/render.ts";
 import { OUTBOUND_DROP_IN_NAME, renderProxyAndTrustFiles } from "../../provision/outbound/render.ts";
 import { CONTAINERD_REGISTRIES_DROP_IN, renderRegistryFiles } from "../../provision/outbound/render-registries.ts";
 import { applyConfigPartFiles, fillSecretPlaceholders } from "../../provision/parts/change.ts";
@@ -187,11 +187,11 @@ testNeeding(needs, "the image is pulled through the proxy, with the registry's C
 });
 
 /** Installs an image bundle into k0s's directory on a fake host and returns the resulting file. */
-async function installBundle(content: Buffer): Promise<Uint8Array> {
+async function installUpgradeBundle(content: Buffer): Promise<Uint8Array> {
   const bundle = { name: "shop", sha256: sha256Of(content) };
   const host = fakeHost({ programs: fakeImageBundlePrograms });
   host.put(imageBundlePath(PENDING_IMAGES_DIRECTORY, bundle), content);
-  const files = renderImageBundleList(documentOf({ images: [bundle] }));
+  const files = renderImageBundleListFile(documentOf({ images: [bundle] }));
   expect(await applyConfigPartFiles({ host, reason: "first-boot", warn: () => {} }, files)).toMatchObject({ ok: true });
   expect(host.calls.filter((call) => call.startsWith("http"))).toEqual([]);
   const read = await host.large.readAt(imageBundlePath(K0S_IMAGES_DIR, bundle), 0, content.length);
@@ -205,7 +205,7 @@ testNeeding(needs, "an image from a bundle is available without any network traf
     Number(runSyncOrThrow(site.within("node", "awk", "/^Tcp: [0-9]/ { print $12 }", "/proc/net/snmp")));
   const before = sent();
   expect(await callImageService("ImageStatus")).toBe("");
-  writeFileSync(site.path("placed.tar"), await installBundle(site.bundle()));
+  writeFileSync(site.path("placed.tar"), await installUpgradeBundle(site.bundle()));
   const ctr = ["ctr", "--address", site.path("containerd/address"), "--namespace", "k8s.io"];
   runSyncOrThrow([...ctr, "images", "import", "--snapshotter", "native", site.path("placed.tar")]);
   await until("the image is known", async () => (await callImageService("ImageStatus")) === site.imageId);

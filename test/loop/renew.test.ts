@@ -11,7 +11,7 @@ import { decodeSlotEnv } from "../../boot/bootenv.ts";
 import { k0sMinorOf } from "../../lib/bundle/model.ts";
 import { createRealHost } from "../../lib/host/real.ts";
 import type { BootMediaRelease } from "../../provision/renew/model.ts";
-import { listOsRenewalCandidates, renewInstalledOs } from "../../supervisor/first-boot/renew-system.ts";
+import { listRenewableInstallations, renewInstalledOs } from "../../supervisor/first-boot/renew-system.ts";
 import { readFinishedInstallDisk } from "../qemu/harness/power-loss-install.ts";
 import { readImageBytes } from "../qemu/harness/disk.ts";
 import { ReplayedImage } from "../qemu/harness/replayed-image.ts";
@@ -215,7 +215,7 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
       );
       expect(await refusal({ ...next, k0sVersion: k0sAhead(2) })).toContain("more than one minor version ahead");
 
-      const offers = await listOsRenewalCandidates(createRenewalPorts([device], next));
+      const offers = await listRenewableInstallations(createRenewalPorts([device], next));
       const plan = offers.ok ? offers.value[0]?.plan : undefined;
       const agreed = plan?.ok === true ? plan.value.summary : [];
       expect(agreed.join("\n")).toMatch(/^node: node1, .*\ndisk: .*serial LOOP.*\nfrom: 0\.1\.0 .*\nto: 0\.2\.0 /);

@@ -5,7 +5,7 @@ import { mkdtempSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createRealHost } from "../../lib/host/real.ts";
-import { unlockLuksVolume } from "../../luks/volumes.ts";
+import { unlockLuksVolumeAndRebindTpm } from "../../luks/volumes.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import type { Disk } from "../../lib/core/disk.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
@@ -113,7 +113,7 @@ function rescueOn({ path }: LoopDevice) {
     openState: async (paths) => openState(paths),
     reKey: unpinOperatorCa,
     volumesOf: (state) => createEncryptedVolumeService(host, state),
-    unlock: unlockLuksVolume,
+    unlock: unlockLuksVolumeAndRebindTpm,
   });
 }
 

@@ -7,7 +7,7 @@ import { symlinkSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import committed from "../../api/openapi.json";
-import { OPERATOR_ROUTES } from "../../supervisor/server/routes/all.ts";
+import { ALL_OPERATOR_ROUTES } from "../../supervisor/server/routes/all.ts";
 import { type TestDaemon, createDaemonHarness, writeBootstrappedState } from "../support/daemon.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { readGuideCodeBlocks, repositoryRoot } from "../support/guides.ts";
@@ -60,7 +60,7 @@ test("serves the committed OpenAPI document with its own version", async () => {
 
 test("every GET response matches the OpenAPI document", async () => {
   const succeeded: string[] = [];
-  for (const { id, path } of OPERATOR_ROUTES.filter(({ method }) => method === "GET")) {
+  for (const { id, path } of ALL_OPERATOR_ROUTES.filter(({ method }) => method === "GET")) {
     const { status, text } = await request("GET", path.replaceAll(/:\w+/g, "none"));
     if (status === 200 && text !== "") succeeded.push(id);
   }

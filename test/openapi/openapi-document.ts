@@ -10,10 +10,10 @@ import {
   MAX_DOCUMENT_BODY_BYTES,
   type Route,
   type RouteDefinition,
-  type BackupSenderRoute,
+  type BackupStoreUploaderRoute,
 } from "../../supervisor/server/route.ts";
 import { AUTHENTICATED_ROUTES } from "../../supervisor/server/routes/all.ts";
-import { ENROLL_URL_PATH, enrollSchema } from "../../supervisor/server/routes/enroll.ts";
+import { ENROLL_URL_PATH, enrollRequestSchema } from "../../supervisor/server/routes/enroll.ts";
 import { API_PORT } from "../../api/wire.ts";
 import {
   MAX_PEER_MESSAGE_BYTES,
@@ -23,7 +23,7 @@ import {
 import type { JsonSchemaNode, ApiJsonSchemas } from "./types.ts";
 
 /** A route as the OpenAPI document describes it. A route without a role needs no client certificate. */
-export type DocumentedRoute = RouteDefinition & { readonly role?: (Route | BackupSenderRoute)["role"] };
+export type DocumentedRoute = RouteDefinition & { readonly role?: (Route | BackupStoreUploaderRoute)["role"] };
 
 export const DOCUMENTED_ROUTES: readonly DocumentedRoute[] = [
   ...AUTHENTICATED_ROUTES,
@@ -32,7 +32,7 @@ export const DOCUMENTED_ROUTES: readonly DocumentedRoute[] = [
     method: "POST",
     path: ENROLL_URL_PATH,
     summary: "Claim an unclaimed node; needs no client certificate and works only until the node is claimed",
-    body: { schema: enrollSchema, limitBytes: MAX_DOCUMENT_BODY_BYTES },
+    body: { schema: enrollRequestSchema, limitBytes: MAX_DOCUMENT_BODY_BYTES },
     refuses: { 401: "the claim code is missing or wrong", 429: "too many wrong claim codes" },
   },
   {

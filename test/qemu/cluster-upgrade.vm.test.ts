@@ -27,11 +27,11 @@ const image = await getTestImage();
 const operator = await createTestCctlUser();
 const directory = mkdtempSync(join(tmpdir(), "corium-cluster-"));
 const site: VmClusterLan = { lanPort: await findFreePort(), network: NETWORK };
-const requestContext = await openArpMonitor(site.lanPort);
+const arpMonitor = await openArpMonitor(site.lanPort);
 const members: VmClusterMember[] = [];
 afterAll(async () => {
   await Promise.all(members.map((member) => member.stop()));
-  requestContext.close();
+  arpMonitor.close();
   operator.dispose();
   rmSync(directory, { recursive: true, force: true });
 });
@@ -40,7 +40,7 @@ const step = createTestSequence(2 * LONG_MS);
 const run = (member: VmClusterMember, script: string): Promise<string> => member.vm().shell.must(script, COMMAND_MS);
 const runOnAll = (script: string): Promise<string[]> => Promise.all(members.map((member) => run(member, script)));
 const bootIds = (): Promise<string[]> => runOnAll("cat /proc/sys/kernel/random/boot_id");
-const vipClaims = () => requestContext.claims.filter(({ address }) => address === VIP);
+const vipClaims = () => arpMonitor.claims.filter(({ address }) => address === VIP);
 
 function documentOf(number: number, token: string | undefined): string {
   const peers = NUMBERS.filter((each) => each !== number).map((each) => `${NETWORK}.${each}`);
@@ -88,8 +88,8 @@ async function expectSettledOn(version: string): Promise<void> {
 
 /** Sends ten ARP requests a second for the virtual IP during the work, and prints the longest gaps between replies. */
 async function whileProbingVip<T>(work: () => Promise<T>): Promise<T> {
-  requestContext.clear();
-  const stop = requestContext.ask(VIP, `${NETWORK}.250`, 100);
+  arpMonitor.clear();
+  const stop = arpMonitor.ask(VIP, `${NETWORK}.250`, 100);
   try {
     return await work();
   } finally {

@@ -6,7 +6,7 @@ import { handleApplyRequest } from "../../apply/service/serve.ts";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { rerenderIfNeeded } from "../../apply/rerender/rerender.ts";
 import { takeUndoSnapshot } from "../../apply/undo/undo.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { type ConfigStatus, createConfigStatusReader } from "../../supervisor/status/config-status.ts";
 import { recoverInterruptedChanges } from "../../supervisor/operations/startup-recovery.ts";
@@ -210,7 +210,7 @@ test("re-renders files that the earlier release wrote after a rollback, and keep
 
 test("computes the same cluster digest as the earlier release, so controllers agree during a rolling upgrade", async () => {
   const { document } = parseDocument(open("founder").fake.text("/etc/corium/config.yaml") ?? "", {
-    nowMs: ALREADY_APPLIED_TIME,
+    nowMs: NOW_MS_FOR_APPLIED_DOCUMENT,
   });
   if (document === undefined) throw new Error("no document");
   // The digest that the earlier release computed.

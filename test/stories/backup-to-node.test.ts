@@ -4,10 +4,10 @@
  */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { connect } from "node:tls";
-import { createLocalCaller } from "../../supervisor/server/caller.ts";
+import { localAdminIdentity } from "../../supervisor/server/caller.ts";
 import { listenOnTls } from "../../supervisor/server/listener.ts";
 import { problem } from "../../supervisor/server/problem.ts";
-import { OPERATOR_ROUTES } from "../../supervisor/server/routes/all.ts";
+import { ALL_OPERATOR_ROUTES } from "../../supervisor/server/routes/all.ts";
 import { MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
 import { type NodeHttpRequest, openNodeConnection } from "../../lib/client/connection.ts";
 import { BACKUP_STORE_ROUTE } from "../../api/backup.ts";
@@ -225,7 +225,7 @@ test("an older receiver's limit is reported, though it refuses while the backup 
     ...keys,
     port: 0,
     address: "127.0.0.1",
-    authenticate: () => createLocalCaller("local"),
+    authenticate: () => localAdminIdentity("local"),
     handle: () => toFetchResponse(problem(413, error, { reason: "backup-too-large" })),
   });
   try {
@@ -247,7 +247,7 @@ test("an older receiver's limit is reported, though it refuses while the backup 
 test("a sender can access only its own backups, and nobody else can use the sender routes", async () => {
   await allowSenders();
   await put(bob, nameOf(1));
-  for (const { method, path } of [...OPERATOR_ROUTES, { method: "POST", path: "/v1/enroll" } as const]) {
+  for (const { method, path } of [...ALL_OPERATOR_ROUTES, { method: "POST", path: "/v1/enroll" } as const]) {
     expect([path, ...(await callReceiver(eve, method, path))]).toEqual([path, 403, "role"]);
   }
   expect(await callReceiver(eve, "GET", `${BACKUP_STORE_ROUTE}/../health`)).toEqual([403, "role"]);

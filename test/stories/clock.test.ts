@@ -8,7 +8,7 @@ import {
   readFakeBootstrapStatus,
   createFirstBootMachine,
 } from "../support/first-boot.ts";
-import { createLocalCaller } from "../../supervisor/server/caller.ts";
+import { localAdminIdentity } from "../../supervisor/server/caller.ts";
 
 test("a first boot without a clock battery or NTP server continues once the clock is set", async () => {
   const testWorld = createFirstBootMachine(RAID_NODE_DOCUMENT);
@@ -29,7 +29,9 @@ test("a first boot without a clock battery or NTP server continues once the cloc
   expect(statusMessage()).toContain("press s on the console or run 'cctl time set'");
   const api = await fakeApi({ host, state: testWorld.state });
   const json = { time: new Date(builtMs + 86_400_000).toISOString() };
-  expect(await api.call("POST", "/v1/time", { json, as: createLocalCaller("console") })).toMatchObject({ status: 200 });
+  expect(await api.call("POST", "/v1/time", { json, as: localAdminIdentity("console") })).toMatchObject({
+    status: 200,
+  });
   expect([await booting, readFakeBootstrapStatus(testWorld)?.state]).toEqual([0, "done"]);
 });
 

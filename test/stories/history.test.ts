@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createApi } from "../../supervisor/server/app.ts";
 import { type ApiListener, listenOnSocket } from "../../supervisor/server/listener.ts";
-import type { DialogueResponse } from "../../supervisor/console/dialogue.ts";
+import type { DialogueRequestResult } from "../../supervisor/console/dialogue.ts";
 import {
   startPreviousDocumentDialogue,
   advancePreviousDocumentDialogue,
@@ -92,7 +92,7 @@ async function typeAtConsole(...words: readonly string[]): Promise<string> {
   }
 }
 
-async function callApi({ method, path, body, ifMatch }: ConsoleApiRequest): Promise<DialogueResponse> {
+async function callApi({ method, path, body, ifMatch }: ConsoleApiRequest): Promise<DialogueRequestResult> {
   const response = await fetch(`http://localhost${path}`, {
     unix: join(directory, "api.sock"),
     method,

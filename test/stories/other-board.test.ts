@@ -9,9 +9,9 @@ import {
   startMovedOrCloneDialogue,
   advanceMovedOrCloneDialogue,
 } from "../../supervisor/console/moved-or-clone-dialogue.ts";
-import { createMovedOrCloneExecutor } from "../../supervisor/console/moved-or-clone-request.ts";
+import { createMovedOrCloneDecisionHandler } from "../../supervisor/console/moved-or-clone-request.ts";
 import { runDialogue } from "../../supervisor/console/run-dialogue.ts";
-import type { DialogueResponse } from "../../supervisor/console/dialogue.ts";
+import type { DialogueRequestResult } from "../../supervisor/console/dialogue.ts";
 import { renderStatusScreen } from "../../supervisor/console/frame.ts";
 import { collectConsoleView } from "../../supervisor/console/gather.ts";
 import type { ConsoleApiRequest } from "../../supervisor/console/request.ts";
@@ -57,7 +57,7 @@ async function createHeldNode(isHeld = true) {
     return [response.status, response.json["reason"]];
   };
   async function type(hasApi: boolean, ...lines: string[]): Promise<void> {
-    const call = async ({ method, path, body }: ConsoleApiRequest): Promise<DialogueResponse> =>
+    const call = async ({ method, path, body }: ConsoleApiRequest): Promise<DialogueRequestResult> =>
       hasApi && (await api.call(method, path, { json: body })).status < 400
         ? { ok: true, json: {} }
         : { ok: false, lines: [] };
@@ -70,7 +70,7 @@ async function createHeldNode(isHeld = true) {
     };
     await runDialogue(terminal, startMovedOrCloneDialogue("n1"), {
       step: advanceMovedOrCloneDialogue,
-      perform: createMovedOrCloneExecutor(host, statusTestPaths, call),
+      perform: createMovedOrCloneDecisionHandler(host, statusTestPaths, call),
     });
   }
   return { host, state, diskMove, post, type };

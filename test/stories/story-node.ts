@@ -7,7 +7,7 @@ import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createApi } from "../../supervisor/server/app.ts";
-import { createCaChallenge } from "../../supervisor/server/ca-challenge.ts";
+import { createCaChallengeService } from "../../supervisor/server/ca-challenge.ts";
 import { createAuthenticator } from "../../supervisor/server/caller.ts";
 import { createConnectionRegistry } from "../../supervisor/server/connections.ts";
 import { loadOrCreateClaimCode } from "../../supervisor/server/enrollment.ts";
@@ -25,7 +25,7 @@ import { ok } from "../../lib/core/result.ts";
 import { createLegacyServerCertificate } from "../support/mint-server.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import { renderNodeConfig } from "../../provision/parts/render.ts";
-import { openErasableState } from "../../state/erase.ts";
+import { openDatabaseForReset } from "../../state/erase.ts";
 import { type NodeStateStore, openState } from "../../state/open.ts";
 import type { BootstrapControl } from "../../supervisor/node/bootstrap-control.ts";
 import { executeReset } from "../../supervisor/operations/reset.ts";
@@ -144,7 +144,7 @@ export async function startStoryNode(collectorOverrides: Partial<StatusCollector
       greet: (connection) => confirmOnNewCaConnection(gate, connection),
       resume: (operation, options) => confirmOrCancelApply(gate, operation, options),
     },
-    caChallenge: createCaChallenge(machine),
+    caChallenge: createCaChallengeService(machine),
     connections,
     volumes: createEncryptedVolumeService(machine, state),
     arrayStarts: { stopped: async () => ok([]), start: () => Promise.reject(new Error("not in a story")) },
@@ -181,7 +181,7 @@ export async function startStoryNode(collectorOverrides: Partial<StatusCollector
     ...activeFakeUnit,
     activeState: "inactive",
     onStart: () => {
-      const openReal = () => openErasableState(real);
+      const openReal = () => openDatabaseForReset(real);
       const common = { paths, version, readInventory, openErasable: openReal, emit: () => undefined };
       resetting = executeReset({ ...common, host: { ...machine, clock } });
       return ok(undefined);

@@ -9,7 +9,7 @@ import type { ExecResult } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { formatOperationBusyMessage } from "../../state/model.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
-import type { UpgradeRequestOptions, UpgradeStartResult, UpgradeService } from "../../supervisor/upgrade/model.ts";
+import type { OsUpgradeStartOptions, UpgradeStartResult, UpgradeService } from "../../supervisor/upgrade/model.ts";
 import type { FakeProgram } from "../support/fake-host.ts";
 import { type FakeKube, fakeKube } from "../support/fake-kube.ts";
 import type { StoryNode } from "./story-node.ts";
@@ -77,7 +77,7 @@ export function installFakeSlots({ services, state }: StoryNode): FakeSlots {
   };
   const begin = (
     kind: "stage" | "upgrade",
-    { requester }: UpgradeRequestOptions,
+    { requester }: OsUpgradeStartOptions,
     work: (run: OperationHandle) => unknown,
   ): UpgradeStartResult => {
     const run = beginOperation(services, kind, requester);
@@ -98,7 +98,7 @@ export function installFakeSlots({ services, state }: StoryNode): FakeSlots {
   };
   const start = async (
     to: ReleaseAnswer | undefined,
-    request: TrialBootBody & UpgradeRequestOptions,
+    request: TrialBootBody & OsUpgradeStartOptions,
   ): Promise<UpgradeStartResult> => {
     const other = state.operations.running();
     slots.told.push(...Object.keys(request));

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { renderNodeConfig } from "../../provision/parts/render.ts";
 import { isOperationFinished, type Operation } from "../../state/model.ts";
 import { createInMemoryState, openState, type NodeStateStore } from "../../state/open.ts";
@@ -55,7 +55,7 @@ export function createApplyTestNode(
   };
   let state = open();
   const fake = fakeHost({ programs: { k0s: k0s.program } });
-  const { document } = parseDocument(before, { nowMs: ALREADY_APPLIED_TIME });
+  const { document } = parseDocument(before, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   if (document === undefined) throw new Error("not valid");
   const rendered: Record<string, string> = {};
   for (const file of renderNodeConfig({ document, hostname: "n1", machineId: "m", addresses: {} }).files) {

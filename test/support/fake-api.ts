@@ -2,10 +2,10 @@
  * The real API with a real in-memory state on a fake host, so it responds as a node would. Every response is checked
  * against the OpenAPI document.
  */
-import type { ApiCaller } from "../../supervisor/server/caller.ts";
-import { createLocalCaller } from "../../supervisor/server/caller.ts";
-import { createCaChallenge } from "../../supervisor/server/ca-challenge.ts";
-import { createFetchRequest } from "../../supervisor/server/request.ts";
+import type { ApiCallerIdentity } from "../../supervisor/server/caller.ts";
+import { localAdminIdentity } from "../../supervisor/server/caller.ts";
+import { createCaChallengeService } from "../../supervisor/server/ca-challenge.ts";
+import { rawHttpToFetchRequest } from "../../supervisor/server/request.ts";
 import type { RequestContext } from "../../supervisor/server/http-server.ts";
 import { createApi } from "../../supervisor/server/app.ts";
 import type { ClaimCodeVerifier } from "../../supervisor/server/enrollment.ts";
@@ -39,7 +39,7 @@ export interface FakeApi {
 }
 
 export interface FakeApiCallOptions {
-  readonly as?: ApiCaller;
+  readonly as?: ApiCallerIdentity;
   readonly json?: unknown;
   readonly text?: string;
   readonly bytes?: Uint8Array;
@@ -54,7 +54,7 @@ export interface FakeApiResponse {
   readonly json: Readonly<Record<string, unknown>>;
 }
 
-export const operatorCaller = (role: OperatorRole, name = "alice"): ApiCaller => ({
+export const operatorCaller = (role: OperatorRole, name = "alice"): ApiCallerIdentity => ({
   kind: "operator",
   role,
   requester: { kind: "operator", name, role, fingerprint: `SHA256:${name}`, address: "192.0.2.1" },
@@ -108,7 +108,7 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
         return api.outcome;
       },
     },
-    caChallenge: createCaChallenge(fake),
+    caChallenge: createCaChallengeService(fake),
     connections: { certified: () => [] },
     volumes: createEncryptedVolumeService(fake, state),
     arrayStarts: {
@@ -135,14 +135,14 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
     resumed: [],
     outcome: { kind: "refused", status: 409, body: { error: "no", reason: "immutable" } },
     async call(method, path, callOptions = {}) {
-      const caller = callOptions.as ?? createLocalCaller("local");
+      const caller = callOptions.as ?? localAdminIdentity("local");
       const text = callOptions.text ?? (callOptions.json === undefined ? "" : JSON.stringify(callOptions.json));
       const bytes = callOptions.bytes ?? new TextEncoder().encode(text);
       const headers = {
         ...(callOptions.json === undefined ? {} : { "content-type": "application/json" }),
         ...callOptions.headers,
       };
-      const request = createFetchRequest(method, path, Object.entries(headers).flat());
+      const request = rawHttpToFetchRequest(method, path, Object.entries(headers).flat());
       if (request === undefined) throw new Error(`invalid request: ${method} ${path}`);
       const response = await app.fetch(request, {
         caller,

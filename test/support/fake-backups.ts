@@ -2,7 +2,7 @@
 import { gzipSync } from "node:zlib";
 import { packTar } from "../../lib/archive/tar.ts";
 import { openS3Bucket } from "../../lib/host/s3.ts";
-import { K0S_BACKUP_UNIT, K0S_ARCHIVE_NAME, K0S_BACKUP_STAGING_LINK } from "../../k0s/backup.ts";
+import { K0S_BACKUP_UNIT, K0S_BACKUP_ARCHIVE_NAME, K0S_BACKUP_STAGING_LINK } from "../../k0s/backup.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -81,7 +81,7 @@ export function installFakeBackups(host: FakeHost, state: NodeStateStore): FakeB
     },
     onStart() {
       unit.journal.push(`Starting ${K0S_BACKUP_UNIT}...`);
-      const output = `${host.node(K0S_BACKUP_STAGING_LINK)?.target}/${K0S_ARCHIVE_NAME}`;
+      const output = `${host.node(K0S_BACKUP_STAGING_LINK)?.target}/${K0S_BACKUP_ARCHIVE_NAME}`;
       if (fake.refusal === undefined) host.put(output, buildFakeK0sArchive(fake));
       else unit.journal.push(`Error: ${fake.refusal}`);
       return fake.refusal === undefined ? ok(undefined) : fail("systemd", "systemctl start failed");

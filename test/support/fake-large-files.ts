@@ -1,6 +1,6 @@
-/** Implements the LargeFiles port on a fake host's in-memory files. */
+/** Implements the RandomAccessFileIo port on a fake host's in-memory files. */
 import { fail } from "../../lib/core/app-error.ts";
-import type { LargeFiles } from "../../lib/core/ports.ts";
+import type { RandomAccessFileIo } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { FakeHost } from "./fake-host-model.ts";
 
@@ -8,7 +8,7 @@ import type { FakeHost } from "./fake-host-model.ts";
 export function fakeLargeFiles(
   fake: Pick<FakeHost, "node" | "exec" | "put" | "files">,
   freeBytes: () => number,
-): LargeFiles {
+): RandomAccessFileIo {
   const contentOf = (path: string): Uint8Array => fake.node(path)?.content ?? new Uint8Array();
   const change = async (path: string, sizeBytes: number, offset = 0, bytes: Uint8Array = new Uint8Array()) => {
     if ((await fake.exec({ argv: ["pwrite", path] })).exitCode !== 0) return fail("EIO", `${path} can't be written`);

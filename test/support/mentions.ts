@@ -2,7 +2,7 @@
 import { AUTHENTICATED_ROUTES } from "../../supervisor/server/routes/all.ts";
 import { ENROLL_URL_PATH } from "../../supervisor/server/routes/enroll.ts";
 import { RESTORE_PEER_CHECK_ROUTE } from "../../supervisor/restore/peer-message.ts";
-import { globalFlags } from "../../cctl/cli/context.ts";
+import { globalFlagSpecs } from "../../cctl/cli/context.ts";
 import { cctlCommands } from "../../cctl/command-table.ts";
 import { explainField, explainAllFields } from "../../config/explain.ts";
 
@@ -43,7 +43,9 @@ export function findUnknownCctlCommands(text: string): readonly string[] {
       .map((word) => word.replace(/[.:]$/, ""));
     // Skip any global flags and their values before the command.
     while (words[0]?.startsWith("-") === true) {
-      const flag = globalFlags.find(({ name, short }) => words[0] === `--${name}` || words[0] === `-${short ?? name}`);
+      const flag = globalFlagSpecs.find(
+        ({ name, short }) => words[0] === `--${name}` || words[0] === `-${short ?? name}`,
+      );
       if (flag === undefined) return [`${whole}: no flag of every command`];
       words.splice(0, flag.value === undefined ? 1 : 2);
     }
@@ -51,7 +53,10 @@ export function findUnknownCctlCommands(text: string): readonly string[] {
     if (first === undefined || [...offline, ...verbs, "help", "COMMAND", "X"].includes(first)) return [];
     const command = cctlCommands.find((each) => each.words.every((word, at) => words[at] === word));
     if (command === undefined) return [`${whole}: no command`];
-    const known = [...globalFlags, ...command.flags].flatMap(({ name, short }) => [`--${name}`, `-${short ?? name}`]);
+    const known = [...globalFlagSpecs, ...command.flags].flatMap(({ name, short }) => [
+      `--${name}`,
+      `-${short ?? name}`,
+    ]);
     const flags = words.filter((word) => word.startsWith("--")).map((word) => word.split("=")[0] ?? "");
     return flags.filter((flag) => !known.includes(flag)).map((flag) => `${whole}: no flag ${flag}`);
   });

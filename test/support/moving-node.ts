@@ -3,7 +3,7 @@
  * address its kubelet was last started with, and the two etcd gateway calls.
  */
 import { stringify } from "yaml";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { chooseAddressesToRecord } from "../../k0s/addresses.ts";
 import { k0sInstallArgv, k0sUnitNameOf } from "../../k0s/argv.ts";
 import { ETCD_CLIENT_TLS_FILES } from "../../k0s/cluster/peer-url.ts";
@@ -48,7 +48,7 @@ export function prepareAddressChange(
   address: string | undefined,
 ): AddressChangeFixture {
   const baseline = state.baseline.get();
-  const document = baseline && parseDocument(baseline.document.text, { nowMs: ALREADY_APPLIED_TIME }).document;
+  const document = baseline && parseDocument(baseline.document.text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document;
   if (baseline === undefined || document === undefined) throw new Error("not in service");
   const addresses = chooseAddressesToRecord(document, address);
   const { files } = renderNodeConfig({ ...baseline, document, addresses });

@@ -3,7 +3,7 @@
  * check.
  */
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import { ALREADY_APPLIED_TIME, parseDocument, type ParsedDocument } from "../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument, type ParsedDocument } from "../../config/load.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { HttpClient } from "../../lib/core/ports.ts";
@@ -30,7 +30,7 @@ export const TWO_SLOT_DOCUMENTS = {
 
 const parsed = new Map<string, ParsedDocument>();
 export const parseDocumentCached = (text: string): ParsedDocument =>
-  parsed.getOrInsertComputed(text, () => parseDocument(text, { nowMs: ALREADY_APPLIED_TIME }));
+  parsed.getOrInsertComputed(text, () => parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }));
 
 /**
  * Installs the files and baseline of the older release, which rendered every k0s file differently and had no timers.

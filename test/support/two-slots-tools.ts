@@ -14,7 +14,7 @@ import { evaluateBootStateRequest } from "../../boot/bootstate.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import { raucSlotLinkPath } from "../../boot/slot-links.ts";
 import { deriveSystemArrayUuid, MIRRORED_PARTITION_ROLES } from "../../boot/uuids.ts";
-import type { BundleManifest, ReleaseMetadata } from "../../lib/bundle/model.ts";
+import type { UpgradeBundleManifest, ReleaseMetadata } from "../../lib/bundle/model.ts";
 import { encodeBundleManifest } from "../../lib/bundle/parse.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
@@ -25,12 +25,12 @@ export const FAKE_SLOT_BYTES = 512 * 1024 * 1024;
 /** Builds a fake bundle from a manifest, a payload and a trailing signature length. */
 export const buildFakeUpgradeBundle = (
   release: ReleaseMetadata,
-  documentSchema: BundleManifest["documentSchema"] = {},
+  documentSchema: UpgradeBundleManifest["documentSchema"] = {},
   payload = "payload",
 ): Buffer => Buffer.from(`${JSON.stringify({ release, documentSchema })}\n${payload}\n${"\0".repeat(8)}`);
 
-const manifestOf = (text = ""): BundleManifest | undefined =>
-  text.endsWith("\0") ? (parseJson(text.split("\n")[0] ?? "") as BundleManifest | undefined) : undefined;
+const manifestOf = (text = ""): UpgradeBundleManifest | undefined =>
+  text.endsWith("\0") ? (parseJson(text.split("\n")[0] ?? "") as UpgradeBundleManifest | undefined) : undefined;
 
 const refusal = (stderr: string) => ({ exitCode: 1, stderr: `${stderr}\n` });
 

@@ -1,5 +1,5 @@
 /** Builds and formats the certificate list of `cctl pki show`. This module has no side effects. */
-import { groupPinsByNode, type PinnedNode } from "../../store/pins.ts";
+import { groupPinnedAddressesByNode, type PinnedNode } from "../../store/pins.ts";
 import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
 import {
   type CertificateLedgerEntry,
@@ -12,24 +12,24 @@ interface IssuedCertificate extends CertificateLedgerEntry {
   readonly state: "valid" | "ended" | "revoked";
 }
 
-export interface CertificateReport {
+export interface IssuedCertificatesReport {
   readonly issued: readonly IssuedCertificate[];
   /** False if certificates issued by an older cctl or from another store may be missing from the list. */
   readonly isListWhole: boolean;
   readonly unheard: readonly { readonly node: string; readonly of: string; readonly serials: readonly string[] }[];
 }
 
-export function buildCertificateReport(
+export function buildIssuedCertificateReport(
   ledger: CertificateLedger,
   pins: readonly PinnedNode[],
   nowMs: number,
-): CertificateReport {
+): IssuedCertificatesReport {
   const stateOf = ({ revoked, expires = "" }: CertificateLedgerEntry): IssuedCertificate["state"] =>
     revoked === undefined ? (Date.parse(expires) <= nowMs ? "ended" : "valid") : "revoked";
   return {
     issued: ledger.certificates.map((entry) => ({ ...entry, state: stateOf(entry) })),
     isListWhole: ledger.isWhole,
-    unheard: groupPinsByNode(pins).flatMap(({ label, fingerprint }) => {
+    unheard: groupPinnedAddressesByNode(pins).flatMap(({ label, fingerprint }) => {
       const missed = revocationsMissedByNode(ledger, fingerprint);
       return missed.length === 0
         ? []
@@ -57,7 +57,7 @@ export function formatCertificateTable(
   return formatAlignedTable(["NAME", "ROLE", "SERIAL", "EXPIRES", hasState ? "STATE" : ""], rows);
 }
 
-export function formatCertificateReport({ issued, isListWhole, unheard }: CertificateReport): string {
+export function formatIssuedCertificateReport({ issued, isListWhole, unheard }: IssuedCertificatesReport): string {
   if (issued.length === 0) return "";
   const lines = [
     ...(isListWhole ? [] : [INCOMPLETE_LEDGER_NOTE]),

@@ -10,8 +10,8 @@ import { type CctlCommand, type CctlContext, cctlExitCodes, type CompletionValue
 import {
   formatForgetNodeHint,
   type KnownNode,
-  groupPinsByNode,
-  joinNodeLabels,
+  groupPinnedAddressesByNode,
+  formatKnownNodeList,
   type PinnedNode,
   stripNodeNameFromError,
 } from "../../store/pins.ts";
@@ -119,7 +119,7 @@ async function revoke(context: CctlContext, args: ParsedArguments): Promise<Resu
   }
   // Send to nodes that already received them too, because a disk restored to an earlier state keeps its fingerprint.
   const outcomes = await Promise.all(
-    groupPinsByNode(pins.value).map(async (node): Promise<Outcome> => {
+    groupPinnedAddressesByNode(pins.value).map(async (node): Promise<Outcome> => {
       const told = await tryEachNodeAddress(node, (address) =>
         sendRevocations(context, clientFactoryFor(address), all),
       );
@@ -178,9 +178,13 @@ function summarizeOutcomes(
   const areAllUnreachable = outstanding.every(({ told }) => !told.ok && told.error.code === "unreachable");
   const holders = formatCertificateHolders(outstanding.flatMap(({ lacks }) => lacks));
   const code = context.io.signal.aborted ? "interrupted" : areAllUnreachable ? "unreachable" : "not-all";
-  return fail(code, `the revoked certificates of ${holders} may still be accepted by ${joinNodeLabels(outstanding)}`, {
-    hint: `run \`cctl pki revoke\` to resend the revocations (your next command to each node also does); ${formatForgetNodeHint(outstanding)}`,
-  });
+  return fail(
+    code,
+    `the revoked certificates of ${holders} may still be accepted by ${formatKnownNodeList(outstanding)}`,
+    {
+      hint: `run \`cctl pki revoke\` to resend the revocations (your next command to each node also does); ${formatForgetNodeHint(outstanding)}`,
+    },
+  );
 }
 
 /**

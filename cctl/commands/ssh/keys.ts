@@ -2,7 +2,7 @@
  * Reads, matches, adds and removes the keys under `access.ssh` in a document's text. This module has no side effects.
  */
 import { hasPrivateKey } from "../../../config/certificate.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../../config/load.ts";
 import { isSshPublicKey, normalizeSshKeyLine } from "../../../config/ssh-key.ts";
 import { withDocumentField } from "../../../config/with-field.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
@@ -45,7 +45,7 @@ export function parseSshPublicKeys(text: string, source: string): Result<readonl
 
 /** Reads the list from the raw YAML, so that it also works for a redacted document or one from a later release. */
 function rawKeyList(document: string): readonly unknown[] {
-  const root = parseDocument(document, { nowMs: ALREADY_APPLIED_TIME }).raw as
+  const root = parseDocument(document, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).raw as
     { access?: { ssh?: unknown } | null } | undefined;
   const list = root?.access?.ssh;
   return Array.isArray(list) ? list : [];

@@ -4,7 +4,7 @@
  */
 import type { Result } from "../../../lib/core/result.ts";
 import type { UiApplyPlan } from "../model.ts";
-import { useValueOnEvent } from "./hooks.ts";
+import { useValueRefreshedOnEvent } from "./hooks.ts";
 
 export interface ApplyTabDraft {
   readonly document: string;
@@ -29,5 +29,5 @@ export function useDocumentDraft(node: string): readonly [ApplyTabDraft, (change
     drafts.set(node, { ...read(), ...changed });
     changes.dispatchEvent(new Event("change"));
   };
-  return [useValueOnEvent(changes, "change", read), change];
+  return [useValueRefreshedOnEvent(changes, "change", read), change];
 }

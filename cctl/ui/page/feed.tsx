@@ -1,6 +1,6 @@
 /** Shows logs or events live. The list scrolls to the newest line until the user scrolls up. */
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import type { LogFeedLine, LogFeedRequest } from "../model.ts";
+import type { UiLogFeedLine, LogFeedRequest } from "../model.ts";
 import { sleepMs, useEffectWhileVisible } from "./hooks.ts";
 import { callUiServer, followLogFeed } from "./server.ts";
 import { ErrorNotice } from "./text.tsx";
@@ -9,7 +9,7 @@ const MAX_LINES = 1_000;
 const RECONNECT_DELAY_MS = 10_000;
 
 function useFeed(request: LogFeedRequest) {
-  const [lines, setLines] = useState<readonly (LogFeedLine & { readonly key: number })[]>([]);
+  const [lines, setLines] = useState<readonly (UiLogFeedLine & { readonly key: number })[]>([]);
   const [trouble, setError] = useState<string>();
   const count = useRef(0);
   useEffectWhileVisible(
@@ -19,7 +19,7 @@ function useFeed(request: LogFeedRequest) {
       while (!signal.aborted) {
         // Each new connection starts with the node's most recent lines, which replace the ones shown.
         const first = count.current;
-        const appendLines = (more: readonly LogFeedLine[]): void => {
+        const appendLines = (more: readonly UiLogFeedLine[]): void => {
           if (more.length === 0) return;
           const keyed = more.map((line) => ({ ...line, key: count.current++ }));
           setLines((old) => [...old.filter(({ key }) => key >= first), ...keyed].slice(-MAX_LINES));

@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
 /** Returns the value of `read`, and reads it again whenever the event fires. */
-export function useValueOnEvent<T>(target: EventTarget, event: string, read: () => T): T {
+export function useValueRefreshedOnEvent<T>(target: EventTarget, event: string, read: () => T): T {
   const [value, setValue] = useState(read);
   useEffect(() => {
     const update = (): void => setValue(read());
@@ -12,7 +12,7 @@ export function useValueOnEvent<T>(target: EventTarget, event: string, read: () 
   return value;
 }
 
-export const useLocationHash = (): string => useValueOnEvent(window, "hashchange", () => location.hash);
+export const useLocationHash = (): string => useValueRefreshedOnEvent(window, "hashchange", () => location.hash);
 
 /**
  * Runs `work` while the browser tab is visible, and restarts it when a dependency changes. A hidden tab sends no
@@ -22,7 +22,7 @@ export function useEffectWhileVisible(
   work: (signal: AbortSignal) => Promise<void>,
   dependencies: readonly unknown[],
 ): void {
-  const isHidden = useValueOnEvent(document, "visibilitychange", () => document.hidden);
+  const isHidden = useValueRefreshedOnEvent(document, "visibilitychange", () => document.hidden);
   useEffect(() => {
     const stop = new AbortController();
     if (!isHidden) void work(stop.signal);

@@ -5,7 +5,7 @@ import { FaultList } from "./faults.tsx";
 import { sleepMs, useLocationHash, useEffectWhileVisible } from "./hooks.ts";
 import { NodePage } from "./node.tsx";
 import { NodeTable } from "./nodes.tsx";
-import { parseNodeRoute } from "./route.ts";
+import { parseUiNodeTabHash } from "./route.ts";
 import { RunningOperations } from "./running.tsx";
 import { callUiServer, redeemLoginToken } from "./server.ts";
 import { StatusIndicator, ErrorNotice } from "./text.tsx";
@@ -18,7 +18,7 @@ function App() {
   const [error, setError] = useState<string>();
   const [refreshes, setRefreshes] = useState(0);
   const isUrgent = useRef(false);
-  const route = parseNodeRoute(useLocationHash(), overview?.nodes ?? []);
+  const route = parseUiNodeTabHash(useLocationHash(), overview?.nodes ?? []);
   useEffectWhileVisible(
     async (signal) => {
       while (!signal.aborted) {

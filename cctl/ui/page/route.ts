@@ -15,7 +15,7 @@ export const NODE_TAB_TITLES: Readonly<Record<NodeTabName, string>> = {
 export const nodeTabHref = ({ address }: OverviewNodeRow, tab: NodeTabName = "status"): string =>
   `#/${encodeURIComponent(address)}/${tab}`;
 
-export function parseNodeRoute(
+export function parseUiNodeTabHash(
   hash: string,
   nodes: readonly OverviewNodeRow[],
 ): { node: OverviewNodeRow; tab: NodeTabName } | undefined {

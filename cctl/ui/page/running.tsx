@@ -1,7 +1,7 @@
 /** Shows the nodes' running operations on every page, so that a change awaiting confirmation is not overlooked. */
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
-import type { OverviewNodeRow, RunningOperationInfo } from "../model.ts";
+import type { OverviewNodeRow, UiRunningOperation } from "../model.ts";
 import { TypeNameToConfirmForm } from "./consent.tsx";
 import { useDocumentDraft } from "./draft.ts";
 import { useLocationHash } from "./hooks.ts";
@@ -44,7 +44,7 @@ function OperationBanner({
   tell,
 }: {
   node: OverviewNodeRow;
-  running: RunningOperationInfo;
+  running: UiRunningOperation;
   tell: (message: ActionResult) => void;
 }) {
   const [isBusy, setBusy] = useState(false);

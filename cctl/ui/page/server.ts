@@ -2,7 +2,7 @@
 import { type Result, err, ok } from "../../../lib/core/result.ts";
 import {
   type UiRpcMethods,
-  type LogFeedLine,
+  type UiLogFeedLine,
   type LogFeedRequest,
   UI_SESSION_KEY_HEADER,
   type UiErrorBody,
@@ -49,7 +49,7 @@ export const callUiServer = <Name extends keyof UiRpcMethods>(
 /** Streams a log or event feed until it ends, and returns the reason why it ended. */
 export async function followLogFeed(
   request: LogFeedRequest,
-  onLines: (lines: readonly LogFeedLine[]) => void,
+  onLines: (lines: readonly UiLogFeedLine[]) => void,
   signal: AbortSignal,
 ): Promise<string> {
   try {
@@ -58,7 +58,7 @@ export async function followLogFeed(
     for (let chunk = await reader?.read(); chunk?.done === false; chunk = await reader?.read()) {
       const texts = (rest + chunk.value).split("\n");
       rest = texts.pop() ?? "";
-      const rows = texts.map((text) => JSON.parse(text) as LogFeedLine | UiErrorBody);
+      const rows = texts.map((text) => JSON.parse(text) as UiLogFeedLine | UiErrorBody);
       onLines(rows.filter((row) => "text" in row));
       const problem = rows.find((row) => "problem" in row);
       if (problem !== undefined) return problem.problem;

@@ -6,7 +6,7 @@ import { escapeControlChars } from "../../output/printable.ts";
 import { formatArrayRepairHint, formatInactiveRaidMembers, withArrayLevelAndProgress } from "../../output/arrays.ts";
 import { isAwaitingDocument, driftReasonsNotInHealthChecks } from "../../output/status.ts";
 import type { FaultWithHint, NodeTabName } from "../model.ts";
-import { styledLine, styledLineWithCommands } from "./lines.ts";
+import { uiStyledLine, styledLineWithCommands } from "./lines.ts";
 
 type NextStep = readonly [tab: NodeTabName, hint: string];
 
@@ -77,10 +77,10 @@ const NO_DOCUMENT_HINT = "apply one with `cctl apply NODE --file FILE`";
 const DRIFTED_HINT = "undo the change on the node; `cctl reboot NODE` restores files under /etc, except systemd units";
 const PENDING_HINT = "apply the intended document; changes that cannot be applied to a running node are marked";
 
-export const faultFromError = (subject: string, { message, details = [], hint }: AppError): FaultWithHint => ({
+export const uiFaultFromError = (subject: string, { message, details = [], hint }: AppError): FaultWithHint => ({
   subject,
-  what: styledLine([message, ...details].join("; ").replace(/\s+/g, " ")),
-  hint: styledLine((hint ?? "check the node's console").replace(/\n\s*/g, "; ")),
+  what: uiStyledLine([message, ...details].join("; ").replace(/\s+/g, " ")),
+  hint: uiStyledLine((hint ?? "check the node's console").replace(/\n\s*/g, "; ")),
 });
 
 /**
@@ -91,7 +91,7 @@ export const faultFromFailedOperation = (
   name: string,
 ): FaultWithHint => ({
   subject: escapeControlChars(`${kind} ${phase}`),
-  what: styledLine(failureReason.split("\n", 1)[0]),
+  what: uiStyledLine(failureReason.split("\n", 1)[0]),
   hint: styledLineWithCommands(`run \`cctl operations NODE ${id}\` to see which steps completed`, name),
   tab: "operations",
 });

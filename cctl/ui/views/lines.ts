@@ -8,7 +8,7 @@ export const styledSpan = (text: string, tone?: TextTone): StyledSpan => ({
   ...(tone && { tone }),
 });
 
-export const styledLine = (text: string | undefined, tone?: TextTone): StyledLine =>
+export const uiStyledLine = (text: string | undefined, tone?: TextTone): StyledLine =>
   text === undefined ? [] : [styledSpan(text, tone)];
 
 const TONES = new Map<string, TextTone>([

@@ -6,7 +6,7 @@ import type { NodeAnswer } from "../../../api/wire.ts";
 import { formatSize } from "../../../disks/describe.ts";
 import { isWireguardPeerIdle } from "../../output/status.ts";
 import type { StyledLine, PageSection } from "../model.ts";
-import { styledLine } from "./lines.ts";
+import { uiStyledLine } from "./lines.ts";
 import type { CachedNodeStatus } from "./snapshot.ts";
 import { selectStatusRows, tableSection } from "./sections.ts";
 
@@ -19,28 +19,28 @@ export function buildNetworkTabSections(node: NodeAnswer, all: readonly CachedNo
   const ownerOf = (key: string): string =>
     namesWhere(({ overlay }) => overlay.some(({ publicKey }) => publicKey === key));
   const size = (bytes: number | undefined): StyledLine =>
-    styledLine(bytes === undefined ? undefined : formatSize(bytes));
+    uiStyledLine(bytes === undefined ? undefined : formatSize(bytes));
   const overlays = node.overlay.flatMap(({ name, up, addresses, listenPort, publicKey, peers }): PageSection[] => [
     {
       title: `Overlay ${name}`,
       facts: [
-        ["link", [up ? styledLine("up") : styledLine("down", "bad")]],
-        ["addresses", [styledLine(addresses.join(", "))]],
-        ["port", [styledLine(listenPort?.toString())]],
-        ["key", [styledLine(publicKey, "code")]],
+        ["link", [up ? uiStyledLine("up") : uiStyledLine("down", "bad")]],
+        ["addresses", [uiStyledLine(addresses.join(", "))]],
+        ["port", [uiStyledLine(listenPort?.toString())]],
+        ["key", [uiStyledLine(publicKey, "code")]],
       ],
     },
     tableSection(
       `Peers of ${name}`,
       ["node", "key", "state", "endpoint", "handshake", "received", "sent"],
       peers.map(({ state, cause, ...peer }) => [
-        styledLine(ownerOf(peer.publicKey) || undefined, "strong"),
-        styledLine(peer.publicKey, "code"),
+        uiStyledLine(ownerOf(peer.publicKey) || undefined, "strong"),
+        uiStyledLine(peer.publicKey, "code"),
         cause === undefined
-          ? styledLine(state)
-          : styledLine(`${state}: ${cause}`, isWireguardPeerIdle(state) ? undefined : "bad"),
-        styledLine(peer.endpoint),
-        styledLine(peer.lastHandshake ?? "none yet"),
+          ? uiStyledLine(state)
+          : uiStyledLine(`${state}: ${cause}`, isWireguardPeerIdle(state) ? undefined : "bad"),
+        uiStyledLine(peer.endpoint),
+        uiStyledLine(peer.lastHandshake ?? "none yet"),
         size(peer.receivedBytes),
         size(peer.sentBytes),
       ]),
@@ -50,7 +50,7 @@ export function buildNetworkTabSections(node: NodeAnswer, all: readonly CachedNo
   const holder = namesWhere(
     ({ ha, cluster }) => ha?.holder === true && ha.vip === node.ha?.vip && cluster === node.cluster,
   );
-  const holderFacts = holder === "" ? [] : [["holder", [styledLine(holder, "strong")]] as const];
+  const holderFacts = holder === "" ? [] : [["holder", [uiStyledLine(holder, "strong")]] as const];
   return [
     vipFacts.length > 0
       ? { title: "Virtual IP", facts: [...vipFacts, ...holderFacts] }

@@ -7,8 +7,8 @@ import { formatShortDuration, escapeControlChars } from "../../output/printable.
 import { findVersionSkewError } from "../../client/skew.ts";
 import { describeControllerMismatches, isHealthyAndInSync } from "../../output/status.ts";
 import type { FaultWithHint, OverviewNodeRow, UiOverview, StatusBadge } from "../model.ts";
-import { faultFromFailedOperation, faultFromError, listNodeFaults } from "./faults.ts";
-import { styledLine } from "./lines.ts";
+import { faultFromFailedOperation, uiFaultFromError, listNodeFaults } from "./faults.ts";
+import { uiStyledLine } from "./lines.ts";
 import { type CachedNodeStatus, isFailedOrRolledBack } from "./snapshot.ts";
 import { buildRunningOperationInfo } from "./running.ts";
 
@@ -43,7 +43,7 @@ export function buildUiOverview(
 
 function splitIntoFault(subject: string, text: string, at: RegExp): FaultWithHint {
   const [what, hint] = text.trim().split(at);
-  return { subject, what: styledLine(what), hint: styledLine(hint) };
+  return { subject, what: uiStyledLine(what), hint: uiStyledLine(hint) };
 }
 
 function evaluateNode(seen: CachedNodeStatus, isAdmin: boolean): EvaluatedNode {
@@ -51,7 +51,7 @@ function evaluateNode(seen: CachedNodeStatus, isAdmin: boolean): EvaluatedNode {
   const baseRow = { address, name, pollCount, canChange: false, faults: [] };
   const withoutStatus = (error: AppError): EvaluatedNode => {
     const state: StatusBadge = { word: STATE_BY_ERROR.get(error.code) ?? "no status", tone: "bad" };
-    return { row: { ...baseRow, state, faults: [faultFromError("no status", error)] } };
+    return { row: { ...baseRow, state, faults: [uiFaultFromError("no status", error)] } };
   };
   if (lastPoll === undefined) return { row: { ...baseRow, state: LOADING_BADGE } };
   try {
@@ -64,7 +64,7 @@ function evaluateNode(seen: CachedNodeStatus, isAdmin: boolean): EvaluatedNode {
     const canChange = isAdmin && skew === undefined;
     const running = buildRunningOperationInfo(seen, canChange);
     const faults = [...listNodeFaults(node, name)];
-    if (skew !== undefined) faults.push(faultFromError("version", skew));
+    if (skew !== undefined) faults.push(uiFaultFromError("version", skew));
     const last = lastPoll.watched?.operation;
     if (last !== undefined && isFailedOrRolledBack(last)) faults.push(faultFromFailedOperation(last, name));
     const state = seen.isStale ? LOADING_BADGE : stateOf(node);

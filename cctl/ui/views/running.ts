@@ -1,13 +1,13 @@
 /** Describes a node's running operation, and whether the user can confirm it or roll it back. */
 import { isOperationFinished } from "../../../state/model.ts";
 import { escapeControlChars } from "../../output/printable.ts";
-import type { RunningOperationInfo } from "../model.ts";
+import type { UiRunningOperation } from "../model.ts";
 import type { CachedNodeStatus } from "./snapshot.ts";
 
 export function buildRunningOperationInfo(
   { lastPoll, ageMs }: CachedNodeStatus,
   canChange: boolean,
-): RunningOperationInfo | undefined {
+): UiRunningOperation | undefined {
   if (lastPoll?.watched === undefined || isOperationFinished(lastPoll.watched.operation.phase)) return undefined;
   const { status, atMs } = lastPoll;
   const { operation, doing, confirmation: waiting, atMs: readAtMs } = lastPoll.watched;

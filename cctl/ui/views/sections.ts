@@ -13,7 +13,7 @@ import {
 import { formatConfigStatus } from "../../output/plan.ts";
 import { buildStatusRows } from "../../output/status.ts";
 import type { LabeledLines, StyledLine, PageSection, TextTone } from "../model.ts";
-import { styledLine, ansiToStyledLines } from "./lines.ts";
+import { uiStyledLine, ansiToStyledLines } from "./lines.ts";
 import { isFailedOrRolledBack } from "./snapshot.ts";
 
 /** The `cctl status` row labels that belong on the Storage tab. */
@@ -39,7 +39,7 @@ export const tableSection = (
   title: string,
   head: readonly string[],
   rows: readonly (readonly StyledLine[])[],
-): PageSection => (rows.length === 0 ? { title, note: styledLine("none", "quiet") } : { title, head, rows });
+): PageSection => (rows.length === 0 ? { title, note: uiStyledLine("none", "quiet") } : { title, head, rows });
 
 export const buildStatusTabSections = (node: NodeAnswer, name: string): readonly PageSection[] => [
   { title: "Status", facts: selectStatusRows(node, (label) => !LABELS_ON_OTHER_TABS.includes(label), name) },
@@ -50,9 +50,9 @@ export function buildStorageTabSections(node: NodeAnswer): readonly PageSection[
     const { name, level, state, members = [], progressPercent } = array;
     const progress = progressPercent === undefined ? "" : `, ${progressPercent.toFixed(0)} %`;
     const arrayCells = [
-      styledLine(name, "strong"),
-      styledLine(level),
-      styledLine(
+      uiStyledLine(name, "strong"),
+      uiStyledLine(level),
+      uiStyledLine(
         `${state}, ${formatRaidMemberCount(array)}${progress}`,
         array.active < array.expected ? "bad" : undefined,
       ),
@@ -60,9 +60,9 @@ export function buildStorageTabSections(node: NodeAnswer): readonly PageSection[
     if (members.length === 0) return [[...arrayCells, [], [], []]];
     return members.map(({ serial, device, state: memberState }, at) => [
       ...(at === 0 ? arrayCells : [[], [], []]),
-      styledLine(serial, "code"),
-      styledLine(device),
-      styledLine(
+      uiStyledLine(serial, "code"),
+      uiStyledLine(device),
+      uiStyledLine(
         memberState,
         memberState === "active" || memberState === "spare" ? undefined : memberState === "rebuilding" ? "warn" : "bad",
       ),
@@ -77,15 +77,17 @@ export function buildStorageTabSections(node: NodeAnswer): readonly PageSection[
 
 export function buildDiskTabSections(disks: readonly DiskAnswer[]): readonly PageSection[] {
   const cells = (disk: DiskAnswer): readonly StyledLine[] =>
-    formatDiskCells(disk).map((text, at) => styledLine(text, DISK_TABLE_HEADERS[at] === "SERIAL" ? "code" : undefined));
+    formatDiskCells(disk).map((text, at) =>
+      uiStyledLine(text, DISK_TABLE_HEADERS[at] === "SERIAL" ? "code" : undefined),
+    );
   return [tableSection("Disks", DISK_TABLE_HEADERS, disks.map(cells))];
 }
 
 export function buildConfigurationTabSections(answer: ConfigStatusAnswer): readonly PageSection[] {
   if (answer.state === "in-sync")
-    return [{ title: "In sync", note: styledLine("The node matches the last applied document.") }];
+    return [{ title: "In sync", note: uiStyledLine("The node matches the last applied document.") }];
   if (answer.state === "unconfigured")
-    return [{ title: "Unconfigured", note: styledLine("No document has been applied to the node yet.") }];
+    return [{ title: "Unconfigured", note: uiStyledLine("No document has been applied to the node yet.") }];
   return [{ title: "Differences", listing: ansiToStyledLines(formatConfigStatus(answer, ansiColorizer)) }];
 }
 
@@ -93,11 +95,11 @@ export function buildOperationTabSections(operations: readonly Operation[]): rea
   const toneOf = (operation: Operation): TextTone | undefined =>
     isFailedOrRolledBack(operation) ? "bad" : isOperationFinished(operation.phase) ? undefined : "warn";
   const rows = operations.map((operation) => [
-    styledLine(formatTimestamp(operation.createdAtMs)),
-    styledLine(operation.kind),
-    styledLine(operation.phase, toneOf(operation)),
-    styledLine(formatRequester(operation.requester)),
-    styledLine((operation.failureReason ?? operation.message)?.split("\n", 1)[0]),
+    uiStyledLine(formatTimestamp(operation.createdAtMs)),
+    uiStyledLine(operation.kind),
+    uiStyledLine(operation.phase, toneOf(operation)),
+    uiStyledLine(formatRequester(operation.requester)),
+    uiStyledLine((operation.failureReason ?? operation.message)?.split("\n", 1)[0]),
   ]);
   return [
     ...operations

@@ -4,7 +4,7 @@
  */
 import { getValueAtPath } from "../../../config/path.ts";
 import { type JoinToken, parseJoinToken } from "../../../config/token.ts";
-import { HANDOVER_CONFIGMAP_API_PATH, parseHandoverStackName } from "../../../k0s/cluster/handover-record.ts";
+import { CNI_HANDOVER_CONFIGMAP_API_PATH, parseHandoverStackName } from "../../../k0s/cluster/handover-record.ts";
 import { JOIN_VERSION_HINT, JOIN_TOKEN_REFUSED_MESSAGE, JOIN_TOKEN_REFUSED_HINT } from "../../../k0s/join-problem.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { fail } from "../../../lib/core/app-error.ts";
@@ -189,7 +189,7 @@ async function checkAsController(
   const node = await checkNodeName((apiPath) => send(apiPath, { identity }), joining);
   if (node.kind !== "told" || !node.verdict.ok) return node.kind === "later" ? { ...node, kind: "unknown" } : node;
   if (onHandedOver !== undefined) {
-    const record = await send(HANDOVER_CONFIGMAP_API_PATH, { identity });
+    const record = await send(CNI_HANDOVER_CONFIGMAP_API_PATH, { identity });
     if (isOutcome(record)) return record;
     const stack = record.status === 200 ? parseHandoverStackName(record.text) : undefined;
     if (stack !== undefined) onHandedOver(stack);

@@ -4,7 +4,7 @@
  */
 import { parseRaidArrayName } from "../../../config/device.ts";
 import type { Document } from "../../../config/document.ts";
-import { listMountPoints } from "../../../config/mount-points.ts";
+import { listDocumentMountPoints } from "../../../config/mount-points.ts";
 import { describeDiskContent, describeDisk, diskHoldsData } from "../../../disks/describe.ts";
 import { overlapsK0sDirectory } from "../../../disks/mount.ts";
 import { resolveDiskRef } from "../../../disks/select.ts";
@@ -64,7 +64,7 @@ const entryOf = ({ kind, name }: OwnedStorage): string => `${kind === "disk" ? "
 export function planStorageAddition(input: StorageAdditionInput): StorageAdditionPlan {
   const { running, proposal, inventory } = input;
   const added = selectAddedStorage(running, proposal);
-  const points = listMountPoints(added);
+  const points = listDocumentMountPoints(added);
   // Hide the mount units of existing entries, because the planner would consider them stale.
   const written = (input.written ?? []).filter(({ point }) => points.includes(point));
   const storage = planStorage({ ...input, document: added, written });
@@ -163,13 +163,15 @@ function findMountPointProblem(
     ];
   if (nonDirectories.includes(point))
     return [`${point} is not a directory, or its path contains a symbolic link`, chooseAnother];
-  const below = [...mounted, ...listMountPoints(running)].find(
+  const below = [...mounted, ...listDocumentMountPoints(running)].find(
     (each) => each.startsWith(`${point}/`) && !written.some((ours) => ours.point === each),
   );
   if (below !== undefined) return [`mounting ${point} would hide the mount at ${below}`, chooseAnother];
   if (mounted.includes(point) && !written.some((ours) => ours.point === point))
     return [`another filesystem is already mounted at ${point}`, chooseAnother];
-  const outer = listMountPoints(running).find((each) => point.startsWith(`${each}/`) && !mounted.includes(each));
+  const outer = listDocumentMountPoints(running).find(
+    (each) => point.startsWith(`${each}/`) && !mounted.includes(each),
+  );
   if (outer === undefined) return undefined;
   return [
     `${point} is inside ${outer}, which is not mounted, so its contents cannot be checked`,

@@ -1,6 +1,6 @@
 /** Removes the storage of a failed addition from the node. Data that was written to its disks stays there. */
 import type { Document } from "../../../config/document.ts";
-import { listMountPoints } from "../../../config/mount-points.ts";
+import { listDocumentMountPoints } from "../../../config/mount-points.ts";
 import { describeExecFailure } from "../../../disks/probe.ts";
 import { unmountExecutor } from "../../../disks/unmount.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
@@ -31,7 +31,7 @@ export async function rollBackStorageAddition(
   plannedRecords: readonly OwnedStorage[],
   context: StepContext,
 ): AsyncResult {
-  const points = listMountPoints(added);
+  const points = listDocumentMountPoints(added);
   const written = (await readInstalledMountUnits(context.host)).filter(({ point }) => points.includes(point));
   const actions = [
     ...planUnmountSteps(written).map((step) => () => unmountExecutor.run(step, context)),

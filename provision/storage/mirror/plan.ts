@@ -1,7 +1,7 @@
 /** Plans the steps that restore a mirrored system from its surviving disk and a blank one. The planner is pure. */
 import { describeDisk, diskHoldsData } from "../../../disks/describe.ts";
-import { lintDiskClaims } from "../../../disks/lint.ts";
-import { toStepDevice, planDiskWipeStep } from "../../../disks/plan.ts";
+import { lintDisksClaimedByDocument } from "../../../disks/lint.ts";
+import { diskToStepTargetDevice, planDiskWipeStep } from "../../../disks/plan.ts";
 import type { DiskLayout } from "../../../boot/layout.ts";
 import {
   PARTITION_ALIGNMENT_BYTES,
@@ -47,11 +47,11 @@ export function planSystemDiskReplacement(input: SystemDiskReplacementInput): Sy
   const layout = copyLayout(survivor, deriveUuidSeed(installation, replacement.identity));
   const isOurs = isPartlyPrepared(replacement, layout);
   const findings = [
-    ...lintDiskClaims([{ disk: replacement, field: path, wipe: isWipeAllowed, isOurs }], inventory),
+    ...lintDisksClaimedByDocument([{ disk: replacement, field: path, wipe: isWipeAllowed, isOurs }], inventory),
     ...lintFit(input, layout),
   ];
   if (hasErrors(findings)) return { steps: [], findings };
-  const device = toStepDevice(replacement);
+  const device = diskToStepTargetDevice(replacement);
   const wipes =
     !isOurs && (diskHoldsData(replacement) || replacement.users.length > 0)
       ? [planDiskWipeStep(`${prefix}:wipe`, replacement)]

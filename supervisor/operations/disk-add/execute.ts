@@ -8,7 +8,7 @@ import { hashRenderInputs } from "../../../apply/input-hash.ts";
 import { recoverInterruptedApplies } from "../../../apply/recover.ts";
 import { runStateTransaction } from "../../../apply/transaction.ts";
 import type { Document } from "../../../config/document.ts";
-import { ALREADY_APPLIED_TIME } from "../../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
 import { collectInlineSecrets } from "../../../config/secrets.ts";
 import { type AppError, fail, formatError } from "../../../lib/core/app-error.ts";
 import { formatFinding } from "../../../lib/core/finding.ts";
@@ -37,7 +37,7 @@ import {
   operationBusyResult,
   listInterruptedOperations,
   type OperationHandle,
-  takeOverOperation,
+  takeOperationOwnership,
 } from "../../../state/runner.ts";
 import { listPassphraseSources, inspectDisksAndPlanAddition } from "./inspect.ts";
 import type { DiskAdditionRecord, DiskAddDependencies, PlannedDiskAddition } from "./model.ts";
@@ -78,7 +78,9 @@ function createContext(
   run: OperationHandle,
   { runningText, text }: DiskAdditionRecord,
 ): AdditionContext {
-  const [running, proposal] = [runningText, text].map((each) => ports.parse(each, ALREADY_APPLIED_TIME).document);
+  const [running, proposal] = [runningText, text].map(
+    (each) => ports.parse(each, NOW_MS_FOR_APPLIED_DOCUMENT).document,
+  );
   if (running === undefined || proposal === undefined)
     throw new Error("failed to parse a document that was valid earlier");
   return { ...ports, run, running, proposal, added: selectAddedStorage(running, proposal) };
@@ -137,7 +139,7 @@ export async function resumeDiskAddition(ports: DiskAddDependencies, signal?: Ab
   const { host, state } = ports;
   const interrupted = listInterruptedOperations(state).find(({ kind }) => kind === "disk-add");
   if (interrupted === undefined) return;
-  const run = takeOverOperation(ports, interrupted.id);
+  const run = takeOperationOwnership(ports, interrupted.id);
   const addition = loadAddition(ports);
   if (addition === undefined)
     return failBeforeStart(run, "the node or the Corium daemon stopped before the first step");

@@ -8,8 +8,8 @@ import { ensureFingerprintKey } from "../../../apply/fingerprint-key.ts";
 import { type ApplyRefusal, applyRefusal } from "../../../apply/service/model.ts";
 import { parseProposedDocument } from "../../../apply/service/proposal.ts";
 import type { Document } from "../../../config/document.ts";
-import { ALREADY_APPLIED_TIME } from "../../../config/load.ts";
-import { listMountPoints } from "../../../config/mount-points.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
+import { listDocumentMountPoints } from "../../../config/mount-points.ts";
 import { collectInlineSecrets, listSecretFields } from "../../../config/secrets.ts";
 import type { AddStorageAnswer } from "../../../api/arrays.ts";
 import { listMountedFilesystems } from "../../../disks/read-inventory.ts";
@@ -30,7 +30,7 @@ import {
 import { resolveSecrets, type SecretSourceField } from "../../../provision/first-boot/read-inputs.ts";
 import {
   listFilesHiddenByMounts,
-  readLuksVolumeFacts,
+  probeLuksVolumes,
   readInstalledMountUnits,
 } from "../../../provision/storage/run-steps.ts";
 import type { DiskAddRequest, DiskAddDependencies, PlannedDiskAddition } from "./model.ts";
@@ -47,7 +47,7 @@ export async function previewDiskAddition(
       "no-baseline",
       "this node is not in service yet: use `cctl apply` to give it a document that includes the storage",
     );
-  const running = parse(baseline.document.text, ALREADY_APPLIED_TIME).document;
+  const running = parse(baseline.document.text, NOW_MS_FOR_APPLIED_DOCUMENT).document;
   if (running === undefined)
     return applyRefusal(503, "baseline-unreadable", "the node's stored document can no longer be parsed");
   const { findings, document: proposal } = parseProposedDocument(parse, request.text, {
@@ -110,10 +110,10 @@ export async function inspectDisksAndPlanAddition(
   const volumes =
     added.luks.length === 0
       ? undefined
-      : await readLuksVolumeFacts(host, added, records, ({ name }) => readLocalPassphrase(host, added, name));
+      : await probeLuksVolumes(host, added, records, ({ name }) => readLocalPassphrase(host, added, name));
   if (volumes?.ok === false) return volumes;
   const nonDirectories: string[] = [];
-  for (const point of listMountPoints(added)) {
+  for (const point of listDocumentMountPoints(added)) {
     const isDirectory = await canBeDirectory(host, point);
     if (!isDirectory.ok) return isDirectory;
     if (!isDirectory.value) nonDirectories.push(point);

@@ -9,7 +9,7 @@ import { streamFromChunks, pipeThroughZlib } from "../../../lib/archive/stream.t
 import { type TarEntry, writeTar } from "../../../lib/archive/tar-stream.ts";
 import { TAR_TYPE_FILE } from "../../../lib/archive/tar.ts";
 import type { ByteStream } from "../../../lib/core/byte-stream.ts";
-import { type DatastoreRevisionDependencies, withRaisedDatastoreRevision } from "./revision.ts";
+import { type DatastoreRevisionDependencies, raiseRevisionInDatastoreEntry } from "./revision.ts";
 import type { K0sArchiveEntryFilter } from "./stacks.ts";
 
 const CHUNK_BYTES = 256 * 1024;
@@ -23,7 +23,7 @@ export function buildK0sRestoreArchive(
 ): ByteStream {
   async function* entries(): AsyncIterable<TarEntry> {
     for await (const entry of readK0sArchive(k0s))
-      if (keep(entry.name)) yield* withRaisedDatastoreRevision(entry, ports);
+      if (keep(entry.name)) yield* raiseRevisionInDatastoreEntry(entry, ports);
     yield {
       name: "k0s.yaml",
       type: TAR_TYPE_FILE,

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import type { Document } from "../../../config/document.ts";
-import { ALREADY_APPLIED_TIME, parseDocument } from "../../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../../config/load.ts";
 import { type RestoreDocumentComparison, lintRestoreCniChange, listResourcesLostByRestore } from "./removals.ts";
 
 function documentWith(fields: object): Document {
   const { document, findings } = parseDocument(JSON.stringify({ role: "single", ...fields }), {
-    nowMs: ALREADY_APPLIED_TIME,
+    nowMs: NOW_MS_FOR_APPLIED_DOCUMENT,
   });
   if (document === undefined) throw new Error(JSON.stringify(findings));
   return document;

@@ -4,13 +4,16 @@ import { createHash } from "node:crypto";
 import { collectStream, streamFromChunks } from "../../../lib/archive/stream.ts";
 import { TAR_TYPE_FILE } from "../../../lib/archive/tar.ts";
 import { type FakeHost, fakeHost } from "../../../test/support/fake-host.ts";
-import { withRaisedDatastoreRevision } from "./revision.ts";
+import { raiseRevisionInDatastoreEntry } from "./revision.ts";
 
 async function raise(host: FakeHost, name: string, bytes: Uint8Array) {
   const warnings: string[] = [];
   const entry = { name, type: TAR_TYPE_FILE, mode: 0o600, sizeBytes: bytes.length, content: streamFromChunks(bytes) };
   let content: Buffer = Buffer.alloc(0);
-  for await (const raised of withRaisedDatastoreRevision(entry, { host, warn: (message) => warnings.push(message) })) {
+  for await (const raised of raiseRevisionInDatastoreEntry(entry, {
+    host,
+    warn: (message) => warnings.push(message),
+  })) {
     content = await collectStream(raised.content);
     expect([raised.name, raised.sizeBytes]).toEqual([name, content.length]);
   }

@@ -42,7 +42,7 @@ export interface DatastoreRevisionDependencies {
  * Yields the entry: a datastore with its revision raised, and anything else unchanged. If a tool fails, the datastore is
  * yielded unchanged with a warning, because a restore that needs reboots is better than none.
  */
-export async function* withRaisedDatastoreRevision(
+export async function* raiseRevisionInDatastoreEntry(
   entry: TarEntry,
   { host, warn }: DatastoreRevisionDependencies,
 ): AsyncIterable<TarEntry> {

@@ -25,7 +25,7 @@ import { runInSequence } from "./run-in-sequence.ts";
 import { K0S_PATHS_REPLACED_BY_RESTORE } from "../../../provision/first-boot/restore-plan.ts";
 import { restoreInProgressPath } from "../../node/k0s-hold.ts";
 
-export const RESTORE_K0S_UNIT = "k0scontroller";
+export const K0S_CONTROLLER_UNIT_NAME = "k0scontroller";
 
 const MOVING = `${K0S_DATA_DIR}/restore-moving`;
 const OLD = `${K0S_DATA_DIR}/restore-old`;
@@ -79,16 +79,16 @@ async function holdAndStopK0s({ host, paths }: DatastoreSwapDependencies): StepR
 
 /** Stops the k0s controller unit. None of its processes is running when this returns. */
 export async function stopK0sController(host: Host): StepResult {
-  const before = await host.systemd.status(k0sServiceName(RESTORE_K0S_UNIT));
+  const before = await host.systemd.status(k0sServiceName(K0S_CONTROLLER_UNIT_NAME));
   if (!before.ok || before.value.loadState === "not-found") return before.ok ? ok(undefined) : before;
-  const stopped = await host.systemd.stop(k0sServiceName(RESTORE_K0S_UNIT));
+  const stopped = await host.systemd.stop(k0sServiceName(K0S_CONTROLLER_UNIT_NAME));
   if (!stopped.ok) return stopped;
   // If k0s had to be killed, etcd keeps running with the old files open, so kill the whole unit.
-  await killUnitProcesses(host, k0sServiceName(RESTORE_K0S_UNIT));
-  const after = await host.systemd.status(k0sServiceName(RESTORE_K0S_UNIT));
+  await killUnitProcesses(host, k0sServiceName(K0S_CONTROLLER_UNIT_NAME));
+  const after = await host.systemd.status(k0sServiceName(K0S_CONTROLLER_UNIT_NAME));
   if (!after.ok) return after;
   return isUnitActiveOrStarting(after.value)
-    ? fail("not-stopped", `${RESTORE_K0S_UNIT} is still running after it was asked to stop`)
+    ? fail("not-stopped", `${K0S_CONTROLLER_UNIT_NAME} is still running after it was asked to stop`)
     : ok(undefined);
 }
 
@@ -96,8 +96,8 @@ export async function stopK0sController(host: Host): StepResult {
  * Starts the k0s controller without waiting for it, because at boot k0s is ordered after the daemon that calls this.
  */
 export async function startK0sController({ systemd }: Host): StepResult {
-  await systemd.resetFailed(k0sServiceName(RESTORE_K0S_UNIT));
-  return systemd.start(k0sServiceName(RESTORE_K0S_UNIT), { noBlock: true });
+  await systemd.resetFailed(k0sServiceName(K0S_CONTROLLER_UNIT_NAME));
+  return systemd.start(k0sServiceName(K0S_CONTROLLER_UNIT_NAME), { noBlock: true });
 }
 
 const moveBack = ({ host }: DatastoreSwapDependencies): StepResult =>

@@ -1,10 +1,10 @@
-import type { Route, BackupSenderRoute } from "../route.ts";
+import type { Route, BackupStoreUploaderRoute } from "../route.ts";
 import { CLUSTER_CREDENTIAL_ROUTES } from "./access.ts";
 import { VIP_ANNOUNCE_ROUTES } from "./announce.ts";
 import { ADDON_ROUTES } from "./addons.ts";
 import { ARRAY_START_ROUTES } from "./array-start.ts";
 import { BACKUP_ROUTES } from "./backup.ts";
-import { BACKUP_SENDER_ROUTES } from "./backup-store.ts";
+import { BACKUP_STORE_UPLOADER_ROUTES } from "./backup-store.ts";
 import { BASELINE_ROUTES } from "./baseline.ts";
 import { CA_ROTATION_ROUTES } from "./ca.ts";
 import { CONFIG_ROUTES } from "./config.ts";
@@ -36,7 +36,7 @@ import { UPGRADE_CLUSTER_ROUTES } from "./upgrade-cluster.ts";
 import { ENCRYPTED_VOLUME_ROUTES } from "./volumes.ts";
 
 /** Every route that operators can call. */
-export const OPERATOR_ROUTES: readonly Route[] = [
+export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...STATUS_ROUTES,
   ...CONFIG_ROUTES,
   ...BASELINE_ROUTES,
@@ -74,7 +74,7 @@ export const OPERATOR_ROUTES: readonly Route[] = [
 ];
 
 /** Every route except enrollment, which is for unauthenticated callers. */
-export const AUTHENTICATED_ROUTES: readonly (Route | BackupSenderRoute)[] = [
-  ...OPERATOR_ROUTES,
-  ...BACKUP_SENDER_ROUTES,
+export const AUTHENTICATED_ROUTES: readonly (Route | BackupStoreUploaderRoute)[] = [
+  ...ALL_OPERATOR_ROUTES,
+  ...BACKUP_STORE_UPLOADER_ROUTES,
 ];

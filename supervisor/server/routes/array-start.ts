@@ -1,7 +1,7 @@
 import { z } from "zod";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { StoppedArraysAnswer } from "../../../api/wire.ts";
-import { runChangeExclusively } from "../one-at-a-time.ts";
+import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { Route } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
@@ -49,7 +49,9 @@ export const ARRAY_START_ROUTES: readonly Route[] = [
     ),
     async run({ services, params, body, note }) {
       const name = params["name"] ?? "";
-      const started = await runChangeExclusively(services, () => services.arrayStarts.start(name, body.confirmation));
+      const started = await runApiChangeExclusively(services, () =>
+        services.arrayStarts.start(name, body.confirmation),
+      );
       if (!started.ok) return toProblemResponse(started.error);
       note(started.value.message);
       return jsonResponse(200, started.value);

@@ -4,7 +4,7 @@ import { type AppError, appError, fail } from "../../../lib/core/app-error.ts";
 import { type ByteStream, StreamError } from "../../../lib/core/byte-stream.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import {
-  streamBackupToSender,
+  streamBackupToOriginNode,
   hasBackupStore,
   validateBackupFileName,
   createBackupTransferTracker,
@@ -15,12 +15,12 @@ import type { ActiveBackupTransfers, BackupStoreRequestContext } from "../../bac
 import type { RequestContext } from "../http-server.ts";
 import type { SuccessResponse } from "../response.ts";
 import { type HttpErrorStatus, jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
-import type { BackupSenderContext, BackupSenderRoute } from "../route.ts";
+import type { BackupSenderContext, BackupStoreUploaderRoute } from "../route.ts";
 import { readRunningDocument } from "../controller.ts";
 import type { ApiServices } from "../services.ts";
 import { streamedFileResponse } from "../streamed-file.ts";
 
-export const BACKUP_SENDER_ROUTES: readonly BackupSenderRoute[] = [
+export const BACKUP_STORE_UPLOADER_ROUTES: readonly BackupStoreUploaderRoute[] = [
   {
     id: "listKeptBackups",
     method: "GET",
@@ -57,7 +57,7 @@ export const BACKUP_SENDER_ROUTES: readonly BackupSenderRoute[] = [
     summary: "Download a backup stored for the calling node",
     refuses: { 404: "backup not found" },
     run: senderHandler(async (visit, name, { requestContext }) => {
-      const bytes = await streamBackupToSender(visit, name, requestContext.signal());
+      const bytes = await streamBackupToOriginNode(visit, name, requestContext.signal());
       return bytes.ok ? ok(streamedFileResponse(bytes.value)) : bytes;
     }),
   },

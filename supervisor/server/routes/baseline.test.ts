@@ -1,5 +1,5 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import type { BaselineAdoptionOutcome } from "../../../apply/adopt.ts";
+import type { AdoptDocumentOutcome } from "../../../apply/adopt.ts";
 import { createInMemoryState } from "../../../state/open.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
@@ -26,7 +26,7 @@ test("refuses adoption on a node that has a baseline or was never in service", a
 
 test("is the only change allowed while the baseline is missing: admin only, audited, with a dry run", async () => {
   const dryRunFlags: boolean[] = [];
-  const adopt = async ({ isDryRun }: { readonly isDryRun: boolean }): Promise<BaselineAdoptionOutcome> => {
+  const adopt = async ({ isDryRun }: { readonly isDryRun: boolean }): Promise<AdoptDocumentOutcome> => {
     dryRunFlags.push(isDryRun);
     return isDryRun
       ? { kind: "answer", answer: { status: "planned", warnings: [] } }

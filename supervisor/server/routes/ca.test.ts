@@ -1,7 +1,7 @@
 /** Tests POST /v1/ca/rotate: which proofs are accepted, and how the document changes. */
 import { beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../../../config/load.ts";
-import { withOperatorCa } from "../../../config/with-operator-ca.ts";
+import { withOperatorCaInDocument } from "../../../config/with-operator-ca.ts";
 import { realRandom } from "../../../lib/host/random.ts";
 import type { OperatorRole } from "../../../lib/core/operator-role.ts";
 import { issueClientCertificate, createOperatorCa } from "../../../lib/pki/issue.ts";
@@ -109,7 +109,7 @@ describe("a document with its operator CA replaced", () => {
     ["api.insecure", "role: single # here\napi:\n  enabled: true\n  insecure: true # bench\n"],
     ["a cloud-config wrapper", "#cloud-config\ncorium:\n  role: single # here\n"],
   ])("is valid and otherwise unchanged if it had %s", (_, text) => {
-    const changed = withOperatorCa(text, keyPair(next).certificate);
+    const changed = withOperatorCaInDocument(text, keyPair(next).certificate);
     const parsed = parseDocument(changed.ok ? changed.value : "", { nowMs: NOW });
     expect(parsed.findings).toEqual([]);
     expect(parsed.document?.api).toEqual({

@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-import { withOperatorCa } from "../../../config/with-operator-ca.ts";
+import { withOperatorCaInDocument } from "../../../config/with-operator-ca.ts";
 import { verifyCaRotationProof } from "../../../lib/pki/proof.ts";
 import type { CaNonceAnswer } from "../../../api/wire.ts";
 import { jsonResponse, problem, refusalToResponse, formatErrorForResponse } from "../problem.ts";
@@ -66,7 +66,7 @@ async function handleRotateCa({
       reason: "not-in-service",
     });
   }
-  const text = withOperatorCa(currentText, authority.value.pem);
+  const text = withOperatorCaInDocument(currentText, authority.value.pem);
   if (!text.ok) return problem(409, formatErrorForResponse(text.error), { reason: text.error.code });
   const outcome = await services.apply.apply({
     text: text.value,

@@ -2,13 +2,13 @@
 import { z } from "zod";
 import { CONFIRM_WITHIN_RANGE, parseConfirmWithin } from "../../../apply/confirmation.ts";
 import { parseIp } from "../../../config/ip.ts";
-import { ALREADY_APPLIED_TIME } from "../../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
 import { mergeClusterWideBlocks } from "../../../config/with-blocks.ts";
 import { type Finding, hasErrors } from "../../../lib/core/finding.ts";
 import { MAX_SECRET_BYTES } from "../../../config/secret-files.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
 import type { ApplyAnswer } from "../../../api/wire.ts";
-import { runChangeExclusively } from "../one-at-a-time.ts";
+import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { acceptFirstBootDocument } from "../accept-document.ts";
 import { matchesIfNoneMatch, parseEntityTags } from "../etag.ts";
 import { jsonResponse, problem, ErrorResponse, refusalToResponse, formatErrorForResponse } from "../problem.ts";
@@ -16,7 +16,7 @@ import { refuseIfCallerLockedOut } from "../address-filter.ts";
 import type { RouteResult } from "../reply.ts";
 import type { RouteContext } from "../route.ts";
 import {
-  applyWithSecrets,
+  storeSecretsAndApply,
   findMissingSecretsForApply,
   refuseInvalidSecrets,
   requestSecretsSchema,
@@ -24,7 +24,7 @@ import {
 } from "../secrets.ts";
 import { baselineEtag, currentEtag, redactedEtag } from "../config-etag.ts";
 
-export const applySchema = z.strictObject({
+export const applyRequestBodySchema = z.strictObject({
   document: z.string().optional(),
   blocks: z.string().optional().meta({
     description:
@@ -63,7 +63,7 @@ export const applySchema = z.strictObject({
     .meta({ description: "accept responsibility for the settings that the patch overrides" }),
   secrets: requestSecretsSchema.optional(),
 });
-type ApplyConfigRequest = z.output<typeof applySchema>;
+type ApplyConfigRequest = z.output<typeof applyRequestBodySchema>;
 
 export async function handleApplyConfig(
   context: RouteContext<ApplyConfigRequest>,
@@ -85,7 +85,9 @@ export async function handleApplyConfig(
   if (refusedSecrets !== undefined) return refusedSecrets;
   if (!isDryRun && Object.keys(secrets).length > 0) context.note(`secrets: ${Object.keys(secrets).join(", ")}`);
   if (isOnlySecrets(body)) {
-    const result = await runChangeExclusively(services, () => storeSecretsWithoutDocument(services, secrets, isDryRun));
+    const result = await runApiChangeExclusively(services, () =>
+      storeSecretsWithoutDocument(services, secrets, isDryRun),
+    );
     return result instanceof ErrorResponse ? result : jsonResponse(200, result);
   }
   const text = resolveDocumentText(context);
@@ -112,7 +114,7 @@ export async function handleApplyConfig(
         reason: "no-baseline",
       });
     }
-    return runChangeExclusively(
+    return runApiChangeExclusively(
       services,
       async () => checkPreconditions(context) ?? (await acceptBeforeBootstrap(context, text.value, isDryRun)),
     );
@@ -132,7 +134,7 @@ export async function handleApplyConfig(
     ...(confirmWithinMs === undefined ? {} : { confirmWithinMs }),
     requester,
   };
-  const outcome = await applyWithSecrets(services, isDryRun ? {} : secrets, {
+  const outcome = await storeSecretsAndApply(services, isDryRun ? {} : secrets, {
     plan: () => services.apply.apply({ ...request, isDryRun: true }),
     run: () => services.apply.apply(request),
   });
@@ -140,7 +142,7 @@ export async function handleApplyConfig(
   if (outcome.kind === "refused") return refusalToResponse(outcome);
   const newBaseline = services.state.baseline.get();
   const etag = newBaseline === undefined ? undefined : baselineEtag(newBaseline);
-  const { document } = isDryRun ? services.config.parse(text.value, ALREADY_APPLIED_TIME) : {};
+  const { document } = isDryRun ? services.config.parse(text.value, NOW_MS_FOR_APPLIED_DOCUMENT) : {};
   const missing = document === undefined ? {} : await findMissingSecretsForApply(services, document, outcome.answer);
   const response = { ...outcome.answer, ...missing, ...(etag === undefined ? {} : { etag }) };
   return jsonResponse(200, response, etag === undefined ? {} : { etag });

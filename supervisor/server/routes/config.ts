@@ -1,6 +1,6 @@
 /** Declares the /v1/config routes, and handles those that only read. */
 import { buildDocumentJsonSchema } from "../../../config/json-schema.ts";
-import { ALREADY_APPLIED_TIME } from "../../../config/load.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
 import { K0S_MANIFESTS_DIR } from "../../../k0s/paths.ts";
 import { createLastValueCache } from "../../../lib/core/memoize.ts";
 import { roleSatisfies } from "../../../lib/core/operator-role.ts";
@@ -16,7 +16,7 @@ import type { Route, RouteContext } from "../route.ts";
 import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 import { baselineEtag, currentEtag, redactedEtag } from "../config-etag.ts";
-import { applySchema, handleApplyConfig } from "./config-apply.ts";
+import { applyRequestBodySchema, handleApplyConfig } from "./config-apply.ts";
 
 export const CONFIG_ROUTES: readonly Route[] = [
   {
@@ -65,7 +65,7 @@ export const CONFIG_ROUTES: readonly Route[] = [
     refuses: { 412: "the If-Match or If-None-Match precondition failed: another document was applied in the meantime" },
     hasEtag: true,
     query: [{ name: "dryRun", type: "boolean", description: "if true, return the plan without changing anything" }],
-    schema: applySchema,
+    schema: applyRequestBodySchema,
     limitBytes: MAX_DOCUMENT_BODY_BYTES,
     run: handleApplyConfig,
   }),
@@ -157,7 +157,7 @@ function handleGetPreviousConfig({ services, requester }: RouteContext): RouteRe
       id < running.id &&
       sha256 !== running.sha256 &&
       // A document without a role dates from before bootstrap and cannot be restored.
-      services.config.parse(text, ALREADY_APPLIED_TIME).document?.role !== undefined,
+      services.config.parse(text, NOW_MS_FOR_APPLIED_DOCUMENT).document?.role !== undefined,
   );
   if (stored === undefined) {
     return problem(404, "this node has no previous document", { reason: "no-previous" });

@@ -20,7 +20,7 @@ import { setClockFromEnrollingClient, CLIENT_TIME_HEADER } from "../clock.ts";
 import type { EnrollAnswer } from "../../../api/wire.ts";
 import type { ClaimCodeVerifier } from "../enrollment.ts";
 import type { RequestContext } from "../http-server.ts";
-import { runChangeExclusively } from "../one-at-a-time.ts";
+import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut } from "../address-filter.ts";
 import { refuseInvalidSecrets, requestSecretsSchema } from "../secrets.ts";
@@ -38,7 +38,7 @@ export const ALREADY_CLAIMED_RESPONSE = problem(
 
 const codeSchema = z.object({ code: z.string().optional() });
 
-export const enrollSchema = z.strictObject({
+export const enrollRequestSchema = z.strictObject({
   code: z.string().optional(),
   operatorCA: z.string(),
   document: z.string().optional(),
@@ -47,13 +47,13 @@ export const enrollSchema = z.strictObject({
   wipeOwn: z.boolean().optional(),
   secrets: requestSecretsSchema.optional(),
 });
-type EnrollRequest = z.output<typeof enrollSchema>;
+type EnrollRequest = z.output<typeof enrollRequestSchema>;
 
 /** Only this many wrong codes are audited, so that guessing cannot fill the disk. The throttle keeps counting. */
 const AUDITED_WRONG_CODES = 100;
 const wrongCodeCounts = new WeakMap<ApiServices, number>();
 
-export async function handleEnroll(
+export async function handleNodeClaimRequest(
   services: ApiServices,
   request: HonoRequest,
   requestContext: RequestContext,
@@ -71,11 +71,11 @@ export async function handleEnroll(
   if (!rawBody.ok) return rawBody.error;
   const refused = await checkCode(services, enrollment, rawBody.value, requestContext);
   if (refused !== undefined) return refused;
-  const checked = validateBody(enrollSchema, rawBody.value);
+  const checked = validateBody(enrollRequestSchema, rawBody.value);
   if (!checked.ok) return checked.error;
   const body = checked.value as EnrollRequest;
   // Check again under the lock: another claim may have won, and the loser's document must not be written.
-  return runChangeExclusively(services, async () => {
+  return runApiChangeExclusively(services, async () => {
     const lateRefusal = refuseIfClaimed(state);
     if (lateRefusal !== undefined) return lateRefusal;
     // Set the clock first, because the validity of the CA and the document depends on it.

@@ -10,11 +10,11 @@ import { createInMemoryState } from "../../../state/open.ts";
 import { recordRestoreTime, writeRestoreRecord } from "../../../state/restored.ts";
 import { beginOperation } from "../../../state/runner.ts";
 import { createCurrentDocumentReader } from "../../node/current-document.ts";
-import { checkPeersForRestore } from "../../restore/peer-check.ts";
+import { fenceSelfIfClusterWasRestored } from "../../restore/peer-check.ts";
 import { RESTORE_PEER_CHECK_ROUTE } from "../../restore/peer-message.ts";
 import { peerControllersFilePath, fenceFilePath } from "../../restore/fence.ts";
 import { createControllerAddressWatcher } from "../../watches/controller-addresses-watch.ts";
-import { createFenceWatcher } from "../../restore/fence-watch.ts";
+import { createRestoreFenceWatcher } from "../../restore/fence-watch.ts";
 import { type FakeApi, fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
@@ -71,7 +71,7 @@ function createNetwork() {
       emit: () => {},
       document: () => createCurrentDocumentReader(state)()?.document,
     };
-    const watch = createFenceWatcher(ports);
+    const watch = createRestoreFenceWatcher(ports);
     const api = await fakeApi({ host, state, standDown: watch });
     on.set(addressOf(index), api);
     await createControllerAddressWatcher(ports).round();
@@ -80,7 +80,7 @@ function createNetwork() {
       api,
       etcd,
       watch,
-      boot: () => checkPeersForRestore(ports),
+      boot: () => fenceSelfIfClusterWasRestored(ports),
       isHeld: () => host.node(fenceFilePath(paths)) !== undefined,
     };
   }

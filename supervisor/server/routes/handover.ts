@@ -1,6 +1,6 @@
 import { z } from "zod";
-import { startHandover, HANDOVER_STEPS } from "../../../apply/handover/hand-over.ts";
-import { planHandover } from "../../../apply/handover/inspect.ts";
+import { startCniHandover, CNI_HANDOVER_STEPS } from "../../../apply/handover/hand-over.ts";
+import { planCniHandover } from "../../../apply/handover/inspect.ts";
 import type { HandoverAnswer } from "../../../api/wire.ts";
 import { requireController } from "../controller.ts";
 import { jsonResponse, problem } from "../problem.ts";
@@ -34,7 +34,7 @@ async function handleHandover({
   if (!controller.ok) return controller.error;
   const { host, state, version, config } = services;
   const dependencies = { host, state, version, parse: config.parse };
-  const planned = await planHandover(dependencies);
+  const planned = await planCniHandover(dependencies);
   if (planned.kind === "refused") return problem(planned.status, planned.error, { reason: planned.reason });
   const details = planned.kind === "done" ? planned : planned.plan;
   const controlPlane = details.controlPlane === undefined ? {} : { controlPlane: details.controlPlane };
@@ -48,11 +48,11 @@ async function handleHandover({
     stack: planned.plan.stack,
     keptAt: planned.plan.to,
     restarts: ["k0scontroller"],
-    steps: HANDOVER_STEPS,
+    steps: CNI_HANDOVER_STEPS,
     ...controlPlane,
   };
   if (isDryRun) return jsonResponse(200, response);
-  const started = startHandover(dependencies, planned.plan, requester);
+  const started = startCniHandover(dependencies, planned.plan, requester);
   const { operation } = started;
   if (started.kind === "busy") return problem(409, started.message, { reason: "busy", operation });
   if (started.kind === "changed")

@@ -10,17 +10,21 @@ import type { AppError } from "../../../lib/core/app-error.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../../lib/core/paths.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import {
-  listBundlesToImport,
+  listImageBundlesToImport,
   INCOMING_IMAGES_DIRECTORY,
-  isSameBundle,
+  isSameImageBundle,
   MAX_IMAGE_BUNDLE_BYTES,
 } from "../../../provision/images/model.ts";
-import { removeDanglingBundleLinks } from "../../../provision/images/order.ts";
-import { checkOrFinishBundlePush, type ImageBundlePush, writeBundleChunk } from "../../../provision/images/push.ts";
+import { removeDanglingImageBundleLinks } from "../../../provision/images/order.ts";
+import {
+  installImageBundleIfComplete,
+  type ImageBundlePush,
+  writeImageBundleChunk,
+} from "../../../provision/images/push.ts";
 import { listImageBundles } from "../../../provision/images/store.ts";
-import { readBodyInBatches } from "../body.ts";
+import { streamBodyToWriter } from "../body.ts";
 import { readRunningDocument } from "../controller.ts";
-import { runChangeExclusively } from "../one-at-a-time.ts";
+import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import { type Route, type RouteContext, MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
@@ -125,14 +129,14 @@ async function receiveBundle(
     sizeBytes,
     isInService: state.baseline.get() !== undefined,
   };
-  const advance = () => runChangeExclusively(services, () => checkOrFinishBundlePush(host, bundle));
+  const advance = () => runApiChangeExclusively(services, () => installImageBundleIfComplete(host, bundle));
   let progress = await advance();
   if (offset !== undefined && progress.ok && progress.value.state === "partial") {
-    const read = await readBodyInBatches(
+    const read = await streamBodyToWriter(
       requestContext,
       { offset, limitBytes: sizeBytes - offset },
       async (at, bytes) => {
-        const written = await runChangeExclusively(services, () => writeBundleChunk(host, bundle, at, bytes));
+        const written = await runApiChangeExclusively(services, () => writeImageBundleChunk(host, bundle, at, bytes));
         return written.ok ? undefined : toConflict(written.error);
       },
     );
@@ -166,7 +170,7 @@ async function handleRemoveBundle({ services, params: { name } }: RouteContext):
     const removed = await services.host.files.remove(path);
     if (!removed.ok) return toConflict(removed.error);
   }
-  const unlinked = await runChangeExclusively(services, () => removeDanglingBundleLinks(services.host));
+  const unlinked = await runApiChangeExclusively(services, () => removeDanglingImageBundleLinks(services.host));
   return unlinked.ok ? bundleListResponse(unwanted) : toConflict(unlinked.error);
 }
 
@@ -178,14 +182,14 @@ const bundleListResponse = (found: readonly StoredBundle[]): RouteResult<"listIm
   } satisfies ImagesAnswer);
 
 async function findBundles(services: ApiServices): Promise<Result<readonly StoredBundle[], AppError>> {
-  const named = listBundlesToImport(readRunningDocument(services) ?? {});
+  const named = listImageBundlesToImport(readRunningDocument(services) ?? {});
   const found: StoredBundle[] = [];
   for (const directory of [K0S_IMAGES_DIR, PENDING_IMAGES_DIRECTORY, INCOMING_IMAGES_DIRECTORY]) {
     const stored = await listImageBundles(services.host, directory);
     if (!stored.ok) return stored;
     for (const { ending, ...bundle } of stored.value) {
       const state = ending !== "tar" ? "partial" : directory === K0S_IMAGES_DIR ? "in-place" : "waiting";
-      found.push({ ...bundle, state, isNamed: named.some((each) => isSameBundle(each, bundle)) });
+      found.push({ ...bundle, state, isNamed: named.some((each) => isSameImageBundle(each, bundle)) });
     }
   }
   return ok(found);

@@ -10,7 +10,7 @@ import { readWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import { getRecordedInventory } from "../../../test/machines/machines.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
-import { createLocalCaller } from "../caller.ts";
+import { localAdminIdentity } from "../caller.ts";
 import type { InstallOffersAnswer } from "../../../api/wire.ts";
 
 const GIB = 1024 ** 3;
@@ -64,7 +64,7 @@ async function liveSystemApi() {
   });
   return fakeApi({ state, install });
 }
-const post = (json: unknown) => ({ json, as: createLocalCaller("console") });
+const post = (json: unknown) => ({ json, as: localAdminIdentity("console") });
 
 describe("installing without a document", () => {
   test("refuses on a system that runs from its own disk", async () => {

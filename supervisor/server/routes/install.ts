@@ -11,7 +11,7 @@ import { describeRequester } from "../../../state/requester.ts";
 import { recordWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import { acceptFirstBootDocument } from "../accept-document.ts";
 import type { InstallAnswer, InstallOffersAnswer } from "../../../api/wire.ts";
-import { runChangeExclusively } from "../one-at-a-time.ts";
+import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -53,7 +53,7 @@ export const INSTALL_ROUTES: readonly Route[] = [
     summary: "Install to a disk, and add the install block to the existing document, if any (live system only)",
     schema: installSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
-    run: (context) => runChangeExclusively(context.services, () => handleInstall(context)),
+    run: (context) => runApiChangeExclusively(context.services, () => handleInstall(context)),
   }),
 ];
 

@@ -6,7 +6,7 @@ import { type Result, err, ok } from "../../../lib/core/result.ts";
 import { SSH_UNIT, LOG_UPLOAD_UNIT } from "../../../provision/parts/set-services.ts";
 import { isJournalPosition, type JournalSelector, journalPositionAtTime, normalizeUnitName } from "../../logs/argv.ts";
 import { readJournalPage } from "../../logs/journal.ts";
-import type { SecretMask } from "../../logs/mask.ts";
+import type { SecretMasker } from "../../logs/mask.ts";
 import { createNodeSecretMasker } from "../../logs/node-secrets.ts";
 import { type JournalLine, KERNEL_LOG_SOURCE } from "../../logs/parse.ts";
 import { compileLogPattern, MAX_LOG_PATTERN_LENGTH } from "../../logs/pattern.ts";
@@ -83,7 +83,7 @@ export const CORIUM_LOG_UNITS = [
   "rauc.service",
 ];
 
-const maskers = new WeakMap<ApiServices, () => Promise<SecretMask>>();
+const maskers = new WeakMap<ApiServices, () => Promise<SecretMasker>>();
 
 /** Validates everything before sending the 200, because after that an error can only break the stream. */
 async function handleListLogs(context: RouteContext): Promise<RouteResult<"listLogs">> {

@@ -1,7 +1,7 @@
 import { METRICS_CONTENT_TYPE, formatPrometheusMetrics } from "../metrics.ts";
 import { textResponse } from "../problem.ts";
 import type { Route } from "../route.ts";
-import { readNodeStatusForCaller } from "./status.ts";
+import { readCachedOrFreshNodeStatus } from "./status.ts";
 
 export const METRICS_ROUTES: readonly Route[] = [
   {
@@ -12,7 +12,7 @@ export const METRICS_ROUTES: readonly Route[] = [
     summary: "Get the node's Prometheus metrics",
     needsNoState: true,
     async run(context) {
-      const text = formatPrometheusMetrics(await readNodeStatusForCaller(context));
+      const text = formatPrometheusMetrics(await readCachedOrFreshNodeStatus(context));
       return textResponse(text, METRICS_CONTENT_TYPE);
     },
   },

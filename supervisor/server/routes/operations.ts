@@ -1,4 +1,4 @@
-import { CANCELLED_BY_OPERATOR_CODE, type ApplyDecision } from "../../../apply/hold.ts";
+import { CANCELLED_BY_OPERATOR_CODE, type ConfirmationDecision } from "../../../apply/hold.ts";
 import { withConfirmationDeadline } from "../../../apply/waiting.ts";
 import type { LogBatch } from "../../../lib/core/log-batch.ts";
 import { isOperationFinished } from "../../../state/model.ts";
@@ -143,7 +143,7 @@ async function* followOperation(
 
 async function handleConfirmOrCancel(
   context: RouteContext,
-  word: ApplyDecision,
+  word: ConfirmationDecision,
 ): Promise<RouteResult<"confirmOperation">> {
   const { services, params, requestContext } = context;
   const operation = services.state.operations.get(params["id"] ?? "");

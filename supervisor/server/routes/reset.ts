@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-import { readMachineInfo } from "../../node/machine.ts";
+import { readHostnameAndOsInfo } from "../../node/machine.ts";
 import type { ResetAnswer } from "../../../api/wire.ts";
 import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
@@ -53,7 +53,7 @@ async function handleReset({
   const service = services.reset;
   if (service === undefined)
     return problem(409, "a live system has no persistent state to reset; reboot it instead", { reason: "live" });
-  const { hostname } = await readMachineInfo(services.host);
+  const { hostname } = await readHostnameAndOsInfo(services.host);
   if (hostname === "") return problem(503, "failed to read the hostname; try again", { reason: "hostname" });
   if (!isDryRun && body.confirm !== hostname) {
     const confirmedName = body.confirm === undefined ? "nothing" : `'${body.confirm}'`;

@@ -16,7 +16,7 @@ import { toRestoreResponse } from "../../restore/plan.ts";
 import { readRestoreProgress } from "../../restore/progress.ts";
 import { acceptFirstBootDocument } from "../accept-document.ts";
 import { bodyErrorResponse } from "../body.ts";
-import { runChangeExclusively } from "../one-at-a-time.ts";
+import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { jsonResponse, problem, type ErrorResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut } from "../address-filter.ts";
 import type { RouteResult } from "../reply.ts";
@@ -77,7 +77,7 @@ export const RESTORE_ROUTES: readonly Route[] = [
     ],
     schema: restoreSchema,
     limitBytes: MAX_DOCUMENT_BODY_BYTES,
-    run: (context) => runChangeExclusively(context.services, () => handleRestore(context)),
+    run: (context) => runApiChangeExclusively(context.services, () => handleRestore(context)),
   }),
 ];
 

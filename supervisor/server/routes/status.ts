@@ -12,7 +12,7 @@ const CONSOLE_STATUS_MAX_AGE_MS = 3_000;
  * Returns the node's status, cached according to the caller. Local programs always get a fresh one, because they change
  * the node outside the API. So do callers that send `no-cache`.
  */
-export function readNodeStatusForCaller({
+export function readCachedOrFreshNodeStatus({
   services: { status },
   requester,
   header,
@@ -50,7 +50,7 @@ export const STATUS_ROUTES: readonly Route[] = [
     summary: "Get the node's identity and full status",
     needsNoState: true,
     async run(context) {
-      const node = await readNodeStatusForCaller(context);
+      const node = await readCachedOrFreshNodeStatus(context);
       return cachedNodeResponse(node, () => jsonResponse(200, node));
     },
   },

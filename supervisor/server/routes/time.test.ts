@@ -5,7 +5,7 @@ import { createOperatorCa } from "../../../lib/pki/issue.ts";
 import { fakeApi, readFakeClaimCode, operatorCaller } from "../../../test/support/fake-api.ts";
 import type { FakeApi } from "../../../test/support/fake-api.ts";
 import type { FakeProgram } from "../../../test/support/fake-host.ts";
-import { createLocalCaller } from "../caller.ts";
+import { localAdminIdentity } from "../caller.ts";
 
 const NOW = Date.UTC(2026, 0, 1);
 const YEAR_MS = 365 * 86_400_000;
@@ -128,10 +128,10 @@ describe("refusals to set the time", () => {
     expect(await post(api, iso(0))).toEqual([409, "too-early", expect.stringMatching(/1970-01-01.*2025-01-01/)]);
     expect(await post(api, iso(NOW))).toEqual([409, "time-floor", expect.stringMatching(/2026-01-01.*2027-01-01/)]);
     expect(await post(api, "now")).toEqual([400, expect.anything(), expect.anything()]);
-    expect((await post(api, iso(NOW), createLocalCaller("console")))[0]).toBe(200);
+    expect((await post(api, iso(NOW), localAdminIdentity("console")))[0]).toBe(200);
     expect([isNear(api, NOW), api.state.meta.timeFloorMs() < NOW + 5_000]).toEqual([true, true]);
     api.fake.put("/run/systemd/timesync/synchronized", "");
-    expect((await post(api, iso(NOW + YEAR_MS), createLocalCaller("console")))[1]).toBe("synchronized");
+    expect((await post(api, iso(NOW + YEAR_MS), localAdminIdentity("console")))[1]).toBe("synchronized");
   });
 
   test("lets the console revoke a confirmed time that was far in the future", async () => {
@@ -140,7 +140,7 @@ describe("refusals to set the time", () => {
     api.state.meta.raiseTimeFloor(NOW + YEAR_MS);
     expect((await post(api, iso(NOW)))[1]).toBe("synchronized");
     expect((await api.call("GET", "/v1/time")).json["latest"]).toBe(iso(NOW + YEAR_MS));
-    expect((await post(api, iso(NOW), createLocalCaller("console")))[0]).toBe(200);
+    expect((await post(api, iso(NOW), localAdminIdentity("console")))[0]).toBe(200);
     expect((await api.call("GET", "/v1/time")).json["latest"]).toBeUndefined();
   });
 

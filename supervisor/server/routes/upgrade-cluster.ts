@@ -3,7 +3,7 @@
  * controller can be taken down.
  */
 import { z } from "zod";
-import { canHaveMultipleControllers, controllerIdentityOf } from "../../../apply/cluster-content.ts";
+import { canHaveMultipleControllers, hostnameAndEtcdAddressOf } from "../../../apply/cluster-content.ts";
 import type { LeaseAnswer, UpgradeClusterAnswer } from "../../../api/upgrade-cluster.ts";
 import { readControlPlaneMembers } from "../../../k0s/cluster/query.ts";
 import { readUpgradeLease, releaseUpgradeLease, acquireUpgradeLease } from "../../../k0s/cluster/lease.ts";
@@ -112,7 +112,7 @@ async function handleGetUpgradeCluster(
   const singleController = { members: [baseline.hostname], self: baseline.hostname };
   const [controlPlane, nodes, lease] = await Promise.all([
     canHaveMultipleControllers(document)
-      ? readControlPlaneMembers(host, controllerIdentityOf(baseline))
+      ? readControlPlaneMembers(host, hostnameAndEtcdAddressOf(baseline))
       : ok(singleController),
     readClusterNodes(host),
     readUpgradeLease(host),

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { MAX_BUNDLE_BYTES } from "../../../lib/bundle/chunks.ts";
+import { MAX_UPGRADE_BUNDLE_BYTES } from "../../../lib/bundle/chunks.ts";
 import { INCOMING_BUNDLE_PATH } from "../../upgrade/inbox.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { buildFakeUpgradeBundle } from "../../../test/support/two-slots-tools.ts";
@@ -106,7 +106,7 @@ describe("a whole bundle through the real listener", () => {
   test("stages nothing from a stalled, aborted or oversized upload, and allows the next one", async () => {
     const [node, parts] = [new TwoSlotMachine(), [BUNDLE.subarray(0, -9)]];
     expect(await put({ parts })).toMatchObject({ status: 408, slot: undefined });
-    expect(await put({ parts: [], promised: MAX_BUNDLE_BYTES + 1 })).toMatchObject({ status: 413 });
+    expect(await put({ parts: [], promised: MAX_UPGRADE_BUNDLE_BYTES + 1 })).toMatchObject({ status: 413 });
     expect((await put({ parts, isBroken: true, node })).slot).toBeUndefined();
     expect([await node.stage(NEW_RELEASE), node.disks.slots.B.root]).toEqual([undefined, NEW_RELEASE]);
   });

@@ -1,16 +1,16 @@
 /** Upgrade routes: receive a bundle, stage it, and start a trial boot (docs/guides/upgrade-a-node.md). */
 import { z } from "zod";
-import { MAX_BUNDLE_BYTES, MAX_CHUNK_LIST_BYTES, chunkListSchema } from "../../../lib/bundle/chunks.ts";
+import { MAX_UPGRADE_BUNDLE_BYTES, MAX_CHUNK_LIST_BYTES, chunkListSchema } from "../../../lib/bundle/chunks.ts";
 import type { OfferAnswer, StageUpgradeBody } from "../../../api/upgrade.ts";
 import { roleSatisfies } from "../../../lib/core/operator-role.ts";
 import {
-  type UpgradeRequestOptions,
+  type OsUpgradeStartOptions,
   type UpgradeRefusal,
   TRIAL_HEALTH_TIMEOUT_SECONDS,
   type UpgradeStartResult,
   type UpgradeService,
 } from "../../upgrade/model.ts";
-import { readBodyInBatches } from "../body.ts";
+import { streamBodyToWriter } from "../body.ts";
 import { isQueryFlagSet } from "../paging.ts";
 import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
@@ -79,7 +79,7 @@ const toConflict = (error: UpgradeRefusal): ErrorResponse =>
 
 const withUpgradeService =
   <B, R>(
-    run: (upgrades: UpgradeService, context: RouteContext<B>, requestOptions: UpgradeRequestOptions) => Promise<R>,
+    run: (upgrades: UpgradeService, context: RouteContext<B>, requestOptions: OsUpgradeStartOptions) => Promise<R>,
   ) =>
   (context: RouteContext<B>): ErrorResponse | Promise<R> => {
     const { services, isDryRun, requester } = context;
@@ -153,7 +153,7 @@ export const UPGRADE_ROUTES: readonly Route[] = [
       DRY_RUN,
       ...Object.entries(CONSENTS).map(([name, description]) => ({ name, type: "boolean" as const, description })),
     ],
-    bytes: `a bundle of at most ${MAX_BUNDLE_BYTES} bytes, or a chunk of at most ${LARGEST_PART_BYTES} bytes`,
+    bytes: `a bundle of at most ${MAX_UPGRADE_BUNDLE_BYTES} bytes, or a chunk of at most ${LARGEST_PART_BYTES} bytes`,
     run: withUpgradeService(handleUploadUpgrade),
   },
   defineRouteWithBody({
@@ -182,7 +182,7 @@ export const UPGRADE_ROUTES: readonly Route[] = [
 async function handleUploadUpgrade(
   upgrades: UpgradeService,
   context: RouteContext,
-  requestOptions: UpgradeRequestOptions,
+  requestOptions: OsUpgradeStartOptions,
 ): Promise<RouteResult<"uploadUpgrade">> {
   const { query, requestContext } = context;
   const offsetParam = query.get("offset");
@@ -190,8 +190,8 @@ async function handleUploadUpgrade(
     return problem(400, "offset must be a number of bytes, 0 or more", { reason: "invalid-query" });
   }
   const isWhole = offsetParam === null;
-  const limitBytes = isWhole ? MAX_BUNDLE_BYTES : LARGEST_PART_BYTES;
-  const reached = await readBodyInBatches(
+  const limitBytes = isWhole ? MAX_UPGRADE_BUNDLE_BYTES : LARGEST_PART_BYTES;
+  const reached = await streamBodyToWriter(
     requestContext,
     { offset: Number(offsetParam), limitBytes },
     async (offset, bytes) => {

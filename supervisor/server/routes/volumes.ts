@@ -3,7 +3,7 @@ import type { AppError } from "../../../lib/core/app-error.ts";
 import type { RecordedLuksVolume } from "../../../luks/model.ts";
 import { Secret } from "../../../lib/core/secret.ts";
 import type { RecoveryAnswer, UnlockAnswer } from "../../../api/wire.ts";
-import { runChangeExclusively } from "../one-at-a-time.ts";
+import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { jsonResponse, problem, ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -65,7 +65,9 @@ async function handleCreateRecoveryKey(
   const volume = findVolume(context);
   if (volume instanceof ErrorResponse) return volume;
   const { services, body } = context;
-  const minted = await runChangeExclusively(services, () => services.volumes.recovery(volume, body.replace === true));
+  const minted = await runApiChangeExclusively(services, () =>
+    services.volumes.recovery(volume, body.replace === true),
+  );
   if (!minted.ok) return toProblemResponse(minted.error);
   const response: RecoveryAnswer = { volume: volume.name, recoveryKey: minted.value.reveal() };
   return jsonResponse(200, response);
@@ -78,7 +80,7 @@ async function handleUnlockVolume(
   if (volume instanceof ErrorResponse) return volume;
   const { services, body } = context;
   const key = new Secret(`luks[${volume.name}].key`, body.key.trim());
-  const opened = await runChangeExclusively(services, () => services.volumes.unlock(volume, key));
+  const opened = await runApiChangeExclusively(services, () => services.volumes.unlock(volume, key));
   if (!opened.ok) return toProblemResponse(opened.error);
   const { isReboundToTpm, problems } = opened.value;
   const response: UnlockAnswer = {

@@ -13,7 +13,7 @@ import { ok, type Result } from "../../../lib/core/result.ts";
 import { formatOperationBusyMessage } from "../../../state/model.ts";
 import type { UpgradeStartResult } from "../model.ts";
 import { requestWorkerUpgradeLock } from "./request-lock.ts";
-import { fetchReleaseIndex } from "./fetch-index.ts";
+import { fetchAndCacheReleaseIndex } from "./fetch-index.ts";
 import {
   type AutoUpgradeDependencies,
   type UpgradePostponementCause,
@@ -50,7 +50,7 @@ export async function attemptAutoUpgrade(
   const { running, upgrades } = ports;
   const source = context.document.upgrades.source?.url;
   if (source === undefined) return { outcome: postponedUpgradeFailure("no-source", NO_UPGRADE_SOURCE_ERROR) };
-  const index = await fetchReleaseIndex(ports, source, running);
+  const index = await fetchAndCacheReleaseIndex(ports, source, running);
   if (!index.ok)
     return { outcome: postponedUpgradeFailure(index.error.code === "source" ? "source" : "index", index.error) };
   const status = await upgrades.status();

@@ -16,7 +16,7 @@ import { createLegacyServerCertificate } from "../../../test/support/mint-server
 import { createInMemoryState } from "../../../state/open.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
 import { DAY_MS, sampleListedRelease, createReleaseSigningKey } from "../../../test/support/releases.ts";
-import { fetchReleaseIndex } from "./fetch-index.ts";
+import { fetchAndCacheReleaseIndex } from "./fetch-index.ts";
 import { readCachedReleaseIndex } from "./records.ts";
 
 const NOW_MS = Date.UTC(2026, 5, 1);
@@ -62,7 +62,7 @@ function open() {
   };
   const node = { host: fakeHost({ files, http: realHttp, nowMs: NOW_MS }), state: createInMemoryState() };
   const look = async (source = SOURCE): Promise<string> => {
-    const index = await fetchReleaseIndex(node, source, sampleListedRelease("1.0.0"));
+    const index = await fetchAndCacheReleaseIndex(node, source, sampleListedRelease("1.0.0"));
     return index.ok
       ? index.value.releases.map(({ file }) => file).join()
       : `${index.error.code}: ${formatError(index.error)}`;

@@ -21,7 +21,7 @@ const TIMEOUT_MS = 120_000;
  * `error.code` is `source` if the index could not be fetched and `index` if it was rejected. In both cases the last
  * valid index stays cached.
  */
-export async function fetchReleaseIndex(
+export async function fetchAndCacheReleaseIndex(
   { host, state }: { readonly host: Host; readonly state: Pick<NodeStateStore, "meta"> },
   source: string,
   running: InstalledRelease,

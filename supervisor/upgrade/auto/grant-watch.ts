@@ -7,11 +7,11 @@ import { type Watcher, createWatcher, type WatcherDependencies } from "../../nod
 
 export const UPGRADE_GRANT_UNIT = "corium-upgrade-grant.service";
 /** The systemd timer that starts the grant service instead of this watch if the API is disabled. */
-export const UPGRADE_GRANT_TIMER = "corium-upgrade-grant.timer";
+export const UPGRADE_LOCK_GRANT_TIMER_UNIT = "corium-upgrade-grant.timer";
 
 const POLL_MS = 60_000;
 
-export function createUpgradeRequestWatcher(
+export function createUpgradeLockGrantWatcher(
   ports: Pick<WatcherDependencies, "host" | "emit"> & { readonly mayHaveWorkers: () => boolean },
 ): Watcher {
   const { host, emit } = ports;

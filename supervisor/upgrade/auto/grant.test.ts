@@ -13,7 +13,7 @@ import {
   type AutoUpgradeNode,
   createAutoUpgradeNode,
 } from "../../../test/support/auto-upgrade-node.ts";
-import { UPGRADE_GRANT_TIMER } from "./grant-watch.ts";
+import { UPGRADE_LOCK_GRANT_TIMER_UNIT } from "./grant-watch.ts";
 import { processWorkerUpgradeRequests } from "./grant.ts";
 import { runAutoUpgrade } from "./run.ts";
 import { UPGRADE_FINISH_UNIT, releaseUpgradeLockAfterTrial } from "./upgrade-lock.ts";
@@ -316,5 +316,5 @@ describe("no cordon or Lease is left after a power loss at any call", () => {
 test("a single node stops the grant timer instead of running it every two minutes", async () => {
   const { automatic, host } = createAutoUpgradeNode("role: single\n", []);
   await processWorkerUpgradeRequests(automatic);
-  expect(host.calls).toContain(`systemd.stop ${UPGRADE_GRANT_TIMER}`);
+  expect(host.calls).toContain(`systemd.stop ${UPGRADE_LOCK_GRANT_TIMER_UNIT}`);
 });

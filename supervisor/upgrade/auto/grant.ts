@@ -11,16 +11,16 @@ import {
   acquireUpgradeLease,
 } from "../../../k0s/cluster/lease.ts";
 import type { UpgradeLockDecision } from "../../../k0s/cluster/model.ts";
-import { updateUpgradeRequestingNode, listUpgradeRequestingNodes } from "../../../k0s/cluster/requests.ts";
+import { writeUpgradeLockResponse, listUpgradeRequestingNodes } from "../../../k0s/cluster/requests.ts";
 import { type AppError, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { finishInterruptedOperations } from "../../../state/runner.ts";
 import { createCurrentDocumentReader } from "../../node/current-document.ts";
-import { UPGRADE_GRANT_TIMER } from "./grant-watch.ts";
+import { UPGRADE_LOCK_GRANT_TIMER_UNIT } from "./grant-watch.ts";
 import { type AutoUpgradeDependencies, UPGRADE_TIMER_REQUESTER } from "./model.ts";
 import {
-  type UpgradeGrantStep,
-  planUpgradeGrantStep,
+  type UpgradeLockGrantAction,
+  planNextUpgradeLockAction,
   createUpgradeLockRefusal,
   WORKER_UPGRADE_LEASE_MS,
 } from "./plan.ts";
@@ -39,7 +39,7 @@ export async function processWorkerUpgradeRequests(ports: GrantPorts): Promise<R
   if (baseline === undefined || document === undefined) return ok(undefined);
   // The daemon starts the grant timer before the role may be known. No worker will ever ask a single node, so stop the
   // timer.
-  if (document.role === "single") return host.systemd.stop(UPGRADE_GRANT_TIMER);
+  if (document.role === "single") return host.systemd.stop(UPGRADE_LOCK_GRANT_TIMER_UNIT);
   // Close the drain of a killed earlier run, which would block every other operation.
   finishInterruptedOperations(state, host.clock.nowMs(), {
     isResetting: false,
@@ -60,7 +60,7 @@ export async function processWorkerUpgradeRequests(ports: GrantPorts): Promise<R
     }
     const isBusy = state.operations.running() !== undefined;
     const own = { name: baseline.hostname.toLowerCase(), k0sVersion: running.k0sVersion, isBusy };
-    const step = planUpgradeGrantStep(requesters.value, {
+    const step = planNextUpgradeLockAction(requesters.value, {
       own,
       controllers,
       record: record.value,
@@ -73,16 +73,16 @@ export async function processWorkerUpgradeRequests(ports: GrantPorts): Promise<R
   return ok(undefined);
 }
 
-async function executeStep(ports: GrantPorts, step: UpgradeGrantStep): Promise<Result<unknown, AppError>> {
+async function executeStep(ports: GrantPorts, step: UpgradeLockGrantAction): Promise<Result<unknown, AppError>> {
   const { host } = ports;
-  if (step.kind === "change") return updateUpgradeRequestingNode(host, step.node, step.change);
+  if (step.kind === "change") return writeUpgradeLockResponse(host, step.node, step.change);
   if (step.kind === "release") return releaseUpgradeLease(host, step.holder, step.failed);
   if (step.kind === "take") return acquireUpgradeLease(host, step.holder, WORKER_UPGRADE_LEASE_MS / 1000);
   const { node, holder, request } = step;
   const { id } = request;
-  const marked = await updateUpgradeRequestingNode(host, node, { answer: { id, state: "draining" } });
+  const marked = await writeUpgradeLockResponse(host, node, { answer: { id, state: "draining" } });
   if (!marked.ok) return marked;
-  return updateUpgradeRequestingNode(
+  return writeUpgradeLockResponse(
     host,
     { name: node.name },
     { answer: { id, ...(await drain(ports, node.name, holder)) } },

@@ -38,7 +38,7 @@ export interface UpgradeGrantContext {
   readonly nowMs: number;
 }
 
-export type UpgradeGrantStep = { readonly node: UpgradeRequestingNode } & (
+export type UpgradeLockGrantAction = { readonly node: UpgradeRequestingNode } & (
   | { readonly kind: "change"; readonly change: UpgradeRequestUpdate }
   | { readonly kind: "release"; readonly holder: string; readonly failed?: FailedNodeTrialBoot }
   | { readonly kind: "take"; readonly holder: string }
@@ -77,10 +77,10 @@ export function checkReleaseFailedElsewhere(
 /**
  * Cleanup after earlier upgrades comes before granting a new lock, because the next drain moves pods onto those nodes.
  */
-export function planUpgradeGrantStep(
+export function planNextUpgradeLockAction(
   requesters: readonly UpgradeRequestingNode[],
   context: UpgradeGrantContext,
-): UpgradeGrantStep | undefined {
+): UpgradeLockGrantAction | undefined {
   const { lease } = context.record;
   const steps = requesters.flatMap(
     (node) =>
@@ -95,7 +95,7 @@ function planWhileLocked(
   node: UpgradeRequestingNode,
   { holder, untilMs }: UpgradeLease,
   context: UpgradeGrantContext,
-): UpgradeGrantStep | undefined {
+): UpgradeLockGrantAction | undefined {
   const { own, nowMs } = context;
   const { request, answer, failed } = node;
   if (answer?.state === "granted" && answer.id === request?.id) return undefined;
@@ -117,10 +117,17 @@ function planWhileLocked(
   return { kind: "release", node, holder, failed: { role: "worker", node: node.name, version: failed } };
 }
 
-function planWhileUnlocked(node: UpgradeRequestingNode, context: UpgradeGrantContext): UpgradeGrantStep | undefined {
+function planWhileUnlocked(
+  node: UpgradeRequestingNode,
+  context: UpgradeGrantContext,
+): UpgradeLockGrantAction | undefined {
   const { own, record } = context;
   const { request, answer } = node;
-  const change = (nodeChange: UpgradeRequestUpdate): UpgradeGrantStep => ({ kind: "change", node, change: nodeChange });
+  const change = (nodeChange: UpgradeRequestUpdate): UpgradeLockGrantAction => ({
+    kind: "change",
+    node,
+    change: nodeChange,
+  });
   const isCordoned = isCordonedForUpgrade(node);
   // Uncordon only if the Lease is free, because its current holder may have taken over the cordon.
   if (isCordoned && record.lease === undefined) return change({ isUncordoned: true });

@@ -6,7 +6,7 @@
 import { canHaveMultipleControllers } from "../../../apply/cluster-content.ts";
 import type { Document } from "../../../config/document.ts";
 import {
-  failWithLeaseHeld,
+  upgradeLeaseHeldFailure,
   readUpgradeLeaseRecord,
   releaseUpgradeLease,
   acquireUpgradeLease,
@@ -98,7 +98,7 @@ export async function acquireControllerUpgradeLock(
   const failed = checkReleaseFailedElsewhere(found.value, "controller", version);
   if (failed !== undefined) return postponedUpgradeFailure("failed-elsewhere", failed);
   const held = found.value.lease;
-  if (held !== undefined && held.holder !== lock.holder) return toPostponement(failWithLeaseHeld(held));
+  if (held !== undefined && held.holder !== lock.holder) return toPostponement(upgradeLeaseHeldFailure(held));
   const recorded = await writeUpgradeLockFile(ports, lock);
   if (!recorded.ok) return postponedUpgradeFailure("start", recorded.error);
   const drain = () =>

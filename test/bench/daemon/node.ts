@@ -4,7 +4,7 @@
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { renderExpectedNode } from "../../../apply/expected.ts";
+import { renderExpectedFilesAndUnits } from "../../../apply/expected.ts";
 import { parseDocument } from "../../../config/load.ts";
 import { realRandom } from "../../../lib/host/random.ts";
 import { k0sInstallArgv } from "../../../k0s/argv.ts";
@@ -112,7 +112,7 @@ const journalLine = (at: number): string =>
 function writeGeneratedFiles(): Record<string, string> {
   const { document, findings } = parseDocument(TYPICAL_DOCUMENT, { nowMs: Date.now() });
   if (document === undefined) throw new Error(JSON.stringify(findings));
-  const files = [...renderExpectedNode({ document, node: FACTS, owned: [] }).files.values()];
+  const files = [...renderExpectedFilesAndUnits({ document, node: FACTS, owned: [] }).files.values()];
   for (const { path, content } of files) put(path, content);
   const command = [K0S_BINARY, ...(k0sInstallArgv(document, {}) ?? []).slice(1)];
   put(k0sUnitFilePath("k0scontroller"), `[Service]\nExecStart=${command.join(" ")}\n`);

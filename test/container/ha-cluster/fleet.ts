@@ -13,8 +13,8 @@ import type { TestCctlUser, CctlRunResult } from "../../../sandbox/qemu/node.ts"
 import { FIRST_BOOT_TIMEOUT_MS, type Role, TEST_CLUSTER_VIP } from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
 import { installFakeCni } from "../harness/gitops.ts";
-import { type ContainerLab, openContainerLab } from "../../../sandbox/container/lab.ts";
-import { formatBridgeAddress } from "../../../sandbox/container/network.ts";
+import { type ContainerLab, createContainerTestLab } from "../../../sandbox/container/lab.ts";
+import { formatTestNetworkIp } from "../../../sandbox/container/network.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 
 /** The role of each node. The number in a node's name is the last octet of its address. */
@@ -54,7 +54,7 @@ interface DocumentOptions {
 }
 
 function renderDocument(name: FleetNodeName, controllers: readonly FleetNodeName[], tokenUrl: string): string {
-  const peers = controllers.filter((each) => each !== name).map((each) => formatBridgeAddress(parseNodeNumber(each)));
+  const peers = controllers.filter((each) => each !== name).map((each) => formatTestNetworkIp(parseNodeNumber(each)));
   const ha = `ha: { enabled: true, virtualIP: ${TEST_CLUSTER_VIP}/24, authPass: s3gm3nt1, unicastPeers: [${peers.join(", ")}] }\n`;
   return [
     `role: ${FLEET_ROLES[name]}\ncluster: { name: fleet, endpoint: ${TEST_CLUSTER_VIP} }\nnode: { name: ${name} }\napi: { enabled: true }\n`,
@@ -64,7 +64,7 @@ function renderDocument(name: FleetNodeName, controllers: readonly FleetNodeName
 }
 
 export async function openHaFleet(): Promise<HaFleet> {
-  const lab = await openContainerLab();
+  const lab = await createContainerTestLab();
   const { operator } = lab;
   const authority = await createTestCa();
   const tokens = new Map<string, string>();
@@ -147,7 +147,7 @@ export async function listEtcdMembers(controller: ContainerNode): Promise<unknow
 }
 
 export const buildExpectedEtcdMembers = (names: readonly FleetNodeName[]): Readonly<Record<string, string>> =>
-  Object.fromEntries(names.map((name) => [name, `https://${formatBridgeAddress(parseNodeNumber(name))}:2380`]));
+  Object.fromEntries(names.map((name) => [name, `https://${formatTestNetworkIp(parseNodeNumber(name))}:2380`]));
 
 /**
  * This script prints only `corium` on a machine where k0s was never set up. It ignores the image bundle, which the

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { choosePowerLossMoments } from "../../qemu/harness/power-loss-moments.ts";
 import { FIRST_BOOT_TIMEOUT_MS, TEST_CLUSTER_VIP } from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
-import { formatBridgeAddress } from "../../../sandbox/container/network.ts";
+import { formatTestNetworkIp } from "../../../sandbox/container/network.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 import {
   FLEET_CONTROLLERS,
@@ -96,7 +96,7 @@ export async function expectThirdControllerJoins(fleet: HaFleet): Promise<void> 
   };
   await whilePodsPing(fleet, "a third controller", async () => {
     await whileClientConnects(fleet, "a new peer", () =>
-      fleet.must("cluster", "peers", ...FIRST_CONTROLLERS, "--add", formatBridgeAddress(13), "--yes"),
+      fleet.must("cluster", "peers", ...FIRST_CONTROLLERS, "--add", formatTestNetworkIp(13), "--yes"),
     );
     await whileClientConnects(fleet, "the join", () => whileFreeingStuckMembers(fleet, join));
   });
@@ -106,7 +106,7 @@ export async function expectThirdControllerJoins(fleet: HaFleet): Promise<void> 
 
 /** Returns k0s.yaml without the node's own addresses and its VRRP peers. */
 async function readClusterWideConfig({ shell, address }: ContainerNode): Promise<string> {
-  const peerLines = new Set(FLEET_CONTROLLERS.map((name) => `- "${formatBridgeAddress(parseNodeNumber(name))}"`));
+  const peerLines = new Set(FLEET_CONTROLLERS.map((name) => `- "${formatTestNetworkIp(parseNodeNumber(name))}"`));
   return (await shell.must("cat /etc/k0s/k0s.yaml"))
     .split("\n")
     .filter((line) => !/^ +(address|peerAddress|unicastSourceIP): /.test(line) || !line.includes(address))

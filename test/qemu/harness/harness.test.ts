@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { Socket } from "node:net";
 import { join } from "node:path";
 import { testNeeding } from "../../runner/needs.ts";
-import { buildQemuArgv, type VmHostResources } from "../../../sandbox/qemu/argv.ts";
+import { buildQemuArgv, type QemuHostPathsAndAccel } from "../../../sandbox/qemu/argv.ts";
 import {
   createRawImage,
   makeFilesystem,
@@ -23,7 +23,7 @@ afterAll(() => {
 });
 const createDisk = (name: string, sizeMiB = 16): string => createRawImage(join(directory, name), sizeMiB);
 
-const resources: VmHostResources = {
+const resources: QemuHostPathsAndAccel = {
   accel: "tcg",
   directory: "/tmp/x",
   consoleLog: "/tmp/x/log",

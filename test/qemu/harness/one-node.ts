@@ -12,7 +12,7 @@ import { markClockSynchronized } from "./inside.ts";
 import { createSystemDiskOverlay } from "./installed.ts";
 import { createTestCctlUser, type TestCctlUser } from "../../../sandbox/qemu/node.ts";
 import type { VmOptions } from "../../../sandbox/qemu/options.ts";
-import type { SerialConsole } from "../../../sandbox/qemu/serial.ts";
+import type { SerialSession } from "../../../sandbox/qemu/serial.ts";
 import type { GuestShell } from "../../../sandbox/qemu/shell.ts";
 import { findFreePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
 
@@ -26,7 +26,7 @@ export interface SingleVmNode {
   readonly port: number;
   /** The root shell. Accessing it throws while the node is powered off. */
   readonly shell: GuestShell;
-  readonly console: SerialConsole;
+  readonly console: SerialSession;
   /** Powers the node on and waits until it is in service. If a document is given, the node is claimed with it first. */
   readonly switchOn: (document?: string) => Promise<NodeAnswer>;
   /** Powers the node on for the first time and claims it. It then waits for a document. */

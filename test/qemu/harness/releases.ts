@@ -5,7 +5,7 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { RENDER_VERSION } from "../../../apply/render-version.ts";
-import type { BundleManifest, ReleaseMetadata } from "../../../lib/bundle/model.ts";
+import type { UpgradeBundleManifest, ReleaseMetadata } from "../../../lib/bundle/model.ts";
 import { encodeBundleManifest } from "../../../lib/bundle/parse.ts";
 import { buildMinimalJsonSchema } from "../../../config/json-schema.ts";
 import { getBuildEpochSeconds } from "../../../iso/build.ts";
@@ -105,7 +105,10 @@ export async function buildTestRelease(
  */
 export async function buildStubBundle(
   path: string,
-  { release, documentSchema = buildMinimalJsonSchema() }: Pick<BundleManifest, "release"> & Partial<BundleManifest>,
+  {
+    release,
+    documentSchema = buildMinimalJsonSchema(),
+  }: Pick<UpgradeBundleManifest, "release"> & Partial<UpgradeBundleManifest>,
   signer: BundleSigningKeyPair = ensureDevelopmentSigner(join(repository, "out/signing")),
 ): Promise<string> {
   const content = `${path}.content`;

@@ -94,12 +94,12 @@ function parsePath(resources: readonly KubeResourceType[], path: string): Target
   };
 }
 
-function mergePatch(base: unknown, patch: unknown): unknown {
+function deepMergeK0sConfig(base: unknown, patch: unknown): unknown {
   if (!isRecord(patch)) return patch;
   const result: Record<string, unknown> = isRecord(base) ? { ...base } : {};
   for (const [key, value] of Object.entries(patch)) {
     if (value === null) delete result[key];
-    else result[key] = mergePatch(result[key], value);
+    else result[key] = deepMergeK0sConfig(result[key], value);
   }
   return result;
 }
@@ -181,7 +181,7 @@ export function handleResourceRequest(
     case "PUT":
       return validateAndStore(withNamespace(JSON.parse(call.body) as SimKubeObject, namespace));
     case "PATCH": {
-      const patched = mergePatch(found, JSON.parse(call.body)) as SimKubeObject;
+      const patched = deepMergeK0sConfig(found, JSON.parse(call.body)) as SimKubeObject;
       if (patched.metadata.resourceVersion !== found?.metadata.resourceVersion) {
         const why = "the object has been modified; please apply your changes to the latest version and try again";
         return failure(

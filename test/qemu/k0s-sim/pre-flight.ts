@@ -9,8 +9,8 @@ interface Rejection {
 
 function findRejections(isWorker: boolean): readonly Rejection[] {
   const found: Rejection[] = [];
-  const check = (probe: string, isTransient: boolean, message: string): void => {
-    if (!isTransient) found.push({ probe, message });
+  const check = (probe: string, hasPassed: boolean, message: string): void => {
+    if (!hasPassed) found.push({ probe, message });
   };
   const hosts = existsSync("/etc/hosts") ? readFileSync("/etc/hosts", "utf8") : "";
   check("Name resolution", /\slocalhost(?:\s|$)/m.test(hosts), "localhost is not in /etc/hosts");
