@@ -12,7 +12,7 @@ import type { CctlContext } from "../cli/context.ts";
 import {
   formatForgetNodeHint,
   type KnownNode,
-  groupPinnedAddressesByNode,
+  groupKnownNodesByFingerprint,
   formatKnownNodeList,
   NO_KNOWN_NODES_ERROR,
   stripNodeNameFromError,
@@ -28,7 +28,7 @@ export async function resolveTargetNodes(
   if (names.length === 0) {
     const pins = await context.store.nodes();
     if (!pins.ok) return pins;
-    return pins.value.length > 0 ? ok(groupPinnedAddressesByNode(pins.value)) : err(NO_KNOWN_NODES_ERROR);
+    return pins.value.length > 0 ? ok(groupKnownNodesByFingerprint(pins.value)) : err(NO_KNOWN_NODES_ERROR);
   }
   const nodes = new Map<string, KnownNode>();
   for (const name of names) {
@@ -39,7 +39,7 @@ export async function resolveTargetNodes(
       // This call is made only to get the client's error message for an unknown node.
       const client = await createNodeClient(context, name);
       if (!client.ok) return client;
-    } else for (const node of groupPinnedAddressesByNode([pinned])) nodes.set(node.fingerprint, node);
+    } else for (const node of groupKnownNodesByFingerprint([pinned])) nodes.set(node.fingerprint, node);
   }
   return ok([...nodes.values()]);
 }

@@ -15,7 +15,7 @@ import { formatColumns, toLabeledRows } from "../../lib/core/columns.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { ledgerEntryFromPem } from "../store/revocation-entry.ts";
 import { readCertificateLedger, updateCertificateLedger } from "../store/revocation-ledger.ts";
-import { listRevokedCertificates, withLedgerEntriesAdded } from "../store/revocation-model.ts";
+import { listRevokedCertificates, withCertificatesInLedger } from "../store/revocation-model.ts";
 import { buildIssuedCertificateReport, formatIssuedCertificateReport } from "./revocation/report.ts";
 import { openCctlStore } from "../store/store.ts";
 
@@ -239,7 +239,7 @@ async function issueInto(
   });
   const written = await writeAll([
     // Update the ledger first, because a certificate missing from it could not be revoked by name.
-    () => updateCertificateLedger(context, (ledger) => withLedgerEntriesAdded(ledger, entries)),
+    () => updateCertificateLedger(context, (ledger) => withCertificatesInLedger(ledger, entries)),
     () => store.write("key", pair.privateKey),
     () => store.write("certificate", pair.certificate),
   ]);

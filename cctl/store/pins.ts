@@ -94,7 +94,7 @@ export interface KnownNode {
   readonly addresses: readonly string[];
 }
 
-export function groupPinnedAddressesByNode(known: readonly PinnedNode[]): readonly KnownNode[] {
+export function groupKnownNodesByFingerprint(known: readonly PinnedNode[]): readonly KnownNode[] {
   const nodes = [...Map.groupBy(sortNamedNodesFirst(known), ({ fingerprint }) => fingerprint)].map(
     ([fingerprint, own]) => ({
       fingerprint,

@@ -46,7 +46,7 @@ const mapEntries = (
   certificates: ledger.certificates.map((entry) => (isAmong(entries, entry) ? change(entry) : entry)),
 });
 
-export const withLedgerEntriesAdded = (
+export const withCertificatesInLedger = (
   ledger: CertificateLedger,
   entries: readonly CertificateLedgerEntry[],
 ): CertificateLedger => ({
@@ -59,7 +59,10 @@ export const withCertificatesRevoked = (
   entries: readonly CertificateLedgerEntry[],
   at: string,
 ): CertificateLedger =>
-  mapEntries(withLedgerEntriesAdded(ledger, entries), entries, (entry) => ({ ...entry, revoked: entry.revoked ?? at }));
+  mapEntries(withCertificatesInLedger(ledger, entries), entries, (entry) => ({
+    ...entry,
+    revoked: entry.revoked ?? at,
+  }));
 
 export const withRevocationsDelivered = (
   ledger: CertificateLedger,

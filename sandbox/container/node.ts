@@ -19,7 +19,7 @@ import {
   killIfPresent,
   runProgramOrThrow,
   readFileOrEmpty,
-  runSandboxHostProgram,
+  runOnSandboxHost,
   startBackgroundProcess,
 } from "./process.ts";
 
@@ -163,15 +163,13 @@ export function createContainerNode(options: ContainerNodeOptions): ContainerNod
     const isUp = async (): Promise<boolean> => {
       if (launcherPid() === undefined) throw new Error(`${name} failed to boot:\n${readFileOrEmpty(consoleLog)}`);
       if (initPid() === undefined) return false;
-      return (
-        (await runSandboxHostProgram(inside(["systemctl", "is-active", "--quiet", "sysinit.target"]))).exitCode === 0
-      );
+      return (await runOnSandboxHost(inside(["systemctl", "is-active", "--quiet", "sysinit.target"]))).exitCode === 0;
     };
     await until(`systemd to start on ${name}`, isUp, { limitMs, everyMs: 200 });
   };
   const shell = addRunOrThrowMethod(name, {
     waitReady,
-    run: async (script, timeoutMs) => await runSandboxHostProgram(inside(["sh", "-c", script]), timeoutMs),
+    run: async (script, timeoutMs) => await runOnSandboxHost(inside(["sh", "-c", script]), timeoutMs),
   });
   const waitUntilOff = async (): Promise<void> => {
     await until(`${name} to power off`, async () => launcherPid() === undefined, { limitMs: SHUTDOWN_TIMEOUT_MS });

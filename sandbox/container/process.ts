@@ -2,7 +2,7 @@
 import { openSync, closeSync, readFileSync } from "node:fs";
 import type { ShellResult } from "../qemu/shell.ts";
 
-export async function runSandboxHostProgram(
+export async function runOnSandboxHost(
   argv: readonly string[],
   timeoutMs = 60_000,
   stdin?: string,
@@ -24,7 +24,7 @@ export async function runSandboxHostProgram(
 
 /** Returns the program's standard output, and throws if it fails. */
 export async function runProgramOrThrow(argv: readonly string[], timeoutMs?: number, stdin?: string): Promise<string> {
-  const { exitCode, stdout, stderr } = await runSandboxHostProgram(argv, timeoutMs, stdin);
+  const { exitCode, stdout, stderr } = await runOnSandboxHost(argv, timeoutMs, stdin);
   if (exitCode !== 0) throw new Error(`${argv.join(" ")} exited with ${exitCode}\n${stdout}${stderr}`);
   return stdout;
 }

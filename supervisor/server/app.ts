@@ -3,7 +3,7 @@ import { type Handler, Hono } from "hono";
 
 import { RESTORE_PEER_CHECK_ROUTE } from "../restore/peer-message.ts";
 import { audit, exceptionToResponse } from "./audit.ts";
-import { authMiddleware, hasRole, requireRole } from "./authorize.ts";
+import { authMiddleware, callerHasRole, requireRole } from "./authorize.ts";
 import { notModifiedIfCached } from "./etag.ts";
 import {
   type ApiHonoEnv,
@@ -89,7 +89,7 @@ function runRoute(services: ApiServices, route: Route): Handler<ApiHonoEnv> {
       role,
       requestContext: c.env,
       note: (outcome) => c.set("auditOutcome", outcome),
-      isStillAllowed: () => hasRole(c.env.recheck(), route.role),
+      isStillAllowed: () => callerHasRole(c.env.recheck(), route.role),
     });
     const isCacheable = route.method === "GET" && route.hasEtag === true;
     return respond(c, isCacheable ? notModifiedIfCached(c.req.header("if-none-match"), response) : response);

@@ -21,7 +21,7 @@ export function authMiddleware(services: ApiServices): MiddlewareHandler<ApiHono
   };
 }
 
-export const hasRole = (caller: ApiCallerIdentity, role: OperatorRole): boolean =>
+export const callerHasRole = (caller: ApiCallerIdentity, role: OperatorRole): boolean =>
   (caller.kind === "local" || caller.kind === "operator") && roleSatisfies(caller.role, role);
 
 export function requireRole(
@@ -42,7 +42,7 @@ export function requireRole(
     }
     c.set("operator", caller);
     if (caller.kind === "operator" && caller.isFromNewCa === true) await services.apply.greet(connection);
-    return hasRole(caller, role)
+    return callerHasRole(caller, role)
       ? next()
       : forbid(`this request requires the role ${role}, but your certificate has the role ${caller.role}`);
   };

@@ -106,7 +106,7 @@ const isPrivate = (path: string): boolean =>
  * Returns the rendered files as they are on the node, including manual changes. Keys, the join token and manifests are
  * never included.
  */
-export function listRenderedSupportParts({ host, state }: SupportArchiveDependencies): readonly SupportArchivePart[] {
+export function listConfigFileSupportParts({ host, state }: SupportArchiveDependencies): readonly SupportArchivePart[] {
   const baseline = state.baseline.get();
   if (baseline === undefined) return [];
   const read = async (path: string): Promise<SupportPartContent> => {

@@ -21,7 +21,7 @@ import { readNetwork } from "../../provision/network/read.ts";
 import { selectPersistentKernelArguments } from "../../provision/install/plan.ts";
 import { findKubeletIdentity } from "../node/first-start.ts";
 import { readHostnameAndOsInfo } from "../node/machine.ts";
-import type { RecordedKubernetesHealth, NodeKubernetesSnapshot, PreStartHealth } from "./regressions.ts";
+import type { RecordedKubernetesHealth, NodeKubernetesSnapshot, HostHealthBeforeK0s } from "./regressions.ts";
 import type { UpgradeDependencies } from "./model.ts";
 import { buildPodExpectations } from "./workload.ts";
 
@@ -45,7 +45,7 @@ export async function readPersistentKernelArgs({
 export async function readPreStartHealth(
   ports: HealthInspectionDependencies,
   document: Document,
-): Promise<Result<PreStartHealth, AppError>> {
+): Promise<Result<HostHealthBeforeK0s, AppError>> {
   const { host, state, boot } = ports;
   const network = await readNetwork(host);
   if (!network.ok) return network;

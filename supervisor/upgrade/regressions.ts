@@ -6,7 +6,7 @@ import type { NodePod } from "../../k0s/membership/pods.ts";
 import { findPodRegressions, type PodExpectation } from "./workload.ts";
 
 /** The node's health before k0s starts: its API, network, mounts and kernel arguments. */
-export interface PreStartHealth {
+export interface HostHealthBeforeK0s {
   readonly hasDaemon: boolean;
   readonly hostname: string;
   /**
@@ -51,7 +51,7 @@ export interface RecordedKubernetesHealth extends KubernetesHealth {
 }
 
 export interface PreUpgradeHealth {
-  readonly ground: PreStartHealth;
+  readonly ground: HostHealthBeforeK0s;
   readonly cluster: RecordedKubernetesHealth;
 }
 
@@ -61,7 +61,7 @@ const findMissing = (before: readonly string[], now: readonly string[]): readonl
 /**
  * Gate A: returns a message for each part of the API, network or mounts that worked before the reboot and does not now.
  */
-export const findPreStartRegressions = (before: PreStartHealth, now: PreStartHealth): readonly string[] => [
+export const findPreStartRegressions = (before: HostHealthBeforeK0s, now: HostHealthBeforeK0s): readonly string[] => [
   ...(before.hasDaemon && !now.hasDaemon ? ["the API is not responding"] : []),
   ...(before.hostname === now.hostname ? [] : [`the hostname changed from ${before.hostname} to ${now.hostname}`]),
   ...findMissing(before.links, now.links).map((link) => `interface ${link} is down or has no address`),

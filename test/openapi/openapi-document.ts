@@ -13,7 +13,7 @@ import {
   type BackupStoreUploaderRoute,
 } from "../../supervisor/server/route.ts";
 import { AUTHENTICATED_ROUTES } from "../../supervisor/server/routes/all.ts";
-import { ENROLL_URL_PATH, enrollRequestSchema } from "../../supervisor/server/routes/enroll.ts";
+import { ENROLL_URL_PATH, claimRequestSchema } from "../../supervisor/server/routes/enroll.ts";
 import { API_PORT } from "../../api/wire.ts";
 import {
   MAX_PEER_MESSAGE_BYTES,
@@ -32,7 +32,7 @@ export const DOCUMENTED_ROUTES: readonly DocumentedRoute[] = [
     method: "POST",
     path: ENROLL_URL_PATH,
     summary: "Claim an unclaimed node; needs no client certificate and works only until the node is claimed",
-    body: { schema: enrollRequestSchema, limitBytes: MAX_DOCUMENT_BODY_BYTES },
+    body: { schema: claimRequestSchema, limitBytes: MAX_DOCUMENT_BODY_BYTES },
     refuses: { 401: "the claim code is missing or wrong", 429: "too many wrong claim codes" },
   },
   {

@@ -1,5 +1,5 @@
 /** Builds and formats the certificate list of `cctl pki show`. This module has no side effects. */
-import { groupPinnedAddressesByNode, type PinnedNode } from "../../store/pins.ts";
+import { groupKnownNodesByFingerprint, type PinnedNode } from "../../store/pins.ts";
 import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
 import {
   type CertificateLedgerEntry,
@@ -29,7 +29,7 @@ export function buildIssuedCertificateReport(
   return {
     issued: ledger.certificates.map((entry) => ({ ...entry, state: stateOf(entry) })),
     isListWhole: ledger.isWhole,
-    unheard: groupPinnedAddressesByNode(pins).flatMap(({ label, fingerprint }) => {
+    unheard: groupKnownNodesByFingerprint(pins).flatMap(({ label, fingerprint }) => {
       const missed = revocationsMissedByNode(ledger, fingerprint);
       return missed.length === 0
         ? []

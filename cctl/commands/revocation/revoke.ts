@@ -10,7 +10,7 @@ import { type CctlCommand, type CctlContext, cctlExitCodes, type CompletionValue
 import {
   formatForgetNodeHint,
   type KnownNode,
-  groupPinnedAddressesByNode,
+  groupKnownNodesByFingerprint,
   formatKnownNodeList,
   type PinnedNode,
   stripNodeNameFromError,
@@ -119,7 +119,7 @@ async function revoke(context: CctlContext, args: ParsedArguments): Promise<Resu
   }
   // Send to nodes that already received them too, because a disk restored to an earlier state keeps its fingerprint.
   const outcomes = await Promise.all(
-    groupPinnedAddressesByNode(pins.value).map(async (node): Promise<Outcome> => {
+    groupKnownNodesByFingerprint(pins.value).map(async (node): Promise<Outcome> => {
       const told = await tryEachNodeAddress(node, (address) =>
         sendRevocations(context, clientFactoryFor(address), all),
       );

@@ -38,7 +38,7 @@ export const ALREADY_CLAIMED_RESPONSE = problem(
 
 const codeSchema = z.object({ code: z.string().optional() });
 
-export const enrollRequestSchema = z.strictObject({
+export const claimRequestSchema = z.strictObject({
   code: z.string().optional(),
   operatorCA: z.string(),
   document: z.string().optional(),
@@ -47,7 +47,7 @@ export const enrollRequestSchema = z.strictObject({
   wipeOwn: z.boolean().optional(),
   secrets: requestSecretsSchema.optional(),
 });
-type EnrollRequest = z.output<typeof enrollRequestSchema>;
+type EnrollRequest = z.output<typeof claimRequestSchema>;
 
 /** Only this many wrong codes are audited, so that guessing cannot fill the disk. The throttle keeps counting. */
 const AUDITED_WRONG_CODES = 100;
@@ -71,7 +71,7 @@ export async function handleNodeClaimRequest(
   if (!rawBody.ok) return rawBody.error;
   const refused = await checkCode(services, enrollment, rawBody.value, requestContext);
   if (refused !== undefined) return refused;
-  const checked = validateBody(enrollRequestSchema, rawBody.value);
+  const checked = validateBody(claimRequestSchema, rawBody.value);
   if (!checked.ok) return checked.error;
   const body = checked.value as EnrollRequest;
   // Check again under the lock: another claim may have won, and the loser's document must not be written.

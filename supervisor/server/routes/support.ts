@@ -2,7 +2,7 @@ import { k0sUnitFilePath } from "../../../k0s/paths.ts";
 import { isSqliteError } from "../../../state/sqlite.ts";
 import { buildSupportArchive } from "../../support/archive.ts";
 import type { SupportArchivePart } from "../../support/model.ts";
-import { listMachineSupportParts, listDatabaseSupportParts, listRenderedSupportParts } from "../../support/parts.ts";
+import { listMachineSupportParts, listDatabaseSupportParts, listConfigFileSupportParts } from "../../support/parts.ts";
 import { fileResponse, problem, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -72,7 +72,7 @@ async function listSupportParts(services: ApiServices): Promise<readonly Support
       : part,
   );
   const rendered =
-    stateProblem === undefined ? ignoreDatabaseErrors(() => listRenderedSupportParts(services)) : undefined;
+    stateProblem === undefined ? ignoreDatabaseErrors(() => listConfigFileSupportParts(services)) : undefined;
   const unit = await host.files.stat(k0sUnitFilePath("k0scontroller"));
   return [
     { name: "status.json", read: async () => ({ json: await status.node() }) },

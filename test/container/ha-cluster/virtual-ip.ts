@@ -8,7 +8,7 @@ import { TEST_CLUSTER_VIP } from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
 import { BRIDGE_NAME } from "../../../sandbox/container/network.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
-import { runProgramOrThrow, runSandboxHostProgram } from "../../../sandbox/container/process.ts";
+import { runProgramOrThrow, runOnSandboxHost } from "../../../sandbox/container/process.ts";
 import {
   FLEET_CONTROLLERS,
   type HaFleet,
@@ -24,7 +24,7 @@ const VRRP_MULTICAST_GROUP = "224.0.0.18";
 
 /** Returns the MAC addresses that answer ARP for the virtual IP within a second. */
 async function probeHolders({ lab }: HaFleet): Promise<string> {
-  const { stdout } = await runSandboxHostProgram([
+  const { stdout } = await runOnSandboxHost([
     ...lab.network.enter,
     "arping",
     "-b",
