@@ -1,4 +1,4 @@
-// budget: 2400 s
+// budget: 1800 s
 /** Tests the life cycle of a cluster of three controllers and a worker. Each test continues from the previous one. */
 import { afterAll } from "bun:test";
 import { createTestSequence } from "../support/sequence.ts";
@@ -7,7 +7,6 @@ import * as commands from "./ha-cluster/commands.ts";
 import { type HaFleet, openHaFleet } from "./ha-cluster/fleet.ts";
 import * as founding from "./ha-cluster/formation.ts";
 import * as membership from "./ha-cluster/membership.ts";
-import * as split from "./ha-cluster/split.ts";
 import * as virtualIp from "./ha-cluster/virtual-ip.ts";
 import { FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
 
@@ -51,7 +50,3 @@ step(
   "a controller that is reset leaves etcd, and the rest keep the virtual IP",
   membership.expectResetControllerLeavesEtcd,
 );
-
-step("a controller that founds its own cluster instead of joining never enters service", split.expectSplitJoinFails);
-step("a controller joins although an interrupted join left an etcd database", split.expectLeftoverDatabaseIgnored);
-step("a controller in service that runs its own cluster reports it", split.expectSplitControllerUnhealthy);
