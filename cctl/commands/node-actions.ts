@@ -116,7 +116,7 @@ async function restart(context: CctlContext, args: ParsedArguments): Promise<Res
   const restartable = willPrompt ? await checkUnitRestartable(client.value, unit) : ok(undefined);
   if (!restartable.ok) return restartable;
   const path = `/v1/services/${encodeURIComponent(unit)}/restart`;
-  const result = await confirmAndPost(context, client.value, path, `Restart ${unit} on`);
+  const result = await confirmAndRunAction(context, client.value, path, `Restart ${unit} on`);
   if (result.ok || context.output !== "text" || !["unknown-unit", "not-authorised"].includes(result.error.code))
     return result;
   const check = await checkUnitRestartable(client.value, unit);
@@ -244,10 +244,10 @@ async function runAction(
   question: string,
 ): Promise<Result<number, AppError>> {
   const client = await createNodeClient(context, args.positionals[0] ?? "");
-  return client.ok ? confirmAndPost(context, client.value, path, question) : client;
+  return client.ok ? confirmAndRunAction(context, client.value, path, question) : client;
 }
 
-async function confirmAndPost(
+async function confirmAndRunAction(
   context: CctlContext,
   client: NodeClient,
   path: string,

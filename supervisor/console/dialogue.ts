@@ -8,8 +8,8 @@ import type { TypedLine } from "./typed-line.ts";
 export type DialogueRequestResult =
   | { readonly ok: true; readonly json: unknown }
   /**
-   * `lines` holds the error message, formatted for display. `isOperationStarted` is set if the change was completed or started, or
-   * may have been because the response was lost.
+   * `lines` holds the error message, formatted for display. `isOperationStarted` is set if the change was completed
+   * or started, or may have been because the response was lost.
    */
   | { readonly ok: false; readonly lines: readonly string[]; readonly isOperationStarted?: true };
 
