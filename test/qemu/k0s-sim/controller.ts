@@ -78,8 +78,8 @@ export async function runSimController(argv: readonly string[]): Promise<void> {
   };
   writeSimRuntimeConfig(runtime);
 
-  // A node with etcd data has already joined and no longer needs a token.
-  const token = existsSync(join(dataDir, "etcd/member")) ? undefined : readSimJoinToken(parsed);
+  // Like k0s, the simulator takes etcd's database as proof that the node has joined.
+  const token = existsSync(join(dataDir, SIM_DATASTORE_PATHS.etcd)) ? undefined : readSimJoinToken(parsed);
   if (token !== undefined) {
     const errorPrefix = "failed to join controller: failed to create join client: failed to decode token";
     await joinSimControlPlane(decodeSimJoinToken(token, errorPrefix), dataDir, config);
