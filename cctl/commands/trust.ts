@@ -21,7 +21,7 @@ export const trustCommand: CctlCommand = {
     {
       name: "fingerprint",
       value: "SHA256:…",
-      help: "Expect this fingerprint from the node (default: prompt to compare)",
+      help: "Save this fingerprint without connecting (default: prompt to compare)",
     },
     { name: "name", value: "NAME", help: "Set the node's local name" },
   ],
