@@ -2,6 +2,7 @@
  * Determines a node's membership in its cluster and executes the steps that leave it. They run before a reset's point
  * of no return.
  */
+import { K0S_UNITS } from "./remove-k0s.ts";
 import type { Role } from "../../config/document.ts";
 import { runK0sCommand } from "../../k0s/call.ts";
 import { k0sArgvForDisplay, k0sUnitFilePath } from "../../k0s/paths.ts";
@@ -24,7 +25,6 @@ import type {
 } from "./model.ts";
 import { removeEtcdMember } from "../../k0s/cluster/leave.ts";
 
-const UNITS = ["k0scontroller", "k0sworker"] as const;
 const TOOL_TIMEOUT_MS = 120_000;
 const DRAIN_TIMEOUT_MS = 120_000;
 const PEER_TIMEOUT_MS = 5_000;
@@ -137,7 +137,7 @@ export async function readClusterMembership(
 ): Promise<Result<ClusterMembership, AppError>> {
   const { role, storage } = node;
   let isInstalled = node.isInService;
-  for (const unit of UNITS) {
+  for (const unit of K0S_UNITS) {
     const found = await host.files.stat(k0sUnitFilePath(unit));
     if (!found.ok) return found;
     isInstalled ||= found.value !== null;
