@@ -104,7 +104,7 @@ describe("seed media", () => {
         await vm.shell.waitReady(LONG_MS);
         expect(await vm.shell.must("cat /etc/corium/config.yaml")).toBe((DOCUMENT + links).trim());
         await markClockSynchronized(vm.shell);
-        await vm.console.expect(/phase: in-service/, LONG_MS, { unless: /phase: failed/ });
+        await vm.console.expect(/phase: in-service/, LONG_MS, { unless: /^error: .*\n/m });
         const readNodeAddress = "k0s kubectl get node unattended -o 'jsonpath={.status.addresses[0].address}'";
         expect(await vm.shell.must(readNodeAddress, LONG_MS)).toBe("192.168.77.21");
         const addresses = await vm.shell.must("ip -o address show scope global | awk '{ print $4 }'");
