@@ -65,8 +65,12 @@ export function chooseAddressesToRecord(
   };
 }
 
+/** Returns the virtual IP without its prefix length, or undefined if HA is off. */
+export const getVirtualIp = (ha: Document["ha"] | undefined): string | undefined =>
+  ha?.enabled === true ? ha.virtualIP?.split("/")[0] : undefined;
+
 /** Lists the addresses in a document at which another controller may respond. */
 export function listControllerAddresses({ cluster, ha }: Document): readonly string[] {
-  const shared = ha.enabled ? [ha.virtualIP?.split("/")[0], ...ha.unicastPeers] : [];
-  return [cluster.endpoint, ...shared].filter((address) => address !== undefined);
+  const peers = ha.enabled ? ha.unicastPeers : [];
+  return [cluster.endpoint, getVirtualIp(ha), ...peers].filter((address) => address !== undefined);
 }

@@ -13,7 +13,8 @@ export const KUBELET_KUBECONFIG_PATH = `${K0S_DATA_DIR}/kubelet.conf`;
 export const ADMIN_KUBECONFIG_PATH = `${K0S_DATA_DIR}/pki/admin.conf`;
 export const SYSTEMD_UNIT_DIRECTORY = "/etc/systemd/system";
 
-export type K0sUnitName = "k0scontroller" | "k0sworker";
+export const K0S_UNITS = ["k0scontroller", "k0sworker"] as const;
+export type K0sUnitName = (typeof K0S_UNITS)[number];
 
 export const k0sUnitFilePath = (unit: K0sUnitName): string => `${SYSTEMD_UNIT_DIRECTORY}/${unit}.service`;
 

@@ -5,7 +5,6 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { NodeClient } from "./client.ts";
 
-export const K0S_UNITS = ["k0scontroller", "k0sworker"];
 /** The log sources that `cctl logs` accepts on every node, besides the k0s units. */
 export const NON_K0S_LOG_SOURCES = ["corium-apid", "corium-bootstrap", "kernel", "boot"];
 

@@ -11,7 +11,8 @@ import { escapeControlChars } from "../output/printable.ts";
 import { readResumableStream, type LogStreamRequest } from "../client/read-stream.ts";
 import { formatAuditLine, formatEventLine } from "../output/lists.ts";
 import { formatCompactLogLine, formatRawLogLine } from "../output/log-line.ts";
-import { K0S_UNITS, NON_K0S_LOG_SOURCES, withLogUnitSuggestion } from "../client/units.ts";
+import { K0S_UNITS } from "../../k0s/paths.ts";
+import { NON_K0S_LOG_SOURCES, withLogUnitSuggestion } from "../client/units.ts";
 
 const followFlag: FlagSpec = {
   name: "follow",

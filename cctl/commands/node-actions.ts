@@ -9,7 +9,8 @@ import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { checkUnitRestartable, K0S_UNITS } from "../client/units.ts";
+import { K0S_UNITS } from "../../k0s/paths.ts";
+import { checkUnitRestartable } from "../client/units.ts";
 
 const nodeFlag: FlagSpec = {
   name: "node",

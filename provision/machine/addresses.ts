@@ -7,10 +7,6 @@ import type { NetworkLink, LinkAddress, NetworkState } from "./facts.ts";
 import { chooseAddressesToRecord, isDualStack } from "../../k0s/addresses.ts";
 import { findDefaultRoute, listGlobalAddresses, listUplinks } from "./facts.ts";
 
-/** Returns the virtual IP without its prefix length, or undefined if HA is off. */
-export const getVirtualIp = (ha: Document["ha"] | undefined): string | undefined =>
-  ha?.enabled === true ? ha.virtualIP?.split("/")[0] : undefined;
-
 /**
  * Chooses the addresses to record for the node. An overlay's address has priority. With HA it is the VRRP interface's
  * own address, and with several NICs the default route's; otherwise k0s chooses. A dual-stack cluster always uses the

@@ -2,10 +2,9 @@
  * Determines a node's membership in its cluster and executes the steps that leave it. They run before a reset's point
  * of no return.
  */
-import { K0S_UNITS } from "./remove-k0s.ts";
 import type { Role } from "../../config/document.ts";
 import { runK0sCommand } from "../../k0s/call.ts";
-import { k0sArgvForDisplay, k0sUnitFilePath } from "../../k0s/paths.ts";
+import { K0S_UNITS, k0sArgvForDisplay, k0sUnitFilePath } from "../../k0s/paths.ts";
 import { readEtcdMembers } from "../../k0s/cluster/query.ts";
 import { findOwnEtcdMember } from "../../k0s/cluster/members.ts";
 import { drainNode, readClusterNodes, setNodeCordon } from "../../k0s/nodes/drain.ts";

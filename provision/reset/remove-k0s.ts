@@ -1,6 +1,6 @@
 /** Removes k0s, its data and its unit files during a reset. */
 import { runK0sCommand } from "../../k0s/call.ts";
-import { k0sUnitFilePath } from "../../k0s/paths.ts";
+import { K0S_UNITS, k0sUnitFilePath } from "../../k0s/paths.ts";
 import { describeK0sFailure } from "../../k0s/service/control.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
@@ -13,8 +13,6 @@ import type { ResetStepDependencies } from "./model.ts";
 import { K0S_MOUNT_DIRECTORIES } from "./mounts.ts";
 import { checkResetPathsUnmounted, LEFT_BY_K0S } from "./unmount.ts";
 import { emptyDirectory, listDirectory, persistentCopyPath } from "./remove-files.ts";
-
-export const K0S_UNITS = ["k0scontroller", "k0sworker"] as const;
 
 export async function checkK0sFilesRemoved(host: Host, paths: NodePaths): Promise<Result<StepState, AppError>> {
   for (const directory of [...K0S_MOUNT_DIRECTORIES, ...LEFT_BY_K0S]) {

@@ -2,7 +2,7 @@
 import { syncDeviceArgv, wipefsArgv } from "../../disks/argv.ts";
 import { probeDiskSignatures } from "../../disks/probe.ts";
 import { diskStepExecutors } from "../../disks/run-steps.ts";
-import { k0sArgvForDisplay } from "../../k0s/paths.ts";
+import { K0S_UNITS, k0sArgvForDisplay } from "../../k0s/paths.ts";
 import {
   describeK0sFailure,
   isUnitActiveOrStarting,
@@ -20,7 +20,7 @@ import { luksCloseArgv, luksMappingName } from "../../luks/argv.ts";
 import { isLuksVolumeOpen } from "../../luks/volumes.ts";
 import type { ResetErasePhaseStep, ResetStepDependencies, ResetWipeHeadersStep } from "./model.ts";
 import { listFilesToRemoveOnReset, removeNodeFilesForReset } from "./remove-files.ts";
-import { checkK0sFilesRemoved, K0S_UNITS, removeK0s } from "./remove-k0s.ts";
+import { checkK0sFilesRemoved, removeK0s } from "./remove-k0s.ts";
 import { findMountsToUnmount, unmountAll } from "./unmount.ts";
 
 const PODS_UNIT = "corium-pods.service";

@@ -3,6 +3,8 @@
  * held back until the rollback is complete. Otherwise it would install a new add-on from the half-applied files, and
  * then uninstall it with its data once the files are restored.
  */
+import { K0S_UNITS } from "../../k0s/paths.ts";
+import { k0sServiceName } from "../../k0s/service/control.ts";
 import { recoverCniHandover } from "../../apply/handover/hand-over.ts";
 import { resumeConfirmationWaits } from "../../apply/operation.ts";
 import { recoverInterruptedApplies } from "../../apply/recover.ts";
@@ -22,7 +24,6 @@ import { recoverInterruptedRestore } from "../restore/in-service.ts";
 import { finishInterruptedOperations, listInterruptedOperations, getOperationHandle } from "../../state/runner.ts";
 
 const RETRY_INTERVAL_MS = 2_000;
-const K0S_UNITS = ["k0scontroller.service", "k0sworker.service"] as const;
 
 export interface StartupRecoveryDependencies extends ApplyDependencies {
   readonly paths: ApplyDependencies["paths"] & Pick<NodePaths, "runDir" | "config" | "resetIntent" | "resetErasing">;
@@ -84,7 +85,7 @@ async function releaseK0s({ host, paths, emit }: StartupRecoveryDependencies): P
   if (held.value === null) return ok(undefined);
   const released = await host.files.remove(k0sStartBlockerPath(paths.runDir));
   if (!released.ok) return released;
-  for (const unit of K0S_UNITS) {
+  for (const unit of K0S_UNITS.map(k0sServiceName)) {
     const started = await host.systemd.start(unit, { noBlock: true });
     if (!started.ok && started.error.code !== "unit-not-found") emit(formatError(started.error));
   }

@@ -5,7 +5,7 @@
 import type { Document } from "../../config/document.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { getVirtualIp } from "../../provision/machine/addresses.ts";
+import { getVirtualIp } from "../../k0s/addresses.ts";
 import { isK0sDataOnDataDisk } from "../../provision/first-boot/restore-plan.ts";
 import { stopK0sController } from "./datastore/swap.ts";
 import { readRestoreRecord } from "../../state/restored.ts";

@@ -4,7 +4,7 @@ import type { NodeAnswer } from "../../api/wire.ts";
 import { isAddressAssignedHere } from "../../k0s/vip/probe.ts";
 import type { VipWatchState } from "../../k0s/vip/watch.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { getVirtualIp } from "../../provision/machine/addresses.ts";
+import { getVirtualIp } from "../../k0s/addresses.ts";
 
 /**
  * Returns `NodeAnswer.ha`. Whether this node holds the virtual IP is checked now. The list of other holders is up to a

@@ -8,7 +8,7 @@ import { readEtcdMembers } from "../../k0s/cluster/query.ts";
 import { readLocalEtcdMembers } from "../../k0s/cluster/etcd-peers.ts";
 import { type EtcdMember, hostOfPeerUrl } from "../../k0s/cluster/members.ts";
 import { formatError } from "../../lib/core/app-error.ts";
-import { getVirtualIp } from "../../provision/machine/addresses.ts";
+import { getVirtualIp } from "../../k0s/addresses.ts";
 import type { DatastoreSwapDependencies } from "../restore/datastore/swap.ts";
 import { peerControllersFilePath } from "../restore/fence.ts";
 import { type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";

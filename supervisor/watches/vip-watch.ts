@@ -7,7 +7,8 @@ import { sendGratuitousArp, isAddressAssignedHere, probeAddressOwners } from "..
 import type { VipWatchUpdate, VipWatchState } from "../../k0s/vip/watch.ts";
 import { nextVipProbeDelayMs, updateVipFromProbe, recordVipOwnership } from "../../k0s/vip/watch.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { findOwnAddressOnLink, getVirtualIp, findVrrpLink } from "../../provision/machine/addresses.ts";
+import { findOwnAddressOnLink, findVrrpLink } from "../../provision/machine/addresses.ts";
+import { getVirtualIp } from "../../k0s/addresses.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import {
   createWatcherStateStore,

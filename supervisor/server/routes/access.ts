@@ -19,9 +19,8 @@ import {
   replaceKubeconfigServer,
 } from "../../../k0s/access/server.ts";
 import { replaceJoinTokenServer } from "../../../k0s/access/token.ts";
-import { overlayNodeAddress } from "../../../k0s/addresses.ts";
+import { overlayNodeAddress, getVirtualIp } from "../../../k0s/addresses.ts";
 import type { JoinTokenAnswer, KubeconfigAnswer } from "../../../api/wire.ts";
-import { getVirtualIp } from "../../../provision/machine/addresses.ts";
 import { type RunningControllerConfig, requireController } from "../controller.ts";
 import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
