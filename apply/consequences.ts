@@ -6,8 +6,9 @@ import { getAutoUpgradeAction } from "../config/auto-upgrade-action.ts";
 import { usableAgeRecipients } from "../config/age-key.ts";
 import type { DocumentDiff } from "./classify.ts";
 import { isSameJson } from "./canonical.ts";
+import { isSameFieldValue } from "./fields.ts";
 import { listImageBundlesToImport, isSameImageBundle } from "../provision/images/model.ts";
-import type { NodeConfigPart } from "../provision/parts/table.ts";
+import { listConfigPartsForFiles, type NodeConfigPart } from "../provision/parts/table.ts";
 import { findPeerByKey } from "../wireguard/peer-changes.ts";
 
 const findByName = <T extends { readonly name: string }>(list: readonly T[], name: string): T | undefined =>
@@ -34,18 +35,30 @@ function describePeers(running: Document, proposal: Document): readonly string[]
     return [...new Set([...before, ...peers].map(({ publicKey }) => publicKey))].flatMap((key) => {
       const [old, next] = [findPeerByKey(before, key), findPeerByKey(peers, key)];
       const what = old === undefined ? "added" : next === undefined ? "removed" : "changed";
-      return isSameJson(old, next) ? [] : [`overlay ${name}: peer ${key} is ${what}`];
+      return isSameFieldValue("wireguard[].peers[]", old, next) ? [] : [`overlay ${name}: peer ${key} is ${what}`];
     });
   });
 }
 
+/**
+ * Lists the changed parts that could cut the node off. If no overlay field has changed, an overlay's file differs only
+ * in the order of its peers and ranges, and rewriting it changes no peer.
+ */
+export function listLockoutParts(
+  files: readonly { readonly path: string }[],
+  { fields }: Pick<DocumentDiff, "fields">,
+): readonly NodeConfigPart[] {
+  const isOverlayChanged = fields.some(({ path }) => path.startsWith("wireguard["));
+  return listConfigPartsForFiles(files).filter(
+    ({ name, canDisconnectNode }) => canDisconnectNode && (name !== "overlay" || isOverlayChanged),
+  );
+}
+
 export const describeLockoutRisks = (parts: readonly NodeConfigPart[]): readonly string[] =>
-  parts
-    .filter(({ canDisconnectNode }) => canDisconnectNode)
-    .map(
-      ({ name }) =>
-        `changing the ${name} may make the node unreachable; the change rolls back unless confirmed (--confirm-within)`,
-    );
+  parts.map(
+    ({ name }) =>
+      `changing the ${name} may make the node unreachable; the change rolls back unless confirmed (--confirm-within)`,
+  );
 
 function describeUpgrades(running: Document, proposal: Document): readonly string[] {
   const { schedule, source } = proposal.upgrades;
@@ -64,7 +77,7 @@ function describeUpgrades(running: Document, proposal: Document): readonly strin
 }
 
 function describeBackups(running: Document, { backup }: Document): readonly string[] {
-  if (isSameJson(running.backup, backup)) return [];
+  if (isSameFieldValue("backup", running.backup, backup)) return [];
   if (backup === undefined) return ["backups are disabled; existing backups are kept"];
   const { length } = usableAgeRecipients(backup.recipients);
   if (length === 0) return ["no backups are made: backup.recipients has no operator key"];
@@ -92,7 +105,7 @@ function describeImages(running: Document, proposal: Document): readonly string[
 }
 
 function describeBackupStore(running: Document, { backupStore }: Document): readonly string[] {
-  if (isSameJson(running.backupStore, backupStore)) return [];
+  if (isSameFieldValue("backupStore", running.backupStore, backupStore)) return [];
   const senders = backupStore?.senders.map(({ name }) => name).join(", ") ?? "";
   if (senders === "") return ["this node stops accepting backups from other nodes; existing backups are kept"];
   return [`backups from ${senders} are accepted and stored in ${backupStore?.path}`];

@@ -36,14 +36,28 @@ type PlainObject = Readonly<Record<string, unknown>>;
 const UNORDERED_LIST_PATHS = findDocumentFieldPatterns(({ isSet }) => isSet === true);
 
 /**
- * Normalizes a field's value for comparison: lists whose order has no meaning are sorted and deduplicated. Other
- * values, and lists that are already sorted, come out unchanged.
+ * Normalizes a field's value for comparison: lists whose order has no meaning are sorted and deduplicated, at any
+ * depth. Only comparisons use the result. Files are rendered in the written order, as earlier releases rendered them.
  */
-export function normalizeFieldValue(path: string, value: unknown): unknown {
-  if (!Array.isArray(value) || !UNORDERED_LIST_PATHS.includes(path.replace(/\[[^\]]*\]/g, "[]"))) return value;
-  const items = new Map(value.map((item: unknown) => [canonicalJson(item), item]));
-  return [...items].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, item]) => item);
+export const normalizeFieldValue = (path: string, value: unknown): unknown =>
+  sortUnorderedLists(path.replace(/\[[^\]]*\]/g, "[]"), value);
+
+function sortUnorderedLists(pattern: string, value: unknown): unknown {
+  if (typeof value !== "object" || value === null) return value;
+  if (!UNORDERED_LIST_PATHS.some((list) => list.startsWith(pattern))) return value;
+  if (!Array.isArray(value)) {
+    const fields = Object.entries(value);
+    return Object.fromEntries(fields.map(([key, field]) => [key, sortUnorderedLists(`${pattern}.${key}`, field)]));
+  }
+  const items = value.map((item: unknown) => sortUnorderedLists(`${pattern}[]`, item));
+  if (!UNORDERED_LIST_PATHS.includes(pattern)) return items;
+  const distinct = new Map(items.map((item) => [canonicalJson(item), item]));
+  return [...distinct].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, item]) => item);
 }
+
+/** Returns true if two values of a field differ at most in the order of lists whose order has no meaning. */
+export const isSameFieldValue = (path: string, a: unknown, b: unknown): boolean =>
+  isSameJson(normalizeFieldValue(path, a), normalizeFieldValue(path, b));
 
 /** Returns true for values that count as absent: undefined, null, false, and an empty map or list. */
 const isEmptyValue = (value: unknown): boolean =>

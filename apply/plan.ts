@@ -16,7 +16,7 @@ import { K0S_CONFIG_PATH, type K0sUnitName } from "../k0s/paths.ts";
 import { renderNodeConfig, type RenderedNodeConfig } from "../provision/parts/render.ts";
 import type { OverwrittenHandEdit } from "./keep-hand-edits.ts";
 import { diffDocuments, type DocumentDiff } from "./classify.ts";
-import { describeApplyEffects, describeLockoutRisks, describeApplyRollback } from "./consequences.ts";
+import { describeApplyEffects, describeLockoutRisks, describeApplyRollback, listLockoutParts } from "./consequences.ts";
 import { addressMoveToFieldChange, describeAddressMove, type AddressMove } from "./move/plan.ts";
 import { isEquivalentK0sConfig } from "./overrides.ts";
 import { formatMaskedDiff } from "./diff.ts";
@@ -146,7 +146,7 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
     consequences: [
       ...describeApplyEffects(running, proposal, diff),
       ...(move === undefined ? [] : describeAddressMove(proposal, move)),
-      ...describeLockoutRisks(listConfigPartsForFiles(files)),
+      ...describeLockoutRisks(listLockoutParts(files, diff)),
     ],
     undo: describeApplyRollback(diff, { fileCount: files.length, isConfirmed: input.isConfirmed === true }),
     warnings: after.findings,

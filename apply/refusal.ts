@@ -8,7 +8,7 @@ import { CONFIRM_WITHIN_RANGE } from "./confirmation.ts";
 import { formatK0sUpgradeHint } from "./k0s-version.ts";
 import type { ApplyPlan } from "./plan.ts";
 import { type ApplyRefusal, applyRefusal, type ApplyRequest } from "./service/model.ts";
-import { listConfigPartsForFiles } from "../provision/parts/table.ts";
+import { listLockoutParts } from "./consequences.ts";
 
 interface RefusalContext extends Pick<ApplyRequest, "isDryRun" | "confirmWithinMs" | "isCoordinated"> {
   /** The manifest stack that GitOps now owns. */
@@ -69,7 +69,7 @@ export function findApplyRefusal({ diff, files }: ApplyPlan, context: RefusalCon
     );
   }
   const isGuarded = diff.result === "guarded";
-  const mayLockOut = isGuarded || listConfigPartsForFiles(files).some((part) => part.canDisconnectNode);
+  const mayLockOut = isGuarded || listLockoutParts(files, diff).length > 0;
   if (!mayLockOut || isDryRun || confirmWithinMs !== undefined) return undefined;
   const guarded = diff.fields.filter((field) => !isGuarded || field.class === "guarded");
   const error = `changing ${guarded.map(({ path }) => path).join(", ")} could lock you out, so the change must be confirmed or it rolls back: set a time limit with --confirm-within 2m (confirmWithin, ${CONFIRM_WITHIN_RANGE.words}); nothing was changed`;

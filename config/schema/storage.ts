@@ -274,6 +274,7 @@ export const zfsSchema = z
               .default("stripe")
               .meta({ description: "Layout of the vdev.", examples: ["mirror"] }),
             devices: z.array(device).meta({
+              isSet: true,
               description: "Disks in the vdev.",
               rule: "at least 1 disk for stripe, 2 for mirror and raidz, 3 for raidz2, and 4 for raidz3",
               examples: [diskList(["0008", "0009"])],
@@ -282,6 +283,7 @@ export const zfsSchema = z
         )
         .meta({
           class: "immutable",
+          isSet: true,
           description: "The vdevs that make up the pool.",
           rule: "at least one vdev",
           examples: [[{ type: "mirror", devices: diskList(["0008", "0009"]) }]],

@@ -125,6 +125,7 @@ export const wireguardSchema = z
               }),
             allowedIPs: z.array(address).meta({
               minItems: 1,
+              isSet: true,
               normal: (ranges: string[]) => [...new Set(ranges.map(clearCidrHostBits))],
               description: "IP ranges routed to the peer. If ranges are nested, the longest prefix wins.",
               rule: "at least one range as IP/prefix; two peers must not have the same range",
@@ -152,6 +153,7 @@ export const wireguardSchema = z
         .default([])
         .meta({
           class: "guarded",
+          isSet: true,
           description: "Peers that are reachable through this interface.",
           examples: [[PEER_EXAMPLE]],
         }),
