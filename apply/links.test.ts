@@ -57,6 +57,42 @@ test("also rewrites the parent links' files, without which networkd would not re
   expect(names).toEqual(["bond0.netdev", "bond0.network", "eno2.network", "v.netdev"]);
 });
 
+test("recreates a bond and has its members rejoin when its options change, and on a rollback", async () => {
+  const { post, tell, network } = nodeWith(linksWithBondAndVlan("802.3ad", 7));
+  const options = () => network.devices.get("bond0")?.match(/LACP.*|TransmitHash.*/g) ?? [];
+  const changed = await post(linksWithBondAndVlan("802.3ad, lacpRate: fast, transmitHashPolicy: layer3+4", 7));
+  const names = changed.kind === "answer" ? changed.answer.files.map(({ path }) => path.split("corium-")[1]) : [];
+  expect(names).toEqual(["bond0.netdev", "eno2.network"]);
+  expect(options()).toEqual(["LACPTransmitRate=fast", "TransmitHashPolicy=layer3+4"]);
+  await tell(changed, "take-back");
+  expect(options()).toEqual([]);
+  expect(network.devices.get("bond0")).toContain("Mode=802.3ad");
+});
+
+test("one apply adds a VLAN and its sysctl, which later returns to the default of new interfaces", async () => {
+  const { post, tell, fake, network } = nodeWith(`links: [${PRIMARY_LINK}]`);
+  const path = "/proc/sys/net/ipv4/conf/eno1.7/rp_filter";
+  fake.put("/proc/sys/net/ipv4/conf/default/rp_filter", "2");
+  fake.programs.set("tee", ({ argv, stdin }) => {
+    if (argv[1] !== path || !network.devices.has("eno1.7")) return { exitCode: 1, stderr: "No such file or directory" };
+    fake.put(path, typeof stdin === "string" ? stdin : "");
+    return "";
+  });
+  const links = `links: [${PRIMARY_LINK}, {name: eno1.7, vlan: {link: eno1, id: 7}}]`;
+  const withSysctl = (link: string) => ({
+    text: `role: single\nnode: {name: n1, sysctls: {net/ipv4/conf/${link}/rp_filter: 0}}\n${links}`,
+    confirmWithinMs: 60_000,
+  });
+  expect(await post("", withSysctl("eno1.8"))).toMatchObject({
+    body: { reason: "rolled-back", error: expect.stringContaining("does not exist") },
+  });
+  expect(await post("", { ...withSysctl("eno1.7"), isDryRun: true })).toMatchObject({ answer: { status: "planned" } });
+  await tell(await post("", withSysctl("eno1.7")), "confirm");
+  expect(fake.text(path)).toBe("0\n");
+  await tell(await post(links), "confirm");
+  expect(fake.text(path)).toBe("2\n");
+});
+
 test("a rollback restores the MTU", async () => {
   const { post, tell, network } = nodeWith(`links: [${PRIMARY_LINK}]`);
   const changed = await post(`links: [${PRIMARY_LINK}, {match: "${FAKE_INTERFACE_MACS.eno2}", mtu: 9000}]`);

@@ -101,3 +101,13 @@ export const isAssignableAddress = (ip: IpAddress): boolean => isUnicastAddress(
 export const isUsableHostInSubnet = (network: Cidr, ip: IpAddress): boolean =>
   cidrContains(network, ip) &&
   (network.last - network.first < 2n || (ip.value !== network.first && (ip.family === 6 || ip.value !== network.last)));
+
+/** Returns true for addresses in fe80::/10, which every link has, so that they mean nothing without an interface. */
+export const isIpv6LinkLocal = (ip: IpAddress): boolean => ip.family === 6 && isLinkLocal(ip);
+
+/** Returns true if a router is in none of a link's subnets, given as IP/prefix. Every link is in fe80::/10. */
+export function isOutsideSubnets(router: string, subnets: readonly string[]): boolean {
+  const ip = parseIp(router);
+  if (ip === undefined || isIpv6LinkLocal(ip)) return false;
+  return !subnets.flatMap((subnet) => parseCidr(subnet) ?? []).some((subnet) => cidrContains(subnet, ip));
+}

@@ -36,7 +36,16 @@ export const isSafeInterfaceName = (text: string): boolean =>
  */
 export const isLinkName = (text: string): boolean => /^[A-Za-z0-9][A-Za-z0-9._:@-]{0,14}$/.test(text);
 
-export const isMacAddress = (text: string): boolean => /^[0-9a-f]{2}(?::[0-9a-f]{2}){5}$/i.test(text);
+/** Checks a MAC address as Linux (`52:54:00:ab:cd:ef`), Windows (`52-54-00-AB-CD-EF`) or a switch (`5254.00ab.cdef`) prints it. */
+export const isMacAddress = (text: string): boolean =>
+  /^(?:[\da-f]{2}([:-])(?:[\da-f]{2}\1){4}[\da-f]{2}|[\da-f]{4}([.-])[\da-f]{4}\2[\da-f]{4})$/i.test(text);
+
+/**
+ * Rewrites a MAC address in lower case with colons, the only spelling that k0s matches. An interface name is returned
+ * unchanged.
+ */
+export const normalizeInterfaceMatch = (match: string): string =>
+  isMacAddress(match) ? (match.toLowerCase().match(/[\da-f]{2}/g) ?? []).join(":") : match;
 
 /** Checks a Kubernetes `[prefix/]name` key, like IsQualifiedName in apimachinery. */
 export function isKubernetesQualifiedName(text: string): boolean {

@@ -64,6 +64,11 @@ export const DOCUMENT_FINDING_CODES = {
     meaning: "the node is set to check for new releases, but no release source is configured",
   },
   "no-dns": { severity: "warning", meaning: "all links have static addresses, and no DNS server is set" },
+  "off-subnet": { severity: "warning", meaning: "a router is outside the subnets of its link, which may be a typo" },
+  "link-local": {
+    severity: "warning",
+    meaning: "a server has an IPv6 link-local address, which the node cannot reach",
+  },
   overruled: { severity: "warning", meaning: "a field has no effect, because another field overrides it" },
 } as const satisfies Readonly<Record<string, { readonly severity: "error" | "warning"; readonly meaning: string }>>;
 

@@ -1,9 +1,15 @@
-import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
+import { joinWithOr, problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
 /** Messages about invalid `links`, `dns` and `time` settings. */
 export const networkValidationMessages = {
   address: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is not a valid host IP address`, "e.g. 192.0.2.1 or 2001:db8::1"),
+    problem(
+      "value",
+      `${quoteUserText(text)} is not a valid host IP address`,
+      text.includes("%")
+        ? "remove the interface after %; a router may be link-local without it, but a DNS server cannot be link-local, because pods could not reach it"
+        : "e.g. 192.0.2.1 or 2001:db8::1",
+    ),
   ownAddress: (text: string): ValidationProblem =>
     problem(
       "value",
@@ -47,11 +53,35 @@ export const networkValidationMessages = {
     problem("conflict", `MTU ${mtu} exceeds the parent link's MTU of ${most}`, "raise the mtu of the parent link"),
   ipv6Mtu: (mtu: number): ValidationProblem =>
     problem("conflict", `IPv6 needs an MTU of at least 1280, got ${mtu}`, "raise the mtu"),
-  offLink: (router: string): ValidationProblem =>
+  routerNotAHost: (router: string): ValidationProblem =>
     problem(
       "conflict",
-      `router ${quoteUserText(router)} is not another host in a subnet of this link`,
-      "use a router address in the same subnet as one of the link's addresses",
+      `router ${quoteUserText(router)} is the link's own address, or the first or last address of its subnet`,
+      "use the address of the router",
+    ),
+  routerWithoutAddress: (router: string, family: number): ValidationProblem =>
+    problem(
+      "conflict",
+      `router ${quoteUserText(router)} is unreachable, because this link has no IPv${family} address`,
+      `add one to addresses, or set dhcp${family}: true`,
+    ),
+  offSubnet: (router: string, family: number): ValidationProblem =>
+    problem(
+      "off-subnet",
+      `router ${quoteUserText(router)} is outside the subnets of this link; the node assumes that it is directly reachable`,
+      `check the address and the prefix length; if they are correct, add a route to ${router}/${family === 4 ? 32 : 128} without via`,
+    ),
+  linkLocalServer: (address: string): ValidationProblem =>
+    problem(
+      "link-local",
+      `${quoteUserText(address)} is a link-local address, which is unreachable without an interface`,
+      "use a global or unique local (fd00::/8) address of that host",
+    ),
+  bondOption: (option: string, mode: string, modes: readonly string[]): ValidationProblem =>
+    problem(
+      "conflict",
+      `${option} does not apply to a bond in mode ${mode}`,
+      `remove it, or set mode to ${joinWithOr(modes)}`,
     ),
   secondGateway: (family: number, first: string): ValidationProblem =>
     problem(

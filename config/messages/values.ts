@@ -301,7 +301,13 @@ export const invalidValueMessages = {
       "use only letters, digits and . _ + -, without a directory",
     ),
   sysctlName: (): ValidationProblem =>
-    problem("value", "invalid kernel parameter name", "use dots as `sysctl -a` does, e.g. vm.max_map_count"),
+    problem(
+      "value",
+      "invalid kernel parameter name",
+      "use a name from `sysctl -a` or a path below /proc/sys, e.g. vm.max_map_count or vm/max_map_count",
+    ),
+  sysctlRepeated: (first: string): ValidationProblem =>
+    problem("conflict", `this is another spelling of the parameter ${quoteUserText(first)}`, "keep one of the two"),
   sysctlTaken: (name: string): ValidationProblem =>
     problem(
       "value",

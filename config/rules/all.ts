@@ -9,6 +9,7 @@ import { checkHostSettings } from "./host.ts";
 import { validateJoinConfig } from "./join.ts";
 import { checkK0sPatch } from "./k0s.ts";
 import { checkKubernetesVersion } from "./kubernetes.ts";
+import { checkLinkLocalServers } from "./link-local.ts";
 import { validateLinksConfig } from "./links.ts";
 import { validateLuksConfig } from "./luks.ts";
 import { validateManifests } from "./manifests.ts";
@@ -58,6 +59,7 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   validateNoDiskUsedTwice,
   validateMountPoints,
   validateLinksConfig,
+  checkLinkLocalServers,
   validateWireguardConfig,
   validateWireguardAllowedIps,
 ];

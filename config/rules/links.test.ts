@@ -66,7 +66,50 @@ testRuleCases([
     `{${FIXED}}, {match: eno2, addresses: [192.0.2.10/25]}`,
     "conflict links[1].addresses[0]",
   ),
-  links("refuses a gateway outside the subnet", `{${FIXED}, gateway: 198.51.100.1}`, "conflict links[0].gateway"),
+  links("warns about a gateway outside the subnet", `{${FIXED}, gateway: 198.51.100.1}`, "off-subnet links[0].gateway"),
+  links(
+    "warns about an IPv6 next hop outside the subnet",
+    '{match: eno1, addresses: ["2001:db8::2/64"], routes: [{to: "::/0", via: "2001:db8:1::1"}]}',
+    "off-subnet links[0].routes[0].via",
+  ),
+  links(
+    "accepts any gateway for a /32 or /128 address",
+    '{match: eno1, addresses: [192.0.2.10/32, "2001:db8::2/128"], gateway: [198.51.100.1, "2001:db8:1::1"]}',
+  ),
+  links(
+    "accepts a gateway that a link route leads to",
+    `{${FIXED}, gateway: 198.51.100.1, routes: [{to: 198.51.100.1/32}]}`,
+  ),
+  links(
+    "refuses a gateway of a family that the link has no address in",
+    `{${FIXED}, gateway: "fe80::1"}`,
+    "conflict links[0].gateway",
+  ),
+  links(
+    "accepts the bond options with LACP",
+    "{name: b, bond: {members: [eno1], mode: 802.3ad, lacpRate: fast, transmitHashPolicy: layer3+4}}",
+  ),
+  links(
+    "refuses the bond options in the default mode",
+    "{name: b, bond: {members: [eno1], lacpRate: fast, transmitHashPolicy: layer3+4}}",
+    "conflict links[0].bond.lacpRate",
+    "conflict links[0].bond.transmitHashPolicy",
+  ),
+  links(
+    "refuses only the LACP rate with balance-xor",
+    "{name: b, bond: {members: [eno1], mode: balance-xor, lacpRate: slow, transmitHashPolicy: layer2+3}}",
+    "conflict links[0].bond.lacpRate",
+  ),
+  links(
+    "reports only the mode if that is invalid",
+    "{name: b, bond: {members: [eno1], mode: lacp, lacpRate: fast}}",
+    "value links[0].bond.mode",
+  ),
+  links(
+    "recognizes a MAC address with hyphens and in dotted groups",
+    "{match: 52-54-00-00-00-0A}, {match: 5254.0000.000a}",
+    "conflict links[1].match",
+  ),
   links("refuses its own address as the gateway", `{${FIXED}, gateway: 192.0.2.10}`, "conflict links[0].gateway"),
   links(
     "refuses the broadcast address as the gateway",
@@ -133,5 +176,6 @@ testRuleCases([
     'role: single\ndns: {search: ["a\\nDNS=192.0.2.9"]}',
     "value dns.search[0]",
   ],
+  ["refuses a search domain that is only a dot", 'role: single\ndns: {search: ["."]}', "value dns.search[0]"],
   ["refuses two NTP servers in one entry", 'role: single\ntime: {servers: ["a b"]}', "value time.servers[0]"],
 ]);

@@ -1,7 +1,16 @@
-import { cidrContains, isLinkLocal, isUsableHostInSubnet, parseCidr, parseIp } from "../ip.ts";
+import {
+  type Cidr,
+  cidrContains,
+  type IpAddress,
+  isOutsideSubnets,
+  isUsableHostInSubnet,
+  parseCidr,
+  parseIp,
+} from "../ip.ts";
 import { networkValidationMessages } from "../messages/links.ts";
+import { normalizeInterfaceMatch } from "../names.ts";
 import { formatDocumentPath, type DocumentFieldPath } from "../path.ts";
-import { ETHERNET_MTU, normalizeInterfaceMatch, normalizeNetworkCidr, DEFAULT_ROUTE_METRIC } from "../schema/links.ts";
+import { DEFAULT_BOND_MODE, ETHERNET_MTU, normalizeNetworkCidr, DEFAULT_ROUTE_METRIC } from "../schema/links.ts";
 import type { PartiallyValidDocument } from "../schema/root.ts";
 import { checkMutuallyExclusiveFields, definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
@@ -15,8 +24,7 @@ export function validateLinksConfig(context: ValidationRuleContext): void {
   );
   for (const [at, link] of links) {
     checkKind(context, at);
-    if (link.bond?.members?.length === 0)
-      context.report([...at, "bond", "members"], networkValidationMessages.membersMissing());
+    checkBond(context, at, link);
     checkParent(context, at, link);
     checkRouters(context, at, link);
     const hasIpv6 =
@@ -137,19 +145,44 @@ function checkRouters(context: ValidationRuleContext, at: DocumentFieldPath, lin
     else context.report(path, networkValidationMessages.routeFamily(to, via));
   }
   if (!context.isValidAt([...at, "addresses"])) return;
-  const own = definedEntriesWithIndex(link.addresses).flatMap(([, text]) => parseCidr(text) ?? []);
+  const addresses = definedEntriesWithIndex(link.addresses).map(([, text]) => text);
+  const linkRoutes = definedEntriesWithIndex(link.routes).flatMap(([index, { to = "" }]) =>
+    context.given([...at, "routes", index, "via"]) ? [] : (parseCidr(to) ?? []),
+  );
   for (const [path, text] of routers) {
     const ip = parseIp(text);
     // With DHCP the subnet is not known offline, so the gateway cannot be checked.
     if (ip === undefined || (ip.family === 4 ? link.dhcp4 : link.dhcp6) === true) continue;
-    // In IPv6 the subnet's first address is a valid gateway: it is the subnet-router anycast address (RFC 4291, 2.6.1).
-    const isOnLink = own.some((cidr) =>
-      ip.family === 4
-        ? isUsableHostInSubnet(cidr, ip)
-        : cidrContains(cidr, ip) || (cidr.ip.family === 6 && isLinkLocal(ip)),
-    );
-    if (!isOnLink || own.some((cidr) => cidr.ip.value === ip.value))
-      context.report(path, networkValidationMessages.offLink(text));
+    const own = addresses.flatMap((address) => parseCidr(address) ?? []).filter((cidr) => cidr.ip.family === ip.family);
+    if (own.length === 0) context.report(path, networkValidationMessages.routerWithoutAddress(text, ip.family));
+    else if (isOutsideSubnets(text, addresses)) {
+      // A /32 or /128 address has no subnet for the router to be in, and a link route states where the router is.
+      const isIntended =
+        own.every(({ first, last }) => first === last) || linkRoutes.some((to) => cidrContains(to, ip));
+      if (!isIntended) context.report(path, networkValidationMessages.offSubnet(text, ip.family));
+    } else if (!isAnotherHost(ip, own)) context.report(path, networkValidationMessages.routerNotAHost(text));
+  }
+}
+
+/** In IPv6 the subnet's first address is a valid router: it is the subnet-router anycast address (RFC 4291, 2.6.1). */
+const isAnotherHost = (ip: IpAddress, own: readonly Cidr[]): boolean =>
+  own.every((cidr) => cidr.ip.value !== ip.value) &&
+  (ip.family === 6 || own.some((cidr) => isUsableHostInSubnet(cidr, ip)));
+
+/** The bond modes that use each option. The kernel ignores an option in any other mode. */
+const BOND_OPTION_MODES = [
+  ["lacpRate", ["802.3ad"]],
+  ["transmitHashPolicy", ["802.3ad", "balance-xor", "balance-tlb", "balance-alb"]],
+] as const;
+
+function checkBond(context: ValidationRuleContext, at: DocumentFieldPath, { bond }: LinkDraft): void {
+  if (bond?.members?.length === 0)
+    context.report([...at, "bond", "members"], networkValidationMessages.membersMissing());
+  if (!context.isValidAt([...at, "bond", "mode"])) return;
+  const mode = bond?.mode ?? DEFAULT_BOND_MODE;
+  for (const [option, modes] of BOND_OPTION_MODES) {
+    if (bond?.[option] !== undefined && !modes.some((each) => each === mode))
+      context.report([...at, "bond", option], networkValidationMessages.bondOption(option, mode, modes));
   }
 }
 

@@ -9,14 +9,8 @@ import {
 } from "../ip.ts";
 import { networkValidationMessages } from "../messages/links.ts";
 import { invalidValueMessages } from "../messages/values.ts";
-import { isDnsName, isSafeInterfaceName, isLinkName, isMacAddress } from "../names.ts";
-import {
-  boundedListSchema,
-  CIDR_CONSTRAINTS,
-  hostnameOrIpSchema,
-  checkedStringSchema,
-  integerRangeSchema,
-} from "./fields.ts";
+import { isDnsName, isSafeInterfaceName, isLinkName, isMacAddress, normalizeInterfaceMatch } from "../names.ts";
+import { boundedListSchema, CIDR_CONSTRAINTS, checkedStringSchema, integerRangeSchema } from "./fields.ts";
 
 /**
  * The metric for gateways and for routes without one. It takes priority over routes from DHCP and router
@@ -24,9 +18,7 @@ import {
  */
 export const DEFAULT_ROUTE_METRIC = 100;
 export const ETHERNET_MTU = 1500;
-
-/** Lower-cases a MAC address so that it has one spelling. An interface name is returned unchanged. */
-export const normalizeInterfaceMatch = (match: string): string => (isMacAddress(match) ? match.toLowerCase() : match);
+export const DEFAULT_BOND_MODE = "active-backup";
 
 const interfaceMatch = checkedStringSchema(
   (value) => (isLinkName(value) || isMacAddress(value) ? undefined : invalidValueMessages.linkName(value)),
@@ -52,6 +44,9 @@ const distinct =
   (normalize: (text: string) => string) =>
   (list: readonly string[] = []): string[] => [...new Set(list.map(normalize))];
 
+/** A final dot only marks a name as fully qualified, which search domains and NTP servers are anyway. */
+const withoutFinalDot = (name: string): string => name.replace(/\.$/, "");
+
 const bond = z.strictObject({
   members: boundedListSchema(16, interfaceMatch).meta({
     minItems: 1,
@@ -62,10 +57,30 @@ const bond = z.strictObject({
   }),
   mode: z
     .enum(["active-backup", "802.3ad", "balance-xor", "balance-rr", "balance-tlb", "balance-alb"])
-    .default("active-backup")
+    .default(DEFAULT_BOND_MODE)
     .meta({
       description: "Bonding mode. 802.3ad (LACP) must also be configured on the switch.",
       examples: ["802.3ad"],
+    }),
+  // The kernel's defaults are normalized to absent, so that writing one out does not recreate the bond.
+  lacpRate: z
+    .enum(["slow", "fast"])
+    .optional()
+    .meta({
+      normal: (rate?: string) => (rate === "slow" ? undefined : rate),
+      description:
+        "How often the switch is asked to send LACP packets: every 30 seconds (slow) or every second (fast). Default: slow.",
+      rule: "only with mode 802.3ad",
+      examples: ["fast"],
+    }),
+  transmitHashPolicy: z
+    .enum(["layer2", "layer2+3", "layer3+4", "encap2+3", "encap3+4"])
+    .optional()
+    .meta({
+      normal: (policy?: string) => (policy === "layer2" ? undefined : policy),
+      description: "The packet headers that decide which member sends a packet. Default: layer2, the MAC addresses.",
+      rule: "only with mode 802.3ad, balance-xor, balance-tlb or balance-alb",
+      examples: ["layer3+4"],
     }),
 });
 
@@ -99,7 +114,7 @@ const route = z.strictObject({
     valueless: "told",
     normal: (via?: string) => via && normalizeIp(via),
     description: "Next-hop router. If omitted, the destination is directly reachable on the link.",
-    rule: "an address of the same IP family as the destination, in a subnet of the link",
+    rule: "an address of the same IP family as the destination",
     examples: ["192.0.2.254"],
   }),
   metric: integerRangeSchema(1, 65535)
@@ -171,7 +186,7 @@ const link = z.strictObject({
       valueless: "told",
       normal: (value: string | string[] = []) => [value].flat().map(normalizeIp).toSorted(),
       description: "Default gateway, or a list with one for IPv4 and one for IPv6.",
-      rule: "in a subnet of the link, or a link-local IPv6 address; only one per IP family across all links",
+      rule: "the link needs an address or DHCP in the same IP family; only one per IP family across all links",
       examples: ["192.0.2.1", ["192.0.2.1", "2001:db8::1"]],
     }),
   routes: boundedListSchema(64, route)
@@ -218,18 +233,21 @@ export const dnsSchema = z
         class: "safe",
         normal: distinct(normalizeIp),
         valueless: "told",
-        description: "DNS servers to use instead of those from DHCP or the nameserver= kernel argument.",
+        description:
+          "DNS servers that the node and its pods use instead of those from DHCP, router advertisements or the nameserver= kernel argument.",
         rule: "at most 3 IP addresses, because pods receive no more than that",
         examples: [["192.0.2.53"]],
       }),
     search: boundedListSchema(
       6,
-      checkedStringSchema((value) => (isDnsName(value) ? undefined : networkValidationMessages.domain(value))),
+      checkedStringSchema((value) =>
+        isDnsName(withoutFinalDot(value)) ? undefined : networkValidationMessages.domain(value),
+      ),
     )
       .default([])
       .meta({
         class: "safe",
-        normal: distinct((domain) => domain.toLowerCase()),
+        normal: distinct((domain) => withoutFinalDot(domain).toLowerCase()),
         description: "Search domains for names without a dot, tried in this order.",
         rule: "at most 6 domains",
         examples: [["site.example.net"]],
@@ -238,13 +256,19 @@ export const dnsSchema = z
   .optional()
   .meta({ description: "DNS resolver settings.", examples: [{ servers: ["192.0.2.53"] }] });
 
+const ntpServer = checkedStringSchema(
+  (value) =>
+    parseIp(value) !== undefined || isDnsName(withoutFinalDot(value)) ? undefined : invalidValueMessages.host(value),
+  { pattern: "^[A-Za-z0-9:][A-Za-z0-9.:-]*$", maxLength: 254 },
+);
+
 export const timeSyncSchema = z
   .strictObject({
-    servers: boundedListSchema(8, hostnameOrIpSchema)
+    servers: boundedListSchema(8, ntpServer)
       .default([])
       .meta({
         class: "safe",
-        normal: distinct((server) => normalizeIp(server).toLowerCase()),
+        normal: distinct((server) => normalizeIp(withoutFinalDot(server)).toLowerCase()),
         valueless: "told",
         description: "NTP servers to use instead of those from DHCP or the corium.ntp= kernel argument.",
         rule: "at most 8 host names or IP addresses",

@@ -1,7 +1,7 @@
 import * as z from "zod";
 import { isUnicastAddress, parseCidr, parseIp } from "../ip.ts";
 import { invalidValueMessages } from "../messages/values.ts";
-import { isLinkName, isMacAddress } from "../names.ts";
+import { isLinkName, isMacAddress, normalizeInterfaceMatch } from "../names.ts";
 import {
   absentIfEmpty,
   nonEmptyStringSchema,
@@ -55,6 +55,7 @@ export const haSchema = z
       .meta({
         valueless: "told",
         class: "immutable",
+        normal: (match?: string) => match && normalizeInterfaceMatch(match),
         description: "Network interface for the virtual IP. Default: the interface with the default route.",
         rule: "an interface name, or a MAC address that no other interface has",
         examples: ["eno1", "52:54:00:12:34:56"],

@@ -3,7 +3,7 @@
 role: single
 links:
   - name: bond0
-    bond: { members: [eno1, eno2], mode: 802.3ad }
+    bond: { members: [eno1, eno2], mode: 802.3ad, lacpRate: fast, transmitHashPolicy: layer3+4 }
     mtu: 9000
   - name: servers
     vlan: { link: bond0, id: 7 }

@@ -64,8 +64,8 @@ export const networkLinkChangeHooks: FileChangeHooks = {
 };
 
 /**
- * Deletes the bonds and VLANs whose files changed, and never any other link. networkd neither removes them nor changes
- * the mode or tag of an existing one.
+ * Deletes the bonds and VLANs whose files changed, and never any other link. networkd does not remove them, change a
+ * VLAN's tag, change the mode or LACP rate of a bond that is up, or reset an option that a file no longer has.
  */
 async function deleteDevices(host: Host, files: readonly ChangedFile[]): Promise<Result<void, AppError>> {
   for (const { path } of files.filter((file) => file.path.endsWith(".netdev"))) {

@@ -3,6 +3,7 @@
  * systemd-timesyncd.
  */
 import type { Document, NetworkLinkSpec } from "../../config/document.ts";
+import { isOutsideSubnets } from "../../config/ip.ts";
 import { isMacAddress } from "../../config/names.ts";
 import { DEFAULT_ROUTE_METRIC } from "../../config/schema/links.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
@@ -61,17 +62,21 @@ function renderDevice(link: NetworkLinkSpec): readonly RenderedFile[] {
     return [configFile(pathOf(name, "netdev"), [device, ["VLAN", `Id=${vlan.id}`]])];
   }
   if (bond === undefined) return [];
+  const options = [
+    ...(bond.lacpRate === undefined ? [] : [`LACPTransmitRate=${bond.lacpRate}`]),
+    ...(bond.transmitHashPolicy === undefined ? [] : [`TransmitHashPolicy=${bond.transmitHashPolicy}`]),
+  ];
   return [
     configFile(pathOf(name, "netdev"), [
       ["NetDev", `Name=${name}`, "Kind=bond"],
       // Without MII monitoring, a bond keeps sending through an interface whose cable is unplugged.
-      ["Bond", `Mode=${bond.mode}`, "MIIMonitorSec=100ms"],
+      ["Bond", `Mode=${bond.mode}`, "MIIMonitorSec=100ms", ...options],
     ]),
     ...bond.members.map((member) =>
       configFile(pathOf(member, "network"), [
         matchNicSection(member),
         ["Link", "RequiredForOnline=no"],
-        ["Network", `Description=in ${name} (${bond.mode})`, `Bond=${name}`],
+        ["Network", `Description=in ${name} (${[bond.mode, ...options].join(", ")})`, `Bond=${name}`],
       ]),
     ),
   ];
@@ -117,13 +122,22 @@ function renderNetwork(link: NetworkLinkSpec, all: readonly NetworkLinkSpec[]): 
       `Destination=${to}`,
       ...(via === undefined ? [] : [`Gateway=${via}`]),
       `Metric=${metric}`,
+      ...(via !== undefined && needsOnLinkFlag(link, via) ? ["GatewayOnLink=yes"] : []),
     ]),
   ]);
 }
 
+/**
+ * The kernel refuses a router outside the link's subnets unless the route has the onlink flag. With DHCP, the lease
+ * provides the subnet.
+ */
+const needsOnLinkFlag = ({ addresses, dhcp4, dhcp6 }: NetworkLinkSpec, router: string): boolean =>
+  !(router.includes(":") ? dhcp6 : dhcp4) && isOutsideSubnets(router, addresses);
+
 export function renderDnsFiles({ dns }: Pick<Document, "dns">): readonly RenderedFile[] {
   const { servers = [], search = [] } = dns ?? {};
   // `~.` sends all queries to these servers only, and not also to the links' servers (resolved.conf(5)).
+  // For pods, the image's corium-dns-routes.service does the same whenever this file has a `DNS=` line.
   const domains = servers.length === 0 ? search : [...search, "~."];
   if (domains.length === 0) return [];
   const lines = [...servers.map((server) => `DNS=${server}`), `Domains=${domains.join(" ")}`];

@@ -95,10 +95,10 @@ export async function checkConfigPartsAgainstMachine(
   files: readonly RenderedFile[],
 ): Promise<Result<void, AppError>> {
   const parts = listConfigPartsForFiles(files);
-  // Skip the sysctl check, because a kernel parameter may come from a module that the same change loads.
-  const checkable = parts.some(({ name }) => name === "modules")
-    ? parts.filter(({ name }) => name !== "sysctls")
-    : parts;
+  // Skip the sysctl check, because a kernel parameter may come from a module that the same change loads, or from an
+  // interface that it creates.
+  const mayAddSysctls = parts.some(({ name }) => name === "modules" || name === "links");
+  const checkable = mayAddSysctls ? parts.filter(({ name }) => name !== "sysctls") : parts;
   for (const part of checkable) {
     const partFiles = files.filter(({ path }) => findConfigPartForPath(path) === part);
     const checked = await HOOKS[part.notice]?.check?.(await readChanges(host, partFiles), host);

@@ -2,7 +2,7 @@
  * Sets kernel parameters on a running node. The kernel does not remember defaults, so each original value is saved
  * before the parameter is first set.
  */
-import { listCoupledSysctls } from "../../config/schema/sysctls.ts";
+import { defaultInterfaceSysctlOf, listCoupledSysctls } from "../../config/schema/sysctls.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { FileChangeHooks, FileChangeContext } from "../../lib/core/change-hooks.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -42,7 +42,9 @@ export const sysctlChangeHooks: FileChangeHooks = {
     if (!originals.ok) return originals;
     for (const name of [...parseSysctls(file?.next).keys()].flatMap(listCoupledSysctls)) {
       if (originals.value.has(name)) continue;
-      const current = await host.files.readText(sysctlPath(name));
+      const own = await host.files.readText(sysctlPath(name));
+      // A bond or VLAN that the same change creates does not exist yet.
+      const current = own.ok ? own : await host.files.readText(sysctlPath(defaultInterfaceSysctlOf(name)));
       if (current.ok) originals.value.set(name, current.value.trim());
       else if (isStrict(context)) return unknownParameter(name, current.error);
     }
@@ -58,7 +60,9 @@ export const sysctlChangeHooks: FileChangeHooks = {
     for (const [name, value] of [...originals.value].filter((entry) => !isWanted(entry))) {
       if (value === "0" && listCoupledSysctls(name).length > 1) continue;
       const restored = await setSysctl(host, name, value);
-      if (!restored.ok) warn(`${restored.error.message}; the parameter keeps its current value until the next boot`);
+      // The parameters of a deleted interface are gone with it.
+      if (!restored.ok && !(await isMissing(host, name)))
+        warn(`${restored.error.message}; the parameter keeps its current value until the next boot`);
     }
     for (const [name, value] of wanted) {
       const result = await setSysctl(host, name, value);
@@ -83,11 +87,17 @@ function writeOriginals(
   return text === "" ? files.remove(ORIGINAL_VALUES_FILE) : files.write(ORIGINAL_VALUES_FILE, text, { mode: 0o600 });
 }
 
+async function isMissing({ files }: Host, name: string): Promise<boolean> {
+  const found = await files.stat(sysctlPath(name));
+  return found.ok && found.value === null;
+}
+
 async function setSysctl(host: Host, name: string, value: string): Promise<Result<void, AppError>> {
   const current = await host.files.readText(sysctlPath(name));
   if (current.ok && current.value.trim() === value) return ok(undefined);
   const written = await writeKernelValue(host, sysctlPath(name), `${value}\n`);
   if (!written.ok) {
+    if (!current.ok) return unknownParameter(name, current.error);
     return fail("sysctl", `node.sysctls: the kernel rejected the value '${value}' for ${name}`, {
       details: [written.error],
       hint: "see the kernel's admin guide for valid values; some parameters are read-only",

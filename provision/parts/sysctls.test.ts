@@ -76,6 +76,12 @@ test.each([
   "vm.a: 1.5",
   "net.ipv4.ip_forward: 0",
   "kernel.modules_disabled: 1",
+  "net/ipv4/ip_forward: 0",
+  "kernel/modules_disabled: 1",
+  "vm/../../etc/x: 1",
+  "net.ipv4.conf....x: 1",
+  "vm/dirty_ratio: 5, vm/dirty_bytes: 9000",
+  "vm.swappiness: 1, vm/swappiness: 1",
 ])("refuses %s and points at its key", (entry) => {
   expect(parse(documentWith(entry)).findings).toMatchObject([
     { severity: "error", path: expect.stringMatching(/^node\.sysctls./) },
@@ -129,6 +135,22 @@ test("hashes empty sysctls like an absent field, and a number like its string", 
   expect([hashOf("role: single\nnode: {name: n1}\n"), hashOf(documentWith(""))]).toEqual([released, released]);
   expect(hashOf(documentWith("vm.a: 1"))).toBe(hashOf(documentWith("vm.a: '1'")));
   expect(hashOf(documentWith("vm.a: 1"))).not.toBe(released);
+});
+
+test.each([
+  "net.ipv6.conf.eno1/103.disable_ipv6",
+  "net/ipv6/conf/eno1.103/disable_ipv6",
+  "net.ipv6.conf.eno1.103.disable_ipv6",
+])("%s sets the parameter of the interface eno1.103", async (name) => {
+  const { fake, apply } = createRunningNode();
+  const path = "/proc/sys/net/ipv6/conf/eno1.103/disable_ipv6";
+  fake.put(path, "0");
+  await apply(`${name}: 1`);
+  expect(fake.text(path)).toBe("1\n");
+  expect(fake.text(FILE)).toEndWith("\nnet.ipv6.conf.eno1/103.disable_ipv6 = 1\n");
+  expect(parse(documentWith(`${name}: 1`)).document?.node.sysctls).toEqual({
+    "net.ipv6.conf.eno1/103.disable_ipv6": "1",
+  });
 });
 
 test("sets the parameters at first boot", async () => {

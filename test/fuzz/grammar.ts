@@ -286,7 +286,11 @@ function controlPlane(generator: GeneratorState, role: string | undefined): Plai
 
 const LINKS = [
   { match: "enp9s0", dhcp4: true, dhcp6: true, optional: true },
-  { name: "bond0", bond: { members: ["enp7s0", "enp8s0"], mode: "802.3ad" }, mtu: 9000 },
+  {
+    name: "bond0",
+    bond: { members: ["enp7s0", "enp8s0"], mode: "802.3ad", lacpRate: "fast", transmitHashPolicy: "layer3+4" },
+    mtu: 9000,
+  },
   {
     name: "bond0.7",
     vlan: { link: "bond0", id: 7 },

@@ -131,6 +131,7 @@ const valueSamples: Samples<typeof invalidValueMessages> = {
   sha256: [[]],
   seedFile: [["../images.tar"]],
   sysctlName: [[]],
+  sysctlRepeated: [["vm.swappiness"]],
   sysctlTaken: [["net.ipv4.ip_forward"]],
   sysctlOneWay: [["kernel.modules_disabled"]],
   sysctlTwin: [["vm.dirty_bytes"]],
@@ -238,7 +239,7 @@ const ruleSamples: Samples<typeof crossFieldValidationMessages> = {
 };
 
 const linkSamples: Samples<typeof networkValidationMessages> = {
-  address: [["224.0.0.1"]],
+  address: [["224.0.0.1"], ["fe80::1%eno1"]],
   ownAddress: [["192.0.2.0/24"]],
   name: [["Bond 0"]],
   domain: [["a b"]],
@@ -251,7 +252,11 @@ const linkSamples: Samples<typeof networkValidationMessages> = {
   parentMtu: [[9000, 1500]],
   ipv6Mtu: [[1000]],
   noDns: [[]],
-  offLink: [["198.51.100.1"]],
+  routerNotAHost: [["192.0.2.255"]],
+  routerWithoutAddress: [["2001:db8::1", 6]],
+  offSubnet: [["198.51.100.1", 4]],
+  linkLocalServer: [["fe80::1"]],
+  bondOption: [["lacpRate", "active-backup", ["802.3ad"]]],
   secondGateway: [[4, "links[0].gateway"]],
   routeFamily: [["2001:db8::/32", "192.0.2.1"]],
   haMember: [["eno1"]],

@@ -29,7 +29,7 @@ export function findDefaultRouteNic(): string | undefined {
 }
 
 export const findNicByMac = (mac: string): string | undefined =>
-  Object.entries(networkInterfaces()).find(([, rows]) => rows?.some((row) => row.mac === mac.toLowerCase()))?.[0];
+  Object.entries(networkInterfaces()).find(([, rows]) => rows?.some((row) => row.mac === mac))?.[0];
 
 /** Returns the host part of `HOST` or `HOST:PORT`. A bare IPv6 address is returned unchanged. */
 export const stripPortFromAddress = (address: string): string =>

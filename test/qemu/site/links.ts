@@ -37,8 +37,10 @@ async function applyAndConfirm(node: SingleVmNode, document: object): Promise<vo
   await node.operator.must(["confirm", "node1"], SLOW_MS);
 }
 
-const bonded = (mode: string, id: number, addresses: readonly string[]): readonly object[] => [
-  { name: "bond0", bond: { members: [FIRST, SECOND], mode } },
+const NAMESERVERS = "grep ^nameserver /run/systemd/resolve/resolv.conf";
+
+const bonded = (mode: string, id: number, addresses: readonly string[], options: object = {}): readonly object[] => [
+  { name: "bond0", bond: { members: [FIRST, SECOND], mode, ...options } },
   { name: "site", vlan: { link: "bond0", id }, addresses, routes: [{ to: "203.0.113.0/24", via: "198.51.100.1" }] },
 ];
 
@@ -46,6 +48,7 @@ const bonded = (mode: string, id: number, addresses: readonly string[]): readonl
 export const CASES: Record<string, (node: SingleVmNode) => Promise<void>> = {
   "a VLAN on a bond has static IPv4 and IPv6, survives a link failure, and is changed and removed": async (node) => {
     const running = await readRunningDocument(node);
+    const leasedServer = await run(node, `${NAMESERVERS} -m1`);
     const far = await findInterfaceName(node, FAR);
     await run(
       node,
@@ -61,7 +64,7 @@ export const CASES: Record<string, (node: SingleVmNode) => Promise<void>> = {
     });
     await runUntilSuccess(node, "ping -c1 -W2 198.51.100.1 && ping -c1 -W2 2001:db8:7::1");
     await run(node, "ip route show 203.0.113.0/24 | grep 'via 198.51.100.1 dev site'");
-    await runUntilSuccess(node, 'grep "^nameserver 198.51.100.53" /run/systemd/resolve/resolv.conf');
+    await runUntilSuccess(node, `[ "$(${NAMESERVERS})" = "nameserver 198.51.100.53" ]`);
     await runUntilSuccess(node, "timedatectl show-timesync | grep ^SystemNTPServers=198.51.100.123$");
 
     const active = await run(node, "cat /sys/class/net/bond0/bonding/active_slave");
@@ -78,10 +81,42 @@ export const CASES: Record<string, (node: SingleVmNode) => Promise<void>> = {
     await run(node, "grep balance-xor /sys/class/net/bond0/bonding/mode && ip -d link show site | grep ' id 8 '");
     await runUntilSuccess(node, 'ip -br address show site | grep " 198.51.100.3/24 *$"');
 
+    // Only the bond's options change, so the VLAN has to come back without a change to its own files.
+    const hashed = bonded("balance-xor", 8, ["198.51.100.3/24"], { transmitHashPolicy: "layer3+4" });
+    await applyAndConfirm(node, { ...running, links: hashed });
+    await runUntilSuccess(node, "[ $(wc -w </sys/class/net/bond0/bonding/slaves) = 2 ]");
+    await run(node, "grep -F layer3+4 /sys/class/net/bond0/bonding/xmit_hash_policy");
+    await runUntilSuccess(node, 'ip -br address show site | grep " 198.51.100.3/24 *$"');
+
+    // The hub does not speak LACP, so this bond has no address to wait for.
+    const lacp = { name: "bond0", bond: { members: [FIRST, SECOND], mode: "802.3ad", lacpRate: "fast" } };
+    await applyAndConfirm(node, { ...running, links: [lacp] });
+    await run(node, "grep ^fast /sys/class/net/bond0/bonding/lacp_rate");
+    await run(node, "grep '^layer2 ' /sys/class/net/bond0/bonding/xmit_hash_policy");
+
     await applyAndConfirm(node, running);
     await run(node, "! ip link show bond0 && ! ip link show site && ip netns delete far");
+    await runUntilSuccess(node, `${NAMESERVERS} | grep -x "${leasedServer}"`);
     // timesyncd was restarted, which removed the harness's synchronization marker.
     await markClockSynchronized(node.shell);
+  },
+
+  "one apply adds a VLAN with a dot in its name, its sysctl, and a router outside its subnet": async (node) => {
+    const running = await readRunningDocument(node);
+    const parent = FIRST.replaceAll(":", "-").toUpperCase();
+    const routes = [{ to: "203.0.113.0/24", via: "192.168.210.1" }];
+    await applyAndConfirm(node, {
+      ...running,
+      node: { name: "node1", sysctls: { "net/ipv4/conf/lan.7/arp_ignore": 2 } },
+      links: [
+        { match: parent },
+        { name: "lan.7", vlan: { link: parent, id: 7 }, addresses: ["198.51.100.2/32"], routes },
+      ],
+    });
+    await runUntilSuccess(node, 'ip route show 203.0.113.0/24 | grep "via 192.168.210.1 dev lan.7 .*onlink"');
+    await run(node, "grep -x 2 /proc/sys/net/ipv4/conf/lan.7/arp_ignore");
+    await applyAndConfirm(node, running);
+    await run(node, "! ip link show lan.7");
   },
 
   "a wrong gateway is rolled back automatically, and changing the node's own address is refused": async (node) => {
