@@ -3,6 +3,7 @@
  * test for this file compares the results with `systemd-analyze calendar` if that is installed.
  */
 import { onCalendarErrorMessages } from "./messages/calendar.ts";
+import { TIME_ZONE_NAMES } from "./time-zones.ts";
 
 const SHORTHANDS = new Set([
   "minutely",
@@ -176,19 +177,12 @@ function weekday(text: string): number {
   return WEEKDAYS.findIndex((day) => day === name || day.slice(0, 3) === name);
 }
 
-/** The JavaScript runtime still accepts these time zones, but they have been removed from the tz database. */
-const REMOVED_TIME_ZONES = new Set(["US/Pacific-New", "Canada/East-Saskatchewan"]);
+/** These names are files in a node's /usr/share/zoneinfo, although the tz database does not define them. */
+const EXTRA_TIME_ZONES = ["localtime", "posixrules"];
 
 /**
- * Checks a time zone name against the runtime's list. The match is case-sensitive because systemd looks for a file in
- * /usr/share/zoneinfo. A node has all zones including legacy names, but not `posix/…` or `right/…`.
+ * Checks a name against the image's time zones. `Intl` is not used, because its list differs between runtimes. The match
+ * is case-sensitive, except for UTC, because systemd looks for a file in /usr/share/zoneinfo.
  */
-function isTimeZone(name: string): boolean {
-  if (name.toUpperCase() === "UTC" || name === "localtime") return true;
-  if (REMOVED_TIME_ZONES.has(name)) return false;
-  try {
-    return new Intl.DateTimeFormat("en", { timeZone: name }).resolvedOptions().timeZone === name;
-  } catch {
-    return false;
-  }
-}
+const isTimeZone = (name: string): boolean =>
+  name.toUpperCase() === "UTC" || EXTRA_TIME_ZONES.includes(name) || TIME_ZONE_NAMES.split(/\s/).includes(name);
