@@ -78,7 +78,8 @@ export function parseDocument(text: string | Uint8Array, options: ParseDocumentO
     ...options,
     hasCommentBelow: (path) => hasCommentBelow(text, positionOf(formatDocumentPath(path))),
   });
-  const all = addPasteArtifactHints(toPositionedFindings(decoded, [...problems, ...found], options.file), text);
+  const reported = dropSupersededWarnings([...problems, ...found]);
+  const all = addPasteArtifactHints(toPositionedFindings(decoded, reported, options.file), text);
   const result = { ...limitFindings(all), raw: decoded.root, positionOf };
   if (all.some(({ severity }) => severity === "error")) return result;
   return { ...result, document: withDocumentDefaults(checked.value as DocumentBeforeDefaults) };
@@ -96,15 +97,22 @@ const findEmptyKeyProblems = (root: unknown, { nowMs }: ParseDocumentOptions): r
         path,
       }));
 
+/** Drops the warning that a key without a value is ignored, if there is an error at, above or below that key. */
+function dropSupersededWarnings(problems: readonly DocumentProblem[]): readonly DocumentProblem[] {
+  const isValidAt = createValidityCheck(listErrorPaths(problems));
+  return problems.filter(({ code, path }) => code !== "no-value" || isValidAt(path));
+}
+
+const listErrorPaths = (problems: readonly DocumentProblem[]): readonly DocumentFieldPath[] =>
+  problems.filter(({ code }) => DOCUMENT_FINDING_CODES[code].severity === "error").map(({ path }) => path);
+
 function checkRules(
   decoded: DecodedYaml,
   problems: readonly DocumentProblem[],
   value: unknown,
   options: ParseDocumentOptions & Pick<ValidationRuleContext, "hasCommentBelow">,
 ): readonly DocumentProblem[] {
-  const errors = problems
-    .filter(({ code }) => DOCUMENT_FINDING_CODES[code].severity === "error")
-    .map(({ path }) => path);
+  const errors = listErrorPaths(problems);
   const found: DocumentProblem[] = [];
   const offsetOf = (path: DocumentFieldPath): number => decoded.places.get(formatDocumentPath(path))?.value ?? -1;
   const context: ValidationRuleContext = {

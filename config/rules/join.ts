@@ -1,4 +1,3 @@
-import { yamlErrorMessages } from "../messages/decode.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { decodeJoinToken, TOKEN_WITHOUT_CA_REASON, checkTokenServerMatchesEndpoint } from "../token.ts";
 import { parsePemCertificates } from "../certificate.ts";
@@ -27,12 +26,10 @@ function checkJoinWithoutToken(context: ValidationRuleContext): void {
   const { role } = context.draft;
   if (context.isRunning || (role !== "controller" && role !== "controller+worker")) return;
   const path = ["join"];
-  const isBlank = context.isBlank(path);
   const intendsToJoin =
     context.given(path) ||
-    (isBlank && context.hasCommentBelow(path)) ||
+    (context.isBlank(path) && context.hasCommentBelow(path)) ||
     /\btoken(?:From)?\s*:/.test(context.commentAt(path));
-  if (!intendsToJoin && isBlank) context.report(path, yamlErrorMessages.valueless("join", "told"));
   if (!intendsToJoin || !context.isValidAt(path)) return;
   const field = ["token", "tokenFrom"].find((name) => context.isNull([...path, name]));
   context.report(field === undefined ? path : [...path, field], crossFieldValidationMessages.joinWithoutToken());

@@ -22,12 +22,13 @@ export function findKeysWithoutValue(
     return shape.kind === "list"
       ? value.flatMap((item, at) => findKeysWithoutValue(shape.item, item, [...path, at]))
       : [];
-  if (shape.kind !== "map" && shape.kind !== "record") return [];
+  // In a free-form map, null is a value: it makes Helm and k0s drop a default.
+  if (shape.kind !== "map" && (shape.kind !== "record" || shape.isFree)) return [];
   return Object.entries(value).flatMap(([key, item]): readonly KeyWithoutValue[] => {
     const field = getChildSchema(shape, key);
     if (field === undefined) return [];
     if (item !== null) return findKeysWithoutValue(field, item, [...path, key]);
-    const is = getFieldMeta(field).valueless;
-    return is === undefined ? [] : [{ path: [...path, key], name: shape.kind === "map" ? key : "this key", is }];
+    const is = getFieldMeta(field).valueless ?? "told";
+    return [{ path: [...path, key], name: shape.kind === "map" ? key : "this key", is }];
   });
 }

@@ -37,7 +37,7 @@ export interface DocumentFieldSchemaMeta {
    * Marks a free-form map that its consumer (Helm or k0s) parses as YAML 1.1, where `no` is false and `0400` is 256.
    */
   isYaml11?: true;
-  /** How to treat this key if it has no value. By default it silently counts as absent. */
+  /** How to treat this key if it has no value. The default is `told`. */
   valueless?: EmptyValuePolicy;
   /** Describes the constraint that a value must meet in addition to its type. */
   rule?: string;
