@@ -1,24 +1,3 @@
-const UNIT_BYTES: Readonly<Record<string, number>> = {
-  kB: 1e3,
-  MB: 1e6,
-  GB: 1e9,
-  TB: 1e12,
-  KiB: 2 ** 10,
-  MiB: 2 ** 20,
-  GiB: 2 ** 30,
-  TiB: 2 ** 40,
-};
-
-/**
- * Parses a size such as `500GB` or `1.8 TiB` into bytes. The unit is required, because a bare number is more often a
- * mistake than a byte count.
- */
-export function parseSize(text: string): number | undefined {
-  const match = /^(\d{1,9}(?:\.\d{1,6})?) ?([kKMGT]i?B)$/.exec(text);
-  const unit = UNIT_BYTES[match?.[2] ?? ""];
-  return unit === undefined ? undefined : Math.round(Number(match?.[1]) * unit);
-}
-
 /** Returns true for an absolute path that has no `//`, `.`, `..` or trailing slash. */
 export const isNormalizedPath = (path: string): boolean =>
   path.startsWith("/") &&

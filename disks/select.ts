@@ -1,6 +1,7 @@
 import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
-import { formatDeviceRef, parseSize } from "../config/device.ts";
+import { formatDeviceRef } from "../config/device.ts";
+import { parseSize } from "../config/size.ts";
 import type { DeviceRef, DeviceSelector } from "../config/document.ts";
 import type { Disk, DiskInventory } from "../lib/core/disk.ts";
 import { isSameDisk } from "../lib/core/disk.ts";

@@ -11,7 +11,11 @@ export const hostValidationMessages = {
   moduleLoaded: (name: string): ValidationProblem =>
     problem("no-effect", `module ${quoteUserText(name)} is already loaded on every node for k0s`, "remove the entry"),
   size: (text: string, range: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is not a size from ${range}`, "use an integer with Mi or Gi, e.g. 512Mi"),
+    problem(
+      "value",
+      `${quoteUserText(text)} is not a size from ${range}`,
+      "use a number with a unit, e.g. 512Mi, 1.5Gi or 500M",
+    ),
   cpu: (text: string): ValidationProblem =>
     problem(
       "value",

@@ -1,9 +1,10 @@
-import { deviceComparisonKey, formatDeviceRef, isUnstableDeviceName, parseSize } from "../device.ts";
+import { deviceComparisonKey, formatDeviceRef, isUnstableDeviceName } from "../device.ts";
 import type { DeviceRef } from "../document.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { hasTemplatePlaceholder } from "../paste-artifacts.ts";
 import { formatDocumentPath, type DocumentFieldPath } from "../path.ts";
 import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
+import { parseSize } from "../size.ts";
 
 interface DiskClaim {
   readonly path: DocumentFieldPath;

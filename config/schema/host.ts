@@ -12,7 +12,7 @@ import {
 } from "../ip.ts";
 import { hostValidationMessages } from "../messages/host.ts";
 import { invalidValueMessages } from "../messages/values.ts";
-import { formatMebibytes, parseMebibytes } from "../size.ts";
+import { BYTES_PER_MIB, formatMebibytes, parseMebibytes, parseSize } from "../size.ts";
 import { isSshPublicKey, normalizeSshKeyLine } from "../ssh-key.ts";
 import {
   createUnorderedListNormalizer,
@@ -30,13 +30,13 @@ const normalizeSize = (value?: string): string | undefined => value && formatMeb
 function size(minMiB: number, maxMiB: number) {
   const range = `${formatMebibytes(minMiB)} to ${formatMebibytes(maxMiB)}`;
   return checkedStringSchema((value) => {
-    const count = parseMebibytes(value) ?? 0;
+    const count = (parseSize(value) ?? 0) / BYTES_PER_MIB;
     return count >= minMiB && count <= maxMiB ? undefined : hostValidationMessages.size(value, range);
   })
     .optional()
     .meta({
       normal: normalizeSize,
-      rule: `${range}, in Mi or Gi`,
+      rule: `${range}, with a unit such as Mi, Gi, M or G; rounded up to whole Mi`,
     });
 }
 

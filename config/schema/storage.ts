@@ -1,17 +1,12 @@
 import * as z from "zod";
-import {
-  parseRaidArrayName,
-  findDevicePathProblem,
-  isNormalizedPath,
-  parseSize,
-  type DevicePathProblem,
-} from "../device.ts";
+import { parseRaidArrayName, findDevicePathProblem, isNormalizedPath, type DevicePathProblem } from "../device.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import { RESERVED_STATE_DIR_ENTRIES } from "../../lib/core/paths.ts";
 import { isStorageName } from "../names.ts";
 import type { EmptyValuePolicy } from "./meta.ts";
 import { nonEmptyStringSchema, freeFormMapSchema, secretSourceSchema, checkedStringSchema } from "./fields.ts";
+import { normalizeDiskSize, parseSize, SIZE_PATTERN } from "../size.ts";
 
 const DEVICE_PATH_MESSAGES: Readonly<Record<DevicePathProblem, (path: string) => ValidationProblem>> = {
   "not-dev": invalidValueMessages.deviceNotDev,
@@ -24,12 +19,11 @@ const DEVICE_PATH_MESSAGES: Readonly<Record<DevicePathProblem, (path: string) =>
 
 const size = checkedStringSchema(
   (value) => (parseSize(value) === undefined ? invalidValueMessages.size(value) : undefined),
-  {
-    pattern: "^[0-9]+([.][0-9]+)? ?[kKMGT]i?B$",
-  },
+  { pattern: SIZE_PATTERN },
 );
 
-const SIZE_RULE = "a number with a unit (kB, MB, GB, TB, KiB, MiB, GiB or TiB), or a size as shown by `cctl disks`";
+const SIZE_RULE =
+  "a number with a decimal unit (kB, MB, GB, TB) or a binary one (KiB, MiB, GiB, TiB), with or without the B, or a size as shown by `cctl disks`";
 
 /** A disk's serial number, WWN and model are single lines of text, as reported by udev and lsblk. */
 const identity = checkedStringSchema((value) =>
@@ -66,10 +60,22 @@ const selector = z
       .meta({ valueless, description: "Bus that the disk is attached to.", examples: ["sata"] }),
     minSize: size
       .optional()
-      .meta({ valueless, description: "Minimum size of the disk.", rule: SIZE_RULE, examples: ["500GB"] }),
+      .meta({
+        valueless,
+        normal: normalizeDiskSize,
+        description: "Minimum size of the disk.",
+        rule: SIZE_RULE,
+        examples: ["500GB"],
+      }),
     maxSize: size
       .optional()
-      .meta({ valueless, description: "Maximum size of the disk.", rule: SIZE_RULE, examples: ["1.8TiB"] }),
+      .meta({
+        valueless,
+        normal: normalizeDiskSize,
+        description: "Maximum size of the disk.",
+        rule: SIZE_RULE,
+        examples: ["1.8TiB"],
+      }),
   })
   .superRefine((value, context) => {
     if (Object.values(value).some((field) => field !== undefined)) return;

@@ -282,7 +282,7 @@ const outboundSamples: Samples<typeof proxyRegistryTrustMessages> = {
 const hostSamples: Samples<typeof hostValidationMessages> = {
   moduleName: [["nbd.ko"]],
   moduleLoaded: [["overlay"]],
-  size: [["1G", "64Mi to 4Gi"]],
+  size: [["8Gi", "64Mi to 4Gi"]],
   cpu: [["half"]],
   percent: [["90%"]],
   noKubelet: [[]],
