@@ -212,7 +212,7 @@ function numberHint(value: unknown, place: YamlValueLocation | undefined): strin
 
 /**
  * Suggests quoting a number or boolean, and adds the field's own hint if quotes would not be enough, as with `minSize:
- * 500`.
+ * 500`. A map in place of a string usually comes from an unquoted colon, as in the comment of an SSH key.
  */
 function textHint(
   schema: z.ZodString,
@@ -220,6 +220,10 @@ function textHint(
   place: YamlValueLocation | undefined,
   isSecret: boolean,
 ): string | undefined {
+  if (typeof value === "object" && value !== null && !Array.isArray(value)) {
+    const { length } = Object.keys(value);
+    return length === 0 ? undefined : length === 1 ? valueTypeHints.colonInText : valueTypeHints.blockText;
+  }
   if (typeof value !== "number" && typeof value !== "boolean") return undefined;
   if (isSecret) return valueTypeHints.quote;
   const source = place?.source ?? String(value);

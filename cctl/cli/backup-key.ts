@@ -7,11 +7,12 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import type { CctlContext } from "./context.ts";
+import { readUserText } from "../store/user-text.ts";
 
 /** Reads the backup key from `file` if one is given, otherwise from the cctl store. */
 export async function readBackupKey({ store, files }: CctlContext, file?: string): Promise<Result<Secret, AppError>> {
   if (file !== undefined) {
-    const text = await files.readText(file, { maxBytes: 64 * 1024 });
+    const text = await readUserText(files, file, { maxBytes: 64 * 1024 });
     return text.ok ? ok(new Secret(file, text.value)) : text;
   }
   const key = await store.readKey("backupKey");

@@ -7,6 +7,7 @@ import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { checkDocumentOffline } from "../../supervisor/offline/check-document.ts";
 import type { CctlContext } from "./context.ts";
+import { readUserText } from "../store/user-text.ts";
 
 export interface DocumentFile {
   readonly text: string;
@@ -29,7 +30,7 @@ export async function readValidatedDocument(
   file: string,
   target: "new node" | "node in service",
 ): Promise<Result<DocumentFile, AppError>> {
-  const read = file === "-" ? ok(await context.io.readStdin()) : await context.files.readText(file);
+  const read = file === "-" ? ok(await context.io.readStdin()) : await readUserText(context.files, file);
   if (!read.ok) return fail("document", `failed to read ${file}`, { cause: read.error });
   const displayName = file === "-" ? "standard input" : file;
   const nowMs = target === "new node" ? context.clock.nowMs() : NOW_MS_FOR_APPLIED_DOCUMENT;

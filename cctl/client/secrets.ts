@@ -18,6 +18,7 @@ import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { DocumentFile } from "../cli/document-file.ts";
 import { isYesReply } from "./fingerprint.ts";
+import { readUserText } from "../store/user-text.ts";
 
 export type SecretsByName = Readonly<Record<string, string>>;
 
@@ -76,7 +77,7 @@ export async function readSecretFileToSend(
   file: string,
   label: string,
 ): Promise<Result<string, AppError>> {
-  const read = await files.readText(file, { maxBytes: MAX_SECRET_BYTES });
+  const read = await readUserText(files, file, { maxBytes: MAX_SECRET_BYTES });
   if (!read.ok) {
     const reasonsByCode: Readonly<Record<string, string>> = {
       ENOENT: "file not found",

@@ -15,6 +15,7 @@ import {
   withNodePinned,
   withNodeForgotten,
 } from "./pins.ts";
+import { readUserText } from "./user-text.ts";
 
 export const cctlStoreFileNames = {
   ca: "operator-ca.pem",
@@ -59,7 +60,7 @@ export interface CctlStore {
 export function openCctlStore(files: Files, dir: string): CctlStore {
   const path = (file: keyof typeof cctlStoreFileNames): string => `${dir}/${cctlStoreFileNames[file]}`;
   const readText: CctlStore["readText"] = async (file) => {
-    const read = await files.readText(path(file));
+    const read = await readUserText(files, path(file));
     if (!read.ok && read.error.code === "ENOENT") return ok(undefined);
     return read;
   };
@@ -113,7 +114,7 @@ export function openCctlStore(files: Files, dir: string): CctlStore {
           hint: `chmod 600 ${path(file)}`,
         });
       }
-      const text = await files.readText(path(file));
+      const text = await readUserText(files, path(file));
       return text.ok ? ok(new Secret(cctlStoreFileNames[file], text.value)) : text;
     },
     pin: (node, clock) =>

@@ -28,7 +28,13 @@ export const yamlErrorMessages = {
   nul: (): ValidationProblem =>
     problem("not-yaml", "the document contains a NUL byte", "remove the byte and save the file as plain text"),
   notUtf8: (): ValidationProblem =>
-    problem("not-yaml", "the document is not UTF-8 text", "save the file as UTF-8; UTF-16 is not supported"),
+    problem("not-yaml", "the document is not UTF-8 text", "save the file as UTF-8, not as UTF-16 or Latin-1"),
+  utf16: (): ValidationProblem =>
+    problem(
+      "encoding",
+      "the file is UTF-16: cctl converts it, but a node cannot read it from seed media or a URL",
+      "save the file as UTF-8",
+    ),
   tab: (): ValidationProblem => problem("not-yaml", "a tab is used for indentation", "indent with spaces"),
   directive: (): ValidationProblem =>
     problem(

@@ -50,7 +50,33 @@ export const hostValidationMessages = {
     problem(
       "value",
       "invalid or incomplete SSH public key",
-      "paste the line from a .pub file, without leading options: Ed25519, ECDSA, or RSA of at least 2048 bits",
+      "copy the whole line from a .pub file, such as ssh-ed25519 AAAA… ann@example.net, without line breaks",
+    ),
+  sshKeyOptions: (): ValidationProblem =>
+    problem(
+      "value",
+      "the SSH key has options or a host name before its type",
+      "remove everything before the key type; options such as from= and command= are not supported",
+    ),
+  sshKeyType: (what: string): ValidationProblem =>
+    problem("value", `this is ${what}, which is not supported`, "use a plain Ed25519, ECDSA or RSA public key"),
+  sshRsaSize: (bits: number): ValidationProblem =>
+    problem(
+      "value",
+      `the RSA key has ${bits} bits, but 2048 to 16384 are required`,
+      "generate a new key: ssh-keygen -t ed25519",
+    ),
+  sshKeyExport: (): ValidationProblem =>
+    problem(
+      "value",
+      "the SSH key is a PuTTY (RFC 4716) export that is incomplete or has lost its line breaks",
+      "convert the exported file to one line: ssh-keygen -i -f FILE",
+    ),
+  sshKeyPem: (): ValidationProblem =>
+    problem(
+      "value",
+      "the public key is in the PEM format, not in that of OpenSSH",
+      "convert it: ssh-keygen -i -m PKCS8 -f FILE (for an RSA PUBLIC KEY, use -m PEM)",
     ),
   privateSshKey: (): ValidationProblem =>
     problem(

@@ -26,6 +26,9 @@ export const valueTypeHints = {
   indent: "write the fields on indented lines below the key",
   unquote: "remove the quotes",
   quote: "quote the value",
+  colonInText:
+    'YAML reads an unquoted value with ": " in it, or ":" at its end, as a map: put the whole value in quotes',
+  blockText: "to write several lines as one string, put | after the key",
   oldBoolean: (value: boolean): string => `only YAML 1.1 reads this as a boolean: write ${value}`,
   oldNumber: "only YAML 1.1 reads this as a number: use plain decimal digits",
   /** `more` describes any other problem that the value would still have as a string. */

@@ -1,6 +1,5 @@
 /** Schemas for host settings: kernel modules, the kubelet, the journal, SSH, and network access to the API. */
 import * as z from "zod";
-import { hasPrivateKey } from "../certificate.ts";
 import {
   isLinkLocal,
   isAssignableAddress,
@@ -13,7 +12,7 @@ import {
 import { hostValidationMessages } from "../messages/host.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import { BYTES_PER_MIB, formatMebibytes, parseMebibytes, parseSize } from "../size.ts";
-import { isSshPublicKey, normalizeSshKeyLine } from "../ssh-key.ts";
+import { findSshKeyProblem, hasSshPrivateKey, normalizeSshKeyLine } from "../ssh-key.ts";
 import {
   createUnorderedListNormalizer,
   boundedListSchema,
@@ -167,8 +166,8 @@ export const logsSchema = z
   .meta({ description: "Settings for the node's systemd journal.", examples: [{ maxSize: "1Gi" }] });
 
 const sshKey = checkedStringSchema((value) => {
-  if (hasPrivateKey(value)) return hostValidationMessages.privateSshKey();
-  return isSshPublicKey(normalizeSshKeyLine(value)) ? undefined : hostValidationMessages.sshKey();
+  if (hasSshPrivateKey(value)) return hostValidationMessages.privateSshKey();
+  return findSshKeyProblem(normalizeSshKeyLine(value));
 });
 
 export const sshAccessSchema = z
@@ -181,7 +180,7 @@ export const sshAccessSchema = z
         valueless: "told",
         description:
           "SSH public keys that may log in as root on port 22. The SSH server runs only while at least one key is set.",
-        rule: `lines from .pub files (ssh-ed25519 AAAA… ann@example.net), without options; at most ${MAX_DOCUMENT_LIST_ENTRIES}`,
+        rule: `lines from .pub files (ssh-ed25519 AAAA… ann@example.net), without options, or PuTTY (RFC 4716) exports; at most ${MAX_DOCUMENT_LIST_ENTRIES}`,
         // The example is empty because no SSH key fits in the 80 columns of `explain`.
         examples: [[]],
       }),

@@ -58,24 +58,20 @@ const selector = z
       .enum(["nvme", "sata", "sas", "usb", "virtio", "mmc"])
       .optional()
       .meta({ valueless, description: "Bus that the disk is attached to.", examples: ["sata"] }),
-    minSize: size
-      .optional()
-      .meta({
-        valueless,
-        normal: normalizeDiskSize,
-        description: "Minimum size of the disk.",
-        rule: SIZE_RULE,
-        examples: ["500GB"],
-      }),
-    maxSize: size
-      .optional()
-      .meta({
-        valueless,
-        normal: normalizeDiskSize,
-        description: "Maximum size of the disk.",
-        rule: SIZE_RULE,
-        examples: ["1.8TiB"],
-      }),
+    minSize: size.optional().meta({
+      valueless,
+      normal: normalizeDiskSize,
+      description: "Minimum size of the disk.",
+      rule: SIZE_RULE,
+      examples: ["500GB"],
+    }),
+    maxSize: size.optional().meta({
+      valueless,
+      normal: normalizeDiskSize,
+      description: "Maximum size of the disk.",
+      rule: SIZE_RULE,
+      examples: ["1.8TiB"],
+    }),
   })
   .superRefine((value, context) => {
     if (Object.values(value).some((field) => field !== undefined)) return;

@@ -7,6 +7,7 @@
 import { hkdfSync } from "node:crypto";
 
 import { Decrypter, Encrypter, generateX25519Identity, identityToRecipient, Stanza } from "age-encryption";
+import { AGE_IDENTITY_PREFIX, findAgeIdentityProblem } from "../../config/age-key.ts";
 import { type AppError, fail } from "../core/app-error.ts";
 import { type ByteStream, type SizedStream, StreamError } from "../core/byte-stream.ts";
 import { ok, type Result } from "../core/result.ts";
@@ -39,20 +40,40 @@ export async function generateAgeIdentity(): Promise<Secret> {
 
 /**
  * Extracts the private keys from a key file. A key pasted from a password manager or an editor may be indented or
- * follow a byte order mark.
+ * follow a byte order mark, and one typed by hand may be in lower case.
  */
-const parseIdentities = (keyFile: Secret): readonly string[] =>
-  keyFile
-    .reveal()
-    .split("\n")
-    .flatMap((line) => /^AGE-SECRET-KEY-1\w+/.exec(line.trim())?.[0] ?? []);
+function parseIdentities(keyFile: Secret): Result<readonly string[], AppError> {
+  const text = keyFile.reveal();
+  const identities: string[] = [];
+  for (const [at, line] of text.split("\n").entries()) {
+    const identity = /^AGE-SECRET-KEY-1\w+/.exec(line.trim().toUpperCase())?.[0];
+    if (identity === undefined) continue;
+    const problem = findAgeIdentityProblem(identity);
+    if (problem !== undefined) {
+      return fail("backup-key", `the age private key on line ${at + 1} of ${keyFile.field} is invalid: ${problem}`, {
+        hint: `compare the key with your copy; after ${AGE_IDENTITY_PREFIX} it never contains 1, B, I or O`,
+      });
+    }
+    identities.push(identity);
+  }
+  if (identities.length > 0) return ok(identities);
+  return fail("backup-key", `${keyFile.field} does not contain an age private key: ${describeKeylessFile(text)}`);
+}
+
+function describeKeylessFile(text: string): string {
+  if (text.startsWith(INTRO) || text.includes("BEGIN AGE ENCRYPTED FILE"))
+    return "the file is encrypted; if it is your key file, decrypt it with `age --decrypt`";
+  const publicKeyNote = /^\s*age1/m.test(text) ? "; age1… is the public key, which cannot decrypt" : "";
+  return `no line starts with ${AGE_IDENTITY_PREFIX}${publicKeyNote}`;
+}
 
 /** Returns the public keys (`age1…`) of the private keys in a key file. */
 export async function deriveAgeRecipients(keyFile: Secret): Promise<Result<readonly string[], AppError>> {
-  const recipients = await Promise.all(parseIdentities(keyFile).map(identityToRecipient)).catch(() => []);
-  return recipients.length > 0
-    ? ok(recipients)
-    : fail("backup-key", `${keyFile.field} does not contain a valid age private key`);
+  const identities = parseIdentities(keyFile);
+  if (!identities.ok) return identities;
+  return Promise.all(identities.value.map(identityToRecipient)).then(ok, () =>
+    fail("backup-key", `${keyFile.field} does not contain a valid age private key`),
+  );
 }
 
 export async function encryptAgeStream(
@@ -169,8 +190,9 @@ async function unwrapFileKey(
   let isWrongKey = false;
   if (decryptionKey instanceof Secret) {
     const usable = await deriveAgeRecipients(decryptionKey);
-    if (!usable.ok) return fail("backup-key", "cannot be decrypted", { cause: usable.error });
-    for (const identity of parseIdentities(decryptionKey)) decrypter.addIdentity(identity);
+    const identities = usable.ok ? parseIdentities(decryptionKey) : usable;
+    if (!identities.ok) return fail("backup-key", "cannot be decrypted", { cause: identities.error });
+    for (const identity of identities.value) decrypter.addIdentity(identity);
   }
   // The library tries this last identity only if none of the earlier keys matched.
   decrypter.addIdentity({

@@ -4,6 +4,7 @@
  */
 import { type CliCommandHandler, type CommandIo, SIGTERM_ABORT_REASON } from "../core/command.ts";
 import { flushOutput, switchToBufferedOutput, writeOutput } from "./output.ts";
+import { decodeUserText } from "../core/text.ts";
 
 const stopping = new AbortController();
 
@@ -73,7 +74,7 @@ async function readStdin(): Promise<string> {
     if (length > 2 * 1024 * 1024) break;
   }
   stopping.signal.removeEventListener("abort", leave);
-  return new TextDecoder().decode(Buffer.concat(chunks));
+  return decodeUserText(Buffer.concat(chunks));
 }
 
 const ask = async (question: string): Promise<string | undefined> =>

@@ -8,6 +8,7 @@ import { yamlErrorMessages } from "../../config/messages/decode.ts";
 import { formatFinding, escapeControlCharacters } from "../../lib/core/finding.ts";
 import { checkDocumentOffline } from "./check-document.ts";
 import { type OfflineCommandSpec, parseOfflineArguments, formatAsJsonOrYaml } from "./offline-arguments.ts";
+import { decodeUserText, detectTextEncoding } from "../../lib/core/text.ts";
 
 const VALIDATE_SPEC: OfflineCommandSpec = {
   name: "validate",
@@ -75,6 +76,8 @@ export const explainCommand: CliCommandHandler = async (argv, io) => {
   return 0;
 };
 
+const MAX_FILE_BYTES = 1024 * 1024;
+
 type LoadedDocument = Pick<ParsedDocument, "findings" | "omitted" | "document">;
 
 /** Reads a document from a file or from standard input (`-`) and runs all offline checks on it. */
@@ -94,7 +97,13 @@ export async function loadAndCheckDocument(
       omitted: 0,
     };
   }
-  return check(content, { file: name, nowMs: Date.now() });
+  const options = { file: name, nowMs: Date.now() };
+  // UTF-8 and oversized files stay bytes, so that the parser reports invalid bytes and the size.
+  if (typeof content === "string" || content.length > MAX_FILE_BYTES || detectTextEncoding(content) === "utf-8")
+    return check(content, options);
+  const checked = check(decodeUserText(content), options);
+  const warning: Finding = { severity: "warning", path: "", ...yamlErrorMessages.utf16(), file: name };
+  return { ...checked, findings: [warning, ...checked.findings] };
 }
 
 /**
@@ -105,7 +114,7 @@ async function readFileCapped(file: string): Promise<Uint8Array> {
   const handle = await open(file, "r");
   try {
     const chunks: Uint8Array[] = [];
-    for (let left = 1024 * 1024 + 1; left > 0;) {
+    for (let left = MAX_FILE_BYTES + 1; left > 0;) {
       const { buffer, bytesRead } = await handle.read(new Uint8Array(Math.min(left, 32 * 1024)));
       if (bytesRead === 0) break;
       chunks.push(buffer.subarray(0, bytesRead));

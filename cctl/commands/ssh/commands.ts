@@ -31,6 +31,7 @@ import {
   withSshKeysAdded,
   withSshKeysRemoved,
 } from "./keys.ts";
+import { readUserText } from "../../store/user-text.ts";
 
 const fileFlag: FlagSpec = {
   name: "file",
@@ -80,7 +81,7 @@ async function readKeysFromFlags(
     return fail("usage", "pass exactly one of --file FILE and --key KEY");
   if (file === undefined) return parseSshPublicKeys(line ?? "", "--key");
   if (file === "-") return parseSshPublicKeys(await context.io.readStdin(), "standard input");
-  const text = await context.files.readText(file);
+  const text = await readUserText(context.files, file);
   return text.ok
     ? parseSshPublicKeys(text.value, file)
     : fail("ssh-key", `failed to read ${file}`, { cause: text.error });

@@ -1,9 +1,14 @@
 /**
  * Reads, matches, adds and removes the keys under `access.ssh` in a document's text. This module has no side effects.
  */
-import { hasPrivateKey } from "../../../config/certificate.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../../config/load.ts";
-import { isSshPublicKey, normalizeSshKeyLine } from "../../../config/ssh-key.ts";
+import {
+  convertRfc4716Keys,
+  findSshKeyProblem,
+  hasSshPrivateKey,
+  isSshPublicKey,
+  normalizeSshKeyLine,
+} from "../../../config/ssh-key.ts";
 import { withDocumentField } from "../../../config/with-field.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
@@ -28,15 +33,18 @@ export const formatSshKey = ({ fingerprint, comment }: SshKey): string => `${fin
 export const includesSshKey = (keys: readonly SshKey[], { fingerprint }: SshKey): boolean =>
   keys.some((one) => one.fingerprint === fingerprint);
 
-/** Parses a .pub file, or several concatenated. Errors never quote the input, because it may be a secret. */
+/** Parses a .pub file or a PuTTY export, or several concatenated. Errors never quote the input, because it may be a secret. */
 export function parseSshPublicKeys(text: string, source: string): Result<readonly SshKey[], AppError> {
   const hint = "expected a line from a .pub file, without options, such as ssh-ed25519 AAAA… ann@example.net";
-  if (hasPrivateKey(text)) return fail("ssh-key", `${source} contains a private key; nothing was sent`, { hint });
+  if (hasSshPrivateKey(text)) return fail("ssh-key", `${source} contains a private key; nothing was sent`, { hint });
   const keys: SshKey[] = [];
-  for (const [at, line] of text.split("\n").map(normalizeSshKeyLine).entries()) {
+  for (const [at, line] of convertRfc4716Keys(text).split("\n").map(normalizeSshKeyLine).entries()) {
     if (line === "" || line.startsWith("#")) continue;
-    if (!isSshPublicKey(line)) {
-      return fail("ssh-key", `line ${at + 1} of ${source} is not a valid SSH public key; nothing was sent`, { hint });
+    const problem = findSshKeyProblem(line);
+    if (problem !== undefined) {
+      return fail("ssh-key", `line ${at + 1} of ${source}: ${problem.message}; nothing was sent`, {
+        hint: problem.hint ?? hint,
+      });
     }
     if (!includesSshKey(keys, parseKeyLine(line))) keys.push(parseKeyLine(line));
   }

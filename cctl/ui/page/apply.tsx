@@ -11,6 +11,15 @@ import { ActionOutcome } from "./text.tsx";
 const CONFIRM_WITHIN_CHOICES = ["30s", "2m", "10m", "1h"];
 const MAX_DOCUMENT_BYTES = 1024 * 1024;
 
+/** Unlike `File.text()`, a FileReader recognizes UTF-16 by its byte order mark. */
+const readFileText = (file: File): Promise<string> =>
+  new Promise((resolve, reject) => {
+    const reader = new FileReader();
+    reader.addEventListener("load", () => resolve(reader.result as string));
+    reader.addEventListener("error", () => reject(new Error(`failed to read ${file.name}`)));
+    reader.readAsText(file);
+  });
+
 export function ApplyTab({ node: { address: node, name, canChange } }: { node: OverviewNodeRow }) {
   const [draft, change] = useDocumentDraft(node);
   const { document, confirmWithin, ownsPatch, busyWith, plan, outcome } = draft;
@@ -38,7 +47,7 @@ export function ApplyTab({ node: { address: node, name, canChange } }: { node: O
     await runBusy("reading…", async () => {
       if (file.size > MAX_DOCUMENT_BYTES)
         return { outcome: err(`${file.name} is too large: a document must be at most 1 MiB`) };
-      return file.text().then(
+      return readFileText(file).then(
         (text) => ({ document: text, isTyped: false }),
         () => ({ outcome: err(`failed to read ${file.name}`) }),
       );

@@ -1,0 +1,14 @@
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Files } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { decodeUserText } from "../../lib/core/text.ts";
+
+/** Reads a text file that the user may have saved with an editor or a shell redirection, in UTF-8 or UTF-16. */
+export async function readUserText(
+  files: Files,
+  path: string,
+  options?: { readonly maxBytes?: number },
+): Promise<Result<string, AppError>> {
+  const bytes = await files.read(path, options);
+  return bytes.ok ? ok(decodeUserText(bytes.value)) : bytes;
+}
