@@ -196,7 +196,7 @@ export const PLANNING_FINDING_CODES = {
   },
   "restore-unfit": {
     meaning: "the document does not describe a controller that the backup can be restored onto",
-    hint: "use the role and datastore type of the node that was backed up, and remove join",
+    hint: "use the role and datastore type of the node that was backed up; remove join, and old addresses in k0s.patch",
   },
   "range-overlap": {
     meaning: "the pod or service range overlaps the node's own network, gateway or DNS server",

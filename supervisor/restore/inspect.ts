@@ -33,6 +33,7 @@ import { inspectAndPlanBootstrap } from "../first-boot/bootstrap.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { readHostnameAndOsInfo } from "../node/machine.ts";
 import { checkK0sDataMounted } from "./in-service.ts";
+import { lintPinnedAddresses, type RestoreAddressInput } from "./lint-addresses.ts";
 import type { PlannedRestore, RestoreDependencies } from "./model.ts";
 import type { UploadedBackup } from "./upload.ts";
 
@@ -89,6 +90,8 @@ async function inspectInService(
   const before = parseBackupDocument(backup);
   const findings = [...lintRestore(document, manifest), ...lintRestoreCniChange(before, document)];
   if (hasErrors(findings)) return unfitFailure(findings, "restore the backup onto another machine");
+  const pinned = await checkPinnedAddresses(host, { document, manifest, isInService: true });
+  if (!pinned.ok) return pinned;
   const mounted = await checkK0sDataMounted(host, document);
   if (!mounted.ok) return mounted;
   const ca = await host.files.readText(`${K0S_DATA_DIR}/pki/ca.crt`);
@@ -132,7 +135,7 @@ async function inspectInService(
     text: baseline.document.text,
     document,
     nodes: nodes.ok ? nodes.value.map(({ name }) => name) : [],
-    findings,
+    findings: [...findings, ...pinned.value],
   });
 }
 
@@ -150,6 +153,8 @@ async function inspectBeforeFirstBoot(
   const before = parseBackupDocument(backup);
   const otherCni = lintRestoreCniChange(before, document);
   if (hasErrors(otherCni)) return unfitFailure(otherCni, hint);
+  const pinned = await checkPinnedAddresses(ports.host, { document, manifest, isInService: false });
+  if (!pinned.ok) return pinned;
   const image = await collectStream(uploaded.read(database)).then(ok, streamErrorToResult);
   const handedOver = image.ok ? readCniHandoverFromBackup(image.value) : image;
   if (!handedOver.ok) return handedOver;
@@ -179,8 +184,21 @@ async function inspectBeforeFirstBoot(
     text,
     document,
     nodes: [],
-    findings: [...findings, ...plan.findings],
+    findings: [...findings, ...pinned.value, ...plan.findings],
   });
+}
+
+/** Fails if `k0s.patch` pins an address that this machine cannot use. Otherwise it returns the warnings. */
+async function checkPinnedAddresses(
+  host: Host,
+  input: Omit<RestoreAddressInput, "network">,
+): Promise<Result<readonly Finding[], AppError>> {
+  const network = await readNetwork(host);
+  if (!network.ok) return network;
+  const findings = lintPinnedAddresses({ ...input, network: network.value });
+  return hasErrors(findings)
+    ? unfitFailure(findings, "change k0s.patch, or give this machine the address")
+    : ok(findings);
 }
 
 const parseBackupDocument = ({ document }: ValidatedBackup): Document | undefined =>
