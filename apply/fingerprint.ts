@@ -1,4 +1,5 @@
 import { createHmac } from "node:crypto";
+import { maskEmbeddedSecrets, maskManifestSecrets, SECRET_DATA_FIELDS } from "../config/manifest-secrets.ts";
 import { SECRET_FIELD_PATTERNS } from "../config/schema/table.ts";
 import { maskUrlQueries, SECRET_KEY_NAME_PATTERN } from "../lib/core/secret.ts";
 
@@ -32,13 +33,34 @@ export function maskSecretsForHashing(value: unknown, name: string, key: string)
   return mapStrings(value, name, (text, field) => (isSecret(field) ? fingerprintSecret(key, text) : text));
 }
 
-/** Replaces the schema's secrets, and anything else that looks like a secret, with fingerprints. */
-export const maskSecretsForDisplay = (value: unknown, name: string, key: string): unknown =>
-  mapStrings(value, name, (text, field) =>
-    SECRET_FIELDS.has(field) || SECRET_KEY_NAME_PATTERN.test(field)
-      ? fingerprintSecret(key, text)
-      : withoutQueries(text, key),
+/** Replaces the data of the Kubernetes Secrets in a value, such as a chart's `extraObjects`, with fingerprints. */
+function maskSecretObjects(value: unknown, key: string, isSecretData = false): unknown {
+  if (Array.isArray(value)) return value.map((item) => maskSecretObjects(item, key, isSecretData));
+  if (typeof value !== "object" || value === null) return isSecretData ? fingerprintSecret(key, String(value)) : value;
+  const kind = "kind" in value ? value.kind : undefined;
+  const secretFields = kind === "Secret" ? SECRET_DATA_FIELDS : kind === "SecretList" ? ["items"] : [];
+  return Object.fromEntries(
+    Object.entries(value).map(([name, item]) => [
+      name,
+      maskSecretObjects(item, key, isSecretData || secretFields.includes(name)),
+    ]),
   );
+}
+
+/**
+ * Replaces the schema's secrets, the values of Kubernetes Secrets, and anything else that looks like a secret with
+ * fingerprints. A manifest is masked in the same way as in the diff of its file.
+ */
+export function maskSecretsForDisplay(value: unknown, name: string, key: string): unknown {
+  const mask = (text: string): string => fingerprintSecret(key, text);
+  const isManifests = ["manifests", "files", "content"].includes(name);
+  return mapStrings(maskSecretObjects(value, key), name, (text, field) => {
+    if (SECRET_FIELDS.has(field) || SECRET_KEY_NAME_PATTERN.test(field)) return mask(text);
+    return isManifests && field === "content"
+      ? maskSecretsInText(maskManifestSecrets(text, mask), key)
+      : withoutQueries(maskEmbeddedSecrets(text, mask), key);
+  });
+}
 
 /** Matches a `key: value` line in rendered YAML, such as `password: …`. */
 const SECRET_LINE = /^([ \t]*(?:- )*"?([\w.-]+)"?: )(\S.*)$/gm;

@@ -2,8 +2,8 @@
  * Parses text into YAML nodes, for documents and for the manifests inside them. Parsing is strict YAML 1.2 and adds
  * limits that the library lacks.
  */
-import { Composer, CST, isScalar, Lexer, type LineCounter, Parser, visit } from "yaml";
-import type { Document as YamlDocument } from "yaml";
+import { Composer, CST, isAlias, isMap, isPair, isScalar, isSeq, Lexer, type LineCounter, Parser, visit } from "yaml";
+import type { Alias, Document as YamlDocument, Node } from "yaml";
 
 /** The maximum nesting depth of YAML values. Handwritten documents never reach it, and it keeps recursion bounded. */
 export const MAX_YAML_DEPTH = 100;
@@ -111,4 +111,24 @@ export function checkYamlDepthAndDuplicates(document: YamlDocument.Parsed): {
     },
   });
   return { isTooDeep, ...(duplicateAt === undefined ? {} : { duplicateAt }) };
+}
+
+/** Maps every alias to its node in one pass, because `Alias.resolve` searches the whole document on each call. */
+export function resolveAliases(document: YamlDocument.Parsed): ReadonlyMap<Alias, Node> {
+  const anchors = new Map<string, Node>();
+  const aliases = new Map<Alias, Node>();
+  function walk(node: unknown): void {
+    if (isAlias(node)) {
+      const target = anchors.get(node.source);
+      if (target !== undefined) aliases.set(node, target);
+      return;
+    }
+    if ((isMap(node) || isSeq(node) || isScalar(node)) && node.anchor !== undefined) anchors.set(node.anchor, node);
+    if (isMap(node) || isSeq(node)) for (const item of node.items) walk(item);
+    if (!isPair(node)) return;
+    walk(node.key);
+    walk(node.value);
+  }
+  walk(document.contents);
+  return aliases;
 }

@@ -1,5 +1,6 @@
 import { maskUrlQueries } from "../lib/core/secret.ts";
 import type { Document } from "./document.ts";
+import { maskManifestSecrets } from "./manifest-secrets.ts";
 import { getValueAtPath } from "./path.ts";
 import { getFieldMeta } from "./schema/meta.ts";
 import { documentSchema } from "./schema/root.ts";
@@ -61,4 +62,6 @@ export function findListEntryName(pattern: string, entry: unknown): string | und
 
 /** Detects a Kubernetes Secret in a manifest. It prefers false positives, such as a match in a comment. */
 const holdsSecret = (content: unknown): boolean =>
-  typeof content !== "string" || /\bkind["']?\s*:\s*["']?Secret\b|"Secret"/.test(content);
+  typeof content !== "string" ||
+  /\bkind["']?\s*:\s*["']?Secret\b|"Secret"/.test(content) ||
+  maskManifestSecrets(content, () => "") !== content;

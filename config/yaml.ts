@@ -4,7 +4,7 @@
  */
 import { isAlias, isMap, isPair, isScalar, isSeq, LineCounter } from "yaml";
 import type { Alias, Document as YamlDocument, Node, Pair, YAMLMap } from "yaml";
-import { parseYamlStream, MAX_YAML_DEPTH } from "./compose.ts";
+import { parseYamlStream, resolveAliases, MAX_YAML_DEPTH } from "./compose.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
 import { valueTypeNames } from "./messages/kinds.ts";
@@ -200,26 +200,6 @@ function reportForeignKeys(decoder: Decoder, top: YAMLMap): void {
   const names = [...new Set(foreign.map(({ value }) => String(value)))];
   if (names.length > 0)
     decoder.problems.push({ ...yamlErrorMessages.foreignKeys(names), path: [], offset: startOffset(foreign[0]) });
-}
-
-/** Maps every alias to its node in one pass, because `Alias.resolve` searches the whole document on each call. */
-function resolveAliases(document: YamlDocument.Parsed): ReadonlyMap<Alias, Node> {
-  const anchors = new Map<string, Node>();
-  const aliases = new Map<Alias, Node>();
-  function walk(node: unknown): void {
-    if (isAlias(node)) {
-      const target = anchors.get(node.source);
-      if (target !== undefined) aliases.set(node, target);
-      return;
-    }
-    if ((isMap(node) || isSeq(node) || isScalar(node)) && node.anchor !== undefined) anchors.set(node.anchor, node);
-    if (isMap(node) || isSeq(node)) for (const item of node.items) walk(item);
-    if (!isPair(node)) return;
-    walk(node.key);
-    walk(node.value);
-  }
-  walk(document.contents);
-  return aliases;
 }
 
 interface Context extends Decoder {

@@ -66,8 +66,14 @@ function parseManifestObjects(content: string): readonly unknown[] {
 
 function findKubernetesSecretData(object: unknown): readonly string[] {
   if (typeof object !== "object" || object === null) return [];
+  const [kind, items] = [getValueAtPath(object, ["kind"]), getValueAtPath(object, ["items"])];
+  // The items of a SecretList need no kind of their own.
+  if (kind === "SecretList" && Array.isArray(items)) return items.flatMap(listSecretData);
   // Secrets can be nested in a List or in a chart's values.
-  if (getValueAtPath(object, ["kind"]) !== "Secret") return Object.values(object).flatMap(findKubernetesSecretData);
+  return kind === "Secret" ? listSecretData(object) : Object.values(object).flatMap(findKubernetesSecretData);
+}
+
+function listSecretData(object: unknown): readonly string[] {
   const encoded = secretStringsIn(getValueAtPath(object, ["data"]), true);
   const decoded = encoded.map((text) => Buffer.from(text, "base64").toString());
   return [...encoded, ...decoded, ...secretStringsIn(getValueAtPath(object, ["stringData"]), true)];
