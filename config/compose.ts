@@ -85,10 +85,11 @@ function countNesting(nesting: Nesting, lexeme: string): number {
 
 /** Finds the first duplicate map key, and reports whether anything is nested deeper than MAX_YAML_DEPTH. */
 export function checkYamlDepthAndDuplicates(document: YamlDocument.Parsed): {
-  readonly duplicateAt?: number;
+  /** The offsets of a duplicate key and of its first occurrence. */
+  readonly duplicate?: { readonly at: number; readonly firstAt: number };
   readonly isTooDeep: boolean;
 } {
-  let duplicateAt: number | undefined;
+  let duplicate: { at: number; firstAt: number } | undefined;
   let isTooDeep = false;
   visit(document, {
     Collection: (_key, _collection, ancestors) => {
@@ -100,17 +101,20 @@ export function checkYamlDepthAndDuplicates(document: YamlDocument.Parsed): {
   if (isTooDeep) return { isTooDeep };
   visit(document, {
     Map: (_, map) => {
-      const seen = new Set<unknown>();
+      const offsets = new Map<unknown, number>();
       for (const { key } of map.items) {
-        const value = isScalar(key) ? key.value : key;
-        if (seen.has(value)) duplicateAt = (isScalar(key) ? key.range?.[0] : undefined) ?? 0;
-        if (duplicateAt !== undefined) return visit.BREAK;
-        seen.add(value);
+        const [value, at = 0] = isScalar(key) ? [key.value, key.range?.[0]] : [key];
+        const firstAt = offsets.get(value);
+        if (firstAt !== undefined) {
+          duplicate = { at, firstAt };
+          return visit.BREAK;
+        }
+        offsets.set(value, at);
       }
       return undefined;
     },
   });
-  return { isTooDeep, ...(duplicateAt === undefined ? {} : { duplicateAt }) };
+  return { isTooDeep, ...(duplicate === undefined ? {} : { duplicate }) };
 }
 
 /** Maps every alias to its node in one pass, because `Alias.resolve` searches the whole document on each call. */

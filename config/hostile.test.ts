@@ -180,7 +180,9 @@ manifests:
           kind: A
           kind: B
 `;
-  expect(findings(text).map(({ message }) => message)).toEqual(["invalid YAML on line 3 of the manifest"]);
+  expect(findings(text).map(({ message }) => message)).toEqual([
+    "invalid YAML on line 3 of the manifest: duplicate key, first defined on line 2",
+  ]);
 });
 
 test("refuses a join token whose user is named constructor", () => {

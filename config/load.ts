@@ -130,7 +130,8 @@ function checkRules(
     isValidAt: createValidityCheck(errors),
     later: (a, b) => (offsetOf(b) >= offsetOf(a) ? b : a),
     isPlain: (path) => decoded.places.get(formatDocumentPath(path))?.isPlain === true,
-    report: (path, problem) => found.push({ ...problem, path }),
+    report: (path, problem, offsetInValue) =>
+      found.push({ ...problem, path, ...(offsetInValue === undefined ? {} : { offsetInValue }) }),
   };
   for (const rule of VALIDATION_RULES) rule(context);
   return found;
@@ -176,7 +177,7 @@ function toPositionedFindings(
   const seen = new Set<string>();
   return (
     problems
-      .map((found) => ({ found, offset: found.offset ?? offsetFor(decoded, found) }))
+      .map((found) => ({ found, offset: found.offset ?? offsetInBlock(decoded, found) ?? offsetFor(decoded, found) }))
       .sort((a, b) => a.offset - b.offset)
       // Deduplicate by the full path, so that two keys whose names are hidden still give two findings.
       .filter(({ found }) => {
@@ -193,6 +194,19 @@ function toPositionedFindings(
         return { severity, code, path, message, ...(hint === undefined ? {} : { hint }), ...at };
       })
   );
+}
+
+/** Returns the text offset for a problem inside a literal block. Other kinds of string do not keep their lines. */
+function offsetInBlock(decoded: DecodedYaml, { path, offsetInValue }: DocumentProblem): number | undefined {
+  const place = decoded.places.get(formatDocumentPath(path));
+  if (offsetInValue === undefined || place?.isLiteralBlock !== true || place.source === undefined) return undefined;
+  const { source, value } = place;
+  const line = decoded.positionOf(value).line + source.slice(0, offsetInValue).split("\n").length;
+  const [start, nextStart] = [decoded.lineStarts[line - 1], decoded.lineStarts[line]];
+  if (start === undefined || nextStart === undefined) return start;
+  // Counting back from the end of the line makes the block's indentation irrelevant.
+  const lineEnd = source.indexOf("\n", offsetInValue);
+  return Math.max(start, nextStart - 1 - ((lineEnd < 0 ? source.length : lineEnd) - offsetInValue));
 }
 
 /**

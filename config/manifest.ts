@@ -1,56 +1,104 @@
 /**
  * Parses a file of Kubernetes manifests, both for `corium validate` and for the comparison when a change is applied.
  */
-import { type Document as YamlDocument, LineCounter } from "yaml";
-import { parseYamlStream, checkYamlDepthAndDuplicates } from "./compose.ts";
+import { type Document as YamlDocument, LineCounter, visit } from "yaml";
+import { parseYamlStream, checkYamlDepthAndDuplicates, resolveAliases } from "./compose.ts";
+import type { ValidationProblem } from "./messages/codes.ts";
+import { yamlErrorMessages } from "./messages/decode.ts";
+import { describeYamlError, type LocatedYamlProblem } from "./yaml-error.ts";
 
 const MAX_ALIAS_COUNT = 1000;
 
+/** A position in a manifest. `line` starts at 1. */
+export interface ManifestPosition {
+  readonly line: number;
+  readonly offset: number;
+}
+
 export type ParsedManifest =
-  /**
-   * `objects` has one entry per YAML document, with `null` for an empty one. `lines` has the 1-based line where each
-   * begins.
-   */
-  | { readonly kind: "objects"; readonly objects: readonly unknown[]; readonly lines: readonly number[] }
-  /** `line` is the 1-based line of the syntax error. */
-  | { readonly kind: "broken"; readonly line: number }
+  /** `objects` has one entry per YAML document, with `null` for an empty one. `starts` says where each begins. */
+  | { readonly kind: "objects"; readonly objects: readonly unknown[]; readonly starts: readonly ManifestPosition[] }
+  /** `cause` never quotes the manifest, which may hold a Secret. */
+  | ({ readonly kind: "broken"; readonly cause: ValidationProblem } & ManifestPosition)
   | { readonly kind: "too-deep" };
 
 export function parseKubernetesManifest(content: string): ParsedManifest {
   const lines = new LineCounter();
-  const composed = parseYamlStream(content, lines, (document) => readObject(document, lines));
+  const composed = parseYamlStream(content, lines, (document) => readObject(document, content, lines));
   if (composed.kind !== "composed") {
-    return composed.kind === "too-deep" ? { kind: "too-deep" } : broken(lines, composed.offset);
+    const problem = yamlErrorMessages.syntax("OPEN_BRACKET");
+    return composed.kind === "too-deep" ? { kind: "too-deep" } : broken(lines, { problem, offset: composed.offset });
   }
   const read = composed.documents.filter((each) => each.kind === "objects");
   return (
     composed.documents.find(({ kind }) => kind !== "objects") ?? {
       kind: "objects",
       objects: read.flatMap(({ objects }) => objects),
-      lines: read.flatMap((each) => each.lines),
+      starts: read.flatMap(({ starts }) => starts),
     }
   );
 }
 
-function readObject(document: YamlDocument.Parsed, lines: LineCounter): ParsedManifest {
+function readObject(document: YamlDocument.Parsed, content: string, lines: LineCounter): ParsedManifest {
   const [error] = document.errors;
-  if (error !== undefined) return broken(lines, error.pos[0]);
-  const { isTooDeep, duplicateAt } = checkYamlDepthAndDuplicates(document);
+  if (error !== undefined) {
+    const found = describeYamlError(document, error, content);
+    const isOpenBracket = found.problem.message === yamlErrorMessages.syntax("OPEN_BRACKET").message;
+    return broken(
+      lines,
+      isOpenBracket ? { ...found, offset: findOpenBracket(document, content, found.offset) } : found,
+    );
+  }
+  const { isTooDeep, duplicate } = checkYamlDepthAndDuplicates(document);
   if (isTooDeep) return { kind: "too-deep" };
-  if (duplicateAt !== undefined) return broken(lines, duplicateAt);
+  if (duplicate !== undefined) {
+    const problem = yamlErrorMessages.duplicateKey(positionAt(lines, duplicate.firstAt).line);
+    return broken(lines, { problem, offset: duplicate.at });
+  }
+  const start = document.contents?.range?.[0] ?? document.range[0];
   try {
     const object = (document.toJS({ maxAliasCount: MAX_ALIAS_COUNT }) as unknown) ?? null;
-    const line = lineAt(lines, document.contents?.range?.[0] ?? document.range[0]);
-    return { kind: "objects", objects: [object], lines: [line] };
+    return { kind: "objects", objects: [object], starts: [positionAt(lines, start)] };
   } catch {
     // toJS throws if an alias has no anchor or expands to too many values.
-    return broken(lines, document.range[0]);
+    const offset = findUnknownAlias(document);
+    const problem =
+      offset === undefined ? yamlErrorMessages.manifestAliasBomb() : yamlErrorMessages.aliasWithoutAnchor();
+    return broken(lines, { problem, offset: offset ?? start });
   }
 }
 
-const broken = (lines: LineCounter, offset: number): ParsedManifest => ({
+/** Returns the offset of the last bracket before an error that is not closed. */
+function findOpenBracket(document: YamlDocument.Parsed, content: string, errorAt: number): number {
+  let found = errorAt;
+  visit(document, {
+    Collection: (_, { flow, range }) => {
+      const [start = 0, end = 0] = range ?? [];
+      const closer = content[start] === "[" ? "]" : content[start] === "{" ? "}" : undefined;
+      if (flow === true && closer !== undefined && start < errorAt && content[end - 1] !== closer) found = start;
+    },
+  });
+  return found;
+}
+
+function findUnknownAlias(document: YamlDocument.Parsed): number | undefined {
+  const aliases = resolveAliases(document);
+  let found: number | undefined;
+  visit(document, {
+    Alias: (_, alias) => {
+      if (!aliases.has(alias)) found ??= alias.range?.[0];
+    },
+  });
+  return found;
+}
+
+const broken = (lines: LineCounter, { problem, offset }: LocatedYamlProblem): ParsedManifest => ({
   kind: "broken",
-  line: lineAt(lines, offset),
+  cause: problem,
+  ...positionAt(lines, offset),
 });
 
-const lineAt = (lines: LineCounter, offset: number): number => Math.max(1, lines.linePos(offset).line);
+const positionAt = (lines: LineCounter, offset: number): ManifestPosition => ({
+  line: Math.max(1, lines.linePos(offset).line),
+  offset,
+});

@@ -11,6 +11,7 @@ import { valueTypeNames } from "./messages/kinds.ts";
 import { isMisspelling, findClosestWord } from "./names.ts";
 import { formatDocumentPath, type DocumentFieldPath } from "./path.ts";
 import { objectFromEntriesSafely } from "./schema/walk.ts";
+import { describeYamlError } from "./yaml-error.ts";
 
 const MAX_BYTES = 1024 * 1024;
 const MAX_ALIASED_VALUES = 10_000;
@@ -29,6 +30,8 @@ export interface YamlValueLocation {
   readonly isPlain?: boolean;
   /** For a null value, the text of any comment written in its place. */
   readonly comment?: string;
+  /** True for a literal block (`|`), in which each line of the value is one line of the text. */
+  readonly isLiteralBlock?: true;
 }
 
 export interface TextPosition {
@@ -40,6 +43,8 @@ export interface DocumentProblem extends ValidationProblem {
   readonly path: DocumentFieldPath;
   /** The offset in the text, for problems that do not belong to a value in the document. */
   readonly offset?: number;
+  /** The offset within a string value, for problems inside a manifest. */
+  readonly offsetInValue?: number;
 }
 
 export interface DecodedYaml {
@@ -48,6 +53,8 @@ export interface DecodedYaml {
   readonly root?: Readonly<Record<string, unknown>>;
   readonly places: ReadonlyMap<string, YamlValueLocation>;
   readonly positionOf: (offset: number) => TextPosition;
+  /** The offset at which each line of the text starts. */
+  readonly lineStarts: readonly number[];
 }
 
 /** Thrown to abort decoding when the whole document is invalid. */
@@ -68,7 +75,7 @@ export function decodeYamlDocument(source: string | Uint8Array, rootKeys: readon
     return { line: Math.max(1, line), column: Math.max(1, col) };
   };
   const decoder = { problems: [] as DocumentProblem[], places: new Map<string, YamlValueLocation>(), lines };
-  const empty = { places: decoder.places, positionOf };
+  const empty = { places: decoder.places, positionOf, lineStarts: lines.lineStarts };
   try {
     return { ...empty, ...decodeText(readText(source, lines), rootKeys, decoder, positionOf) };
   } catch (error) {
@@ -130,17 +137,13 @@ function decodeText(
     throw new FatalDecodeError(yamlErrorMessages.directive(), composed.directiveAt);
   const { documents } = composed;
   const seen = new Set<number>();
-  for (const { code, pos, message } of documents.flatMap((document) => document.errors)) {
-    const { line } = positionOf(pos[0]);
+  const errors = documents.flatMap((document) => document.errors.map((error) => ({ document, error })));
+  for (const { document, error } of errors) {
+    const { line } = positionOf(error.pos[0]);
     if (seen.has(line) || seen.size >= 10) continue;
     seen.add(line);
-    const hasTab = code === "TAB_AS_INDENT" || /^[ ]*\t/.test(text.split("\n", line)[line - 1] ?? "");
-    // The library uses BAD_INDENT for both open brackets and misaligned keys. Its message tells them apart, but is
-    // never shown.
-    const problem = yamlErrorMessages.syntax(
-      code === "BAD_INDENT" && message.startsWith("Flow ") ? "OPEN_BRACKET" : code,
-    );
-    decoder.problems.push({ ...(hasTab ? yamlErrorMessages.tab() : problem), path: [], offset: pos[0] });
+    const { problem, offset } = describeYamlError(document, error, text);
+    decoder.problems.push({ ...problem, path: [], offset });
   }
   if (seen.size > 0) return { problems: decoder.problems };
   const [document, ...others] = documents;
@@ -237,7 +240,15 @@ function readValue(
   const isPlain = isScalar(node) && node.type === "PLAIN" && node.tag === undefined;
   const source = isScalar(node) && typeof node.source === "string" ? { source: node.source, isPlain } : {};
   const comment = isNullNode(node) && typeof node?.comment === "string" ? { comment: node.comment } : {};
-  context.places.set(formatDocumentPath(path), { value, ...(key === undefined ? {} : { key }), ...source, ...comment });
+  const block =
+    at === undefined && isScalar(node) && node.type === "BLOCK_LITERAL" ? { isLiteralBlock: true as const } : {};
+  context.places.set(formatDocumentPath(path), {
+    value,
+    ...(key === undefined ? {} : { key }),
+    ...source,
+    ...comment,
+    ...block,
+  });
   if (node === null) return null;
   if ((isScalar(node) || isMap(node) || isSeq(node)) && !isCoreTag(node.tag)) {
     context.problems.push({ ...yamlErrorMessages.tag(), path });

@@ -52,6 +52,8 @@ export const yamlErrorMessages = {
     problem("not-yaml", "an alias (*name) refers to an undefined anchor", "quote values that start with *"),
   aliasBomb: (): ValidationProblem =>
     problem("not-yaml", "aliases expand to more than 10,000 values", "write the values out instead of using aliases"),
+  manifestAliasBomb: (): ValidationProblem =>
+    problem("value", "aliases expand to too many values", "write the values out instead of using aliases"),
   tooDeep: (code: "not-yaml" | "value" = "not-yaml"): ValidationProblem =>
     problem(code, "values are nested more than 100 levels deep", "reduce the nesting"),
   syntax: (code: string): ValidationProblem => {
@@ -164,6 +166,10 @@ const SYNTAX: Readonly<Record<string, readonly [message: string, hint?: string]>
   OPEN_BRACKET: [
     "a bracket is not closed, or a line inside the brackets is not indented",
     "add the closing ] or }, and indent the lines inside the brackets more than their key",
+  ],
+  OPEN_QUOTE: [
+    "the quote that starts here is not closed",
+    "add the closing quote; if the string has several lines, indent them more than its key",
   ],
   IMPOSSIBLE: ["invalid YAML syntax"],
   KEY_OVER_1024_CHARS: ["a key is longer than 1024 characters"],

@@ -342,8 +342,8 @@ export const crossFieldValidationMessages = {
     ),
   rangeRepeated: (range: string): ValidationProblem =>
     problem("repeated", `${range} appears twice in this list`, "keep one of them"),
-  manifestBroken: (line: number): ValidationProblem =>
-    problem("value", `invalid YAML on line ${line} of the manifest`, "line 1 is the first line of content"),
+  manifestBroken: (line: number, cause: ValidationProblem): ValidationProblem =>
+    problem("value", `invalid YAML on line ${line} of the manifest: ${cause.message}`, cause.hint),
   manifestNoObject: (index: number, what: string): ValidationProblem =>
     problem("value", `YAML document ${index} of the manifest has no ${what}`, "every object needs apiVersion and kind"),
   manifestNoNamespace: (object: string, line: number): ValidationProblem =>

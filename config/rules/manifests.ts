@@ -29,12 +29,20 @@ export function validateManifests(context: ValidationRuleContext): void {
 function checkContent(context: ValidationRuleContext, path: DocumentFieldPath, content: string): void {
   const manifest = parseKubernetesManifest(content);
   if (manifest.kind === "broken")
-    return context.report(path, crossFieldValidationMessages.manifestBroken(manifest.line));
+    return context.report(
+      path,
+      crossFieldValidationMessages.manifestBroken(manifest.line, manifest.cause),
+      manifest.offset,
+    );
   if (manifest.kind === "too-deep") return context.report(path, yamlErrorMessages.tooDeep("value"));
   for (const [index, object] of manifest.objects.entries()) {
     const missing = (["apiVersion", "kind"] as const).find((field) => object !== null && !hasText(object, field));
     if (missing !== undefined)
-      return context.report(path, crossFieldValidationMessages.manifestNoObject(index + 1, missing));
+      return context.report(
+        path,
+        crossFieldValidationMessages.manifestNoObject(index + 1, missing),
+        manifest.starts[index]?.offset,
+      );
   }
   if (manifest.objects.every((object) => object === null))
     context.report(path, crossFieldValidationMessages.manifestEmpty());
@@ -42,8 +50,9 @@ function checkContent(context: ValidationRuleContext, path: DocumentFieldPath, c
   // objects.
   if (context.isRunning) return;
   for (const [index, object] of manifest.objects.entries()) {
+    const { line = 1, offset } = manifest.starts[index] ?? {};
     for (const name of findObjectsWithoutNamespace(object)) {
-      context.report(path, crossFieldValidationMessages.manifestNoNamespace(name, manifest.lines[index] ?? 1));
+      context.report(path, crossFieldValidationMessages.manifestNoNamespace(name, line), offset);
     }
   }
 }

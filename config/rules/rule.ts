@@ -33,7 +33,8 @@ export interface ValidationRuleContext {
   later(a: DocumentFieldPath, b: DocumentFieldPath): DocumentFieldPath;
   /** Returns true if the value is an unquoted scalar, which YAML 1.1 parsers may read as another type. */
   isPlain(path: DocumentFieldPath): boolean;
-  report(path: DocumentFieldPath, found: ValidationProblem): void;
+  /** `offsetInValue` locates the problem inside a string of several lines. */
+  report(path: DocumentFieldPath, found: ValidationProblem, offsetInValue?: number): void;
 }
 
 export type ValidationRule = (context: ValidationRuleContext) => void;
