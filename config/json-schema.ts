@@ -55,6 +55,7 @@ const CUSTOM_KEYWORDS = Object.keys({
   hidden: 0,
   isYaml11: 0,
   valueless: 0,
+  acceptsNull: 0,
   rule: 0,
   since: 0,
   notYet: 0,

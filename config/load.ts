@@ -73,7 +73,7 @@ export function parseDocument(text: string | Uint8Array, options: ParseDocumentO
     .filter(({ code }) => code === "template")
     .map(({ path }) => formatDocumentPath(path));
   const shape = checked.problems.filter(({ path }) => !templates.includes(formatDocumentPath(path)));
-  const problems = [...decoded.problems, ...findEmptyKeyProblems(decoded.root, options), ...shape];
+  const problems = [...decoded.problems, ...findEmptyKeyProblems(decoded, options), ...shape];
   const found = checkRules(decoded, problems, checked.value, {
     ...options,
     hasCommentBelow: (path) => hasCommentBelow(text, positionOf(formatDocumentPath(path))),
@@ -89,13 +89,15 @@ export function parseDocument(text: string | Uint8Array, options: ParseDocumentO
  * Reports keys without a value. An already applied document is exempt, because it keeps the meaning that it had when it
  * was stored.
  */
-const findEmptyKeyProblems = (root: unknown, { nowMs }: ParseDocumentOptions): readonly DocumentProblem[] =>
-  Number.isNaN(nowMs)
-    ? []
-    : findKeysWithoutValue(documentSchema, root).map(({ path, name, is }) => ({
-        ...yamlErrorMessages.valueless(name, is),
-        path,
-      }));
+function findEmptyKeyProblems(decoded: DecodedYaml, { nowMs }: ParseDocumentOptions): readonly DocumentProblem[] {
+  if (Number.isNaN(nowMs)) return [];
+  return findKeysWithoutValue(documentSchema, decoded.root)
+    .filter(({ path, acceptsNull }) => !acceptsNull || isBlank(decoded, path))
+    .map(({ path, name, is }) => ({ ...yamlErrorMessages.valueless(name, is), path }));
+}
+
+const isBlank = ({ root, places }: DecodedYaml, path: DocumentFieldPath): boolean =>
+  getValueAtPath(root, path) === null && (places.get(formatDocumentPath(path))?.source ?? "") === "";
 
 /** Drops the warning that a key without a value is ignored, if there is an error at, above or below that key. */
 function dropSupersededWarnings(problems: readonly DocumentProblem[]): readonly DocumentProblem[] {
@@ -122,9 +124,7 @@ function checkRules(
     ...(options.k0sVersions === undefined ? {} : { k0sVersions: options.k0sVersions }),
     given: (path) => getValueAtPath(value, path) !== undefined,
     isNull: (path) => getValueAtPath(decoded.root, path) === null,
-    isBlank: (path) =>
-      getValueAtPath(decoded.root, path) === null &&
-      (decoded.places.get(formatDocumentPath(path))?.source ?? "") === "",
+    isBlank: (path) => isBlank(decoded, path),
     commentAt: (path) => decoded.places.get(formatDocumentPath(path))?.comment ?? "",
     hasCommentBelow: options.hasCommentBelow,
     isValidAt: createValidityCheck(errors),

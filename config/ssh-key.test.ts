@@ -8,7 +8,7 @@ function encodeKey(type: string, ...fields: readonly Buffer[]): string {
 }
 
 function rsaKey(bits: number): string {
-  const modulus = Buffer.alloc(Math.floor(bits / 8) + 1, 0x55);
+  const modulus = Buffer.alloc(Math.floor(bits / 8) + 1, 0xd5);
   modulus[0] = (1 << (bits % 8)) - 1;
   return `ssh-rsa ${encodeKey("ssh-rsa", Buffer.from([1, 0, 1]), modulus)}`;
 }

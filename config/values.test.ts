@@ -2,11 +2,12 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { isIP } from "node:net";
-import { deviceComparisonKey, findDevicePathProblem, isUnstableDeviceName, parseSize } from "./device.ts";
+import { deviceComparisonKey, findDevicePathProblem, isUnstableDeviceName } from "./device.ts";
 import { parseDuration } from "./duration.ts";
 import { cidrContains, clearCidrHostBits, cidrsOverlap, parseCidr, parseIp } from "./ip.ts";
 import { isDnsName, isForbiddenNodeLabel, isKubernetesQualifiedName, findClosestWord } from "./names.ts";
 import { formatDocumentPath } from "./path.ts";
+import { parseSize } from "./size.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -117,7 +118,7 @@ describe("devices", () => {
     expect(parseSize("500GB")).toBe(500e9);
     expect(parseSize("1.5 TiB")).toBe(1.5 * 2 ** 40);
     expect(parseSize("20kB")).toBe(20_000);
-    for (const text of ["500", "500G", "GB", "-1GB", "1e3GB", "5 PB"]) expect(parseSize(text)).toBeUndefined();
+    for (const text of ["500", "500g", "GB", "-1GB", "1e3GB", "5 PB"]) expect(parseSize(text)).toBeUndefined();
   });
 });
 

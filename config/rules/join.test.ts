@@ -25,7 +25,7 @@ describe("join", () =>
       "no-value join",
     ],
     ["treats null as absent, without a warning", "role: controller\njoin: null\n"],
-    ["a single node may leave it empty", "role: single\njoin:\n"],
+    ["a single node may leave it empty, with a warning", "role: single\njoin:\n", "no-value join"],
     ["accepts a token source on a worker", "role: worker\njoin: {tokenFrom: {file: /t, waitFor: 1m30s}}\n"],
     ["refuses join on a single node", "role: single\njoin: {tokenFrom: {file: /t}}\n", "role join"],
     [

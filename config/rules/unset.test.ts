@@ -22,8 +22,13 @@ describe("a secret that is written without a value", () => {
     [
       "counts as absent if the From field is set",
       "role: single\napi:\n  operatorCA:\n  operatorCAFrom: {file: /ca.pem}\n",
+      "no-value api.operatorCA",
     ],
-    ["counts as absent if the API is disabled", "role: single\napi:\n  enabled: false\n  operatorCA:\n"],
+    [
+      "counts as absent if the API is disabled",
+      "role: single\napi:\n  enabled: false\n  operatorCA:\n",
+      "no-value api.operatorCA",
+    ],
   ]);
 
   test("is accepted in a document that the node already runs", () => {

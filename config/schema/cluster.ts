@@ -171,6 +171,7 @@ export const joinSchema = z
   })
   .meta({
     normal: absentIfEmpty,
+    acceptsNull: true,
     description: "Credentials for joining an existing cluster.",
     rule: "required for role worker; not allowed for role single",
     examples: [{ tokenFrom: { file: "/etc/corium/secrets/join-token", waitFor: "30m" } }],

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { stringify } from "yaml";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../load.ts";
 import { findKeysWithoutValue } from "./empty-keys.ts";
 import { documentSchema } from "./root.ts";
@@ -24,7 +25,8 @@ test("every field of the schema is reported when it has no value", () => {
   );
   const silent = patterns.filter((pattern) => {
     const path = pattern.replaceAll("[]", "[0]");
-    const { findings } = parseDocument(JSON.stringify({ role: "single", ...withNullAt(pattern) }), { nowMs: 0 });
+    const text = stringify({ role: "single", ...withNullAt(pattern) }, { nullStr: "" });
+    const { findings } = parseDocument(text, { nowMs: 0 });
     // The small documents lack other fields, and an error about the enclosing block replaces the warning.
     return !findings.some((finding) =>
       finding.severity === "error"

@@ -9,6 +9,7 @@ export interface KeyWithoutValue {
   /** The name to use in messages. A user-chosen key could contain a secret, so it appears only in the path. */
   readonly name: string;
   readonly is: EmptyValuePolicy;
+  readonly acceptsNull: boolean;
 }
 
 export function findKeysWithoutValue(
@@ -28,7 +29,7 @@ export function findKeysWithoutValue(
     const field = getChildSchema(shape, key);
     if (field === undefined) return [];
     if (item !== null) return findKeysWithoutValue(field, item, [...path, key]);
-    const is = getFieldMeta(field).valueless ?? "told";
-    return [{ path: [...path, key], name: shape.kind === "map" ? key : "this key", is }];
+    const { valueless: is = "told", acceptsNull = false } = getFieldMeta(field);
+    return [{ path: [...path, key], name: shape.kind === "map" ? key : "this key", is, acceptsNull }];
   });
 }

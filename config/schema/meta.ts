@@ -39,6 +39,8 @@ export interface DocumentFieldSchemaMeta {
   isYaml11?: true;
   /** How to treat this key if it has no value. The default is `told`. */
   valueless?: EmptyValuePolicy;
+  /** If set, an explicit `null` means that the field is absent on purpose, and only a blank value gets a warning. */
+  acceptsNull?: true;
   /** Describes the constraint that a value must meet in addition to its type. */
   rule?: string;
   /** The release that introduced the field. */

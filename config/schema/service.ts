@@ -124,6 +124,7 @@ export const apiSchema = z
       }),
     operatorCA: nonEmptyStringSchema.optional().meta({
       class: "guarded",
+      acceptsNull: true,
       description:
         "Certificate of the CA whose operators may manage the node. Setting it claims the node without a claim code.",
       rule: "one unexpired PEM certificate with keyCertSign, without a private key; set at most one of operatorCA and operatorCAFrom",

@@ -42,6 +42,13 @@ describe("corium validate", () => {
     expect(out).toContain("valid: single of cluster harbour");
   });
 
+  test("reads a UTF-16 file, and warns that a node cannot read it from seed media", async () => {
+    const { status, out } = await run(validateCommand, [
+      file("utf16.yaml", Buffer.from("\ufeffrole: single\r\n", "utf16le")),
+    ]);
+    expect([status, out]).toEqual([0, expect.stringContaining("warning: the file is UTF-16")]);
+  });
+
   test("exits 1 and prints file:line:column, the path and a hint when a file is invalid", async () => {
     const { status, out } = await run(validateCommand, [good, bad]);
     expect(status).toBe(1);

@@ -83,6 +83,21 @@ test("a later apply of the operator's own file shows that it removes the key", a
   expect(isAuthorized(ANN)).toEqual([false, false, false]);
 });
 
+test("adds keys from a UTF-16 file and from a PuTTY export", async () => {
+  fleet.operator.put("ann.pub", Buffer.from(`\uFEFF${ANN} work: laptop\r\n`, "utf16le"));
+  const blob = BOB.split(" ")[1] ?? "";
+  const lines = [
+    "---- BEGIN SSH2 PUBLIC KEY ----",
+    'Comment: "bob"',
+    blob.slice(0, 64),
+    blob.slice(64),
+    "---- END SSH2 PUBLIC KEY ----",
+  ];
+  fleet.operator.put("bob.pub", lines.join("\r\n"));
+  for (const file of ["ann.pub", "bob.pub"]) await fleet.type(`access ssh add n1 --file ${file} --yes`);
+  expect([isAuthorized(`${ANN} work: laptop\n`)[0], isAuthorized(`${BOB} bob\n`)[0]]).toEqual([true, true]);
+});
+
 test("bad input changes nothing, and a private key is never printed", async () => {
   await fleet.type("access ssh add n1 --file ann.pub --yes");
   await fleet.type("pki issue --to eve --name eve --role operator");
