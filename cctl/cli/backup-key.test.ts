@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { createFakeHost } from "../../test/support/fake-host.ts";
+import { fakeHost } from "../../test/support/fake-host.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
 import {
   encryptSampleBackup,
@@ -14,7 +14,7 @@ const identity = /^AGE-.*/m.exec(key.reveal())?.[0] ?? "";
 async function checkBackupWith(keyFile: string | Uint8Array) {
   const sealed = await encryptSampleBackup(SAMPLE_BACKUP_FACTS, SAMPLE_BACKUP_CONTENT, [recipient]);
   if (!sealed.ok) throw new Error(sealed.error.message);
-  const host = createFakeHost();
+  const host = fakeHost();
   host.put("/backup.age", sealed.value.bytes);
   host.put("/my.key", keyFile);
   return runCctl(host, ["backup", "check", "/backup.age", "--key", "/my.key"]);
