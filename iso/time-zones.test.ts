@@ -2,7 +2,7 @@ import { expect, spyOn, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { findOnCalendarProblem } from "../config/calendar.ts";
-import { TZDATA_VERSION } from "../config/time-zones.ts";
+import { TZDATA_VERSION } from "../../config/time-zones.ts";
 import { parsePackageLock } from "./package-lock.ts";
 import { IMAGE_PACKAGES, PRUNED_IMAGE_PATHS } from "./packages.ts";
 
@@ -23,7 +23,7 @@ test("validation rejects the time zones that the image omits", () => {
   }
 });
 
-test("validation knows the time zones of the locked tzdata; if not, run iso/time-zones.main.ts", () => {
+test("validation knows the time zones of the locked tzdata; if not, run iso/build/write-time-zones.ts", () => {
   const lock = parsePackageLock(readFileSync(join(import.meta.dir, "packages.lock"), "utf8"));
   expect(lock.find((line) => line.startsWith("tzdata "))).toStartWith(`tzdata ${TZDATA_VERSION}-`);
 });
