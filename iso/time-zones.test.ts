@@ -2,7 +2,7 @@ import { expect, spyOn, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { findOnCalendarProblem } from "../config/calendar.ts";
-import { TZDATA_VERSION } from "../../config/time-zones.ts";
+import { TZDATA_VERSION } from "../config/time-zones.ts";
 import { parsePackageLock } from "./package-lock.ts";
 import { IMAGE_PACKAGES, PRUNED_IMAGE_PATHS } from "./packages.ts";
 
