@@ -3,6 +3,7 @@
  * with the document.
  */
 import { type AppError, appError } from "../lib/core/app-error.ts";
+import { formatTooLarge } from "../lib/core/size.ts";
 import type { Document, SecretSource } from "./document.ts";
 import { listSecretFields } from "./secrets.ts";
 
@@ -33,7 +34,7 @@ export function validateSecretFile(name: string, text: string): AppError | undef
   if (!isSecretName(name)) return appError("secret-name", `a secret's name must be ${SECRET_NAME_RULE_TEXT}`);
   if (text.trim() === "") return appError("secret-empty", `the secret ${name} is empty`);
   if (Buffer.byteLength(text) <= MAX_SECRET_BYTES) return undefined;
-  return appError("secret-size", `the secret ${name} is larger than ${MAX_SECRET_BYTES / 1024} KiB`, {
+  return appError("secret-size", formatTooLarge(`the secret ${name}`, Buffer.byteLength(text), MAX_SECRET_BYTES), {
     hint: "check that this is the right file: a secret is a password, key, token or certificate",
   });
 }

@@ -1,21 +1,7 @@
 import type { Disk, DiskIdentity, DiskUser, DiskInventory, Signature } from "../lib/core/disk.ts";
+import { formatSize } from "../lib/core/size.ts";
 
-/** GiB is the largest unit, because a tenth of a TiB is too coarse to tell two disks apart. */
-const units = ["B", "KiB", "MiB", "GiB"] as const;
-
-/**
- * Formats a size such as `1863.0 GiB` or `512 MiB`; a value without a fraction is exact. All output uses this format,
- * and a document may use it too.
- */
-export function formatSize(bytes: number): string {
-  let value = bytes;
-  let unitIndex = 0;
-  while (value >= 1024 && unitIndex < units.length - 1) {
-    value /= 1024;
-    unitIndex += 1;
-  }
-  return `${Number.isInteger(value) ? value : value.toFixed(1)} ${units[unitIndex] ?? "B"}`;
-}
+export { formatSize };
 
 /**
  * Returns true if the text is how `formatSize` prints this size. A size copied from Corium's output selects disks of

@@ -96,7 +96,7 @@ export function writeSignedReleaseIndex(args: readonly string[], nowMs: number):
   const text = signReleaseIndex({ format: 1, issuedAt, expiresAt, releases }, key);
   if (Buffer.byteLength(text) > MAX_RELEASE_INDEX_BYTES) {
     throw new BuildError(
-      `the index would exceed the ${MAX_RELEASE_INDEX_BYTES} bytes that a node accepts; remove some bundles`,
+      `the index would be ${Buffer.byteLength(text)} bytes and exceed the ${MAX_RELEASE_INDEX_BYTES} bytes that a node accepts; remove some bundles`,
     );
   }
   const path = join(directory, RELEASE_INDEX_FILE);

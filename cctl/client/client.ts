@@ -12,6 +12,7 @@ import { version } from "../../lib/core/version.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { ErrorBody } from "../../api/wire.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
+import { formatTooLarge } from "../../lib/core/size.ts";
 import { type NodeHttpRequest, openNodeConnection } from "../../lib/client/connection.ts";
 import { streamHttpResponseBody } from "../../lib/client/stream-response.ts";
 import type { CctlContext } from "../cli/context.ts";
@@ -126,7 +127,11 @@ export async function createNodeClient(
       const body = streamHttpResponseBody((onStream) =>
         call({ method: "GET", path, onStream, idleTimeoutMs: responseTimeoutMs }),
       );
-      return limitStreamSize(body, limitBytes, appError("protocol", `the file from ${label} exceeds the size limit`));
+      return limitStreamSize(
+        body,
+        limitBytes,
+        appError("protocol", formatTooLarge(`the file from ${label}`, undefined, limitBytes)),
+      );
     },
     stream(path, onLine, idleTimeoutMs = responseTimeoutMs) {
       // The node's local name is inserted only into text output, and never into journal lines.

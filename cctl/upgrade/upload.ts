@@ -8,6 +8,7 @@ import type { OfferAnswer } from "../../api/upgrade.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
+import { formatTooLarge } from "../../lib/core/size.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { uploadWithResume, type UploadProgressCallback } from "../client/resumable-upload.ts";
@@ -22,6 +23,10 @@ export async function readUpgradeBundleFile(
   context: CctlContext,
   path: string,
 ): Promise<Result<UpgradeBundleFile, AppError>> {
+  const stat = await context.files.stat(path);
+  const fileBytes = (stat.ok ? stat.value?.sizeBytes : undefined) ?? 0;
+  if (fileBytes > MAX_UPGRADE_BUNDLE_BYTES)
+    return fail("bundle", formatTooLarge(path, fileBytes, MAX_UPGRADE_BUNDLE_BYTES));
   // The size limit keeps a device that was named by mistake from being read to its end.
   const chunks = await computeFileChunks(context.largeFiles, path, MAX_UPGRADE_BUNDLE_BYTES + 1);
   if (!chunks.ok) return fail("bundle", "failed to read the bundle", { cause: chunks.error });

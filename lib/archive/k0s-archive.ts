@@ -6,6 +6,7 @@ import { createGunzip } from "node:zlib";
 import { type AppError, appError } from "../core/app-error.ts";
 import { type ByteStream, StreamError, streamErrorToResult } from "../core/byte-stream.ts";
 import { ok, type Result } from "../core/result.ts";
+import { formatSize } from "../core/size.ts";
 import { type K0sArchiveSummary, MAX_K0S_ARCHIVE_UNPACKED_BYTES } from "./model.ts";
 import { limitStreamSize, pipeThroughZlib } from "./stream.ts";
 import { type TarEntry, readTar } from "./tar-stream.ts";
@@ -91,7 +92,10 @@ async function* readEntries(archive: ByteStream): AsyncIterable<TarEntry> {
       if (earlier !== undefined && earlier !== next.type) {
         throw invalidArchiveError(`contains ${JSON.stringify(name)} both as a file and as a directory`);
       }
-      if ((namesBytes += name.length) > MAX_NAMES_BYTES) throw invalidArchiveError("contains too many files");
+      if ((namesBytes += name.length) > MAX_NAMES_BYTES)
+        throw invalidArchiveError(
+          `contains too many files: their names exceed the limit of ${formatSize(MAX_NAMES_BYTES)}`,
+        );
       seen.set(name, { type: next.type, sizeBytes: next.sizeBytes });
       yield next;
     }

@@ -176,7 +176,7 @@ test("fails instead of hanging when a line handler throws or a line never ends",
   const chunk = `100000\r\n${"x".repeat(0x100000)}\r\n`;
   const endless = await serve((socket) => socket.write(head + chunk.repeat(6)));
   const truncated = await get({ address: endless.address, timeoutMs: 2_000 }, () => undefined);
-  expect(!truncated.ok && truncated.error.message).toContain("a line that is too long");
+  expect(!truncated.ok && truncated.error.message).toContain("a line longer than the limit of 4194304 characters");
 });
 
 /** Serves the text in chunks split at the given offsets. Returns the response, or the reason why it was refused. */
@@ -237,7 +237,7 @@ describe("a response", () => {
 
   test("is refused if its headers or body exceed the size limit", async () => {
     expect(await readResponse(`HTTP/1.1 200 OK\r\n${"X: y\r\n".repeat(20_000)}`)).toBe(
-      "refused: its response has headers that are too large",
+      "refused: its response has headers larger than the limit of 64 KiB",
     );
     expect((await readResponse(`HTTP/1.1 200 OK\r\n\r\n${"x".repeat(2 ** 26 + 1)}`)).slice(0, 99)).toEndWith(
       "sent a response larger than 64 MiB",

@@ -12,6 +12,7 @@ import { type Result, err, ok } from "../core/result.ts";
 import type { Secret } from "../core/secret.ts";
 import { fingerprintOfDer } from "../pki/fingerprint.ts";
 import { type NodeApiEndpoint, formatNodeAddress } from "../core/node-address.ts";
+import { formatSize } from "../core/size.ts";
 
 export interface NodeConnectOptions {
   readonly address: NodeApiEndpoint;
@@ -162,7 +163,7 @@ function runCall(
 
   const protocolError = (why: string) =>
     fail("protocol", `${where} does not appear to be a Corium node: its response ${why}`);
-  const headersTooLarge = protocolError("has headers that are too large");
+  const headersTooLarge = protocolError(`has headers larger than the limit of ${formatSize(maxHeadBytes)}`);
   let hasHead = false;
   let receivedBytes = 0;
   /**
@@ -294,7 +295,8 @@ function readResponse(
     const lines = text.split("\n");
     text = lines.pop() ?? "";
     emitLines(lines);
-    if (text.length > maxLineLength) refuse(`${where} sent a line that is too long`);
+    if (text.length > maxLineLength)
+      refuse(`${where} sent a line longer than the limit of ${maxLineLength} characters`);
   });
   response.on("error", () => give(connectionLost(where, "the response was interrupted")));
   response.on("end", () => {

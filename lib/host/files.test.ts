@@ -92,6 +92,10 @@ test("returns distinct error codes for a missing file, an oversized file and a d
   expect(await codeOf(files.readText(directory))).toBe("EISDIR");
   expect(await codeOf(files.read("/proc/self/status", { maxBytes: 10 }))).toBe("EFBIG");
   expect(await codeOf(files.readText("/proc/self/status"))).toBe("ok");
+  await files.write(join(directory, "large"), "x".repeat(2048), { mode: 0o600 });
+  expect(await files.read(join(directory, "large"), { maxBytes: 1024 })).toMatchObject({
+    error: { message: `${directory}/large is 2 KiB, larger than the limit of 1 KiB` },
+  });
   expect(await codeOf(files.remove(join(directory, "none")))).toBe("ok");
   expect(await files.stat(join(directory, "old/below"))).toEqual({ ok: true, value: null });
 });

@@ -10,6 +10,7 @@ import type { FileStat, Files, FileWriteOptions } from "../core/ports.ts";
 import type { Result } from "../core/result.ts";
 import { err, ok } from "../core/result.ts";
 import { isTemporaryFileName, formatTemporaryFileName } from "../core/temporary.ts";
+import { formatTooLarge } from "../core/size.ts";
 
 export interface RealFilesOptions {
   /**
@@ -139,7 +140,11 @@ async function readCapped(path: string, maxBytes = Number.POSITIVE_INFINITY): Pr
       const { bytesRead } = await handle.read(buffer, 0, buffer.length, null);
       if (bytesRead === 0) break;
       size += bytesRead;
-      if (size > maxBytes) throw Object.assign(new Error(`larger than ${maxBytes} bytes`), { code: "EFBIG" });
+      if (size > maxBytes) {
+        const { size: fileBytes } = await handle.stat();
+        const message = formatTooLarge(path, fileBytes > maxBytes ? fileBytes : undefined, maxBytes);
+        throw new StreamError(appError("EFBIG", message));
+      }
       chunks.push(buffer.subarray(0, bytesRead));
     }
     return new Uint8Array(Buffer.concat(chunks));
@@ -357,7 +362,7 @@ const REASONS: Readonly<Record<string, string>> = {
   ENOSPC: "cannot be written: no space left on device",
   EISDIR: "is a directory",
   ENOTDIR: "has a parent that is not a directory",
-  EFBIG: "is larger than allowed",
+  EFBIG: "cannot be written: it would exceed the filesystem's maximum file size",
   EPIPE: "is a pipe, not a file",
   EEXIST: "already exists",
   EIO: "cannot be read or written: disk I/O error",

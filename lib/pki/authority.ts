@@ -6,6 +6,7 @@ import type { AppError } from "../core/app-error.ts";
 import { fail } from "../core/app-error.ts";
 import type { Result } from "../core/result.ts";
 import { ok } from "../core/result.ts";
+import { formatTooLarge } from "../core/size.ts";
 import { fingerprintOfDer } from "./fingerprint.ts";
 import { x509 } from "./x509.ts";
 
@@ -25,7 +26,8 @@ const MAX_PEM_CHARS = 64 * 1024;
  * trusted CA must stay readable. Use `validateNewOperatorCa` for a CA that is about to be trusted.
  */
 export function parseOperatorCa(pem: string): Result<OperatorCa, AppError> {
-  if (pem.length > MAX_PEM_CHARS) return fail("ca-too-large", "the operator CA is larger than 64 KiB");
+  if (pem.length > MAX_PEM_CHARS)
+    return fail("ca-too-large", formatTooLarge("the operator CA", Buffer.byteLength(pem), MAX_PEM_CHARS));
   if (/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(pem)) {
     return fail(
       "ca-private-key",

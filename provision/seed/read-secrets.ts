@@ -11,6 +11,7 @@ import {
 } from "../../config/secret-files.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
 import { Secret } from "../../lib/core/secret.ts";
+import { formatTooLarge } from "../../lib/core/size.ts";
 import { type SeedFileListing, findListingArgv, parseFindListing } from "./select.ts";
 
 export interface SeedSecrets {
@@ -65,5 +66,5 @@ export async function readSeedSecrets(
 function findSkipReason({ type, name, sizeBytes }: SeedFileListing): string | undefined {
   if (type !== "f") return "not a regular file";
   if (!isSecretName(name)) return "the file name is not a valid secret name";
-  return sizeBytes > MAX_SECRET_BYTES ? `the file is larger than ${MAX_SECRET_BYTES / 1024} KiB` : undefined;
+  return sizeBytes > MAX_SECRET_BYTES ? formatTooLarge("the file", sizeBytes, MAX_SECRET_BYTES) : undefined;
 }

@@ -13,6 +13,7 @@ import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
+import { formatTooLarge } from "../../lib/core/size.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import { type SeedSecrets, readSeedSecrets } from "./read-secrets.ts";
 import type { SeedDevice, SeedLabel } from "./select.ts";
@@ -254,7 +255,8 @@ async function readSeedFile(
   const file = chooseSeedFile(label, files);
   if (file === undefined) return ok({ bytes: null, names });
   if (file.type !== "f") return fail("seed", `${file.name} on ${path} is not a regular file`);
-  if (file.sizeBytes > MAX_BYTES) return fail("seed", `${file.name} on ${path} is larger than 1 MiB`);
+  if (file.sizeBytes > MAX_BYTES)
+    return fail("seed", formatTooLarge(`${file.name} on ${path}`, file.sizeBytes, MAX_BYTES));
   // The file is read as base64, because a program's output is captured as text.
   const read = await run(host, ["base64", "--wrap=0", `${mountPoint}/${file.name}`]);
   if (read.exitCode !== 0) return mediaError(path, "read", read);

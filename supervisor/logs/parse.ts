@@ -69,7 +69,9 @@ function levelFromPriority(priority: number): LogLineLevel {
  */
 function decodeMessage(message: unknown): string {
   if (Array.isArray(message)) return Buffer.from(message).toString("utf8");
-  return message === null ? "(log line too long to display)" : (stringOrUndefined(message) ?? "");
+  return message === null
+    ? "(log line too long to display: the limit is 4 KiB on a page that has a line over 2 MiB)"
+    : (stringOrUndefined(message) ?? "");
 }
 
 const stringOrUndefined = (value: unknown): string | undefined => (typeof value === "string" ? value : undefined);

@@ -13,7 +13,7 @@ const SEARCHED_CHARACTERS = 16_384;
  */
 export async function compileLogPattern(pattern: string): Promise<Result<(text: string) => boolean, string>> {
   if (pattern.length > MAX_LOG_PATTERN_LENGTH)
-    return err(`the pattern is longer than ${MAX_LOG_PATTERN_LENGTH} characters`);
+    return err(`the pattern is longer than ${MAX_LOG_PATTERN_LENGTH} characters: it has ${pattern.length}`);
   // The import is lazy, so that only a node that receives a search loads the library.
   const { RE2JS, RE2JSException } = await import("re2js");
   const hasCapital = /\p{Lu}/u.test(pattern.replace(/\\./g, ""));

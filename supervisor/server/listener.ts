@@ -84,12 +84,13 @@ interface Connection extends ConnectionCredentials {
 
 const TIMEOUT_CHECK_INTERVAL_MS = 500;
 
-const TOO_MANY_REQUESTS = problem(
-  429,
-  "too many concurrent requests; wait for some of them to finish",
-  { reason: "too-many-requests" },
-  { "retry-after": "1" },
-);
+const tooManyRequests = (limit: number) =>
+  problem(
+    429,
+    `too many concurrent requests: the limit is ${limit} for each client; wait for some of them to finish`,
+    { reason: "too-many-requests" },
+    { "retry-after": "1" },
+  );
 
 /** A dual-stack socket reports an IPv4 address as an IPv4-mapped IPv6 address. */
 const withoutIpv4Mapping = (address = ""): string => address.replace(/^::ffff:/, "");
@@ -168,7 +169,9 @@ export function listenOnTls(options: TlsListenerOptions): Promise<ApiListener> {
       handle(request, context) {
         if (context.caller.kind === "operator") connection.isAuthenticated = true;
         const isTooMany = count >= limits.inFlightPerClient && getRequestPath(request) !== "/v1/health";
-        return isTooMany ? toFetchResponse(TOO_MANY_REQUESTS) : options.handle(request, context);
+        return isTooMany
+          ? toFetchResponse(tooManyRequests(limits.inFlightPerClient))
+          : options.handle(request, context);
       },
     });
   });

@@ -14,6 +14,7 @@ import {
   type SupportArchivePart,
   type SupportArchiveDependencies,
 } from "./model.ts";
+import { formatTooLarge } from "../../lib/core/size.ts";
 
 export const SUPPORT_ARCHIVE_LIMITS = { partMs: 30_000, wholeMs: 120_000, wholeBytes: 32 * 1024 * 1024 };
 /** Concurrency is low, because a node that needs a support archive is often short of memory and CPU. */
@@ -46,10 +47,14 @@ export async function buildSupportArchive(
   let remainingBytes = limits.wholeBytes;
   for (const part of parts) {
     const name = `${ROOT_DIRECTORY}/${part.name}`;
-    const read = fitsUstarNameFields(name) ? (contents.get(part) ?? "") : "the file name is too long for a tar archive";
+    const read = fitsUstarNameFields(name)
+      ? (contents.get(part) ?? "")
+      : "the file name is too long for a tar archive, whose limit is 100 bytes after a directory of 155";
     const content = typeof read === "string" ? undefined : Buffer.from(await renderMasked(read, mask, ports));
-    const fits = content !== undefined && content.length <= Math.min(remainingBytes, 2 * SUPPORT_PART_BUDGET_BYTES);
-    const fault = typeof read === "string" ? `missing: ${read}` : fits ? read.note : "missing: exceeds the size limit";
+    const limitBytes = Math.min(remainingBytes, 2 * SUPPORT_PART_BUDGET_BYTES);
+    const fits = content !== undefined && content.length <= limitBytes;
+    const tooLarge = `missing: ${formatTooLarge("the part", content?.length, limitBytes)}`;
+    const fault = typeof read === "string" ? `missing: ${read}` : fits ? read.note : tooLarge;
     if (fault !== undefined) faults.push(`${part.name}: ${mask(fault).replace(/\s+/g, " ")}`);
     if (!fits) continue;
     remainingBytes -= content.length;

@@ -25,6 +25,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { UPGRADE_BUNDLE_DIRECTORY } from "../../lib/core/paths.ts";
 import type { FileStat, RandomAccessFileIo } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
+import { formatTooLarge } from "../../lib/core/size.ts";
 import type { UpgradeDependencies } from "./model.ts";
 import { findSlotDevices, type SlotDevices } from "./slots.ts";
 
@@ -81,8 +82,8 @@ export async function appendToIncomingBundle(
   return spaceCheck;
 }
 
-const tooLarge = () =>
-  fail("too-large", `the bundle is too large: the limit is ${formatSize(MAX_UPGRADE_BUNDLE_BYTES)}`);
+const tooLarge = (sizeBytes?: number) =>
+  fail("too-large", formatTooLarge("the bundle", sizeBytes, MAX_UPGRADE_BUNDLE_BYTES));
 
 /**
  * Resizes the inbox for this bundle, fills in the chunks that the node already has and returns the ranges that are
@@ -99,7 +100,7 @@ export async function prefillIncomingBundle(
   const { host } = ports;
   const { large } = host;
   const sizeBytes = totalChunkBytes(wanted);
-  if (sizeBytes > MAX_UPGRADE_BUNDLE_BYTES) return tooLarge();
+  if (sizeBytes > MAX_UPGRADE_BUNDLE_BYTES) return tooLarge(sizeBytes);
   const existingBytes = await readIncomingBundleSize(ports);
   const spaceCheck = await checkUpgradeBundleSpace(ports, sizeBytes - existingBytes);
   const sized =

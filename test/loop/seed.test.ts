@@ -125,7 +125,10 @@ describe.skipIf(reason !== undefined)("a seed on a real device", () => {
     for (const [expected, fill] of [
       ["not a regular file", (root: string) => symlinkSync("/etc/hostname", join(root, "config.yaml"))],
       ["not a regular file", (root: string) => mkdirSync(join(root, "config.yaml"))],
-      ["larger than 1 MiB", (root: string) => writeFileSync(join(root, "config.yaml"), "#".repeat(1_048_577))],
+      [
+        "1048577 bytes, larger than the limit of 1 MiB",
+        (root: string) => writeFileSync(join(root, "config.yaml"), "#".repeat(1_048_577)),
+      ],
     ] as const) {
       const [file] = (await read([usbDrive(ext4("CORIUM", fill))])).files;
       expect(file?.text).toContain(expected);

@@ -350,7 +350,7 @@ test("a hanging or oversized part is skipped alone, and only admins can create a
   expect(archive).toEqual({
     good: "good",
     "CONTENTS.txt": expect.stringContaining(
-      "  hangs: missing: timed out after 1 s\n  large: missing: exceeds the size limit\n",
+      "  hangs: missing: timed out after 1 s\n  large: missing: the part is 200 B, larger than the limit of 100 B\n",
     ),
   });
   const { call } = await fakeApi();

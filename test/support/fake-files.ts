@@ -10,6 +10,7 @@ import { isPersistentPath } from "../../lib/core/paths.ts";
 import type { Files, FileStat, FileWriteOptions } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
+import { formatTooLarge } from "../../lib/core/size.ts";
 import type { TrackedHostCall } from "./fake-call.ts";
 import type { FakeNode } from "./fake-host-model.ts";
 import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
@@ -103,7 +104,7 @@ export function fakeFiles({ call, image: imageFiles, keptEtc, nowMs, onWrite }: 
     }
     if (node.kind === "directory") return err(appError("EISDIR", `${path} is a directory`));
     if (maxBytes !== undefined && node.content.length > maxBytes) {
-      return err(appError("EFBIG", `${path} is larger than allowed`));
+      return err(appError("EFBIG", formatTooLarge(path, node.content.length, maxBytes)));
     }
     return ok(node.content);
   }
