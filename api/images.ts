@@ -2,7 +2,9 @@
 
 export interface ImageBundleAnswer {
   readonly name: string;
+  /** The hash of the file as it was supplied, before any decompression. */
   readonly sha256: string;
+  /** The size of the file on the node. A bundle that is `in-place` has been decompressed. */
   readonly sizeBytes: number;
   /**
    * `in-place`: the bundle is in the directory that k0s imports from. `waiting`: it is uploaded, but the node's
@@ -19,6 +21,11 @@ export interface ImageBundleAnswer {
  */
 export interface ImagesAnswer {
   readonly bundles: readonly ImageBundleAnswer[];
+  /**
+   * The architecture that images must be built for, such as `amd64`. Absent on nodes that run an older release, which
+   * are all `amd64` and accept only uncompressed bundles.
+   */
+  readonly architecture?: string;
 }
 
 /** The progress of an image bundle upload, returned by `POST /v1/images/:name/offer` and `PUT /v1/images/:name`. */

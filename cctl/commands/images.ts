@@ -1,26 +1,33 @@
-/** Implements `cctl images`, which uploads, lists and removes a node's container image bundles. */
-import { createHash } from "node:crypto";
+/** Implements `cctl images`, which checks, uploads, lists and removes container image bundles. */
 import { isDnsLabel } from "../../config/names.ts";
 import type { ImagesAnswer, PushAnswer } from "../../api/images.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
-import { type ImageBundle, MAX_IMAGE_BUNDLE_BYTES, notTarError } from "../../provision/images/model.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
+import { unusableBundleError } from "../../provision/images/archive/check.ts";
+import type { ImageArchiveReport } from "../../provision/images/archive/model.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { hasTarMagic } from "../../lib/archive/tar.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { uploadWithResume, type UploadProgressCallback } from "../client/resumable-upload.ts";
 import { formatAlignedTable } from "../output/printable.ts";
 import { MAX_UPLOAD_REQUEST_BYTES } from "../upgrade/slices.ts";
+import {
+  checkBundleFile,
+  DEFAULT_ARCHITECTURE,
+  imagesCheckCommand,
+  refuseOversizedBundle,
+  warnAboutUnusableImages,
+} from "./images-check.ts";
 
 export const imagesCommands: readonly CctlCommand[] = [
+  imagesCheckCommand,
   {
     words: ["images", "push"],
     operands: "ADDR FILE",
-    summary: "Upload a bundle of container images for k0s to import",
+    summary: "Check a bundle of container images and upload it for k0s to import",
     example: "cctl images push node1 apps.tar --name apps",
     flags: [{ name: "name", value: "NAME", help: "Set the bundle's name on the node (default: from the file name)" }],
     run: push,
@@ -43,15 +50,15 @@ export const imagesCommands: readonly CctlCommand[] = [
   },
 ];
 
-interface BundleFile extends ImageBundle {
+interface BundleFile extends ImageArchiveReport {
+  readonly name: string;
   readonly path: string;
-  readonly sizeBytes: number;
 }
 
 const bundleNameFromPath = (path: string): string =>
   path
     .toLowerCase()
-    .replace(/^.*\/|\.tar$/g, "")
+    .replace(/^.*\/|(\.tar)?\.(tar|gz|tgz|zst|zstd|tzst)$/g, "")
     .replace(/[^a-z0-9]+/g, "-");
 
 async function push(context: CctlContext, { positionals, flags }: ParsedArguments): Promise<Result<number, AppError>> {
@@ -61,9 +68,10 @@ async function push(context: CctlContext, { positionals, flags }: ParsedArgument
     return fail("usage", `invalid bundle name '${name}'`, {
       hint: "pass --name NAME with at most 63 characters: a-z, 0-9 and hyphens",
     });
-  const client = await createNodeClient(context, node);
+  const sized = await refuseOversizedBundle(context, path);
+  const client = sized.ok ? await createNodeClient(context, node) : sized;
   if (!client.ok) return client;
-  const file = await hashFile(context, name, path);
+  const file = await checkBundleForNode(context, client.value, name, path);
   if (!file.ok) return file;
   const { sha256, sizeBytes } = file.value;
   const last: { state?: PushAnswer["state"] } = {};
@@ -84,33 +92,42 @@ async function push(context: CctlContext, { positionals, flags }: ParsedArgument
   return ok(cctlExitCodes.done);
 }
 
-async function hashFile(
-  { largeFiles }: CctlContext,
+async function checkBundleForNode(
+  context: CctlContext,
+  client: NodeClient,
   name: string,
   path: string,
 ): Promise<Result<BundleFile, AppError>> {
-  const hash = createHash("sha256");
-  let sizeBytes = 0;
-  for (let isAtEnd = false; !isAtEnd && sizeBytes <= MAX_IMAGE_BUNDLE_BYTES;) {
-    const read = await largeFiles.readAt(path, sizeBytes, MAX_UPLOAD_REQUEST_BYTES);
-    if (!read.ok) return fail("bundle", "failed to read the image bundle", { cause: read.error });
-    if (sizeBytes === 0 && !hasTarMagic(read.value)) return notTarError(path);
-    hash.update(read.value);
-    sizeBytes += read.value.length;
-    isAtEnd = read.value.length < MAX_UPLOAD_REQUEST_BYTES;
-  }
-  if (sizeBytes > MAX_IMAGE_BUNDLE_BYTES)
-    return fail("bundle", `${path} is larger than ${formatSize(MAX_IMAGE_BUNDLE_BYTES)}`);
-  return ok({ name, path, sizeBytes, sha256: hash.digest("hex") });
+  const response = await client.get("/v1/images");
+  if (!response.ok) return response;
+  const { architecture } = response.value.json as ImagesAnswer;
+  const report = await checkBundleFile(context, path, architecture ?? DEFAULT_ARCHITECTURE);
+  if (!report.ok) return report;
+  const { defect, compression, images } = report.value;
+  if (defect !== undefined) return err(unusableBundleError(path, defect));
+  if (compression !== "none" && architecture === undefined)
+    return fail(
+      "bundle",
+      `${path} is compressed with ${compression}, which the release on ${client.label} cannot read`,
+      {
+        hint: "decompress the file, or upgrade the node first",
+      },
+    );
+  warnAboutUnusableImages(context, images);
+  return ok({ ...report.value, name, path });
 }
 
 async function uploadRemainder(
   context: CctlContext,
   client: NodeClient,
-  { name, path, sha256, sizeBytes }: BundleFile,
+  { name, path, sha256, sizeBytes, compression, tarBytes }: BundleFile,
   onProgress: UploadProgressCallback,
 ): Promise<Result<PushAnswer["state"], AppError>> {
-  let response = await client.post(`/v1/images/${name}/offer`, { sha256, sizeBytes });
+  let response = await client.post(`/v1/images/${name}/offer`, {
+    sha256,
+    sizeBytes,
+    ...(compression !== "none" && { tarBytes }),
+  });
   for (let sentTo = 0; response.ok;) {
     const { reached, state } = response.value.json as PushAnswer;
     if (state !== "partial") return ok(state);

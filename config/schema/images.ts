@@ -24,7 +24,8 @@ const bundle = z.strictObject({
     pattern: SHA256.source,
   }).meta({
     normal: (value?: string) => value?.toLowerCase(),
-    description: "SHA-256 checksum of the bundle. A file with a different checksum is never imported.",
+    description:
+      "SHA-256 checksum of the bundle file as you supply it, compressed or not. A file with a different checksum is never imported.",
     rule: "64 hexadecimal digits, as printed by sha256sum",
     examples: [SHA256_EXAMPLE],
   }),
@@ -52,7 +53,7 @@ export const imageBundlesSchema = boundedListSchema(MAX_IMAGE_BUNDLES, bundle)
     isSet: true,
     normal: absentIfEmpty,
     description:
-      "Container image bundles (plain tar files) that are placed on the node before k0s starts. If a bundle has neither seed nor url, upload it with `cctl images push`.",
+      "Container image bundles (tar files, plain or compressed with gzip or zstd) that are placed on the node before k0s starts. If a bundle has neither seed nor url, upload it with `cctl images push`.",
     rule: `at most ${MAX_IMAGE_BUNDLES} bundles`,
     examples: [[{ name: "k0s", seed: "k0s-images.tar", sha256: SHA256_EXAMPLE }]],
   });

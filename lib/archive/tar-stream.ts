@@ -22,8 +22,8 @@ export interface TarEntryWithOffset extends TarEntry {
 }
 
 const MAX_EXTENSION_BYTES = 16 * 1024;
-/** The entry types that describe the next entry: a pax header, and GNU tar's long name. */
-const [PAX, LONG_NAME] = ["x", "L"];
+/** The entry types that describe the next entry: a pax header, and GNU tar's long name and long link target. */
+const [PAX, LONG_NAME, LONG_LINK] = ["x", "L", "K"];
 
 const invalidTarError = (reason: string): StreamError => new StreamError(appError("tar", reason));
 
@@ -49,14 +49,21 @@ export async function* readTar(source: ByteStream): AsyncIterable<TarEntryWithOf
       const parsed = parseTarHeader(block);
       if (parsed === undefined)
         throw invalidTarError(`invalid tar header at byte ${reader.position - TAR_BLOCK_BYTES}`);
-      const [header, offset] = [{ ...parsed, ...extension }, reader.position];
-      extension = {};
-      if (header.type === PAX || header.type === LONG_NAME) {
+      const isExtension = [PAX, LONG_NAME, LONG_LINK].includes(parsed.type);
+      const header: TarHeader = isExtension ? parsed : { ...parsed, ...extension };
+      const offset = reader.position;
+      if (isExtension) {
         if (header.sizeBytes > MAX_EXTENSION_BYTES)
-          throw invalidTarError(`the extended tar header at byte ${offset} is too long`);
+          throw invalidTarError(
+            `the extended tar header at byte ${offset} is ${header.sizeBytes} bytes long, and the limit is ${MAX_EXTENSION_BYTES}`,
+          );
         const text = Buffer.from(await reader.read(header.sizeBytes)).toString();
-        extension = header.type === PAX ? parsePaxRecords(text) : { name: text.replace(/\0+$/, "") };
-      } else yield { ...header, offset, content: streamUpTo(offset + header.sizeBytes) };
+        const field = header.type === LONG_NAME ? "name" : "linkName";
+        Object.assign(extension, header.type === PAX ? parsePaxRecords(text) : { [field]: text.replace(/\0+$/, "") });
+      } else {
+        extension = {};
+        yield { ...header, offset, content: streamUpTo(offset + header.sizeBytes) };
+      }
       for await (const _ of streamUpTo(offset + header.sizeBytes + createTarPadding(header.sizeBytes).length));
     }
     while (!(await reader.isAtEnd())) await reader.take(Number.POSITIVE_INFINITY);

@@ -3,7 +3,7 @@
  * must stay private.
  */
 
-export const [TAR_TYPE_FILE, TAR_TYPE_DIRECTORY] = ["0", "5"];
+export const [TAR_TYPE_FILE, TAR_TYPE_SYMLINK, TAR_TYPE_DIRECTORY] = ["0", "2", "5"];
 
 export interface TarHeader {
   readonly name: string;
@@ -11,6 +11,8 @@ export interface TarHeader {
   readonly type: string;
   readonly mode: number;
   readonly sizeBytes: number;
+  /** The target of a link. */
+  readonly linkName?: string;
 }
 
 export interface InMemoryTarFile {
@@ -26,6 +28,7 @@ const MODE = [100, 8] as const;
 const SIZE = [124, 12] as const;
 const MTIME = [136, 12] as const;
 const CHECKSUM = [148, 8] as const;
+const LINK_NAME = [157, 100] as const;
 const PREFIX = [345, 155] as const;
 const TYPE_OFFSET = 156;
 const MAGIC_OFFSET = 257;
@@ -76,14 +79,11 @@ export function renderTarHeader(header: TarHeader, mtimeMs: number): Uint8Array 
   put(SIZE, header.sizeBytes);
   put(MTIME, Math.floor(mtimeMs / 1000));
   block.write(header.type, TYPE_OFFSET);
+  block.write(header.linkName ?? "", ...LINK_NAME);
   block.write("ustar\u000000", MAGIC_OFFSET);
   put(CHECKSUM, computeChecksum(block));
   return block;
 }
-
-/** Checks the first bytes of a file for the tar signature. */
-export const hasTarMagic = (start: Uint8Array): boolean =>
-  String.fromCharCode(...start.subarray(MAGIC_OFFSET, MAGIC_OFFSET + 5)) === "ustar";
 
 /** Returns undefined for a block that is not a valid header. */
 export function parseTarHeader(bytes: Uint8Array): TarHeader | undefined {
@@ -92,8 +92,11 @@ export function parseTarHeader(bytes: Uint8Array): TarHeader | undefined {
     block.toString("utf8", offset, offset + length).split("\0")[0] ?? "";
   const number = (field: Field): number => Number.parseInt(text(field), 8);
   const magic = text([MAGIC_OFFSET, 6]);
-  if (!magic.startsWith("ustar") || !(number(SIZE) >= 0) || number(CHECKSUM) !== computeChecksum(block))
-    return undefined;
+  // GNU tar writes a size of 8 GiB or more as a binary number, and marks it with the first byte.
+  const sizeBytes = block[SIZE[0]] === 0x80 ? Number(block.readBigUInt64BE(SIZE[0] + 4)) : number(SIZE);
+  // The format that came before ustar has no magic string.
+  const isKnownFormat = magic === "" || magic.startsWith("ustar");
+  if (!isKnownFormat || !(sizeBytes >= 0) || number(CHECKSUM) !== computeChecksum(block)) return undefined;
   // GNU tar, whose magic string ends with a space, stores other fields where ustar stores the prefix.
   const prefix = magic === "ustar" ? text(PREFIX) : "";
   const type = text([TYPE_OFFSET, 1]) || TAR_TYPE_FILE;
@@ -101,7 +104,8 @@ export function parseTarHeader(bytes: Uint8Array): TarHeader | undefined {
     name: prefix === "" ? text(NAME) : `${prefix}/${text(NAME)}`,
     type,
     mode: number(MODE) & 0o777,
-    sizeBytes: type === TAR_TYPE_DIRECTORY ? 0 : number(SIZE),
+    sizeBytes: type === TAR_TYPE_DIRECTORY ? 0 : sizeBytes,
+    ...(text(LINK_NAME) !== "" && { linkName: text(LINK_NAME) }),
   };
 }
 
@@ -109,7 +113,12 @@ export function parseTarHeader(bytes: Uint8Array): TarHeader | undefined {
 export function parsePaxRecords(records: string): Partial<TarHeader> {
   const name = /(?:^|\n)\d+ path=([^\n]*)\n/.exec(records)?.[1];
   const size = /(?:^|\n)\d+ size=(\d+)\n/.exec(records)?.[1];
-  return { ...(name !== undefined && { name }), ...(size !== undefined && { sizeBytes: Number(size) }) };
+  const linkName = /(?:^|\n)\d+ linkpath=([^\n]*)\n/.exec(records)?.[1];
+  return {
+    ...(name !== undefined && { name }),
+    ...(linkName !== undefined && { linkName }),
+    ...(size !== undefined && { sizeBytes: Number(size) }),
+  };
 }
 
 /** Returns the size of a tar archive that contains these files. */

@@ -1,7 +1,9 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { gzipSync, zstdCompressSync } from "node:zlib";
 import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
+import { RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
 import type { FileChangeReason } from "../../lib/core/change-hooks.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
@@ -9,8 +11,14 @@ import type { HttpClient } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { fakeHost, type FakeHostOptions, MachineDied } from "../../test/support/fake-host.ts";
-import { fakeImageBundlePrograms, sampleImageBundle } from "../../test/support/fake-images.ts";
+import {
+  dockerArchiveFiles,
+  fakeImageBundlePrograms,
+  packArchive,
+  sampleImageBundle,
+} from "../../test/support/fake-images.ts";
 import { fakeMediaHostFiles, fakeMediaPrograms } from "../../test/support/fake-media.ts";
+import { sampleListedRelease } from "../../test/support/releases.ts";
 import { verifySeedImageBundles, createCopyImageBundlesExecutor } from "../install/copy-images.ts";
 import { applyConfigPartFiles } from "../parts/change.ts";
 import { INCOMING_IMAGES_DIRECTORY, type DeclaredImageBundle, imageBundlePath } from "./model.ts";
@@ -23,7 +31,7 @@ const SERVED = { name: "shop", sha256: shop.sha256, url: "http://depot.lan/shop.
 
 /** Serves content but drops each connection after 100 bytes. */
 const flakyServer =
-  (content: string): HttpClient =>
+  (content: string | Uint8Array): HttpClient =>
   async ({ url, range, take }) => {
     const rest = Buffer.from(content).subarray(range?.offset);
     if (rest.length === 0) return ok({ status: 416, body: rest, url });
@@ -44,17 +52,18 @@ function createMachine(
     files: { ...fakeMediaHostFiles, ...options.files },
     programs: { ...fakeMediaPrograms(() => lsblk, media), ...fakeImageBundlePrograms },
   });
+  const warnings: string[] = [];
   const change = async (
     bundles: readonly DeclaredImageBundle[],
     reason: FileChangeReason = "apply",
   ): Promise<string> => {
     const file = { path: IMAGE_BUNDLE_LIST_PATH, mode: 0o600, content: JSON.stringify(bundles) };
-    const result = await applyConfigPartFiles({ host, reason, warn: () => {} }, [file]);
+    const result = await applyConfigPartFiles({ host, reason, warn: (text) => void warnings.push(text) }, [file]);
     return result.ok ? "done" : formatError(result.error);
   };
   const filesIn = (directory: string) =>
-    host.paths(`${directory}/`).filter((path) => /\.(tar|fetch)$/.test(path) && host.node(path)?.kind === "file");
-  return { host, media, change, filesIn, asked: () => host.calls.filter((call) => call.startsWith("http")) };
+    host.paths(`${directory}/`).filter((path) => /\.(tar|fetch.*)$/.test(path) && host.node(path)?.kind === "file");
+  return { host, media, change, filesIn, warnings, asked: () => host.calls.filter((call) => call.startsWith("http")) };
 }
 
 test("takes a bundle from the USB drive without the network, and does not need the drive again", async () => {
@@ -72,15 +81,66 @@ test("resumes a download where the connection broke", async () => {
   expect([await change([SERVED]), host.text(shop.path)]).toEqual(["done", shop.content]);
 });
 
-const gzipped = "\u001f\u008b".padEnd(600, "z");
+const serving = (content: string | Uint8Array) =>
+  [{ http: flakyServer(content) }, { ...SERVED, sha256: sha256Of(content) }] as const;
+const armOnly = packArchive(dockerArchiveFiles({ architecture: "arm64" }));
+
+const COMPRESSORS = [
+  ["gzip", gzipSync],
+  ["zstd", zstdCompressSync],
+] as const;
+
+test.each(COMPRESSORS)(
+  "decompresses a %s bundle, and stores it under the hash of the download",
+  async (_, compress) => {
+    const [options, bundle] = serving(compress(shop.content));
+    const { host, change, asked } = createMachine(options);
+    expect(await change([bundle])).toBe("done");
+    expect(host.text(imageBundlePath(K0S_IMAGES_DIR, bundle))).toBe(shop.content);
+    expect(host.paths(`${INCOMING_IMAGES_DIRECTORY}/`)).toEqual([]);
+    const requests = asked().length;
+    expect([await change([bundle, SEEDED]), asked().length]).toEqual(["done", requests]);
+  },
+);
+
+test("requires free space for the decompressed size of a bundle", async () => {
+  const [options, bundle] = serving(gzipSync(sampleImageBundle("shop", "x".repeat(1_000_000)).content));
+  const { host, change } = createMachine({ ...options, freeBytes: () => 256 * 1024 * 1024 + 2_000_000 });
+  expect(await change([bundle])).toContain("not enough space");
+  expect(host.paths(`${INCOMING_IMAGES_DIRECTORY}/`)).toEqual([]);
+});
+
+test("checks a bundle against the architecture of the running release", async () => {
+  const [options, bundle] = serving(armOnly);
+  const release = JSON.stringify(sampleListedRelease("1.0.0", { architecture: "arm64" }));
+  const { change } = createMachine({ ...options, files: { [RELEASE_METADATA_FILE]: release } });
+  expect(await change([bundle])).toBe("done");
+  expect(await change([SEEDED])).toContain("built for linux/amd64, not for linux/arm64");
+});
+
+test.each([
+  ["installed", K0S_IMAGES_DIR, []],
+  ["waiting", PENDING_IMAGES_DIRECTORY, [expect.stringContaining("wrong architecture")]],
+])("an unusable bundle that is already %s does not fail the first boot", async (_, directory, expectedWarnings) => {
+  const bundle = { name: "old", sha256: sha256Of(armOnly) };
+  const { host, change, warnings, filesIn } = createMachine({
+    files: { [imageBundlePath(directory, bundle)]: armOnly.toString() },
+  });
+  expect(await change([bundle], "first-boot")).toBe("done");
+  expect([filesIn(K0S_IMAGES_DIR), warnings]).toEqual([[imageBundlePath(K0S_IMAGES_DIR, bundle)], expectedWarnings]);
+  expect(host.paths(`${PENDING_IMAGES_DIRECTORY}/`)).toEqual([]);
+});
 
 test.each([
   ["wrong hash", { http: flakyServer(`${shop.content}!`) }, SERVED, `expected ${shop.sha256}`],
+  ["not a tar file", ...serving("<html>".padEnd(600)), "not a tar archive"],
+  ["truncated", ...serving(shop.content.slice(0, 1200)), "truncated"],
+  ["wrong architecture", ...serving(armOnly), "wrong architecture"],
   [
-    "not a tar file",
-    { http: flakyServer(gzipped) },
-    { ...SERVED, sha256: sha256Of(gzipped) },
-    "not an uncompressed tar archive",
+    "hash of the decompressed data",
+    { http: flakyServer(gzipSync(shop.content)) },
+    SERVED,
+    "hash of the compressed file",
   ],
   [
     "file not found on the server",
@@ -120,13 +180,16 @@ test("fetches nothing on undo or boot, and keeps a bundle that the document no l
 });
 
 test("after a power loss at any call, k0s sees only complete bundles and the first boot installs all of them", async () => {
-  const carried = sampleImageBundle("carried");
+  const plain = sampleImageBundle("carried");
+  const compressed = gzipSync(plain.content);
+  const named = { name: plain.name, sha256: sha256Of(compressed) };
+  const carried = { ...plain, ...named, path: imageBundlePath(K0S_IMAGES_DIR, named) };
   const wanted = [SEEDED, SERVED, { name: "carried", sha256: carried.sha256, seed: "gone.tar" }];
   const contents = new Map([k0s, shop, carried].map(({ path, content }) => [path, content]));
   let powerLosses = 0;
   for (let wasInterrupted = true; wasInterrupted; powerLosses += 1) {
     const { host, change, filesIn } = createMachine();
-    host.put(imageBundlePath(PENDING_IMAGES_DIRECTORY, carried), carried.content);
+    host.put(imageBundlePath(PENDING_IMAGES_DIRECTORY, carried), compressed);
     host.sync();
     host.dieAt(1 + Math.floor(powerLosses / 2), powerLosses % 2 === 0 ? "before" : "after");
     wasInterrupted = await change(wanted, "first-boot").then(
@@ -143,13 +206,17 @@ test("after a power loss at any call, k0s sees only complete bundles and the fir
   expect(powerLosses).toBeGreaterThan(50);
 }, 120_000);
 
-test("an installation copies a bundle from the boot media, and detects a wrong hash before writing", async () => {
+test("an installation copies a bundle from the boot media, and detects a wrong hash or a defect before writing", async () => {
   const boot = { mode: "live", medium: { device: "/dev/sr0", mountPoint: "/run/corium/medium" } } as const;
   const { host } = createMachine({ files: { "/run/corium/medium/corium/k0s.tar": k0s.content } }, {});
   const step = { kind: "install:images", id: "i", title: "", dataPath: "/dev/data", bundles: [SEEDED] } as const;
   const wrong = await verifySeedImageBundles(host, { ...step, bundles: [{ ...SEEDED, sha256: shop.sha256 }] }, boot);
   expect(wrong.ok ? "" : formatError(wrong.error)).toContain(`the file's SHA-256 is ${k0s.sha256}`);
   expect(await verifySeedImageBundles(host, step, boot)).toEqual(ok(undefined));
+  host.put("/run/corium/medium/corium/arm.tar", armOnly);
+  const bundles = [{ name: "arm", seed: "arm.tar", sha256: sha256Of(armOnly) }];
+  const unusable = await verifySeedImageBundles(host, { ...step, bundles }, boot);
+  expect(unusable.ok ? "" : formatError(unusable.error)).toContain("wrong architecture");
 
   for (const name of ["mkdir", "mount", "umount", "blockdev"]) host.programs.set(name, () => "");
   const context = { host, secrets: new Map(), report: () => {} };

@@ -21,13 +21,8 @@ import {
 } from "./model.ts";
 import { installImageBundle, moveImageBundleToImportLast } from "./order.ts";
 import { parseImageBundleList } from "./render.ts";
-import {
-  copyImageBundle,
-  prepareImageBundleDirectory,
-  removeImageBundles,
-  verifyAndSyncOrDeleteImageBundle,
-  readFileSizeBytes,
-} from "./store.ts";
+import { copyImageBundle, prepareImageBundleDirectory, removeImageBundles, readFileSizeBytes } from "./store.ts";
+import { decompressImageBundleFile, verifyAndSyncOrDeleteImageBundle } from "./verify.ts";
 
 const SEED_MOUNT = "/run/corium/seed/images";
 
@@ -38,7 +33,7 @@ const SEED_MOUNT = "/run/corium/seed/images";
 export const imageBundleChangeHooks: FileChangeHooks = {
   async after([file], { host, reason, warn }) {
     const removePartialFetches = () =>
-      removeImageBundles(host, INCOMING_IMAGES_DIRECTORY, ({ ending }) => ending === "fetch");
+      removeImageBundles(host, INCOMING_IMAGES_DIRECTORY, ({ ending }) => ending.startsWith("fetch"));
     const dropped = await removePartialFetches();
     const [before, wanted] = [parseImageBundleList(file?.old), parseImageBundleList(file?.next)];
     if (reason !== "apply" && reason !== "first-boot") {
@@ -46,7 +41,7 @@ export const imageBundleChangeHooks: FileChangeHooks = {
       if (!preferred.ok) warn(preferred.error.message);
       return ok(undefined);
     }
-    const placed = dropped.ok ? await installAllBundles(host, wanted) : dropped;
+    const placed = dropped.ok ? await installAllBundles(host, wanted, warn) : dropped;
     if (!placed.ok) {
       await removePartialFetches();
       return placed;
@@ -74,18 +69,27 @@ async function preferReaddedBundles(
   return ok(undefined);
 }
 
-async function installAllBundles(host: Host, wanted: readonly DeclaredImageBundle[]): Promise<Result<void, AppError>> {
-  const fetched: DeclaredImageBundle[] = [];
+async function installAllBundles(
+  host: Host,
+  wanted: readonly DeclaredImageBundle[],
+  warn: (message: string) => void,
+): Promise<Result<void, AppError>> {
+  const fetched = new Map<DeclaredImageBundle, string>();
   for (const bundle of wanted) {
     if ((await readFileSizeBytes(host, imageBundlePath(K0S_IMAGES_DIR, bundle))) !== undefined) continue;
     const path = imageBundlePath(INCOMING_IMAGES_DIRECTORY, bundle, "fetch");
+    const isAlreadyAccepted =
+      (await readFileSizeBytes(host, imageBundlePath(PENDING_IMAGES_DIRECTORY, bundle))) !== undefined;
     const result = await fetchBundle(host, bundle, path);
-    const sealed = result.ok ? await verifyAndSyncOrDeleteImageBundle(host, path, bundle) : result;
-    if (!sealed.ok) return imageBundleUnavailableError(bundle, sealed.error);
-    fetched.push(bundle);
+    const sealed = result.ok
+      ? await verifyAndSyncOrDeleteImageBundle(host, path, bundle, { warn, isAlreadyAccepted })
+      : result;
+    const tarPath = sealed.ok ? await decompressImageBundleFile(host, path, sealed.value) : sealed;
+    if (!tarPath.ok) return imageBundleUnavailableError(bundle, tarPath.error);
+    fetched.set(bundle, tarPath.value);
   }
-  for (const bundle of fetched) {
-    const moved = await installImageBundle(host, imageBundlePath(INCOMING_IMAGES_DIRECTORY, bundle, "fetch"), bundle);
+  for (const [bundle, path] of fetched) {
+    const moved = await installImageBundle(host, path, bundle);
     if (!moved.ok) return imageBundleUnavailableError(bundle, moved.error);
   }
   return ok(undefined);

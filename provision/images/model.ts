@@ -1,10 +1,12 @@
 /**
  * Types and paths for image bundles (docs/guides/offline-images.md). A bundle's file name contains its hash, and a file gets its final
- * name only after that hash is verified.
+ * name only after that hash is verified. The hash is that of the file as it was supplied, even if the node then
+ * decompresses it.
  */
 import type { Document } from "../../config/document.ts";
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { fail } from "../../lib/core/app-error.ts";
+import { formatTooLarge } from "../../lib/core/size.ts";
 
 export interface ImageBundle {
   readonly name: string;
@@ -23,9 +25,9 @@ export const INCOMING_IMAGES_DIRECTORY = `${K0S_DATA_DIR}/incoming-images`;
 
 /**
  * The extension shows a bundle file's state: `tar` is complete, `part` is being pushed, and `fetch` is being fetched
- * for a document.
+ * for a document. The other two hold the tar data while a compressed file is being decompressed.
  */
-export type ImageBundleFileExtension = "tar" | "part" | "fetch";
+export type ImageBundleFileExtension = "tar" | "part" | "fetch" | "part-unpacked" | "fetch-unpacked";
 
 export const imageBundlePath = (
   directory: string,
@@ -37,7 +39,7 @@ export const imageBundlePath = (
 export function parseImageBundleFileName(
   file: string,
 ): (ImageBundle & { readonly ending: ImageBundleFileExtension }) | undefined {
-  const [, name, sha256, ending] = /^([a-z0-9-]+)-([0-9a-f]{64})\.(tar|part|fetch)$/.exec(file) ?? [];
+  const [, name, sha256, ending] = /^([a-z0-9-]+)-([0-9a-f]{64})\.(tar|(?:part|fetch)(?:-unpacked)?)$/.exec(file) ?? [];
   return name === undefined || sha256 === undefined
     ? undefined
     : { name, sha256, ending: ending as ImageBundleFileExtension };
@@ -46,9 +48,9 @@ export function parseImageBundleFileName(
 export const isSameImageBundle = (a: ImageBundle, b: ImageBundle): boolean =>
   a.name === b.name && a.sha256 === b.sha256;
 
-export const notTarError = (subject: string) =>
-  fail("not-tar", `${subject} is not an uncompressed tar archive`, {
-    hint: "if the file is compressed, decompress it first",
+export const imageBundleTooLargeFailure = (subject: string, sizeBytes: number) =>
+  fail("too-large", formatTooLarge(subject, sizeBytes, MAX_IMAGE_BUNDLE_BYTES), {
+    hint: "split the images into several bundles",
   });
 
 /** A pure controller gets no bundles, because only the k0s worker imports them. */

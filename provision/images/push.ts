@@ -10,15 +10,13 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { type ImageBundle, INCOMING_IMAGES_DIRECTORY, isSameImageBundle, imageBundlePath } from "./model.ts";
 import { installImageBundle, moveImageBundleToImportLast } from "./order.ts";
-import {
-  prepareImageBundleDirectory,
-  removeImageBundles,
-  verifyAndSyncOrDeleteImageBundle,
-  readFileSizeBytes,
-} from "./store.ts";
+import { prepareImageBundleDirectory, removeImageBundles, readFileSizeBytes } from "./store.ts";
+import { decompressImageBundleFile, verifyAndSyncOrDeleteImageBundle } from "./verify.ts";
 
 export interface ImageBundlePush extends ImageBundle {
   readonly sizeBytes: number;
+  /** The size of a compressed bundle after decompression, if the client knows it. */
+  readonly tarBytes?: number | undefined;
   readonly isInService: boolean;
 }
 
@@ -45,19 +43,28 @@ export async function installImageBundleIfComplete(
   const cleared = await removeImageBundles(
     host,
     partial,
-    (each) => each.ending === "part" && !isSameImageBundle(each, push),
+    (each) => each.ending === "part-unpacked" || (each.ending === "part" && !isSameImageBundle(each, push)),
   );
   if (!cleared.ok) return cleared;
   const reached = (await readFileSizeBytes(host, path)) ?? 0;
   if (reached < push.sizeBytes) {
-    const space = await prepareImageBundleDirectory(host, partial, push.sizeBytes, reached);
+    const space = await prepareImageBundleDirectory(
+      host,
+      partial,
+      Math.max(push.sizeBytes, push.tarBytes ?? 0),
+      reached,
+    );
     return space.ok ? ok({ reached, state: "partial" }) : space;
   }
   const sealed = await verifyAndSyncOrDeleteImageBundle(host, path, push);
   if (!sealed.ok) return sealed;
-  const moved = await (push.isInService
-    ? installImageBundle(host, path, push)
-    : host.files.rename(path, imageBundlePath(whole, push)));
+  if (!push.isInService) {
+    // A waiting bundle stays compressed, because the first boot verifies its hash again.
+    const renamed = await host.files.rename(path, imageBundlePath(whole, push));
+    return renamed.ok ? completed : renamed;
+  }
+  const tarPath = await decompressImageBundleFile(host, path, sealed.value);
+  const moved = tarPath.ok ? await installImageBundle(host, tarPath.value, push) : tarPath;
   return moved.ok ? completed : moved;
 }
 

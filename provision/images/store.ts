@@ -1,20 +1,19 @@
-/** Lists, verifies, copies and removes image bundle files, and checks for free space. */
+/** Lists, copies and removes image bundle files, and checks for free space. */
 import { formatSize } from "../../disks/describe.ts";
-import { ONE_MINUTE_MS, checkExitStatus, runOrFail } from "../../disks/tool.ts";
+import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { hasTarMagic, TAR_BLOCK_BYTES } from "../../lib/archive/tar.ts";
 import {
   type ImageBundle,
   parseImageBundleFileName,
   type ImageBundleFileExtension,
   MAX_IMAGE_BUNDLE_BYTES,
-  notTarError,
+  imageBundleTooLargeFailure,
 } from "./model.ts";
 
 /** This is long enough to read or write the largest bundle on a slow USB drive. */
-const WHOLE_FILE_TIMEOUT_MS = 60 * ONE_MINUTE_MS;
+export const WHOLE_FILE_TIMEOUT_MS = 60 * ONE_MINUTE_MS;
 
 /** A bundle takes up space three times: as the file, as containerd's copy, and as unpacked layers. */
 const COPIES_ON_DISK = 3;
@@ -72,8 +71,7 @@ export async function prepareImageBundleDirectory(
   sizeBytes: number,
   writtenBytes = 0,
 ): Promise<Result<void, AppError>> {
-  if (sizeBytes > MAX_IMAGE_BUNDLE_BYTES)
-    return fail("too-large", `the image bundle exceeds the maximum size of ${formatSize(MAX_IMAGE_BUNDLE_BYTES)}`);
+  if (sizeBytes > MAX_IMAGE_BUNDLE_BYTES) return imageBundleTooLargeFailure("the image bundle", sizeBytes);
   const created = await host.files.mkdir(directory, { mode: 0o700 });
   const free = created.ok ? await host.large.freeBytes(directory) : created;
   if (!free.ok) return free;
@@ -86,38 +84,6 @@ export async function prepareImageBundleDirectory(
       hint: "free up space; 'cctl images list' shows the bundles that can be removed",
     },
   );
-}
-
-export async function verifyContainerImageArchive(
-  host: Host,
-  path: string,
-  { sha256 }: ImageBundle,
-): Promise<Result<void, AppError>> {
-  const result = await host.exec({ argv: ["sha256sum", path], timeoutMs: WHOLE_FILE_TIMEOUT_MS });
-  const hashed = checkExitStatus(result);
-  if (!hashed.ok) return hashed;
-  const found = result.stdout.slice(0, 64);
-  if (found !== sha256) {
-    return fail("other-hash", `checksum mismatch: the file's SHA-256 is ${found}, expected ${sha256}`, {
-      hint: "this is the wrong file, or it was corrupted in transfer",
-    });
-  }
-  const start = await host.large.readAt(path, 0, TAR_BLOCK_BYTES);
-  if (!start.ok) return start;
-  return hasTarMagic(start.value) ? ok(undefined) : notTarError("the file");
-}
-
-/** Verifies a bundle file and syncs it to disk. If either fails, the file is removed. */
-export async function verifyAndSyncOrDeleteImageBundle(
-  host: Host,
-  path: string,
-  bundle: ImageBundle,
-): Promise<Result<void, AppError>> {
-  const checked = await verifyContainerImageArchive(host, path, bundle);
-  const synced = checked.ok ? await runOrFail(host, ["sync", path], { timeoutMs: WHOLE_FILE_TIMEOUT_MS }) : checked;
-  if (synced.ok) return ok(undefined);
-  await host.files.remove(path);
-  return synced;
 }
 
 export async function copyImageBundle(

@@ -9,18 +9,17 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { StepExecutor } from "../../lib/core/step.ts";
 import { imageBundlePath } from "../images/model.ts";
 import { withSeedImageBundleFile, imageBundleUnavailableError } from "../images/fetch.ts";
-import {
-  verifyContainerImageArchive,
-  copyImageBundle,
-  verifyAndSyncOrDeleteImageBundle,
-  readFileSizeBytes,
-} from "../images/store.ts";
+import { copyImageBundle, readFileSizeBytes } from "../images/store.ts";
+import { verifyAndSyncOrDeleteImageBundle, verifyImageBundle } from "../images/verify.ts";
 import type { InstallerCopyImagesStep } from "./model.ts";
 
 /** `root` is the mount point of the partition that will become /var. */
 const waitingDirectoryUnder = (root: string): string => PENDING_IMAGES_DIRECTORY.replace("/var", root);
 
-/** Checks that every bundle is on the seed media and has the document's hash. This runs before any disk is written. */
+/**
+ * Checks that every bundle is on the seed media, has the document's hash and is usable. This runs before any disk is
+ * written.
+ */
 export async function verifySeedImageBundles(
   host: Host,
   { bundles }: InstallerCopyImagesStep,
@@ -30,7 +29,10 @@ export async function verifySeedImageBundles(
     const checked = await withSeedImageBundleFile(
       host,
       bundle.seed,
-      (path) => verifyContainerImageArchive(host, path, bundle),
+      async (path) => {
+        const verified = await verifyImageBundle(host, path, bundle);
+        return verified.ok ? ok(undefined) : verified;
+      },
       boot,
     );
     if (!checked.ok) return imageBundleUnavailableError(bundle, checked.error);

@@ -5,11 +5,16 @@ import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { gzipSync, zstdCompressSync } from "node:zlib";
 import { MAX_UPLOAD_REQUEST_BYTES } from "../../cctl/upgrade/slices.ts";
+import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
+import { RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 import { INCOMING_IMAGES_DIRECTORY, imageBundlePath } from "../../provision/images/model.ts";
 import { fakeApi, operatorCaller } from "../support/fake-api.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
-import { fakeImageBundlePrograms, sampleImageBundle } from "../support/fake-images.ts";
+import { dockerArchiveFiles, fakeImageBundlePrograms, packArchive, sampleImageBundle } from "../support/fake-images.ts";
+import { sampleListedRelease } from "../support/releases.ts";
 import { type CctlResult, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
@@ -92,12 +97,41 @@ test("an interrupted push resumes, and data corrupted by a power loss is detecte
   expect(JSON.parse((await push()).out)).toMatchObject({ state: "in-place", sentBytes: shop.content.length - 1000 });
 });
 
-test("a compressed file is refused before anything is sent", async () => {
-  writeFileSync(file, Bun.gzipSync(shop.content));
-  expect([(await push()).err, await listed()]).toEqual([
-    expect.stringContaining("not an uncompressed tar archive"),
-    [],
-  ]);
+test.each([
+  ["Shop_1.2.tar.gz", gzipSync],
+  ["Shop_1.2.tar.zst", zstdCompressSync],
+])("%s is uploaded compressed and decompressed by the node", async (fileName, compress) => {
+  node.bootstrap(PLAIN);
+  const compressed = compress(shop.content);
+  const bundle = { name: shop.name, sha256: sha256Of(compressed) };
+  writeFileSync((file = join(directory, fileName)), compressed);
+  expect(JSON.parse((await push()).out)).toMatchObject({ ...bundle, state: "in-place", sentBytes: compressed.length });
+  expect(node.machine.text(imageBundlePath(K0S_IMAGES_DIR, bundle)) === shop.content).toBe(true);
+  expect(JSON.parse((await push()).out)).toMatchObject({ sentBytes: 0 });
+  expect(await listed()).toMatchObject([{ ...bundle, state: "in-place" }]);
+});
+
+test("a bundle for another architecture than the node's is refused before anything is sent", async () => {
+  const release = sampleListedRelease("1.0.0", { architecture: "arm64" });
+  node.machine.put(RELEASE_METADATA_FILE, JSON.stringify(release));
+  const refused = await push();
+  expect([refused.status, refused.err]).toEqual([1, expect.stringContaining(`${file} is not a usable image bundle`)]);
+  expect(refused.err).toContain("built for linux/amd64, not for linux/arm64");
+  expect(node.machine.calls.filter((call) => call.includes(shop.sha256))).toEqual([]);
+  writeFileSync(file, packArchive(dockerArchiveFiles({ architecture: "arm64" })));
+  expect((await push()).status).toBe(0);
+});
+
+test("the routes refuse an unusable bundle, and an offer that would not fit once decompressed", async () => {
+  const text = packArchive(dockerArchiveFiles({ tags: null })).toString();
+  const [sha256, as] = [sha256Of(text), operatorCaller("admin")];
+  const api = await fakeApi({ isInstalled: true, programs: fakeImageBundlePrograms, freeBytes: () => 2 ** 30 });
+  const put = await api.call("PUT", `/v1/images/shop?sha256=${sha256}&sizeBytes=${text.length}`, { as, text });
+  expect(put).toMatchObject({ status: 409, json: { reason: "no-tag" } });
+  expect(api.fake.paths("/var/").filter((path) => path.includes(sha256))).toEqual([]);
+  const json = { sha256, sizeBytes: 1000, tarBytes: 2 ** 30 };
+  const offer = await api.call("POST", "/v1/images/shop/offer", { as, json });
+  expect(offer).toMatchObject({ status: 409, json: { reason: "no-room" } });
 });
 
 test("the route refuses a full disk, a gap, a bad name, the operator role and a live system", async () => {

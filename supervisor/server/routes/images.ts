@@ -22,6 +22,7 @@ import {
   writeImageBundleChunk,
 } from "../../../provision/images/push.ts";
 import { listImageBundles } from "../../../provision/images/store.ts";
+import { readNodeArchitecture } from "../../../provision/images/verify.ts";
 import { streamBodyToWriter } from "../body.ts";
 import { readRunningDocument } from "../controller.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
@@ -33,6 +34,14 @@ import type { ApiServices } from "../services.ts";
 const offerSchema = z.strictObject({
   sha256: z.string().regex(/^[0-9a-f]{64}$/, "expected 64 lowercase hexadecimal digits"),
   sizeBytes: z.int().min(1).max(MAX_IMAGE_BUNDLE_BYTES),
+  tarBytes: z
+    .int()
+    .min(1)
+    .max(MAX_IMAGE_BUNDLE_BYTES)
+    .optional()
+    .describe(
+      "the size of a compressed bundle after decompression, so that the node can check its free space before the upload",
+    ),
 });
 const partSchema = offerSchema.extend({ offset: z.int().min(0) });
 
@@ -62,7 +71,7 @@ export const IMAGE_BUNDLE_ROUTES: readonly Route[] = [
     summary: "List the node's image bundles",
     run: requireInstalledNode(async ({ services }) => {
       const found = await findBundles(services);
-      return found.ok ? bundleListResponse(found.value) : toConflict(found.error);
+      return found.ok ? bundleListResponse(services, found.value) : toConflict(found.error);
     }),
   },
   defineRouteWithBody({
@@ -87,7 +96,7 @@ export const IMAGE_BUNDLE_ROUTES: readonly Route[] = [
       { name: "sizeBytes", type: "integer", isRequired: true, description: "the size of the whole bundle in bytes" },
       { name: "offset", type: "integer", description: "the byte offset of this chunk (default 0)" },
     ],
-    bytes: `an uncompressed tar archive of at most ${MAX_IMAGE_BUNDLE_BYTES} bytes, or a chunk of it`,
+    bytes: `a tar archive (plain, gzip or zstd) of at most ${MAX_IMAGE_BUNDLE_BYTES} bytes, or a chunk of it`,
     run: requireInstalledNode(async (context) => {
       const { query } = context;
       const [sizeBytes, offset] = ["sizeBytes", "offset"].map((name) => Number(query.get(name)));
@@ -116,7 +125,7 @@ export const IMAGE_BUNDLE_ROUTES: readonly Route[] = [
  */
 async function receiveBundle(
   { services, params, requestContext, note }: RouteContext,
-  { sha256, sizeBytes, offset }: z.output<typeof offerSchema> & { readonly offset?: number },
+  { sha256, sizeBytes, tarBytes, offset }: z.output<typeof offerSchema> & { readonly offset?: number },
 ): Promise<RouteResult<"uploadImages">> {
   const { host, state } = services;
   if (readRunningDocument(services)?.role === "controller")
@@ -127,6 +136,7 @@ async function receiveBundle(
     name: params["name"] ?? "",
     sha256,
     sizeBytes,
+    tarBytes,
     isInService: state.baseline.get() !== undefined,
   };
   const advance = () => runApiChangeExclusively(services, () => installImageBundleIfComplete(host, bundle));
@@ -167,18 +177,23 @@ async function handleRemoveBundle({ services, params: { name } }: RouteContext):
       operation: running.id,
     });
   for (const { path } of unwanted) {
-    const removed = await services.host.files.remove(path);
+    // The lock keeps a file from being removed while an upload is being decompressed into it.
+    const removed = await runApiChangeExclusively(services, () => services.host.files.remove(path));
     if (!removed.ok) return toConflict(removed.error);
   }
   const unlinked = await runApiChangeExclusively(services, () => removeDanglingImageBundleLinks(services.host));
-  return unlinked.ok ? bundleListResponse(unwanted) : toConflict(unlinked.error);
+  return unlinked.ok ? bundleListResponse(services, unwanted) : toConflict(unlinked.error);
 }
 
 type StoredBundle = ImageBundleAnswer & { readonly path: string };
 
-const bundleListResponse = (found: readonly StoredBundle[]): RouteResult<"listImages"> =>
+const bundleListResponse = async (
+  { host }: ApiServices,
+  found: readonly StoredBundle[],
+): Promise<RouteResult<"listImages">> =>
   jsonResponse(200, {
     bundles: found.map(({ name, sha256, sizeBytes, state, isNamed }) => ({ name, sha256, sizeBytes, state, isNamed })),
+    architecture: await readNodeArchitecture(host),
   } satisfies ImagesAnswer);
 
 async function findBundles(services: ApiServices): Promise<Result<readonly StoredBundle[], AppError>> {

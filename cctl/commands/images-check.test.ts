@@ -1,0 +1,66 @@
+import { afterAll, expect, test } from "bun:test";
+import { mkdtempSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { zstdCompressSync } from "node:zlib";
+import { parse } from "yaml";
+import { sha256Of } from "../../lib/core/sha256.ts";
+import { createRealFiles } from "../../lib/host/files.ts";
+import { fakeHost } from "../../test/support/fake-host.ts";
+import { createOciLayout, dockerArchiveFiles, packArchive } from "../../test/support/fake-images.ts";
+import { runCctl } from "../../test/support/run-cctl.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "corium-images-check-"));
+const file = join(directory, "shop.tar");
+afterAll(() => rmSync(directory, { recursive: true }));
+
+const cctl = (...argv: string[]) => runCctl({ ...fakeHost(), files: createRealFiles() }, argv, { home: directory });
+
+function check(content: Uint8Array, ...flags: string[]) {
+  writeFileSync(file, content);
+  return cctl("images", "check", file, ...flags);
+}
+
+test("lists the images and the hash of a usable bundle", async () => {
+  const bundle = packArchive(dockerArchiveFiles());
+  expect(await check(bundle)).toMatchObject({
+    status: 0,
+    all: `${file} (4 KiB) is a usable image bundle for amd64\nsha256: ${sha256Of(bundle)}\nIMAGE   PLATFORMS    STATUS\nshop:1  linux/amd64  ok\n`,
+  });
+});
+
+test.each(["json", "yaml"])("exits 1 for another architecture, and still prints the images as %s", async (format) => {
+  const bundle = zstdCompressSync(packArchive(dockerArchiveFiles({ architecture: "arm64" })));
+  const { status, out, err } = await check(bundle, "-o", format);
+  expect([status, err]).toEqual([1, expect.stringContaining("built for linux/arm64, not for linux/amd64")]);
+  expect(parse(out)).toMatchObject({
+    compression: "zstd",
+    isUsable: false,
+    reason: "wrong-architecture",
+    images: [{ names: ["shop:1"], platforms: ["linux/arm64"], isUsable: false }],
+  });
+  expect((await check(bundle, "--arch", "arm64")).status).toBe(0);
+  expect((await check(bundle, "--arch", "sparc")).status).toBe(2);
+});
+
+test("only warns about an unusable image if another image is usable", async () => {
+  const { addImage, pack } = createOciLayout();
+  const [usable, other] = ["amd64", "arm64"].map((name) => ({
+    ...addImage(`linux/${name}`).manifest,
+    annotations: { "io.containerd.image.name": `example.net/${name}:1` },
+  }));
+  expect(await check(pack(usable!, other!))).toMatchObject({
+    status: 0,
+    err: expect.stringContaining("warning: image example.net/arm64:1: wrong architecture"),
+  });
+});
+
+test("check and push refuse an oversized file by its size, before they read it or contact a node", async () => {
+  writeFileSync(file, "");
+  truncateSync(file, 40 * 1024 ** 3);
+  for (const argv of [["check"], ["push", "unknown-node"]])
+    expect(await cctl("images", ...argv, file)).toMatchObject({
+      status: 1,
+      err: expect.stringContaining(`${file} is 40 GiB, larger than the limit of 32 GiB`),
+    });
+});
