@@ -45,11 +45,11 @@ test.each(["json", "yaml"])("exits 1 for another architecture, and still prints 
 
 test("only warns about an unusable image if another image is usable", async () => {
   const { addImage, pack } = createOciLayout();
-  const [usable, other] = ["amd64", "arm64"].map((name) => ({
+  const images = ["amd64", "arm64"].map((name) => ({
     ...addImage(`linux/${name}`).manifest,
     annotations: { "io.containerd.image.name": `example.net/${name}:1` },
   }));
-  expect(await check(pack(usable!, other!))).toMatchObject({
+  expect(await check(pack(...images))).toMatchObject({
     status: 0,
     err: expect.stringContaining("warning: image example.net/arm64:1: wrong architecture"),
   });

@@ -29,7 +29,7 @@ export const describeUnsupportedFormat = (start: Uint8Array): string | undefined
   UNSUPPORTED_FORMATS.find(([pattern]) => pattern.test(magicOf(start)))?.[1];
 
 /** Returns the tar data of a bundle. The stream fails with the code `too-large` once it exceeds `maxBytes`. */
-export function decompressImageBundle(
+export async function* decompressImageBundle(
   source: ByteStream,
   compression: Compression,
   decompressZstd: ZstdDecompressor,
@@ -43,5 +43,5 @@ export function decompressImageBundle(
   const tooLarge = appError("too-large", `its tar data is larger than the limit of ${formatSize(maxBytes)}`, {
     hint: "split the images into several bundles",
   });
-  return limitStreamSize(decompress(), maxBytes, tooLarge);
+  yield* limitStreamSize(decompress(), maxBytes, tooLarge);
 }

@@ -142,8 +142,11 @@ function findOciImageDefect(
       : bundleDefects.missing(part, digest);
 
   let selected = selectManifest([root], architecture);
-  for (let entries; (entries = selected && blobs.get(selected.digest)?.metadata?.manifests) !== undefined;)
+  while (selected !== undefined) {
+    const entries = blobs.get(selected.digest)?.metadata?.manifests;
+    if (entries === undefined) break;
     selected = selectManifest(entries, architecture);
+  }
   if (selected === undefined) return wrongArchitecture;
   if (!blobs.has(selected.digest))
     return platforms.length > 0 ? wrongArchitecture : missingOrCorrupt("manifest", selected);
