@@ -59,7 +59,7 @@ export function createOciLayout() {
     pathOf,
     addJson,
     addIndex: (...manifests: SampleDescriptor[]) => addJson("index", { schemaVersion: 2, manifests }),
-    addImage(platformName: string) {
+    addImage: (platformName: string) => {
       const [os, architecture, variant] = platformName.split("/");
       const platform = { os, architecture, variant };
       const layer = addBlob("layer.v1.tar", packArchive({ platform: platformName }));
