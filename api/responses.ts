@@ -87,6 +87,7 @@ export interface ResponsesByOperation {
   stageUpgrade: { 200: UpgradeBegun; 202: UpgradeBegun };
   applyUpgrade: { 200: UpgradeBegun; 202: UpgradeBegun };
   rollbackUpgrade: { 200: UpgradeBegun; 202: UpgradeBegun };
+  kernelArgsUpgrade: { 200: UpgradeBegun; 202: UpgradeBegun };
   getUpgradeCluster: { 200: UpgradeClusterAnswer };
   takeUpgradeLease: { 200: LeaseAnswer };
   releaseUpgradeLease: { 200: Done };

@@ -11,6 +11,16 @@ export interface ReleaseAnswer {
 /** A snapshot or backup that was saved before upgrading from the release `version`. */
 export type SavedAnswer = { readonly path: string; readonly at: string; readonly version: string };
 
+/** A node's kernel arguments from the installer and the document. Those that the boot loader adds are not listed. */
+export interface KernelArgsAnswer {
+  /** The arguments of the running kernel. */
+  readonly running: readonly string[];
+  /** The arguments that `POST /v1/upgrade/kernel-args` would boot with. Present only if the document changes them. */
+  readonly pending?: readonly string[];
+  /** Present if the `pending` arguments failed a trial boot and the node rolled back. */
+  readonly failure?: { readonly at: string; readonly reason: string };
+}
+
 /** A node's upgrade status, returned by `GET /v1/upgrade` and as `upgrade` in `GET /v1/node`. */
 export interface UpgradeAnswer {
   /**
@@ -37,6 +47,7 @@ export interface UpgradeAnswer {
   readonly snapshots: readonly SavedAnswer[];
   /** The backup that the release `version` made before a k0s minor upgrade. Present for as long as the file exists. */
   readonly backup?: SavedAnswer;
+  readonly kernelArgs?: KernelArgsAnswer;
   /** The staging or upgrade operation in progress. `message` says what it is waiting for. */
   readonly operation?: { readonly id: string; readonly kind: string; readonly message?: string };
 }
@@ -86,7 +97,7 @@ export interface StageUpgradeBody {
   readonly allowDowngrade?: boolean;
 }
 
-/** The request body of `POST /v1/upgrade/apply` and `POST /v1/upgrade/rollback`. */
+/** The request body of `POST /v1/upgrade/apply`, `/v1/upgrade/rollback` and `/v1/upgrade/kernel-args`. */
 export interface TrialBootBody {
   /** The time after boot within which the release must pass both health gates. Defaults to 900. */
   readonly settleSeconds?: number;

@@ -2,6 +2,7 @@
  * Describes an apply plan in sentences: the effects that an operator would notice, and what a rollback would revert.
  */
 import type { Addon, Document } from "../config/document.ts";
+import { getKernelModuleName, listDocumentKernelArgs, listRemovedKernelArgNames } from "../config/kernel-args.ts";
 import { getAutoUpgradeAction } from "../config/auto-upgrade-action.ts";
 import { usableAgeRecipients } from "../config/age-key.ts";
 import type { DocumentDiff } from "./classify.ts";
@@ -124,8 +125,14 @@ function describeRegistries(running: Document, proposal: Document, { fields }: D
 }
 
 function describeHost(running: Document, { node, access, logs }: Document): readonly string[] {
-  const gone = (running.node.modules ?? []).filter((name) => node.modules?.includes(name) !== true);
+  const kept = (node.modules ?? []).map(getKernelModuleName);
+  const gone = (running.node.modules ?? []).map(getKernelModuleName).filter((name) => !kept.includes(name));
   const lines = gone.map((name) => `kernel module ${name} stays loaded until the next boot`);
+  if ([listDocumentKernelArgs, listRemovedKernelArgNames].some((list) => !isSameJson(list(running.node), list(node)))) {
+    lines.push(
+      "the running kernel keeps its arguments and module options; to reboot with the document's, run `cctl upgrade NODE --kernel-args`",
+    );
+  }
   if (!isSameJson(running.access?.ssh, access?.ssh)) {
     lines.push(
       access?.ssh === undefined

@@ -1,5 +1,8 @@
 import { findClosestWord } from "./names.ts";
 
+/** On an installed node's command line, the arguments after this one come from the document (boot/slot-args.ts). */
+export const DOCUMENT_ARGS_MARKER = "corium.document-args";
+
 /** Lists every `corium.*` kernel argument that the system reads. Any other one causes a warning. */
 export const KNOWN_KERNEL_ARGUMENTS: readonly string[] = [
   "corium.config",
@@ -16,6 +19,7 @@ export const KNOWN_KERNEL_ARGUMENTS: readonly string[] = [
   "corium.sha256",
   "corium.roothash",
   "corium.hashoffset",
+  DOCUMENT_ARGS_MARKER,
 ];
 
 export interface KernelArgument {

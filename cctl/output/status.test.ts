@@ -182,6 +182,17 @@ failed       1.2.0 (01234567), TIME: k0s\\x1b[2J looped
 `);
 });
 
+test("shows the kernel arguments only while the document's are not in effect", () => {
+  const upgrade = { running: { version: "1.1.0", digest: "0", k0sVersion: "v1" }, failed: [], snapshots: [] };
+  const format = (kernelArgs: { running: string[]; pending?: string[] }): string =>
+    formatNodeStatus({ ...node, upgrade: { ...upgrade, kernelArgs } }, plainColorizer);
+  expect(format({ running: ["nomodeset"] })).not.toContain("nomodeset");
+  expect(format({ running: ["nomodeset"], pending: [] })).toContain(`kernel args  nomodeset
+pending args none
+             not in effect until you run \`cctl upgrade NODE --kernel-args\`
+`);
+});
+
 describe("next-step hints", () => {
   const members = [
     { device: "/dev/vdb", serial: "A", state: "active" },

@@ -16,7 +16,7 @@ import { formatDiskHealthRows } from "./disk-health.ts";
 import { formatResourceUsageRows } from "./usage.ts";
 import { formatRaidMemberCount } from "../../raid/report.ts";
 import { describeEtcdQuorum } from "../../supervisor/status/etcd-health.ts";
-import { formatReleaseLines } from "../../supervisor/status/upgrade-lines.ts";
+import { formatKernelArgsLines, formatReleaseLines } from "../../supervisor/status/upgrade-lines.ts";
 
 const formatRows = (rows: readonly LabeledRow[]): string => formatColumns(rows, { width: 13 });
 
@@ -100,6 +100,8 @@ export function buildStatusRows(
       label === "target" || label === "failed" ? paint(escapeControlChars(text), "yellow") : escapeControlChars(text),
     );
   }
+  for (const [label, text] of node.upgrade?.kernelArgs?.pending ? formatKernelArgsLines(node.upgrade) : [])
+    add(label, paint(escapeControlChars(text), "yellow"));
   rows.push(...formatAutoUpgradeRows(node.automatic, paint));
   rows.push(...formatResourceUsageRows(node.usage, paint));
   const { claimedBy, unauthenticated } = node.management;

@@ -60,6 +60,11 @@ export async function fetchUpgradePlan(
   body: object,
 ): Promise<Result<UpgradePlan, AppError>> {
   const response = await client.post(`${route}?dryRun=true`, body);
+  if (!response.ok && response.error.code === "http-404" && route === TRIAL_BOOT_ROUTES.kernelArgs) {
+    return fail("too-old", `${client.label} runs a release that cannot change its kernel arguments`, {
+      hint: "upgrade the node first",
+    });
+  }
   if (!response.ok) return response;
   const { plan } = response.value.json as UpgradeBegun;
   return plan === undefined ? fail("protocol", `the response from ${client.label} contains no upgrade plan`) : ok(plan);

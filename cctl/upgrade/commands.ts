@@ -41,10 +41,13 @@ export const upgradeCommands: readonly CctlCommand[] = [
       ...TRIAL_FLAGS,
       ...STAGE_FLAGS,
       { name: "no-backup", help: "Skip the backup before a Kubernetes minor version upgrade" },
+      { name: "kernel-args", help: "Keep the release, and reboot with the kernel arguments of the node's document" },
       { name: "status", help: "Show the running, staged, previous and failed releases" },
     ],
     run: (context, args) =>
-      args.flags.has("status") ? printUpgradeStatus(context, args) : changeRelease(context, args, "apply"),
+      args.flags.has("status")
+        ? printUpgradeStatus(context, args)
+        : changeRelease(context, args, args.flags.has("kernel-args") ? "kernelArgs" : "apply"),
   },
   {
     words: ["rollback"],
@@ -80,6 +83,10 @@ function parseUpgradeOptions(
   if (way === "apply" && (addresses.length === 0 || addresses.some(isBundle))) {
     return fail("usage", "upgrade expects one or more nodes, followed by at most one bundle", { hint });
   }
+  if (way === "kernelArgs" && addresses.some(isBundle))
+    return fail("usage", "--kernel-args cannot be combined with a bundle", {
+      hint: "run the two changes one after the other",
+    });
   if (flags.has("via") && flags.has("ignore-cluster"))
     return fail("usage", "--via cannot be combined with --ignore-cluster");
   const flagWithoutBundle = STAGE_FLAGS.find(({ name }) => bundle === undefined && flags.has(name));

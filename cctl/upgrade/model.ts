@@ -3,7 +3,11 @@ import type { StageUpgradeBody, TrialBootBody, UpgradeAnswer, UpgradePlan } from
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { NodeClient } from "../client/client.ts";
 
-export const TRIAL_BOOT_ROUTES = { apply: "/v1/upgrade/apply", rollback: "/v1/upgrade/rollback" } as const;
+export const TRIAL_BOOT_ROUTES = {
+  apply: "/v1/upgrade/apply",
+  rollback: "/v1/upgrade/rollback",
+  kernelArgs: "/v1/upgrade/kernel-args",
+} as const;
 
 export interface UpgradeCommandOptions {
   readonly way: keyof typeof TRIAL_BOOT_ROUTES;

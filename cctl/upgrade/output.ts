@@ -1,7 +1,7 @@
 /** Formats upgrade plans and a node's releases. All values come from a node, so they must be escaped. */
 import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
 import type { UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
-import { describeRelease, formatReleaseLines } from "../../supervisor/status/upgrade-lines.ts";
+import { describeRelease, formatKernelArgsLines, formatReleaseLines } from "../../supervisor/status/upgrade-lines.ts";
 import { type Colorizer, escapeControlChars } from "../output/printable.ts";
 import { isLeaderHostname } from "../cluster/controllers.ts";
 import type { PlannedUpgradeNode, UpgradeCommandOptions } from "./model.ts";
@@ -58,7 +58,7 @@ function formatNodePlan(
   const versions =
     k0s === "same" ? `${to.k0sVersion}, unchanged` : `${from.k0sVersion} → ${to.k0sVersion}, a ${k0s} version change`;
   const lines = [
-    `release ${describeRelease(from)} → ${describeRelease(to)}`,
+    `release ${describeRelease(from)}${from.digest === to.digest ? ", unchanged" : ` → ${describeRelease(to)}`}`,
     `k0s ${versions}`,
     ...effects,
     ...extraLines,
@@ -94,6 +94,7 @@ export function formatUpgradeStatus(answer: UpgradeAnswer, label: string): strin
   const rows = [
     ["node", label],
     ...formatReleaseLines(answer),
+    ...formatKernelArgsLines(answer),
     ...snapshots.map(({ path, at, version }) => ["snapshot", `of ${version}, ${at}: ${path}`]),
     ...(backup === undefined ? [] : [["backup", `of ${backup.version}, ${backup.at}: ${backup.path}`]]),
     ...(operation === undefined

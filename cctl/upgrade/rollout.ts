@@ -72,12 +72,22 @@ export async function runUpgradeRollout(
   ) {
     return result;
   }
-  const details = rows.map(({ node, outcome }) => `${node}: ${OUTCOME_LABELS[outcome]}`);
+  const labels = {
+    ...OUTCOME_LABELS,
+    ...(options.way === "kernelArgs" && { back: "failed and rolled back to its previous kernel arguments" }),
+  };
+  const details = rows.map(({ node, outcome }) => `${node}: ${labels[outcome]}`);
   const hint = "run the same command again to resume; finished nodes are skipped";
   return err(
     appError(result.error.code, "the upgrade stopped before it finished", { cause: result.error, details, hint }),
   );
 }
+
+const CONFIRMATION_VERBS: Readonly<Record<UpgradeCommandOptions["way"], string>> = {
+  apply: "Upgrade",
+  rollback: "Roll back",
+  kernelArgs: "Change the kernel arguments of",
+};
 
 const OUTCOME_LABELS: Readonly<Record<NodeUpgradeOutcome, string>> = {
   unchanged: "already up to date",
@@ -166,7 +176,8 @@ async function planAndUpgrade(
   progress.nodes = checked.value;
   for (const { client } of checked.value.filter(({ plan }) => plan === undefined)) {
     progress.outcomes.set(client.label, "unchanged");
-    printNodeMessage(context, client, "already runs this release, nothing to do");
+    const subject = options.way === "kernelArgs" ? "with the kernel arguments of its document" : "this release";
+    printNodeMessage(context, client, `already runs ${subject}, nothing to do`);
   }
   const planned = checked.value.filter((one): one is PlannedUpgradeNode => one.plan !== undefined);
   const order = sortForUpgrade(planned, cluster?.first.controlPlane.leader);
@@ -180,7 +191,7 @@ async function planAndUpgrade(
   if (context.output === "text") context.io.out(text);
   else if (context.io.ask !== undefined && !context.hasYesFlag && !options.isDryRun) context.io.err(text);
   if (options.isDryRun) return ok(undefined);
-  const verb = options.way === "rollback" ? "Roll back" : options.isStageOnly ? "Stage this release on" : "Upgrade";
+  const verb = options.isStageOnly ? "Stage this release on" : CONFIRMATION_VERBS[options.way];
   const agreed = await requireUserConfirmation(
     context,
     `${verb} ${order.map(({ client }) => client.label).join(", ")}`,

@@ -78,7 +78,7 @@ async function stage(
   }
   // A dry run of the trial boot avoids draining a node that would then refuse. Without a drain, the real request can do
   // the refusing.
-  const shouldDryRun = options.way === "rollback" || (isInCluster && !options.isStageOnly);
+  const shouldDryRun = options.way !== "apply" || (isInCluster && !options.isStageOnly);
   const now = shouldDryRun
     ? await fetchUpgradePlan(client, TRIAL_BOOT_ROUTES[options.way], options.trial)
     : await fetchUpgradeStatus(client);
@@ -102,11 +102,14 @@ async function trialBoot(
   { client, plan }: PlannedUpgradeNode,
   options: UpgradeCommandOptions,
 ): Promise<Result<void, AppError>> {
-  printNodeMessage(context, client, `rebooting into ${describeRelease(plan.to)}`);
+  const isSameRelease = plan.from.digest === plan.to.digest;
+  const target = `${describeRelease(plan.to)}${isSameRelease ? " with the changed kernel arguments" : ""}`;
+  printNodeMessage(context, client, `rebooting into ${target}`);
   const request = { kind: "upgrade", path: TRIAL_BOOT_ROUTES[options.way], body: options.trial } as const;
   const tried = await startAndFollowUpgradeOperation(context, client, request, upgradeUnreachableTimeoutMs(options));
   if (!tried.ok && tried.error.code === "rolled-back") {
-    return fail("rolled-back", `${client.label} rolled back to ${describeRelease(plan.from)}`, { cause: tried.error });
+    const previous = isSameRelease ? "its previous kernel arguments" : describeRelease(plan.from);
+    return fail("rolled-back", `${client.label} rolled back to ${previous}`, { cause: tried.error });
   }
   if (!tried.ok) return tried;
   const status = await fetchUpgradeStatus(client);
@@ -117,6 +120,6 @@ async function trialBoot(
       hint: `check cctl operations ${client.name} and cctl audit ${client.name} for the cause`,
     });
   }
-  printNodeMessage(context, client, `running ${describeRelease(running)}, marked good`);
+  printNodeMessage(context, client, `running ${target}, marked good`);
   return ok(undefined);
 }

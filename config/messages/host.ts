@@ -1,15 +1,45 @@
+import type { KernelArgRefusal } from "../kernel-args.ts";
 import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
-/** Messages about invalid host settings: kernel modules, the kubelet, logs and SSH keys. */
+const REMOVE_ENTRY = "remove the entry";
+
+/** The reason and the hint for each kind of refused kernel argument. */
+const KERNEL_ARG_REFUSALS: Readonly<Record<KernelArgRefusal, readonly [string, string]>> = {
+  syntax: [
+    "it has a character that could be misread at boot",
+    "write one NAME or NAME=VALUE in each entry; a value may contain letters, digits and _ . , : = / + @ ! ^ -",
+  ],
+  root: ["it could change how the root filesystem and disks are found or verified", REMOVE_ENTRY],
+  shell: ["it could open a shell or change what the node runs", "remove the entry; for a shell, use access.ssh"],
+  rollback: ["a failed boot might no longer reboot and roll back", REMOVE_ENTRY],
+  reserved: ["it is reserved for Corium's boot loader and installer", REMOVE_ENTRY],
+  sysctl: ["it sets a sysctl", "use node.sysctls"],
+  secret: ["it looks like a secret or URL, which every pod could read", REMOVE_ENTRY],
+};
+
+/** Messages about invalid host settings: kernel modules and arguments, the kubelet, logs and SSH keys. */
 export const hostValidationMessages = {
   moduleName: (text: string): ValidationProblem =>
     problem(
       "value",
       `${quoteUserText(text)} is not a valid kernel module name`,
-      "use the name that `lsmod` shows, without .ko or parameters, e.g. ip_vs",
+      "use the name that `lsmod` shows, without .ko, e.g. ip_vs; for parameters, use {name: nbd, options: [max_part=8]}",
     ),
   moduleLoaded: (name: string): ValidationProblem =>
     problem("no-effect", `module ${quoteUserText(name)} is already loaded on every node for k0s`, "remove the entry"),
+  /** The message omits the argument's value, which may be a secret. */
+  kernelArg: (text: string, refusal: KernelArgRefusal): ValidationProblem =>
+    problem(
+      "value",
+      `kernel argument ${quoteUserText(text.replace(/=[^]*/, ""))} is not allowed: ${KERNEL_ARG_REFUSALS[refusal][0]}`,
+      KERNEL_ARG_REFUSALS[refusal][1],
+    ),
+  kernelArgsTooLong: (length: number, limit: number): ValidationProblem =>
+    problem(
+      "value",
+      `the kernel arguments and module options have ${length} characters together, but the limit is ${limit}`,
+      "remove or shorten some of them",
+    ),
   size: (text: string, range: string): ValidationProblem =>
     problem(
       "value",

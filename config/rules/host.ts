@@ -1,8 +1,17 @@
+import {
+  findKernelArgRefusal,
+  getKernelModuleName,
+  getKernelModuleOptions,
+  type KernelModuleEntry,
+  type KernelSettings,
+  listDocumentKernelArgs,
+  MAX_DOCUMENT_KERNEL_ARGS_LENGTH,
+} from "../kernel-args.ts";
 import { hostValidationMessages } from "../messages/host.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import { getValueAtPath } from "../path.ts";
-import { normalizeKernelModuleName } from "../schema/host.ts";
+import { normalizeKernelModuleName } from "../schema/kernel.ts";
 import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
 /** The image loads these kernel modules for k0s at every boot. */
@@ -11,15 +20,44 @@ const K0S_KERNEL_MODULES = ["overlay", "br_netfilter", "nf_conntrack"];
 /** Maps each `node.kubelet` field to the key that it overrides in the kubelet's configuration. */
 const KUBELET_PROFILE_KEYS = { maxPods: "maxPods", reserved: "systemReserved", eviction: "evictionHard" };
 
-/** Checks kernel modules, kubelet settings, API access lists and sysctls against the rest of the document. */
+/** Checks kernel modules and arguments, kubelet settings, API access lists and sysctls against the rest of the document. */
 export function checkHostSettings(context: ValidationRuleContext): void {
-  for (const [index, name] of definedEntriesWithIndex(context.draft.node?.modules)) {
-    if (K0S_KERNEL_MODULES.includes(normalizeKernelModuleName(name)))
-      context.report(["node", "modules", index], hostValidationMessages.moduleLoaded(name));
-  }
+  checkKernelModules(context);
+  checkKernelArgsLength(context);
   checkKubelet(context);
   checkApiAccessLists(context);
   if (!context.isRunning) checkSysctls(context);
+}
+
+function checkKernelModules(context: ValidationRuleContext): void {
+  for (const [index, draft] of definedEntriesWithIndex(context.draft.node?.modules)) {
+    const path = ["node", "modules", index];
+    if (!context.isValidAt(path)) continue;
+    const entry = draft as KernelModuleEntry;
+    const [name, options] = [getKernelModuleName(entry), getKernelModuleOptions(entry)];
+    if (options.length === 0 && K0S_KERNEL_MODULES.includes(normalizeKernelModuleName(name)))
+      context.report(path, hostValidationMessages.moduleLoaded(name));
+    for (const [at, option] of options.entries()) {
+      const argument = `${name}.${option}`;
+      const refusal = /^\w/.test(option) ? findKernelArgRefusal(argument) : "syntax";
+      if (refusal !== undefined)
+        context.report([...path, "options", at], hostValidationMessages.kernelArg(argument, refusal));
+    }
+  }
+}
+
+function checkKernelArgsLength(context: ValidationRuleContext): void {
+  const [argsPath, modulesPath] = [
+    ["node", "kernelArgs"],
+    ["node", "modules"],
+  ];
+  if (!context.isValidAt(argsPath) || !context.isValidAt(modulesPath)) return;
+  const { length } = listDocumentKernelArgs((context.draft.node ?? {}) as KernelSettings).join(" ");
+  if (length <= MAX_DOCUMENT_KERNEL_ARGS_LENGTH) return;
+  context.report(
+    context.given(argsPath) ? argsPath : modulesPath,
+    hostValidationMessages.kernelArgsTooLong(length, MAX_DOCUMENT_KERNEL_ARGS_LENGTH),
+  );
 }
 
 function checkKubelet(context: ValidationRuleContext): void {

@@ -1,4 +1,4 @@
-/** Schemas for host settings: kernel modules, the kubelet, the journal, SSH, and network access to the API. */
+/** Schemas for host settings: the kubelet, the journal, SSH, and network access to the API. */
 import * as z from "zod";
 import {
   isLinkLocal,
@@ -38,25 +38,6 @@ function size(minMiB: number, maxMiB: number) {
       rule: `${range}, with a unit such as Mi, Gi, M or G; rounded up to whole Mi`,
     });
 }
-
-/** Replaces hyphens with underscores, because the kernel treats them as the same in module names. */
-export const normalizeKernelModuleName = (written: string): string => written.replaceAll("-", "_");
-
-export const kernelModulesSchema = boundedListSchema(
-  MAX_DOCUMENT_LIST_ENTRIES,
-  checkedStringSchema((value) =>
-    /^[A-Za-z0-9][\w-]{0,54}$/.test(value) ? undefined : hostValidationMessages.moduleName(value),
-  ),
-)
-  .optional()
-  .meta({
-    class: "host",
-    normal: createUnorderedListNormalizer(normalizeKernelModuleName),
-    description:
-      "Kernel modules to load immediately and at every boot. A module removed from the list stays loaded until the next boot.",
-    rule: `names of modules included in the image; at most ${MAX_DOCUMENT_LIST_ENTRIES}`,
-    examples: [["ip_vs", "nbd"]],
-  });
 
 /** Parses a CPU quantity below 1000 cores into millicores. Returns 0 if it is invalid. */
 function parseMillicores(written: string | number): number {

@@ -2,7 +2,8 @@ import * as z from "zod";
 import { invalidValueMessages } from "../messages/values.ts";
 import { isKubernetesLabelValue, isKubernetesQualifiedName } from "../names.ts";
 import { dnsLabelSchema, checkedStringSchema } from "./fields.ts";
-import { kubeletSchema, kernelModulesSchema } from "./host.ts";
+import { kubeletSchema } from "./host.ts";
+import { kernelArgsSchema, kernelModulesSchema } from "./kernel.ts";
 import { sysctlsSchema } from "./sysctls.ts";
 
 const labelValue = z
@@ -61,6 +62,7 @@ export const nodeBlockSchema = z
       }),
     sysctls: sysctlsSchema,
     modules: kernelModulesSchema,
+    kernelArgs: kernelArgsSchema,
     kubelet: kubeletSchema,
   })
   .meta({

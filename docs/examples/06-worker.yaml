@@ -13,6 +13,7 @@ node:
   sysctls:
     vm.max_map_count: 262144 # You can change this on a running node with --confirm-within.
   modules: [nbd] # The node loads these modules immediately and at every boot.
+  kernelArgs: [intel_iommu=on] # On an installed node, `cctl upgrade --kernel-args` puts a change into effect.
   kubelet: # A change restarts k0s, but the pods keep running.
     maxPods: 60
     reserved: { cpu: 500m, memory: 1Gi }

@@ -8,7 +8,7 @@ import { formatFinding } from "../../lib/core/finding.ts";
 import { minimumDiskSizeBytes, SYSTEM_PARTITIONS, getPartitionByRole } from "../../boot/layout.ts";
 import type { DiskLayout } from "../../boot/layout.ts";
 import { formatHexAsGuid, derivePartitionUuids, deriveSecondDiskId } from "../../boot/uuids.ts";
-import { selectPersistentKernelArguments, planInstall } from "./plan.ts";
+import { planInstall } from "./plan.ts";
 import { getDiskInstallState } from "./ownership.ts";
 import {
   UNFINISHED_STATE_PARTITION_NAME,
@@ -380,10 +380,21 @@ describe("the partition table", () => {
   });
 });
 
-test("carries over only the kernel arguments that configure the machine", () => {
-  const cmdline =
-    "BOOT_IMAGE=/x boot=corium quiet ip=10.0.0.2::10.0.0.1:255.255.255.0::eth0:off console=tty0 console=ttyS1,115200 corium.config=https://x/ corium.ntp=10.0.0.1 hostname=n1 norandmaps corium.luks-pcr7=acknowledged corium.mode=live";
-  expect(selectPersistentKernelArguments(cmdline)).toBe(
-    "ip=10.0.0.2::10.0.0.1:255.255.255.0::eth0:off console=tty0 console=ttyS1,115200 corium.ntp=10.0.0.1 hostname=n1 norandmaps corium.luks-pcr7=acknowledged",
-  );
+describe("the kernel arguments of slot A", () => {
+  const install = { disk: "/dev/a", mirror: "/dev/b", wipe: false };
+  const disks = inventory(disk("a"), disk("b"));
+
+  test("are the installer's and then the document's, also on a mirrored system", () => {
+    const node = { kernelArgs: ["intel_iommu=on", "-nomodeset"], modules: [{ name: "nbd", options: ["max_part=8"] }] };
+    const { steps } = plan(disks, { document: { install, node }, args: "nomodeset pcie_aspm=off" });
+    expect(steps.find((step) => step.kind === "install:slot")?.slotEnv).toContain(
+      "\nargs=pcie_aspm=off corium.document-args nbd.max_part=8 intel_iommu=on\n",
+    );
+  });
+
+  test("are refused if the document makes them too long for the kernel", () => {
+    const node = { kernelArgs: [`b=${"1".repeat(700)}`] };
+    const { steps, findings } = plan(disks, { document: { install, node }, args: `a=${"1".repeat(700)}` });
+    expect([steps, findings]).toMatchObject([[], [{ severity: "error", path: "node.kernelArgs" }]]);
+  });
 });

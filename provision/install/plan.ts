@@ -10,6 +10,7 @@
  * directly becomes a RAID 1 array. All later steps write to the arrays.
  */
 import type { DeviceRef, Document } from "../../config/document.ts";
+import type { KernelSettings } from "../../config/kernel-args.ts";
 import type { DiskLayout, PartitionRole } from "../../boot/layout.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
@@ -28,6 +29,7 @@ import { diskToStepTargetDevice, planDiskWipeStep } from "../../disks/plan.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
 import { encodeSlotEnv } from "../../boot/bootenv.ts";
 import { getPartitionByRole, planDiskLayout } from "../../boot/layout.ts";
+import { MAX_SLOT_ARGS_LENGTH, withDocumentKernelArgs } from "../../boot/slot-args.ts";
 import type { MirroredPartitionRole } from "../../boot/uuids.ts";
 import {
   getSystemArrayName,
@@ -49,12 +51,13 @@ import type { DiskInstallState } from "./ownership.ts";
 import { findPendingInstallationId, getDiskInstallationId, getDiskInstallState } from "./ownership.ts";
 
 export interface InstallInput {
-  readonly document: Pick<Document, "install" | "role" | "images"> & DataStorageSections;
+  readonly document: Pick<Document, "install" | "role" | "images"> &
+    DataStorageSections & { readonly node?: KernelSettings };
   readonly documentSha256: string;
   readonly inventory: DiskInventory;
   readonly image: InstallImageSource;
   readonly version: string;
-  /** The kernel arguments to carry over to the installed system. */
+  /** The kernel arguments of this boot to carry over to the installed system. The document's are added to them. */
   readonly args: string;
   readonly uuid: () => string;
   /**
@@ -110,6 +113,7 @@ export function planInstall(input: InstallInput): InstallPlan {
   const findings = [
     ...lintTargets(targets, install.wipe, input.inventory),
     ...lintSectors(targets),
+    ...lintKernelArgsLength(input),
     ...lintFirmware(targets, input.firmware),
     ...lintSystemDiskNotUsedForData(input.document, listTargets(targets), input.inventory),
   ];
@@ -256,7 +260,8 @@ function installSteps(
   installation: string,
   input: InstallInput,
 ): readonly InstallStep[] {
-  const { image, version, args } = input;
+  const { image, version } = input;
+  const args = composeSlotArgs(input);
   const [first] = layouts;
   if (first === undefined) return [];
   const isMirror = layouts.length > 1;
@@ -361,14 +366,20 @@ function loaderStep(
   };
 }
 
-/** Returns the kernel arguments that configure the machine rather than this one boot, in their original order. */
-export function selectPersistentKernelArguments(cmdline: string): string {
-  const carried = /^(ip|nameserver|hostname|console|corium\.ntp|corium\.luks-pcr7|rd\.route|vlan|bond)=/;
-  return cmdline
-    .split(/\s+/)
-    .filter((argument) => carried.test(argument) || argument === "norandmaps")
-    .join(" ");
+/** GRUB silently drops the arguments that do not fit. Without any from the document, that is only a warning. */
+function lintKernelArgsLength(input: InstallInput): Finding[] {
+  const args = composeSlotArgs(input);
+  if (args.length <= MAX_SLOT_ARGS_LENGTH) return [];
+  const finding = refusal(
+    "value",
+    "node.kernelArgs",
+    `the kernel arguments of this boot and of the document have ${args.length} characters together, but the limit is ${MAX_SLOT_ARGS_LENGTH}`,
+    "boot with fewer arguments, or shorten node.kernelArgs",
+  );
+  return [args === input.args ? { ...finding, severity: "warning" } : finding];
 }
+
+const composeSlotArgs = ({ args, document }: InstallInput): string => withDocumentKernelArgs(args, document.node ?? {});
 
 const refusal = (code: string, path: string, message: string, hint?: string): Finding => ({
   severity: "error",

@@ -3,6 +3,7 @@
  * the image.
  */
 import type { Document } from "../../config/document.ts";
+import { getKernelModuleName } from "../../config/kernel-args.ts";
 import { parseMebibytes } from "../../config/size.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 
@@ -22,7 +23,7 @@ function renderLinesFile(path: string, lines: readonly string[] = []): readonly 
 export const listNonCommentLines = (content = ""): readonly string[] => content.match(/^[^#\n].*/gm) ?? [];
 
 export const renderKernelModules = ({ node }: Document): readonly RenderedFile[] =>
-  renderLinesFile(MODULES_LOAD_FILE, node.modules);
+  renderLinesFile(MODULES_LOAD_FILE, node.modules?.map(getKernelModuleName));
 
 export const renderSshKeys = ({ access }: Document): readonly RenderedFile[] =>
   renderLinesFile(SSH_KEYS_FILE, access?.ssh);

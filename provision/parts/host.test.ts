@@ -103,6 +103,8 @@ test.each([
   ["node: {modules: [nbd, ip-vs, nbd]}", "node: {modules: [ip_vs, nbd]}"],
   ["node: {kubelet: {reserved: {cpu: 0.5}}}", "node: {kubelet: {reserved: {cpu: 500m}}}"],
   ["node: {kubelet: {reserved: {cpu: '1.25'}}}", "node: {kubelet: {reserved: {cpu: 1250m}}}"],
+  ["node: {modules: [{name: nbd}, {name: ip-vs, options: []}], kernelArgs: []}", "node: {modules: [ip_vs, nbd]}"],
+  ["node: {modules: [nbd, {name: nbd, options: [a=1]}]}", "node: {modules: [{name: nbd, options: [a=1]}]}"],
   ["logs: {maxSize: 256Mi}", ""],
   ["node: {kubelet: {reserved: {cpu: 1, memory: 1GiB}}}", "node: {kubelet: {reserved: {memory: 1024Mi, cpu: 1000m}}}"],
   ["logs: {upload: 'https://Logs.example.net:443/'}", "logs: {upload: 'https://logs.example.net'}"],
@@ -155,6 +157,18 @@ test("the settings can be added, undone, added again, kept across a reboot and r
   expect([filesOn(fake), running(fake)]).toEqual([FILES, [SSH_UNIT, LOG_UPLOAD_UNIT]]);
   await apply("");
   expect([filesOn(fake), running(fake)]).toEqual([[], []]);
+});
+
+test("an apply records kernel arguments and module options, reboots nothing and names the command that does", async () => {
+  const { fake, dependencies } = createRunningNode("node: {modules: [nbd]}");
+  const text = single("node: {modules: [{name: nbd, options: [max_part=8]}], kernelArgs: [pcie_aspm=off]}");
+  const request = { requester: { kind: "local" }, acknowledgesPatch: false, isDryRun: false, text } as const;
+  const response = JSON.stringify(await handleApplyRequest(dependencies, request));
+  expect(response).toContain("cctl upgrade NODE --kernel-args");
+  expect(response).not.toContain("stays loaded");
+  expect(dependencies.state.baseline.get()?.document.text).toBe(text);
+  expect(listNonCommentLines(fake.text(MODULES_LOAD_FILE))).toEqual(["nbd"]);
+  expect(fake.calls.filter((call) => /reboot|restart k0s/.test(call))).toEqual([]);
 });
 
 test("loads a module and sets its sysctl in one apply", async () => {

@@ -179,6 +179,13 @@ describe("planning a renewal", () => {
     expect(envs[0]?.generation).toBeGreaterThan(FIRST_BOOT_ENV_GENERATION + 1_000_000);
   });
 
+  test("writes the other slot to add the media's kernel arguments, even if the release is intact, and only once", () => {
+    const [disks, from] = [[inspectedDisk(first, true, {})], { ...medium, args: "hostname=media pcie_aspm=off" }];
+    const withArgs = (args: string) => plan(disks, { fresh: ["A"], slots: { A: { ...slot("0.3.0"), args } } }, from);
+    expect(withArgs("hostname=n1").slot?.write.slotEnv).toContain("args=hostname=n1 pcie_aspm=off\n");
+    expect(withArgs("hostname=n1 pcie_aspm=off").ids).toEqual(["renew:loader", "renew:switch"]);
+  });
+
   test("compares with the good slot's release, or with the last operation's if that slot is gone", () => {
     const disks = [inspectedDisk(first, true, {})];
     const older = { ...medium, version: "0.1.5" };

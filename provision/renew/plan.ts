@@ -7,6 +7,7 @@
  */
 import type { BootEnv, BootSlot, SlotEnv } from "../../boot/bootenv.ts";
 import { encodeSlotEnv, FIRST_BOOT_ENV_GENERATION, findNewestBootEnv, otherSlot } from "../../boot/bootenv.ts";
+import { listSlotArgs, MAX_SLOT_ARGS_LENGTH, withRenewalKernelArgs } from "../../boot/slot-args.ts";
 import { PARTITION_ALIGNMENT_BYTES, SLOT_PARTITION_ROLES } from "../../boot/layout.ts";
 import type { MirroredPartitionRole } from "../../boot/uuids.ts";
 import { getSystemArrayName, deriveSystemArrayUuid, derivePartitionUuids } from "../../boot/uuids.ts";
@@ -44,12 +45,17 @@ export function planOsRenewal(
   const installedVersion = slots[kept]?.version ?? node.version;
   const releaseCheck = checkOsRenewalRelease(medium, installedVersion, node);
   if (!releaseCheck.ok) return releaseCheck;
-  const isFresh = inspection.fresh.includes(kept);
+  const carried = (slots[kept] ?? slots[other])?.args;
+  const args = carried === undefined ? medium.args : withRenewalKernelArgs(carried, medium.args);
+  const hasNewArgs = carried !== undefined && args !== carried;
+  if (hasNewArgs && args.length > MAX_SLOT_ARGS_LENGTH) {
+    const message = `the kernel arguments of this boot and of the node have ${args.length} characters together, but the limit is ${MAX_SLOT_ARGS_LENGTH}`;
+    return fail("too-long", message, { hint: "boot the media with fewer arguments" });
+  }
+  const isFresh = inspection.fresh.includes(kept) && !hasNewArgs;
   const slotSizeCheck = isFresh ? ok(undefined) : checkSlotSize(inspection, other, medium.image);
   if (!slotSizeCheck.ok) return slotSizeCheck;
 
-  const carried = (slots[kept] ?? slots[other])?.args;
-  const args = carried ?? medium.args;
   const stale = inspection.disks.filter(({ isCurrent }) => !isCurrent);
   const loaders = disks.map((disk, index) => loaderStep(disk, index, id));
   const envStep = (name: string, title: string, env: BootEnv): WriteBootEnvStep => ({
@@ -91,7 +97,7 @@ export function planOsRenewal(
     isFresh
       ? "to: the same release, which is intact; only the boot loader and boot environment are repaired"
       : `to: ${describeRelease(medium.version, medium.k0sVersion)} in slot ${other}`,
-    `kernel arguments${carried === undefined ? " (from this boot; the node's own are unreadable)" : ""}: ${args || "none"}`,
+    `kernel arguments${carried === undefined ? " (from this boot; the node's own are unreadable)" : ""}: ${listSlotArgs(args).join(" ") || "none"}`,
   ];
   return ok({ installation: id, node: node.name, summary, steps });
 }

@@ -12,7 +12,8 @@ import type { BootstrapServices } from "./bootstrap-services.ts";
 import { ok } from "../../lib/core/result.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
 import { getRequiredWipeConsent, listInstallOffers } from "../../provision/install/offer.ts";
-import { selectPersistentKernelArguments, planInstall } from "../../provision/install/plan.ts";
+import { selectPersistentKernelArguments } from "../../boot/slot-args.ts";
+import { planInstall } from "../../provision/install/plan.ts";
 import { readInstallMarkers } from "../../provision/install/interrupted-install.ts";
 import { detectFirmwareType, readLiveImage } from "./install.ts";
 

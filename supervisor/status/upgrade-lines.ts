@@ -1,4 +1,4 @@
-/** Formats a node's releases, for both cctl and the console. */
+/** Formats a node's releases and kernel arguments, for both cctl and the console. */
 import type { ReleaseAnswer, UpgradeAnswer } from "../../api/upgrade.ts";
 
 /** Formats a release as its version and the start of its digest, which distinguishes two builds of one version. */
@@ -25,4 +25,17 @@ export function formatReleaseLines({
   if (previous !== undefined) lines.push(["previous", withK0s(previous)]);
   for (const release of failed) lines.push(["failed", `${describeRelease(release)}, ${release.at}: ${release.reason}`]);
   return lines;
+}
+
+/** Formats the running kernel's arguments and, if the document changes them, the pending ones and the next step. */
+export function formatKernelArgsLines({ kernelArgs }: UpgradeAnswer): readonly (readonly [string, string])[] {
+  if (kernelArgs === undefined) return [];
+  const { running, pending, failure } = kernelArgs;
+  const current = ["kernel args", running.join(" ") || "none"] as const;
+  if (pending === undefined) return [current];
+  const state =
+    failure === undefined
+      ? "not in effect until you run `cctl upgrade NODE --kernel-args`"
+      : `not in effect: rolled back at ${failure.at}: ${failure.reason}`;
+  return [current, ["pending args", pending.join(" ") || "none"], ["", state]];
 }

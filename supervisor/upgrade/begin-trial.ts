@@ -3,6 +3,7 @@
  * boots the other slot once.
  */
 import { runBootStateRequest } from "../../boot/run-bootstate.ts";
+import { listSlotArgs } from "../../boot/slot-args.ts";
 import { checkUpgradeAllowed } from "../../lib/bundle/upgrade-rules.ts";
 import type { TrialBootBody } from "../../api/upgrade.ts";
 import { waitForHelmIdle } from "../../k0s/charts/query.ts";
@@ -11,7 +12,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { runOrFail } from "../../disks/tool.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import { createPreUpgradeBackup, checkPreUpgradeBackupPossible } from "./pre-upgrade-backup.ts";
-import { readPreStartHealth, captureKubernetesHealth } from "./inspect.ts";
+import { readPersistentKernelArgs, readPreStartHealth, captureKubernetesHealth } from "./inspect.ts";
 import {
   type OsUpgradeStartOptions,
   TRIAL_HEALTH_TIMEOUT_SECONDS,
@@ -19,8 +20,14 @@ import {
   type UpgradeDependencies,
 } from "./model.ts";
 import { findDatastoreToConvert, planUpgrade } from "./plan.ts";
-import { type ReleaseInSlot, type TrialBootRecord, trialFlagPath, writeTrialRecord } from "./records.ts";
-import { verifySlotHoldsRelease } from "./slots.ts";
+import {
+  describeTrialSubject,
+  type ReleaseInSlot,
+  type TrialBootRecord,
+  trialFlagPath,
+  writeTrialRecord,
+} from "./records.ts";
+import { readSlotEnvOfRelease } from "./slots.ts";
 import { snapshotStateBeforeUpgrade } from "./snapshot.ts";
 import { upgradeBusyFailure, findDatastoreK0sVersion, type NodeSlotState, readNodeSlotState } from "./status.ts";
 import { UPGRADE_STEPS_WITHOUT_BACKUP, UPGRADE_STEPS } from "./steps.ts";
@@ -30,7 +37,10 @@ import { rollBackTrial } from "./rollback.ts";
 const RESPONSE_GRACE_MS = 1_000;
 const RETRY_MS = 10_000;
 
-type TrialParameters = Pick<TrialBootRecord, "isRollback" | "from" | "to" | "settleMs">;
+type TrialParameters = Pick<TrialBootRecord, "isRollback" | "from" | "to" | "settleMs" | "kernelArgs">;
+
+export const getSettleMs = ({ settleSeconds = TRIAL_HEALTH_TIMEOUT_SECONDS.usual }: TrialBootBody): number =>
+  settleSeconds * 1000;
 
 export async function startTrialBoot(
   ports: UpgradeDependencies,
@@ -42,9 +52,18 @@ export async function startTrialBoot(
   const sides = selectTrialSlots(node.value, isRollback);
   if (!sides.ok) return sides;
   const { from, to } = sides.value;
-  const slotCheck = await verifySlotHoldsRelease(ports, to.slot, to.release);
-  if (!slotCheck.ok) return slotCheck;
-  const plan = planUpgrade({ document: node.value.document, from: from.release, to: to.release });
+  const slotEnv = await readSlotEnvOfRelease(ports, to.slot, to.release);
+  if (!slotEnv.ok) return slotEnv;
+  const runningArgs = await readPersistentKernelArgs(ports);
+  if (!runningArgs.ok) return runningArgs;
+  // After a change of kernel arguments both slots hold the same release, and a rollback restores the earlier arguments.
+  const kernelArgs = from.release.digest === to.release.digest ? slotEnv.value.args : undefined;
+  const plan = planUpgrade({
+    document: node.value.document,
+    from: from.release,
+    to: to.release,
+    ...(kernelArgs !== undefined && { kernelArgs: { from: runningArgs.value, to: kernelArgs } }),
+  });
   // Return a dry run before checking the backup, because cctl creates its backup key only after the operator has
   // confirmed the plan.
   if (request.isDryRun) return ok({ plan, ended: Promise.resolve() });
@@ -62,18 +81,19 @@ export async function startTrialBoot(
     isRollback,
     from,
     to,
-    settleMs: (request.settleSeconds ?? TRIAL_HEALTH_TIMEOUT_SECONDS.usual) * 1000,
+    settleMs: getSettleMs(request),
+    ...(kernelArgs !== undefined && { kernelArgs }),
   };
   const execute = async (): Promise<void> => {
     const backUp = () => createPreUpgradeBackup(ports, node.value, request, run.value);
     const releases = isBackedUp ? await run.value.step(UPGRADE_STEPS.backup, backUp) : ok(node.value.releases);
-    if (!releases.ok) return failOperation(run.value, releases.error);
+    if (!releases.ok) return failUpgradeOperation(run.value, releases.error);
     return rebootIntoTrial(ports, { ...node.value, releases: releases.value }, parameters, run.value);
   };
   return ok({ plan, operation: run.value.id, ended: execute() });
 }
 
-const failOperation = (run: OperationHandle, error: AppError): void =>
+export const failUpgradeOperation = (run: OperationHandle, error: AppError): void =>
   run.fail(formatError(error), { kind: "upgrade-failed", severity: "error", message: error.message });
 
 function selectTrialSlots(
@@ -99,11 +119,11 @@ function selectTrialSlots(
     failed: [],
     consent,
   });
-  if (!compatible.ok) return compatible;
+  if (!compatible.ok && running.digest !== other.release.digest) return compatible;
   return ok({ from: { slot: releases.good, release: running }, to: { slot: other.slot, release: other.release } });
 }
 
-async function rebootIntoTrial(
+export async function rebootIntoTrial(
   ports: UpgradeDependencies,
   node: NodeSlotState,
   parameters: TrialParameters,
@@ -115,11 +135,11 @@ async function rebootIntoTrial(
     if (node.document.role !== "worker") await waitForHelmIdle({ host, report: run.report });
     return recordTrial(ports, node, parameters, run.id);
   });
-  if (!recorded.ok) return failOperation(run, recorded.error);
-  const { slot, release } = parameters.to;
+  if (!recorded.ok) return failUpgradeOperation(run, recorded.error);
+  const { slot } = parameters.to;
   const armed = await run.step(UPGRADE_STEPS.arm, () => runBootStateRequest(host, boot, { kind: "set-primary", slot }));
   if (armed.ok) {
-    const message = `rebooting into release ${release.version} for a trial boot`;
+    const message = `rebooting into ${describeTrialSubject(parameters)} for a trial boot`;
     run.onStep(UPGRADE_STEPS.reboot, "running");
     run.report(message);
     state.events.add({ atMs: host.clock.nowMs(), kind: "upgrade-trial", severity: "info", message });
@@ -147,7 +167,15 @@ async function recordTrial(
   const { document } = node;
   const ground = await readPreStartHealth(ports, document);
   if (!ground.ok) return ground;
-  const before = { ground: ground.value, cluster: await captureKubernetesHealth(ports, document) };
+  // The gates must not miss an argument that this trial removes on purpose.
+  const { kernelArgs } = parameters;
+  const expected = ground.value.arguments.filter(
+    (argument) => kernelArgs === undefined || listSlotArgs(kernelArgs).includes(argument),
+  );
+  const before = {
+    ground: { ...ground.value, arguments: expected },
+    cluster: await captureKubernetesHealth(ports, document),
+  };
   const snapshot = await snapshotStateBeforeUpgrade(ports, node);
   if (!snapshot.ok) return snapshot;
   const flagged = await host.files.write(trialFlagPath(paths.stateDir, parameters.to.slot), "", { mode: 0o600 });

@@ -2,6 +2,7 @@
 import type { Document } from "../../config/document.ts";
 import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { API_PORT } from "../../api/wire.ts";
+import { isNodeSetupArg, selectPersistentKernelArguments } from "../../boot/slot-args.ts";
 import { readMountReports } from "../../disks/read-inventory.ts";
 import { queryNodePods, queryNodeReadiness } from "../../k0s/membership/query.ts";
 import { describeWaitingPods } from "../../k0s/membership/pods.ts";
@@ -18,7 +19,6 @@ import {
 } from "../../provision/machine/facts.ts";
 import { readNameservers } from "../../provision/first-boot/read-inputs.ts";
 import { readNetwork } from "../../provision/network/read.ts";
-import { selectPersistentKernelArguments } from "../../provision/install/plan.ts";
 import { findKubeletIdentity } from "../node/first-start.ts";
 import { readHostnameAndOsInfo } from "../node/machine.ts";
 import type { RecordedKubernetesHealth, NodeKubernetesSnapshot, HostHealthBeforeK0s } from "./regressions.ts";
@@ -49,8 +49,8 @@ export async function readPreStartHealth(
   const { host, state, boot } = ports;
   const network = await readNetwork(host);
   if (!network.ok) return network;
-  const carried = await readPersistentKernelArgs(ports);
-  if (!carried.ok) return carried;
+  const cmdline = await host.files.readText("/proc/cmdline");
+  if (!cmdline.ok) return cmdline;
   const isOurs = (link: NetworkLink): boolean =>
     isPhysicalNic(link) ||
     link.kind === "bond" ||
@@ -69,7 +69,7 @@ export async function readPreStartHealth(
     hasDefaultRoute: findDefaultRoute(network.value.routes) !== undefined,
     hasNameServer: (await readNameservers(host)).length > 0,
     mounts: mounts.filter(({ mounted }) => mounted).map(({ path }) => path),
-    arguments: carried.value.split(" ").filter((argument) => argument !== ""),
+    arguments: cmdline.value.split(/\s+/).filter(isNodeSetupArg),
     problems: boot.problems ?? [],
   });
 }

@@ -7,6 +7,7 @@ import { deleteDatastoreColdCopy } from "./cold-copy.ts";
 import { deleteIncomingUpgradeBundle } from "./inbox.ts";
 import type { UpgradeNodeDependencies } from "./model.ts";
 import {
+  describeTrialSubject,
   readSlotReleases,
   readTrialRecord,
   isBootedRelease,
@@ -32,11 +33,17 @@ export async function finalizeGoodTrialBoot(
   const { from, to, isRollback } = trial;
   await deleteDatastoreColdCopy(host, trial.operation);
   await deleteIncomingUpgradeBundle(ports);
-  const releases = { ...withoutFailedRelease(readSlotReleases(state, to), to.release), good: to.slot, isStaged: false };
-  const isOldReleaseAbandoned = isRollback || lt(to.release.version, from.release.version);
+  const isSameRelease = trial.kernelArgs !== undefined;
+  const releases = {
+    ...withoutFailedRelease(readSlotReleases(state, to), to.release),
+    ...(isSameRelease && { slots: { A: to.release, B: to.release }, failedKernelArgs: undefined }),
+    good: to.slot,
+    isStaged: false,
+  };
+  const isOldReleaseAbandoned = !isSameRelease && (isRollback || lt(to.release.version, from.release.version));
   const reason = `it was replaced by a ${isRollback ? "rollback" : "downgrade"}`;
   const abandoned = { release: from.release, atMs: host.clock.nowMs(), reason };
-  const message = `release ${to.release.version} ${gateFailure === undefined ? "is marked good" : `failed its trial boot but cannot be rolled back: ${gateFailure.message}`}`;
+  const message = `${describeTrialSubject(trial)} ${gateFailure === undefined ? "is marked good" : `failed its trial boot but cannot be rolled back: ${gateFailure.message}`}`;
   const outcome: OperationOutcome =
     gateFailure === undefined ? { phase: "succeeded" } : { phase: "failed", failureReason: message };
   state.transaction(() => {

@@ -53,4 +53,6 @@ export interface UpgradeService {
   readonly apply: (request: TrialBootBody & OsUpgradeStartOptions) => Promise<UpgradeStartResult>;
   /** Boots the previous release once. The release is kept if it passes both health gates. */
   readonly rollback: (request: TrialBootBody & OsUpgradeStartOptions) => Promise<UpgradeStartResult>;
+  /** Boots the running release once with the document's kernel arguments. They are kept if both health gates pass. */
+  readonly kernelArgs: (request: TrialBootBody & OsUpgradeStartOptions) => Promise<UpgradeStartResult>;
 }

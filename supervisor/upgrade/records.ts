@@ -14,6 +14,13 @@ export interface FailedRelease {
   readonly reason: string;
 }
 
+export interface FailedKernelArgs {
+  /** The `args` of the slot that failed its trial boot. */
+  readonly args: string;
+  readonly atMs: number;
+  readonly reason: string;
+}
+
 export interface UpgradeSnapshotRef {
   readonly path: string;
   readonly atMs: number;
@@ -32,6 +39,8 @@ export interface SlotReleasesRecord {
   readonly snapshots: readonly UpgradeSnapshotRef[];
   /** The most recent backup taken before a k0s minor version change. */
   readonly backup?: UpgradeSnapshotRef;
+  /** The most recent kernel arguments that failed their trial boot. */
+  readonly failedKernelArgs?: FailedKernelArgs | undefined;
 }
 
 export interface ReleaseInSlot {
@@ -47,6 +56,11 @@ export interface TrialBootRecord {
   readonly isRollback: boolean;
   readonly from: ReleaseInSlot;
   readonly to: ReleaseInSlot;
+  /**
+   * The `args` of the slot on trial, if both slots hold the same release. The outcome then says nothing about that
+   * release.
+   */
+  readonly kernelArgs?: string;
   /** The ID of the boot during which the trial was requested. */
   readonly askedIn?: string;
   readonly settleMs: number;
@@ -106,6 +120,10 @@ export const withFailedRelease = (releases: SlotReleasesRecord, failure: FailedR
   ...releases,
   failed: [failure, ...withoutFailedRelease(releases, failure.release).failed].slice(0, MAX_FAILURES),
 });
+
+/** Names what a trial boot tests, for use in a message. */
+export const describeTrialSubject = ({ to, kernelArgs }: Pick<TrialBootRecord, "to" | "kernelArgs">): string =>
+  kernelArgs === undefined ? `release ${to.release.version}` : "the changed kernel command line";
 
 export function readTrialRecord({ meta }: Store): TrialBootRecord | undefined {
   const text = meta.get("trial");

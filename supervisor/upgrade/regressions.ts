@@ -19,7 +19,7 @@ export interface HostHealthBeforeK0s {
   readonly hasDefaultRoute: boolean;
   readonly hasNameServer: boolean;
   readonly mounts: readonly string[];
-  /** The kernel arguments that an operator added. */
+  /** The kernel arguments that set the node's name, network, time and consoles. */
   readonly arguments: readonly string[];
   /** The problems that the initramfs reported. */
   readonly problems: readonly string[];

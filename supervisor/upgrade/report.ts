@@ -1,9 +1,14 @@
-/** Builds the status of a node's running, staged, previous and failed releases. */
+/** Builds the status of a node's running, staged, previous and failed releases, and of its kernel arguments. */
 import { otherSlot } from "../../boot/bootenv.ts";
-import type { UpgradeAnswer } from "../../api/upgrade.ts";
+import { listSlotArgs, withDocumentKernelArgs } from "../../boot/slot-args.ts";
+import type { KernelArgsAnswer, UpgradeAnswer } from "../../api/upgrade.ts";
+import type { KernelSettings } from "../../config/kernel-args.ts";
 import type { NodeStateStore } from "../../state/open.ts";
+import { readPersistentKernelArgs } from "./inspect.ts";
+import type { UpgradeNodeDependencies } from "./model.ts";
 import { toReleaseSummary } from "./plan.ts";
 import { readSlotReleases, readTrialRecord, type ReleaseInSlot, type UpgradeSnapshotRef } from "./records.ts";
+import { readAppliedConfig } from "./status.ts";
 
 const toIsoTime = (ms: number): string => new Date(ms).toISOString();
 const toSavedFile = ({ path, atMs, version }: UpgradeSnapshotRef) => ({ path, at: toIsoTime(atMs), version });
@@ -33,5 +38,33 @@ export function readUpgradeStatus(state: NodeStateStore, booted: ReleaseInSlot):
         ...(runningOperation.message !== undefined && { message: runningOperation.message }),
       },
     }),
+  };
+}
+
+/**
+ * Creates a function that compares the running kernel's arguments with the document's, or returns undefined if they
+ * cannot be read. The status is polled, so each document is parsed only once.
+ */
+export function createKernelArgsStatusReader(
+  ports: UpgradeNodeDependencies,
+): (booted: ReleaseInSlot) => Promise<KernelArgsAnswer | undefined> {
+  let cached: { readonly sha256: string | undefined; readonly settings: KernelSettings | undefined } | undefined;
+  return async (booted) => {
+    const args = await readPersistentKernelArgs(ports);
+    if (!args.ok) return undefined;
+    const sha256 = ports.state.baseline.get()?.document.sha256;
+    if (cached === undefined || cached.sha256 !== sha256) {
+      const applied = readAppliedConfig(ports);
+      cached = { sha256, settings: applied.ok ? applied.value.document.node : undefined };
+    }
+    const running = listSlotArgs(args.value);
+    const desired = cached.settings === undefined ? args.value : withDocumentKernelArgs(args.value, cached.settings);
+    if (desired === args.value) return { running };
+    const failed = readSlotReleases(ports.state, booted).failedKernelArgs;
+    return {
+      running,
+      pending: listSlotArgs(desired),
+      ...(failed?.args === desired && { failure: { at: toIsoTime(failed.atMs), reason: failed.reason } }),
+    };
   };
 }

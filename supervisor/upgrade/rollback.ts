@@ -11,6 +11,7 @@ import { listInterruptedOperations, takeOperationOwnership } from "../../state/r
 import { restoreDatastoreColdCopy, FAILED_TRIAL_DATASTORE_PATH } from "./cold-copy.ts";
 import type { UpgradeNodeDependencies } from "./model.ts";
 import {
+  describeTrialSubject,
   readSlotReleases,
   readTrialRecord,
   isBootedRelease,
@@ -79,7 +80,7 @@ export async function recoverInterruptedTrial(ports: UpgradeNodeDependencies): P
  */
 async function findVerdict(
   ports: UpgradeNodeDependencies,
-  { to, reached }: TrialBootRecord,
+  { to, reached, kernelArgs }: TrialBootRecord,
   lastMessage: string | undefined,
 ): Promise<Result<TrialWithVerdict["verdict"], AppError>> {
   const blameRelease = (reason: string) => ok({ reason, isBlameless: false });
@@ -95,7 +96,7 @@ async function findVerdict(
   if (env.value.tried !== to.slot)
     return ok({ reason: "the node stopped before the trial slot booted", isBlameless: true });
   return blameRelease(
-    `the release did not boot far enough to start Corium (possible causes: a missing root filesystem, ${REBOOT_CAUSES})`,
+    `the ${kernelArgs === undefined ? "release" : "node"} did not boot far enough to start Corium (possible causes: a missing root filesystem, ${REBOOT_CAUSES})`,
   );
 }
 
@@ -126,7 +127,7 @@ export async function rollBackTrial(
   trial: TrialWithVerdict,
 ): Promise<Result<void, AppError>> {
   const { host, state, boot } = ports;
-  const { from, to, reached, verdict, isRollback } = trial;
+  const { from, to, reached, verdict, isRollback, kernelArgs } = trial;
   const env = await readBootEnv(ports);
   if (!env.ok) return env;
   // The old slot was chosen in the boot menu for this boot only. The slot that was marked good will finish the trial.
@@ -143,10 +144,13 @@ export async function rollBackTrial(
   if (!marked.ok) return marked;
   if (!verdict.isBlameless) {
     const releases = readSlotReleases(state, from);
-    const failure = { release: to.release, atMs: host.clock.nowMs(), reason: verdict.reason };
+    const failure = { atMs: host.clock.nowMs(), reason: verdict.reason };
+    const remaining = isRollback ? releases : withReleaseStagedInSlot(releases, to.slot, undefined);
     writeSlotReleases(
       state,
-      withFailedRelease(isRollback ? releases : withReleaseStagedInSlot(releases, to.slot, undefined), failure),
+      kernelArgs === undefined
+        ? withFailedRelease(remaining, { release: to.release, ...failure })
+        : { ...remaining, failedKernelArgs: { args: kernelArgs, ...failure } },
     );
   }
   if (verdict.isBlameless && reached === undefined) {
@@ -154,14 +158,17 @@ export async function rollBackTrial(
       ports,
       trial,
       "failed",
-      `the trial boot of release ${to.release.version} did not start: ${verdict.reason}`,
+      `the trial boot of ${describeTrialSubject(trial)} did not start: ${verdict.reason}`,
     );
   }
   const dataLossNote =
     trial.converts === "sqlite" && reached === "k0s"
       ? `; the data that Kubernetes wrote during the trial was moved to ${FAILED_TRIAL_DATASTORE_PATH}`
       : "";
-  const message = `rolled back to ${from.release.version} because ${to.release.version} failed its trial boot: ${verdict.reason}${dataLossNote}`;
+  const message =
+    kernelArgs === undefined
+      ? `rolled back to ${from.release.version} because ${to.release.version} failed its trial boot: ${verdict.reason}${dataLossNote}`
+      : `rolled back to the previous kernel arguments because the new ones failed their trial boot: ${verdict.reason}; the document was not rolled back`;
   return endTrialOperation(ports, trial, "rolled-back", message);
 }
 

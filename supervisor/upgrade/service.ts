@@ -9,14 +9,16 @@ import {
   withCachedBundleCheck,
   readIncomingBundleSize,
 } from "./inbox.ts";
+import { startKernelArgsTrial } from "./kernel-args.ts";
 import type { UpgradeRefusal, UpgradeDependencies, UpgradeService } from "./model.ts";
-import { readUpgradeStatus } from "./report.ts";
+import { createKernelArgsStatusReader, readUpgradeStatus } from "./report.ts";
 import { readBootedRelease } from "./slots.ts";
 import { stageUpgradeBundle } from "./stage.ts";
 import { checkNoOperationRunning } from "./status.ts";
 
 export function createUpgradeService(basePorts: UpgradeDependencies): UpgradeService {
   const ports = withCachedBundleCheck(basePorts);
+  const readKernelArgsStatus = createKernelArgsStatusReader(ports);
   let isInUse = false;
   /**
    * Runs one request at a time, so that the inbox cannot change between a bundle's verification and the operation that
@@ -38,7 +40,9 @@ export function createUpgradeService(basePorts: UpgradeDependencies): UpgradeSer
     async status() {
       const booted = await readBootedRelease(ports);
       if (!booted.ok) return booted;
-      const { backup, ...status } = readUpgradeStatus(ports.state, booted.value);
+      const { backup, ...releases } = readUpgradeStatus(ports.state, booted.value);
+      const kernelArgs = await readKernelArgsStatus(booted.value);
+      const status = { ...releases, ...(kernelArgs && { kernelArgs }) };
       if (backup === undefined) return ok(status);
       // Later backups may have displaced this one, so check that the file still exists.
       const file = await ports.host.files.stat(backup.path);
@@ -61,5 +65,6 @@ export function createUpgradeService(basePorts: UpgradeDependencies): UpgradeSer
     stage: (request) => runExclusively(() => stageUpgradeBundle(ports, request)),
     apply: (request) => runExclusively(() => startTrialBoot(ports, request, false)),
     rollback: (request) => runExclusively(() => startTrialBoot(ports, request, true)),
+    kernelArgs: (request) => runExclusively(() => startKernelArgsTrial(ports, request)),
   };
 }

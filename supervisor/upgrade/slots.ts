@@ -1,5 +1,5 @@
 /** Inspects the two A/B slots of the running system: the booted release, the default slot and the slots' devices. */
-import { type BootEnv, encodeSlotEnv, type BootSlot } from "../../boot/bootenv.ts";
+import { type BootEnv, decodeSlotEnv, encodeSlotEnv, type BootSlot, type SlotEnv } from "../../boot/bootenv.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import { runBootStateRequest } from "../../boot/run-bootstate.ts";
 import { raucSlotLinkPath } from "../../boot/slot-links.ts";
@@ -15,7 +15,6 @@ import { withTemporaryMount } from "../../disks/with-mount.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { readPersistentKernelArgs } from "./inspect.ts";
 import type { UpgradeDependencies } from "./model.ts";
 import type { ReleaseInSlot } from "./records.ts";
 
@@ -87,31 +86,31 @@ export async function createSlotSymlinks(
 }
 
 /** Writes the slot's slot.env. Call this last, because GRUB cannot boot the slot without this file. */
-export async function writeSlotEnv(
+export function writeSlotEnv(
   ports: BootPorts,
   { boot }: SlotDevices,
-  { version, digest, hashOffsetBytes }: ReleaseMetadata,
+  { version, digest, hashOffsetBytes }: Pick<ReleaseMetadata, "version" | "digest" | "hashOffsetBytes">,
+  args: string,
 ): Promise<Result<void, AppError>> {
-  const args = await readPersistentKernelArgs(ports);
-  if (!args.ok) return args;
-  const bytes = encodeSlotEnv({ version, rootHash: digest, hashOffsetBytes, args: args.value });
+  const bytes = encodeSlotEnv({ version, rootHash: digest, hashOffsetBytes, args });
   return withTemporaryMount(ports.host, boot.path, "ext4", "rw", (root) =>
     ports.host.files.write(`${root}/slot.env`, bytes, { mode: 0o644 }),
   );
 }
 
-/** Checks the slot's own slot.env, because the database records only what was written to it. */
-export async function verifySlotHoldsRelease(
+/** Reads a slot's slot.env, and fails unless it names this release. The database records only what was written. */
+export async function readSlotEnvOfRelease(
   ports: BootPorts,
   slot: BootSlot,
   { version, digest }: InstalledRelease,
-): Promise<Result<void, AppError>> {
+): Promise<Result<SlotEnv, AppError>> {
   const slots = await findSlotDevices(ports);
   if (!slots.ok) return slots;
   const env = await withTemporaryMount(ports.host, slots.value[slot].boot.path, "ext4", "ro", (root) =>
     ports.host.files.readText(`${root}/slot.env`),
   );
-  if (env.ok && env.value.includes(`\nroothash=${digest}\n`)) return ok(undefined);
+  const decoded = env.ok ? decodeSlotEnv(env.value) : undefined;
+  if (decoded?.rootHash === digest) return ok(decoded);
   return fail("slot-changed", `slot ${slot} no longer holds release ${version}`, {
     hint: "stage that release again with `cctl upgrade NODE FILE`",
     ...(!env.ok && { cause: env.error }),

@@ -15,17 +15,18 @@ import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import { findDocumentErrorsUnderSchema } from "./document-lint.ts";
 import { downloadUpgradeBundle } from "./download.ts";
 import { INCOMING_BUNDLE_PATH, type UpgradeBundleInboxDependencies } from "./inbox.ts";
+import { readPersistentKernelArgs } from "./inspect.ts";
 import type { OsUpgradeStartOptions, UpgradeStartResult, UpgradeDependencies } from "./model.ts";
 import { planUpgrade } from "./plan.ts";
 import { withReleaseStagedInSlot, writeSlotReleases } from "./records.ts";
+import { readSlotEnvOfRelease, findSlotDevices, createSlotSymlinks, type SlotDevices, writeSlotEnv } from "./slots.ts";
 import {
-  verifySlotHoldsRelease,
-  findSlotDevices,
-  createSlotSymlinks,
-  type SlotDevices,
-  writeSlotEnv,
-} from "./slots.ts";
-import { upgradeBusyFailure, findDatastoreK0sVersion, type NodeSlotState, readNodeSlotState } from "./status.ts";
+  checkDefaultSlotBooted,
+  upgradeBusyFailure,
+  findDatastoreK0sVersion,
+  type NodeSlotState,
+  readNodeSlotState,
+} from "./status.ts";
 
 const STEPS = {
   download: { id: "stage:download", title: "download the bundle" },
@@ -47,16 +48,8 @@ export async function stageUpgradeBundle(
 ): Promise<UpgradeStartResult> {
   const node = await readNodeSlotState(ports);
   if (!node.ok) return node;
-  const { booted, other } = node.value;
-  if (booted.slot === other.slot) {
-    return fail(
-      "not-good-slot",
-      `cannot stage a release: slot ${booted.slot} was selected in the boot menu for this boot only`,
-      {
-        hint: "run `cctl rollback` to make this slot the default, or `cctl reboot` to return to the default slot",
-      },
-    );
-  }
+  const slotCheck = checkDefaultSlotBooted(node.value, "stage a release");
+  if (!slotCheck.ok) return slotCheck;
   const { url, isDryRun, requester } = request;
   if (url !== undefined) {
     const steps = isDryRun ? [STEPS.download, STEPS.check] : Object.values(STEPS);
@@ -128,7 +121,7 @@ async function checkBundleFits(
   const isStaged =
     releases.isStaged &&
     other.release?.digest === release.digest &&
-    (await verifySlotHoldsRelease(ports, other.slot, release)).ok;
+    (await readSlotEnvOfRelease(ports, other.slot, release)).ok;
   return ok({ release, slots: slots.value, plan, isStaged });
 }
 
@@ -150,7 +143,8 @@ async function writeToSlot(
   const verified = await run.step(STEPS.verify, async () => {
     run.report(undefined);
     const read = await verifyRootPartition(host, slots[slot].root.path, release);
-    return read.ok ? writeSlotEnv(ports, slots[slot], release) : read;
+    const args = read.ok ? await readPersistentKernelArgs(ports) : read;
+    return args.ok ? writeSlotEnv(ports, slots[slot], release, args.value) : args;
   });
   if (!verified.ok) return failOperation(run, verified.error);
   writeSlotReleases(state, withReleaseStagedInSlot(node.releases, slot, release));

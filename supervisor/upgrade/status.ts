@@ -68,6 +68,18 @@ export async function readNodeSlotState(ports: UpgradeDependencies): Promise<Res
   return ok({ ...node.value, booted: booted.value, releases, other: { slot, release } });
 }
 
+/** Fails if the slot that is not the default one is running, because that slot is about to be overwritten. */
+export function checkDefaultSlotBooted({ booted, other }: NodeSlotState, action: string): Result<void, AppError> {
+  if (booted.slot !== other.slot) return ok(undefined);
+  return fail(
+    "not-good-slot",
+    `cannot ${action}: slot ${booted.slot} was selected in the boot menu for this boot only`,
+    {
+      hint: "run `cctl rollback` to make this slot the default, or `cctl reboot` to return to the default slot",
+    },
+  );
+}
+
 /**
  * Returns the k0s version that last wrote a controller's datastore: that of the good slot, or else the one in the
  * baseline. Returns undefined for a worker.

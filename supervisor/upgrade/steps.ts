@@ -6,6 +6,7 @@ import { RERENDER_STEPS } from "../../apply/rerender/model.ts";
  */
 export const UPGRADE_STEPS = {
   backup: { id: "upgrade:backup", title: "create a backup before changing the k0s minor version" },
+  copy: { id: "upgrade:copy", title: "copy the running release to the other slot with the new kernel arguments" },
   snapshot: { id: "upgrade:snapshot", title: "snapshot the configuration and the state database" },
   arm: { id: "upgrade:arm", title: "set the other slot to boot once" },
   reboot: { id: "upgrade:reboot", title: "reboot" },
@@ -16,5 +17,5 @@ export const UPGRADE_STEPS = {
 
 const { snapshot, arm, reboot, gateA, gateB, good } = UPGRADE_STEPS;
 
-/** The usual steps of an upgrade. Only a few upgrades start with the additional backup step. */
+/** The usual steps of an upgrade. Only a few upgrades start with the additional backup or copy step. */
 export const UPGRADE_STEPS_WITHOUT_BACKUP = [snapshot, arm, reboot, gateA, ...RERENDER_STEPS, gateB, good];

@@ -47,7 +47,8 @@ export async function runTrialBoot(ports: TrialBootDependencies): Promise<"over"
   }
   const verdict = { reason: formatError(passed.error), isBlameless: passed.error.code === TRIAL_EXTERNAL_FAILURE_CODE };
   writeTrialRecord(state, { ...(readTrialRecord(state) ?? trial), verdict });
-  context.run.report(`rolling back to ${trial.from.release.version}: ${passed.error.message}`);
+  const previous = trial.kernelArgs === undefined ? trial.from.release.version : "the previous kernel arguments";
+  context.run.report(`rolling back to ${previous}: ${passed.error.message}`);
   const rebooted = await runOrFail(host, ["systemctl", "--no-block", "reboot"]);
   // Throwing still leads to a reboot, because the unit reboots the machine when its program fails.
   if (!rebooted.ok) throw new Error(formatError(rebooted.error));

@@ -6,7 +6,6 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import type { ReleaseMetadata } from "../../lib/bundle/model.ts";
 import { readTrialRecord } from "../../supervisor/upgrade/records.ts";
-import type { InjectedFault } from "../support/fake-call.ts";
 import {
   TWO_SLOT_DATASTORE_PATH,
   NEXT_K0S_MINOR_RELEASE,
@@ -14,6 +13,7 @@ import {
   TwoSlotMachine,
   type TwoSlotMachineOptions,
 } from "../support/two-slots.ts";
+import { injectCrash, listCrashes } from "./two-slot-crashes.ts";
 
 setDefaultTimeout(250_000);
 
@@ -27,14 +27,6 @@ interface Scenario extends TwoSlotMachineOptions {
   readonly from?: "trial";
 }
 
-interface Crash {
-  readonly call: number;
-  readonly fate: InjectedFault;
-  readonly dies: TwoSlotMachine["dies"];
-}
-
-const MUTATING_CALLS =
-  /^(files\.(write|remove|rename|symlink)|systemd\.(?!status|journal)|exec (dd|rauc inst|cp|sync|systemctl|pwrite))/;
 const CLAIM = { operatorCA: "pem", fingerprint: "SHA256:ca", atMs: 1, by: "enroll" } as const;
 const requester = { kind: "local" } as const;
 
@@ -63,35 +55,6 @@ async function runScenario(
   node.ails = () => ({});
   if (isAudited && node.state.audit.last().length !== 1) node.violations.push("the audit was rewound");
   return node;
-}
-
-/**
- * Lists the crashes to test. Most calls only read, so crashes that leave the same state are tested once, and so is a
- * failure of the same read.
- */
-async function listCrashes(scenario: Scenario): Promise<readonly Crash[]> {
-  const seen: { readonly at: number; readonly written: unknown; readonly isOld: boolean }[] = [];
-  const { host } = await runScenario(scenario, (node) => {
-    seen.push({
-      at: node.host.calls.length,
-      isOld: node.running === OLD_RELEASE,
-      written: node.database.prepare("SELECT total_changes()").pluck().get(),
-    });
-  });
-  const failed = new Set<string>();
-  return seen.flatMap(({ at, written, isOld }, index): Crash[] => {
-    const [name = "", call] = [host.calls[at], index + 1];
-    const fates: InjectedFault[] = [
-      ...(written === seen[index - 1]?.written ? [] : ["before" as const]),
-      ...(/^exec (dd|rauc inst)/.test(name) ? ["during" as const] : []),
-      ...(MUTATING_CALLS.test(name) ? ["after" as const] : []),
-    ];
-    // A crash of the trial process reboots the machine, so it is the same as a power loss.
-    const crashKinds = isOld ? (["power", "process"] as const) : (["power"] as const);
-    const crashes = fates.flatMap((fate) => crashKinds.map((dies) => ({ call, fate, dies })));
-    const isNew = failed.size < failed.add(`${name} ${String(written)}`).size;
-    return isNew ? [...crashes, { call, fate: "fails", dies: "process" }] : crashes;
-  });
 }
 
 const captureState = (node: TwoSlotMachine) => {
@@ -144,15 +107,12 @@ async function runAtEveryCrash(
   expect(captureState(after).files).not.toBe(captureState(before).files);
   const [flaws, ends] = [[] as string[], new Set<string>()];
   const retried = new Set<string>();
-  for (const { call, fate, dies } of await listCrashes(intactScenario)) {
-    let name = "";
-    const node = await runScenario(scenario, (dying, at) => {
-      if (at !== call) return;
-      const { host } = Object.assign(dying, { dies });
-      queueMicrotask(() => (name = host.calls.at(-1) ?? ""));
-      if (fate === "fails") host.failAt(1);
-      else host.dieAt(1, fate);
-    });
+  const crashes = await listCrashes(
+    (onCall) => runScenario(intactScenario, onCall),
+    (node) => node.running === OLD_RELEASE,
+  );
+  for (const crash of crashes) {
+    const { node, name } = await injectCrash((onCall) => runScenario(scenario, onCall), crash);
     const problems = [...findProblems(node, shapes)];
     ends.add(`${node.last()?.kind} ${node.last()?.phase}`);
     // Retry the upgrade once from each distinct state that a crash leaves.
@@ -166,7 +126,8 @@ async function runAtEveryCrash(
       await node.upgrade(scenario.release, { kubernetes: true, retryFailed: true });
       problems.push(...findProblems(node, shapes), ...(node.running === OLD_RELEASE ? ["the next upgrade fails"] : []));
     }
-    if (problems.length > 0) flaws.push(`${dies} ${fate} at ${call}, ${name}: ${problems.join("; ")}`);
+    if (problems.length > 0)
+      flaws.push(`${crash.dies} ${crash.fate} at ${crash.call}, ${name}: ${problems.join("; ")}`);
     if (flaws.length > 0 && flaw !== undefined) break;
   }
   return { flaws, ends: [...ends].toSorted() };

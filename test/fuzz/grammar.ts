@@ -323,7 +323,8 @@ function identity(generator: GeneratorState, role: string | undefined): PlainMap
       ...maybe(generator, "name", () => "n".repeat(63)),
       labels: Object.fromEntries(list(generator, 4, label)),
       sysctls: { "vm.max_map_count": 262144, "net.ipv4.tcp_rmem": "4096 131072 16777216" },
-      modules: ["nbd", "ip-vs"],
+      modules: [{ name: "nbd", options: ["max_part=8"] }, "ip-vs"],
+      kernelArgs: ["intel_iommu=on", "-nomodeset"],
       kubelet: { maxPods: 200, reserved: { cpu: "500m", memory: "1Gi" }, eviction: { memory: "200Mi", disk: "5%" } },
       taints: list(generator, 2, () => ({
         key: unique(generator, "example.com/t"),

@@ -167,6 +167,20 @@ export function installFakeSlots({ services, state }: StoryNode): FakeSlots {
     },
     apply: (request) => start(slots.is.target, request),
     rollback: (request) => start(slots.is.previous, request),
+    async kernelArgs(request) {
+      const { running = [], pending } = slots.is.kernelArgs ?? {};
+      if (pending === undefined) return fail("already-running", "this node runs with them already");
+      if (request.isDryRun) return planned(slots.is.running);
+      return begin("upgrade", request, async (run) => {
+        const reason = await slots.onTrial();
+        const kernelArgs =
+          reason === undefined
+            ? { running: pending }
+            : { running, pending, failure: { at: "2026-01-31T12:00:00Z", reason } };
+        slots.is = { ...slots.is, kernelArgs };
+        run.end(reason === undefined ? { phase: "succeeded" } : { phase: "rolled-back", failureReason: reason });
+      });
+    },
   };
   Object.assign(services, { upgrades });
   return slots;

@@ -131,3 +131,30 @@ test.each([
   expect([result.status, result.err]).toEqual([status, expect.stringContaining(message)]);
   expect(slots.is.target).toBeUndefined();
 });
+
+test("--kernel-args asks before it reboots, reports a rollback, and does nothing once the arguments are in effect", async () => {
+  slots.is = { ...slots.is, kernelArgs: { running: ["nomodeset"], pending: ["nomodeset", "pcie_aspm=off"] } };
+  const declined = await cctl("upgrade n1 --kernel-args", { answers: ["n"] });
+  expect(declined.out).toContain("  release 1.0.0 (aaaaaaaa), unchanged\n");
+  expect(declined.err).toContain("Change the kernel arguments of n1? [y/N] n\n");
+  expect(slots.is.kernelArgs?.running).toEqual(["nomodeset"]);
+
+  slots.onTrial = () => "there is no default route";
+  const failed = await cctl("upgrade n1 --kernel-args --yes");
+  expect([failed.status, failed.err]).toEqual([
+    1,
+    expect.stringContaining("rolled back to its previous kernel arguments"),
+  ]);
+  expect((await cctl("upgrade n1 --status")).out).toContain(
+    "not in effect: rolled back at 2026-01-31T12:00:00Z: there is no default route",
+  );
+
+  slots.onTrial = () => undefined;
+  expect((await cctl("upgrade n1 --kernel-args --yes")).out).toEndWith(
+    "with the changed kernel arguments, marked good\n",
+  );
+  expect((await cctl("upgrade n1 --kernel-args")).out).toBe(
+    "n1: already runs with the kernel arguments of its document, nothing to do\n",
+  );
+  expect((await cctl("upgrade n1 FILE --kernel-args")).status).toBe(2);
+});

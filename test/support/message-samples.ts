@@ -292,6 +292,16 @@ const outboundSamples: Samples<typeof proxyRegistryTrustMessages> = {
 const hostSamples: Samples<typeof hostValidationMessages> = {
   moduleName: [["nbd.ko"]],
   moduleLoaded: [["overlay"]],
+  kernelArg: [
+    ["quiet splash", "syntax"],
+    ["root=/dev/sda1", "root"],
+    ["init=/bin/sh", "shell"],
+    ["panic=0", "rollback"],
+    ["corium.slot=B", "reserved"],
+    ["sysctl.vm.swappiness=1", "sysctl"],
+    ["site.token=x", "secret"],
+  ],
+  kernelArgsTooLong: [[1100, 1024]],
   size: [["8Gi", "64Mi to 4Gi"]],
   cpu: [["half"]],
   percent: [["90%"]],

@@ -59,7 +59,8 @@ export const HEALTHY_NODE_CONDITIONS = {
   /** If true, the kernel panics or the initramfs finds no root. */
   panics: false,
   hostname: "n1",
-  argument: "console=ttyS1",
+  /** If set, the kernel gets this instead of the arguments of its slot. */
+  argument: undefined as string | undefined,
   nameServer: "nameserver 192.0.2.1",
   problems: [] as readonly string[],
   hasApi: true,

@@ -5,7 +5,9 @@
 import {
   type BootEnv,
   decodeBootEnv,
+  decodeSlotEnv,
   encodeBootEnv,
+  encodeSlotEnv,
   createInitialBootEnv,
   otherSlot,
   type BootSlot,
@@ -38,7 +40,10 @@ export class FakeSlotDisks {
   /** The boot environment on each disk's ESP, by disk name. */
   readonly esps: Map<string, BootEnv>;
   /** For each slot: the release in its root, if completely written, and its `slot.env` and kernel. */
-  readonly slots: Record<BootSlot, { root?: ReleaseMetadata; env?: string; kernel?: Uint8Array }>;
+  readonly slots: Record<
+    BootSlot,
+    { root?: ReleaseMetadata; env?: string; kernel?: Uint8Array; hasNoBootFiles?: boolean }
+  >;
   booted: BootSlot = "A";
   readonly #isMirrored: boolean;
   readonly #mounts = new Map<string, string>();
@@ -48,8 +53,12 @@ export class FakeSlotDisks {
     this.esps = new Map(
       (isMirrored ? ["vda", "vdb"] : ["vda"]).map((name) => [name, createInitialBootEnv(MIRROR_INSTALLATION_ID)]),
     );
-    this.slots = { A: { root: installed, env: `\nroothash=${installed.digest}\n` }, B: {} };
+    const env = encodeSlotEnv({ ...installed, rootHash: installed.digest, args: "console=ttyS1" });
+    this.slots = { A: { root: installed, env: Buffer.from(env).toString() }, B: {} };
   }
+
+  /** Returns the kernel arguments that GRUB passes from the booted slot. */
+  bootedArgs = (): string => decodeSlotEnv(this.slots[this.booted].env ?? "")?.args ?? "";
 
   device(kind: "root" | "boot", slot: BootSlot): string {
     const number = SYSTEM_PARTITIONS.find(({ role }) => role === `${kind}${slot}`)?.number;
@@ -114,6 +123,16 @@ export class FakeSlotDisks {
     if (fake.isTearing) return "";
     root.root = release;
     delete boot.env;
+    delete boot.hasNoBootFiles;
+    return "";
+  }
+
+  /** Simulates `dd` from one root partition to the other. */
+  #copyRoot([, input = "", output = ""]: readonly string[], fake: FakeHost): ReturnType<FakeProgram> {
+    const [from, to] = [input, output].map((operand) => this.#slotOn(operand.slice("if=".length), "root"));
+    if (from?.root === undefined || to === undefined) return refusal("dd: No such file or directory");
+    delete to.root;
+    if (!fake.isTearing) to.root = from.root;
     return "";
   }
 
@@ -136,7 +155,15 @@ export class FakeSlotDisks {
         for (const path of fake.paths(`${argv.at(-1)}/`)) fake.drop(path);
         return "";
       },
+      "mkfs.ext4": ({ argv }) => {
+        const slot = this.#slotOn(argv.at(-1), "boot");
+        if (slot === undefined) return refusal("mkfs.ext4: No such file or directory");
+        delete slot.env;
+        slot.hasNoBootFiles = true;
+        return "";
+      },
       dd: ({ argv, stdinText }, fake) => {
+        if (argv[1]?.startsWith("if=") === true) return this.#copyRoot(argv, fake);
         const [path = "", env] = [argv[1]?.slice("of=".length), decodeBootEnv(Buffer.from(stdinText))];
         if (fake.isTearing || !env.ok) return "";
         fake.put(path, stdinText);
@@ -156,7 +183,9 @@ export class FakeSlotDisks {
         const isWhole = this.#slotOn(path, "root")?.root?.digest === hash || fake.text(path)?.includes("\npayload");
         return isWhole === true ? "" : refusal("Verification of data area failed.");
       },
-      cp: ({ argv: [, , from = "", to = ""] }, fake) => {
+      cp: ({ argv: [, flag, from = "", to = ""] }, fake) => {
+        // With -t, the first operand is the directory that receives a slot's kernel and initramfs.
+        if (flag === "-t") delete this.#slotOn(this.#mounts.get(from), "boot")?.hasNoBootFiles;
         for (const path of fake.paths(`${from}/`)) fake.put(to + path.slice(from.length), fake.text(path) ?? "");
         return "";
       },

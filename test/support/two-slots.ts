@@ -32,6 +32,7 @@ import { trialFlagPath } from "../../supervisor/upgrade/records.ts";
 import { createUpgradeService } from "../../supervisor/upgrade/service.ts";
 import { runTrialBoot } from "../../supervisor/upgrade/trial.ts";
 import { type FakeHost, fakeHost, MachineDied } from "./fake-host.ts";
+import { recordBaseline } from "./in-service.ts";
 import { MIRROR_INSTALLATION_ID } from "./fake-mirror.ts";
 import {
   TWO_SLOT_DOCUMENTS,
@@ -169,7 +170,7 @@ export class TwoSlotMachine {
   /** Updates the fake files and units to match `ails`. */
   show(): void {
     const { host } = this;
-    const { hostname, argument, nameServer, apiRestarts, isMounted } = this.#health();
+    const { hostname, argument = this.disks.bootedArgs(), nameServer, apiRestarts, isMounted } = this.#health();
     host.put("/proc/sys/kernel/hostname", hostname);
     host.put("/proc/cmdline", `boot=corium corium.hashoffset=${this.running.hashOffsetBytes} ${argument}`);
     host.put("/run/systemd/resolve/resolv.conf", nameServer);
@@ -213,6 +214,19 @@ export class TwoSlotMachine {
     };
   }
 
+  /** Records the document as applied with these `node.kernelArgs`. They change no rendered file. */
+  applyKernelArgs(args: readonly string[]): void {
+    const baseline = this.state.baseline.get();
+    if (baseline === undefined) throw new Error("the node has no baseline");
+    const original = TWO_SLOT_DOCUMENTS[this.#options.kind ?? "sqlite"];
+    const text = original.replace("name: n1", `name: n1, kernelArgs: ${JSON.stringify(args)}`);
+    const { document: _replaced, ...kept } = baseline;
+    recordBaseline(this.state, text, kept);
+    this.host.put(paths.config, text);
+    this.host.put(paths.config.replace(/^\/etc\//, "/var/lib/corium/etc/"), text);
+    this.host.sync();
+  }
+
   service = (): UpgradeService => createUpgradeService(this.ports());
 
   /** Uploads and stages a bundle, as cctl does. */
@@ -233,7 +247,10 @@ export class TwoSlotMachine {
    * Starts an upgrade or rollback and resolves once the machine stops rebooting. The backup is skipped unless `backups`
    * is set.
    */
-  start = (verb: "apply" | "rollback" = "apply", body: TrialBootBody = {}): Promise<UpgradeRefusal | undefined> =>
+  start = (
+    verb: "apply" | "rollback" | "kernelArgs" = "apply",
+    body: TrialBootBody = {},
+  ): Promise<UpgradeRefusal | undefined> =>
     this.#request(() =>
       this.service()[verb]({ ...LOCAL_UPGRADE_REQUEST, skipBackup: this.backups === undefined, ...body }),
     );
@@ -295,8 +312,8 @@ export class TwoSlotMachine {
   }
 
   #power(slot: BootSlot): void {
-    const { root, env } = this.disks.slots[slot];
-    if (root === undefined || env?.includes(root.digest) !== true)
+    const { root, env, hasNoBootFiles } = this.disks.slots[slot];
+    if (root === undefined || env?.includes(root.digest) !== true || hasNoBootFiles === true)
       throw new Error(`slot ${slot} boots, and is not whole`);
     [this.running, this.disks.booted, this.#isRebooting] = [root, slot, false];
     this.boots += 1;

@@ -25,6 +25,7 @@ test.each([
   ["POST", "/v1/upgrade/stage", { url: "https://releases.example/b.raucb" }, "admin"],
   ["POST", "/v1/upgrade/apply", {}, "admin"],
   ["POST", "/v1/upgrade/rollback", {}, "admin"],
+  ["POST", "/v1/upgrade/kernel-args", {}, "admin"],
 ] as const)("%s %s %j needs %s", async (method, path, json, minRole) => {
   const { call } = await apiOf(new TwoSlotMachine());
   const allowed: string[] = [];

@@ -100,11 +100,11 @@ function respondToStart({ note }: RouteContext, started: UpgradeStartResult): Ro
   return details.operation === undefined ? jsonResponse(200, details) : jsonResponse(202, details);
 }
 
-const trialRoute = (verb: "apply" | "rollback", summary: string): Route =>
+const trialRoute = (verb: "apply" | "rollback" | "kernelArgs", path: string, summary: string): Route =>
   defineRouteWithBody({
     id: `${verb}Upgrade`,
     method: "POST",
-    path: `/v1/upgrade/${verb}`,
+    path,
     role: "admin",
     summary,
     query: [DRY_RUN],
@@ -175,8 +175,21 @@ export const UPGRADE_ROUTES: readonly Route[] = [
         : respondToStart(context, await upgrades.stage({ ...context.body, ...requestOptions })),
     ),
   }),
-  trialRoute("apply", "Reboot into the staged release, and keep it if it passes both trial boot checks"),
-  trialRoute("rollback", "Reboot into the previous release, and keep it if it passes both trial boot checks"),
+  trialRoute(
+    "apply",
+    "/v1/upgrade/apply",
+    "Reboot into the staged release, and keep it if it passes both trial boot checks",
+  ),
+  trialRoute(
+    "rollback",
+    "/v1/upgrade/rollback",
+    "Reboot into the previous release, and keep it if it passes both trial boot checks",
+  ),
+  trialRoute(
+    "kernelArgs",
+    "/v1/upgrade/kernel-args",
+    "Reboot with the document's kernel arguments, and keep them if they pass both trial boot checks",
+  ),
 ];
 
 async function handleUploadUpgrade(

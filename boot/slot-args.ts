@@ -1,0 +1,92 @@
+/**
+ * Composes the `args` of a slot's `slot.env`, which GRUB appends to the kernel command line. They are the installer's
+ * arguments and then, after a marker, the document's. The marker lets a running node tell the two apart from
+ * /proc/cmdline alone, so no record can disagree with the slot.
+ */
+import { DOCUMENT_ARGS_MARKER, parseCmdline } from "../config/cmdline.ts";
+import {
+  findKernelArgRefusal,
+  getKernelArgName,
+  type KernelSettings,
+  listDocumentKernelArgs,
+  listRemovedKernelArgNames,
+} from "../config/kernel-args.ts";
+
+/** The kernel reads 2047 characters on x86. The rest is for the arguments that GRUB adds. */
+export const MAX_SLOT_ARGS_LENGTH = 1280;
+
+/** GRUB puts a slot's arguments after this one. */
+const LAST_GRUB_ARGUMENT = "corium.part.data=";
+
+/** These arguments are meant for one boot. With UEFI, iPXE also passes the name of the kernel's file. */
+const ONE_OFF_NAMES =
+  /^(?:quiet|debug|ignore_loglevel|initcall_debug|memtest|fastboot|forcefsck|fsckfix|ds|vmlinuz.*|(?:fsck|systemd|udev)\..*)$/;
+
+/**
+ * Returns true for the arguments that give a node its name, network, time and consoles. Every release keeps exactly
+ * these, so they are the only ones that the trial boot of an older release can be asked to find.
+ */
+export const isNodeSetupArg = (argument: string): boolean =>
+  /^(?:(?:ip|nameserver|hostname|console|corium\.ntp|corium\.luks-pcr7|rd\.route|vlan|bond)=\S*|norandmaps)$/.test(
+    argument,
+  );
+
+const isKeptFromInstaller = (argument: string): boolean =>
+  isNodeSetupArg(argument) ||
+  (findKernelArgRefusal(argument) === undefined && !ONE_OFF_NAMES.test(getKernelArgName(argument)));
+
+const splitCmdline = (text: string): readonly string[] =>
+  parseCmdline(text).map(({ name, value }) => (value === undefined ? name : `${name}=${value}`));
+
+interface SlotArgs {
+  readonly installer: readonly string[];
+  readonly document: readonly string[];
+}
+
+function parseSlotArgs(text: string): SlotArgs {
+  const all = splitCmdline(text);
+  const at = all.indexOf(DOCUMENT_ARGS_MARKER);
+  return at < 0 ? { installer: all, document: [] } : { installer: all.slice(0, at), document: all.slice(at + 1) };
+}
+
+const formatSlotArgs = ({ installer, document }: SlotArgs): string =>
+  [...installer, ...(document.length === 0 ? [] : [DOCUMENT_ARGS_MARKER, ...document])].join(" ");
+
+/** Lists a slot's arguments without the marker. */
+export const listSlotArgs = (slotArgs: string): readonly string[] =>
+  splitCmdline(slotArgs).filter((argument) => argument !== DOCUMENT_ARGS_MARKER);
+
+/**
+ * Returns the arguments of a command line that the next slot gets, in their original order. Those of the boot loader
+ * and the live boot are left out, and so are secrets and anything that a document could not set.
+ */
+export function selectPersistentKernelArguments(cmdline: string): string {
+  const { installer, document } = parseSlotArgs(cmdline);
+  const start = installer.findIndex((argument) => argument.startsWith(LAST_GRUB_ARGUMENT)) + 1;
+  return formatSlotArgs({
+    installer: installer.slice(start).filter(isKeptFromInstaller),
+    document: document.filter((argument) => findKernelArgRefusal(argument) === undefined),
+  });
+}
+
+/** Replaces the document's share of a slot's arguments, and drops the installer arguments that the document removes. */
+export function withDocumentKernelArgs(slotArgs: string, settings: KernelSettings): string {
+  const removed = listRemovedKernelArgNames(settings);
+  return formatSlotArgs({
+    installer: parseSlotArgs(slotArgs).installer.filter((argument) => !removed.includes(getKernelArgName(argument))),
+    document: listDocumentKernelArgs(settings),
+  });
+}
+
+/**
+ * Adds the arguments of the boot media that renews a node. They replace installer arguments of the same name. The node
+ * keeps its own name, network and consoles, because the same media may renew many nodes.
+ */
+export function withRenewalKernelArgs(slotArgs: string, mediaArgs: string): string {
+  const { installer, document } = parseSlotArgs(slotArgs);
+  const given = parseSlotArgs(mediaArgs).installer.filter((argument) => !isNodeSetupArg(argument));
+  if (given.every((argument) => installer.includes(argument))) return slotArgs;
+  const names = given.map(getKernelArgName);
+  const kept = installer.filter((argument) => !names.includes(getKernelArgName(argument)));
+  return formatSlotArgs({ installer: [...kept, ...given], document });
+}

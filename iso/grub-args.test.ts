@@ -1,0 +1,37 @@
+/** Checks what boot/slot-args.ts assumes about the command lines that the boot loaders build. */
+import { expect, test } from "bun:test";
+import { MAX_SLOT_ARGS_LENGTH, selectPersistentKernelArguments } from "../boot/slot-args.ts";
+import { renderInstalledGrubConfig, renderIpxeScript, renderMediaGrubConfig } from "./grub.ts";
+
+const CONSOLES = "console=tty0 console=ttyS0,115200";
+const image = { version: "1.0.0", rootHash: "a".repeat(64), hashOffsetBytes: 4096 };
+
+/** Returns the command line of an installed disk's rescue entry, which is the longest one. */
+function buildDiskCmdline(args: string): string {
+  const script = renderInstalledGrubConfig();
+  const values: Readonly<Record<string, string | undefined>> = {
+    1: "A",
+    consoles: CONSOLES,
+    installation: "0".repeat(32),
+    roothash: image.rootHash,
+    hashoffset: "9".repeat(10),
+    args,
+    rescue: /set rescue="(.+)"/.exec(script)?.[1],
+  };
+  const line = /if linux \S+ (.*); then/.exec(script)?.[1] ?? "";
+  const partUuid = "0".repeat(36);
+  return `BOOT_IMAGE=(hd10,gpt3)/vmlinuz ${line.replaceAll(/\$(\w+)/g, (_, name: string) => values[name] ?? partUuid)}`;
+}
+
+test("the longest arguments of a slot fit on the kernel command line and are read back unchanged", () => {
+  const args = "corium.document-args a=".padEnd(MAX_SLOT_ARGS_LENGTH, "1");
+  expect(buildDiskCmdline(args).length).toBeLessThan(2048);
+  expect(selectPersistentKernelArguments(buildDiskCmdline(args))).toBe(args);
+});
+
+test("the installer keeps none of the arguments that the ISO or iPXE adds, except the consoles", () => {
+  const iso = /^ *linux \S+ (.*)/m.exec(renderMediaGrubConfig(image))?.[1] ?? "";
+  const ipxe = /^kernel (.*) \|\|/m.exec(renderIpxeScript({ ...image, sha256: "0", isBaked: true, args: "" }))?.[1];
+  expect(selectPersistentKernelArguments(iso.replace("$consoles", CONSOLES))).toBe(CONSOLES);
+  expect(selectPersistentKernelArguments(ipxe ?? "")).toBe(CONSOLES);
+});
