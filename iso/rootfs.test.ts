@@ -1,6 +1,6 @@
 /** Tests the image's units and generators that no other test covers: what starts when, and on which consoles. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { EXIT_API_DISABLED, WATCHDOG_INTERVAL_MS } from "../supervisor/server/serve.main.ts";
@@ -20,16 +20,27 @@ const readUnitValues = (text: string, key: string): readonly string[] =>
   [...text.matchAll(new RegExp(`^${key}=(.*)$`, "gm"))].flatMap(([, value]) => (value ?? "").split(" "));
 
 /** Runs the real generator on a fake /proc/cmdline and returns the consoles that it enables. */
-function generateConsoles(cmdline: string, target = "multi-user"): readonly string[] {
+function generateConsoles(
+  cmdline: string,
+  target = "multi-user",
+  portTypes: Readonly<Record<string, number>> = {},
+): readonly string[] {
   const directory = mkdtempSync(join(tmpdir(), "consoles-"));
   try {
     const cmdlineFile = join(directory, "cmdline");
     writeFileSync(cmdlineFile, `${cmdline}\n`);
     const script = readFileSync(join(lib, "system-generators/corium-console-generator"), "utf8");
     expect(script).toContain("/proc/cmdline");
-    writeFileSync(join(directory, "generator"), script.replaceAll("/proc/cmdline", cmdlineFile));
+    writeFileSync(
+      join(directory, "generator"),
+      script.replaceAll("/proc/cmdline", cmdlineFile).replaceAll("/sys/class/tty", directory),
+    );
+    for (const [port, type] of Object.entries(portTypes)) {
+      mkdirSync(join(directory, port));
+      writeFileSync(join(directory, port, "type"), `${type}\n`);
+    }
     const result = Bun.spawnSync(["sh", join(directory, "generator"), join(directory, "out")]);
-    expect(result.stderr.toString()).toBe("");
+    expect([result.exitCode, result.stderr.toString()]).toEqual([0, ""]);
     const wants = join(directory, `out/${target}.target.wants`);
     return existsSync(wants)
       ? readdirSync(wants)
@@ -74,6 +85,20 @@ describe("consoles", () => {
     expect(generateConsoles("quiet")).toEqual(["tty1", "ttyS0"]);
     expect(generateConsoles("console=../../x console=null console= console=ttyS0;reboot")).toEqual(["tty1", "ttyS0"]);
   });
+
+  test.each(["multi-user", "corium-rescue", "emergency"])(
+    "%s.target skips a serial port that has no hardware",
+    (target) => {
+      const types = { ttyS0: 0, ttyS1: 4 };
+      expect(generateConsoles("quiet", target, types)).toEqual(["tty1"]);
+      expect(generateConsoles("console=tty0 console=ttyS0,115200", target, types)).toEqual(["tty1"]);
+      expect(generateConsoles("console=ttyS0 console=ttyS1 console=hvc0", target, types)).toEqual([
+        "hvc0",
+        "tty1",
+        "ttyS1",
+      ]);
+    },
+  );
 
   test("the rescue menu runs on the same terminals and replaces the console there", () => {
     for (const cmdline of ["quiet console=tty0 console=ttyS1,115200n8", "quiet"]) {
