@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import type { DisksInUseInventory } from "../lib/core/disk.ts";
+import type { BootFacts } from "../lib/core/paths.ts";
 import type { ExecRequest } from "../lib/core/ports.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { readDisksInUse, readDiskInventory } from "./read-inventory.ts";
@@ -173,6 +174,7 @@ async function readFakeInventory(
   blockdevices: readonly object[],
   files: Record<string, string> = {},
   links: Record<string, string> = {},
+  boot: BootFacts = { mode: "disk" },
 ) {
   const host = fakeHost({
     files,
@@ -183,9 +185,9 @@ async function readFakeInventory(
   host.programs.set("wipefs", () => "");
   host.programs.set("blkid", () => ({ exitCode: 2 }));
   for (const [path, target] of Object.entries(links)) host.put(path, "", { kind: "symlink", target });
-  const use = unwrap(await readDisksInUse(host, { mode: "disk" }));
+  const use = unwrap(await readDisksInUse(host, boot));
   expect(host.calls[0]).toContain("udevadm settle");
-  const inventory = unwrap(await readDiskInventory(host, { mode: "disk" }));
+  const inventory = unwrap(await readDiskInventory(host, boot));
   expect(pickUsageFields(use)).toEqual(pickUsageFields(inventory));
   return inventory;
 }
@@ -201,6 +203,15 @@ const blockNode = (path: string, more: object = {}): object => ({
 });
 
 describe("readInventory", () => {
+  test("the drive below Ventoy's device-mapper device is the boot media", async () => {
+    const medium = { device: "/dev/dm-0", mountPoint: "/run/corium/medium" };
+    const iso = blockNode("/dev/mapper/ventoy", { kname: "dm-0", type: "dm", mountpoints: [medium.mountPoint] });
+    const drive = blockNode("/dev/sdb", { children: [blockNode("/dev/sdb1", { type: "part", children: [iso] })] });
+    const holders = { "/sys/class/block/sdb1/holders/dm-0": "" };
+    const { disks } = await readFakeInventory([blockNode("/dev/sda"), drive], holders, {}, { mode: "live", medium });
+    expect(disks.map(({ isBootMedium }) => isBootMedium)).toEqual([false, true]);
+  });
+
   test("a mount on LVM on an array on a partition makes the disk busy", async () => {
     const { disks } = await readFakeInventory([
       blockNode("/dev/sda", {

@@ -96,6 +96,12 @@ describe("GRUB configuration", () => {
     );
   });
 
+  test("boot media names its initramfs without a variable, so that Ventoy finds it", () => {
+    const firstArguments = [...scripts.medium.matchAll(/^\s*initrd (\S+)/gm)].map(([, path]) => path);
+    expect(new Set(firstArguments)).toEqual(new Set(["/corium/initrd"]));
+    expect(scripts.medium).toContain('function start_live {\n  set root="$medium"\n');
+  });
+
   test("noise on a serial line does not stop an installed machine at a password prompt", () => {
     expect(scripts.installed).toContain("set timeout_style=hidden");
     expect(scripts.installed.indexOf("timeout_style=hidden")).toBeLessThan(scripts.installed.indexOf("menuentry"));

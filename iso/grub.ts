@@ -245,12 +245,14 @@ done
 # A disk that needs renewal may look intact to GRUB, so the live system decides whether the renewal is done.
 if regexp 'corium\\.renew' "$args"; then set default=live; fi
 
+# Ventoy reads this file to find the initramfs that it must add its hook to, and ignores paths that contain a variable.
 function start_live {
+  set root="$medium"
   linux ($medium)/corium/vmlinuz ${formatFixedKernelArgs()} $consoles corium.mode=live corium.roothash=${image.rootHash} corium.hashoffset=${image.hashOffsetBytes} $args $rescue
   if [ -f ($medium)/corium/baked.img ]; then
-    initrd ($medium)/corium/initrd ($medium)/corium/baked.img
+    initrd /corium/initrd ($medium)/corium/baked.img
   else
-    initrd ($medium)/corium/initrd
+    initrd /corium/initrd
   fi
   boot
 }

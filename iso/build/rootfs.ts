@@ -160,7 +160,8 @@ export function buildRootfs(
     chmodSync(join(root, "usr/share/corium/var/tmp"), 0o1777);
     symlinkSync("/run", join(root, "usr/share/corium/var/run"));
     symlinkSync("/run/lock", join(root, "usr/share/corium/var/lock"));
-    for (const name of ["opt", "srv", "mnt", "root", "usr/libexec/k0s", "var", "proc", "sys", "dev", "run", "tmp"]) {
+    const boundFromVar = ["opt", "srv", "mnt", "usr/libexec/k0s", "usr/libexec/kubernetes"];
+    for (const name of [...boundFromVar, "root", "var", "proc", "sys", "dev", "run", "tmp"]) {
       mkdirSync(join(root, name), { recursive: true });
     }
     if (existsSync(join(root, "dev/null"))) unlinkSync(join(root, "dev/null"));

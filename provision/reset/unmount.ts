@@ -12,6 +12,8 @@ import type { DocumentMountUnit } from "./mounts.ts";
 import { parseMountPoints, listMountPointsToUnmount, parseMountUnit } from "./mounts.ts";
 
 const UNIT_DIRECTORY = "/etc/systemd/system";
+/** The image itself mounts these directories (iso/initramfs), so they do not block a reset. Mounts below them do. */
+const IMAGE_MOUNT_POINTS = ["/usr/libexec/k0s", "/usr/libexec/kubernetes"];
 /**
  * `k0s reset` leaves these directories, so Corium empties them. Otherwise a different CNI would start with the old
  * files.
@@ -19,13 +21,11 @@ const UNIT_DIRECTORY = "/etc/systemd/system";
 export const LEFT_BY_K0S = [
   "/opt/cni/bin",
   "/etc/cni/net.d",
-  "/usr/libexec/k0s",
+  ...IMAGE_MOUNT_POINTS,
   "/var/lib/kubelet",
   "/var/log/pods",
   "/var/log/containers",
 ];
-/** The image itself mounts this directory (iso/initramfs), so it does not block a reset. Mounts below it do. */
-const IMAGE_MOUNT_POINT = "/usr/libexec/k0s";
 const UNMOUNT_TIMEOUT_MS = 120_000;
 
 /** Reads the mount units that the document created. */
@@ -103,7 +103,7 @@ export async function findBlockingMounts(host: Host, stateDir: string): Promise<
   if (!mounts.ok) return mounts;
   const isEmptied = (point: string): boolean =>
     LEFT_BY_K0S.some(
-      (directory) => point.startsWith(`${directory}/`) || (point === directory && point !== IMAGE_MOUNT_POINT),
+      (directory) => point.startsWith(`${directory}/`) || (point === directory && !IMAGE_MOUNT_POINTS.includes(point)),
     );
   return ok(parseMountPoints(mounts.value).filter((point) => isEmptied(point) || point.startsWith(`${stateDir}/`)));
 }

@@ -381,8 +381,10 @@ test("removes the upgrade bundle and the snapshots", async () => {
 });
 
 test("removes all files of the CNI plugin", async () => {
-  const { run, host } = await setUpReset();
-  const files = ["/opt/cni/bin/calico", "/etc/cni/net.d/10-calico.conflist", "/usr/libexec/k0s/kubelet-plugins/x"];
+  const mounts = ["/usr/libexec/k0s", "/usr/libexec/kubernetes"];
+  const { run, host } = await setUpReset({ mounts });
+  const plugins = mounts.map((directory) => `${directory}/kubelet-plugins/x`);
+  const files = ["/opt/cni/bin/calico", "/etc/cni/net.d/10-calico.conflist", ...plugins];
   for (const path of files) host.put(path, "");
   expect(await run()).toBe(0);
   expect(files.filter((path) => host.node(path) !== undefined)).toEqual([]);
