@@ -14,6 +14,15 @@ import type { Result } from "../lib/core/result.ts";
  */
 export const MBR_BOOT_CODE_BYTES = 440;
 
+/** The offset of the MBR's second partition entry. The first entry protects the GPT. */
+export const MBR_ACTIVE_ENTRY_OFFSET = 462;
+/**
+ * An MBR entry of type 0 (unused) that covers sector 0 and has the active flag. Some BIOSes skip a disk without that flag,
+ * and some UEFI firmware ignores a GPT whose protective entry has it. xorrisofs(1) solves this in the same way with
+ * `--mbr-force-bootable`.
+ */
+export const MBR_ACTIVE_ENTRY = Uint8Array.of(0x80, 0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 1, 0, 0, 0);
+
 const SECTOR_BYTES = 512;
 /** The offset at which the boot code stores the number of core.img's first sector, as eight bytes. */
 export const GRUB_KERNEL_SECTOR_OFFSET = 0x5c;

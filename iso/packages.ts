@@ -32,6 +32,8 @@ export const IMAGE_PACKAGES = [
   "e2fsprogs",
   "xfsprogs",
   "dosfstools",
+  // The installer creates the UEFI boot entry with it.
+  "efibootmgr",
   "wireguard-tools",
   "nftables",
   "iproute2",

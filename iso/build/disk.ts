@@ -20,7 +20,7 @@ import type { BootEnv } from "../../boot/bootenv.ts";
 import { renderInstalledGrubConfig } from "../grub.ts";
 import { getPartitionByRole, planDiskLayout, renderSfdiskScript, SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import type { PartitionRole } from "../../boot/layout.ts";
-import { patchBiosBootImages } from "../../boot/loader.ts";
+import { MBR_ACTIVE_ENTRY, MBR_ACTIVE_ENTRY_OFFSET, patchBiosBootImages } from "../../boot/loader.ts";
 import { BuildError, runBuildTool } from "./run.ts";
 
 export interface InstalledDiskImageOptions {
@@ -124,6 +124,7 @@ export function buildInstalledDiskImage(disk: string, options: InstalledDiskImag
   );
   if (!sectors.ok) throw new BuildError(sectors.error.message);
   writeBytesAt(disk, sectors.value.bootCode, 0);
+  writeBytesAt(disk, MBR_ACTIVE_ENTRY, MBR_ACTIVE_ENTRY_OFFSET);
   writeBytesAt(disk, sectors.value.core, startOf("bios"));
 
   const esp = join(work, "esp");

@@ -85,6 +85,8 @@ export function buildIso(boot: BootFilesArtifact, image: RootImage, iso: string,
       "--grub2-mbr",
       join(boot.directory, "boot_hybrid.img"),
       "--protective-msdos-label",
+      // Some BIOSes skip a USB drive whose MBR has no active partition.
+      "--mbr-force-bootable",
       "-partition_offset",
       "16",
       "-append_partition",

@@ -27,6 +27,12 @@ export async function filesHaveEqualContents(host: Host, a: string, b: string, b
   return (await host.exec({ argv: ["cmp", "--silent", ...limit, a, b], timeoutMs: 30 * ONE_MINUTE_MS })).exitCode === 0;
 }
 
+export async function containsBytesAt(host: Host, path: string, offset: number, bytes: Uint8Array): Promise<boolean> {
+  const skip = offset === 0 ? [] : [`--ignore-initial=0:${offset}`];
+  const argv = ["cmp", "--silent", ...skip, `--bytes=${bytes.length}`, "-", path];
+  return (await host.exec({ argv, stdin: bytes })).exitCode === 0;
+}
+
 /** Mounts a filesystem read-only to check whether a step is done. If it cannot be mounted, the step is not done. */
 export async function checkInstallStepByMounting(
   host: Host,

@@ -104,7 +104,7 @@ export function planInstall(input: InstallInput): InstallPlan {
             "installed",
             field,
             `disk ${describeDisk(disk)} contains a Corium installation, which wipe alone does not erase`,
-            "to keep it, remove the boot media and boot from this disk; to erase it, also use --wipe-own when claiming the node or on the console",
+            "to keep it, remove the boot media or put this disk first in the boot order; to erase it, also use --wipe-own when claiming the node or on the console",
           ),
         ]
       : [],

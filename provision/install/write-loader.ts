@@ -12,7 +12,9 @@ import { verifyDeviceIdentities } from "../../disks/run-steps.ts";
 import type { BiosBootImages } from "../../boot/loader.ts";
 import { patchBiosBootImages, GRUB_KERNEL_SECTOR_OFFSET } from "../../boot/loader.ts";
 import { ok } from "../../lib/core/result.ts";
+import { hasActiveFlag, writeActiveFlag } from "./active-flag.ts";
 import {
+  containsBytesAt,
   ddFromStdinArgv,
   filesHaveEqualContents,
   partitionPathByUuid,
@@ -34,9 +36,13 @@ export const createBootloaderInstallExecutor = (bootFiles: string): StepExecutor
  */
 export const createBootloaderUpdateExecutor = (bootFiles: string): StepExecutor<InstallBootloaderStep> => ({
   ...createBootloaderInstallExecutor(bootFiles),
+  check: async (step, context) =>
+    (await hasActiveFlag(context.host, step.device.path)) ? checkLoader(step, context, bootFiles) : ok("todo"),
   run: async (step, { host }) => {
     const bootCodeWritten = await refreshBootCode(host, step, bootFiles);
     if (!bootCodeWritten.ok) return bootCodeWritten;
+    const flagged = await restoreActiveFlag(host, step);
+    if (!flagged.ok) return flagged;
     const refreshed = await withTemporaryMount(
       host,
       partitionPathByUuid(step.espPartUuid),
@@ -68,8 +74,8 @@ export const formatEspArgv = ({
 ];
 
 /**
- * The removable-media path is used because it needs no entry in the firmware's NVRAM, which may be full or locked. GRUB
- * is written before shim, because a new shim may refuse an old GRUB.
+ * The removable-media path also works without an entry in the firmware's NVRAM, which may be full or locked. GRUB is
+ * written before shim, because a new shim may refuse an old GRUB.
  */
 const espFiles: Readonly<Record<string, string>> = {
   "EFI/BOOT/grubx64.efi": "grubx64.efi",
@@ -95,12 +101,6 @@ async function readSectors(
   const core = await host.files.read(`${bootFiles}/core.img`);
   if (!core.ok) return core;
   return patchBiosBootImages(boot.value, core.value, step.biosStartBytes + offset, step.biosSizeBytes / 2);
-}
-
-async function containsBytesAt(host: Host, path: string, offset: number, bytes: Uint8Array): Promise<boolean> {
-  const skip = offset === 0 ? [] : [`--ignore-initial=0:${offset}`];
-  const argv = ["cmp", "--silent", ...skip, `--bytes=${bytes.length}`, "-", path];
-  return (await host.exec({ argv, stdin: bytes })).exitCode === 0;
 }
 
 async function hasBootCode(
@@ -195,6 +195,14 @@ async function refreshBootCode(
   const pointer = sectors.value.bootCode.subarray(GRUB_KERNEL_SECTOR_OFFSET, GRUB_KERNEL_SECTOR_OFFSET + 8);
   const isFirstInUse = await containsBytesAt(host, step.device.path, GRUB_KERNEL_SECTOR_OFFSET, pointer);
   return writeBootCode(host, step, bootFiles, isFirstInUse ? second : first);
+}
+
+/** The flag is missing on disks that an earlier release installed. */
+async function restoreActiveFlag(host: Host, { device }: InstallBootloaderStep): Promise<Result<void, AppError>> {
+  if (await hasActiveFlag(host, device.path)) return ok(undefined);
+  const confirmed = await verifyDeviceIdentities(host, [device]);
+  const written = confirmed.ok ? await writeActiveFlag(host, device.path) : confirmed;
+  return written.ok ? flushAndSettleDevice(host, device.path) : written;
 }
 
 async function writeEsp(host: Host, step: InstallBootloaderStep, bootFiles: string): Promise<Result<void, AppError>> {

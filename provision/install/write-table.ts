@@ -9,6 +9,7 @@ import { verifyDeviceIdentities } from "../../disks/run-steps.ts";
 import { BOOT_ENV_PATH, decodeBootEnv, createInitialBootEnv } from "../../boot/bootenv.ts";
 import { writeEspBootEnv } from "../../boot/esp.ts";
 import { ok } from "../../lib/core/result.ts";
+import { writeActiveFlag } from "./active-flag.ts";
 import {
   ddFromStdinArgv,
   partitionPathByUuid,
@@ -136,6 +137,8 @@ async function makeBootable(step: MakeBootableStep, { host }: StepContext): Prom
       step.disks.length === 1 ? relabelArgv(device.path) : withoutKernelReread(relabelArgv(device.path)),
     );
     if (!renamed.ok) return renamed;
+    const flagged = await writeActiveFlag(host, device.path);
+    if (!flagged.ok) return flagged;
     const settled = await flushAndSettleDevice(host, device.path);
     if (!settled.ok) return settled;
   }
@@ -161,5 +164,6 @@ export async function finishInterruptedInstall(
   const completed = await beforeRename();
   if (!completed.ok) return completed;
   const renamed = await runOrFail(host, withoutKernelReread(relabelArgv(`/dev/${parent}`)));
-  return renamed.ok ? ok(true) : renamed;
+  const flagged = renamed.ok ? await writeActiveFlag(host, `/dev/${parent}`) : renamed;
+  return flagged.ok ? ok(true) : flagged;
 }

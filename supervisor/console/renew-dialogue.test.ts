@@ -53,3 +53,10 @@ test("reports at the end whether anything was written", () => {
   expect(closingLine(true)).toStartWith("a was renewed");
   expect(closingLine(false)).toBe("a already has this release");
 });
+
+test("reports a change of the UEFI boot order, and a failure to change it", () => {
+  const closingLines = (result: object) =>
+    playDialogue([offer("a")], "renew a", responseInput({ node: "a", ...result })).lines;
+  expect(closingLines({ isChanged: false, isBootOrderChanged: true })[1]).toContain("first in the UEFI boot order");
+  expect(closingLines({ isChanged: true, warning: "no boot entry" })[1]).toBe("warning: no boot entry");
+});

@@ -2,6 +2,7 @@
  * Pure state machine for the key `w` in the rescue menu of the boot media. The operator picks an installed node to
  * renew (replace its system and keep its data), sees the old and new release, and confirms.
  */
+import { formatWarningLine } from "../node/bootstrap-status.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { InstallationWithRenewalPlan, OsRenewalResult } from "../first-boot/renew-system.ts";
 import type { DialogueInput, DialogueStep } from "./dialogue.ts";
@@ -89,7 +90,10 @@ function promptForConfirmation({ disks, plan }: InstallationWithRenewalPlan): Os
   };
 }
 
-const reportOutcome = ({ node, isChanged }: OsRenewalResult): OsRenewalDialogueStep =>
-  isChanged
-    ? endDialogue(`${node} was renewed; remove the boot media and reboot the machine`)
-    : endDialogue(`${node} already has this release`, NOTHING_CHANGED_MESSAGE);
+function reportOutcome({ node, isChanged, isBootOrderChanged, warning }: OsRenewalResult): OsRenewalDialogueStep {
+  const warnings = warning === undefined ? [] : formatWarningLine(warning).split("\n");
+  if (isChanged) return endDialogue(`${node} was renewed; remove the boot media and reboot the machine`, ...warnings);
+  const changes =
+    isBootOrderChanged === true ? "its disk is now first in the UEFI boot order" : NOTHING_CHANGED_MESSAGE;
+  return endDialogue(`${node} already has this release`, changes, ...warnings);
+}

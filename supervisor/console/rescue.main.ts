@@ -11,6 +11,7 @@ import { version } from "../../lib/core/version.ts";
 import { readDiskInventory } from "../../disks/read-inventory.ts";
 import { createRealHost } from "../../lib/host/real.ts";
 import { unlockLuksVolumeAndRebindTpm } from "../../luks/volumes.ts";
+import { registerUefiBootEntries } from "../../boot/uefi/register.ts";
 import { createOsRenewalExecutors } from "../../provision/renew/run-steps.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { tryReadBootFacts } from "../node/machine.ts";
@@ -108,13 +109,14 @@ async function executeRenewRequest(
   const state = await openState(live.paths);
   if (!state.ok) return state;
   const requester = { kind: "console" } as const;
-  const ports = {
+  const ports: SystemRenewalDependencies = {
     ...live,
     openState,
     requester,
     state: state.value,
     medium: medium.value,
     executors: createOsRenewalExecutors(),
+    registerBootEntries: (registration) => registerUefiBootEntries(live.host, registration),
   };
   try {
     return await (request.do === "list"

@@ -14,6 +14,7 @@ import { createInMemoryState } from "../../state/open.ts";
 import { getRecordedInventory } from "../../test/machines/machines.ts";
 import { derivePartitionUuids } from "../../boot/uuids.ts";
 import { createSeedReader } from "../../provision/seed/read.ts";
+import { addFakeFirmware } from "../../test/support/fake-firmware.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { type FakeMedium, fakeMediaHostFiles, fakeMediaPrograms } from "../../test/support/fake-media.ts";
 import { runBootstrap } from "./bootstrap.ts";
@@ -38,6 +39,7 @@ function createLiveSystem(
   const plugged = new Map(Object.entries(media ?? { "/dev/sdb1": unrelatedUsbDrive }));
   let faulty = broken;
   const done: string[] = [];
+  const espUuids = new Map<string, string>();
   const host = fakeHost({
     keptEtc: null,
     files: {
@@ -54,15 +56,17 @@ function createLiveSystem(
   const executor: StepExecutor<InstallStep> = {
     argv: () => [],
     check: async ({ id }) => ok(done.includes(id) ? "done" : "todo"),
-    run: async ({ id, kind }) => {
-      if (kind === faulty) return fail("tool", "sfdisk failed: it is write-protected");
-      done.push(id);
+    run: async (step) => {
+      if (step.kind === faulty) return fail("tool", "sfdisk failed: it is write-protected");
+      if (step.kind === "install:loader") espUuids.set(step.device.path, step.espPartUuid);
+      done.push(step.id);
       return ok(undefined);
     },
   };
   const kinds = [
     "disk:wipe",
     "install:partition",
+    "install:arrays",
     "install:slot",
     "install:loader",
     "install:state",
@@ -88,8 +92,10 @@ function createLiveSystem(
   const rebooted = (): boolean => host.calls.some((call) => call === "exec systemctl --no-block reboot");
   return {
     services,
+    host,
     state,
     done,
+    espUuids,
     rebooted,
     put: (path: string, text: string) => {
       host.put(path, text);
@@ -304,5 +310,37 @@ describe("a live system", () => {
     const system = createLiveSystem(`${installDocument}api: {enabled: true}\n`);
     expect(await runBootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(0);
     expect(system.rebooted()).toBe(true);
+  });
+});
+
+describe("a live system on a UEFI machine", () => {
+  function createUefiSystem(document: string, broken?: InstallStep["kind"]) {
+    const system = createLiveSystem(document, broken);
+    const firmware = addFakeFirmware(system.host, (path) => system.espUuids.get(path) ?? "");
+    return { ...system, firmware, run: () => runBootstrap({ ...system.services, readInventory: readLargeDisks }) };
+  }
+
+  test("puts both disks of a mirror before network boot", async () => {
+    const system = createUefiSystem("role: single\ninstall: {disk: {serial: A}, mirror: {serial: B}}\n");
+    expect([await system.run(), system.espUuids.size, system.status()?.message]).toEqual([
+      0,
+      2,
+      "installed; rebooting from the disk",
+    ]);
+    expect(system.firmware.listTargets()).toEqual([...system.espUuids.values(), "PXE"]);
+  });
+
+  test("leaves the boot order alone if the installation fails", async () => {
+    const system = createUefiSystem(installDocument, "install:boot");
+    expect([await system.run(), system.firmware.listTargets()]).toEqual([1, ["PXE"]]);
+  });
+
+  test("succeeds and reboots with a warning if the firmware refuses the entry", async () => {
+    const system = createUefiSystem(installDocument);
+    system.firmware.fault = "full";
+    expect([await system.run(), system.rebooted()]).toEqual([0, true]);
+    expect(system.state.operations.list()).toMatchObject([{ phase: "succeeded" }]);
+    expect(system.status()?.message).toBe("installed; rebooting from the disk in 30 seconds");
+    expect(system.status()?.warnings?.at(-1)).toMatch(/first in the UEFI boot order: .*No space left.*firmware setup/s);
   });
 });

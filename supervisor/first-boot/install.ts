@@ -9,7 +9,8 @@ import type { InstallImageSource } from "../../provision/install/model.ts";
 import type { InstallPlan } from "../../provision/install/plan.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import type { ValidatedBootstrapDocument } from "./load-document.ts";
-import { fail } from "../../lib/core/app-error.ts";
+import { isUefiBoot, registerUefiBootEntries } from "../../boot/uefi/register.ts";
+import { fail, formatError } from "../../lib/core/app-error.ts";
 import { readConfigCaFromCmdline } from "../../config/find-document.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { SITE_CA_PATH } from "../../lib/core/paths.ts";
@@ -55,18 +56,39 @@ export async function installFromLive(services: BootstrapServices): Promise<Boot
   if (!run.ok) return bootstrapFailure(run.error);
   const installed = await install(services, obtained.value, run.value);
   if (!installed.ok) return bootstrapFailure(installed.error, run.value);
+  const disks = installed.value.steps
+    .flatMap((step) => (step.kind === "install:boot" ? step.disks : []))
+    .map(({ device, espPartUuid }) => ({ path: device.path, espPartUuid }));
+  // The entry comes last, so that the firmware never prefers a half-installed disk to the installer.
+  const registered = await registerUefiBootEntries(services.host, { disks, removesStaleEntries: true });
   run.value.succeed();
-  reporter.emit({ state: "done", message: "installed; rebooting from the disk" });
-  await reporter.flush();
-  await services.host.exec({ argv: ["systemctl", "--no-block", "reboot"] });
+  const warning = registered.ok ? undefined : formatError(registered.error);
+  await rebootLiveSystem(services, "installed; rebooting from the disk", warning);
   return { ok: true };
+}
+
+const WARNING_DISPLAY_MS = 30_000;
+
+/** Reports success and reboots. A warning delays the reboot, because the live system's log does not survive it. */
+export async function rebootLiveSystem(
+  { host, reporter, signal }: BootstrapServices,
+  message: string,
+  warning: string | undefined,
+): Promise<void> {
+  if (warning !== undefined) reporter.warn(warning);
+  const delay = warning === undefined ? "" : ` in ${WARNING_DISPLAY_MS / 1000} seconds`;
+  reporter.emit({ state: "done", message: `${message}${delay}` });
+  await reporter.flush();
+  if (warning !== undefined) await host.clock.sleep(WARNING_DISPLAY_MS, signal);
+  // A reboot would replace a power-off that was requested during the delay.
+  if (signal?.aborted !== true) await host.exec({ argv: ["systemctl", "--no-block", "reboot"] });
 }
 
 async function install(
   services: BootstrapServices,
   obtained: ValidatedBootstrapDocument,
   run: OperationHandle,
-): Promise<Result<void, AppError>> {
+): Promise<Result<InstallPlan, AppError>> {
   const { host, state, reporter, paths } = services;
   reporter.emit({ state: "running", message: "inspecting the machine" });
   await unmountInstallLeftovers(host);
@@ -92,7 +114,7 @@ async function install(
     documentText: obtained.found.text,
     operation: run.id,
   });
-  return runBootstrapSteps(services, {
+  const executed = await runBootstrapSteps(services, {
     run,
     steps: plan.steps,
     executors: services.installExecutors(carryOver),
@@ -106,6 +128,7 @@ async function install(
       if (isLast && readWipeOwnConsent(state)?.disks !== undefined) consumeWipeOwnConsent(state, host.clock.nowMs());
     },
   });
+  return executed.ok ? planned : executed;
 }
 
 /**
@@ -146,10 +169,8 @@ export async function inspectAndPlanInstall(
   return ok(plan);
 }
 
-/** Detects UEFI or BIOS. The kernel creates /sys/firmware/efi only if it was booted by UEFI. */
 export async function detectFirmwareType(host: Pick<Host, "files">): Promise<FirmwareType> {
-  const efi = await host.files.stat("/sys/firmware/efi");
-  return efi.ok && efi.value !== null ? "uefi" : "bios";
+  return (await isUefiBoot(host)) ? "uefi" : "bios";
 }
 
 /** Locates the OS image that this live system runs, which is also the image it installs. */

@@ -2,6 +2,7 @@
  * Rewrites the OS of an installed node from a live system (docs/guides/renew.md). The rescue menu and `corium.renew=` both use
  * it.
  */
+import type { UefiRegistration } from "../../boot/uefi/register.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
@@ -46,6 +47,8 @@ export interface SystemRenewalDependencies extends InstalledStateReadDependencie
   readonly medium: BootMediaRelease;
   readonly readInventory: () => Promise<Result<DiskInventory, AppError>>;
   readonly executors: StepExecutorsByKind<OsRenewalStep>;
+  /** Tests that use a real host replace this function, so that they never change that host's firmware. */
+  readonly registerBootEntries: (registration: UefiRegistration) => Promise<Result<boolean, AppError>>;
   readonly report: (message: string) => void;
 }
 
@@ -57,8 +60,11 @@ export interface InstallationWithRenewalPlan {
 
 export interface OsRenewalResult {
   readonly node: string;
-  /** False if the installation was already up to date and nothing was written. */
+  /** False if the installation was already up to date and nothing was written to its disks. */
   readonly isChanged: boolean;
+  readonly isBootOrderChanged?: boolean;
+  /** The reason why the firmware's boot order could not be set. */
+  readonly warning?: string;
 }
 
 /** Lists the installations on this machine with their renewal plans, without writing to their disks. */
@@ -140,7 +146,15 @@ async function executeRenewal(
       if (message !== undefined) report(message);
     },
   });
-  return done.ok ? ok({ node, isChanged }) : done;
+  if (!done.ok) return done;
+  const disks = steps.flatMap((step) =>
+    step.kind === "install:loader" ? [{ path: step.device.path, espPartUuid: step.espPartUuid }] : [],
+  );
+  const registered = await ports.registerBootEntries({ disks, removesStaleEntries: false });
+  const firmware = registered.ok
+    ? { isBootOrderChanged: registered.value }
+    : { warning: formatError(registered.error) };
+  return ok({ node, isChanged, ...firmware });
 }
 
 async function prepareRenewal(

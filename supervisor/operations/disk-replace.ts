@@ -15,6 +15,7 @@ import { ok } from "../../lib/core/result.ts";
 import { describeDiskIdentity } from "../../disks/describe.ts";
 import { readSystemMirror } from "../../boot/mirror/read.ts";
 import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
+import { registerUefiBootEntries } from "../../boot/uefi/register.ts";
 import { executeSteps } from "../../provision/machine/execute.ts";
 import {
   planSystemDiskReplaceRequest,
@@ -180,11 +181,23 @@ async function executeReplacement(
       onStep: run.onStep,
       onMessage: run.report,
     });
-    recordOutcome(ports, run, replacement, result);
+    const rebuild = plan.steps.find((step) => step.kind === "mirror:rebuild");
+    const warning =
+      result.ok && rebuild !== undefined ? await registerMirrorDisks(host, rebuild.installation) : undefined;
+    recordOutcome(ports, run, replacement, result, warning);
   } catch (thrown) {
     // The database is unavailable or was closed by a stopping daemon. The next daemon resumes the operation.
     ports.emit(`disk replacement: ${thrown instanceof Error ? thrown.message : String(thrown)}`);
   }
+}
+
+/** Gives both disks of the system mirror a UEFI boot entry. Returns a warning if the firmware does not allow it. */
+async function registerMirrorDisks(host: Host, installation: string): Promise<string | undefined> {
+  const mirror = await readSystemMirror(host, installation);
+  if (!mirror.ok) return `failed to update the UEFI boot order: ${mirror.error.message}`;
+  const disks = mirror.value.disks.filter(({ isInSync }) => isInSync);
+  const registered = await registerUefiBootEntries(host, { disks, removesStaleEntries: true });
+  return registered.ok ? undefined : `${registered.error.message}; ${registered.error.hint}`;
 }
 
 function recordOutcome(
@@ -192,6 +205,7 @@ function recordOutcome(
   run: OperationHandle,
   replacement: DiskReplacement,
   result: Result<unknown, AppError>,
+  warning?: string,
 ): void {
   const atMs = host.clock.nowMs();
   const { id, array, old, new: next } = replacement;
@@ -214,7 +228,8 @@ function recordOutcome(
   if (result.ok) {
     const oldDiskName = old.sizeBytes === 0 ? (old.serial ?? old.byPath ?? "a disk") : describeDiskIdentity(old);
     const message = `array ${array}: replaced ${oldDiskName} with ${describeDiskIdentity(next)}`;
-    return run.succeed({ kind: "disk-replaced", severity: "info", message });
+    if (warning === undefined) return run.succeed({ kind: "disk-replaced", severity: "info", message });
+    return run.succeed({ kind: "disk-replaced", severity: "warning", message: `${message}, but ${warning}` });
   }
   const failureReason = formatError(result.error);
   const [message = ""] = failureReason.split("\n");

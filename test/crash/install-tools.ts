@@ -213,7 +213,9 @@ export function createFakeInstallTools(machine: SimulatedBlockLayer): FakeBlockT
       const device = machine.find(to);
       const content = readContent(machine, fake, request, option(argv, "if") ?? "-");
       if (device === undefined || content === undefined) return failedExecResult("dd: failed to open");
-      writeDeviceArea(device, "raw", { value: textOf(content), torn: TORN_WRITE });
+      // A write at an offset leaves the start of the device as it is.
+      const seek = option(argv, "seek");
+      writeDeviceArea(device, seek === undefined ? "raw" : `raw+${seek}`, { value: textOf(content), torn: TORN_WRITE });
       flushAtToolExit(machine, device, fake);
       return "";
     },

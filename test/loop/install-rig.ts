@@ -174,6 +174,7 @@ export function createLoopHost(
     calls += 1;
     if (calls > dieAt) throw new SimulatedPowerLoss();
     const [program, ...rest] = request.argv;
+    if (program === "efibootmgr") throw new Error("a test must not touch the firmware of the machine that runs it");
     const done = async (stdout = ""): Promise<ExecResult> => ({
       ...(await real.exec({ argv: ["true"] })),
       argv: request.argv,
@@ -335,3 +336,7 @@ export const readSectorsWritten = (device: LoopDevice): number =>
       .trim()
       .split(/\s+/)[6],
   );
+
+/** Returns the first byte of the MBR's protective entry and of the entry after it. */
+export const readMbrActiveFlags = ({ path }: LoopDevice): readonly number[] =>
+  [446, 462].map((offset) => Number(runOrThrow("od", "-An", "-tu1", `-j${offset}`, "-N1", path)));

@@ -28,6 +28,7 @@ import {
   createFakeBootMedia,
   fakeMediaDirectory,
   MIB,
+  readMbrActiveFlags,
   readSectorsWritten,
   readPartitionTable,
 } from "./install-rig.ts";
@@ -45,6 +46,7 @@ const nodesOf = (device: LoopDevice): readonly string[] => readPartitionTable(de
 
 /** Checks the bootloader files on a disk's ESP and returns the installation ID in its boot environment. */
 function checkBootloader(device: LoopDevice): string {
+  expect(readMbrActiveFlags(device)).toEqual([0, 0x80]);
   const scratch = createScratchDirectory();
   runOrThrow("mcopy", "-s", "-n", "-i", nodesOf(device)[1] ?? "", "::/*", `${scratch}/`);
   const env = decodeBootEnv(readFileSync(join(scratch, "corium/env")));

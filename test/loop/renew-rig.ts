@@ -121,6 +121,7 @@ export const createRenewalPorts = (
   openState: async (paths) => openState(paths),
   readInventory: () => readLoopInventory(devices),
   executors: createOsRenewalExecutors(from.image.directory),
+  registerBootEntries: async () => ({ ok: true, value: false }),
   report: () => undefined,
 });
 

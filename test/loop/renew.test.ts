@@ -8,6 +8,8 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { BootSlot } from "../../boot/bootenv.ts";
 import { decodeSlotEnv } from "../../boot/bootenv.ts";
+import type { UefiRegistration } from "../../boot/uefi/register.ts";
+import { fail } from "../../lib/core/app-error.ts";
 import { k0sMinorOf } from "../../lib/bundle/model.ts";
 import { createRealHost } from "../../lib/host/real.ts";
 import type { BootMediaRelease } from "../../provision/renew/model.ts";
@@ -21,6 +23,8 @@ import {
   simulateReboot,
   fakeBootFilesDirectory,
   detachInstallDisks,
+  readMbrActiveFlags,
+  readPartitionTable,
   removeFakeBootMedia,
   createLoopHost,
   SimulatedPowerLoss,
@@ -139,6 +143,27 @@ function expectToBoot(device: LoopDevice, slot: BootSlot, { image, version }: Bo
 const k0sAhead = (minors: number): string => `v1.${(k0sMinorOf(k0s) ?? 0) + minors}.0+k0s.0`;
 
 describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", () => {
+  test(
+    "adds a missing active flag to the MBR, and only warns if the firmware refuses a boot entry",
+    async () => {
+      const device = node();
+      runOrThrow("dd", "if=/dev/zero", `of=${device.path}`, "bs=1", "seek=462", "count=16", "conv=notrunc,fsync");
+      simulateReboot([device]);
+      const registrations: UefiRegistration[] = [];
+      const registerBootEntries = async (registration: UefiRegistration) => {
+        registrations.push(registration);
+        return fail("uefi-entry", "refused");
+      };
+      const renewed = await renewInstalledOs({ ...createRenewalPorts([device], next), registerBootEntries }, "LOOP");
+      expect(renewed).toMatchObject({ ok: true, value: { isChanged: true, warning: "refused" } });
+      const espPartUuid = readPartitionTable(device)[1]?.uuid.toLowerCase() ?? "";
+      expect(registrations).toEqual([{ disks: [{ path: device.path, espPartUuid }], removesStaleEntries: false }]);
+      expect(readMbrActiveFlags(device)).toEqual([0, 0x80]);
+      expectToBoot(device, "B", next);
+    },
+    LIMIT_MS,
+  );
+
   test(
     "writes only the other slot; a repeat writes nothing, and a later release goes to the first slot",
     async () => {
