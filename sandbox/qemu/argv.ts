@@ -156,7 +156,7 @@ export function buildQemuArgv(options: VmOptions, resources: QemuHostPathsAndAcc
   // speculative execution (NO_SPECULATION in the kernel's arch/x86/kernel/cpu/common.c), so the kernel skips page-table
   // isolation and retpolines. Under emulation they cost a fifth of each boot and protect nothing.
   argv.push("-accel", resources.accel === "tcg" ? "tcg,thread=multi" : "kvm");
-  argv.push("-cpu", resources.accel === "tcg" ? "Nehalem,model=28" : "host");
+  argv.push("-cpu", options.cpuModel ?? (resources.accel === "tcg" ? "Nehalem,model=28" : "host"));
   argv.push("-smp", String(options.cpus ?? 1), "-m", String(options.memoryMiB ?? 1024));
   argv.push(
     "-nodefaults",
@@ -170,9 +170,13 @@ export function buildQemuArgv(options: VmOptions, resources: QemuHostPathsAndAcc
   argv.push("-device", "virtio-rng-pci", "-rtc", `base=${options.clock ?? "utc"},clock=host`);
   argv.push("-qmp", `unix:${at("qmp")},server=on,wait=off`);
   argv.push("-chardev", `socket,id=tty0,path=${at("tty0")},server=on,wait=off,logfile=${quote(resources.consoleLog)}`);
-  argv.push("-serial", "chardev:tty0");
-  if (options.shell !== false)
-    argv.push("-chardev", `socket,id=tty1,path=${at("tty1")},server=on,wait=off`, "-serial", "chardev:tty1");
+  const hasConsole = options.hasSerialConsole !== false;
+  if (hasConsole) argv.push("-serial", "chardev:tty0");
+  if (options.shell !== false) {
+    argv.push("-chardev", `socket,id=tty1,path=${at("tty1")},server=on,wait=off`);
+    // `-serial` takes the first free port, so the shell would become ttyS0 on a VM without a console.
+    argv.push(...(hasConsole ? ["-serial", "chardev:tty1"] : ["-device", "isa-serial,index=1,chardev=tty1"]));
+  }
   if (options.canWatchdogReset === true) argv.push("-global", "ICH9-LPC.noreboot=off");
   if (options.isRebootExit === true) argv.push("-no-reboot");
   if (resources.firmwareCode !== undefined && resources.firmwareVars !== undefined)

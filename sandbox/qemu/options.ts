@@ -50,6 +50,8 @@ export interface VmOptions {
   readonly memoryMiB?: number;
   /** Defaults to 1, because two emulated VMs with two CPUs each stall one another on a two-CPU host. */
   readonly cpus?: number;
+  /** A QEMU CPU model such as `qemu64`, to use instead of one that can run Corium. */
+  readonly cpuModel?: string;
   /** Boots this kernel directly, bypassing the firmware's boot process. */
   readonly kernel?: { readonly path: string; readonly initrd?: string; readonly append: string };
   /** ISO images, and raw images attached as USB drives. */
@@ -88,6 +90,8 @@ export interface VmOptions {
    * 52:54:00:12:34:56.
    */
   readonly mac?: string;
+  /** If false, the VM has no ttyS0 and `vm.console` stays empty. The root shell is still on ttyS1. Defaults to true. */
+  readonly hasSerialConsole?: boolean;
   /** Adds a second serial port for the root shell (shell.ts). Defaults to true. */
   readonly shell?: boolean;
   /** Makes QEMU exit when the guest reboots, which `vm.waitExit` can wait for. */
