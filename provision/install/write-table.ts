@@ -9,7 +9,7 @@ import { verifyDeviceIdentities } from "../../disks/run-steps.ts";
 import { BOOT_ENV_PATH, decodeBootEnv, createInitialBootEnv } from "../../boot/bootenv.ts";
 import { writeEspBootEnv } from "../../boot/esp.ts";
 import { ok } from "../../lib/core/result.ts";
-import { writeActiveFlag } from "./active-flag.ts";
+import { hasActiveFlag, writeActiveFlag } from "./active-flag.ts";
 import {
   ddFromStdinArgv,
   partitionPathByUuid,
@@ -159,7 +159,13 @@ export async function finishInterruptedInstall(
   const parent = (await host.exec({ argv, timeoutMs: ONE_MINUTE_MS })).stdout.trim();
   if (!/^[\w!.-]+$/.test(parent)) return ok(false);
   const dump = await host.exec({ argv: ["sfdisk", "--json", `/dev/${parent}`], timeoutMs: ONE_MINUTE_MS });
-  if (dump.exitCode !== 0 || isComplete(dump)) return ok(false);
+  if (dump.exitCode !== 0) return ok(false);
+  if (isComplete(dump)) {
+    // Power may also have been lost between the rename and the write of the active flag.
+    if (await hasActiveFlag(host, `/dev/${parent}`)) return ok(false);
+    const restored = await writeActiveFlag(host, `/dev/${parent}`);
+    return restored.ok ? ok(false) : restored;
+  }
   // Finish the earlier work before the rename, or an unusable boot environment would never be repaired.
   const completed = await beforeRename();
   if (!completed.ok) return completed;

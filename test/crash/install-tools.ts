@@ -2,6 +2,7 @@
  * Fakes sfdisk, dd, cp, mount and the other commands that an installation calls in addition to those of disks/, on the
  * simulated block layer.
  */
+import { MBR_ACTIVE_ENTRY_OFFSET } from "../../boot/loader.ts";
 import type { ExecRequest, ExecResult } from "../../lib/core/ports.ts";
 import type { FakeHost, FakeNode, FakeProgram } from "../support/fake-host.ts";
 import type {
@@ -96,6 +97,7 @@ function writeTable(
     disk?.write(name, { value });
     // A new MBR overwrites everything else in its sector.
     if (name === "0:pmbr" && isNew) disk?.write("0:raw", { value: null });
+    if (name === "0:pmbr") disk?.write(`0:raw+${MBR_ACTIVE_ENTRY_OFFSET}`, { value: null });
     disk?.flush();
   }
 }
@@ -173,12 +175,13 @@ function readContent(
   fake: FakeHost,
   request: ExecRequest,
   path: string,
+  area = "raw",
 ): Uint8Array | undefined {
   const { stdin = "" } = request;
   if (path === "-") return typeof stdin === "string" ? bytesOf(stdin) : stdin instanceof Uint8Array ? stdin : undefined;
   const device = machine.find(path);
   if (device === undefined) return fake.node(path)?.content;
-  const raw = readDeviceArea(device, "raw");
+  const raw = readDeviceArea(device, area);
   return typeof raw === "string" ? bytesOf(raw) : undefined;
 }
 
@@ -220,7 +223,9 @@ export function createFakeInstallTools(machine: SimulatedBlockLayer): FakeBlockT
       return "";
     },
     cmp: (request, fake) => {
-      const [a, b] = request.argv.slice(-2).map((path) => readContent(machine, fake, request, path));
+      const offset = option(request.argv, "--ignore-initial")?.split(":")[1];
+      const area = offset === undefined ? "raw" : `raw+${offset}`;
+      const [a, b] = request.argv.slice(-2).map((path) => readContent(machine, fake, request, path, area));
       if (a === undefined || b === undefined) return { exitCode: 2 };
       const bytes = Number(option(request.argv, "--bytes") ?? Number.POSITIVE_INFINITY);
       return { exitCode: textOf(a).slice(0, bytes) === textOf(b).slice(0, bytes) ? 0 : 1 };
