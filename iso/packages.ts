@@ -52,6 +52,8 @@ export const IMAGE_PACKAGES = [
   // RAUC verifies an upgrade bundle's signature and writes the bundle to the inactive slot.
   "rauc",
   "rauc-service",
+  // OpenSSL checks the certificate chain of a release index, with the rules that RAUC applies to bundles.
+  "openssl",
   // Without apparmor_parser, containerd confines no pods and rejects those that request a profile.
   "apparmor",
   "libstdc++6",

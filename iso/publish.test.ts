@@ -3,7 +3,8 @@
  * writes.
  */
 import { afterAll, expect, test } from "bun:test";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { verify } from "node:crypto";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createReleaseSigningKey } from "../test/support/releases.ts";
@@ -45,4 +46,17 @@ test.each<[string, Readonly<Record<string, string>>, readonly string[], string]>
 test("an empty directory withdraws every release", () => {
   const output = writeSignedReleaseIndex([mkdtempSync(join(root, "site-")), ...signed, "--days", "2"], 0);
   expect(output).toEndWith("index.json is valid until 1970-01-03T00:00:00.000Z and lists\n  no releases\n");
+});
+
+test("adds the certificates beside the fields that earlier releases verify, and never the private key", () => {
+  const directory = mkdtempSync(join(root, "site-"));
+  const both = put("both.pem", `${ours.privateKey}\n${ours.certificate}\n${other.certificate}`);
+  writeSignedReleaseIndex([directory, "--signing-key", both, "--signing-cert", both], 0);
+  const { index, signature, ...added } = JSON.parse(readFileSync(join(directory, "index.json"), "utf8")) as {
+    index: unknown;
+    signature: string;
+  };
+  expect(added).toEqual({ certificates: [ours.certificate.trim(), other.certificate.trim()] });
+  const signedBytes = Buffer.from(`corium index\n${JSON.stringify(index)}`);
+  expect(verify("sha256", signedBytes, ours.certificate, Buffer.from(signature, "base64"))).toBe(true);
 });

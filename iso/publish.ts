@@ -45,12 +45,12 @@ function listBundles(directory: string): readonly IndexedRelease[] {
  * Reads the signing key and checks that it matches the certificate. With the wrong key, publishing would succeed but
  * every node would reject the index.
  */
-function readKey(keyFile: string, certificateFile: string): string {
+function readSigner(keyFile: string, certificateFile: string): { readonly key: string; readonly certificate: string } {
   const [key = "", certificate = ""] = [keyFile, certificateFile].map((path) =>
     read(path, "pass the key that signed the bundles with --signing-key and --signing-cert"),
   );
   try {
-    if (new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key))) return key;
+    if (new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key))) return { key, certificate };
   } catch {
     throw new BuildError(
       `${keyFile} and ${certificateFile} must be an unencrypted private key and a certificate in PEM format`,
@@ -88,12 +88,12 @@ export function writeSignedReleaseIndex(args: readonly string[], nowMs: number):
   if (days < 1 || days > MAX_DAYS)
     throw new BuildError(`--days must be between 1 and ${MAX_DAYS}, got '${values.days}'`);
   const releases = listBundles(directory);
-  const key = readKey(
+  const { key, certificate } = readSigner(
     keyFile ?? join(DEVELOPMENT_KEYS, "key.pem"),
     certificateFile ?? join(DEVELOPMENT_KEYS, "cert.pem"),
   );
   const [issuedAt, expiresAt] = [new Date(nowMs).toISOString(), new Date(nowMs + days * 86_400_000).toISOString()];
-  const text = signReleaseIndex({ format: 1, issuedAt, expiresAt, releases }, key);
+  const text = signReleaseIndex({ format: 1, issuedAt, expiresAt, releases }, key, certificate);
   if (Buffer.byteLength(text) > MAX_RELEASE_INDEX_BYTES) {
     throw new BuildError(
       `the index would be ${Buffer.byteLength(text)} bytes and exceed the ${MAX_RELEASE_INDEX_BYTES} bytes that a node accepts; remove some bundles`,

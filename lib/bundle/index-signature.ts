@@ -1,6 +1,6 @@
 /**
- * Signs and verifies the release index file, `{ index, signature }`. Both are in one file so that a mirror never has
- * one without the other.
+ * Signs and verifies the release index file, `{ index, signature, certificates }`. They are in one file so that a mirror
+ * never has one without the others. Earlier releases neither write nor read `certificates`.
  */
 import { sign, verify, X509Certificate } from "node:crypto";
 import * as z from "zod";
@@ -8,6 +8,7 @@ import { type AppError, fail } from "../core/app-error.ts";
 import { parseJson } from "../core/json.ts";
 import { ok, type Result } from "../core/result.ts";
 import { releaseIndexSchema, type ReleaseIndex } from "./index-model.ts";
+import { findPemCertificates, type SignerChain } from "./signer-chain.ts";
 
 /** The clocks of publisher and node may differ by this much. */
 const SKEW_MS = 86_400_000;
@@ -17,43 +18,47 @@ const signedBytes = (index: unknown): Buffer => Buffer.from(`corium index\n${JSO
 
 /**
  * Returns the text of a signed index file. `privateKey` is PEM, and the signature is base64-encoded DER of ECDSA with
- * SHA-256.
+ * SHA-256. `chain` is PEM too: the key's certificate, followed by any intermediate CAs.
  */
-export function signReleaseIndex(index: ReleaseIndex, privateKey: string): string {
+export function signReleaseIndex(index: ReleaseIndex, privateKey: string, chain = ""): string {
   const signature = sign("sha256", signedBytes(index), privateKey).toString("base64");
-  return `${JSON.stringify({ index, signature }, undefined, 2)}\n`;
+  const certificates = findPemCertificates(chain);
+  return `${JSON.stringify({ index, signature, ...(certificates.length > 0 && { certificates }) }, undefined, 2)}\n`;
 }
 
 export interface ReleaseIndexTrust {
   /** The PEM certificates whose keys are trusted to sign the index. */
   readonly keyring: string;
+  /** Checks that a signing certificate leads to a CA in the keyring. */
+  readonly verifyChain: (chain: SignerChain) => Promise<Result<void, AppError>>;
   readonly nowMs: number;
   /** The `issuedAt` of the last index that was accepted from this source. */
   readonly lastIssuedAt?: string | undefined;
 }
 
-const envelopeSchema = z.object({ index: z.unknown(), signature: z.string().min(1) });
+const envelopeSchema = z.object({
+  index: z.unknown(),
+  signature: z.string().min(1),
+  certificates: z.array(z.string()).catch([]),
+});
+type Envelope = z.infer<typeof envelopeSchema>;
 
 /**
  * Verifies a signed index file and returns the index. Its content is interpreted only after the signature has been
  * checked.
  */
-export function verifyReleaseIndex(text: string, trust: ReleaseIndexTrust): Result<ReleaseIndex, AppError> {
+export async function verifyReleaseIndex(
+  text: string,
+  trust: ReleaseIndexTrust,
+): Promise<Result<ReleaseIndex, AppError>> {
   const envelope = envelopeSchema.safeParse(parseJson(text)).data;
   if (envelope === undefined) {
     return fail("index-unsigned", "the file is not a signed release index", {
       hint: "create an index with ./dev publish",
     });
   }
-  if (!isSignedBy(trust.keyring, envelope)) {
-    return fail(
-      "index-signature",
-      "the release index was modified, or signed with a key that this image does not trust",
-      {
-        hint: "sign the index with the key that signs the bundles",
-      },
-    );
-  }
+  const signed = await verifySignature(envelope, trust);
+  if (!signed.ok) return signed;
   const parsed = releaseIndexSchema.safeParse(envelope.index);
   if (!parsed.success) {
     const where = parsed.error.issues[0]?.path.join(".") ?? "";
@@ -64,16 +69,29 @@ export function verifyReleaseIndex(text: string, trust: ReleaseIndexTrust): Resu
   return checkTimes(parsed.data, trust);
 }
 
-function isSignedBy(keyring: string, { index, signature }: z.infer<typeof envelopeSchema>): boolean {
-  const certificates = keyring.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
-  return certificates.some((pem) => {
-    try {
-      return verify("sha256", signedBytes(index), new X509Certificate(pem).publicKey, Buffer.from(signature, "base64"));
-    } catch {
-      // The JSON is nested too deeply to serialize, or the signature is not valid DER.
-      return false;
-    }
+/** Accepts a key that is in the keyring, or whose certificate in the index leads to a CA in the keyring. */
+async function verifySignature(envelope: Envelope, trust: ReleaseIndexTrust): Promise<Result<void, AppError>> {
+  if (findPemCertificates(trust.keyring).some((pem) => isSignedBy(pem, envelope))) return ok(undefined);
+  const message = "the release index was modified, or signed with a key that this image does not trust";
+  const [signer, ...intermediates] = findPemCertificates(envelope.certificates.join("\n"));
+  const issuedAt = releaseIndexSchema.pick({ issuedAt: true }).safeParse(envelope.index).data?.issuedAt;
+  if (signer === undefined || issuedAt === undefined || !isSignedBy(signer, envelope))
+    return fail("index-signature", message, { hint: "sign the index with the key that signs the bundles" });
+  const trusted = await trust.verifyChain({ signer, intermediates, signedAtMs: Date.parse(issuedAt) });
+  if (trusted.ok) return trusted;
+  return fail("index-signature", "the release index was signed with a key that this image does not trust", {
+    cause: trusted.error,
   });
+}
+
+function isSignedBy(certificate: string, { index, signature }: Envelope): boolean {
+  try {
+    const { publicKey } = new X509Certificate(certificate);
+    return verify("sha256", signedBytes(index), publicKey, Buffer.from(signature, "base64"));
+  } catch {
+    // The certificate or the signature is not valid DER, or the JSON is nested too deeply to serialize.
+    return false;
+  }
 }
 
 function checkTimes(index: ReleaseIndex, { nowMs, lastIssuedAt }: ReleaseIndexTrust): Result<ReleaseIndex, AppError> {

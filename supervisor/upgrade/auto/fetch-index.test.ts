@@ -1,7 +1,7 @@
 /**
  * Tests fetching the release index from a directory signed by `./dev publish` and served over real HTTPS on loopback.
  */
-import { afterAll, beforeEach, expect, test } from "bun:test";
+import { afterAll, beforeEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -14,7 +14,8 @@ import { formatError } from "../../../lib/core/app-error.ts";
 import { SITE_CA_PATH } from "../../../lib/core/paths.ts";
 import { createLegacyServerCertificate } from "../../../test/support/mint-server.ts";
 import { createInMemoryState } from "../../../state/open.ts";
-import { fakeHost } from "../../../test/support/fake-host.ts";
+import { issueSigningCertificate as issue, type TestSigningCertificate } from "../../../test/support/signing-pki.ts";
+import { type FakeProgram, fakeHost } from "../../../test/support/fake-host.ts";
 import { DAY_MS, sampleListedRelease, createReleaseSigningKey } from "../../../test/support/releases.ts";
 import { fetchAndCacheReleaseIndex } from "./fetch-index.ts";
 import { readCachedReleaseIndex } from "./records.ts";
@@ -55,12 +56,28 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-function open() {
+/** Runs the real OpenSSL on copies of the fake host's files. */
+const openssl: FakeProgram = async ({ argv, stdinText }, fake) => {
+  const copied: string[] = [];
+  for (const word of argv) {
+    const text = word.startsWith("/") ? await fake.files.readText(word) : undefined;
+    const copy = join(directory, `argument-${copied.length}`);
+    if (text?.ok === true) writeFileSync(copy, text.value);
+    copied.push(text?.ok === true ? copy : word);
+  }
+  const { exitCode, stderr } = Bun.spawnSync(copied, { stdin: Buffer.from(stdinText) });
+  return { exitCode, stderr: stderr.toString() };
+};
+
+function open(trusted = trustedSigner.certificate) {
   const files = {
-    [BUNDLE_KEYRING_FILE]: `${site.certificate}\n${trustedSigner.certificate}`,
+    [BUNDLE_KEYRING_FILE]: `${site.certificate}\n${trusted}`,
     [SITE_CA_PATH]: site.certificate,
   };
-  const node = { host: fakeHost({ files, http: realHttp, nowMs: NOW_MS }), state: createInMemoryState() };
+  const node = {
+    host: fakeHost({ files, programs: { openssl }, http: realHttp, nowMs: NOW_MS }),
+    state: createInMemoryState(),
+  };
   const look = async (source = SOURCE): Promise<string> => {
     const index = await fetchAndCacheReleaseIndex(node, source, sampleListedRelease("1.0.0"));
     return index.ok
@@ -125,4 +142,53 @@ test("reports a missing index and a server that the site CA does not trust", asy
   expect(await look(`${origin}/nothing`)).toMatch(/^source: .*\/nothing\/index.json responded with HTTP 404/);
   host.drop(SITE_CA_PATH);
   expect(await look()).toMatch(/^source: .*is not trusted/);
+});
+
+test("accepts an index of an earlier release, which has no certificates", async () => {
+  edit((text) => JSON.stringify({ ...(JSON.parse(text) as object), certificates: undefined }));
+  expect(await open().look()).toBe("corium-1.1.0-amd64.raucb");
+});
+
+const root = await issue("root", { isCa: true });
+const intermediate = await issue("intermediate", { isCa: true, issuer: root });
+const firstLeaf = await issue("releases", { issuer: root });
+const otherRoot = await issue("root", { isCa: true });
+
+describe.skipIf(Bun.which("openssl") === null)("with a CA in the keyring [needs openssl]", () => {
+  type Chain = readonly TestSigningCertificate[];
+  const fetchSignedBy = (chain: Chain, signedAtMs = NOW_MS): Promise<string> => {
+    const certificate = chain.map((each) => each.certificate).join("");
+    sign(signedAtMs, { privateKey: chain[0]?.privateKey ?? "", certificate });
+    return open(firstLeaf.certificate + root.certificate).look();
+  };
+
+  test.each<[string, () => Promise<Chain>]>([
+    ["a renewed certificate with a new key", async () => [await issue("releases", { issuer: root })]],
+    ["an intermediate CA", async () => [await issue("releases", { issuer: intermediate }), intermediate]],
+    [
+      "a certificate that expired after signing",
+      async () => [await issue("releases", { issuer: root, notAfterMs: NOW_MS - 1000 })],
+    ],
+  ])("accepts %s", async (_, createChain) => {
+    expect(await fetchSignedBy(await createChain(), NOW_MS - DAY_MS)).toBe("corium-1.1.0-amd64.raucb");
+  });
+
+  test.each<[string, () => Promise<Chain>, string]>([
+    ["another CA with the same name", async () => [await issue("x", { issuer: otherRoot }), otherRoot], "keyring"],
+    ["a missing intermediate CA", async () => [await issue("x", { issuer: intermediate })], "append intermediate CAs"],
+    ["an issuer that is no CA", async () => [await issue("x", { issuer: firstLeaf }), firstLeaf], "CN=releases"],
+    ["an expired certificate", async () => [await issue("x", { issuer: root, notAfterMs: 1000 })], "has expired"],
+    ["code signing only", async () => [await issue("x", { issuer: root, usages: ["codeSigning"] })], "key usage"],
+    ["a trusted certificate after its own", async () => [await issue("x"), firstLeaf], "'CN=x' is not in the keyring"],
+  ])("refuses %s, and names the cause", async (_, createChain, cause) => {
+    const outcome = await fetchSignedBy(await createChain());
+    expect(outcome).toMatch(/^index: .*does not trust/);
+    expect(outcome).toContain(cause);
+  });
+
+  test("refuses a trusted certificate whose key did not sign the index", async () => {
+    sign(NOW_MS, untrustedSigner);
+    edit((text) => JSON.stringify({ ...(JSON.parse(text) as object), certificates: [firstLeaf.certificate] }));
+    expect(await open(root.certificate).look()).toMatch(/^index: .*was modified, or signed with a key/);
+  });
 });

@@ -8,6 +8,7 @@ import {
 import { listNewerReleases } from "../../../lib/bundle/index-select.ts";
 import { verifyReleaseIndex } from "../../../lib/bundle/index-signature.ts";
 import { type InstalledRelease, BUNDLE_KEYRING_FILE } from "../../../lib/bundle/model.ts";
+import { verifySignerChain } from "../../../lib/bundle/verify-signer.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { Host } from "../../../lib/core/ports.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
@@ -35,7 +36,12 @@ export async function fetchAndCacheReleaseIndex(
   // Use the time floor so that setting the clock back cannot make an expired index valid again.
   const nowMs = Math.max(host.clock.nowMs(), state.meta.timeFloorMs());
   const lastIssuedAt = readCachedReleaseIndex(state, source)?.issuedAt;
-  const index = verifyReleaseIndex(text.value, { keyring: keyring.value, nowMs, lastIssuedAt });
+  const index = await verifyReleaseIndex(text.value, {
+    keyring: keyring.value,
+    verifyChain: (chain) => verifySignerChain(host, chain),
+    nowMs,
+    lastIssuedAt,
+  });
   if (!index.ok) return refuse(index.error);
   const releases = listNewerReleases(index.value.releases, running);
   const cached = { ...index.value, releases, source: url, fetchedAt: new Date(host.clock.nowMs()).toISOString() };
