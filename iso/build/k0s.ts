@@ -5,15 +5,8 @@
 import { chmodSync, copyFileSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { k0sVersionLock } from "../../k0s/lock.ts";
-import {
-  BuildError,
-  runCachedStage,
-  hashDirectoryTrees,
-  computeCacheKey,
-  runBuildTool,
-  logBuildProgress,
-  sha256File,
-} from "./run.ts";
+import { downloadVerifiedFile } from "./download.ts";
+import { BuildError, runCachedStage, hashDirectoryTrees, computeCacheKey, runBuildTool, sha256File } from "./run.ts";
 
 export interface K0sArtifact {
   /** The directory to copy over the root. */
@@ -29,8 +22,8 @@ interface K0sOptions {
   readonly version?: string;
   /** Accepts a file that is not listed in k0s/k0s.lock.json. For development only. */
   readonly takesUnlocked?: boolean;
-  /** The download timeout. By default there is none. */
-  readonly limitSeconds?: number;
+  /** The download fails if the server sends nothing for this long. */
+  readonly stallSeconds?: number | undefined;
   /** The base URL of the releases, with one directory per version. */
   readonly releases?: string;
   readonly repository: string;
@@ -53,19 +46,17 @@ function installBinary(file: string, directory: string): void {
 const formatHashMismatch = (file: string, version: string, actualHash: string): string =>
   `${file} is not k0s ${version}: expected SHA-256 ${lockedHash(version)}, got ${actualHash}`;
 
-function download(file: string, version: string, { releases = RELEASES, limitSeconds }: K0sOptions): void {
+function download(file: string, version: string, { releases = RELEASES, stallSeconds }: K0sOptions): void {
   const name = encodeURIComponent(version);
   const url = `${releases}/${name}/k0s-${name}-amd64`;
-  if (Bun.which("curl") === null) throw new BuildError("cannot download k0s: curl is not installed");
-  logBuildProgress(`k0s: downloading ${url}`);
-  const limits = limitSeconds === undefined ? [] : ["--connect-timeout", "5", "--max-time", String(limitSeconds)];
-  const argv = ["curl", "--fail", "--silent", "--show-error", "--location", ...limits, "--output", file, url];
-  const fetched = Bun.spawnSync(argv);
-  if (fetched.exitCode === 0) return;
-  throw new BuildError(
-    `failed to download k0s ${version}: ${fetched.stderr.toString().trim()}\n` +
-      "pass a local file with --k0s PATH, or build a development image with --k0s sim",
-  );
+  try {
+    downloadVerifiedFile({ url, file, sha256: lockedHash(version), stallSeconds });
+  } catch (error) {
+    if (!(error instanceof BuildError)) throw error;
+    throw new BuildError(
+      `k0s ${version}: ${error.message}\npass a local file with --k0s PATH, or build a development image with --k0s sim`,
+    );
+  }
 }
 
 /** Returns the version in the form that `k0s version` prints. */
@@ -112,11 +103,9 @@ export function prepareK0sArtifact(options: K0sOptions): K0sArtifact {
   }
   if (source === "download") {
     const tree = runCachedStage(cache, "k0s", computeCacheKey({ version, hash: lockedHash(version) }), (target) => {
-      const file = join(work, "k0s-download");
-      mkdirSync(work, { recursive: true });
+      // The file is in the cache, so that the next build can resume an interrupted download.
+      const file = join(cache, `.download-k0s-${lockedHash(version).slice(0, 16)}`);
       download(file, version, options);
-      const actualHash = sha256File(file);
-      if (actualHash !== lockedHash(version)) throw new BuildError(formatHashMismatch(file, version, actualHash));
       installBinary(file, target);
       rmSync(file, { force: true });
     });

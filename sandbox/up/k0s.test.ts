@@ -40,7 +40,7 @@ describe("an image", () => {
     writeFileSync(join(directory, "releases", version, `k0s-${version}-amd64`), "something else");
     const releases = `file://${join(directory, "releases")}`;
     expect(() => prepareK0sArtifact({ ...buildPaths, source: "download", releases })).toThrow(
-      /is not k0s .*expected SHA-256/,
+      /^k0s \S+: checksum mismatch for .*expected SHA-256/,
     );
   });
 });
@@ -84,7 +84,7 @@ describe("./dev up", () => {
 
   test("falls back to the simulator with a notice if the release cannot be downloaded", () => {
     const chosen = choose({});
-    expect(chosen).toMatchObject({ source: "--k0s sim", told: expect.stringContaining("failed to download k0s") });
+    expect(chosen).toMatchObject({ source: "--k0s sim", told: expect.stringMatching(/^k0s \S+: failed to download /) });
     expect(chosen).not.toHaveProperty("program");
   });
 
@@ -93,7 +93,10 @@ describe("./dev up", () => {
     mkdirSync(join(directory, "altered", version), { recursive: true });
     writeFileSync(join(directory, "altered", version, `k0s-${version}-amd64`), "something else");
     const chosen = choose({ releases: `file://${join(directory, "altered")}` });
-    expect(chosen).toMatchObject({ source: "--k0s sim", told: expect.stringContaining("expected SHA-256") });
+    expect(chosen).toMatchObject({
+      source: "--k0s sim",
+      told: expect.stringMatching(/^k0s \S+: checksum mismatch .*expected SHA-256/),
+    });
   });
 
   test("gives up on a server that never responds", async () => {
@@ -102,7 +105,7 @@ describe("./dev up", () => {
     try {
       const { value } = await server.stdout.getReader().read();
       const releases = `http://127.0.0.1:${new TextDecoder().decode(value).trim()}`;
-      expect(choose({ releases, limitSeconds: 1 })).toMatchObject({ source: "--k0s sim" });
+      expect(choose({ releases, stallSeconds: 1 })).toMatchObject({ source: "--k0s sim" });
     } finally {
       server.kill();
     }

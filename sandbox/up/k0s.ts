@@ -19,14 +19,13 @@ export interface DevK0sBinaryOptions {
   readonly given: string | undefined;
   /** The free memory on the host. */
   readonly memoryMiB: number;
-  readonly limitSeconds?: number;
+  readonly stallSeconds?: number;
   /** Overrides the base URL of k0s releases. */
   readonly releases?: string;
   readonly cache?: string;
 }
 
 const repository = join(import.meta.dir, "../..");
-const DOWNLOAD_TIMEOUT_SECONDS = 60;
 const VERSION_TIMEOUT_MS = 20_000;
 /** The memory that a VM needs to run real Kubernetes. */
 export const REAL_K0S_MEMORY_MIB = 6144;
@@ -38,7 +37,7 @@ const SIMULATOR: ChosenK0s = {
 
 /** Chooses the k0s to run. If it falls back to the simulator, it reports the reason through `emit`. */
 export function chooseK0s(options: DevK0sBinaryOptions, emit: (text: string) => void): ChosenK0s {
-  const { given, memoryMiB, limitSeconds = DOWNLOAD_TIMEOUT_SECONDS } = options;
+  const { given, memoryMiB, stallSeconds } = options;
   if (given === "sim") return SIMULATOR;
   const isLowOnMemory = memoryMiB < REAL_K0S_MEMORY_MIB;
   const memory = `a VM with real k0s needs ${REAL_K0S_MEMORY_MIB} MiB of memory, but only ${memoryMiB} MiB are free on this host`;
@@ -56,14 +55,14 @@ export function chooseK0s(options: DevK0sBinaryOptions, emit: (text: string) => 
       repository,
       cache: options.cache ?? join(repository, "out/cache"),
       work: join(repository, "out/work", String(process.pid)),
-      limitSeconds,
+      stallSeconds,
       ...(options.releases === undefined ? {} : { releases: options.releases }),
     });
     return { argv: ["--k0s", "download"], program: join(tree, "usr/bin/k0s"), name: "the official k0s release" };
   } catch (error) {
     if (!(error instanceof BuildError)) throw error;
     const [why] = error.message.split("\n");
-    emit(`failed to download k0s (${why}); pass --k0s PATH to use a local file`);
+    emit(`${why}; using the simulator instead (pass --k0s PATH to use a local file)`);
     return SIMULATOR;
   }
 }
