@@ -16,7 +16,9 @@ import type { RootImage } from "./image.ts";
 import type { BootFilesArtifact } from "./initrd.ts";
 import { hardLinkOrCopy } from "./media.ts";
 import { runCachedStage, hashDirectoryTrees, computeCacheKey, runBuildTool } from "./run.ts";
-import type { BundleSigningKeyPair } from "./signing.ts";
+import type { RootfsArtifact } from "./rootfs.ts";
+import { type BundleSigningKeyPair, readCertificates } from "./signing.ts";
+import { RAUC_CONFIG_FILE, verifyBundleAgainstImage } from "./verify-bundle.ts";
 
 const MIB = 1024 * 1024;
 
@@ -60,7 +62,7 @@ export const renderManifestAndRaucFiles = (
 ): Readonly<Record<string, string>> => ({
   [RELEASE_METADATA_FILE]: `${JSON.stringify(release, null, 2)}\n`,
   [BUNDLE_KEYRING_FILE]: keyring,
-  "/etc/rauc/system.conf": systemConf(release),
+  [RAUC_CONFIG_FILE]: systemConf(release),
 });
 
 interface BundleOptions {
@@ -69,6 +71,22 @@ interface BundleOptions {
   readonly epoch: number;
   readonly release: ImageRelease;
   readonly signer: BundleSigningKeyPair;
+  readonly rootfs: RootfsArtifact;
+}
+
+/**
+ * Returns the options with which `rauc bundle` signs. The intermediate CAs go into the signature, because the keyring
+ * of an earlier release may hold only the root CA. RAUC reads one certificate from each file, so they are split into
+ * files in `work`.
+ */
+export function prepareSigningArguments({ key, certificate }: BundleSigningKeyPair, work: string): readonly string[] {
+  const [, ...others] = new Set(readCertificates(certificate).map((each) => each.toString()));
+  const intermediates = others.map((pem, index) => {
+    const file = join(work, `intermediate-${index}.pem`);
+    writeFileSync(file, pem);
+    return `--intermediate=${file}`;
+  });
+  return [`--cert=${certificate}`, `--key=${key}`, ...intermediates];
 }
 
 /** Builds a filesystem image just large enough for the kernel, the initramfs and `slot.env`. */
@@ -155,8 +173,7 @@ export function buildUpgradeBundle(
     runBuildTool([
       "rauc",
       "bundle",
-      `--cert=${signer.certificate}`,
-      `--key=${signer.key}`,
+      ...prepareSigningArguments(signer, options.work),
       storeUncompressed,
       content,
       file,
@@ -164,6 +181,11 @@ export function buildUpgradeBundle(
     rmSync(content, { recursive: true });
     writeFileSync(`${file}.pieces`, JSON.stringify(computeChunkDigests(readFileSync(file), true)));
     writeFileSync(`${file}.json`, `${JSON.stringify(release, null, 2)}\n`);
+  });
+  verifyBundleAgainstImage(join(directory, "bundle"), {
+    image: image.file,
+    rootfs: options.rootfs.directory,
+    work: options.work,
   });
   for (const suffix of ["", ".pieces", ".json"]) hardLinkOrCopy(join(directory, `bundle${suffix}`), `${path}${suffix}`);
 }

@@ -1,11 +1,15 @@
 /** Chooses the key that signs a build's bundle, and the certificates that its image trusts. */
-import { X509Certificate } from "node:crypto";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { buildSignerChainArgv, findPemCertificates, parseSignerChainProblem } from "../../lib/bundle/signer-chain.ts";
 import { BuildError, runBuildTool, logBuildProgress } from "./run.ts";
+import { chownToSudoUser } from "./sudo-user.ts";
 
 export interface BundleSigningKeyPair {
   readonly key: string;
+  /** A PEM file with the signing certificate, followed by any intermediate CAs. */
   readonly certificate: string;
 }
 
@@ -54,6 +58,8 @@ export function ensureDevelopmentSigner(directory: string): BundleSigningKeyPair
     "-out",
     certificate,
   ]);
+  // `./dev publish` needs the key, and runs without sudo.
+  chownToSudoUser([draft], { isRecursive: true });
   try {
     renameSync(draft, directory);
     logBuildProgress(`generated a signing key for development builds in ${directory}`);
@@ -67,11 +73,54 @@ export function ensureDevelopmentSigner(directory: string): BundleSigningKeyPair
 /**
  * Reads only the certificates from a PEM file. The file may also hold a private key, which must never reach an image.
  */
-function readCertificates(path: string): readonly X509Certificate[] {
+export function readCertificates(path: string): readonly [X509Certificate, ...X509Certificate[]] {
   if (!existsSync(path)) throw new BuildError(`${path}: no such file`);
-  const found = readFileSync(path, "utf8").match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g);
-  if (found === null) throw new BuildError(`${path} contains no PEM certificate`);
-  return found.map((pem) => new X509Certificate(pem));
+  const [first, ...others] = findPemCertificates(readFileSync(path, "utf8")).map((pem, index) => {
+    try {
+      return new X509Certificate(pem);
+    } catch {
+      throw new BuildError(`${path}: failed to parse certificate ${index + 1}`);
+    }
+  });
+  if (first === undefined) throw new BuildError(`${path} contains no PEM certificate`);
+  return [first, ...others];
+}
+
+function checkSigningKey({ key, certificate }: BundleSigningKeyPair): void {
+  // RAUC can also sign with a hardware token or an encrypted key, and checks those itself.
+  if (key.startsWith("pkcs11:")) return;
+  if (!existsSync(key)) throw new BuildError(`--signing-key ${key}: no such file`);
+  const pem = readFileSync(key, "utf8");
+  if (pem.includes("ENCRYPTED")) return;
+  let privateKey: KeyObject;
+  try {
+    privateKey = createPrivateKey(pem);
+  } catch {
+    throw new BuildError(`--signing-key ${key}: expected an ECDSA or RSA private key in PEM format`);
+  }
+  if (privateKey.asymmetricKeyType === "ed25519")
+    throw new BuildError(`--signing-key ${key}: RAUC does not support Ed25519; use an ECDSA or RSA key`);
+  if (!readCertificates(certificate)[0].checkPrivateKey(privateKey))
+    throw new BuildError(`--signing-key ${key} does not match the first certificate in ${certificate}`);
+}
+
+/** Refuses a certificate that RAUC would refuse. Nodes of such an image could only be upgraded from an ISO. */
+function checkSignerChain(chainFile: string, keyring: string): void {
+  const directory = mkdtempSync(join(tmpdir(), "corium-keyring-"));
+  const keyringFile = join(directory, "keyring.pem");
+  try {
+    writeFileSync(keyringFile, keyring);
+    // The keyring includes the intermediate CAs of the certificate file.
+    runBuildTool(buildSignerChainArgv(keyringFile, Date.now()), { input: readCertificates(chainFile)[0].toString() });
+  } catch (error) {
+    const problem = error instanceof BuildError ? parseSignerChainProblem(error.message) : undefined;
+    if (problem === undefined) throw error;
+    throw new BuildError(
+      `--signing-cert ${chainFile}: nodes would refuse every upgrade bundle, because ${problem.message}\n${problem.hint}`,
+    );
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
 }
 
 export function resolveUpgradeBundleSigning({
@@ -90,5 +139,10 @@ export function resolveUpgradeBundleSigning({
   if (isRelease && trusted.some(({ subject }) => subject === DEVELOPMENT_SUBJECT)) {
     throw new BuildError("a release must not trust the development signing key; sign it with a separate release key");
   }
-  return { ...(signer && { signer }), keyring: trusted.map((each) => each.toString()).join("") };
+  const trustedPem = trusted.map((each) => each.toString()).join("");
+  if (signer !== undefined) {
+    checkSigningKey(signer);
+    checkSignerChain(signer.certificate, trustedPem);
+  }
+  return { ...(signer && { signer }), keyring: trustedPem };
 }
