@@ -17,5 +17,21 @@ export function findPackageLockDrift(lock: readonly string[], built: readonly st
   });
 }
 
+/** Reports the packages in this build that are older than in the lock. */
+export function findPackageDowngrades(
+  lock: readonly string[],
+  built: readonly string[],
+  isOlder: (version: string, other: string) => boolean,
+): string[] {
+  const locked = new Map(lock.map((line) => [line.split(" ")[0], line.split(" ")[1]]));
+  return built.flatMap((line) => {
+    const [name = "", version = ""] = line.split(" ");
+    const lockedVersion = locked.get(name) ?? version;
+    return lockedVersion !== version && isOlder(version, lockedVersion)
+      ? [`${name} ${version} is older than the locked ${lockedVersion}`]
+      : [];
+  });
+}
+
 export const parsePackageLock = (text: string): string[] =>
   text.split("\n").filter((line) => line !== "" && !line.startsWith("#"));

@@ -1,4 +1,4 @@
-/** Installs the Debian packages once. All later stages work on copies of the resulting tree. */
+/** Installs the Debian packages, at most once a day. All later stages work on copies of the resulting tree. */
 import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Glob } from "bun";
@@ -10,7 +10,8 @@ import {
   SIMULATOR_PACKAGES,
   DEBIAN_SUITE,
 } from "../packages.ts";
-import { runCachedStage, computeCacheKey, runBuildTool } from "./run.ts";
+import { type RefreshOptions, runRefreshedStage } from "./refresh.ts";
+import { computeCacheKey, runBuildTool } from "./run.ts";
 
 const PACKAGE_LIST_PATH = "/usr/share/corium-packages";
 
@@ -21,18 +22,19 @@ export interface DebianBaseArchive {
 }
 
 export function buildDebianBase(
-  cache: string,
-  options: { readonly hasSimulator: boolean; readonly epoch: number },
+  { cache, work }: { readonly cache: string; readonly work: string },
+  options: { readonly hasSimulator: boolean; readonly epoch: number; readonly refresh: RefreshOptions },
 ): DebianBaseArchive {
   const packages = [...IMAGE_PACKAGES, ...BUILD_PACKAGES, ...(options.hasSimulator ? SIMULATOR_PACKAGES : [])];
-  const key = computeCacheKey({
+  const recipeKey = computeCacheKey({
     SUITE: DEBIAN_SUITE,
     COMPONENTS: DEBIAN_COMPONENTS,
     packages,
     EXCLUDED_PATHS: DPKG_EXCLUDED_PATHS,
     format: 3,
   });
-  const archive = runCachedStage(cache, "base", key, (path) => {
+  const { key, path: archive } = runRefreshedStage({ cache, name: "base", recipeKey }, options.refresh, (path) => {
+    const output = join(work, "base.tar.zst");
     // With no mirror given, mmdebstrap uses the suite's default mirrors, including updates and security, or APT's proxy
     // settings.
     runBuildTool(
@@ -49,12 +51,12 @@ export function buildDebianBase(
         `--customize-hook=chroot "$1" sh -c 'dpkg-query -W -f "\\\${Package}=\\\${Version}\\n" | xargs apt-cache show --no-all-versions' > "$1${PACKAGE_LIST_PATH}"`,
         `--include=${packages.join(",")}`,
         DEBIAN_SUITE,
-        `${path}.tar.zst`,
+        output,
       ],
       // The initramfs is made later, from our own hooks.
       { env: { SOURCE_DATE_EPOCH: String(options.epoch), INITRD: "No" } },
     );
-    runBuildTool(["mv", `${path}.tar.zst`, path]);
+    runBuildTool(["mv", output, path]);
   });
   return { key, archive };
 }
