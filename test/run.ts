@@ -2,6 +2,7 @@
 import { dirname, join } from "node:path";
 import { buildContainerNodeRootfs } from "../sandbox/container/image.ts";
 import { chooseTestK0s, k0sChoiceToEnvironment, type TestK0sChoice } from "../sandbox/container/k0s.ts";
+import { chooseQemuAccelerator, formatAcceleratorChoice } from "../sandbox/qemu/accel.ts";
 import { buildTestImage } from "./qemu/harness/image.ts";
 import { getInstalledBaseDisk } from "./qemu/harness/installed.ts";
 import { type TestSelection, parseTestSelection, TEST_RUNNER_USAGE } from "./runner/choose.ts";
@@ -20,8 +21,11 @@ function print(text: string): void {
 
 async function buildVmImage(): Promise<Record<string, string>> {
   const image = await buildTestImage();
+  const choice = await chooseQemuAccelerator(join(image.pxe, "vmlinuz"));
+  print(`        ${formatAcceleratorChoice(choice)}`);
   await getInstalledBaseDisk(image);
-  return { CORIUM_VM_IMAGE: dirname(image.iso) };
+  // Passing the choice on saves each test file a probe that is known to fail.
+  return { CORIUM_VM_IMAGE: dirname(image.iso), CORIUM_ACCEL: choice.accel };
 }
 
 async function main(argv: readonly string[]): Promise<number> {

@@ -5,54 +5,85 @@ import { join } from "node:path";
 
 export type QemuAccelerator = "tcg" | "kvm";
 
-let chosen: Promise<QemuAccelerator> | undefined;
+export type AcceleratorChoice =
+  { readonly accel: "kvm" } | { readonly accel: "tcg"; /** Says why KVM is not used. */ readonly reason: string };
 
-/**
- * Chooses KVM only if a test kernel prints a line within ten seconds, because `/dev/kvm` can exist and still be
- * unusable (nested virtualization, missing permission).
- */
-export function chooseQemuAccelerator(probeKernel: string | undefined = findProbeKernel()): Promise<QemuAccelerator> {
-  chosen ??= probeAccelerator(probeKernel);
+export interface KvmProbeOptions {
+  /** The kernel to boot. */
+  readonly kernel: string | undefined;
+  readonly device?: string;
+  readonly qemu?: string;
+}
+
+const PROBE_SECONDS = 10;
+
+let chosen: Promise<AcceleratorChoice> | undefined;
+
+/** Probes once per process. Pass the kernel of the image that was just built; the host may have none. */
+export function chooseQemuAccelerator(kernel?: string): Promise<AcceleratorChoice> {
+  chosen ??=
+    process.env["CORIUM_ACCEL"] === "tcg"
+      ? Promise.resolve({ accel: "tcg", reason: "CORIUM_ACCEL is set to tcg" })
+      : probeKvm({ kernel: kernel ?? findProbeKernel(join(import.meta.dir, "../../out"), "/boot") });
   return chosen;
 }
 
-async function probeAccelerator(kernel: string | undefined): Promise<QemuAccelerator> {
-  if (process.env["CORIUM_ACCEL"] === "tcg" || kernel === undefined) return "tcg";
+export const formatAcceleratorChoice = (choice: AcceleratorChoice): string =>
+  choice.accel === "kvm" ? "using KVM" : `using slow software emulation instead of KVM: ${choice.reason}`;
+
+/**
+ * Chooses KVM only if a kernel prints a line with it, because `/dev/kvm` can exist and still be unusable, as with some
+ * nested virtualization.
+ */
+export async function probeKvm(options: KvmProbeOptions): Promise<AcceleratorChoice> {
+  const { kernel, device = "/dev/kvm", qemu = "qemu-system-x86_64" } = options;
+  const emulate = (reason: string): AcceleratorChoice => ({ accel: "tcg", reason });
+  if (!existsSync(device))
+    return emulate(`${device} does not exist; enable virtualization in the firmware, or nested virtualization in a VM`);
   try {
-    accessSync("/dev/kvm", constants.R_OK | constants.W_OK);
+    accessSync(device, constants.R_OK | constants.W_OK);
   } catch {
-    return "tcg";
+    return emulate(`permission denied for ${device}; add your user to the group kvm`);
   }
-  return (await canBootWithKvm(kernel)) ? "kvm" : "tcg";
+  if (kernel === undefined) return emulate("no kernel was found to test KVM with; build one with: sudo ./dev image");
+  const failure = await bootWithKvm(qemu, kernel);
+  return failure === undefined ? { accel: "kvm" } : emulate(failure);
 }
 
-function findProbeKernel(): string | undefined {
-  const built = join(import.meta.dir, "../../out/pxe/vmlinuz");
-  if (existsSync(built)) return built;
-  const found = existsSync("/boot") ? readdirSync("/boot").find((name) => name.startsWith("vmlinuz")) : undefined;
-  return found === undefined ? undefined : `/boot/${found}`;
+/** Finds a kernel in the output of any kind of build, or else among the host's own. */
+export function findProbeKernel(out: string, boot: string): string | undefined {
+  const built = ["vm-image/plain", "up", "."].map((directory) => join(out, directory, "pxe/vmlinuz"));
+  const installed = (existsSync(boot) ? readdirSync(boot) : []).filter((name) => name.startsWith("vmlinuz"));
+  return [...built, ...installed.map((name) => join(boot, name))].find((path) => existsSync(path));
 }
 
-async function canBootWithKvm(kernel: string): Promise<boolean> {
+/** Returns the reason if the kernel does not start. */
+async function bootWithKvm(program: string, kernel: string): Promise<string | undefined> {
   const directory = mkdtempSync(join(tmpdir(), "corium-kvm-"));
   const qemu = Bun.spawn(
     // The kernel gets no root filesystem and will panic. That is fine, because the probe only needs some output.
-    ["qemu-system-x86_64", "-machine", "q35", "-accel", "kvm", "-cpu", "host", "-m", "256", "-nodefaults"].concat(
+    [program, "-machine", "q35", "-accel", "kvm", "-cpu", "host", "-m", "256", "-nodefaults"].concat(
       ["-display", "none", "-serial", `file:${directory}/serial`, "-no-reboot"],
       ["-kernel", kernel, "-append", "console=ttyS0 panic=-1"],
     ),
-    { stdout: "ignore", stderr: "ignore" },
+    { stdout: "ignore", stderr: "pipe" },
   );
   try {
-    const deadline = performance.now() + 10_000;
-    while (performance.now() < deadline && qemu.exitCode === null) {
+    const deadline = performance.now() + PROBE_SECONDS * 1000;
+    while (performance.now() < deadline) {
+      // This is noted before the output is read, because the kernel can print and panic between two polls.
+      const hasExited = qemu.exitCode !== null || qemu.signalCode !== null;
       const printed = await Bun.file(`${directory}/serial`)
         .text()
         .catch(() => "");
-      if (printed.includes("Linux version")) return true;
+      if (printed.includes("Linux version")) return undefined;
+      if (hasExited) {
+        const cause = (await qemu.stderr.text()).trim().split("\n").at(-1);
+        return `QEMU failed to start a test kernel: ${cause || `exit status ${qemu.exitCode ?? qemu.signalCode}`}`;
+      }
       await Bun.sleep(100);
     }
-    return false;
+    return `a test kernel printed nothing within ${PROBE_SECONDS} s, which happens with some nested virtualization`;
   } finally {
     qemu.kill("SIGKILL");
     await qemu.exited;

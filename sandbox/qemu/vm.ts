@@ -64,7 +64,7 @@ export async function withVm<T>(options: VmOptions, use: (vm: Vm) => Promise<T>)
 }
 
 export async function startVm(options: VmOptions): Promise<Vm> {
-  const accel = await chooseQemuAccelerator();
+  const { accel } = await chooseQemuAccelerator();
   const directory = mkdtempSync(join(tmpdir(), "corium-vm-"));
   mkdirSync(VM_LOG_DIRECTORY, { recursive: true });
   starts += 1;
