@@ -4,7 +4,7 @@
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { buildCpioArchive, type CpioEntry } from "./cpio.ts";
 
 export interface MiniGuest {
@@ -15,19 +15,14 @@ export interface MiniGuest {
 
 const CACHE = join(import.meta.dir, "../../../out/cache/mini-guest");
 
-/** Modules that are missing from the package are built into the kernel. */
-const MODULES = [
-  ..."virtio virtio_ring virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci virtio_blk".split(" "),
-  ..."scsi_common scsi_mod virtio_scsi crc64 crc-t10dif crc64-rocksoft t10-pi sd_mod".split(" "),
-  ..."nvme-common nvme-core nvme failover net_failover virtio_net".split(" "),
-];
+/** These are loaded with their dependencies. Modules that are missing from the package are built into the kernel. */
+const MODULES = ["virtio_pci", "virtio_blk", "virtio_scsi", "sd_mod", "nvme", "virtio_net"];
 
 const INIT = `#!/bin/busybox sh
 /bin/busybox --install -s /bin
 export PATH=/bin
 mount -t proc proc /proc; mount -t sysfs sys /sys; mount -t devtmpfs dev /dev; mount -t tmpfs run /run
-# Twice, so that the order need not be right.
-for m in $(cat /modules/order /modules/order); do insmod /modules/$m.ko 2>/dev/null; done
+for m in $(cat /modules/order); do insmod /modules/$m.ko 2>/dev/null; done
 ip link set lo up; ip link set eth0 up 2>/dev/null && ip addr add 10.0.2.15/24 dev eth0 && ip route add default via 10.0.2.2
 setsid sh -c 'stty raw -echo </dev/ttyS1; while IFS= read -r line; do eval "$line"; done </dev/ttyS1 >/dev/ttyS1 2>/dev/null' &
 echo "mini guest ready"
@@ -51,6 +46,27 @@ async function run(argv: readonly string[], cwd: string): Promise<string> {
   return out;
 }
 
+/** Reads the modules and their dependencies from an unpacked kernel package, in the order in which they load. */
+async function readModules(root: string): Promise<ReadonlyMap<string, Buffer>> {
+  const normalize = (name: string): string => name.replaceAll("-", "_");
+  const paths = new Map<string, string>();
+  for (const path of (await run(["find", root, "-name", "*.ko", "-o", "-name", "*.ko.xz"], root)).trim().split("\n"))
+    paths.set(normalize(basename(path).replace(/\.ko.*/, "")), path);
+  const modules = new Map<string, Buffer>();
+  const add = async (name: string): Promise<void> => {
+    const path = paths.get(name);
+    if (path === undefined || modules.has(name)) return;
+    // Debian 13 compresses its modules.
+    if (path.endsWith(".xz")) await run(["xz", "--decompress", path], root);
+    const content = readFileSync(path.replace(/\.xz$/, ""));
+    const dependencies = /depends=([\w,-]*)/.exec(content.toString("latin1"))?.[1] ?? "";
+    for (const dependency of dependencies.split(",")) await add(normalize(dependency));
+    modules.set(name, content);
+  };
+  for (const name of MODULES) await add(name);
+  return modules;
+}
+
 async function build(guest: MiniGuest): Promise<void> {
   const work = `${CACHE}.new`;
   rmSync(work, { recursive: true, force: true });
@@ -62,10 +78,7 @@ async function build(guest: MiniGuest): Promise<void> {
   for (const name of readdirSync(work)) if (name.endsWith(".deb")) await run(["dpkg-deb", "-x", name, "root"], work);
   const boot = join(work, "root/boot");
   const image = readdirSync(boot).find((name) => name.startsWith("vmlinuz")) ?? "";
-  const modules = new Map<string, string>();
-  for (const path of (await run(["find", "root", "-name", "*.ko"], work)).trim().split("\n"))
-    modules.set(path.replace(/^.*\/(.*)\.ko$/, "$1"), join(work, path));
-  const present = MODULES.filter((name) => modules.has(name));
+  const modules = await readModules(join(work, "root"));
   const directoryEntry = (path: string): CpioEntry => ({ path, mode: 0o40755 });
   const busybox = ["bin/busybox", "usr/bin/busybox"].map((path) => join(work, "root", path)).find(existsSync) ?? "";
   const entries: CpioEntry[] = [
@@ -73,12 +86,8 @@ async function build(guest: MiniGuest): Promise<void> {
     { path: "dev/console", mode: 0o20600, device: [5, 1] },
     { path: "bin/busybox", mode: 0o100755, content: readFileSync(busybox) },
     { path: "init", mode: 0o100755, content: INIT },
-    { path: "modules/order", mode: 0o100644, content: `${present.join("\n")}\n` },
-    ...present.map((name) => ({
-      path: `modules/${name}.ko`,
-      mode: 0o100644,
-      content: readFileSync(modules.get(name) ?? ""),
-    })),
+    { path: "modules/order", mode: 0o100644, content: `${[...modules.keys()].join("\n")}\n` },
+    ...[...modules].map(([name, content]) => ({ path: `modules/${name}.ko`, mode: 0o100644, content })),
   ];
   mkdirSync(CACHE, { recursive: true });
   renameSync(join(boot, image), guest.path);
