@@ -1,6 +1,7 @@
 /** `./dev up --container`: a cluster of container nodes that keeps running after this program has ended. */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
+import { chownToSudoUser } from "../../iso/build/sudo-user.ts";
 import { CLAIM_LINE_PATTERN } from "../qemu/node.ts";
 import { followFirstBoot } from "./in-service.ts";
 import { DEV_UP_KUBECONFIG } from "./kubernetes.ts";
@@ -91,6 +92,7 @@ function planMembers(count: number): readonly TestClusterNodeSpec[] {
 async function enroll(network: BridgeNetwork, node: ContainerNode, document: string): Promise<void> {
   const file = join(node.directory, "node.yaml");
   writeFileSync(file, document, { mode: 0o600 });
+  chownToSudoUser([file], { isRecursive: false });
   const [, code = "", fingerprint = ""] = await node.console.expect(CLAIM_LINE_PATTERN, 120_000);
   const address = `127.0.0.1:${await network.forward(node.address, 7443)}`;
   const claim = ["--code", code, "--fingerprint", fingerprint, "--name", node.name, "--yes"];
@@ -145,7 +147,7 @@ Next:
   export CORIUM_DIR=${DEV_UP_CCTL_DIRECTORY}
   ${short(DEV_UP_CCTL_PATH)} nodes
   ${short(DEV_UP_CCTL_PATH)} status node1
-${kubectl}  ./dev up --stop
+${kubectl}  sudo ./dev up --stop
 
 Each node's document and console log are in ${short(directory)}/NAME.
 `;

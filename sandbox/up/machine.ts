@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync,
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { chownToSudoUser } from "../../iso/build/sudo-user.ts";
 import { chooseQemuAccelerator } from "../qemu/accel.ts";
 import { buildQemuArgv } from "../qemu/argv.ts";
 import type { VmOptions } from "../qemu/options.ts";
@@ -87,7 +88,7 @@ export async function startDevVm(iso: string, phase: "install" | "run", k0s: Cho
     isRebootExit: phase === "install",
   };
   const [apiPort, kubePort] = [await findFreePort(), await findFreePort()];
-  const accel = await chooseQemuAccelerator();
+  const { accel } = await chooseQemuAccelerator();
   const ports = new Map([
     [7443, apiPort],
     [6443, kubePort],
@@ -103,6 +104,8 @@ export async function startDevVm(iso: string, phase: "install" | "run", k0s: Cho
     isDetached: true,
     onStarted: (pid) => writeFileSync(recordFile, `${JSON.stringify(describeVm(pid))}\n`),
   });
+  // This lets `./dev console` work without sudo.
+  chownToSudoUser([directory, join(directory, "tty0")], { isRecursive: false });
   return { machine: describeVm(qemu.pid), qemu };
 }
 

@@ -12,7 +12,8 @@ import {
   startDevContainers,
   destroyDevContainers,
 } from "./containers.ts";
-import { chooseQemuAccelerator } from "../qemu/accel.ts";
+import { chownToSudoUser } from "../../iso/build/sudo-user.ts";
+import { chooseQemuAccelerator, formatAcceleratorChoice } from "../qemu/accel.ts";
 import { CLAIM_LINE_PATTERN } from "../qemu/node.ts";
 import { EmulatorFaultError, retryOnEmulatorFault, type QemuProcess } from "../qemu/qemu.ts";
 import { startNtpServer, NTP_SERVER_KERNEL_ARGUMENT } from "../qemu/ntp-server.ts";
@@ -86,18 +87,18 @@ async function buildIso(k0s: ChosenK0s): Promise<string> {
 async function up(k0sOption: string | undefined): Promise<void> {
   const runningVm = findRunningDevVm();
   if (runningVm !== undefined) {
-    printDevUpProgress("the VM is already running; ./dev up --stop stops it");
+    printDevUpProgress("the VM is already running; `sudo ./dev up --stop` stops it");
     return printSummary(runningVm);
   }
   destroyDevVm();
   const k0s = chooseK0s({ given: k0sOption, memoryMiB: Math.floor(freemem() / 1024 / 1024) }, printDevUpProgress);
-  if (k0s.program !== undefined && (await chooseQemuAccelerator()) !== "kvm") {
-    printDevUpProgress(
-      "KVM is not available, so the real k0s runs under emulation and takes about 20 minutes to start",
-    );
-    printDevUpProgress("`./dev up --container` skips the installation and starts k0s in under a minute");
-  }
   const iso = await buildIso(k0s);
+  const accelerator = await chooseQemuAccelerator(join(DEV_UP_DIRECTORY, "pxe/vmlinuz"));
+  printDevUpProgress(formatAcceleratorChoice(accelerator));
+  if (k0s.program !== undefined && accelerator.accel !== "kvm") {
+    printDevUpProgress("without KVM, the real k0s takes about 20 minutes to start");
+    printDevUpProgress("`sudo ./dev up --container` skips the installation and starts k0s in under a minute");
+  }
   printDevUpProgress("booting the ISO in a VM with one empty system disk and two empty data disks");
   // The NTP server runs until this process exits, which happens once the node is in service.
   await startNtpServer();
@@ -257,7 +258,7 @@ async function upInContainers({ k0s, images, nodes = "1" }: Options): Promise<nu
   if (!/^[1-9]\d*$/.test(nodes) || Number(nodes) > MAX_CONTAINER_NODES)
     refuseUsage(`invalid --nodes ${JSON.stringify(nodes)}: expected a number from 1 to ${MAX_CONTAINER_NODES}`);
   if (areDevContainersRunning() || findRunningDevVm() !== undefined) {
-    printDevUpProgress("nodes are already running; `./dev up --stop` stops them");
+    printDevUpProgress("nodes are already running; `sudo ./dev up --stop` stops them");
     return 1;
   }
   destroyDevVm();
@@ -275,7 +276,7 @@ async function upInContainers({ k0s, images, nodes = "1" }: Options): Promise<nu
 async function upInVirtualMachine({ k0s, images, nodes }: Options): Promise<number> {
   if (nodes !== undefined || images !== undefined) refuseUsage("--nodes and --images need --container");
   if (areDevContainersRunning()) {
-    printDevUpProgress("container nodes are already running; `./dev up --stop` stops them");
+    printDevUpProgress("container nodes are already running; `sudo ./dev up --stop` stops them");
     return 1;
   }
   await destroyDevContainers();
@@ -295,6 +296,11 @@ async function upInVirtualMachine({ k0s, images, nodes }: Options): Promise<numb
 async function main(argv: readonly string[]): Promise<number> {
   const options = parse(argv);
   if (options.stop === true) {
+    if (process.getuid?.() !== 0) {
+      const isRunning = findRunningDevVm() !== undefined || areDevContainersRunning();
+      process.stderr.write(isRunning ? "the nodes run as root; run: sudo ./dev up --stop\n" : "nothing is running\n");
+      return isRunning ? 1 : 0;
+    }
     const wasRunning = [destroyDevVm(), await destroyDevContainers()].includes(true);
     process.stderr.write(wasRunning ? "stopped\n" : "nothing is running\n");
     return 0;
@@ -302,13 +308,16 @@ async function main(argv: readonly string[]): Promise<number> {
   if (options.console === true) {
     const machine = findRunningDevVm();
     if (machine === undefined) {
-      process.stderr.write("no virtual machine is running; `./dev up` starts one\n");
+      process.stderr.write("no virtual machine is running; `sudo ./dev up` starts one\n");
       return 1;
     }
     await attachConsole(machine);
     return 0;
   }
-  return await (options.container === true ? upInContainers(options) : upInVirtualMachine(options));
+  const status = await (options.container === true ? upInContainers(options) : upInVirtualMachine(options));
+  // The commands in the summary are typed without sudo, and these files are readable only by their owner.
+  chownToSudoUser([DEV_UP_CCTL_DIRECTORY, DEV_UP_KUBECONFIG], { isRecursive: true });
+  return status;
 }
 
 process.exit(await main(process.argv.slice(2)));

@@ -45,9 +45,17 @@ export async function readGuideCodeBlocks(page: string): Promise<readonly GuideC
   return parseCodeBlocks(page, await Bun.file(join(repositoryRoot, page)).text());
 }
 
-/** Splits a block into commands, one per line. Guides avoid shell quoting, so that their commands are easy to type. */
+/**
+ * Splits a block into commands, one per line and without `sudo`. Guides avoid shell quoting, so that their commands are
+ * easy to type.
+ */
 export const parseBlockCommands = (block: GuideCodeBlock): readonly (readonly string[])[] =>
   block.text
     .split("\n")
     .filter((line) => line.trim() !== "" && !line.startsWith("#"))
-    .map((line) => line.trim().split(/\s+/));
+    .map((line) =>
+      line
+        .trim()
+        .replace(/^sudo /, "")
+        .split(/\s+/),
+    );
