@@ -30,7 +30,7 @@ function runDev(argv: readonly string[], { uid = 0, files = [] as readonly strin
 
 test("image and up install what they need, and none of the tests' daemons", () => {
   const image = runDev(["image"]).packages;
-  expect(image).toContainValues(["mmdebstrap", "debian-archive-keyring", "rauc"]);
+  expect(image).toContainValues(["mmdebstrap", "debian-archive-keyring", "gpg", "rauc"]);
   expect(image).not.toContainAnyValues(["containerd", "docker-registry", "keepalived", "mdadm", "qemu-system-x86"]);
   expect(runDev(["up"]).packages).toEqual([...image, "qemu-system-x86"]);
   expect(runDev(["up", "--container"]).packages).toEqual([...image, "systemd-container", "slirp4netns", "iproute2"]);
