@@ -1,11 +1,10 @@
-import { rootCertificates } from "node:tls";
-
 import type { AppError } from "../core/app-error.ts";
 import { appError } from "../core/app-error.ts";
 import type { HttpClient, HttpClientResponse, HttpRequest } from "../core/ports.ts";
 import type { Result } from "../core/result.ts";
 import { err, ok } from "../core/result.ts";
 import { selectProxyUrl } from "./http-proxy.ts";
+import { type FetchTlsOptions, fetchWithTrust } from "./http-trust.ts";
 
 const MAX_REDIRECTS = 5;
 
@@ -81,27 +80,22 @@ async function fetchOnce(
   const [method, type] = request.isPatch === true ? ["PATCH", "merge-patch+json"] : ["POST", "json"];
   if (request.post !== undefined) headers.set("content-type", `application/${type}`);
   const proxy = request.proxy && selectProxyUrl(url, request.proxy);
-  try {
-    const response = await fetch(url, {
+  const identity =
+    request.identity === undefined || !isSameOrigin || request.isPinned === true
+      ? {}
+      : { cert: request.identity.certificate, key: request.identity.privateKey.reveal() };
+  const send = (tls: FetchTlsOptions): Promise<Response> =>
+    fetch(url, {
       ...(request.proxy && { proxy: proxy ?? false }),
       ...(request.post === undefined ? {} : { method, body: request.post }),
       headers,
       redirect: "manual",
       keepalive: false,
       signal,
-      tls:
-        request.isPinned === true
-          ? { rejectUnauthorized: false }
-          : {
-              rejectUnauthorized: true,
-              ...(request.trust === undefined
-                ? {}
-                : { ca: request.isTrustExclusive === true ? [request.trust] : [...rootCertificates, request.trust] }),
-              ...(request.identity === undefined || !isSameOrigin
-                ? {}
-                : { cert: request.identity.certificate, key: request.identity.privateKey.reveal() }),
-            },
+      tls: { ...tls, ...identity },
     });
+  try {
+    const response = await sendWithRequestedTrust(request, send);
     if (proxy !== undefined && response.status === 407) return err(proxyError(url, proxy, 407));
     const location = response.headers.get("location");
     if (response.status >= 300 && response.status < 400 && response.status !== 304 && location !== null) {
@@ -117,6 +111,15 @@ async function fetchOnce(
   } catch (thrown) {
     return err(fetchErrorToAppError(url, thrown, proxy));
   }
+}
+
+function sendWithRequestedTrust(
+  { isPinned, isTrustExclusive, trust }: HttpRequest,
+  send: (tls: FetchTlsOptions) => Promise<Response>,
+): Promise<Response> {
+  if (isPinned === true) return send({ rejectUnauthorized: false });
+  if (isTrustExclusive === true && trust !== undefined) return send({ rejectUnauthorized: true, ca: [trust] });
+  return fetchWithTrust(trust, send);
 }
 
 /** Reads a response body, or passes it to `take`. Returns undefined if it is larger than `maxBytes`. */
@@ -179,7 +182,11 @@ function errorByCode(url: URL, thrown: unknown): AppError {
     return appError("tls-not-yet-valid", `the certificate of ${where} is not valid yet`, { hint: "check the clock" });
   }
   if (/HAS_EXPIRED/.test(code)) return appError("tls-expired", `the certificate of ${where} has expired`);
-  if (/CERT|ISSUER|SIGNATURE|SELF_SIGNED|VERIFY|TLS|SSL|ALTNAME|HOSTNAME|CRL|PATH_LENGTH|INVALID_CA/.test(code)) {
+  if (
+    /CERT|ISSUER|SIGNATURE|SELF_SIGNED|VERIFY|TLS|SSL|ALTNAME|HOSTNAME|CRL|PATH_LENGTH|INVALID_CA|PURPOSE|VIOLATION/.test(
+      code,
+    )
+  ) {
     return appError("tls", `the certificate of ${where} is not trusted (${code})`);
   }
   if (/ENOTFOUND|EAI_AGAIN|DNS/i.test(code)) return appError("dns", `failed to resolve ${url.hostname}`);
