@@ -43,7 +43,10 @@ export interface AutomaticAnswer {
   readonly duty: "look" | "download" | "apply";
   /** The last valid release index that the node fetched from its configured upgrade source. */
   readonly index?: { readonly fetchedAt: string; readonly issuedAt: string; readonly expiresAt: string };
-  /** The release that the node would upgrade to next. You can pass `url` to `cctl upgrade`. */
+  /**
+   * The release that the node would upgrade to next. You can pass `url` to `cctl upgrade`, after adding the query of
+   * `upgrades.source.url` if it has one.
+   */
   readonly available?: ReleaseAnswer & { readonly url: string };
   /** The newest release in the index, present only if the node will not upgrade to it automatically. */
   readonly withheld?: { readonly version: string; readonly reason: string };

@@ -35,7 +35,8 @@ export const upgradesSchema = z
       .strictObject({
         url: httpsUrlSchema.meta({
           class: "host",
-          description: "URL of the directory that contains index.json and the upgrade bundles.",
+          description:
+            "URL of the directory that contains index.json and the upgrade bundles. A query, such as an access token, is sent with every request.",
           rule: "an https URL without a user or password",
           examples: ["https://releases.example.net/corium"],
         }),

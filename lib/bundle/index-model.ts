@@ -47,8 +47,15 @@ const cachedSchema = releaseIndexSchema.extend({ source: z.string(), fetchedAt: 
 export const parseCachedReleaseIndex = (text: string | undefined): CachedReleaseIndex | undefined =>
   cachedSchema.safeParse(parseJson(text ?? "")).data;
 
-/** Returns the URL of a file in the directory `source`, which may or may not end in a slash. */
+/**
+ * Returns the URL of a file in the directory `source`, which may or may not end in a slash. It has no query, so it is
+ * safe to show and to store, and it stays the same when a token in the query is replaced.
+ */
 export function buildReleaseFileUrl(source: string, file: string): string {
   const { origin, pathname } = new URL(source);
   return `${origin}${pathname.replace(/\/$/, "")}/${encodeURIComponent(file)}`;
 }
+
+/** Returns the URL to download a file from. It has the query of `source`, which may hold a token, so never show it. */
+export const buildReleaseDownloadUrl = (source: string, file: string): string =>
+  buildReleaseFileUrl(source, file) + new URL(source).search;

@@ -45,7 +45,7 @@ export function findDocumentSecrets(text: string): DocumentSecrets {
     secrets: [
       ...secretStringsIn(fields, true),
       ...named.filter(({ length }) => length >= MIN_NAMED_SECRET_LENGTH),
-      ...stringsAtKey(sources, "url").flatMap(findUrlSecrets),
+      ...stringsAtKey([...sources, getValueAtPath(raw, ["upgrades", "source"])], "url").flatMap(findUrlSecrets),
     ],
     possibleSecrets: secretStringsIn(values, true).filter(({ length }) => length >= MIN_POSSIBLE_SECRET_LENGTH),
     files: [...stringsAtKey(sources, "file"), ...stringsAtKey(sources, "authFile")],

@@ -34,3 +34,10 @@ test("reads a referenced file on a hung disk only once across log pages", async 
   const masks = await Promise.all([loadMask(), loadMask(), loadMask()]);
   expect([reads, masks[2]("tried hunter-2-x")]).toEqual([1, "tried <secret>"]);
 });
+
+test("masks a token in the query of the upgrade source", async () => {
+  const host = fakeHost();
+  host.put(nodePaths().config, 'role: single\nupgrades: {source: {url: "https://a.example.net/b?sig=long-s3cret"}}\n');
+  const mask = await createNodeSecretMasker({ host, paths: nodePaths(), state: createInMemoryState() })();
+  expect(mask("tried long-s3cret")).toBe("tried <secret>");
+});

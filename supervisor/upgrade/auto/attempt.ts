@@ -2,13 +2,14 @@
  * Makes one automatic upgrade attempt: fetches the release index, chooses a release and takes the next step that the
  * document allows.
  */
-import { type IndexedRelease, buildReleaseFileUrl } from "../../../lib/bundle/index-model.ts";
+import { type IndexedRelease, buildReleaseDownloadUrl } from "../../../lib/bundle/index-model.ts";
 import { selectUpgradeRelease } from "../../../lib/bundle/index-select.ts";
 import type { Document } from "../../../config/document.ts";
 import { getAutoUpgradeAction } from "../../../config/auto-upgrade-action.ts";
 import type { PostponedFor } from "../../../api/auto-upgrade.ts";
 import type { UpgradeAnswer } from "../../../api/upgrade.ts";
 import { type AppError, appError } from "../../../lib/core/app-error.ts";
+import { redactUrl } from "../../../lib/core/redact-url.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { formatOperationBusyMessage } from "../../../state/model.ts";
 import type { UpgradeStartResult } from "../model.ts";
@@ -68,7 +69,10 @@ export async function attemptAutoUpgrade(
     };
   const { target } = status.value;
   if (target?.digest !== release.digest) {
-    return { release, outcome: await stageRelease(ports, release, buildReleaseFileUrl(source, release.file), target) };
+    return {
+      release,
+      outcome: await stageRelease(ports, release, buildReleaseDownloadUrl(source, release.file), target),
+    };
   }
   return { release, outcome: duty === "apply" ? await startUpgrade(ports, context, release) : ok("done") };
 }
@@ -99,7 +103,7 @@ async function stageRelease(
   if (target?.digest === release.digest) return ok("staged");
   // The bundle's signature proves only who built it. The index determines whether it should be installed.
   updateAutoUpgradeRecord(state, { staged: target === undefined ? [] : [target.digest] });
-  const message = `the bundle at ${url} does not match the release index and will not be started`;
+  const message = `the bundle at ${redactUrl(url)} does not match the release index and will not be started`;
   return postponedUpgradeFailure(
     "stage",
     appError("swapped", message, { hint: "publish the release directory again" }),

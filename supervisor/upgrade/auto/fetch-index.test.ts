@@ -30,7 +30,8 @@ const server = Bun.serve({
   hostname: "127.0.0.1",
   tls: { cert: site.certificate, key: site.privateKey },
   fetch: ({ url }) =>
-    /^\/(corium|mirror)\/index\.json$/.test(new URL(url).pathname)
+    /^\/(corium|mirror)\/index\.json$/.test(new URL(url).pathname) ||
+    url.endsWith("/private/index.json?v=1&sig=a%2Bs3cret")
       ? new Response(readFileSync(INDEX))
       : new Response("no", { status: 404 }),
 });
@@ -92,6 +93,17 @@ test("stores the newer releases of a valid index, with or without a trailing sla
   expect(await look()).toBe("corium-1.1.0-amd64.raucb");
   expect(await look(`${SOURCE}/`)).toBe("corium-1.1.0-amd64.raucb");
   expect(readCachedReleaseIndex(state, SOURCE)?.expiresAt).toBe("2026-07-01T00:00:00.000Z");
+});
+
+test("sends the query of the source URL, and keeps it out of errors and the database", async () => {
+  const { look, state } = open();
+  expect(await look(`${origin}/private?v=1&sig=a%2Bs3cret`)).toBe("corium-1.1.0-amd64.raucb");
+  expect(state.meta.get("index")).not.toContain("s3cret");
+  // The cached index outlives the token, so that a new token does not let an older index in.
+  expect(readCachedReleaseIndex(state, `${origin}/private?sig=new`)).toBeDefined();
+  const refused = await look(`${origin}/private?sig=wrong-s3cret`);
+  expect(refused).toContain("/private/index.json responded with HTTP 404");
+  expect(refused).not.toContain("s3cret");
 });
 
 test.each<[string, () => void, RegExp]>([

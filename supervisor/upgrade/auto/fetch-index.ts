@@ -3,6 +3,7 @@ import {
   RELEASE_INDEX_FILE,
   type CachedReleaseIndex,
   MAX_RELEASE_INDEX_BYTES,
+  buildReleaseDownloadUrl,
   buildReleaseFileUrl,
 } from "../../../lib/bundle/index-model.ts";
 import { listNewerReleases } from "../../../lib/bundle/index-select.ts";
@@ -11,6 +12,7 @@ import { type InstalledRelease, BUNDLE_KEYRING_FILE } from "../../../lib/bundle/
 import { verifySignerChain } from "../../../lib/bundle/verify-signer.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { Host } from "../../../lib/core/ports.ts";
+import { redactUrl } from "../../../lib/core/redact-url.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import type { NodeStateStore } from "../../../state/open.ts";
 import { cacheReleaseIndex, readCachedReleaseIndex } from "./records.ts";
@@ -31,7 +33,7 @@ export async function fetchAndCacheReleaseIndex(
   const refuse = (cause: AppError) => fail("index", `the release index ${url} was rejected`, { cause });
   const keyring = await host.files.readText(BUNDLE_KEYRING_FILE);
   if (!keyring.ok) return refuse(keyring.error);
-  const text = await fetchText(host, url);
+  const text = await fetchText(host, buildReleaseDownloadUrl(source, RELEASE_INDEX_FILE));
   if (!text.ok) return fail("source", "failed to download the release index", { cause: text.error });
   // Use the time floor so that setting the clock back cannot make an expired index valid again.
   const nowMs = Math.max(host.clock.nowMs(), state.meta.timeFloorMs());
@@ -54,5 +56,7 @@ async function fetchText(host: Host, url: string): Promise<Result<string, AppErr
   const response = await host.http({ url, timeoutMs: TIMEOUT_MS, maxBytes: MAX_RELEASE_INDEX_BYTES, ...outbound });
   if (!response.ok) return response;
   const { status, body } = response.value;
-  return status === 200 ? ok(new TextDecoder().decode(body)) : fail("status", `${url} responded with HTTP ${status}`);
+  return status === 200
+    ? ok(new TextDecoder().decode(body))
+    : fail("status", `${redactUrl(url)} responded with HTTP ${status}`);
 }

@@ -88,6 +88,18 @@ describe("the inactive slot", () => {
     expect(node.report()?.postponed?.reason).toBe("other-staged");
   });
 
+  test("downloads the bundle with the query of the source URL, and never reports the query", async () => {
+    const query = "?sig=s3cret";
+    const node = createAutoUpgradeNode(APPLY.replace(TEST_RELEASE_SOURCE_URL, TEST_RELEASE_SOURCE_URL + query));
+    node.slots.bundles.set(urlOf("1.1.0") + query, sampleListedRelease("1.0.5"));
+    await runAutoUpgrade(node.automatic);
+    expect(node.slots.stagedUrls[0]).toBe(urlOf("1.1.0") + query);
+    expect(node.report()?.postponed?.message).toContain("does not match the release index");
+    expect(JSON.stringify([node.report(), node.state.events.last(), node.state.operations.list()])).not.toContain(
+      "s3cret",
+    );
+  });
+
   test("does not start a signed bundle that differs from the index, and replaces it once the mirror is fixed", async () => {
     const node = createAutoUpgradeNode(APPLY);
     node.slots.bundles.set(urlOf("1.1.0"), sampleListedRelease("1.0.5"));
