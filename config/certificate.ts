@@ -1,4 +1,5 @@
 import { loadCryptoModule } from "../lib/core/builtin.ts";
+import { readDerChildren, readDerElement, readDerHex } from "./der.ts";
 
 export interface CertificateSummary {
   readonly isCa: boolean;
@@ -24,13 +25,6 @@ export function parsePemCertificates(pem: string): readonly (CertificateSummary 
     }
   });
 }
-
-/**
- * Returns the PEM certificates in the text re-encoded, deduplicated and sorted. The text must not contain a malformed
- * certificate.
- */
-export const canonicalCertificates = (pem: string): readonly string[] =>
-  [...new Set(pemBlocks(pem).map((block) => readCertificate(block).toString()))].toSorted();
 
 const BEGIN = "-----BEGIN CERTIFICATE-----";
 const END = "-----END CERTIFICATE-----";
@@ -65,41 +59,13 @@ function canSign(der: Uint8Array): boolean {
   if (list === undefined) return true;
   for (const extension of readDerChildren(der, list)) {
     const [oid, ...rest] = readDerChildren(der, extension);
-    if (oid === undefined || Buffer.from(der.subarray(oid.start, oid.end)).toString("hex") !== "551d0f") continue;
+    if (oid === undefined || readDerHex(der, oid) !== "551d0f") continue;
     const octets = rest.find(({ tag }) => tag === 0x04);
     const bits = octets === undefined ? undefined : readDerElement(der, octets.start);
     // The first byte is the number of unused bits. Bit 0 is the highest bit of the second byte.
     return bits?.tag === 0x03 && ((der[bits.start + 1] ?? 0) & 0x04) !== 0;
   }
   return true;
-}
-
-interface DerElement {
-  readonly tag: number;
-  readonly start: number;
-  readonly end: number;
-}
-
-/** Reads one DER tag-length-value. The input is well formed because node:crypto has already parsed it. */
-function readDerElement(der: Uint8Array, at: number): DerElement {
-  const tag = der[at] ?? 0;
-  const first = der[at + 1] ?? 0;
-  const count = first < 0x80 ? 0 : first & 0x7f;
-  let length = first < 0x80 ? first : 0;
-  for (let i = 0; i < count; i++) length = length * 256 + (der[at + 2 + i] ?? 0);
-  const start = at + 2 + count;
-  return { tag, start, end: Math.min(start + length, der.length) };
-}
-
-function readDerChildren(der: Uint8Array, parent: DerElement): readonly DerElement[] {
-  const found: DerElement[] = [];
-  for (let at = parent.start; at < parent.end;) {
-    const next = readDerElement(der, at);
-    if (next.end <= at) break;
-    found.push(next);
-    at = next.end;
-  }
-  return found;
 }
 
 const readCertificate = (block: string) => new (loadCryptoModule().X509Certificate)(block);

@@ -4,6 +4,7 @@ import type { HttpClient, HttpRequest } from "../lib/core/ports.ts";
 import { appError, formatError } from "../lib/core/app-error.ts";
 import { nodePaths } from "../lib/core/paths.ts";
 import { err, ok } from "../lib/core/result.ts";
+import { TEST_CA_PEM } from "../test/fuzz/secrets.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { findDocument } from "./find-document.ts";
 import type { SeedFile, DocumentSearchResult } from "./source.ts";
@@ -326,6 +327,14 @@ describe("corium.config=", () => {
     expect(seen[0]).toMatchObject({ timeoutMs: 30_000, maxBytes: 1024 * 1024, trust: "PEM", isPinned: false });
     expect(source.origin).toBe("corium.config=https://seed.example.net/a.yaml");
     expect(JSON.stringify(source)).not.toContain("s3cr3t");
+  });
+
+  test("trusts a CA that is given as a TRUSTED CERTIFICATE block", async () => {
+    const seen: HttpRequest[] = [];
+    const files = { "/ca.pem": TEST_CA_PEM.replaceAll(" CERTIFICATE", " TRUSTED CERTIFICATE") };
+    const cmdline = "corium.config=https://seed.example.net/a.yaml corium.config.ca=/ca.pem";
+    await find({ files, cmdline, http: serve(single, seen) });
+    expect(seen[0]?.trust).toBe(TEST_CA_PEM);
   });
 
   test("reports an unreachable server as a retryable failure instead of using the default", async () => {

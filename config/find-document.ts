@@ -10,6 +10,7 @@ import type { Result } from "../lib/core/result.ts";
 import { appError, fail } from "../lib/core/app-error.ts";
 import { ok } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
+import { convertCaFile } from "./ca-bundle.ts";
 import { SMBIOS_SERIAL_PATH, listCloudInitWarnings } from "./cloud-init.ts";
 import { findKernelArgumentValue, parseCmdline, warningsForUnknownKernelArguments } from "./cmdline.ts";
 import { describeMissingDocument } from "./search-hints.ts";
@@ -304,14 +305,16 @@ export async function readConfigCaFromCmdline(
   return readCaFile(host, value, boot);
 }
 
-/** Reads a CA file. The value is undefined if the file is not text. */
+/** Reads a CA file, which may have the same forms as `trust.certificates`. The value is undefined if the file is not text. */
 async function readCaFile(
   host: Host,
   value: string,
   boot: BootFacts | undefined,
 ): Promise<Result<string | undefined, AppError>> {
   const read = await readArgumentFile(host, value, boot);
-  return read.ok ? ok(read.value === null ? undefined : decodeUtf8Strictly(read.value)) : read;
+  if (!read.ok) return read;
+  const text = read.value === null ? undefined : decodeUtf8Strictly(read.value);
+  return ok(text && convertCaFile(text));
 }
 
 /**

@@ -64,6 +64,11 @@ export const DOCUMENT_FINDING_CODES = {
     severity: "warning",
     meaning: "the node is set to check for new releases, but no release source is configured",
   },
+  "unused-certificate": {
+    severity: "warning",
+    meaning: "a certificate or other PEM block is ignored by some or all programs on the node",
+  },
+  "bucket-in-endpoint": { severity: "warning", meaning: "the S3 endpoint seems to include the name of the bucket" },
   "no-dns": { severity: "warning", meaning: "all links have static addresses, and no DNS server is set" },
   "off-subnet": { severity: "warning", meaning: "a router is outside the subnets of its link, which may be a typo" },
   "link-local": {

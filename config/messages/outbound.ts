@@ -1,4 +1,18 @@
+import type { UnusedBlockReason } from "../ca-bundle.ts";
 import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
+
+const UNUSED_BLOCK_TEXTS: Readonly<Record<UnusedBlockReason, { readonly cause: string; readonly hint: string }>> = {
+  malformed: { cause: "is malformed", hint: "paste it again, from BEGIN to END" },
+  "unreadable-chain": {
+    cause: "is a PKCS #7 chain whose certificates cannot be read",
+    hint: "paste the output of `openssl pkcs7 -print_certs -in FILE` instead",
+  },
+  "not-for-servers": {
+    cause: "is marked as not trusted for TLS servers",
+    hint: "remove it; to trust it anyway, paste the output of `openssl x509 -in FILE` instead",
+  },
+  "not-a-certificate": { cause: "is not a certificate", hint: "put only certificates here" },
+};
 
 /**
  * Messages about invalid trust, proxy and registry settings. They never quote a URL, because it might contain a
@@ -16,6 +30,36 @@ export const proxyRegistryTrustMessages = {
       "value",
       "expected PEM certificates, got none",
       "paste the certificates from BEGIN to END, not a file name",
+    ),
+  unusableBlock: (position: number, label: string, reason: UnusedBlockReason): ValidationProblem =>
+    problem(
+      "value",
+      `PEM block ${position} (${label}) ${UNUSED_BLOCK_TEXTS[reason].cause}`,
+      UNUSED_BLOCK_TEXTS[reason].hint,
+    ),
+  ignoredBlock: (position: number, label: string, reason: UnusedBlockReason): ValidationProblem =>
+    problem(
+      "unused-certificate",
+      `PEM block ${position} (${label}) is ignored, because it ${UNUSED_BLOCK_TEXTS[reason].cause}`,
+      UNUSED_BLOCK_TEXTS[reason].hint,
+    ),
+  negativeSerial: (position: number, name: string): ValidationProblem =>
+    problem(
+      "unused-certificate",
+      `k0s, Helm and containerd ignore the certificate ${quoteUserText(name)} in PEM block ${position}, because its serial number is negative`,
+      "have it issued again with a positive serial number; it can keep its key and subject",
+    ),
+  expiredCertificate: (position: number, name: string, date: string): ValidationProblem =>
+    problem(
+      "unused-certificate",
+      `the certificate ${quoteUserText(name)} in PEM block ${position} is not trusted, because it expired on ${date}`,
+      "replace it with the renewed certificate, or remove it",
+    ),
+  dockerHubAlias: (host: string): ValidationProblem =>
+    problem(
+      "no-effect",
+      `the entry for ${quoteUserText(host)} is not used for images such as nginx or docker.io/library/nginx`,
+      "put these settings in the entry with host: docker.io, the name under which containerd looks up Docker Hub",
     ),
   passwordInUrl: (): ValidationProblem =>
     problem(

@@ -22,6 +22,7 @@ import { checkIpRangeOverlaps, validateVipOutsideRanges } from "./ranges.ts";
 import { requireNodeRoleIfApiDisabled } from "./role.ts";
 import { type ValidationRule, checkUniqueNames } from "./rule.ts";
 import { checkDatastoreType } from "./storage.ts";
+import { checkTrustedCertificates } from "./trust.ts";
 import { validateWireguardAllowedIps } from "./tunnel.ts";
 import { validateUpgradesConfig } from "./upgrades.ts";
 import { validateWireguardConfig } from "./wireguard.ts";
@@ -43,6 +44,7 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   validateApiConfig,
   validateProxyConfig,
   validateRegistriesConfig,
+  checkTrustedCertificates,
   checkNodeLabels,
   checkNodeTaints,
   checkHostSettings,

@@ -95,3 +95,32 @@ describe("backup", () =>
       "value backup.keep",
     ],
   ]));
+
+describe("the address of an S3 bucket", () => {
+  const at = (endpoint: string, more = "bucket: shop"): string =>
+    s3(`secretAccessKey: x, ${more}`).replace("http://s3.lan:9000", endpoint);
+  const IN_ENDPOINT = "bucket-in-endpoint backup.s3.endpoint";
+  const [PATH, VIRTUAL] = ["bucket: shop, addressingStyle: path", "bucket: shop, addressingStyle: virtual"];
+  testRuleCases([
+    ["warns about the bucket in the path", at("https://s3.example.net/shop/"), IN_ENDPOINT],
+    ["warns about the bucket and a folder in the path", at("https://s3.example.net/shop/prod"), IN_ENDPOINT],
+    ["accepts another path", at("https://example.net/storage/v1/s3")],
+    ["warns about the bucket in the host name", at("https://shop.s3.example.net"), IN_ENDPOINT],
+    ["accepts a host named like the bucket if the style is explicit", at("https://shop.example.net", PATH)],
+    ["accepts virtual-hosted style", at("https://s3.example.net", VIRTUAL)],
+    ["warns if virtual-hosted style repeats the bucket", at("https://shop.s3.example.net", VIRTUAL), IN_ENDPOINT],
+    ["refuses virtual-hosted style for an address", at("http://[::1]", VIRTUAL), "conflict backup.s3.addressingStyle"],
+    [
+      "refuses virtual-hosted style for a bucket that cannot be in a host name",
+      at("https://s3.example.net", "bucket: Shop_1, addressingStyle: virtual"),
+      "conflict backup.s3.addressingStyle",
+    ],
+    ["warns about a query", at("https://s3.example.net?a=b"), "no-effect backup.s3.endpoint"],
+  ]);
+
+  test("a final slash in the folder and the default style change nothing", () => {
+    const parse = (more: string) => parseDocument(at("https://s3.example.net", more), { nowMs: 0 }).document?.backup;
+    expect(parse(`${PATH}, folder: prod/`)?.s3?.folder).toBe("prod");
+    expect(parse(`${PATH}, folder: prod/`)).toEqual(parse("bucket: shop, folder: prod"));
+  });
+});

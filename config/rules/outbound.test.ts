@@ -63,6 +63,30 @@ testRuleCases([
   ],
 ]);
 
+const registries = (...entries: readonly object[]): string => single({ registries: entries });
+const hubLogin = { host: "registry-1.docker.io", ...login };
+
+testRuleCases([
+  ...["registry-1.docker.io", "Index.Docker.io", "registry.hub.docker.com", "hub.docker.com", "docker.io:443"].map(
+    (host) =>
+      [
+        `warns about a Docker Hub login under ${host}`,
+        registry({ host, ...login }),
+        "no-effect registries[0].host",
+      ] as const,
+  ),
+  [
+    "warns about a login under another name of Docker Hub when docker.io has only a mirror",
+    registries({ host: "docker.io", mirrors: ["https://m.example.net"] }, hubLogin),
+    "no-effect registries[1].host",
+  ],
+  ["accepts a Docker Hub login under both names", registries({ host: "docker.io", ...login }, hubLogin)],
+  [
+    "accepts a login under another name of Docker Hub that is a mirror of docker.io",
+    registries({ host: "docker.io", mirrors: ["https://registry-1.docker.io"] }, hubLogin),
+  ],
+]);
+
 test.each([
   ["proxy.https", proxy({ https: "http://me:sesame@proxy:3128" }), "passwordFrom"],
   ["registries[0].host", registry({ host: "me:sesame@r.example.net" }), "docker.io"],

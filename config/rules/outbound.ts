@@ -36,6 +36,30 @@ export function validateRegistriesConfig(context: ValidationRuleContext): void {
     if (seen.has(host)) context.report([...path, "host"], proxyRegistryTrustMessages.duplicateHost(host));
     seen.add(host);
   }
+  checkDockerHubAliases(context);
+}
+
+const DOCKER_HUB_ALIAS =
+  /^(?:(?:(?:registry-1|registry|index|hub)\.docker\.io|(?:registry\.)?hub\.docker\.com)(?::443)?|docker\.io:443)$/;
+
+/**
+ * Warns about settings that are filed under another name of Docker Hub. containerd looks up the host in the image's
+ * name, not the server that it contacts, and it rewrites `index.docker.io` in an image's name to `docker.io`.
+ */
+function checkDockerHubAliases(context: ValidationRuleContext): void {
+  const registries = definedEntriesWithIndex(context.draft.registries);
+  const [, hub] = registries.find(([, { host }]) => host?.toLowerCase() === "docker.io") ?? [];
+  const hubMirrors = definedEntriesWithIndex(hub?.mirrors).map(([, mirror]) => new URL(mirror).host);
+  for (const [index, registry] of registries) {
+    const host = registry.host?.toLowerCase() ?? "";
+    if (!DOCKER_HUB_ALIAS.test(host) || hubMirrors.includes(host.replace(/:443$/, ""))) continue;
+    // An entry that repeats the settings of docker.io is meant for images that spell out the other name.
+    const isRepeated = (["user", "mirrors", "ca"] as const).every(
+      (field) => registry[field] === undefined || hub?.[field] !== undefined,
+    );
+    if (!isRepeated || host === "index.docker.io")
+      context.report(["registries", index, "host"], proxyRegistryTrustMessages.dockerHubAlias(host));
+  }
 }
 
 /** Requires either a user with exactly one password field, or no credentials at all. */

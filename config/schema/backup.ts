@@ -24,7 +24,7 @@ const recipient = checkedStringSchema(
 );
 
 const BUCKET = /^[A-Za-z0-9][A-Za-z0-9._-]{1,254}$/;
-const FOLDER = /^[A-Za-z0-9_-][A-Za-z0-9._-]*(\/[A-Za-z0-9_-][A-Za-z0-9._-]*)*$/;
+const FOLDER = /^[A-Za-z0-9_-][A-Za-z0-9._-]*(\/[A-Za-z0-9_-][A-Za-z0-9._-]*)*\/?$/;
 
 const s3 = z
   .strictObject({
@@ -34,6 +34,17 @@ const s3 = z
       rule: "an https or http URL; neither backups nor the secret key are sent in plain text",
       examples: ["https://s3.eu-central-1.amazonaws.com"],
     }),
+    addressingStyle: z
+      .enum(["path", "virtual"])
+      .optional()
+      .meta({
+        class: "host",
+        normal: (style?: string) => (style === "path" ? undefined : style),
+        description:
+          "Where requests name the bucket: in the path (HOST/BUCKET), or in the host name (BUCKET.HOST) for stores that require virtual-hosted style. Default: path.",
+        rule: "virtual requires an endpoint with a host name, and a bucket name that is valid in a host name",
+        examples: ["virtual"],
+      }),
     region: nonEmptyStringSchema.optional().meta({
       class: "host",
       description: "Region used to sign requests. Default: us-east-1.",
@@ -56,8 +67,9 @@ const s3 = z
       .optional()
       .meta({
         class: "host",
+        normal: (folder?: string) => folder?.replace(/\/$/, ""),
         description: "Path prefix inside the bucket. Default: the root of the bucket.",
-        rule: "names of letters, digits, dots, hyphens and underscores, separated by /",
+        rule: "names of letters, digits, dots, hyphens and underscores, separated by /; a final / is ignored",
         examples: ["sites/harbour"],
       }),
     accessKeyId: nonEmptyStringSchema.meta({

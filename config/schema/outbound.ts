@@ -1,10 +1,10 @@
 /** Schemas for outbound connections: trusted CAs, the HTTP proxy and container registries. */
 import * as z from "zod";
-import { canonicalCertificates, hasPrivateKey, parsePemCertificates } from "../certificate.ts";
+import { canonicalCertificates, parseCaBundle } from "../ca-bundle.ts";
+import { hasPrivateKey } from "../certificate.ts";
 import { clearCidrHostBits, parseCidr, parseIp, normalizeIp } from "../ip.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { proxyRegistryTrustMessages } from "../messages/outbound.ts";
-import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { isDnsName } from "../names.ts";
 import {
   absentIfEmpty,
@@ -38,10 +38,15 @@ VwZmMh5m9eyL
 
 const certificates = checkedStringSchema((pem) => {
   if (hasPrivateKey(pem)) return proxyRegistryTrustMessages.privateKey();
-  const found = parsePemCertificates(pem);
-  if (found.length === 0) return proxyRegistryTrustMessages.noCertificate();
-  const areAllComplete = found.length === pem.split("-----BEGIN CERTIFICATE-----").length - 1;
-  return areAllComplete && !found.includes(undefined) ? undefined : crossFieldValidationMessages.caBroken();
+  const blocks = parseCaBundle(pem);
+  const [first] = blocks;
+  if (first === undefined) return proxyRegistryTrustMessages.noCertificate();
+  const damaged = blocks.find(
+    ({ label, unused, lacksBegin }) => label === "CERTIFICATE" && unused !== undefined && lacksBegin !== true,
+  );
+  // Other unusable blocks get only a warning if the entry has a certificate, because released nodes accept them.
+  const refused = damaged ?? (blocks.every(({ unused }) => unused !== undefined) ? first : undefined);
+  return refused?.unused && proxyRegistryTrustMessages.unusableBlock(refused.position, refused.label, refused.unused);
 });
 
 export const caTrustSchema = z
@@ -50,11 +55,11 @@ export const caTrustSchema = z
       .optional()
       .meta({
         class: "safe",
-        normal: (value?: readonly string[]) => absentIfEmpty(canonicalCertificates(value?.join("\n") ?? "")),
+        normal: (value?: readonly string[]) => absentIfEmpty(canonicalCertificates(value ?? [])),
         valueless: "told",
         description:
-          "CA certificates that Corium, k0s, Helm and containerd trust in addition to the public CAs. A change restarts k0s.",
-        rule: `one or more PEM certificates per entry, without private keys; at most ${MAX_DOCUMENT_LIST_ENTRIES} entries`,
+          "Certificates that Corium, k0s, Helm and containerd trust in addition to the public CAs: a root CA, an issuing CA or a server's own certificate. A change restarts k0s.",
+        rule: `one or more PEM certificates or PKCS #7 chains per entry, without private keys; at most ${MAX_DOCUMENT_LIST_ENTRIES} entries`,
         examples: [[CA_EXAMPLE]],
       }),
   })
@@ -176,7 +181,7 @@ const registry = z.strictObject({
   ).meta({
     class: "safe",
     normal: (value: string) => value.toLowerCase(),
-    description: "Registry host, as it appears in image names.",
+    description: "Registry host, as it appears in image names. Docker Hub is docker.io.",
     rule: "a host name or IPv4 address with an optional port; must be unique",
     examples: ["docker.io", "registry.example.net:5000"],
   }),
@@ -193,10 +198,10 @@ const registry = z.strictObject({
     }),
   ca: certificates.optional().meta({
     class: "safe",
-    normal: (value?: string) => value && canonicalCertificates(value).join(""),
+    normal: (value?: string) => value && canonicalCertificates([value]).join(""),
     valueless: "told",
     description: "Additional CA certificates that containerd trusts for this host.",
-    rule: "one or more PEM certificates, without private keys",
+    rule: "one or more PEM certificates or PKCS #7 chains, without private keys",
     examples: [CA_EXAMPLE],
   }),
   ...login("this registry"),

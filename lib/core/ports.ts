@@ -108,7 +108,10 @@ export interface RandomAccessFileIo {
   sizeBytes(path: string): Promise<Result<number, AppError>>;
 }
 
-/** A bucket in an S3-compatible store. Objects are written completely or not at all. */
+/**
+ * A bucket in an S3-compatible store. Objects are written completely or not at all. Temporary failures are retried, and
+ * `timeoutMs` covers all attempts.
+ */
 export interface S3BucketClient {
   list(
     prefix: string,
@@ -129,7 +132,7 @@ export interface ProxySettings {
 
 /** The trust and proxy settings for requests that leave the cluster. */
 export interface OutboundSettings {
-  /** PEM certificates to trust in addition to the system's. */
+  /** PEM certificates to trust in addition to the system's: root CAs, issuing CAs or servers' own certificates. */
   readonly trust?: string;
   readonly proxy?: ProxySettings;
 }
@@ -139,8 +142,14 @@ export type S3BucketOpener = (
     readonly endpoint: string;
     readonly region?: string;
     readonly bucket: string;
+    /** With `virtual`, the bucket goes in the host name instead of the path. */
+    readonly addressingStyle?: "path" | "virtual";
     readonly accessKeyId: string;
     readonly secretAccessKey: Secret;
+    /** The clock for the pauses between attempts. */
+    readonly clock: Pick<Clock, "sleep">;
+    /** Aborts every running request and pause. */
+    readonly signal?: AbortSignal;
   },
 ) => S3BucketClient;
 

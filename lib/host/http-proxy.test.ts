@@ -5,6 +5,7 @@ import { payloadFromBytes } from "../archive/archive.ts";
 import { collectStream } from "../archive/stream.ts";
 import { Secret } from "../core/secret.ts";
 import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
+import { realClock } from "./clock.ts";
 import { realHttp } from "./http.ts";
 import { selectProxyUrl } from "./http-proxy.ts";
 import { realRandom } from "./random.ts";
@@ -70,7 +71,7 @@ test("reports a wrong proxy password without printing it", async () => {
 
 test("S3 requests use the proxy too", async () => {
   proxyRequests.length = 0;
-  const key = { bucket: "b", accessKeyId: "a", secretAccessKey: new Secret("key", "s") };
+  const key = { bucket: "b", accessKeyId: "a", secretAccessKey: new Secret("key", "s"), clock: realClock };
   const bucket = openS3Bucket({ endpoint: url, ...key, trust: pair.certificate, proxy: proxyWith(PASSWORD) });
   expect(String(await collectStream(bucket.get("k", 20_000)))).toBe("here");
   expect(await bucket.put("k", payloadFromBytes(Buffer.from("there")), 20_000)).toMatchObject({ ok: true });

@@ -1,20 +1,21 @@
 /**
- * A minimal client for S3-compatible stores, with four operations and path-style URLs. Bun's own client is not used
+ * A minimal client for S3-compatible stores, with four operations. Bun's own client is not used
  * because it cannot trust additional CAs. The endpoint and credentials are always passed in, never read from the
  * environment.
  */
 import { AwsV4Signer } from "aws4fetch";
 import { XML } from "bun";
-import { rootCertificates } from "node:tls";
+import { createHash } from "node:crypto";
 import { z } from "zod";
 
-import { type AppError, fail } from "../core/app-error.ts";
-import { type RereadablePayload, StreamError } from "../core/byte-stream.ts";
+import { type AppError, appError } from "../core/app-error.ts";
+import { type RereadablePayload, StreamError, streamErrorToResult } from "../core/byte-stream.ts";
 import type { S3BucketOpener } from "../core/ports.ts";
-import { ok, type Result } from "../core/result.ts";
+import { err, ok, type Result } from "../core/result.ts";
 import { sha256Of } from "../core/sha256.ts";
 import { fetchErrorToAppError, readResponseBodyCapped } from "./http.ts";
 import { selectProxyUrl } from "./http-proxy.ts";
+import { fetchWithTrust } from "./http-trust.ts";
 
 type BucketConfig = Parameters<S3BucketOpener>[0];
 
@@ -22,8 +23,19 @@ interface S3Request {
   readonly method: "GET" | "PUT" | "DELETE";
   readonly key?: string;
   readonly query?: Readonly<Record<string, string>>;
-  readonly body?: RereadablePayload;
+  readonly body?: RereadablePayload & { readonly md5: string };
 }
+
+interface FailedAttempt {
+  readonly error: AppError;
+  readonly isTemporary: boolean;
+  readonly status?: number;
+}
+
+/** The longest pause before each retry. Together they fit into the 30 seconds that a listing may take. */
+const RETRY_DELAYS_MS = [500, 1000, 2000, 4000, 8000];
+/** Stores return these statuses in normal operation, and expect the client to try again. */
+const TEMPORARY_STATUSES = new Set([408, 429, 500, 502, 503, 504]);
 
 const MAX_PAGES = 100;
 /** A page of a listing has up to a thousand keys of at most 1 KiB each. */
@@ -41,13 +53,15 @@ const pageSchema = z.object({
 const errorSchema = z.object({ Error: z.object({ Code: z.string(), Message: z.string().default("") }) });
 
 export const openS3Bucket: S3BucketOpener = (config) => {
+  const abortAfter = (timeoutMs: number): AbortSignal =>
+    AbortSignal.any([AbortSignal.timeout(timeoutMs), ...(config.signal === undefined ? [] : [config.signal])]);
   const change = async (call: S3Request, timeoutMs: number): Promise<Result<void, AppError>> => {
-    const result = await requestBody(config, call, AbortSignal.timeout(timeoutMs));
+    const result = await requestBody(config, call, abortAfter(timeoutMs));
     return result.ok ? ok(undefined) : result;
   };
   return {
     async list(prefix, timeoutMs) {
-      const timeout = AbortSignal.timeout(timeoutMs);
+      const timeout = abortAfter(timeoutMs);
       const found: { key: string; sizeBytes: number }[] = [];
       let next: string | undefined;
       for (let count = 0; count < MAX_PAGES; count += 1) {
@@ -55,26 +69,46 @@ export const openS3Bucket: S3BucketOpener = (config) => {
         const result = await requestBody(config, { method: "GET", query }, timeout);
         if (!result.ok) return result;
         const page = pageSchema.safeParse(parseXml(result.value)).data?.ListBucketResult;
-        if (page === undefined) return fail("s3", `${config.endpoint}: the response is not a valid bucket listing`);
+        if (page === undefined) return err(storeError(config, "the response is not a valid bucket listing"));
         found.push(...page.Contents.map(({ Key, Size }) => ({ key: Key, sizeBytes: Size })));
         next = page.NextContinuationToken;
         if (page.IsTruncated !== "true" || next === undefined) return ok(found);
       }
-      return fail("s3", `${config.endpoint}: the bucket listing has more than ${MAX_PAGES} pages`);
+      return err(storeError(config, `the bucket listing has more than ${MAX_PAGES} pages`));
     },
-    put: (key, body, timeoutMs) => change({ method: "PUT", key, body }, timeoutMs),
+    async put(key, body, timeoutMs) {
+      const md5 = await computeMd5(config, body);
+      return md5.ok ? change({ method: "PUT", key, body: { ...body, md5: md5.value } }, timeoutMs) : md5;
+    },
     async *get(key, timeoutMs) {
-      const response = await send(config, { method: "GET", key }, AbortSignal.timeout(timeoutMs));
+      const response = await send(config, { method: "GET", key }, abortAfter(timeoutMs));
       if (!response.ok) throw new StreamError(response.error);
       try {
         yield* response.value.body ?? [];
       } catch (thrown) {
-        throw new StreamError(fetchErrorToAppError(new URL(config.endpoint), thrown));
+        throw new StreamError(requestError(config, thrown));
       }
     },
     remove: (key, timeoutMs) => change({ method: "DELETE", key }, timeoutMs),
   };
 };
+
+/**
+ * Computes the Content-MD5 header. A bucket with Object Lock refuses an upload without a checksum, and unlike the newer
+ * x-amz-checksum headers, this one is understood by every store.
+ */
+async function computeMd5(config: BucketConfig, body: RereadablePayload): Promise<Result<string, AppError>> {
+  const hash = createHash("md5");
+  try {
+    for await (const chunk of body.read()) {
+      if (config.signal?.aborted === true) return err(stoppedError(config));
+      hash.update(chunk);
+    }
+  } catch (thrown) {
+    return streamErrorToResult(thrown);
+  }
+  return ok(hash.digest("base64"));
+}
 
 /** Sends a request and returns the body of a successful response. */
 async function requestBody(
@@ -86,57 +120,107 @@ async function requestBody(
   return response.ok ? readBody(config, response.value) : response;
 }
 
-async function readBody({ endpoint }: BucketConfig, response: Response): Promise<Result<Uint8Array, AppError>> {
+async function readBody(config: BucketConfig, response: Response): Promise<Result<Uint8Array, AppError>> {
   try {
     const body = await readResponseBodyCapped(response, { maxBytes: PAGE_BYTES });
-    return body === undefined ? fail("s3", `${endpoint}: the response is larger than ${PAGE_BYTES} bytes`) : ok(body);
+    return body === undefined ? err(storeError(config, `the response is larger than ${PAGE_BYTES} bytes`)) : ok(body);
   } catch (thrown) {
-    return { ok: false, error: fetchErrorToAppError(new URL(endpoint), thrown) };
+    return err(requestError(config, thrown));
   }
 }
 
-/** Sends a request and returns a successful response with its body still unread. */
+/**
+ * Sends a request and returns a successful response with its body still unread. Every operation is idempotent, so a
+ * temporary failure is retried until the attempts are used up or `signal` aborts.
+ */
 async function send(config: BucketConfig, call: S3Request, signal: AbortSignal): Promise<Result<Response, AppError>> {
-  const { endpoint, trust } = config;
+  for (let attempt = 1; ; attempt += 1) {
+    const response = await sendOnce(config, call, signal);
+    if (response.ok) return response;
+    const { error, isTemporary, status } = response.error;
+    // An earlier attempt may have deleted the object although its response was an error or was lost.
+    if (call.method === "DELETE" && attempt > 1 && status === 404) return ok(new Response());
+    if (!isTemporary) return err(error);
+    const delayMs = RETRY_DELAYS_MS[attempt - 1];
+    // The random factor keeps nodes with the same schedule from retrying together.
+    if (delayMs !== undefined) await config.clock.sleep(delayMs * (0.5 + Math.random() / 2), signal);
+    if (config.signal?.aborted === true) return err(stoppedError(config));
+    if (delayMs === undefined || signal.aborted)
+      return err(attempt === 1 ? error : { ...error, message: `${error.message} (tried ${attempt} times)` });
+  }
+}
+
+async function sendOnce(
+  config: BucketConfig,
+  call: S3Request,
+  signal: AbortSignal,
+): Promise<Result<Response, FailedAttempt>> {
   const url = urlOf(config, call);
   const proxy = config.proxy && selectProxyUrl(new URL(url), config.proxy);
   try {
     const headers = await signedHeaders(config, call, url);
     // Without a length the body would be sent in chunked encoding, which S3 refuses.
     if (call.body !== undefined) headers.set("content-length", String(call.body.sizeBytes));
-    const response = await fetch(url, {
-      ...(config.proxy && { proxy: proxy ?? false }),
-      method: call.method,
-      headers,
-      ...(call.body && { body: call.body.read() }),
-      redirect: "manual",
-      keepalive: false,
-      signal,
-      tls: { rejectUnauthorized: true, ...(trust && { ca: [...rootCertificates, trust] }) },
-    });
-    if (response.ok) return ok(response);
-    const body = await readBody(config, response);
-    if (!body.ok) return body;
-    const s3Error = errorSchema.safeParse(parseXml(body.value)).data?.Error;
-    const why =
-      s3Error === undefined ? `the server returned HTTP ${response.status}` : `${s3Error.Code}: ${s3Error.Message}`;
-    return fail("s3", `${endpoint}: ${why.slice(0, 200)}`);
+    const response = await fetchWithTrust(config.trust, (tls) =>
+      fetch(url, {
+        ...(config.proxy && { proxy: proxy ?? false }),
+        method: call.method,
+        headers,
+        ...(call.body && { body: call.body.read() }),
+        redirect: "manual",
+        keepalive: false,
+        signal,
+        tls,
+      }),
+    );
+    return response.ok ? ok(response) : err(await readFailedResponse(config, response));
   } catch (thrown) {
-    return {
-      ok: false,
-      error: thrown instanceof StreamError ? thrown.error : fetchErrorToAppError(new URL(endpoint), thrown, proxy),
-    };
+    if (thrown instanceof StreamError) return err({ error: thrown.error, isTemporary: false });
+    return err({ error: requestError(config, thrown, proxy), isTemporary: isTemporaryException(thrown) });
   }
+}
+
+async function readFailedResponse(config: BucketConfig, response: Response): Promise<FailedAttempt> {
+  const { status } = response;
+  const body = await readBody(config, response);
+  const s3Error = body.ok ? errorSchema.safeParse(parseXml(body.value)).data?.Error : undefined;
+  const why = s3Error === undefined ? `the server returned HTTP ${status}` : `${s3Error.Code}: ${s3Error.Message}`;
+  // AWS reports a stalled upload as RequestTimeout with status 400.
+  const isTemporary = TEMPORARY_STATUSES.has(status) || s3Error?.Code === "RequestTimeout";
+  return { error: body.ok ? storeError(config, why.slice(0, 200)) : body.error, isTemporary, status };
+}
+
+/** Returns true for a dropped connection, and for a proxy that could not open the tunnel for now. */
+function isTemporaryException(thrown: unknown): boolean {
+  if (!(thrown instanceof Error)) return false;
+  if ("status" in thrown) return TEMPORARY_STATUSES.has(Number(thrown.status));
+  return "code" in thrown && /ECONNRESET|EPIPE|ConnectionClosed/.test(String(thrown.code));
+}
+
+/** The message leaves out the endpoint's query, which may hold a token. */
+const storeError = ({ endpoint }: BucketConfig, message: string, code = "s3"): AppError =>
+  appError(code, `${endpoint.replace(/[?#].*/, "")}: ${message}`);
+
+const stoppedError = (config: BucketConfig): AppError => storeError(config, "the request was stopped", "stopped");
+
+const requestError = (config: BucketConfig, thrown: unknown, proxy?: string): AppError =>
+  config.signal?.aborted === true ? stoppedError(config) : fetchErrorToAppError(serverUrlOf(config), thrown, proxy);
+
+function serverUrlOf({ endpoint, bucket, addressingStyle }: BucketConfig): URL {
+  const url = new URL(endpoint);
+  if (addressingStyle === "virtual") url.hostname = `${bucket}.${url.hostname}`;
+  return url;
 }
 
 /**
  * Builds the request URL with percent-encoding. Stores decode the path and query before checking the signature, and not
  * all of them read `+` as a space.
  */
-function urlOf({ endpoint, bucket }: BucketConfig, { key, query = {} }: S3Request): string {
-  const url = new URL(endpoint);
+function urlOf(config: BucketConfig, { key, query = {} }: S3Request): string {
+  const url = serverUrlOf(config);
+  const bucket = config.addressingStyle === "virtual" ? [] : [config.bucket];
   const path = key?.split("/").map(encodeURIComponent) ?? [];
-  url.pathname = [url.pathname.replace(/\/+$/, ""), bucket, ...path].join("/");
+  url.pathname = [url.pathname.replace(/\/+$/, ""), ...bucket, ...path].join("/");
   url.search = Object.entries(query)
     .map(([name, value]) => `${name}=${encodeURIComponent(value)}`)
     .join("&");
@@ -146,7 +230,7 @@ function urlOf({ endpoint, bucket }: BucketConfig, { key, query = {} }: S3Reques
 async function signedHeaders(config: BucketConfig, { method, body }: S3Request, url: string): Promise<Headers> {
   const { accessKeyId, region = "us-east-1" } = config;
   // Without this header the signature would not cover the body, which anyone could then replace over plain http.
-  const headers = { "x-amz-content-sha256": body?.sha256 ?? sha256Of("") };
+  const headers = { "x-amz-content-sha256": body?.sha256 ?? sha256Of(""), ...(body && { "content-md5": body.md5 }) };
   const key = { accessKeyId, secretAccessKey: config.secretAccessKey.reveal() };
   return (await new AwsV4Signer({ ...key, service: "s3", region, method, url, headers }).sign()).headers;
 }

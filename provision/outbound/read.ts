@@ -2,6 +2,7 @@
  * Reads the proxy and CA settings for Corium's own outbound requests. Requests to other nodes do not use them and so
  * never go through the proxy.
  */
+import { convertCaFile } from "../../config/ca-bundle.ts";
 import type { Document } from "../../config/document.ts";
 import { SITE_CA_PATH } from "../../lib/core/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -57,9 +58,8 @@ async function withSiteAuthority(
   documentCas: string | undefined,
   proxy: string | undefined,
 ): Promise<OutboundSettings> {
-  const trust = [await readTextIfPresent(host, SITE_CA_PATH), documentCas]
-    .filter((pem) => pem !== undefined)
-    .join("\n");
+  const siteCas = await readTextIfPresent(host, SITE_CA_PATH);
+  const trust = [siteCas && convertCaFile(siteCas), documentCas].filter((pem) => pem !== undefined).join("\n");
   return { ...(trust === "" ? {} : { trust }), ...(proxy === undefined ? {} : { proxy: parseProxyEnvFile(proxy) }) };
 }
 

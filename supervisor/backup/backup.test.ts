@@ -321,6 +321,18 @@ describe("an S3 bucket", () => {
     expect(parseBackupDays(s3.objects.keys())).toEqual(["0102"]);
   });
 
+  test("is not retried any further once the backup service is stopped", async () => {
+    const node = createNodeWithBucket();
+    const stop = new AbortController();
+    s3.refusals.push([503, "SlowDown"]);
+    const host = { ...node.host, clock: { ...node.host.clock, sleep: async () => stop.abort() } };
+    expect(await runScheduledBackup({ ...node.ports, host }, stop.signal)).toMatchObject({
+      error: { message: expect.stringContaining("the request was stopped") },
+    });
+    expect([s3.objects.size, storedBackupDays(node).length]).toEqual([0, 1]);
+    expect(node.host.paths().filter((path) => path.includes("backup-staging"))).toEqual([]);
+  });
+
   test("over HTTPS is trusted only if the site CA signed its certificate", async () => {
     const mint = () => createLegacyServerCertificate({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
     const keys = await mint();
@@ -331,6 +343,8 @@ describe("an S3 bucket", () => {
     node.host.put(SITE_CA_PATH, (await mint()).certificate);
     expect(await runNextDay(node)).toContain("is not trusted");
     expect(parseBackupDays(s3.objects.keys())).toEqual(["0103"]);
+    node.host.put(SITE_CA_PATH, keys.certificate.replaceAll(" CERTIFICATE", " TRUSTED CERTIFICATE"));
+    expect(await runNextDay(node)).toBe("good");
   });
 
   test("fails the run without leaking the secret if it rejects the key, corrupts the file or is down", async () => {

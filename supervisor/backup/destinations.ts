@@ -128,7 +128,7 @@ const isHalfWritten = (name: string): boolean =>
   parseBackupFileName(name.slice(1, name.lastIndexOf(".tar.age") + 8)) !== undefined;
 
 function createBucketDestination(
-  { host, openBucket }: BackupDependencies,
+  { host, openBucket, signal }: BackupDependencies,
   document: Document,
   s3: S3,
 ): BackupDestination {
@@ -143,7 +143,8 @@ function createBucketDestination(
     const secretAccessKey = fetched.value.get(source === undefined ? S3_SECRET : `${S3_SECRET}From`);
     if (secretAccessKey === undefined) return fail("secret", `no value for ${S3_SECRET}`);
     const outbound = await resolveOutboundSettings(host, document);
-    return outbound.ok ? ok(openBucket({ ...s3, secretAccessKey, ...outbound.value })) : outbound;
+    if (!outbound.ok) return outbound;
+    return ok(openBucket({ ...s3, secretAccessKey, ...outbound.value, clock: host.clock, ...(signal && { signal }) }));
   };
   let opened: ReturnType<typeof open> | undefined;
   const withBucket = async <T>(

@@ -12,6 +12,8 @@ export interface BackupDependencies {
   readonly paths: Pick<NodePaths, "stateDir" | "keptEtc" | "apiDir">;
   readonly version: string;
   readonly openBucket: S3BucketOpener;
+  /** Aborts the requests to an S3 bucket, including their retries. */
+  readonly signal?: AbortSignal;
 }
 
 export interface BackupOptions {

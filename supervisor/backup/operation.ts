@@ -63,7 +63,7 @@ export async function runScheduledBackup(
   for (;;) {
     const isPastDeadline = host.clock.monotonicMs() >= deadlineMs;
     if (isPastDeadline || (await isReady())) {
-      const plan = await planBackup(ports, { isScheduled: true });
+      const plan = await planBackup({ ...ports, signal }, { isScheduled: true });
       if (!plan.ok) return recordStartFailure(ports, plan.error);
       const started = startBackupOperation(ports, plan.value, { kind: "document" });
       if (started.kind === "begun") {

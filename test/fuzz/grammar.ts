@@ -237,6 +237,7 @@ function workloads(generator: GeneratorState): PlainMap {
         bucket: "shop",
         accessKeyId: "corium",
         ...maybe(generator, "region", () => "eu-central-1"),
+        ...maybe(generator, "addressingStyle", () => "virtual"),
         ...maybe(generator, "folder", () => "sites/harbour"),
         ...secretOrSource(generator, "secretAccessKey", generateVrrpPassword),
       })),

@@ -9,6 +9,7 @@ import { hostValidationMessages } from "../../config/messages/host.ts";
 import { valueTypeHints, valueTypeNames } from "../../config/messages/kinds.ts";
 import { networkValidationMessages } from "../../config/messages/links.ts";
 import { proxyRegistryTrustMessages } from "../../config/messages/outbound.ts";
+import { s3ValidationMessages } from "../../config/messages/s3.ts";
 import { ipRangeLabelsForMessages, crossFieldValidationMessages } from "../../config/messages/rules.ts";
 import { invalidValueMessages } from "../../config/messages/values.ts";
 
@@ -276,6 +277,17 @@ const linkSamples: Samples<typeof networkValidationMessages> = {
 const outboundSamples: Samples<typeof proxyRegistryTrustMessages> = {
   privateKey: [[]],
   noCertificate: [[]],
+  unusableBlock: [
+    [1, "CERTIFICATE", "malformed"],
+    [1, "PKCS7", "unreadable-chain"],
+  ],
+  ignoredBlock: [
+    [2, "TRUSTED CERTIFICATE", "not-for-servers"],
+    [2, "X509 CRL", "not-a-certificate"],
+  ],
+  negativeSerial: [[1, "Example CA"]],
+  expiredCertificate: [[1, "Example CA", "2026-01-31"]],
+  dockerHubAlias: [["registry-1.docker.io"]],
   passwordInUrl: [[]],
   proxyUrl: [[]],
   mirrorUrl: [[]],
@@ -287,6 +299,15 @@ const outboundSamples: Samples<typeof proxyRegistryTrustMessages> = {
   duplicateHost: [["docker.io"]],
   plainMirror: [["mirror.example.net"]],
   longPassword: [[8192]],
+};
+
+const s3Samples: Samples<typeof s3ValidationMessages> = {
+  bucketInPath: [["shop-backups", "shop-backups"]],
+  bucketInHost: [["shop-backups", "shop-backups"]],
+  bucketTwiceInHost: [["shop-backups"]],
+  ignoredQuery: [[]],
+  virtualWithAddress: [[]],
+  virtualWithBucket: [["Shop_Backups"]],
 };
 
 const hostSamples: Samples<typeof hostValidationMessages> = {
@@ -333,5 +354,6 @@ export const sampleProblems: readonly ValidationProblem[] = [
   ...callAll(crossFieldValidationMessages, ruleSamples),
   ...callAll(networkValidationMessages, linkSamples),
   ...callAll(proxyRegistryTrustMessages, outboundSamples),
+  ...callAll(s3ValidationMessages, s3Samples),
   ...callAll(hostValidationMessages, hostSamples),
 ];

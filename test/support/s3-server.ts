@@ -1,7 +1,8 @@
 /**
  * An in-memory S3-compatible server on loopback, with one bucket and one access key. It verifies Signature Version 4.
+ * Like an AWS bucket with Object Lock, it refuses an upload without a checksum.
  */
-import { createHmac } from "node:crypto";
+import { createHash, createHmac } from "node:crypto";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import type { CertificateAndKey } from "../../lib/pki/model.ts";
 
@@ -15,6 +16,8 @@ export interface FakeS3Server {
   readonly objects: Map<string, Uint8Array>;
   /** `spoils` stores corrupted bytes, and `hangs` never responds. */
   fault: "spoils" | "hangs" | undefined;
+  /** The errors with which the next requests are refused. A DELETE takes effect even so. */
+  readonly refusals: (readonly [status: number, code: string])[];
   readonly close: () => Promise<void>;
 }
 
@@ -71,12 +74,19 @@ export function startFakeS3Server(keys?: CertificateAndKey): FakeS3Server {
       const [, bucket, ...rest] = pathname.split("/");
       const key = rest.join("/");
       if (bucket !== BUCKET) return refusal(404, "NoSuchBucket");
+      const planned = s3.refusals.shift();
+      if (planned !== undefined) {
+        if (request.method === "DELETE") objects.delete(key);
+        return refusal(...planned);
+      }
       if (key === "") return list(searchParams);
       if (request.method === "PUT") {
         if (!request.headers.has("content-length")) return refusal(411, "MissingContentLength");
         const bytes = await request.bytes();
         if (request.headers.get("x-amz-content-sha256") !== sha256Of(bytes))
           return refusal(400, "XAmzContentSHA256Mismatch");
+        if (request.headers.get("content-md5") !== createHash("md5").update(bytes).digest("base64"))
+          return refusal(400, "InvalidRequest");
         objects.set(key, s3.fault === "spoils" ? bytes.with(-1, (bytes.at(-1) ?? 0) ^ 1) : bytes);
         return new Response();
       }
@@ -89,6 +99,7 @@ export function startFakeS3Server(keys?: CertificateAndKey): FakeS3Server {
     endpoint: `${keys === undefined ? "http://127.0.0.1" : "https://localhost"}:${server.port}`,
     objects,
     fault: undefined,
+    refusals: [],
     close: () => server.stop(true),
   };
   return s3;
