@@ -17,6 +17,9 @@ export const pathWithKubernetesTools = `${kubernetes}:${process.env["PATH"] ?? "
 /** The directory where `./dev test` installs the oldest Node.js that cctl supports, with its npm. */
 export const nodeJsBinDirectory = join(repository, "out/node/bin");
 
+/** The S3 server that `./dev test` installs if it can. */
+export const seaweedFsProgram = join(repository, "out/s3/bin/weed");
+
 const PATH = `${pathWithKubernetesTools}:/usr/sbin:/sbin`;
 
 /** The prerequisites that have their own check. Any other prerequisite is the name of a program. */
@@ -35,6 +38,7 @@ const customChecks: Readonly<Record<string, () => boolean>> = {
     return ip("add") === 0 && ip("del") === 0;
   },
   "Node 22 in out/node": () => existsSync(join(nodeJsBinDirectory, "node")),
+  "SeaweedFS in out/s3": () => existsSync(seaweedFsProgram),
   "/dev/fuse": () => existsSync("/dev/fuse"),
   /** For container tests. The runner sets this variable to the k0s that it has chosen. */
   "a real k0s to run pods": () => ![undefined, "", "sim"].includes(process.env["CORIUM_K0S"]),
