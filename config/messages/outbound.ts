@@ -46,7 +46,7 @@ export const proxyRegistryTrustMessages = {
   negativeSerial: (position: number, name: string): ValidationProblem =>
     problem(
       "unused-certificate",
-      `k0s, Helm and containerd ignore the certificate ${quoteUserText(name)} in PEM block ${position}, because its serial number is negative`,
+      `k0s, Helm and containerd ignore certificate ${quoteUserText(name)} in PEM block ${position}: its serial number is negative`,
       "have it issued again with a positive serial number; it can keep its key and subject",
     ),
   expiredCertificate: (position: number, name: string, date: string): ValidationProblem =>

@@ -12,7 +12,7 @@ export const s3ValidationMessages = {
   bucketInHost: (bucket: string, folder: string): ValidationProblem =>
     problem(
       "bucket-in-endpoint",
-      `the endpoint's host name starts with the bucket ${quoteUserText(bucket)}; if it is the bucket's own address, backups cannot be listed or pruned`,
+      `the endpoint's host name starts with the bucket ${quoteUserText(bucket)}, so listing and pruning backups may fail`,
       `remove the bucket from the host name and set addressingStyle: virtual (earlier backups are in folder ${quoteUserText(folder)}); if the endpoint is correct, set addressingStyle: path`,
     ),
   bucketTwiceInHost: (bucket: string): ValidationProblem =>

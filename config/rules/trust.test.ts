@@ -76,7 +76,7 @@ test.each([
 test("warns about a negative serial number, also in a registry's CA", () => {
   const ca = toPem("CERTIFICATE", Buffer.from(root.der.toString("hex").replace("02017f", "0201ff"), "hex"));
   expect(parseTrust(issuing.certificate + ca).findings).toEqual([
-    'unused-certificate: k0s, Helm and containerd ignore the certificate "Root" in PEM block 2, because its serial number is negative',
+    'unused-certificate: k0s, Helm and containerd ignore certificate "Root" in PEM block 2: its serial number is negative',
   ]);
   const text = JSON.stringify({ role: "single", registries: [{ host: "r.example.net", ca }] });
   expect(parseDocument(text, { nowMs: 0 }).findings).toMatchObject([{ severity: "warning", path: "registries[0].ca" }]);
