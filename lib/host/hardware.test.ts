@@ -1,17 +1,20 @@
 import { expect, test } from "bun:test";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 
 import { createHardwareReader } from "./hardware.ts";
 
-test("reports CPU and memory, and omits unknown values", async () => {
-  let atMs = 0;
-  const read = createHardwareReader({ monotonicMs: () => atMs });
-  // Nothing is read during the first minute, while the machine is booting.
-  expect(await read()).toBeUndefined();
-  atMs = 60_000;
+test("reports the hardware from the first call, and omits placeholders and missing values", async () => {
+  const dmi = mkdtempSync(join(tmpdir(), "corium-dmi-"));
+  writeFileSync(join(dmi, "sys_vendor"), "Supermicro\n");
+  writeFileSync(join(dmi, "product_name"), "To Be Filled By O.E.M.\n");
+  const read = createHardwareReader(dmi);
   const hardware = await read();
-  if (hardware === undefined) throw new Error("nothing was read");
+  rmSync(dmi, { recursive: true });
+  expect(hardware.manufacturer).toBe("Supermicro");
+  expect(hardware).not.toContainAnyKeys(["model", "serial"]);
   expect(hardware.cores).toBeGreaterThan(0);
   expect(hardware.memoryBytes).toBeGreaterThan(2 ** 27);
-  for (const value of Object.values(hardware)) expect(String(value)).not.toMatch(/^(|-|undefined)$/);
   expect(await read()).toBe(hardware);
 });

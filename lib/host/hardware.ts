@@ -1,39 +1,31 @@
-import type { Clock } from "../core/ports.ts";
+import { readFile } from "node:fs/promises";
+import { cpus, totalmem } from "node:os";
 import type { Hardware } from "../core/hardware.ts";
 
+/** These are the placeholder values that vendors leave in DMI fields, and the runtime's own for a CPU. */
+const PLACEHOLDER = /^(|-|n\/a|none|unknown|default string|not specified|to be filled by o\.e\.m\.)$/i;
+
 /**
- * Creates a function that reads the hardware details once and caches them. systeminformation is loaded on first use,
- * because that takes 40 ms.
+ * Creates a function that reads the hardware details once and caches them. It starts no programs, so it is cheap enough
+ * to call while the machine boots.
  */
-export function createHardwareReader(clock: Pick<Clock, "monotonicMs">): () => Promise<Hardware | undefined> {
+export function createHardwareReader(dmiDirectory = "/sys/class/dmi/id"): () => Promise<Hardware> {
   let cached: Promise<Hardware> | undefined;
-  const createdMs = clock.monotonicMs();
-  return async () => {
-    // Reading the details starts two dozen programs, so wait until the machine has finished booting.
-    if (cached === undefined && clock.monotonicMs() - createdMs < HARDWARE_READ_DELAY_MS) return undefined;
-    return (cached ??= readHardware());
-  };
+  return () => (cached ??= readHardware(dmiDirectory));
 }
 
-const HARDWARE_READ_DELAY_MS = 60_000;
-
-async function readHardware(): Promise<Hardware> {
-  const { system, cpu, mem } = await import("systeminformation");
-  const [machine, processor, memory] = await Promise.all([system(), cpu(), mem()]);
-  const known = (text: string): string | undefined => {
-    const trimmed = text.trim();
-    // Drop the placeholder values that vendors leave in these fields, and the library's own.
-    return /^(|-|n\/a|none|default string|not specified|to be filled by o\.e\.m\.)$/i.test(trimmed)
-      ? undefined
-      : trimmed;
-  };
+async function readHardware(dmiDirectory: string): Promise<Hardware> {
+  const known = (text = ""): string | undefined => (PLACEHOLDER.test(text.trim()) ? undefined : text.trim());
+  const readDmi = (name: string): Promise<string | undefined> =>
+    readFile(`${dmiDirectory}/${name}`, "utf8").then(known, () => undefined);
+  const processors = cpus();
   const parts = {
-    manufacturer: known(machine.manufacturer),
-    model: known(machine.model),
-    serial: known(machine.serial),
-    cpu: known(`${processor.manufacturer} ${processor.brand}`),
-    cores: processor.cores > 0 ? processor.cores : undefined,
-    memoryBytes: memory.total > 0 ? memory.total : undefined,
+    manufacturer: await readDmi("sys_vendor"),
+    model: await readDmi("product_name"),
+    serial: await readDmi("product_serial"),
+    cpu: known(processors[0]?.model),
+    cores: processors.length > 0 ? processors.length : undefined,
+    memoryBytes: totalmem(),
   };
   return Object.fromEntries(Object.entries(parts).filter(([, value]) => value !== undefined));
 }

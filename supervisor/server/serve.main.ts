@@ -216,7 +216,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     etcd: watches.etcd.health,
     healthProblems: watches.healthProblems,
     collectors: createStatusCollectors(host, state, {
-      hardware: createHardwareReader(host.clock),
+      hardware: createHardwareReader(),
       volumes,
       identities,
       peers: watches.overlays.memory,

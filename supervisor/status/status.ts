@@ -54,7 +54,7 @@ export interface StatusCollectors {
   addresses(): Promise<readonly string[] | undefined>;
   /** Returns the readiness that Kubernetes reports for this Node, or undefined if no kubelet has joined. */
   readiness(document: Document | undefined): Promise<NodeReadiness | undefined>;
-  /** Returns the hardware summary, or undefined while the machine is still booting. */
+  /** Returns the hardware summary. */
   hardware(): Promise<NodeAnswer["machine"]>;
 }
 
