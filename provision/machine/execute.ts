@@ -46,7 +46,7 @@ export interface StepExecutionOptions {
    * refused.
    */
   readonly isSuperseded?: (intent: StepIntent) => boolean;
-  /** The signal is checked only between steps, so a step that has started runs to completion. */
+  /** No step starts after the signal is aborted. The signal does not interrupt a step that has started. */
   readonly signal?: AbortSignal;
 }
 
@@ -56,12 +56,15 @@ export async function executeSteps<S extends StepBase>(
   executors: StepExecutorsByKind<S>,
   execution: StepExecutionOptions,
 ): Promise<Result<void, AppError>> {
+  const isStopped = (): boolean => execution.signal?.aborted === true;
   for (const step of steps) {
-    if (execution.signal?.aborted === true) return fail("stopped", "interrupted before the next step started");
+    if (isStopped()) return fail("stopped", "interrupted before the next step started");
     execution.onStep?.(step, "running");
     execution.onMessage?.(step.title);
     const outcome = await executeStep(step, getStepExecutor(executors, step), execution);
     execution.onMessage?.(undefined);
+    // The stop may itself have caused the failure, so the step is left unfinished, as after a power loss.
+    if (!outcome.ok && isStopped()) return fail("stopped", `interrupted during step ${step.id}`);
     execution.onStep?.(step, outcome.ok ? outcome.value : "failed");
     if (!outcome.ok)
       return err(appError("step-failed", `failed to ${step.title} (${step.id})`, { cause: outcome.error }));

@@ -17,6 +17,7 @@ import { k0sStepExecutors } from "../../k0s/run-steps.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
+import { withStoppableWaits } from "../../lib/wait/stoppable-host.ts";
 import { bootloaderFilesDirectory, createInstallExecutors } from "../../provision/install/run-steps.ts";
 import { createSeedReader } from "../../provision/seed/read.ts";
 import { createNodeStepExecutors } from "../../provision/first-boot/steps.ts";
@@ -81,9 +82,11 @@ export const bootstrapCommand: CliCommandHandler = async (argv, io) => {
   });
   // A manual dry run uses its own directory because it may run at the same time as the service.
   const directory = `${paths.runDir}/seed/${options.isDry ? "dry-run" : "bootstrap"}`;
-  const readSeeds = createSeedReader(host, { boot, directory });
+  // The search waits for USB drives and for a server. `runBootstrap` handles a stop during these waits.
+  const searchHost = options.isDry ? host : withStoppableWaits(host, io.signal);
+  const readSeeds = createSeedReader(searchHost, { boot, directory });
   const find = async (): Promise<DocumentSearchResult> =>
-    findDocument(host, { paths, boot, cmdline: await readCmdline(host), readSeeds });
+    findDocument(searchHost, { paths, boot, cmdline: await readCmdline(host), readSeeds });
   if (options.isDry) {
     const { config } = options;
     // A machine that has never been a node has no database, and a dry run must not create one.

@@ -13,9 +13,10 @@ import type { ValidatedBootstrapDocument } from "./load-document.ts";
 import { checkResolvedSecret, listSecretFields } from "../../config/secrets.ts";
 import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
 import { buildConfigBaseline } from "../../apply/new-baseline.ts";
-import { fail } from "../../lib/core/app-error.ts";
+import { appError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { ok } from "../../lib/core/result.ts";
+import { runUntilStopped, withStoppableWaits } from "../../lib/wait/stoppable-host.ts";
 import { luksPassphrasePath } from "../../luks/argv.ts";
 import { K0S_JOIN_TOKEN_PATH } from "../../k0s/paths.ts";
 import type { SecretSourceField } from "../../provision/first-boot/read-inputs.ts";
@@ -72,15 +73,19 @@ import type { OperationHandle } from "../../state/runner.ts";
 
 /**
  * Runs first boot, installation or renewal, and returns the process exit code. Any failure has already been reported on
- * the console and through the API.
+ * the console and through the API. The signal ends every wait, and leaves the operation open for the next run to resume.
  */
 export async function runBootstrap(services: BootstrapServices): Promise<number> {
-  if (services.boot.mode !== "live") return reportBootstrapOutcome(services, await bootstrapFromDisk(services));
+  const { host, signal = new AbortController().signal } = services;
+  const stoppable = { ...services, host: withStoppableWaits(host, signal) };
+  const outcome = await runUntilStopped(signal, () => bootstrapOrInstall(stoppable));
+  return reportBootstrapOutcome(services, outcome ?? bootstrapFailure(appError("stopped", "stopped during a wait")));
+}
+
+function bootstrapOrInstall(services: BootstrapServices): Promise<BootstrapOutcome> {
+  if (services.boot.mode !== "live") return bootstrapFromDisk(services);
   const renewArgument = parseCmdline(services.cmdline).findLast(({ name }) => name === "corium.renew");
-  return reportBootstrapOutcome(
-    services,
-    await (renewArgument ? renewOsFromLiveMedia(services, renewArgument.value ?? "") : installFromLive(services)),
-  );
+  return renewArgument ? renewOsFromLiveMedia(services, renewArgument.value ?? "") : installFromLive(services);
 }
 
 async function bootstrapFromDisk(services: BootstrapServices): Promise<BootstrapOutcome> {

@@ -50,6 +50,7 @@ export interface SystemRenewalDependencies extends InstalledStateReadDependencie
   /** Tests that use a real host replace this function, so that they never change that host's firmware. */
   readonly registerBootEntries: (registration: UefiRegistration) => Promise<Result<boolean, AppError>>;
   readonly report: (message: string) => void;
+  readonly signal?: AbortSignal;
 }
 
 /** An installation found on this machine, with its renewal plan or the reason it cannot be renewed. */
@@ -99,7 +100,7 @@ export const renewInstalledOs = (
  * console menu, and an EFI system partition that another menu has mounted would appear to be lost.
  */
 async function runExclusively<T>(
-  { host, state, medium, requester }: SystemRenewalDependencies,
+  { host, state, medium, requester, signal }: SystemRenewalDependencies,
   work: (run: OperationHandle) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
   const interrupted = listInterruptedOperations(state).find(({ kind }) => kind === "renew");
@@ -112,7 +113,8 @@ async function runExclusively<T>(
   await unmountInstallLeftovers(host);
   const done = await work(run.value);
   if (done.ok) run.value.succeed();
-  else run.value.fail(formatError(done.error));
+  // After a stop the operation stays open, so that the next run resumes it.
+  else if (signal?.aborted !== true) run.value.fail(formatError(done.error));
   return done;
 }
 
@@ -137,6 +139,7 @@ async function executeRenewal(
     secrets: new Map(),
     journal: state.journal,
     inventory: ports.readInventory,
+    ...(ports.signal === undefined ? {} : { signal: ports.signal }),
     onStep: (step, stepState) => {
       isChanged ||= stepState === "done";
       run.onStep(step, stepState);

@@ -115,18 +115,15 @@ export async function runBootstrapSteps<S extends StepBase>(
  */
 function failOperation(services: BootstrapServices, run: OperationHandle | undefined, error: AppError): void {
   const { host, state, reporter } = services;
-  // The machine is shutting down, so leave the operation open for the next boot to resume.
-  if (listErrorCodes(error).includes("stopped")) return;
+  // The machine is shutting down, so leave the operation open for the next boot to resume. Any error may come from the
+  // stop itself, because systemd also ends the programs that bootstrap started.
+  if (services.signal?.aborted === true) return;
   const atMs = host.clock.nowMs();
   const text = formatError(error);
   const [first = error.message] = text.split("\n");
   if (run !== undefined && state.operations.running()?.id === run.id) run.fail(text);
   state.events.add({ atMs, kind: "bootstrap-failed", severity: "error", message: first });
   reporter.emit({ state: "failed", error: text.split("\n") });
-}
-
-function listErrorCodes(error: AppError): readonly string[] {
-  return [error.code, ...(error.cause === undefined ? [] : listErrorCodes(error.cause))];
 }
 
 /** Stores the document unless it is already the latest, and returns the time since which it has been the active one. */

@@ -61,7 +61,7 @@ export async function postponeInterruptedChangeRecovery({
 }
 
 async function retryUntilRecovered(ports: StartupRecoveryDependencies, signal: AbortSignal): Promise<void> {
-  do await ports.host.clock.sleep(RETRY_INTERVAL_MS);
+  do await ports.host.clock.sleep(RETRY_INTERVAL_MS, signal);
   while (!signal.aborted && (await attemptRecovery(ports)) === "waits");
 }
 
