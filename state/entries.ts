@@ -25,35 +25,46 @@ export interface HistoryEntryRepository {
   /** Returns the entries for one subject, oldest first. */
   of(stream: HistoryLogKind, subject: string): readonly HistoryLogRow[];
   /** Returns the entries of one stream after `seq`, oldest first. */
-  since(stream: HistoryLogKind, seq: number, limit: number): readonly HistoryLogRow[];
+  since(stream: "event" | "audit", seq: number, limit: number): readonly HistoryLogRow[];
   /** Returns the most recent entries of one stream, oldest first. */
-  last(stream: HistoryLogKind, limit: number): readonly HistoryLogRow[];
+  last(stream: "event" | "audit", limit: number): readonly HistoryLogRow[];
   /** Returns the sequence number of a subject's newest entry, or 0 if it has none. */
   lastSeq(stream: HistoryLogKind, subject: string): number;
 }
 
-export function createHistoryEntryRepository(database: Database, bootId: string): HistoryEntryRepository {
+/** `onLogWrite` is called after each new event or audit record. */
+export function createHistoryEntryRepository(
+  database: Database,
+  bootId: string,
+  onLogWrite?: () => void,
+): HistoryEntryRepository {
   const insert = database.prepare(
     "INSERT INTO entries (at_ms, boot_id, stream, subject, kind, data) VALUES (?, ?, ?, ?, ?, ?)",
   );
   const of = database.prepare<[string, string], HistoryLogRow>(
     "SELECT * FROM entries WHERE stream = ? AND subject = ? ORDER BY seq",
   );
-  const since = database.prepare<[string, number, number], HistoryLogRow>(
-    "SELECT * FROM entries WHERE stream = ? AND seq > ? ORDER BY seq LIMIT ?",
-  );
-  const last = database.prepare<[string, number], HistoryLogRow>(
-    "SELECT * FROM (SELECT * FROM entries WHERE stream = ? ORDER BY seq DESC LIMIT ?) ORDER BY seq",
-  );
+  const prepareLog = (filter: string) => ({
+    since: database.prepare<[number, number], HistoryLogRow>(
+      `SELECT * FROM entries WHERE ${filter} AND seq > ? ORDER BY seq LIMIT ?`,
+    ),
+    last: database.prepare<[number], HistoryLogRow>(`SELECT * FROM entries WHERE ${filter} ORDER BY seq DESC LIMIT ?`),
+  });
+  // Both logs are read in the order of an index, so that a page never sorts the whole log. Events all have the same
+  // subject. For the audit log, the plus sign makes SQLite use the primary key.
+  const logs = { event: prepareLog("stream = 'event' AND subject = ''"), audit: prepareLog("+stream = 'audit'") };
   const lastSeq = database.prepare<[string, string], { seq: number | null }>(
     "SELECT max(seq) AS seq FROM entries WHERE stream = ? AND subject = ?",
   );
   return {
-    append: ({ atMs, stream, subject, kind, data }) =>
-      Number(insert.run(Math.floor(atMs), bootId, stream, subject, kind, JSON.stringify(data)).lastInsertRowid),
+    append({ atMs, stream, subject, kind, data }) {
+      const { lastInsertRowid } = insert.run(Math.floor(atMs), bootId, stream, subject, kind, JSON.stringify(data));
+      if (stream !== "operation") onLogWrite?.();
+      return Number(lastInsertRowid);
+    },
     of: (stream, subject) => of.all(stream, subject),
-    since: (stream, seq, limit) => since.all(stream, seq, limit),
-    last: (stream, limit) => last.all(stream, limit),
+    since: (stream, seq, limit) => logs[stream].since.all(seq, limit),
+    last: (stream, limit) => logs[stream].last.all(limit).reverse(),
     lastSeq: (stream, subject) => lastSeq.get(stream, subject)?.seq ?? 0,
   };
 }

@@ -97,6 +97,11 @@ export interface AuditRecord {
   readonly route: string;
   readonly status: number;
   readonly outcome: string;
+  /**
+   * Present if the caller exceeded the limit on recorded refusals. The record then stands for this many refused
+   * requests, and describes the last of them.
+   */
+  readonly count?: number;
 }
 
 /**

@@ -28,9 +28,15 @@ import { createOperationRepository } from "./operations.ts";
 import type { OwnedStorageRepository } from "./owned.ts";
 import { createOwnedStorageRepository } from "./owned.ts";
 import { createProcessIdentityTracker, readBootId } from "./owners.ts";
-import { type HistoryPruneOptions, pruneHistoryEntries } from "./prune.ts";
+import {
+  HISTORY_RETENTION_LIMITS,
+  type HistoryPruner,
+  type HistoryRetentionLimits,
+  createHistoryPruner,
+} from "./prune.ts";
 import type { DiskReplacementRepository } from "./replacements.ts";
 import { createDiskReplacementRepository } from "./replacements.ts";
+import { createHistorySizeBound, shrinkDatabaseIfMostlyUnused } from "./size-bound.ts";
 import type { Database } from "./sqlite.ts";
 import { isSqliteError, openDatabase, createDbRevisionReader } from "./sqlite.ts";
 
@@ -55,11 +61,10 @@ export interface NodeStateStore {
   revision(): number;
   /** Runs `work` atomically, taking the write lock at the start. Transactions must not be nested. */
   transaction<T>(work: () => T): T;
-  /**
-   * Deletes some of the oldest events, audit records and operations if there are too many. Returns the number of
-   * entries deleted.
-   */
-  prune(pruning: HistoryPruneOptions): number;
+  /** Deletes the events, audit records and operations that exceed their limits, one batch for each call. */
+  readonly prune: HistoryPruner;
+  /** Releases the disk space of pruned entries if that is most of the file. It may block for seconds. */
+  shrinkIfMostlyUnused(): void;
   /** Writes a consistent copy of the database for a backup. Never copy the database, WAL and shm files directly. */
   snapshotTo(path: string): void;
   /** Checks that the database is readable. A failure makes the API return `503` and the status `degraded`. */
@@ -143,9 +148,13 @@ const ADOPT_HINT =
 const RESCUE_HINT = "Kubernetes keeps running; restore a backup or reset the node at the console";
 
 /** Creates all repositories on one database connection. Unlike `openState`, it does not check the bootstrap marker. */
-export function createStateStore(database: Database): NodeStateStore {
+export function createStateStore(
+  database: Database,
+  limits: HistoryRetentionLimits = HISTORY_RETENTION_LIMITS,
+): NodeStateStore {
   const bootId = readBootId();
-  const entries = createHistoryEntryRepository(database, bootId);
+  const sizeBound = createHistorySizeBound(database, limits);
+  const entries = createHistoryEntryRepository(database, bootId, sizeBound.noteWrite);
   const meta = createKeyValueRepository(database);
   return {
     operations: createOperationRepository(database, entries, createProcessIdentityTracker(bootId)),
@@ -161,8 +170,13 @@ export function createStateStore(database: Database): NodeStateStore {
     meta,
     bootId,
     revision: createDbRevisionReader(database),
-    transaction: (work) => database.transaction(work).immediate(),
-    prune: (pruning) => pruneHistoryEntries(database, pruning),
+    transaction(work) {
+      const result = database.transaction(work).immediate();
+      sizeBound.pruneIfDue();
+      return result;
+    },
+    prune: createHistoryPruner(database, limits),
+    shrinkIfMostlyUnused: () => shrinkDatabaseIfMostlyUnused(database),
     snapshotTo: (path) => void database.prepare("VACUUM INTO ?").run(path),
     check() {
       try {

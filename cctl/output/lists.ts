@@ -95,6 +95,7 @@ export function formatEventLine({ seq, atMs, severity, kind, message }: EventsLi
   return `${escapeControlChars([seq, formatTimestamp(atMs), severity.padEnd(7), kind, message].join("  "))}\n`;
 }
 
-export function formatAuditLine({ seq, atMs, requester, route, status, outcome }: AuditLine): string {
-  return `${escapeControlChars([seq, formatTimestamp(atMs), status, route, formatRequester(requester), outcome].join("  "))}\n`;
+export function formatAuditLine({ seq, atMs, requester, route, status, outcome, count = 1 }: AuditLine): string {
+  const result = count > 1 ? `${outcome} (last of ${count} refused requests)` : outcome;
+  return `${escapeControlChars([seq, formatTimestamp(atMs), status, route, formatRequester(requester), result].join("  "))}\n`;
 }

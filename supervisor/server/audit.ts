@@ -13,6 +13,7 @@ import type { ApiServices } from "./services.ts";
  * space on the state disk.
  */
 const MAX_AUDITED_PATH_LENGTH = 200;
+const REFUSAL_FLUSH_INTERVAL_MS = 60_000;
 
 /** Requests from a node that sends backups are not audited, or that node could fill the state partition. */
 export function audit(services: ApiServices, route: Route | BackupStoreUploaderRoute): MiddlewareHandler<ApiHonoEnv> {
@@ -23,20 +24,41 @@ export function audit(services: ApiServices, route: Route | BackupStoreUploaderR
     if (services.stateProblem !== undefined || c.error !== undefined) return;
     const { url, requestedDryRun, problem: refusal, auditOutcome = "done" } = c.var;
     const isDryRun = requestedDryRun.ok && requestedDryRun.value;
+    const { state, host } = services;
     try {
-      services.state.audit.add({
-        atMs: services.host.clock.nowMs(),
+      const record = {
+        atMs: host.clock.nowMs(),
         requester: caller.requester,
         route: `${route.method} ${url.pathname.slice(0, MAX_AUDITED_PATH_LENGTH)}${isDryRun ? "?dryRun" : ""}`,
         status: c.res.status,
         outcome: refusal === undefined ? auditOutcome : (refusal.said.reason ?? "refused"),
-      });
+      };
+      // A request that started an operation or failed inside the node may have changed something, so it is not limited.
+      const isRefused = record.status >= 400 && record.status < 500 && refusal?.said.operation === undefined;
+      if (isRefused) state.audit.addRefusal(record, host.clock.monotonicMs());
+      else state.audit.add(record);
     } catch (thrown) {
       // Hono would copy the headers of the response that is replaced, including its content-length.
       c.res = undefined;
       c.res = respond(c, isSqliteError(thrown) ? auditFailure(refusal, isDryRun, thrown) : logExceptionAs500(thrown));
     }
   };
+}
+
+/** Writes the numbers of refusals that were only counted to the audit log, once a minute and when the daemon stops. */
+export async function flushRefusalCountsUntil(
+  { host, state }: Pick<ApiServices, "host" | "state">,
+  signal: AbortSignal,
+): Promise<void> {
+  while (!signal.aborted) {
+    await host.clock.sleep(REFUSAL_FLUSH_INTERVAL_MS, signal);
+    try {
+      state.audit.flushRefusalCounts();
+    } catch (thrown) {
+      // The counts stay in memory until the database is writable again.
+      if (!isSqliteError(thrown)) throw thrown;
+    }
+  }
 }
 
 const describeDatabaseError = ({ code }: { readonly code: string }): string =>

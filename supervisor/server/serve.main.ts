@@ -28,6 +28,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { version } from "../../lib/core/version.ts";
 import { loadX509 } from "../../lib/pki/x509.ts";
+import { runUntilStopped, withStoppableWaits } from "../../lib/wait/stoppable-host.ts";
 import { finishPendingSecretChange } from "../../provision/machine/store-secrets.ts";
 import { createSeedReader } from "../../provision/seed/read.ts";
 import type { NodeStateStore } from "../../state/open.ts";
@@ -57,6 +58,7 @@ import { createDaemonWatches } from "../watches/all.ts";
 import { UPGRADE_LOCK_GRANT_TIMER_UNIT } from "../upgrade/auto/grant-watch.ts";
 import { createEncryptedVolumeService, warnAboutMissingRecoveryKeys } from "../node/volumes.ts";
 import { createApi } from "./app.ts";
+import { flushRefusalCountsUntil } from "./audit.ts";
 import { createAuthenticator } from "./caller.ts";
 import { createCaChallengeService } from "./ca-challenge.ts";
 import { createConnectionRegistry } from "./connections.ts";
@@ -107,7 +109,8 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const host: Host = { ...real, exec: withGcAfterLargeOutput(real.exec) };
 
   const opened = openState(paths);
-  if (!opened.ok) emit(formatError(opened.error));
+  if (opened.ok) opened.value.shrinkIfMostlyUnused();
+  else emit(formatError(opened.error));
   let wakeWatches: (() => void) | undefined;
   const incomplete = opened.ok ? undefined : openStateWithoutBaseline(paths);
   const steady = createWriteBufferedState(opened.ok ? opened.value : (incomplete ?? createInMemoryState()), {
@@ -139,7 +142,12 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     recovering = (await recoverInterruptedChanges({ ...gate, boot, emit }, stopSignal)).waiting;
     // When the daemon does not run on a node, these files belong to the host.
     if (options.isNode && boot?.mode === "disk" && recovering === undefined) {
-      await rerenderIfNeeded(gate);
+      // Rendering may wait for mounts. If it is stopped there, the next start renders again.
+      await runUntilStopped(io.signal, () => rerenderIfNeeded({ ...gate, host: withStoppableWaits(host, io.signal) }));
+      if (io.signal.aborted) {
+        state.close();
+        return 0;
+      }
       await recordChangedK0sVersion(gate);
     }
   }
@@ -330,6 +338,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     isOwnBoard: diskMove === undefined,
   };
   const watching = watches.watch(conditions, stopSignal);
+  const flushing = flushRefusalCountsUntil(services, stopSignal);
   if (conditions.isNode && conditions.hasState && boot !== undefined) {
     const others = { host, state, boot, inventory: inventoryOf, emit, signal: shutdown.signal };
     warnAboutOtherInstallations(others).catch((thrown: unknown) => emit(String(thrown)));
@@ -339,7 +348,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   clearInterval(watchdog);
   notify("STOPPING=1");
   shutdown.abort();
-  await Promise.all([remote.close(), local.close(), watching, recovering]);
+  await Promise.all([remote.close(), local.close(), watching, flushing, recovering]);
   state.close();
   return isDisabled ? EXIT_API_DISABLED : 0;
 }

@@ -4,8 +4,8 @@ import type { NodePaths } from "../../lib/core/paths.ts";
 import { type Watcher, type WatcherDependencies, createWatcher } from "../node/watch-loop.ts";
 
 const POLL_MS = 3_600_000;
-/** The poll interval while there is more to remove. */
-const BACKLOG_POLL_MS = 1_000;
+/** The pause between two batches of a pass, in which the daemon serves requests. */
+const BATCH_PAUSE_MS = 20;
 /** Pruning waits after a boot, because the machine is busy and its clock may still be wrong. */
 const BOOT_DELAY_MS = 600_000;
 
@@ -13,15 +13,15 @@ export function createDatabasePruneWatcher(
   ports: Omit<WatcherDependencies<"prune">, "memoryPath"> & { readonly paths: NodePaths },
 ): Watcher {
   const { host, state, paths } = ports;
-  let removed = 0;
+  let hasMore = false;
   async function poll(): Promise<void> {
-    removed = 0;
+    hasMore = false;
     const records = await readUndoRecords(host, paths.stateDir);
     // Without the undo records it is unknown which operations are still needed. The status reports that error.
     if (!records.ok) return;
-    removed = state.prune({ nowMs: host.clock.nowMs(), named: records.value.map(({ operation }) => operation) });
+    hasMore = state.prune({ nowMs: host.clock.nowMs(), named: records.value.map(({ operation }) => operation) });
   }
-  const pollMs = (): number => (removed > 0 ? BACKLOG_POLL_MS : POLL_MS);
+  const pollMs = (): number => (hasMore ? BATCH_PAUSE_MS : POLL_MS);
   return createWatcher(ports, {
     poll,
     pollMs,
