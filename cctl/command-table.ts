@@ -55,6 +55,7 @@ const versionCommand: CctlCommand = {
   summary: "Show the client version, and check a node's version for compatibility",
   example: "cctl version node1",
   flags: [],
+  isStoreOptional: true,
   async run(context, args) {
     const node = args.positionals[0];
     let nodeVersion: string | undefined;
@@ -81,6 +82,7 @@ const completionCommand: CctlCommand = {
   summary: "Print the completion script for bash, zsh or fish",
   example: "cctl completion bash",
   flags: [],
+  isStoreOptional: true,
   values: () => ({ SHELL: [...completionScripts.keys()] }),
   async run(context, args) {
     const text = completionScripts.get(args.positionals[0] ?? "");

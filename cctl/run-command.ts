@@ -9,7 +9,13 @@ import { type CctlCommand, cctlExitCodes, exitStatusForError } from "./cli/conte
 import { offlineCommandUsages } from "./commands/offline.ts";
 import { ansiColorizer, plainColorizer, escapeControlChars } from "./output/printable.ts";
 import { statusCommand } from "./commands/status.ts";
-import { openCctlStore } from "./store/store.ts";
+import { createUnavailableCctlStore, openCctlStore } from "./store/store.ts";
+
+const NO_STORE_DIRECTORY_ERROR = appError(
+  "usage",
+  "no directory for cctl's certificates and known nodes: $HOME is not set, or the given path is empty",
+  { hint: "set $HOME or $CORIUM_DIR, or pass --dir FOLDER" },
+);
 
 export interface CctlHostEnvironment {
   readonly files: Files;
@@ -46,21 +52,15 @@ export async function runCctlCommand(
   const { command, given, output } = parsed.value;
   const { flags } = given;
   const dir = storeDir(flags.get("dir"), io);
-  if (dir === undefined || dir === "")
-    return reportError(
-      io,
-      appError(
-        "usage",
-        "no directory for cctl's certificates and known nodes: $HOME is not set, or the given path is empty; pass --dir FOLDER",
-      ),
-    );
+  if (dir === undefined && command.isStoreOptional !== true) return reportError(io, NO_STORE_DIRECTORY_ERROR);
   const hasColour = io.isTerminal && (io.env["NO_COLOR"] ?? "") === "";
   const result = await command.run(
     {
       io,
       ...machine,
       largeFiles: withAbort(machine.largeFiles, io.signal),
-      store: openCctlStore(machine.files, dir),
+      store:
+        dir === undefined ? createUnavailableCctlStore(NO_STORE_DIRECTORY_ERROR) : openCctlStore(machine.files, dir),
       output,
       hasYesFlag: flags.has("yes"),
       paint: hasColour ? ansiColorizer : plainColorizer,
@@ -82,10 +82,10 @@ const withAbort = (files: RandomAccessFileIo, signal: AbortSignal): RandomAccess
  * Resolves the cctl store's directory. The tilde is expanded here, because a shell does not expand it in `--dir=~/x`.
  */
 function storeDir(dirFlag: string | undefined, { env }: CommandIo): string | undefined {
-  const home = env["HOME"];
-  const dir = dirFlag ?? env["CORIUM_DIR"];
-  if (home === undefined) return dir;
-  return dir === undefined ? `${home}/.corium` : dir.replace(/^~(?=\/|$)/, () => home);
+  const home = env["HOME"] ?? "";
+  const dir = dirFlag ?? env["CORIUM_DIR"] ?? "~/.corium";
+  if (!/^~(\/|$)/.test(dir)) return dir === "" ? undefined : dir;
+  return home === "" ? undefined : `${home}${dir.slice(1)}`;
 }
 
 export async function printCompletions(

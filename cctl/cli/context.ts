@@ -56,6 +56,8 @@ export interface CommandUsage {
 export type CompletionValues = Readonly<Record<string, readonly string[]>>;
 
 export interface CctlCommand extends CommandUsage {
+  /** The command also runs without a store directory. It then fails only if it reads or writes the store. */
+  readonly isStoreOptional?: true;
   readonly run: (context: CctlContext, args: ParsedArguments) => Promise<Result<number, AppError>>;
 }
 

@@ -2,11 +2,14 @@
  * Queries the status of several nodes in parallel, and returns each node's status or error. This module prints nothing.
  */
 import type { NodeAnswer } from "../../api/wire.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type ApiResponse, createNodeClient } from "./client.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { type PinnedNode, listCurrentPinnedNodes } from "../store/pins.ts";
+import { type PinnedNode, formatNodeNameAndAddress, listCurrentPinnedNodes } from "../store/pins.ts";
+import { withNodeListReadOnce } from "../store/store.ts";
+import { MAX_CONCURRENT_NODES, queryWithDeadline } from "./many-nodes.ts";
 
 export interface NodeStatusResult {
   /** The node's local name, or else its address. */
@@ -21,7 +24,7 @@ export interface NodeStatusResult {
 export interface StatusQueryOptions {
   /** The node names or addresses to query. Defaults to all nodes in the cctl store. */
   readonly names?: readonly string[];
-  /** A node that takes longer than this counts as unreachable. Defaults to the usual request timeouts. */
+  /** A node that takes longer than this counts as unreachable. The time starts when it is queried. */
   readonly withinMs?: number;
   /**
    * Receives each distinct warning that would go to standard error, such as that the client certificate expires soon.
@@ -39,7 +42,8 @@ export async function queryNodeStatuses(
   context: CctlContext,
   { names = [], withinMs, onWarning, onSighting }: StatusQueryOptions = {},
 ): Promise<Result<readonly NodeStatusResult[], AppError>> {
-  const known = await context.store.nodes();
+  const store = withNodeListReadOnce(context.store);
+  const known = await store.nodes();
   if (!known.ok) return known;
   const warnings = new Set<string>();
   const warn = (text: string): void => {
@@ -47,10 +51,11 @@ export async function queryNodeStatuses(
     warnings.add(text);
   };
   const targets = names.length > 0 ? names : listCurrentPinnedNodes(known.value).map(({ address }) => address);
+  const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
   const queries = targets.map(async (text) => {
     let refusal = "";
     const io = { ...context.io, out: (line: string) => void (refusal += line), err: warn };
-    const nodeResult = await queryNodeStatus({ ...context, io }, text, withinMs);
+    const nodeResult = await limit(() => queryNodeStatus({ ...context, store, io }, text, withinMs));
     return refusal === "" ? nodeResult : { ...nodeResult, refusal };
   });
   for (const [at, nodeResult] of queries.entries()) {
@@ -70,16 +75,11 @@ async function queryNodeStatus(
   const { pinned } = target.value;
   const name = pinned?.name ?? pinned?.address ?? text;
   const identity = { name, ...(pinned === undefined ? {} : { pinned }) };
-  const { io } = context;
-  const signal = withinMs === undefined ? io.signal : AbortSignal.any([io.signal, AbortSignal.timeout(withinMs)]);
-  const client = await createNodeClient({ ...context, io: { ...io, signal } }, text);
-  if (!client.ok) return { ...identity, status: client };
-  const response = await client.value.get("/v1/node");
-  if (response.ok)
-    return { ...identity, status: ok({ node: response.value.json as NodeAnswer, answer: response.value }) };
-  const hasTimedOut = response.error.code === "interrupted" && !io.signal.aborted;
-  return {
-    ...identity,
-    status: hasTimedOut ? fail("unreachable", `${client.value.label} did not respond in time`) : response,
-  };
+  const label = pinned === undefined ? text : formatNodeNameAndAddress(pinned);
+  const response = await queryWithDeadline(context, { label, withinMs }, async (nodeContext) => {
+    const client = await createNodeClient(nodeContext, text);
+    return client.ok ? client.value.get("/v1/node") : client;
+  });
+  if (!response.ok) return { ...identity, status: response };
+  return { ...identity, status: ok({ node: response.value.json as NodeAnswer, answer: response.value }) };
 }

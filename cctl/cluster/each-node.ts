@@ -4,10 +4,12 @@
  */
 import type { ConfigAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { refuseIfChangePending } from "../client/confirm.ts";
+import { MAX_CONCURRENT_NODES, queryWithDeadline } from "../client/many-nodes.ts";
 import type { CctlContext } from "../cli/context.ts";
 import {
   formatForgetNodeHint,
@@ -17,6 +19,7 @@ import {
   NO_KNOWN_NODES_ERROR,
   stripNodeNameFromError,
 } from "../store/pins.ts";
+import { withNodeListReadOnce } from "../store/store.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { isAwaitingDocument } from "../output/status.ts";
 
@@ -31,8 +34,9 @@ export async function resolveTargetNodes(
     return pins.value.length > 0 ? ok(groupKnownNodesByFingerprint(pins.value)) : err(NO_KNOWN_NODES_ERROR);
   }
   const nodes = new Map<string, KnownNode>();
+  const store = withNodeListReadOnce(context.store);
   for (const name of names) {
-    const target = await context.store.resolve(name);
+    const target = await store.resolve(name);
     if (!target.ok) return target;
     const { pinned } = target.value;
     if (pinned === undefined) {
@@ -48,7 +52,7 @@ export async function resolveTargetNodes(
  * Runs `work` against each of a node's addresses until the node itself responds. If none works, returns the first
  * address's error.
  */
-export async function tryEachNodeAddress<T>(
+async function tryEachNodeAddress<T>(
   { addresses: [first = "", ...others] }: KnownNode,
   work: (address: string) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
@@ -62,6 +66,23 @@ export async function tryEachNodeAddress<T>(
   return result;
 }
 
+type NodeQuery<T> = (context: CctlContext, address: string) => Promise<Result<T, AppError>>;
+
+/** Starts the query for every node, with limited concurrency and a deadline for each address. */
+export function startNodeQueries<T>(
+  context: CctlContext,
+  nodes: readonly KnownNode[],
+  query: NodeQuery<T>,
+): readonly Promise<{ readonly node: KnownNode; readonly answer: Result<T, AppError> }>[] {
+  const shared = { ...context, store: withNodeListReadOnce(context.store) };
+  const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
+  return nodes.map(async (node) => {
+    const queryAt = (address: string): Promise<Result<T, AppError>> =>
+      queryWithDeadline(shared, node, (nodeContext) => query(nodeContext, address));
+    return { node, answer: await limit(() => tryEachNodeAddress(node, queryAt)) };
+  });
+}
+
 export interface NodeQueryResults<T> {
   readonly there: readonly { readonly node: KnownNode; readonly found: T }[];
   readonly away: readonly { readonly node: KnownNode; readonly error: AppError }[];
@@ -69,12 +90,11 @@ export interface NodeQueryResults<T> {
 
 /** Queries all nodes in parallel. Fails if any node refuses, or if none is reachable. */
 export async function queryEachNode<T>(
+  context: CctlContext,
   nodes: readonly KnownNode[],
-  query: (address: string) => Promise<Result<T, AppError>>,
+  query: NodeQuery<T>,
 ): Promise<Result<NodeQueryResults<T>, AppError>> {
-  const results = await Promise.all(
-    nodes.map(async (node) => ({ node, answer: await tryEachNodeAddress(node, query) })),
-  );
+  const results = await Promise.all(startNodeQueries(context, nodes, query));
   const there = results.flatMap(({ node, answer }) => (answer.ok ? { node, found: answer.value } : []));
   const away = results.flatMap(({ node, answer }) => (answer.ok ? [] : { node, error: answer.error }));
   const refused = away.find(({ error }) => error.code !== "unreachable") ?? (there.length === 0 ? away[0] : undefined);

@@ -85,6 +85,7 @@ export const backupCommands: readonly CctlCommand[] = [
     summary: "Decrypt and verify a backup file offline, and show its contents",
     example: "cctl backup check node1.tar.age",
     flags: [KEY_FLAG],
+    isStoreOptional: true,
     async run(context, { positionals: [file = ""], flags }) {
       const key = await readBackupKey(context, flags.get("key"));
       return key.ok ? verifyBackup(context, file, key.value) : key;

@@ -71,8 +71,8 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
   // output.
   const refusals: string[] = [];
   const bufferedContext = { ...context, io: { ...context.io, out: (text: string) => void refusals.push(text) } };
-  const queried = await queryEachNode(nodes.value, (address) =>
-    checkRotationState(bufferedContext, newCa.value, address),
+  const queried = await queryEachNode(bufferedContext, nodes.value, (nodeContext, address) =>
+    checkRotationState(nodeContext, newCa.value, address),
   );
   if (!queried.ok) {
     if (nodes.value.length === 1) context.io.out(refusals[0] ?? "");
@@ -80,15 +80,17 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
   }
   const isText = context.output === "text";
   const responses = new Map<KnownNode, ApiResponse>();
+  let copying: Promise<Result<void, AppError>> | undefined;
+  const copyPinsOnce = () => (copying ??= copyPinsToNewStore(context, newCa.value, nodes.value));
   const changes = queried.value.there.map(({ node, found: { address, isDone } }): PlannedPerNodeAction => {
     const report = (when: string): void => {
       if (isText) context.io.out(`${escapeControlChars(node.label)} ${when} trusts the CA in ${directory}\n`);
     };
     if (isDone) report("already");
     const make = async (): Promise<Result<unknown, AppError>> => {
-      // Pin the node in the new store first, so the holder of the new certificate never has to trust an unverified
+      // Pin the nodes in the new store first, so the holder of the new certificate never has to trust an unverified
       // fingerprint.
-      const pinned = await copyPinsToNewStore(context, newCa.value, [node]);
+      const pinned = await copyPinsOnce();
       const result = pinned.ok ? await rotateOne(context, newCa.value, address) : pinned;
       if (!result.ok) return result;
       responses.set(node, result.value);
@@ -99,7 +101,7 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
   const question = (labels: string): string =>
     `Switch ${labels} to the CA in ${directory} and reject all certificates of the old CA`;
   const changed = await confirmAndChangeEachNode(context, { changes, away: queried.value.away }, question);
-  const pinned = changed.ok ? await copyPinsToNewStore(context, newCa.value, nodes.value) : changed;
+  const pinned = changed.ok ? await copyPinsOnce() : changed;
   if (!pinned.ok) return pinned;
   if (!isText) printRotated(context, args.positionals.length === 1, changes, responses);
   const allReached = checkAllNodesWereReached(
@@ -133,13 +135,10 @@ async function copyPinsToNewStore(
 ): Promise<Result<void, AppError>> {
   const pins = await context.store.nodes();
   if (!pins.ok) return pins;
-  const selected = pins.value.filter(({ address }) => nodes.some(({ addresses }) => addresses.includes(address)));
+  const addresses = new Set(nodes.flatMap((node) => node.addresses));
+  const selected = pins.value.filter(({ address }) => addresses.has(address));
   // Named entries are pinned last, because a name moves to the most recently pinned address.
-  for (const pin of sortNamedNodesFirst(selected).toReversed()) {
-    const pinned = await newCa.store.pin(pin, context.clock);
-    if (!pinned.ok) return pinned;
-  }
-  return ok(undefined);
+  return newCa.store.pinAll(sortNamedNodesFirst(selected).toReversed(), context.clock);
 }
 
 /** Returns a context that uses the new CA's certificate but resolves nodes from the current store. */

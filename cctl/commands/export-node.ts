@@ -40,7 +40,13 @@ async function exportNodes(context: CctlContext, args: ParsedArguments): Promise
   if (!ownCertificate.ok) return ownCertificate;
   const nodes = await resolveTargetNodes(context, args.positionals);
   if (!nodes.ok) return nodes;
-  const queried = await queryEachNode(nodes.value, (address) => fetchCertificate(context, address));
+  const pins = await store.nodes();
+  if (!pins.ok) return pins;
+  const byFileName = Map.groupBy(pins.value, ({ name = "" }) => sanitizeName(name));
+  const isUniqueName = (name: string): boolean => byFileName.get(sanitizeName(name))?.length === 1;
+  const queried = await queryEachNode(context, nodes.value, (nodeContext, address) =>
+    fetchCertificate(nodeContext, address, isUniqueName),
+  );
   if (!queried.ok) return queried;
   const exported: ExportedNode[] = [];
   for (const { found } of queried.value.there) {
@@ -74,10 +80,10 @@ async function exportNodes(context: CctlContext, args: ParsedArguments): Promise
 async function fetchCertificate(
   { store, io, clock }: CctlContext,
   at: string,
+  isUniqueName: (name: string) => boolean,
 ): Promise<Result<Omit<ExportedNode, "file"> & { readonly pem: string }, AppError>> {
-  const [target, pins] = [await store.resolve(at), await store.nodes()];
+  const target = await store.resolve(at);
   if (!target.ok) return target;
-  if (!pins.ok) return pins;
   const { address, pinned } = target.value;
   if (pinned === undefined) return fail("not-enrolled", `${at} is not in the local node list`);
   const { fingerprint, name } = pinned;
@@ -98,9 +104,8 @@ async function fetchCertificate(
       { hint },
     );
   }
-  const isUniqueName =
-    name !== undefined && pins.value.filter((pin) => sanitizeName(pin.name ?? "") === sanitizeName(name)).length === 1;
-  return ok({ node: sanitizeName(isUniqueName ? name : at), address: at, serverName, pem: certificate.toString() });
+  const node = sanitizeName(name !== undefined && isUniqueName(name) ? name : at);
+  return ok({ node, address: at, serverName, pem: certificate.toString() });
 }
 
 const sanitizeName = (text: string): string => text.replace(/^\.|[^\w.-]/g, "_");

@@ -1,7 +1,7 @@
 /**
  * Tests node names: the status of several nodes, `cctl nodes`, `cctl rename`, and which node keeps a contested name.
  */
-import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterEach, describe, expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { parse as parseYaml } from "yaml";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { type CctlRunOptions, runCctl } from "../../test/support/run-cctl.ts";
@@ -54,6 +54,22 @@ async function cctlWithNodes(nodes: Readonly<Record<string, Pin>>) {
 }
 
 const pin = ({ address, fingerprint }: Pin, name?: string) => ({ address, fingerprint, ...(name && { name }) });
+
+test("a store of 1,000 nodes is read once, and every node is listed", async () => {
+  const host = fakeHost({ nowMs: Date.now() });
+  await runCctl(host, ["pki", "init"]);
+  const node = await startNode("n");
+  const entries = Array.from({ length: 1_000 }, (_, at) => {
+    const { address, fingerprint } = at === 999 ? node : { ...dead, address: `127.0.${at >> 7}.${(at & 127) + 1}:1` };
+    return `  ${address}: {fingerprint: "${fingerprint}", name: n${at}}\n`;
+  });
+  host.put("/home/ann/.corium/config.yaml", `nodes:\n${entries.join("")}`);
+  const readText = spyOn(host.files, "readText");
+  const { status, out } = await runCctl(host, ["nodes"]);
+  expect([status, out.match(/ unreachable$/gm)?.length]).toEqual([0, 999]);
+  expect(out).toMatch(/^n999 .* healthy\n$/m);
+  expect(readText.mock.calls.filter(([path]) => path.endsWith("/config.yaml"))).toHaveLength(1);
+});
 
 describe("status of several nodes", () => {
   test("an unreachable node does not hide the nodes after it", async () => {

@@ -75,15 +75,20 @@ export function withNodePinned(known: readonly PinnedNode[], node: PinnedNode): 
 export const sortNamedNodesFirst = (pins: readonly PinnedNode[]): readonly PinnedNode[] =>
   pins.toSorted((a, b) => Number(a.name === undefined) - Number(b.name === undefined));
 
-const sortNaturally = <T>(all: readonly T[], keyOf: (each: T) => string): readonly T[] =>
-  all.toSorted((a, b) => keyOf(a).localeCompare(keyOf(b), "en", { numeric: true }));
+function sortNaturally<T>(all: readonly T[], keyOf: (each: T) => string): readonly T[] {
+  if (all.length < 2) return all;
+  const collator = new Intl.Collator("en", { numeric: true });
+  return all.toSorted((a, b) => collator.compare(keyOf(a), keyOf(b)));
+}
 
 /** Returns the pins to display, sorted by name, without the former addresses of named nodes. */
-export const listCurrentPinnedNodes = (known: readonly PinnedNode[]): readonly PinnedNode[] =>
-  sortNaturally(
-    known.filter((node) => !known.some((other) => isFormerAddress(node, other))),
+export function listCurrentPinnedNodes(known: readonly PinnedNode[]): readonly PinnedNode[] {
+  const named = new Set(known.flatMap(({ name, fingerprint }) => (name === undefined ? [] : fingerprint)));
+  return sortNaturally(
+    known.filter(({ name, fingerprint }) => name !== undefined || !named.has(fingerprint)),
     ({ name, address }) => name ?? address,
   );
+}
 
 /** One node in the cctl store, with every address at which it may respond. */
 export interface KnownNode {
@@ -119,16 +124,34 @@ export function formatForgetNodeHint(rows: readonly { readonly node: KnownNode }
 const isFormerAddress = (entry: PinnedNode, node: PinnedNode): boolean =>
   entry.name === undefined && node.name !== undefined && entry.fingerprint === node.fingerprint;
 
-/** Compares in lower case, because host names are case-insensitive. */
-const isAtHost = ({ address }: PinnedNode, host: string): boolean => address === `${host.toLowerCase()}:${API_PORT}`;
+/** The address is in lower case, because host names are case-insensitive. */
+const addressOfHost = (host: string): string => `${host.toLowerCase()}:${API_PORT}`;
 
 export const nodeHasName = ({ name }: PinnedNode, text: string): boolean => name?.toLowerCase() === text.toLowerCase();
 
+interface PinIndex {
+  readonly byAddress: ReadonlyMap<string, PinnedNode>;
+  readonly byLowerCaseName: ReadonlyMap<string | undefined, readonly PinnedNode[]>;
+}
+
+/** Each list is indexed once, because a command may resolve every node in it. */
+const pinIndexes = new WeakMap<readonly PinnedNode[], PinIndex>();
+
+function indexPins(known: readonly PinnedNode[]): PinIndex {
+  const index = pinIndexes.get(known) ?? {
+    byAddress: new Map(known.map((node) => [node.address, node])),
+    byLowerCaseName: Map.groupBy(known, ({ name }) => name?.toLowerCase()),
+  };
+  pinIndexes.set(known, index);
+  return index;
+}
+
 export function resolveNodeInPins(known: readonly PinnedNode[], text: string): Result<ResolvedNode, AppError> {
-  const exact = known.filter(({ name }) => name === text);
+  const { byAddress, byLowerCaseName } = indexPins(known);
+  const inAnyCase = byLowerCaseName.get(text.toLowerCase()) ?? [];
+  const exact = inAnyCase.filter(({ name }) => name === text);
   // Text that is a pinned host name keeps that meaning, and is not matched against names that differ in case.
-  const isHost = known.some((node) => isAtHost(node, text));
-  const named = exact.length > 0 || isHost ? exact : known.filter((node) => nodeHasName(node, text));
+  const named = exact.length > 0 || byAddress.has(addressOfHost(text)) ? exact : inAnyCase;
   if (named.length > 1) {
     return fail("usage", `${named.length} nodes are named '${text}'`, {
       details: named.map(({ address }) => address),
@@ -139,8 +162,7 @@ export function resolveNodeInPins(known: readonly PinnedNode[], text: string): R
   if (!parsed.ok) {
     return fail("usage", parsed.error, text.includes(",") ? { hint: "separate nodes with spaces, not commas" } : {});
   }
-  const key = formatNodeAddress(parsed.value);
-  const pinned = known.find(({ address }) => address === key);
+  const pinned = byAddress.get(formatNodeAddress(parsed.value));
   return ok({ address: parsed.value, ...(pinned === undefined ? {} : { pinned }) });
 }
 
@@ -160,7 +182,9 @@ export function withNodeRenamed(
     });
   }
   const own = known.find((each) => each.address === address)?.fingerprint;
-  const host = others.find((each) => name !== undefined && isAtHost(each, name) && each.fingerprint !== own);
+  const host = others.find(
+    (each) => name !== undefined && each.address === addressOfHost(name) && each.fingerprint !== own,
+  );
   if (host !== undefined) {
     return fail("name-taken", `${name} is the address of another node, ${formatNodeNameAndAddress(host)}`, {
       hint: `if that node is gone: cctl forget ${host.address}`,

@@ -5,7 +5,7 @@
 import { parseDocument, stringify } from "yaml";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Clock, Files, FileWriteOptions } from "../../lib/core/ports.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import {
   type PinnedNode,
@@ -45,6 +45,8 @@ export interface CctlStore {
    * keeps its name. The write is locked, so concurrent cctl processes do not lose each other's pins.
    */
   readonly pin: (node: PinnedNode, clock: Pick<Clock, "sleep">) => Promise<Result<string | undefined, AppError>>;
+  /** Pins several nodes in order, with a single write. */
+  readonly pinAll: (nodes: readonly PinnedNode[], clock: Pick<Clock, "sleep">) => Promise<Result<void, AppError>>;
   /** Renames the node at an address. Passing undefined removes its name. */
   readonly rename: (
     address: string,
@@ -70,10 +72,14 @@ export function openCctlStore(files: Files, dir: string): CctlStore {
     const isSecret = cctlStoreFileNames[file].endsWith(".key");
     return files.write(path(file), content, { mode: isSecret ? 0o600 : 0o644, ...options });
   };
+  let parsed: { readonly text: string; readonly nodes: Result<readonly PinnedNode[], AppError> } | undefined;
   const nodes: CctlStore["nodes"] = async () => {
     const text = await readText("config");
     if (!text.ok) return text;
-    return text.value === undefined ? ok([]) : parseNodes(text.value, path("config"));
+    if (text.value === undefined) return ok([]);
+    // The file is read every time, because another cctl may change it. Parsing it takes far longer than reading it.
+    if (parsed?.text !== text.value) parsed = { text: text.value, nodes: parseNodes(text.value, path("config")) };
+    return parsed.nodes;
   };
   /** Updates the node list under a lock. `change` receives the current list and returns the new one. */
   const update = async <T>(
@@ -95,10 +101,7 @@ export function openCctlStore(files: Files, dir: string): CctlStore {
       await files.remove(lock);
     }
   };
-  const resolve: CctlStore["resolve"] = async (text) => {
-    const known = await nodes();
-    return known.ok ? resolveNodeInPins(known.value, text) : known;
-  };
+  const resolve = createResolver(nodes);
   return {
     dir,
     path,
@@ -122,6 +125,8 @@ export function openCctlStore(files: Files, dir: string): CctlStore {
         const nodes = withNodePinned(known, node);
         return { nodes, value: nodes.find(({ address }) => address === node.address)?.name };
       }),
+    pinAll: (added, clock) =>
+      update(clock, (known) => ({ nodes: added.reduce(withNodePinned, known), value: undefined })),
     async rename(address, name, clock) {
       const updated = await update(clock, (known) => {
         const named = withNodeRenamed(known, address, name);
@@ -140,6 +145,38 @@ export function openCctlStore(files: Files, dir: string): CctlStore {
       }));
     },
     resolve,
+  };
+}
+
+/** Returns a store that reads the node list only once, for a command that looks up many nodes without changing it. */
+export function withNodeListReadOnce(store: CctlStore): CctlStore {
+  let read: ReturnType<CctlStore["nodes"]> | undefined;
+  const nodes: CctlStore["nodes"] = () => (read ??= store.nodes());
+  return { ...store, nodes, resolve: createResolver(nodes) };
+}
+
+const createResolver =
+  (nodes: CctlStore["nodes"]): CctlStore["resolve"] =>
+  async (text) => {
+    const known = await nodes();
+    return known.ok ? resolveNodeInPins(known.value, text) : known;
+  };
+
+/** Returns a store for a cctl that has no store directory. Every read and write fails with the error. */
+export function createUnavailableCctlStore(error: AppError): CctlStore {
+  const refuse = async (): Promise<Result<never, AppError>> => err(error);
+  return {
+    dir: "",
+    path: (file) => cctlStoreFileNames[file],
+    readText: refuse,
+    readKey: refuse,
+    write: refuse,
+    nodes: refuse,
+    pin: refuse,
+    pinAll: refuse,
+    rename: refuse,
+    forget: refuse,
+    resolve: refuse,
   };
 }
 

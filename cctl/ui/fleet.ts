@@ -4,11 +4,14 @@
  * and the new one on its next call.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
+import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { isOperationFinished } from "../../state/model.ts";
 import { createNodeClient } from "../client/client.ts";
+import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { NO_KNOWN_NODES_ERROR, type PinnedNode, listCurrentPinnedNodes } from "../store/pins.ts";
+import { withNodeListReadOnce } from "../store/store.ts";
 import { pollNode } from "./poll-node.ts";
 import { createSilentCctlContext } from "./silent-context.ts";
 import type { NodePollResult, CachedNodeStatus } from "./views/snapshot.ts";
@@ -49,9 +52,10 @@ export async function createNodeStatusCache(
   names: readonly string[],
 ): Promise<Result<NodeStatusCache, AppError>> {
   const { clock, store } = context;
-  const chosen = await fingerprintsOf(context, names);
+  const chosen = await fingerprintsOf({ ...context, store: withNodeListReadOnce(store) }, names);
   if (!chosen.ok) return chosen;
   const entries = new Map<string, CacheEntry>();
+  const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
   let warning: string | undefined;
   const members = async (): Promise<Result<readonly PinnedNode[], AppError>> => {
     const known = await store.nodes();
@@ -77,7 +81,7 @@ export async function createNodeStatusCache(
     const ageMs = ageOf(lastPoll);
     return { address, name, pollCount, lastPoll, ageMs, isStale: ageMs > STALE_MS };
   };
-  const pollIfDue = async (address: string, isUrgent: boolean): Promise<void> => {
+  const pollIfDue = async (pollContext: CctlContext, address: string, isUrgent: boolean): Promise<void> => {
     const entry = entryOf(address);
     const isBusy =
       entry.lastPoll?.watched !== undefined && !isOperationFinished(entry.lastPoll.watched.operation.phase);
@@ -85,7 +89,7 @@ export async function createNodeStatusCache(
     if (entry.isAsked || ageOf(entry.lastPoll) < UI_POLL_INTERVALS_MS[pace]) return;
     entry.isAsked = true;
     entry.isRefreshRequested = false;
-    entry.lastPoll = await pollNode(context, address, entry.lastPoll, (text) => (warning = text));
+    entry.lastPoll = await limit(() => pollNode(pollContext, address, entry.lastPoll, (text) => (warning = text)));
     entry.pollCount += 1;
     entry.isAsked = false;
   };
@@ -96,7 +100,8 @@ export async function createNodeStatusCache(
     async readStatuses(isUrgent) {
       const all = await members();
       if (!all.ok) return all;
-      for (const { address } of all.value) void pollIfDue(address, isUrgent);
+      const pollContext = { ...context, store: withNodeListReadOnce(store) };
+      for (const { address } of all.value) void pollIfDue(pollContext, address, isUrgent);
       return ok(all.value.map(toCachedNode));
     },
     async known() {

@@ -7,6 +7,7 @@ import { type Operation, isOperationFinished } from "../../state/model.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { formatOperationProgress } from "../client/follow.ts";
+import { queryWithDeadline } from "../client/many-nodes.ts";
 import { queryNodeStatuses } from "../client/query-nodes.ts";
 import { createSilentCctlContext } from "./silent-context.ts";
 import type { NodePollResult, ObservedOperation } from "./views/snapshot.ts";
@@ -55,16 +56,17 @@ async function readOperation(
   address: string,
   id: string,
 ): Promise<ObservedOperation | undefined> {
-  const client = await createNodeClient(
-    createSilentCctlContext(context, AbortSignal.timeout(POLL_TIMEOUT_MS)),
-    address,
-  );
-  if (!client.ok) return undefined;
-  const response = await client.value.get(`/v1/operations/${encodeURIComponent(id)}`);
-  if (!response.ok) return undefined;
-  const operation = response.value.json as OperationAnswer;
-  const confirmation = operation.confirmation ?? (await confirmationFromOlderNode(context, client.value, operation));
-  return { operation, doing: formatOperationProgress(operation), atMs: context.clock.nowMs(), confirmation };
+  const deadline = { label: address, withinMs: POLL_TIMEOUT_MS };
+  const observed = await queryWithDeadline(createSilentCctlContext(context), deadline, async (nodeContext) => {
+    const client = await createNodeClient(nodeContext, address);
+    if (!client.ok) return client;
+    const response = await client.value.get(`/v1/operations/${encodeURIComponent(id)}`);
+    if (!response.ok) return response;
+    const operation = response.value.json as OperationAnswer;
+    const confirmation = operation.confirmation ?? (await confirmationFromOlderNode(context, client.value, operation));
+    return ok({ operation, doing: formatOperationProgress(operation), atMs: context.clock.nowMs(), confirmation });
+  });
+  return observed.ok ? observed.value : undefined;
 }
 
 /**

@@ -69,6 +69,7 @@ const maxLineLength = 4 * 1024 * 1024;
  */
 export async function openNodeConnection(options: NodeConnectOptions): Promise<Result<NodeConnection, AppError>> {
   const { address, credentials } = options;
+  if (options.signal?.aborted === true) return fail("interrupted", "interrupted");
   const where = options.label ?? formatNodeAddress(address);
   const opened = Promise.withResolvers<Result<NodeConnection, AppError>>();
   const socket = connect({

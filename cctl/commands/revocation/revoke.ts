@@ -16,7 +16,7 @@ import {
   stripNodeNameFromError,
 } from "../../store/pins.ts";
 import { escapeControlChars } from "../../output/printable.ts";
-import { tryEachNodeAddress } from "../../cluster/each-node.ts";
+import { startNodeQueries } from "../../cluster/each-node.ts";
 import type { CctlStore } from "../../store/store.ts";
 import {
   createRevocationSyncHook,
@@ -118,11 +118,12 @@ async function revoke(context: CctlContext, args: ParsedArguments): Promise<Resu
     if (!written.ok) return written;
   }
   // Send to nodes that already received them too, because a disk restored to an earlier state keeps its fingerprint.
+  const deliveries = startNodeQueries(context, groupKnownNodesByFingerprint(pins.value), (nodeContext, address) =>
+    sendRevocations(nodeContext, clientFactoryFor(address), all),
+  );
   const outcomes = await Promise.all(
-    groupKnownNodesByFingerprint(pins.value).map(async (node): Promise<Outcome> => {
-      const told = await tryEachNodeAddress(node, (address) =>
-        sendRevocations(context, clientFactoryFor(address), all),
-      );
+    deliveries.map(async (delivery): Promise<Outcome> => {
+      const { node, answer: told } = await delivery;
       // A different fingerprint may be the same machine after a reset, which has lost all revocations. So may the
       // system that a live node installs.
       const mayHaveLostRevocations = told.ok ? !told.value.kept : told.error.code === "wrong-peer";

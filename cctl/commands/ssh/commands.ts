@@ -14,7 +14,7 @@ import { sendWriteWithProgress } from "../../client/follow.ts";
 import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
 import {
   queryEachNode,
-  tryEachNodeAddress,
+  startNodeQueries,
   confirmAndChangeEachNode,
   resolveTargetNodes,
   fetchRunningDocument,
@@ -181,8 +181,8 @@ async function changeKeys(
 ): Promise<Result<number, AppError>> {
   const nodes = await resolveTargetNodes(context, args.positionals);
   if (!nodes.ok) return nodes;
-  const queried = await queryEachNode(nodes.value, (address) =>
-    planKeyChange({ ...context, output: "text" }, address, keyChange),
+  const queried = await queryEachNode({ ...context, output: "text" }, nodes.value, (nodeContext, address) =>
+    planKeyChange(nodeContext, address, keyChange),
   );
   if (!queried.ok) return queried;
   const { there, away } = queried.value;
@@ -245,13 +245,12 @@ function formatNodePlan(
 async function list(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const nodes = await resolveTargetNodes(context, args.positionals);
   if (!nodes.ok) return nodes;
-  const read = async (address: string): ReturnType<typeof fetchKeys> => {
-    const client = await createNodeClient({ ...context, output: "text" }, address);
+  const read = async (nodeContext: CctlContext, address: string): ReturnType<typeof fetchKeys> => {
+    const client = await createNodeClient({ ...nodeContext, output: "text" }, address);
     return client.ok ? fetchKeys(client.value) : client;
   };
-  const all = await Promise.all(
-    nodes.value.map(async (node) => ({ node, keys: await tryEachNodeAddress(node, read) })),
-  );
+  const responses = await Promise.all(startNodeQueries(context, nodes.value, read));
+  const all = responses.map(({ node, answer }) => ({ node, keys: answer }));
   if (context.output === "text") {
     const rows = all.flatMap(({ node: { label }, keys }) => {
       if (!keys.ok) return [[label, `unknown: ${keys.error.message}`]];

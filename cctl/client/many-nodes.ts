@@ -1,0 +1,33 @@
+/** The limits for commands that query many nodes: how many at a time, and how long each may take. */
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { CctlContext } from "../cli/context.ts";
+
+/** This stays well below the 256 open files that macOS allows a process by default. */
+export const MAX_CONCURRENT_NODES = 128;
+
+/** The request timeouts are idle timeouts, so they alone never end a response that trickles in. */
+const DEFAULT_NODE_DEADLINE_MS = 300_000;
+
+/**
+ * Runs the queries for one node, which counts as unreachable if they miss the deadline. The deadline ends with `query`,
+ * so a client that it creates can still be used afterwards.
+ */
+export async function queryWithDeadline<T>(
+  context: CctlContext,
+  { label, withinMs = DEFAULT_NODE_DEADLINE_MS }: { readonly label: string; readonly withinMs?: number | undefined },
+  query: (context: CctlContext) => Promise<Result<T, AppError>>,
+): Promise<Result<T, AppError>> {
+  const { io } = context;
+  const deadline = new AbortController();
+  const expire = (): void => deadline.abort();
+  const timeout = AbortSignal.timeout(withinMs);
+  timeout.addEventListener("abort", expire);
+  const signal = AbortSignal.any([io.signal, deadline.signal]);
+  const result = await query({ ...context, io: { ...io, signal } }).finally(() =>
+    timeout.removeEventListener("abort", expire),
+  );
+  const hasTimedOut =
+    !result.ok && result.error.code === "interrupted" && deadline.signal.aborted && !io.signal.aborted;
+  return hasTimedOut ? fail("unreachable", `${label} did not respond in time`) : result;
+}
