@@ -1,5 +1,5 @@
 /**
- * Provides ChaCha20-Poly1305 using the runtime's native implementation. Bun has it only in WebCrypto, and Node 22 only
+ * Provides ChaCha20-Poly1305 using the runtime's native implementation. Bun has it only in WebCrypto, and Node 20 only
  * in node:crypto.
  */
 import { createCipheriv, createDecipheriv, getCiphers } from "node:crypto";

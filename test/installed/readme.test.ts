@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { testNeeding } from "../runner/needs.ts";
 import { createDaemonHarness } from "../support/daemon.ts";
 import { parseCodeBlocks, parseBlockCommands, readGuideCodeBlocks, repositoryRoot } from "../support/guides.ts";
-import { NODE_22_PREREQUISITE, outputOfSuccessfulRun, type Workstation, createWorkstation } from "./workstation.ts";
+import { NODE_20_PREREQUISITE, outputOfSuccessfulRun, type Workstation, createWorkstation } from "./workstation.ts";
 
 /** This timeout only catches hangs. */
 const TIMEOUT_MS = 230_000;
@@ -28,7 +28,7 @@ const linesOf = (blocks: ReturnType<typeof parseCodeBlocks>): readonly string[] 
     .map((words) => words.join(" "));
 
 testNeeding(
-  [NODE_22_PREREQUISITE, "git"],
+  [NODE_20_PREREQUISITE, "git"],
   "the README's quick start builds and installs cctl from a fresh clone, and claims a real daemon from an empty home",
   async () => {
     const readme = await Bun.file(join(repositoryRoot, "README.md")).text();
@@ -67,7 +67,7 @@ testNeeding(
 );
 
 testNeeding(
-  [NODE_22_PREREQUISITE, "git"],
+  [NODE_20_PREREQUISITE, "git"],
   "installing from a git URL leaves a cctl that works after the clone is deleted",
   async () => {
     const line =

@@ -37,7 +37,7 @@ const customChecks: Readonly<Record<string, () => boolean>> = {
       Bun.spawnSync(["ip", "netns", verb, name], { stdout: "ignore", stderr: "ignore" }).exitCode;
     return ip("add") === 0 && ip("del") === 0;
   },
-  "Node 22 in out/node": () => existsSync(join(nodeJsBinDirectory, "node")),
+  "Node 20 in out/node": () => existsSync(join(nodeJsBinDirectory, "node")),
   "SeaweedFS in out/s3": () => existsSync(seaweedFsProgram),
   "/dev/fuse": () => existsSync("/dev/fuse"),
   /** For container tests. The runner sets this variable to the k0s that it has chosen. */
