@@ -6,6 +6,7 @@ import { availableParallelism, release } from "node:os";
 import { backupBenchmark } from "./backup.ts";
 import { daemonBenchmark } from "./daemon.ts";
 import { idleBenchmark } from "./idle.ts";
+import { limitsBenchmarks } from "./limits/all.ts";
 import type { Benchmark } from "./model.ts";
 import { startupBenchmark } from "./start.ts";
 import { statusBenchmark } from "./status.ts";
@@ -18,6 +19,7 @@ const BENCHES: readonly Benchmark[] = [
   validateBenchmark,
   statusBenchmark,
   backupBenchmark,
+  ...limitsBenchmarks,
 ];
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`);
