@@ -49,7 +49,8 @@ export const oversizedPushBenchmark: Benchmark = {
       const lines: string[] = [];
       for (const factor of [1, 10]) {
         const sizeBytes = factor * (MAX_IMAGE_BUNDLE_BYTES + 1024 ** 3);
-        writeFileSync(file, "");
+        // The tar magic keeps cctl from refusing the file for its format instead of its size.
+        writeFileSync(file, `${"\0".repeat(257)}ustar`);
         truncateSync(file, sizeBytes);
         const { status, err, wallMs } = await runCorium(harness, "cctl images push n1 large.tar");
         const outcome = status === null ? "not refused yet, so it was killed" : err.split("\n")[0];
