@@ -82,7 +82,7 @@ test(
     await withVm({ name: "hardware-ventoy", hasSerialConsole: false, hasScreen: true, ...boot }, async (vm) => {
       const { shell } = vm;
       await shell.waitReady(BOOT_MS);
-      expect(await shell.must("findmnt -no SOURCE /run/corium/medium")).toBe("/dev/mapper/ventoy");
+      expect(await shell.must("lsblk -ndo NAME $(findmnt -no SOURCE /run/corium/medium)")).toBe("ventoy");
       const status = "/run/corium/bootstrap.json";
       await shell.must(`until grep -qs '"failed"' ${status}; do sleep 1; done`, BOOT_MS);
       expect(await shell.must(`cat ${status}`)).toContain("the boot media of this system");
