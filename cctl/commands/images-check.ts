@@ -21,6 +21,7 @@ export const imagesCheckCommand: CctlCommand = {
   operands: "FILE",
   summary: "Verify an image bundle offline, and list its images",
   example: "cctl images check apps.tar.zst",
+  isStoreOptional: true,
   flags: [
     {
       name: "arch",
