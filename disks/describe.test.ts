@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Signature } from "../lib/core/disk.ts";
-import { describeDiskContent, formatSize } from "./describe.ts";
+import { describeDiskContent } from "./describe.ts";
+import { formatSize } from "../lib/core/size.ts";
 import { blankDisk } from "../test/support/disks.ts";
 
 const blank = blankDisk("/dev/sda", { serial: "A", sizeBytes: 1 << 26 });

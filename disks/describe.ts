@@ -1,8 +1,6 @@
 import type { Disk, DiskIdentity, DiskUser, DiskInventory, Signature } from "../lib/core/disk.ts";
 import { formatSize } from "../lib/core/size.ts";
 
-export { formatSize };
-
 /**
  * Returns true if the text is how `formatSize` prints this size. A size copied from Corium's output selects disks of
  * exactly that printed size.

@@ -4,7 +4,7 @@ import { parseSize } from "../config/size.ts";
 import { formatError } from "../lib/core/app-error.ts";
 import type { DeviceRef } from "../config/document.ts";
 import { getRecordedInventory } from "../test/machines/machines.ts";
-import { formatSize } from "./describe.ts";
+import { formatSize } from "../lib/core/size.ts";
 import { resolveDiskRef } from "./select.ts";
 
 const select = (ref: DeviceRef, name: string): string => {

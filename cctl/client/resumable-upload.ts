@@ -1,5 +1,5 @@
 /** Runs an upload with a progress line, and resumes it after the node was temporarily unreachable. */
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { NodeClient } from "./client.ts";

@@ -9,7 +9,7 @@ import { parseBackupFileName } from "../../lib/archive/names.ts";
 import { tapStream } from "../../lib/archive/stream.ts";
 import { isAgeRecipient } from "../../config/age-key.ts";
 import type { BackupBegun, BackupBody, BackupsAnswer } from "../../api/backup.ts";
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";

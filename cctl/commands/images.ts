@@ -1,7 +1,7 @@
 /** Implements `cctl images`, which checks, uploads, lists and removes container image bundles. */
 import { isDnsLabel } from "../../config/names.ts";
 import type { ImagesAnswer, PushAnswer } from "../../api/images.ts";
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { unusableBundleError } from "../../provision/images/archive/check.ts";

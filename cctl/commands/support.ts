@@ -1,7 +1,7 @@
 /** Implements `cctl support`, which downloads one archive with the diagnostics needed to troubleshoot a node. */
 import { collectStream } from "../../lib/archive/stream.ts";
 import { streamErrorToResult } from "../../lib/core/byte-stream.ts";
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";

@@ -2,7 +2,7 @@
 import type { BackupManifest } from "../../lib/archive/model.ts";
 import { formatColumns } from "../../lib/core/columns.ts";
 import type { BackupsAnswer, BackupStanding } from "../../api/backup.ts";
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { escapeControlChars, formatAlignedTable } from "./printable.ts";
 import { formatTimestamp } from "./lists.ts";
 

@@ -1,6 +1,6 @@
 /** Formats the rows of `cctl status` about RAID scrubs, trims and disk health. */
 import type { CareAnswer, ScrubAnswer, SmartAnswer, TrimAnswer } from "../../api/disk-health.ts";
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { type Colorizer, escapeControlChars } from "./printable.ts";
 
 type Parts = readonly (string | undefined | false)[];

@@ -4,7 +4,7 @@
  */
 import type { AuditLine, DiskAnswer, EventsLine, OperationsAnswer, ServiceAnswer } from "../../api/wire.ts";
 import type { Operation, Requester } from "../../state/model.ts";
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { escapeControlChars, formatAlignedTable } from "./printable.ts";
 import { formatColumns, toLabeledRows } from "../../lib/core/columns.ts";
 

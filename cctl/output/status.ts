@@ -1,6 +1,6 @@
 /** Formats the text output of `cctl status`. All values come from a node, so they must be escaped. */
 import type { NodeAnswer } from "../../api/wire.ts";
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import { formatColumns, type LabeledRow } from "../../lib/core/columns.ts";
 import { type Colorizer, formatShortDuration, escapeControlChars, escapeControlCharsDeep } from "./printable.ts";

@@ -1,6 +1,6 @@
 /** Formats the rows of `cctl status` about CPU load, memory, disk space and temperatures. */
 import type { UsageAnswer } from "../../api/usage.ts";
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { type Colorizer, formatShortDuration, escapeControlChars } from "./printable.ts";
 
 /** Memory and filesystems are highlighted when less than this fraction is free. */

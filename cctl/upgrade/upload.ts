@@ -5,10 +5,9 @@
 import { MAX_UPGRADE_BUNDLE_BYTES, type ChunkDigest, totalChunkBytes } from "../../lib/bundle/chunks.ts";
 import { computeFileChunks } from "../../lib/bundle/read-chunks.ts";
 import type { OfferAnswer } from "../../api/upgrade.ts";
-import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { formatTooLarge } from "../../lib/core/size.ts";
+import { formatTooLarge, formatSize } from "../../lib/core/size.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { uploadWithResume, type UploadProgressCallback } from "../client/resumable-upload.ts";

@@ -1,5 +1,5 @@
 /** Lists, copies and removes image bundle files, and checks for free space. */
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";

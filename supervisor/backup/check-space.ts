@@ -1,5 +1,5 @@
 /** Checks whether a directory is a safe location for backups and has enough free space. */
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import type { MountedFilesystem } from "../../disks/mounts.ts";
 import { K0S_DATA_DIR, K0S_STAGING_DIRECTORIES } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";

@@ -1,5 +1,5 @@
 /** Runs a backup as its own operation, started by an API request or by the backup timer. */
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { explainK0sNotReady } from "../../k0s/service/control.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";

@@ -3,7 +3,7 @@
  * it, a mirror disk, sees what will be lost, and types a confirmation phrase.
  */
 import type { InstallBody, InstallOffer, InstallOffersAnswer } from "../../api/wire.ts";
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { TERMINAL_COLUMNS, toPrintableAscii, wrapConsoleLine } from "./frame.ts";
 import type { DialogueInput, DialogueStep } from "./dialogue.ts";
 import {

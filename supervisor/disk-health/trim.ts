@@ -1,6 +1,6 @@
 /** Runs fstrim on each of the node's own filesystems when it is due. */
 import type { TrimAnswer } from "../../api/disk-health.ts";
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { listMountedFilesystems } from "../../disks/read-inventory.ts";
 import { trimFilesystem } from "../../disks/trim.ts";
 import {

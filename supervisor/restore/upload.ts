@@ -6,7 +6,7 @@ import { createHash, type Hash } from "node:crypto";
 import { validateDecryptedBackup } from "../../lib/archive/archive.ts";
 import type { RestoreTargetRelease } from "../../lib/archive/compatibility.ts";
 import { type ValidatedBackup, MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ByteRange, ByteStream } from "../../lib/core/byte-stream.ts";
 import { type NodePaths, RESTORE_UPLOAD_DIRECTORY } from "../../lib/core/paths.ts";

@@ -11,7 +11,7 @@ import {
   totalChunkBytes,
 } from "../../lib/bundle/chunks.ts";
 import { computeFileChunks } from "../../lib/bundle/read-chunks.ts";
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { HttpRequest } from "../../lib/core/ports.ts";

@@ -19,13 +19,12 @@ import {
 import { verifyUpgradeBundle } from "../../lib/bundle/rauc.ts";
 import { readStoredChunkList, computeFileChunks } from "../../lib/bundle/read-chunks.ts";
 import { findKernelArgumentValue, parseCmdline } from "../../config/cmdline.ts";
-import { formatSize } from "../../disks/describe.ts";
 import { withTemporaryMount } from "../../disks/with-mount.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { UPGRADE_BUNDLE_DIRECTORY } from "../../lib/core/paths.ts";
 import type { FileStat, RandomAccessFileIo } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { formatTooLarge } from "../../lib/core/size.ts";
+import { formatTooLarge, formatSize } from "../../lib/core/size.ts";
 import type { UpgradeDependencies } from "./model.ts";
 import { findSlotDevices, type SlotDevices } from "./slots.ts";
 

@@ -8,7 +8,7 @@ import type { ReleaseMetadata } from "../../lib/bundle/model.ts";
 import { installUpgradeBundle, verifyRootPartition } from "../../lib/bundle/rauc.ts";
 import type { BootSlot } from "../../boot/bootenv.ts";
 import type { StageUpgradeBody, UpgradePlan } from "../../api/upgrade.ts";
-import { formatSize } from "../../disks/describe.ts";
+import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";

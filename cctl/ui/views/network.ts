@@ -3,7 +3,7 @@
  * their names are added here.
  */
 import type { NodeAnswer } from "../../../api/wire.ts";
-import { formatSize } from "../../../disks/describe.ts";
+import { formatSize } from "../../../lib/core/size.ts";
 import { isWireguardPeerIdle } from "../../output/status.ts";
 import type { StyledLine, PageSection } from "../model.ts";
 import { uiStyledLine } from "./lines.ts";
