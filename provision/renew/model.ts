@@ -52,6 +52,10 @@ export interface InstalledNodeRecord {
   /** The release that started the node's last operation, or the later release that it was upgraded to. */
   readonly version?: string;
   readonly runs?: { readonly k0sVersion: string; readonly document: string };
+  /** The slot that the node last recorded as good. */
+  readonly goodSlot?: BootSlot;
+  /** The slot arguments that most recently failed their trial boot. */
+  readonly failedKernelArgs?: string;
 }
 
 export interface InspectedDisk extends DiskWithRaidMembers {

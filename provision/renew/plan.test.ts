@@ -179,6 +179,28 @@ describe("planning a renewal", () => {
     expect(envs[0]?.generation).toBeGreaterThan(FIRST_BOOT_ENV_GENERATION + 1_000_000);
   });
 
+  test.each(["A", "B"] as const)(
+    "without a boot environment, keeps the recorded good slot (%s) if both slots hold the same release",
+    (goodSlot) => {
+      const slots = { A: { ...slot("0.3.0"), args: "from=A" }, B: { ...slot("0.3.0"), args: "from=B" } };
+      const { envs } = plan([inspectedDisk(first, true)], { slots, fresh: ["A", "B"], node: { name: "n", goodSlot } });
+      expect(envs.map(({ good }) => good)).toEqual([goodSlot]);
+    },
+  );
+
+  test.each<[Partial<BootEnv> | undefined]>([[{ good: "B" }], [undefined]])(
+    "leaves out the document's arguments if the only readable ones failed their trial boot (boot environment: %j)",
+    (env) => {
+      const args = "hostname=n1 corium.document-args bad";
+      const { slot: written } = plan([inspectedDisk(first, true, env)], {
+        slots: { A: { ...slot("0.3.0"), args } },
+        fresh: ["A"],
+        node: { name: "n", goodSlot: "B", failedKernelArgs: args },
+      });
+      expect(written?.write.slotEnv).toContain("args=hostname=n1\n");
+    },
+  );
+
   test("writes the other slot to add the media's kernel arguments, even if the release is intact, and only once", () => {
     const [disks, from] = [[inspectedDisk(first, true, {})], { ...medium, args: "hostname=media pcie_aspm=off" }];
     const withArgs = (args: string) => plan(disks, { fresh: ["A"], slots: { A: { ...slot("0.3.0"), args } } }, from);

@@ -7,7 +7,12 @@
  */
 import type { BootEnv, BootSlot, SlotEnv } from "../../boot/bootenv.ts";
 import { encodeSlotEnv, FIRST_BOOT_ENV_GENERATION, findNewestBootEnv, otherSlot } from "../../boot/bootenv.ts";
-import { listSlotArgs, MAX_SLOT_ARGS_LENGTH, withRenewalKernelArgs } from "../../boot/slot-args.ts";
+import {
+  listSlotArgs,
+  MAX_SLOT_ARGS_LENGTH,
+  withDocumentKernelArgs,
+  withRenewalKernelArgs,
+} from "../../boot/slot-args.ts";
 import { PARTITION_ALIGNMENT_BYTES, SLOT_PARTITION_ROLES } from "../../boot/layout.ts";
 import type { MirroredPartitionRole } from "../../boot/uuids.ts";
 import { getSystemArrayName, deriveSystemArrayUuid, derivePartitionUuids } from "../../boot/uuids.ts";
@@ -46,7 +51,10 @@ export function planOsRenewal(
   const releaseCheck = checkOsRenewalRelease(medium, installedVersion, node);
   if (!releaseCheck.ok) return releaseCheck;
   const carried = (slots[kept] ?? slots[other])?.args;
-  const args = carried === undefined ? medium.args : withRenewalKernelArgs(carried, medium.args);
+  // A renewal has no trial boot, so arguments that failed one could leave the node unable to boot.
+  const hasFailed = carried !== undefined && carried === node.failedKernelArgs;
+  const usable = hasFailed ? withDocumentKernelArgs(carried, {}) : carried;
+  const args = usable === undefined ? medium.args : withRenewalKernelArgs(usable, medium.args);
   const hasNewArgs = carried !== undefined && args !== carried;
   if (hasNewArgs && args.length > MAX_SLOT_ARGS_LENGTH) {
     const message = `the kernel arguments of this boot and of the node have ${args.length} characters together, but the limit is ${MAX_SLOT_ARGS_LENGTH}`;
@@ -111,15 +119,19 @@ const describeRelease = (version: string, k0sVersion: string | undefined): strin
 /**
  * Returns the current boot environment without any trial, with the highest generation that any disk may hold.
  *
- * If the environment is lost, the slot with the later release counts as the good one. An absent disk may then hold any
+ * If the environment is lost, the slot with the later release counts as the good one. After a change of kernel
+ * arguments both slots hold the same release, and the node's record decides. An absent disk may then hold any
  * generation, so the minutes since 1970 are used, which exceed the number of writes ever made.
  */
-function currentBootEnv({ id, disks, slots }: InstallationInspection, nowMs: number): BootEnv {
+function currentBootEnv({ id, disks, slots, node }: InstallationInspection, nowMs: number): BootEnv {
   const found = findNewestBootEnv(disks.flatMap(({ isCurrent, env }) => (isCurrent && env !== undefined ? [env] : [])));
   const floor = found?.generation ?? FIRST_BOOT_ENV_GENERATION + Math.floor(nowMs / 60_000);
   const generation = Math.max(floor, ...disks.map(({ env }) => env?.generation ?? 0));
   if (found !== undefined) return { id, generation, good: found.good, state: found.state };
-  const isB = slots.B !== undefined && (slots.A === undefined || isOlderVersion(slots.A.version, slots.B.version));
+  const { A, B } = slots;
+  const isB =
+    B !== undefined &&
+    (A === undefined || (A.version === B.version ? node.goodSlot === "B" : isOlderVersion(A.version, B.version)));
   return { id, generation, good: isB ? "B" : "A", state: isB ? { A: "fail", B: "good" } : { A: "good", B: "fail" } };
 }
 

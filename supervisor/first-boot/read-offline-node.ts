@@ -81,7 +81,10 @@ async function readCopy(
   try {
     const baseline = state.baseline.get();
     const installation = state.meta.get("installation");
-    const upgradedTo = readGoodRelease(state);
+    const releases = parseJson(state.meta.get("releases") ?? "") as SlotReleasesRecord | undefined;
+    // The baseline may be older than the good slot's release, because an upgrade that re-renders no files does not
+    // update it.
+    const upgradedTo = releases?.slots[releases.good];
     const lastOperationVersion = state.operations.list(1)[0]?.version;
     const version = isOlderVersion(lastOperationVersion, upgradedTo?.version)
       ? upgradedTo?.version
@@ -90,6 +93,8 @@ async function readCopy(
       name: baseline?.hostname ?? "corium",
       ...(installation !== undefined && { installation }),
       ...(version !== undefined && { version }),
+      ...(releases !== undefined && { goodSlot: releases.good }),
+      ...(releases?.failedKernelArgs !== undefined && { failedKernelArgs: releases.failedKernelArgs.args }),
       ...(baseline !== undefined && {
         runs: { k0sVersion: newerK0s(baseline, upgradedTo), document: baseline.document.text },
       }),
@@ -97,15 +102,6 @@ async function readCopy(
   } finally {
     state.close();
   }
-}
-
-/**
- * Returns the release in the known-good slot. The baseline may be older, because an upgrade that re-renders no files
- * does not update it.
- */
-function readGoodRelease({ meta }: NodeStateStore): InstalledRelease | undefined {
-  const releases = parseJson(meta.get("releases") ?? "") as SlotReleasesRecord | undefined;
-  return releases?.slots[releases.good];
 }
 
 const newerK0s = (baseline: AppliedConfigBaseline, upgradedTo: InstalledRelease | undefined): string =>
