@@ -36,9 +36,14 @@ export const isSafeInterfaceName = (text: string): boolean =>
  */
 export const isLinkName = (text: string): boolean => /^[A-Za-z0-9][A-Za-z0-9._:@-]{0,14}$/.test(text);
 
-/** Checks a MAC address as Linux (`52:54:00:ab:cd:ef`), Windows (`52-54-00-AB-CD-EF`) or a switch (`5254.00ab.cdef`) prints it. */
+/**
+ * Checks a MAC address as it is printed by Linux (`52:54:00:ab:cd:ef`), Windows (`52-54-00-AB-CD-EF`), a switch
+ * (`5254.00ab.cdef`, `525400-abcdef`) or on a label (`525400ABCDEF`).
+ */
 export const isMacAddress = (text: string): boolean =>
-  /^(?:[\da-f]{2}([:-])(?:[\da-f]{2}\1){4}[\da-f]{2}|[\da-f]{4}([.-])[\da-f]{4}\2[\da-f]{4})$/i.test(text);
+  /^(?:[\da-f]{2}([:-])(?:[\da-f]{2}\1){4}[\da-f]{2}|[\da-f]{4}([.-])[\da-f]{4}\2[\da-f]{4}|[\da-f]{6}-?[\da-f]{6})$/i.test(
+    text,
+  );
 
 /**
  * Rewrites a MAC address in lower case with colons, the only spelling that k0s matches. An interface name is returned

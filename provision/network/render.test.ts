@@ -48,18 +48,22 @@ test("renders the bond options, and nothing for the kernel's defaults", () => {
   expect(bond("")).toContain("Description=in b (802.3ad)\n");
 });
 
-test.each(["52:54:00:AB:CD:EF", "52-54-00-AB-CD-EF", "5254.00ab.cdef", "5254-00AB-CDEF"])(
-  "%s is the same MAC address in every field",
-  (mac) => {
-    const documentsWith = (id: string) =>
-      [
-        `links: [{match: "${id}"}, {name: v, vlan: {link: "${id}", id: 7}}]`,
-        `links: [{name: b, bond: {members: ["${id}"]}}]`,
-        `cluster: {endpoint: 192.0.2.9}\nha: {enabled: true, virtualIP: 192.0.2.9/24, authPass: a, interface: "${id}"}`,
-      ].map(parse);
-    expect(documentsWith(mac)).toEqual(documentsWith("52:54:00:ab:cd:ef"));
-  },
-);
+test.each([
+  "52:54:00:AB:CD:EF",
+  "52-54-00-AB-CD-EF",
+  "5254.00ab.cdef",
+  "5254-00AB-CDEF",
+  "525400-abcdef",
+  "525400ABCDEF",
+])("%s is the same MAC address in every field", (mac) => {
+  const documentsWith = (id: string) =>
+    [
+      `links: [{match: "${id}"}, {name: v, vlan: {link: "${id}", id: 7}}]`,
+      `links: [{name: b, bond: {members: ["${id}"]}}]`,
+      `cluster: {endpoint: 192.0.2.9}\nha: {enabled: true, virtualIP: 192.0.2.9/24, authPass: a, interface: "${id}"}`,
+    ].map(parse);
+  expect(documentsWith(mac)).toEqual(documentsWith("52:54:00:ab:cd:ef"));
+});
 
 test("drops the final dot of a search domain and of an NTP server", () => {
   const document = parse("dns: {search: [example.net., example.net]}\ntime: {servers: [ntp.example.net.]}");
