@@ -23,6 +23,7 @@ async function checkBackupWith(keyFile: string | Uint8Array) {
 test.each([
   ["in UTF-16", Buffer.from(`\ufeff${key.reveal().replaceAll("\n", "\r\n")}`, "utf16le")],
   ["in lower case", identity.toLowerCase()],
+  ["in quotes", `"${identity}"`],
 ])("reads a key %s", async (_, keyFile) => {
   expect(await checkBackupWith(keyFile)).toMatchObject({ status: 0 });
 });
@@ -36,6 +37,8 @@ test.each([
     withCharacter30(identity[29] === "Q" ? "P" : "Q"),
   ],
   ["character 30 is probably mistyped", withCharacter30("O")],
+  ["character 30 is probably mistyped", withCharacter30("-")],
+  ["line 1 looks like one, but its first 16 characters", identity.replace("KEY-1", "KEY-I")],
   ["it has 73 characters instead of 74", withCharacter30("")],
   ["is the public key", recipient],
   ["the file is encrypted", "-----BEGIN AGE ENCRYPTED FILE-----\n"],

@@ -38,15 +38,18 @@ export async function generateAgeIdentity(): Promise<Secret> {
   return new Secret("backup key", `# public key: ${await identityToRecipient(identity)}\n${identity}\n`);
 }
 
+/** In a key of the right length, punctuation counts as a mistyped character and not as the end of the key. */
+const IDENTITY_LINE = /^["']?(AGE-SECRET-KEY-1(?:\S{57}\w\b|\w+))/;
+
 /**
- * Extracts the private keys from a key file. A key pasted from a password manager or an editor may be indented or
- * follow a byte order mark, and one typed by hand may be in lower case.
+ * Extracts the private keys from a key file. A key pasted from a password manager or an editor may be indented, be
+ * quoted or follow a byte order mark, and one typed by hand may be in lower case.
  */
 function parseIdentities(keyFile: Secret): Result<readonly string[], AppError> {
   const text = keyFile.reveal();
   const identities: string[] = [];
   for (const [at, line] of text.split("\n").entries()) {
-    const identity = /^AGE-SECRET-KEY-1\w+/.exec(line.trim().toUpperCase())?.[0];
+    const identity = IDENTITY_LINE.exec(line.trim().toUpperCase())?.[1];
     if (identity === undefined) continue;
     const problem = findAgeIdentityProblem(identity);
     if (problem !== undefined) {
@@ -63,6 +66,9 @@ function parseIdentities(keyFile: Secret): Result<readonly string[], AppError> {
 function describeKeylessFile(text: string): string {
   if (text.startsWith(INTRO) || text.includes("BEGIN AGE ENCRYPTED FILE"))
     return "the file is encrypted; if it is your key file, decrypt it with `age --decrypt`";
+  const similarAt = text.split("\n").findIndex((line) => /^\S{16}\w{58}$/.test(line.trim()));
+  if (similarAt >= 0)
+    return `line ${similarAt + 1} looks like one, but its first 16 characters are not ${AGE_IDENTITY_PREFIX}`;
   const publicKeyNote = /^\s*age1/m.test(text) ? "; age1… is the public key, which cannot decrypt" : "";
   return `no line starts with ${AGE_IDENTITY_PREFIX}${publicKeyNote}`;
 }
