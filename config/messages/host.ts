@@ -17,6 +17,13 @@ const KERNEL_ARG_REFUSALS: Readonly<Record<KernelArgRefusal, readonly [string, s
   secret: ["it looks like a secret or URL, which every pod could read", REMOVE_ENTRY],
 };
 
+/** Hints for common mistakes. They take the place of the general hint for the refusal. */
+const KERNEL_ARG_MISTAKES: readonly (readonly [RegExp, string])[] = [
+  [/\s/, "put each argument in an entry of its own; a value cannot contain a space"],
+  [/^-\w[\w.-]*=/, "to remove an installer argument, write only -NAME, without a value"],
+  [/^rd\.driver\.blacklist=/, "to keep a module from loading, use module_blacklist=NAME"],
+];
+
 /** Messages about invalid host settings: kernel modules and arguments, the kubelet, logs and SSH keys. */
 export const hostValidationMessages = {
   moduleName: (text: string): ValidationProblem =>
@@ -32,7 +39,13 @@ export const hostValidationMessages = {
     problem(
       "value",
       `kernel argument ${quoteUserText(text.replace(/=[^]*/, ""))} is not allowed: ${KERNEL_ARG_REFUSALS[refusal][0]}`,
-      KERNEL_ARG_REFUSALS[refusal][1],
+      KERNEL_ARG_MISTAKES.find(([pattern]) => pattern.test(text))?.[1] ?? KERNEL_ARG_REFUSALS[refusal][1],
+    ),
+  moduleOptionPrefix: (name: string): ValidationProblem =>
+    problem(
+      "value",
+      `the option starts with the module's name ${quoteUserText(name)}, which Corium adds itself`,
+      "remove the name and the dot, e.g. max_part=8 instead of nbd.max_part=8",
     ),
   kernelArgsTooLong: (length: number, limit: number): ValidationProblem =>
     problem(

@@ -66,3 +66,15 @@ test.each([
 ])("%j causes a %s warning", (text, code) => {
   expect(findingsOf(text)).toMatchObject([{ severity: "warning", code }]);
 });
+
+test.each([
+  ["kernelArgs: [intel_iommu=on iommu=pt]", "put each argument in an entry of its own"],
+  ["modules: [{name: nbd, options: [max_part=8 nbds_max=4]}]", "put each argument in an entry of its own"],
+  ["kernelArgs: [-console=ttyS0]", "write only -NAME"],
+  ["kernelArgs: [rd.driver.blacklist=nouveau]", "use module_blacklist=NAME"],
+  ["modules: [{name: nbd, options: ['']}]", "the value is empty"],
+  ["modules: [{name: kvm-intel, options: [kvm_intel.nested=1]}]", "starts with the module's name"],
+])("names the cause or the fix for %s", (fields, words) => {
+  const findings = findingsOf(single(`node: {${fields}}`));
+  expect(findings.map(({ message, hint }) => `${message}: ${hint}`)).toEqual([expect.stringContaining(words)]);
+});

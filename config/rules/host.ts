@@ -7,6 +7,7 @@ import {
   listDocumentKernelArgs,
   MAX_DOCUMENT_KERNEL_ARGS_LENGTH,
 } from "../kernel-args.ts";
+import type { ValidationProblem } from "../messages/codes.ts";
 import { hostValidationMessages } from "../messages/host.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { invalidValueMessages } from "../messages/values.ts";
@@ -38,12 +39,20 @@ function checkKernelModules(context: ValidationRuleContext): void {
     if (options.length === 0 && K0S_KERNEL_MODULES.includes(normalizeKernelModuleName(name)))
       context.report(path, hostValidationMessages.moduleLoaded(name));
     for (const [at, option] of options.entries()) {
-      const argument = `${name}.${option}`;
-      const refusal = /^\w/.test(option) ? findKernelArgRefusal(argument) : "syntax";
-      if (refusal !== undefined)
-        context.report([...path, "options", at], hostValidationMessages.kernelArg(argument, refusal));
+      const problem = findModuleOptionProblem(name, option);
+      if (problem !== undefined) context.report([...path, "options", at], problem);
     }
   }
+}
+
+function findModuleOptionProblem(name: string, option: string): ValidationProblem | undefined {
+  if (option === "") return invalidValueMessages.empty();
+  // The option would become nbd.nbd.max_part=8, which the module ignores.
+  if (normalizeKernelModuleName(option).startsWith(`${normalizeKernelModuleName(name)}.`))
+    return hostValidationMessages.moduleOptionPrefix(name);
+  const argument = `${name}.${option}`;
+  const refusal = /^\w/.test(option) ? findKernelArgRefusal(argument) : "syntax";
+  return refusal && hostValidationMessages.kernelArg(argument, refusal);
 }
 
 function checkKernelArgsLength(context: ValidationRuleContext): void {

@@ -315,6 +315,7 @@ const hostSamples: Samples<typeof hostValidationMessages> = {
   moduleLoaded: [["overlay"]],
   kernelArg: [
     ["quiet splash", "syntax"],
+    ["memmap=4G$12G", "syntax"],
     ["root=/dev/sda1", "root"],
     ["init=/bin/sh", "shell"],
     ["panic=0", "rollback"],
@@ -322,6 +323,7 @@ const hostSamples: Samples<typeof hostValidationMessages> = {
     ["sysctl.vm.swappiness=1", "sysctl"],
     ["site.token=x", "secret"],
   ],
+  moduleOptionPrefix: [["nbd"]],
   kernelArgsTooLong: [[1100, 1024]],
   size: [["8Gi", "64Mi to 4Gi"]],
   cpu: [["half"]],
