@@ -17,6 +17,16 @@ export function withStoppableWaits(host: Host, stop: AbortSignal): Host {
         stop.throwIfAborted();
       },
     },
+    files: {
+      ...host.files,
+      // Checking or decompressing an image bundle takes minutes, and starts no program that systemd could end.
+      async *readChunks(path, range) {
+        for await (const chunk of host.files.readChunks(path, range)) {
+          stop.throwIfAborted();
+          yield chunk;
+        }
+      },
+    },
     async http(request) {
       stop.throwIfAborted();
       const stopped = Promise.withResolvers<never>();

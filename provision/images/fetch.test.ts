@@ -10,6 +10,7 @@ import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import type { HttpClient } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
+import { runUntilStopped, withStoppableWaits } from "../../lib/wait/stoppable-host.ts";
 import { fakeHost, type FakeHostOptions, MachineDied } from "../../test/support/fake-host.ts";
 import {
   dockerArchiveFiles,
@@ -74,6 +75,40 @@ test("takes a bundle from the USB drive without the network, and does not need t
   media.clear();
   host.boot();
   expect(await change([SEEDED])).toBe("done");
+});
+
+test.each([
+  ["plain", Buffer.from(shop.content)],
+  ["gzip", gzipSync(shop.content)],
+  ["zstd", zstdCompressSync(shop.content)],
+])("a stop ends the check of a %s bundle, and the next run installs it", async (_, content) => {
+  const { host, change, filesIn } = createMachine({ http: flakyServer(content) });
+  const bundle = { ...SERVED, sha256: sha256Of(content) };
+  const stop = new AbortController();
+  const readChunks: typeof host.files.readChunks = (...args) => (stop.abort(), host.files.readChunks(...args));
+  const stoppable = withStoppableWaits({ ...host, files: { ...host.files, readChunks } }, stop.signal);
+  const file = { path: IMAGE_BUNDLE_LIST_PATH, mode: 0o600, content: JSON.stringify([bundle]) };
+  const install = () => applyConfigPartFiles({ host: stoppable, reason: "first-boot", warn: () => undefined }, [file]);
+  expect(await runUntilStopped(stop.signal, install)).toBeUndefined();
+  expect(filesIn(K0S_IMAGES_DIR)).toEqual([]);
+  expect(await change([bundle], "first-boot")).toBe("done");
+  expect(host.text(imageBundlePath(K0S_IMAGES_DIR, bundle))).toBe(shop.content);
+});
+
+test("a stop during the copy of a bundle unmounts the USB drive", async () => {
+  const { host } = createMachine();
+  const stop = new AbortController();
+  const exec: typeof host.exec = async (request) => {
+    const result = await host.exec(request);
+    if (request.argv[0] !== "cp") return result;
+    stop.abort();
+    return { ...result, exitCode: null, signal: "SIGTERM" };
+  };
+  const stoppable = withStoppableWaits({ ...host, exec }, stop.signal);
+  const file = { path: IMAGE_BUNDLE_LIST_PATH, mode: 0o600, content: JSON.stringify([SEEDED]) };
+  const install = () => applyConfigPartFiles({ host: stoppable, reason: "first-boot", warn: () => undefined }, [file]);
+  expect(await runUntilStopped(stop.signal, install)).toBeUndefined();
+  expect(host.text("/proc/self/mounts")).not.toContain("sdb1");
 });
 
 test("resumes a download where the connection broke", async () => {

@@ -235,10 +235,16 @@ async function withMountedSeed<T>(
   // The live system's mount holds its whole USB drive exclusively. A loop device can read a partition of it without
   // exclusive access.
   const mountOptions = device.isOnBootMedium ? `${options},loop` : options;
-  const mounted = await run(host, ["mount", "-t", filesystem, "-o", mountOptions, path, mountPoint]);
-  const content = mounted.exitCode === 0 ? await work() : mediaError(path, "mount", mounted);
-  // Unmount even after a failed mount, which may have been killed after it mounted but before it exited.
-  const unmounted = await unmountIfMounted(host, mountPoint);
+  let content: Result<T, AppError>;
+  let unmounted: Result<void, AppError>;
+  try {
+    const mounted = await run(host, ["mount", "-t", filesystem, "-o", mountOptions, path, mountPoint]);
+    content = mounted.exitCode === 0 ? await work() : mediaError(path, "mount", mounted);
+  } finally {
+    // Unmount even after a failed mount, which may have been killed after it mounted but before it exited. A stop
+    // arrives here as an exception, and the next run may not need this media.
+    unmounted = await unmountIfMounted(host, mountPoint);
+  }
   return content.ok && !unmounted.ok ? unmounted : content;
 }
 
