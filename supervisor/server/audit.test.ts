@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 
 import { formatAuditLine } from "../../cctl/output/lists.ts";
 import { AUDITED_REFUSALS_PER_HOUR } from "../../state/refusal-limit.ts";
+import { beginOperation } from "../../state/runner.ts";
 import { fakeApi, operatorCaller } from "../../test/support/fake-api.ts";
 import { flushRefusalCountsUntil } from "./audit.ts";
 
@@ -31,4 +32,16 @@ test("counts a caller's refusals beyond the hourly limit, and changes no respons
   state.audit.flushRefusalCounts();
   expect(state.audit.last()).toHaveLength(AUDITED_REFUSALS_PER_HOUR + 3);
   expect(newest()).toEndWith("bob (readonly, 192.0.2.1)  role\n");
+});
+
+test("limits the records of requests that are refused because another operation is running", async () => {
+  const { call, services, state } = await fakeApi();
+  expect(beginOperation(services, "apply", { kind: "local" }).ok).toBe(true);
+  for (let count = 0; count < AUDITED_REFUSALS_PER_HOUR + 5; count += 1) {
+    const { status, json } = await call("POST", "/v1/lifecycle/reboot", { as: operatorCaller("admin") });
+    expect([status, json["reason"]]).toEqual([409, "busy"]);
+  }
+  expect(state.audit.last().length).toBe(AUDITED_REFUSALS_PER_HOUR);
+  state.audit.flushRefusalCounts();
+  expect(state.audit.last(1)).toMatchObject([{ outcome: "busy", count: 5 }]);
 });

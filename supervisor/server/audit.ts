@@ -34,7 +34,9 @@ export function audit(services: ApiServices, route: Route | BackupStoreUploaderR
         outcome: refusal === undefined ? auditOutcome : (refusal.said.reason ?? "refused"),
       };
       // A request that started an operation or failed inside the node may have changed something, so it is not limited.
-      const isRefused = record.status >= 400 && record.status < 500 && refusal?.said.operation === undefined;
+      // A `busy` refusal also names an operation, but one that another request started.
+      const hasStartedOperation = refusal?.said.operation !== undefined && refusal.said.reason !== "busy";
+      const isRefused = record.status >= 400 && record.status < 500 && !hasStartedOperation;
       if (isRefused) state.audit.addRefusal(record, host.clock.monotonicMs());
       else state.audit.add(record);
     } catch (thrown) {
