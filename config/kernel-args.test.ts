@@ -26,9 +26,12 @@ test.each([
 
 const REFUSED = {
   "open a shell": `init=/bin/sh rdinit=/bin/sh break break=top rd.break rd.shell single S 1 emergency rescue
-    systemd.debug_shell systemd.debug-shell=1 rd.systemd.debug_shell systemd.unit=rescue.target systemd.run=/bin/sh
+    systemd.debug_shell systemd.debug-shell=1 rd.systemd.debug_shell systemd.unit=rescue.target systemd.run=/bin/sh kgdboc=ttyS0`,
+  "configures systemd itself": `systemd.unified_cgroup_hierarchy=1
     systemd.set_credential=a:b systemd.set-credential-binary=a:Yg== systemd.import_credentials=yes
-    systemd.mask=corium-trial@B.service systemd.setenv=A=1 SYSTEMD_UNIT_PATH=/var LD_PRELOAD=/var/x.so kgdboc=ttyS0`,
+    systemd.mask=corium-trial@B.service systemd.setenv=A=1`,
+  dracut: "rd.luks=0 rd.driver.pre=vfio-pci",
+  "environment variable": "SYSTEMD_UNIT_PATH=/var LD_PRELOAD=/var/x.so",
   "root filesystem": `root=/dev/sda1 rootflags=rw boot=local rw initrd=x resume=/dev/sda2 dm-mod.create=x
     dm_verity.require_signatures=0 dm-verity.prefetch_cluster=0 roothash=00 luks.options=x`,
   "roll back": "panic=0 panic= softdog.soft_noboot=1",

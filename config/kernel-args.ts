@@ -11,7 +11,8 @@ export const MAX_DOCUMENT_KERNEL_ARGS_LENGTH = 1024;
 const ARGUMENT_SYNTAX = /^\w[\w.-]*(?:=[\w.,:=/+@!^-]*)?$/;
 const REMOVAL_SYNTAX = /^-\w[\w.-]*$/;
 
-export type KernelArgRefusal = "syntax" | "root" | "shell" | "rollback" | "reserved" | "sysctl" | "secret";
+export type KernelArgRefusal =
+  "syntax" | "root" | "shell" | "systemd" | "dracut" | "environment" | "rollback" | "reserved" | "sysctl" | "secret";
 
 /** Each pattern matches whole names, as `getKernelArgName` returns them. The first match gives the reason. */
 const REFUSED_NAMES: readonly (readonly [KernelArgRefusal, RegExp])[] = [
@@ -19,11 +20,13 @@ const REFUSED_NAMES: readonly (readonly [KernelArgRefusal, RegExp])[] = [
   ["root", /^(?:(?:no)?initrd|initrdmem|gpt|raid|md|blkdevparts|dm_mod\.(?:create|waitfor)|luks)$/],
   ["root", /^(?:dm_verity|initramfs|luks|mount)\./],
   ["shell", /^(?:(?:rd)?init|break|single|emergency|rescue|[sS]|\d|e?kgdb\w*|kdb|drop_capabilities|log_output)$/],
+  ["shell", /^(?:rd\.(?:break|shell|emergency|rescue)|(?:rd\.)?systemd\.(?:debug_shell|unit|run))$/],
   // systemd has many arguments that run a command, replace a unit or import credentials, and gains more with each
   // version. Only the ones for logging are allowed.
-  ["shell", /^(?:rd\.|systemd\.(?!(?:log_level|log_target|show_status)$))/],
+  ["systemd", /^systemd\.(?!(?:log_level|log_target|show_status)$)/],
+  ["dracut", /^rd\./],
   // The kernel passes an unknown name without a dot to init as an environment variable, such as LD_PRELOAD.
-  ["shell", /^[^.]*[A-Z][^.]*$/],
+  ["environment", /^[^.]*[A-Z][^.]*$/],
   ["rollback", /^(?:panic|softdog\.soft_noboot)$/],
   ["reserved", /^(?:corium(?:[._]|$)|net\.naming_scheme$)/i],
   ["sysctl", /^sysctl\./],

@@ -11,6 +11,15 @@ const KERNEL_ARG_REFUSALS: Readonly<Record<KernelArgRefusal, readonly [string, s
   ],
   root: ["it could change how the root filesystem and disks are found or verified", REMOVE_ENTRY],
   shell: ["it could open a shell or change what the node runs", "remove the entry; for a shell, use access.ssh"],
+  systemd: [
+    "Corium configures systemd itself, and allows only systemd.log_level, systemd.log_target and systemd.show_status",
+    REMOVE_ENTRY,
+  ],
+  dracut: ["rd.* arguments are for a dracut or systemd initramfs, which Corium does not use", REMOVE_ENTRY],
+  environment: [
+    "a name with a capital letter and no dot would become an environment variable of init",
+    "check the spelling; for a module's parameter, write MODULE.NAME",
+  ],
   rollback: ["a failed boot might no longer reboot and roll back", REMOVE_ENTRY],
   reserved: ["it is reserved for Corium's boot loader and installer", REMOVE_ENTRY],
   sysctl: ["it sets a sysctl", "use node.sysctls"],
