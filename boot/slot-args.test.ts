@@ -1,5 +1,10 @@
 import { expect, test } from "bun:test";
-import { selectPersistentKernelArguments, withDocumentKernelArgs, withRenewalKernelArgs } from "./slot-args.ts";
+import {
+  describeDroppedKernelArgs,
+  selectPersistentKernelArguments,
+  withDocumentKernelArgs,
+  withRenewalKernelArgs,
+} from "./slot-args.ts";
 
 test("keeps the installer's arguments for the node's name, network, time and consoles", () => {
   const cmdline =
@@ -47,4 +52,21 @@ test("a renewal replaces installer arguments by name, and keeps the node's setup
   const renewed = withRenewalKernelArgs("hostname=n1 pcie_aspm=force corium.document-args a=1", media);
   expect(renewed).toBe("hostname=n1 pcie_aspm=off nomodeset corium.document-args a=1");
   expect(withRenewalKernelArgs(renewed, media)).toBe(renewed);
+});
+
+test("keeps arguments with brackets, semicolons and dollar signs, without a warning", () => {
+  const args = "memmap=4K$0x1000 ivrs_ioapic[4]=00:14.0 pci=resource_alignment=20@00:1f.0;20@00:1f.1";
+  expect([selectPersistentKernelArguments(args), describeDroppedKernelArgs(args)]).toEqual([args, []]);
+});
+
+test("warns about each dropped argument by name, and never shows a value", () => {
+  const warnings = describeDroppedKernelArgs(`acpi_osi="Windows 2020" site.token=hunter2 panic=0 a='b hunter2' debug`);
+  expect(warnings.map((warning) => warning.replace(/ is not kept .*/, ""))).toEqual([
+    "kernel argument acpi_osi",
+    "kernel argument site.token",
+    "kernel argument panic",
+    "kernel argument a",
+    "a kernel argument with an invalid name",
+  ]);
+  expect(warnings.join()).not.toMatch(/hunter2|Windows/);
 });

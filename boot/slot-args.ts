@@ -11,6 +11,7 @@ import {
   listDocumentKernelArgs,
   listRemovedKernelArgNames,
 } from "../config/kernel-args.ts";
+import { describeKernelArgRefusal } from "../config/messages/host.ts";
 
 /** The kernel reads 2047 characters on x86. The rest is for the arguments that GRUB adds. */
 export const MAX_SLOT_ARGS_LENGTH = 1280;
@@ -21,6 +22,10 @@ const LAST_GRUB_ARGUMENT = "corium.part.data=";
 /** These arguments are meant for one boot. With UEFI, iPXE also passes the name of the kernel's file. */
 const ONE_OFF_NAMES =
   /^(?:quiet|debug|ignore_loglevel|initcall_debug|memtest|fastboot|forcefsck|fsckfix|ds|vmlinuz.*|(?:fsck|systemd|udev)\..*)$/;
+
+/** The boot media's GRUB, iPXE or Ventoy adds these arguments, or they tell the live system what to do. */
+const LIVE_BOOT_ARGUMENT =
+  /^(?:(?:BOOT_IMAGE|BOOTIF|initrd|rdinit)=|corium\.|(?:boot=corium|ro|panic=10|net\.naming-scheme=v257|gpt|noresume|raid=noautodetect)$)/;
 
 /**
  * Returns true for the arguments that give a node its name, network, time and consoles. Every release keeps exactly
@@ -67,6 +72,23 @@ export function selectPersistentKernelArguments(cmdline: string): string {
     installer: installer.slice(start).filter(isKeptFromInstaller),
     document: document.filter((argument) => findKernelArgRefusal(argument) === undefined),
   });
+}
+
+/**
+ * Returns a warning for each argument that an operator gave to the live system and that the installed system cannot
+ * have. The warnings contain no values, which may be secret.
+ */
+export function describeDroppedKernelArgs(cmdline: string): readonly string[] {
+  const warnings = parseSlotArgs(cmdline).installer.flatMap((argument) => {
+    const refusal = findKernelArgRefusal(argument);
+    if (refusal === undefined || isNodeSetupArg(argument)) return [];
+    if (LIVE_BOOT_ARGUMENT.test(argument) || ONE_OFF_NAMES.test(getKernelArgName(argument))) return [];
+    // A word without a proper name may be the rest of a value that was split at a space.
+    const name = /^\w[\w./[\]-]*(?==|$)/.exec(argument)?.[0];
+    const subject = name === undefined ? "a kernel argument with an invalid name" : `kernel argument ${name}`;
+    return [`${subject} is not kept on the installed system: ${describeKernelArgRefusal(refusal)}`];
+  });
+  return [...new Set(warnings)];
 }
 
 /** Replaces the document's share of a slot's arguments, and drops the installer arguments that the document removes. */

@@ -18,6 +18,10 @@ test.each([
   "console=ttyS1,115200n8",
   "rootdelay=20",
   "systemd.log_level=debug",
+  "memmap=4K$0x1000",
+  "ivrs_ioapic[4]=00:14.0",
+  "pci=resource_alignment=20@00:1f.0;20@00:1f.1",
+  "-ivrs_ioapic[4]",
   "-nomodeset",
   "-corium.ntp",
 ])("accepts %s", (argument) => {
@@ -25,7 +29,7 @@ test.each([
 });
 
 const REFUSED = {
-  "open a shell": `init=/bin/sh rdinit=/bin/sh break break=top rd.break rd.shell single S 1 emergency rescue
+  "open a shell": `init=/bin/sh init[0]=/bin/sh rdinit=/bin/sh break break=top rd.break rd.shell single S 1 emergency rescue
     systemd.debug_shell systemd.debug-shell=1 rd.systemd.debug_shell systemd.unit=rescue.target systemd.run=/bin/sh kgdboc=ttyS0`,
   "configures systemd itself": `systemd.unified_cgroup_hierarchy=1
     systemd.set_credential=a:b systemd.set-credential-binary=a:Yg== systemd.import_credentials=yes
@@ -38,7 +42,7 @@ const REFUSED = {
   reserved: "corium.roothash=00 corium.part.root=x corium.rescue=1 corium.document-args net.naming-scheme=v240",
   "sets a sysctl": "sysctl.kernel.core_pattern=x",
   secret: "site.token=hunter2 wifi.psk=hunter2 url=https://ann:hunter2@example.net/",
-  misread: `-- - -a=1 =1 "init=/bin/sh" a="b a='b' a\\b a=$root a=\${root} a=b;c a=* [i]nit=x a=b#c a=(hd0) a=é sysctl/vm/x=1`,
+  misread: `-- - -a=1 =1 "init=/bin/sh" a="b a='b' a\\b a=\${root} a;b a=* a=? [i]nit=x i[n=]it ini[t] lib6[4] a=b#c a=(hd0) a=é sysctl/vm/x=1`,
 };
 
 test.each(

@@ -6,10 +6,12 @@ export const MAX_DOCUMENT_KERNEL_ARGS_LENGTH = 1024;
 
 /**
  * GRUB, the kernel, the initramfs shell and systemd each split the command line by their own rules. Without spaces,
- * quotes, backslashes, wildcards and `$`, they all see the same single argument.
+ * quotes, backslashes, `*` and `?`, they all see the same single argument. `$` and `;` are safe, because neither GRUB nor
+ * the shell parses the result of an expansion again. Brackets are a wildcard for the shell, so they are allowed only
+ * where the pattern also has a literal `=`, which no file in the root directory has.
  */
-const ARGUMENT_SYNTAX = /^\w[\w.-]*(?:=[\w.,:=/+@!^-]*)?$/;
-const REMOVAL_SYNTAX = /^-\w[\w.-]*$/;
+const ARGUMENT_SYNTAX = /^\w[\w.-]*(?:(?:\[\d+\])?=[\w.,:;=/+@!^$[\]-]*)?$/;
+const REMOVAL_SYNTAX = /^-\w[\w.-]*(?:\[\d+\])?$/;
 
 export type KernelArgRefusal =
   "syntax" | "root" | "shell" | "systemd" | "dracut" | "environment" | "rollback" | "reserved" | "sysctl" | "secret";
@@ -40,7 +42,7 @@ export const getKernelArgName = (argument: string): string => argument.replace(/
 /** Returns the reason why an argument must not be on an installed node's command line, or undefined if it may. */
 export function findKernelArgRefusal(argument: string): KernelArgRefusal | undefined {
   if (!ARGUMENT_SYNTAX.test(argument)) return "syntax";
-  const name = getKernelArgName(argument);
+  const name = getKernelArgName(argument).replace(/\[\d+\]$/, "");
   // A URL often contains a password or a token, and no kernel parameter needs one.
   return (
     REFUSED_NAMES.find(([, pattern]) => pattern.test(name))?.[0] ?? (argument.includes("://") ? "secret" : undefined)

@@ -1,6 +1,6 @@
 /** Checks what boot/slot-args.ts assumes about the command lines that the boot loaders build. */
 import { expect, test } from "bun:test";
-import { MAX_SLOT_ARGS_LENGTH, selectPersistentKernelArguments } from "../boot/slot-args.ts";
+import { describeDroppedKernelArgs, MAX_SLOT_ARGS_LENGTH, selectPersistentKernelArguments } from "../boot/slot-args.ts";
 import { renderInstalledGrubConfig, renderIpxeScript, renderMediaGrubConfig } from "./grub.ts";
 
 const CONSOLES = "console=tty0 console=ttyS0,115200";
@@ -29,9 +29,20 @@ test("the longest arguments of a slot fit on the kernel command line and are rea
   expect(selectPersistentKernelArguments(buildDiskCmdline(args))).toBe(args);
 });
 
-test("the installer keeps none of the arguments that the ISO or iPXE adds, except the consoles", () => {
+test("the installer keeps none of the arguments that the ISO or iPXE adds, except the consoles, and warns about none", () => {
   const iso = /^ *linux \S+ (.*)/m.exec(renderMediaGrubConfig(image))?.[1] ?? "";
   const ipxe = /^kernel (.*) \|\|/m.exec(renderIpxeScript({ ...image, sha256: "0", isBaked: true, args: "" }))?.[1];
   expect(selectPersistentKernelArguments(iso.replace("$consoles", CONSOLES))).toBe(CONSOLES);
   expect(selectPersistentKernelArguments(ipxe ?? "")).toBe(CONSOLES);
+  // The boot loader replaces its variables and the kernel's path.
+  const expanded = `BOOT_IMAGE=/corium/vmlinuz ${iso} ${ipxe}`.replaceAll(/ \$\S+/g, "");
+  expect(describeDroppedKernelArgs(expanded)).toEqual([]);
+});
+
+test("the shell loops over /proc/cmdline see the allowed special characters unchanged", () => {
+  const args = ["memmap=4K$0x1000", "a=$HOME;b", "ivrs_ioapic[4]=00:14.0", "a=[a-z]/[!b]"];
+  expect(selectPersistentKernelArguments(args.join(" "))).toBe(args.join(" "));
+  const loop = 'for argument in $(cat); do echo "$argument"; done';
+  const { stdout } = Bun.spawnSync(["sh", "-c", loop], { cwd: "/", stdin: Buffer.from(args.join(" ")) });
+  expect(stdout.toString()).toBe(`${args.join("\n")}\n`);
 });

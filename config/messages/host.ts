@@ -7,7 +7,7 @@ const REMOVE_ENTRY = "remove the entry";
 const KERNEL_ARG_REFUSALS: Readonly<Record<KernelArgRefusal, readonly [string, string]>> = {
   syntax: [
     "it has a character that could be misread at boot",
-    "write one NAME or NAME=VALUE in each entry; a value may contain letters, digits and _ . , : = / + @ ! ^ -",
+    "write one NAME or NAME=VALUE in each entry; a value may contain letters, digits and _ . , : ; = / + @ ! ^ $ [ ] -",
   ],
   root: ["it could change how the root filesystem and disks are found or verified", REMOVE_ENTRY],
   shell: ["it could open a shell or change what the node runs", "remove the entry; for a shell, use access.ssh"],
@@ -25,6 +25,8 @@ const KERNEL_ARG_REFUSALS: Readonly<Record<KernelArgRefusal, readonly [string, s
   sysctl: ["it sets a sysctl", "use node.sysctls"],
   secret: ["it looks like a secret or URL, which every pod could read", REMOVE_ENTRY],
 };
+
+export const describeKernelArgRefusal = (refusal: KernelArgRefusal): string => KERNEL_ARG_REFUSALS[refusal][0];
 
 /** Hints for common mistakes. They take the place of the general hint for the refusal. */
 const KERNEL_ARG_MISTAKES: readonly (readonly [RegExp, string])[] = [
@@ -47,7 +49,7 @@ export const hostValidationMessages = {
   kernelArg: (text: string, refusal: KernelArgRefusal): ValidationProblem =>
     problem(
       "value",
-      `kernel argument ${quoteUserText(text.replace(/=[^]*/, ""))} is not allowed: ${KERNEL_ARG_REFUSALS[refusal][0]}`,
+      `kernel argument ${quoteUserText(text.replace(/=[^]*/, ""))} is not allowed: ${describeKernelArgRefusal(refusal)}`,
       KERNEL_ARG_MISTAKES.find(([pattern]) => pattern.test(text))?.[1] ?? KERNEL_ARG_REFUSALS[refusal][1],
     ),
   moduleOptionPrefix: (name: string): ValidationProblem =>

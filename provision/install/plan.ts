@@ -59,6 +59,8 @@ export interface InstallInput {
   readonly version: string;
   /** The kernel arguments of this boot to carry over to the installed system. The document's are added to them. */
   readonly args: string;
+  /** A warning for each kernel argument of this boot that cannot be carried over. */
+  readonly argWarnings?: readonly string[];
   readonly uuid: () => string;
   /**
    * The unfinished intents of this boot. With them, an installation that failed before writing the table resumes under
@@ -114,6 +116,7 @@ export function planInstall(input: InstallInput): InstallPlan {
     ...lintTargets(targets, install.wipe, input.inventory),
     ...lintSectors(targets),
     ...lintKernelArgsLength(input),
+    ...lintDroppedKernelArgs(input),
     ...lintFirmware(targets, input.firmware),
     ...lintSystemDiskNotUsedForData(input.document, listTargets(targets), input.inventory),
   ];
@@ -378,6 +381,9 @@ function lintKernelArgsLength(input: InstallInput): Finding[] {
   );
   return [args === input.args ? { ...finding, severity: "warning" } : finding];
 }
+
+const lintDroppedKernelArgs = ({ argWarnings = [] }: InstallInput): Finding[] =>
+  argWarnings.map((message) => ({ ...refusal("kernel-arg-dropped", "install", message), severity: "warning" }));
 
 const composeSlotArgs = ({ args, document }: InstallInput): string => withDocumentKernelArgs(args, document.node ?? {});
 

@@ -21,6 +21,8 @@ export interface BootMediaRelease {
   readonly image: InstallImageSource;
   /** The live system's kernel arguments that an installation would carry over. */
   readonly args: string;
+  /** A warning for each kernel argument of the live system that cannot be carried over. */
+  readonly argWarnings?: readonly string[];
 }
 
 /** One installed Corium system, as those of its disks that are present in the machine. */

@@ -208,6 +208,13 @@ describe("planning a renewal", () => {
     expect(withArgs("hostname=n1 pcie_aspm=off").ids).toEqual(["renew:loader", "renew:switch"]);
   });
 
+  test("shows the warnings about the media's kernel arguments in the summary", () => {
+    const from = { ...medium, argWarnings: ["kernel argument a is not kept"] };
+    expect(plan([inspectedDisk(first, true, {})], {}, from).summary).toContain(
+      "warning: kernel argument a is not kept",
+    );
+  });
+
   test("compares with the good slot's release, or with the last operation's if that slot is gone", () => {
     const disks = [inspectedDisk(first, true, {})];
     const older = { ...medium, version: "0.1.5" };

@@ -106,6 +106,7 @@ export function planOsRenewal(
       ? "to: the same release, which is intact; only the boot loader and boot environment are repaired"
       : `to: ${describeRelease(medium.version, medium.k0sVersion)} in slot ${other}`,
     `kernel arguments${carried === undefined ? " (from this boot; the node's own are unreadable)" : ""}: ${listSlotArgs(args).join(" ") || "none"}`,
+    ...(medium.argWarnings ?? []).map((warning) => `warning: ${warning}`),
   ];
   return ok({ installation: id, node: node.name, summary, steps });
 }

@@ -123,6 +123,13 @@ const unrelatedUsbDrive: FakeMedium = { filesystem: "vfat", label: "HOLIDAY", fi
 const installDocument = "role: single\ninstall: {disk: {serial: A}}\n";
 
 describe("a live system", () => {
+  test("installs with a warning if it cannot keep a kernel argument", async () => {
+    const system = createLiveSystem(installDocument);
+    const cmdline = 'corium.mode=live acpi_osi="Windows 2020"';
+    expect(await runBootstrap({ ...system.services, cmdline, readInventory: readLargeDisks })).toBe(0);
+    expect(system.status()?.warnings?.join()).toContain("kernel argument acpi_osi is not kept on the installed system");
+  });
+
   test("touches no disk if the document names an image bundle that is on no attached media", async () => {
     const system = createLiveSystem(
       `${installDocument}images: [{name: k0s, seed: k0s.tar, sha256: ${"ab".repeat(32)}}]\n`,

@@ -15,7 +15,7 @@ import { readConfigCaFromCmdline } from "../../config/find-document.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { SITE_CA_PATH } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { selectPersistentKernelArguments } from "../../boot/slot-args.ts";
+import { describeDroppedKernelArgs, selectPersistentKernelArguments } from "../../boot/slot-args.ts";
 import { type FirmwareType, planInstall } from "../../provision/install/plan.ts";
 import { verifySeedImageBundles } from "../../provision/install/copy-images.ts";
 import { readInstallMarkers, unmountInstallLeftovers } from "../../provision/install/interrupted-install.ts";
@@ -160,6 +160,7 @@ export async function inspectAndPlanInstall(
     image: image.value,
     version,
     args: selectPersistentKernelArguments(cmdline),
+    argWarnings: describeDroppedKernelArgs(cmdline),
     uuid: () => host.random.uuid(),
     intents: state.journal.intents(),
     mayGiveUp: createWipeConsentPredicate(state),
@@ -208,5 +209,6 @@ export async function readBootMediaRelease(
     k0sVersion,
     image: image.value,
     args: selectPersistentKernelArguments(live.cmdline),
+    argWarnings: describeDroppedKernelArgs(live.cmdline),
   });
 }

@@ -12,7 +12,7 @@ import type { BootstrapServices } from "./bootstrap-services.ts";
 import { ok } from "../../lib/core/result.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
 import { getRequiredWipeConsent, listInstallOffers } from "../../provision/install/offer.ts";
-import { selectPersistentKernelArguments } from "../../boot/slot-args.ts";
+import { describeDroppedKernelArgs, selectPersistentKernelArguments } from "../../boot/slot-args.ts";
 import { planInstall } from "../../provision/install/plan.ts";
 import { readInstallMarkers } from "../../provision/install/interrupted-install.ts";
 import { detectFirmwareType, readLiveImage } from "./install.ts";
@@ -44,6 +44,7 @@ export function createInstallPreflight(
       image: image.value,
       version,
       args: selectPersistentKernelArguments(cmdline.ok ? cmdline.value : ""),
+      argWarnings: describeDroppedKernelArgs(cmdline.ok ? cmdline.value : ""),
       intents: state.journal.intents(),
       marks: await readInstallMarkers(host, inventory.value),
       firmware: await detectFirmwareType(host),
