@@ -40,6 +40,9 @@ test.each([
   ["a=1", ["a=2"], "a=1 corium.document-args a=2"],
   ["a=1 corium.document-args a=2", [], "a=1"],
   ["a=1 corium.document-args b", ["c"], "a=1 corium.document-args c"],
+  ["", ["netconsole=@/"], "corium.document-args console=tty0 console=ttyS0,115200 netconsole=@/"],
+  ["netconsole=@/ console=tty1", ["-console"], "netconsole=@/ corium.document-args console=tty0 console=ttyS0,115200"],
+  ["netconsole=@/", ["console=ttyS1"], "netconsole=@/ corium.document-args console=ttyS1"],
   ["a-b=1 a_b=2 a_bc", ["-a-b"], "a_bc"],
   ["console=tty0 console=ttyS0", ["-console", "console=ttyS1"], "corium.document-args console=ttyS1"],
 ])("%j with the document's %j becomes %j, and then stays so", (before, kernelArgs, after) => {
@@ -69,4 +72,10 @@ test("warns about each dropped argument by name, and never shows a value", () =>
     "a kernel argument with an invalid name",
   ]);
   expect(warnings.join()).not.toMatch(/hunter2|Windows/);
+});
+
+test("a renewal that adds netconsole= keeps the default consoles, and leaves no change pending", () => {
+  const renewed = withRenewalKernelArgs("hostname=n1", "netconsole=@/");
+  expect(renewed).toBe("hostname=n1 netconsole=@/ corium.document-args console=tty0 console=ttyS0,115200");
+  expect(withDocumentKernelArgs(renewed, {})).toBe(renewed);
 });

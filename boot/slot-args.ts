@@ -16,6 +16,9 @@ import { describeKernelArgRefusal } from "../config/messages/host.ts";
 /** The kernel reads 2047 characters on x86. The rest is for the arguments that GRUB adds. */
 export const MAX_SLOT_ARGS_LENGTH = 1280;
 
+/** The default consoles, used unless the user's arguments include `console=`. */
+export const DEFAULT_CONSOLES = "console=tty0 console=ttyS0,115200";
+
 /** GRUB puts a slot's arguments after this one. */
 const LAST_GRUB_ARGUMENT = "corium.part.data=";
 
@@ -57,6 +60,16 @@ function parseSlotArgs(text: string): SlotArgs {
 const formatSlotArgs = ({ installer, document }: SlotArgs): string =>
   [...installer, ...(document.length === 0 ? [] : [DOCUMENT_ARGS_MARKER, ...document])].join(" ");
 
+/**
+ * The installed GRUB script drops the default consoles if `console=` occurs anywhere, even in `netconsole=`. They are
+ * put back in the document's share, which is composed again at every change.
+ */
+function keepDefaultConsoles({ installer, document }: SlotArgs): SlotArgs {
+  const matches = [...installer, ...document].filter((argument) => argument.includes("console="));
+  const areConsolesLost = matches.length > 0 && !matches.some((argument) => argument.startsWith("console="));
+  return { installer, document: areConsolesLost ? [...DEFAULT_CONSOLES.split(" "), ...document] : document };
+}
+
 /** Lists a slot's arguments without the marker. */
 export const listSlotArgs = (slotArgs: string): readonly string[] =>
   splitCmdline(slotArgs).filter((argument) => argument !== DOCUMENT_ARGS_MARKER);
@@ -94,10 +107,8 @@ export function describeDroppedKernelArgs(cmdline: string): readonly string[] {
 /** Replaces the document's share of a slot's arguments, and drops the installer arguments that the document removes. */
 export function withDocumentKernelArgs(slotArgs: string, settings: KernelSettings): string {
   const removed = listRemovedKernelArgNames(settings);
-  return formatSlotArgs({
-    installer: parseSlotArgs(slotArgs).installer.filter((argument) => !removed.includes(getKernelArgName(argument))),
-    document: listDocumentKernelArgs(settings),
-  });
+  const kept = parseSlotArgs(slotArgs).installer.filter((argument) => !removed.includes(getKernelArgName(argument)));
+  return formatSlotArgs(keepDefaultConsoles({ installer: kept, document: listDocumentKernelArgs(settings) }));
 }
 
 /**
@@ -110,5 +121,5 @@ export function withRenewalKernelArgs(slotArgs: string, mediaArgs: string): stri
   if (given.every((argument) => installer.includes(argument))) return slotArgs;
   const names = given.map(getKernelArgName);
   const kept = installer.filter((argument) => !names.includes(getKernelArgName(argument)));
-  return formatSlotArgs({ installer: [...kept, ...given], document });
+  return formatSlotArgs(keepDefaultConsoles({ installer: [...kept, ...given], document }));
 }

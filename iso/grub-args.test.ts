@@ -46,3 +46,9 @@ test("the shell loops over /proc/cmdline see the allowed special characters unch
   const { stdout } = Bun.spawnSync(["sh", "-c", loop], { cwd: "/", stdin: Buffer.from(args.join(" ")) });
   expect(stdout.toString()).toBe(`${args.join("\n")}\n`);
 });
+
+test("the ISO drops the default consoles for console=, but not for netconsole=", () => {
+  const pattern = /regexp '(.+)' "\$args"; then set consoles=""/.exec(renderMediaGrubConfig(image))?.[1] ?? "";
+  const results = ["console=ttyS1", "a console=ttyS1", "netconsole=@/"].map((args) => new RegExp(pattern).test(args));
+  expect(results).toEqual([true, true, false]);
+});

@@ -3,6 +3,7 @@
  * `${x:-y}`, an unset variable in a test is an error that is logged and ignored, `-gt` compares integers, and Debian's
  * signed GRUB has neither `read` nor `eval`.
  */
+import { DEFAULT_CONSOLES } from "../boot/slot-args.ts";
 
 /** The kernel arguments for every boot. User arguments come after them and take precedence. */
 const FIXED_ARGS = [
@@ -19,9 +20,6 @@ const FIXED_ARGS = [
   "noresume",
   "raid=noautodetect",
 ];
-
-/** The default consoles, used unless the user's arguments include `console=`. */
-const DEFAULT_CONSOLES = "console=tty0 console=ttyS0,115200";
 
 /**
  * These arguments start the rescue menu instead of the node or live system. Filesystems are checked, and damaged ones
@@ -227,7 +225,7 @@ if [ -f ($medium)/corium/config.yaml ]; then
     set args="$args corium.config=medium:/corium/config.yaml"
   fi
 fi
-if regexp 'console=' "$args"; then set consoles=""; fi
+if regexp '(^| )console=' "$args"; then set consoles=""; fi
 
 # If Corium is already installed on a disk, boot that disk. A power loss at the end of an installation
 # can leave an empty boot environment. In that case the live system resumes the installation.
