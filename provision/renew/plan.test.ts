@@ -137,6 +137,7 @@ function plan(disks: readonly InspectedDisk[], overrides: Partial<InstallationIn
     ids: steps.map(({ id }) => id),
     envs: steps.flatMap((step) => (step.kind === "renew:environment" ? [step.env] : [])),
     slot: steps.find((step) => step.kind === "renew:slot"),
+    summary: planned.ok ? planned.value.summary : [],
     text: JSON.stringify(steps),
   };
 }

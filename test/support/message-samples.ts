@@ -315,7 +315,7 @@ const hostSamples: Samples<typeof hostValidationMessages> = {
   moduleLoaded: [["overlay"]],
   kernelArg: [
     ["quiet splash", "syntax"],
-    ["memmap=4G$12G", "syntax"],
+    ["dyndbg=file*", "syntax"],
     ["root=/dev/sda1", "root"],
     ["init=/bin/sh", "shell"],
     ["panic=0", "rollback"],
