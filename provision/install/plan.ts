@@ -374,7 +374,7 @@ function lintKernelArgsLength(input: InstallInput): Finding[] {
   const args = composeSlotArgs(input);
   if (args.length <= MAX_SLOT_ARGS_LENGTH) return [];
   const finding = refusal(
-    "value",
+    "kernel-args-length",
     "node.kernelArgs",
     `the kernel arguments of this boot and of the document have ${args.length} characters together, but the limit is ${MAX_SLOT_ARGS_LENGTH}`,
     "boot with fewer arguments, or shorten node.kernelArgs",

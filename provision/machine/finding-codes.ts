@@ -144,6 +144,10 @@ export const PLANNING_FINDING_CODES = {
     meaning: "this machine cannot boot from that disk in its current firmware mode",
     hint: "switch the firmware to UEFI and boot the installation media again, or choose a disk with 512-byte sectors",
   },
+  "kernel-args-length": {
+    meaning: "the kernel arguments of the installer and the document are too long together",
+    hint: "boot with fewer arguments, or shorten node.kernelArgs",
+  },
   "kernel-arg-dropped": {
     meaning: "the installer was booted with a kernel argument that the installed system cannot have",
     hint: "if the machine needs the argument, look for a firmware setting or another argument with the same effect",
