@@ -128,9 +128,10 @@ export async function planUpgradeOnEachNode(
   }
   const [first] = refusals;
   if (first === undefined) return ok(checked);
+  const subject = options.way === "kernelArgs" ? "the change of kernel arguments" : "the release";
   return fail(
     first[1].code,
-    `${refusals.map(([label]) => label).join(", ")} did not accept the release; no node was changed`,
+    `${refusals.map(([label]) => label).join(", ")} did not accept ${subject}; no node was changed`,
     {
       details: refusals.flatMap(([, error]) => formatError(error).split("\n")),
     },
