@@ -93,6 +93,7 @@ async function checkBootable(step: MakeBootableStep, { host }: StepContext): Pro
   for (const { device, espPartUuid } of step.disks) {
     const dump = await host.exec({ argv: ["sfdisk", "--json", device.path], timeoutMs: ONE_MINUTE_MS });
     if (dump.exitCode !== 0 || !isComplete(dump)) return ok("todo");
+    if (!(await hasActiveFlag(host, device.path))) return ok("todo");
     const state = await checkInstallStepByMounting(
       host,
       partitionPathByUuid(espPartUuid),

@@ -3,6 +3,7 @@
  * that write ESPs.
  */
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
+import { MBR_ACTIVE_ENTRY_OFFSET } from "../../boot/loader.ts";
 import type { MirroredPartitionRole } from "../../boot/uuids.ts";
 import {
   deriveSystemArrayUuid,
@@ -30,6 +31,7 @@ export interface FakeMirrorDisk {
   hasRunAlone: boolean;
   code: string;
   core: string;
+  hasActiveFlag: boolean;
   isFat: boolean;
   /** Content by path below the ESP. */
   readonly esp: Map<string, string>;
@@ -58,6 +60,7 @@ export function fakeMirror(env: string): FakeMirror {
     hasRunAlone: false,
     code: "boot code",
     core: "core",
+    hasActiveFlag: false,
     isFat: true,
     esp: new Map([
       ["EFI/BOOT/BOOTX64.EFI", "shim"],
@@ -166,7 +169,8 @@ export function fakeMirror(env: string): FakeMirror {
   const dd = (argv: readonly string[], stdin: string, fake: FakeHost): string => {
     const value = (key: string): string => argv.find((each) => each.startsWith(`${key}=`))?.slice(key.length + 1) ?? "";
     const [from, to] = [diskOf(value("if")), diskOf(value("of"))];
-    if (value("if") === "") fake.put(value("of"), stdin);
+    if (to !== undefined && value("seek") === String(MBR_ACTIVE_ENTRY_OFFSET)) to.hasActiveFlag = true;
+    else if (value("if") === "") fake.put(value("of"), stdin);
     else if (from !== undefined && to !== undefined) to[part(value("of"))] = from[part(value("if"))];
     return "";
   };
@@ -188,6 +192,8 @@ export function fakeMirror(env: string): FakeMirror {
       dd: ({ argv, stdinText }, fake) => dd(argv, stdinText, fake),
       cmp: ({ argv }) => {
         const [a = "", b = ""] = argv.slice(-2);
+        if (argv.includes(`--ignore-initial=0:${MBR_ACTIVE_ENTRY_OFFSET}`))
+          return { exitCode: diskOf(b)?.hasActiveFlag === true ? 0 : 1 };
         return { exitCode: diskOf(a)?.[part(a)] === diskOf(b)?.[part(b)] ? 0 : 1 };
       },
       diff: ({ argv }, fake) => {

@@ -91,3 +91,16 @@ test("stops waiting with an error if the new disk is ejected during the rebuild"
   expect(failed).toMatchObject({ ok: false, error: { code: "member-failed" } });
   expect(second.core).toBe("");
 });
+
+test("sets a missing active flag on the new disk, and requires none on the old disk", async () => {
+  const { context, disks, second, show } = createMachine();
+  await join.run(joinStep, context);
+  second.state = "in_sync";
+  show();
+  await rebuild.run(rebuildStep, context);
+  second.hasActiveFlag = false;
+  expect(await rebuild.check(rebuildStep, context)).toEqual({ ok: true, value: "todo" });
+  expect(await rebuild.run(rebuildStep, context)).toEqual({ ok: true, value: undefined });
+  expect(disks.map(({ hasActiveFlag }) => hasActiveFlag)).toEqual([false, true]);
+  expect(await rebuild.check(rebuildStep, context)).toEqual({ ok: true, value: "done" });
+});

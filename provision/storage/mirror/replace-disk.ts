@@ -13,6 +13,7 @@ import type { MirrorDisk } from "../../../boot/mirror/model.ts";
 import { ONE_MINUTE_MS, runOrFail } from "../../../disks/tool.ts";
 import { arrayDevicePath } from "../../../raid/argv.ts";
 import { parseMdadmDetailExport, parseMemberArrayUuid } from "../../../raid/parse.ts";
+import { hasActiveFlag, writeActiveFlag } from "../../install/active-flag.ts";
 import { partitionPathByUuid } from "../../install/block-tools.ts";
 import { finishInterruptedInstall, writePartitionTableExecutor } from "../../install/write-table.ts";
 import type { MirrorJoinStep, MirrorRebuildStep, SystemDiskReplacementStep } from "./model.ts";
@@ -108,7 +109,8 @@ async function checkRebuilt(step: MirrorRebuildStep, { host }: StepContext): Pro
   const pair = await findPair(host, step);
   if (!pair.ok) return pair;
   const { source, target } = pair.value;
-  if (!target.isInSync) return ok("todo");
+  // Only the new disk needs the active flag. The other one has none if an earlier release installed it.
+  if (!target.isInSync || !(await hasActiveFlag(host, target.path))) return ok("todo");
   return withEspLock(host, async () => ok((await isBootloaderInSync(host, source, target)) ? "done" : "todo"));
 }
 
@@ -124,7 +126,8 @@ async function rebuild(step: MirrorRebuildStep, { host, report }: StepContext): 
     }
     if (target.isInSync) {
       const copied = await withEspLock(host, () => syncBootloader(host, source, target));
-      return copied.ok ? ok(undefined) : copied;
+      if (!copied.ok) return copied;
+      return (await hasActiveFlag(host, target.path)) ? ok(undefined) : writeActiveFlag(host, target.path);
     }
     report(`copying the system to ${target.path}`);
     await host.clock.sleep(POLL_MS);
