@@ -54,3 +54,21 @@ test("the units are enabled, and the service runs before k0s on nodes with dns s
   expect(service).toContain(`ConditionPathExists=|${RESOLVED_CONFIG_FILE}\n`);
   expect(service).toContain("Before=k0scontroller.service k0sworker.service\n");
 });
+
+test("handles a link that adds its servers while the script runs", () => {
+  const root = mkdtempSync(join(directory, "root-"));
+  const [config, servers] = [join(root, RESOLVED_CONFIG_FILE), join(root, "run/systemd/resolve/resolv.conf")];
+  for (const path of [config, servers]) mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(config, "DNS=192.0.2.53\n");
+  // The bond and its server appear just after the first listing.
+  const networkctl = `#!/bin/sh
+echo '4 host0 ether routable configured'
+if [ -e '${servers}' ]; then echo '12 bond0 bond routable configured'; fi
+echo 'nameserver 192.0.2.1' >'${servers}'
+`;
+  writeFileSync(join(root, "networkctl"), networkctl, { mode: 0o755 });
+  const { exitCode, stdout } = Bun.spawnSync(["sh", join(lib, "corium/dns-routes")], {
+    env: { PATH: `${root}:${directory}:/usr/bin:/bin`, CORIUM_ROOT: root },
+  });
+  expect([exitCode, stdout.toString()]).toEqual([0, "default-route 4 no\ndefault-route 4 no\ndefault-route 12 no\n"]);
+});
