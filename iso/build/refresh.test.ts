@@ -26,14 +26,24 @@ function createCheckout() {
   return { cache, mirror, build };
 }
 
-test("uses the cache for a day, then picks up updates under a new key and drops the old result", () => {
-  const { cache, mirror, build } = createCheckout();
+test("uses the cache for a day, then picks up updates under a new key", () => {
+  const { mirror, build } = createCheckout();
   const first = build(0);
   mirror.offers = "new";
   expect(build(DAY_MS - 1)).toEqual(first);
   const second = build(DAY_MS);
   expect([second.content, second.key === first.key]).toEqual(["new", false]);
-  expect(readdirSync(cache).toSorted()).toEqual([`base-${RECIPE}.json`, `base-${second.key}`].toSorted());
+});
+
+test("keeps a replaced result for concurrent builds, and drops it at the next refresh", () => {
+  const { cache, build } = createCheckout();
+  const expectResults = (...results: readonly { key: string }[]): void =>
+    expect(readdirSync(cache).toSorted()).toEqual(
+      [`base-${RECIPE}.json`, ...results.map(({ key }) => `base-${key}`)].toSorted(),
+    );
+  const [first, second] = [build(0), build(DAY_MS)];
+  expectResults(first, second);
+  expectResults(second, build(2 * DAY_MS));
 });
 
 test.each<[string, number, Partial<RefreshOptions>]>([

@@ -22,6 +22,7 @@ export interface RefreshOptions {
 
 const recordSchema = z.object({
   key: z.string(),
+  replacedKey: z.string().optional(),
   lockHash: z.string(),
   builtAtMs: z.number(),
   failedAtMs: z.number().optional(),
@@ -49,19 +50,26 @@ export function runRefreshedStage(
     writeFileSync(`${recordFile}.${process.pid}`, JSON.stringify(record));
     renameSync(`${recordFile}.${process.pid}`, recordFile);
   };
-  // The cache holds one result with the simulator and one without, plus the one that is about to be replaced.
-  const run = (key: string) => ({ key, path: runCachedStage(cache, name, key, make, 3) });
+  // The cache holds one result with the simulator and one without, plus the one that each of them replaced.
+  // One more exists briefly during a refresh.
+  const run = (key: string) => ({ key, path: runCachedStage(cache, name, key, make, 5) });
   const text = existsSync(recordFile) ? readFileSync(recordFile, "utf8") : "";
   // A result without a record is stored under the key of its recipe, and its age is unknown.
-  const record = recordSchema.safeParse(parseJson(text)).data ?? { key: recipeKey, lockHash: "", builtAtMs: 0 };
+  const record: StageRecord = recordSchema.safeParse(parseJson(text)).data ?? {
+    key: recipeKey,
+    lockHash: "",
+    builtAtMs: 0,
+  };
   const cached = join(cache, `${name}-${record.key}`);
   const canUseCache = !isForced && existsSync(cached);
   if (canUseCache && !isDue(record, options)) return run(record.key);
   if (canUseCache) logBuildProgress(`${name}: checking for updates, because it is a day old or the lock has changed`);
   try {
     const built = run(computeCacheKey({ recipeKey, replaces: record.key, nowMs }));
-    save({ key: built.key, lockHash, builtAtMs: nowMs });
-    rmSync(cached, { recursive: true, force: true });
+    save({ key: built.key, replacedKey: record.key, lockHash, builtAtMs: nowMs });
+    // A concurrent build may still need the result that was just replaced, so it stays until the next refresh.
+    if (record.replacedKey !== undefined)
+      rmSync(join(cache, `${name}-${record.replacedKey}`), { recursive: true, force: true });
     return built;
   } catch (error) {
     if (!canUseCache || !(error instanceof BuildError)) throw error;
