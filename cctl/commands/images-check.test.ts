@@ -1,5 +1,6 @@
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { zstdCompressSync } from "node:zlib";
@@ -63,4 +64,14 @@ test("check and push refuse an oversized file by its size, before they read it o
       status: 1,
       err: expect.stringContaining(`${file} is 40 GiB, larger than the limit of 32 GiB`),
     });
+});
+
+test("explains that a pipe cannot be checked", async () => {
+  const pipe = join(directory, "pipe");
+  Bun.spawnSync(["mkfifo", pipe]);
+  // Opening a pipe for reading blocks until it has a writer.
+  await using writer = await open(pipe, "r+");
+  await writer.write("x");
+  const { status, err } = await cctl("images", "check", pipe);
+  expect([status, err]).toEqual([1, expect.stringMatching(/is a pipe.*save the bundle to a file/s)]);
 });

@@ -55,6 +55,10 @@ export async function checkBundleFile(
     throw new StreamError({ code: "too-large", message });
   }
   const report = await checkImageArchive(readFile(), { architecture, decompressZstd: decompressZstdWithWasm });
+  if (!report.ok && report.error.code === "ESPIPE")
+    return fail("bundle", `failed to read the image bundle: ${path} is a pipe or terminal, not a regular file`, {
+      hint: "save the bundle to a file first, for example with `docker save -o FILE`, and pass that file",
+    });
   return report.ok ? report : fail("bundle", "failed to read the image bundle", { cause: report.error });
 }
 

@@ -132,3 +132,20 @@ test.each([decompressZstdNatively, decompressZstdWithWasm])(
     expect(defect?.message).toContain("limit of 128 MiB");
   },
 );
+
+test.each([
+  ["a stream", "28b52ffd00a0010000"],
+  ["a file of 200 MiB, whose size is its window", "28b52ffda00000800c010000"],
+])("cctl blames the zstd window and not corruption for %s", async (_, hex) => {
+  const { defect } = await check(Buffer.from(hex, "hex"), { decompressZstd: decompressZstdWithWasm });
+  expect(defect).toMatchObject({ code: "too-large", hint: expect.stringContaining("without --long") });
+});
+
+test("names a bundle that is compressed twice", async () => {
+  for (const bytes of [tar, packArchive(dockerArchiveFiles())])
+    expect((await check(gzipSync(gzipSync(bytes)))).defect).toMatchObject({
+      code: "not-tar",
+      message: expect.stringContaining("compressed twice"),
+      hint: expect.stringContaining("gzip -d"),
+    });
+});

@@ -4,7 +4,13 @@ import { ByteReader, drainStream, tapStream } from "../../../lib/archive/stream.
 import { type AppError, appError } from "../../../lib/core/app-error.ts";
 import { type ByteStream, streamErrorToResult } from "../../../lib/core/byte-stream.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
-import { decompressImageBundle, describeUnsupportedFormat, detectCompression, MAGIC_BYTES } from "./decompress.ts";
+import {
+  decompressImageBundle,
+  describeUnsupportedFormat,
+  detectCompression,
+  hasOversizedZstdWindow,
+  MAGIC_BYTES,
+} from "./decompress.ts";
 import { bundleDefects } from "./defects.ts";
 import type { BundledImage, ImageArchiveReport, ZstdDecompressor } from "./model.ts";
 import { formatImageName, resolveImages } from "./resolve.ts";
@@ -36,17 +42,19 @@ export async function checkImageArchive(
     reader.unread(start);
     const compression = detectCompression(start);
     let tarBytes = 0;
+    let tarStart: Uint8Array = new Uint8Array();
+    const observeTar = (chunk: Uint8Array): void => {
+      if (tarBytes < MAGIC_BYTES) tarStart = Buffer.concat([tarStart, chunk.subarray(0, MAGIC_BYTES)]);
+      tarBytes += chunk.length;
+    };
     const tar = decompressImageBundle(readRest(), compression, decompressZstd);
-    const scanned = await scanImageArchive(tapStream(tar, ({ length }) => (tarBytes += length))).then(
-      ok,
-      streamErrorToResult,
-    );
+    const scanned = await scanImageArchive(tapStream(tar, observeTar)).then(ok, streamErrorToResult);
     // If the source failed during the scan, the reader throws that error again here.
     await drainStream(readRest());
     const sizeBytes = reader.position;
     const resolved = scanned.ok
       ? resolveImages(scanned.value, architecture)
-      : err(explainScanError(scanned.error, start, sizeBytes));
+      : err(explainScanError(scanned.error, start, tarStart, sizeBytes));
     // Without an end marker, the likely reason for a missing file is that the rest of the archive is gone.
     const isMissingItsEnd = scanned.ok && scanned.value.isEndMarkerMissing && !resolved.ok;
     // The native zstd decoder reports no error for a truncated frame, and may return nothing at all.
@@ -62,8 +70,13 @@ export async function checkImageArchive(
   }
 }
 
-function explainScanError(error: AppError, start: Uint8Array, sizeBytes: number): AppError {
-  if (error.code === "not-tar") return bundleDefects.notTar(describeUnsupportedFormat(start));
+function explainScanError(error: AppError, start: Uint8Array, tarStart: Uint8Array, sizeBytes: number): AppError {
+  // cctl's decoder cannot tell an oversized window from corrupt data, so the frame header decides.
+  if (hasOversizedZstdWindow(start)) return bundleDefects.zstdWindow();
+  const inner = detectCompression(tarStart);
+  if (error.code === "not-tar" && inner !== "none")
+    return bundleDefects.compressedTwice(detectCompression(start), inner);
+  if (error.code === "not-tar") return bundleDefects.notTar(describeUnsupportedFormat(tarStart));
   if (error.code === "tar-truncated" || error.message === "unexpected end of file")
     return bundleDefects.truncated(sizeBytes);
   if (error.message.includes("requires too much memory")) return bundleDefects.zstdWindow();

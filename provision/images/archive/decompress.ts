@@ -19,6 +19,18 @@ export function detectCompression(start: Uint8Array): Compression {
   return /^(28b52ffd|5.2a4d18)/.test(magicOf(start)) ? "zstd" : "none";
 }
 
+const MAX_ZSTD_WINDOW_BYTES = 2 ** 27;
+
+/** Returns true if the first zstd frame needs a larger window than the decoders allow (RFC 8878, section 3.1.1.1). */
+export function hasOversizedZstdWindow(start: Uint8Array): boolean {
+  if (!magicOf(start).startsWith("28b52ffd") || start.length < MAGIC_BYTES - 1) return false;
+  const [descriptor = 0, window = 0] = start.subarray(4);
+  const isSingleSegment = (descriptor & 0x20) !== 0;
+  if (!isSingleSegment) return 2 ** (10 + (window >> 3)) * (1 + (window & 7) / 8) > MAX_ZSTD_WINDOW_BYTES;
+  // The window of a single segment is its content size. Only a size of four bytes without a dictionary is of interest.
+  return (descriptor & 0xc3) === 0x80 && Buffer.from(start).readUInt32LE(5) > MAX_ZSTD_WINDOW_BYTES;
+}
+
 const UNSUPPORTED_FORMATS: readonly (readonly [RegExp, string])[] = [
   [/^fd377a585a00/, "compressed with xz"],
   [/^425a683.314159265359/, "compressed with bzip2"],

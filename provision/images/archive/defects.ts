@@ -10,6 +10,10 @@ export const bundleDefects = {
     appError("not-tar", `not an image archive: the file is ${format ?? "not a tar archive"}`, {
       hint: format === undefined ? CREATE_HINT : "unpack it first; a bundle may be compressed only with gzip or zstd",
     }),
+  compressedTwice: (outer: string, inner: string): AppError =>
+    appError("not-tar", `not an image archive: the file is compressed twice, with ${inner} and then with ${outer}`, {
+      hint: `decompress it once with \`${outer} -d\`, and use the result`,
+    }),
   notImageArchive: (reason: string): AppError =>
     appError("not-image-archive", `not an image archive: ${reason}`, { hint: CREATE_HINT }),
   notImage: (): AppError => appError("not-image-archive", "not a container image", { hint: CREATE_HINT }),
