@@ -2,6 +2,7 @@
 import type { NodeAnswer } from "../../../api/wire.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Operation } from "../../../state/model.ts";
+import { formatKernelArgsLines } from "../../../supervisor/status/upgrade-lines.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import { formatArrayRepairHint, formatInactiveRaidMembers, withArrayLevelAndProgress } from "../../output/arrays.ts";
 import { isAwaitingDocument, driftReasonsNotInHealthChecks } from "../../output/status.ts";
@@ -60,6 +61,9 @@ export function listNodeFaults(node: NodeAnswer, name: string): readonly FaultWi
     }
     return fault(subject, message, message === "could not be read" ? DEFAULT_STEP : [tab, next]);
   });
+  const [, pendingArgs, nextStep] = node.upgrade === undefined ? [] : formatKernelArgsLines(node.upgrade);
+  if (pendingArgs !== undefined && nextStep !== undefined)
+    faults.push(fault("kernel arguments pending", pendingArgs[1], ["status", nextStep[1]]));
   const { state } = node.config;
   if (isAwaitingDocument(node))
     return [...faults, fault("configuration", "the node has no document yet", ["status", NO_DOCUMENT_HINT])];

@@ -113,3 +113,13 @@ test("keeps counting down while a change makes the node unreachable, and reports
     ],
   ]);
 });
+
+test("shows pending kernel arguments with the command that puts them into effect", () => {
+  const running = { version: "0.1.0", digest: "a".repeat(64), k0sVersion: "v1.36.0+k0s.0" };
+  const faultsWith = (kernelArgs: { running: string[]; pending?: string[] }) =>
+    faultsOf({ status: ok({ ...healthyNode, upgrade: { running, failed: [], snapshots: [], kernelArgs } }) });
+  expect(faultsWith({ running: ["a=1"] })).toEqual([]);
+  expect(faultsWith({ running: [], pending: ["a=1"] })).toEqual([
+    ["kernel arguments pending", "a=1", expect.stringContaining("cctl upgrade n1 --kernel-args")],
+  ]);
+});
