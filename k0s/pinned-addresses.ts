@@ -15,21 +15,21 @@ export interface PinnedAddress {
   readonly use: PinnedAddressUse;
 }
 
-/** The fields below `spec`. `*` stands for each entry of a list. */
+/** `*` stands for each entry of a list. */
 const ADDRESS_FIELDS: Readonly<Record<string, PinnedAddressUse>> = {
-  "api.address": "advertise",
-  "api.externalAddress": "cluster",
-  "storage.etcd.peerAddress": "listen",
-  "konnectivity.externalAddress": "cluster",
-  "network.controlPlaneLoadBalancing.keepalived.vrrpInstances.*.unicastSourceIP": "listen",
-  "network.kubeProxy.metricsBindAddress": "cluster",
-  "network.kubeProxy.healthzBindAddress": "cluster",
-  "workerProfiles.*.values.address": "cluster",
-  "workerProfiles.*.values.healthzBindAddress": "cluster",
+  "spec.api.address": "advertise",
+  "spec.api.externalAddress": "cluster",
+  "spec.storage.etcd.peerAddress": "listen",
+  "spec.konnectivity.externalAddress": "cluster",
+  "spec.network.controlPlaneLoadBalancing.keepalived.vrrpInstances.*.unicastSourceIP": "listen",
+  "spec.network.kubeProxy.metricsBindAddress": "cluster",
+  "spec.network.kubeProxy.healthzBindAddress": "cluster",
+  "spec.workerProfiles.*.values.address": "cluster",
+  "spec.workerProfiles.*.values.healthzBindAddress": "cluster",
 };
 
 /** The controller's programs, whose flags can be set in `extraArgs` and `rawArgs`. */
-const COMPONENTS = ["api", "controllerManager", "scheduler", "storage.etcd", "storage.kine"];
+const COMPONENTS = ["spec.api", "spec.controllerManager", "spec.scheduler", "spec.storage.etcd", "spec.storage.kine"];
 
 function classifyFlag(name: string): PinnedAddressUse | undefined {
   if (/^listen-|bind-address$/.test(name)) return "listen";
@@ -75,11 +75,13 @@ function listFlagAddresses([path, component]: Field): readonly PinnedAddress[] {
 }
 
 export function listPinnedAddresses(patch: unknown): readonly PinnedAddress[] {
-  const select = (pattern: string) => selectFields([["k0s", "patch"], patch], ["spec", ...pattern.split(".")]);
+  const select = (pattern: string) => selectFields([["k0s", "patch"], patch], pattern.split("."));
   const isApiBound = getValueAtPath(patch, ["spec", "api", "onlyBindToAddress"]) === true;
   return [
     ...Object.entries(ADDRESS_FIELDS).flatMap(([pattern, use]) =>
-      select(pattern).flatMap((field) => toPinned(field, isApiBound && pattern === "api.address" ? "listen" : use)),
+      select(pattern).flatMap((field) =>
+        toPinned(field, isApiBound && pattern === "spec.api.address" ? "listen" : use),
+      ),
     ),
     ...COMPONENTS.flatMap(select).flatMap(listFlagAddresses),
   ];

@@ -53,7 +53,7 @@ export const DOCUMENT_FINDING_CODES = {
     severity: "warning",
     meaning: "backups are enabled, but there is no public key to encrypt them to",
   },
-  encoding: { severity: "warning", meaning: "the file is UTF-16, which only cctl can read" },
+  encoding: { severity: "warning", meaning: "the file is UTF-16, which a node cannot read" },
   "no-value": { severity: "warning", meaning: "a key has no value and is ignored" },
   "node-refuses": {
     severity: "warning",

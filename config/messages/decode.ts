@@ -32,7 +32,7 @@ export const yamlErrorMessages = {
   utf16: (): ValidationProblem =>
     problem(
       "encoding",
-      "the file is UTF-16: cctl converts it, but a node cannot read it from seed media or a URL",
+      "the file is UTF-16; it works with cctl, but a node cannot read it from seed media or a URL",
       "save the file as UTF-8",
     ),
   tab: (): ValidationProblem => problem("not-yaml", "a tab is used for indentation", "indent with spaces"),
