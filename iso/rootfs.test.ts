@@ -116,9 +116,12 @@ describe("consoles", () => {
 
   test("the default serial console has a baud rate, and a user's console= replaces the default", () => {
     const image = { version: "1.2.3", rootHash: "ab".repeat(32), hashOffsetBytes: 163_840 };
-    for (const text of [renderInstalledGrubConfig(), renderMediaGrubConfig(image)]) {
+    for (const [text, pattern] of [
+      [renderInstalledGrubConfig(), "console="],
+      [renderMediaGrubConfig(image), "(^| )console="],
+    ] as const) {
       expect(text.match(/console=ttyS\d\S*/g)?.every((argument) => /,115200\b/.test(argument))).toBe(true);
-      expect(text).toMatch(/if regexp 'console=' "\$args"; then set consoles=""; fi/);
+      expect(text).toContain(`if regexp '${pattern}' "$args"; then set consoles=""; fi`);
       const kernels = text.match(/^\s*(?:if )?linux .*$/gm) ?? [];
       expect(kernels.length).toBeGreaterThan(0);
       for (const line of kernels) expect(line).toMatch(/\$consoles .*\$args/);

@@ -64,11 +64,11 @@ test("a store of 1,000 nodes is read once, and every node is listed", async () =
     return `  ${address}: {fingerprint: "${fingerprint}", name: n${at}}\n`;
   });
   host.put("/home/ann/.corium/config.yaml", `nodes:\n${entries.join("")}`);
-  const readText = spyOn(host.files, "readText");
+  const read = spyOn(host.files, "read");
   const { status, out } = await runCctl(host, ["nodes"]);
   expect([status, out.match(/ unreachable$/gm)?.length]).toEqual([0, 999]);
   expect(out).toMatch(/^n999 .* healthy\n$/m);
-  expect(readText.mock.calls.filter(([path]) => path.endsWith("/config.yaml"))).toHaveLength(1);
+  expect(read.mock.calls.filter(([path]) => path.endsWith("/config.yaml"))).toHaveLength(1);
 });
 
 describe("status of several nodes", () => {

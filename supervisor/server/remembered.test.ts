@@ -164,7 +164,8 @@ test("invalidates the cached status when an operation ends, even if a full disk 
 
 test("invalidates the cached status on a changing request, even if nothing could be recorded", async () => {
   const [ours] = twoConnections();
-  const { api, look } = await node({ ...ours, audit: { ...ours.audit, add: throwsSqliteError("SQLITE_FULL") } });
+  const diskFull = throwsSqliteError("SQLITE_FULL");
+  const { api, look } = await node({ ...ours, audit: { ...ours.audit, add: diskFull, addRefusal: diskFull } });
   expect(await look()).toBe(1);
   expect((await api.call("POST", "/v1/services/k0scontroller/restart")).status).toBe(503);
   expect(await look()).toBe(2);

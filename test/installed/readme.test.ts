@@ -39,7 +39,7 @@ testNeeding(
     for (const line of lines.slice(0, first)) await outputOfSuccessfulRun(machine.install(line, clone));
     await outputOfSuccessfulRun(machine.type(`rm -rf ${clone}`));
     expect(await outputOfSuccessfulRun(machine.type("node --version; command -v cctl"))).toMatch(
-      /^v22\.[^]*\/npm\/bin\/cctl\n$/,
+      /^v20\.[^]*\/npm\/bin\/cctl\n$/,
     );
 
     const document = parseCodeBlocks("README.md", readme).find(({ file }) => file === "node.yaml")?.text ?? "";
