@@ -249,7 +249,7 @@ describe("a change that needs confirmation", () => {
     expect(await waitUntilHealthy()).toContain("ok");
     await other.must([...argv, "1h"], SLOW_MS);
     expect(await other.must(["confirm", "node1"], SLOW_MS)).toContain("is now disabled; only its console is available");
-    await run("until [ $(systemctl show -P ActiveState corium-apid) != active ]; do sleep 1; done");
+    await run("until [ $(systemctl show -P ActiveState corium-apid) = inactive ]; do sleep 1; done");
     expect(await run("systemctl show -P ExecMainStatus corium-apid")).toBe("78");
     expect(await readUnitRunState(node.shell, K0S_UNIT)).toMatchObject({ activeState: "active" });
   }, 2_000_000);
