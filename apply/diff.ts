@@ -4,10 +4,14 @@ import { maskEmbeddedSecrets, maskManifestSecrets } from "../config/manifest-sec
 import { K0S_MANIFESTS_DIR } from "../k0s/paths.ts";
 import { fingerprintSecret, maskSecretsInText } from "./fingerprint.ts";
 
+/** Masks the values of the Kubernetes Secrets in a rendered file. */
+export function maskKubernetesSecrets(path: string, text: string, mask: (value: string) => string): string {
+  return (path.startsWith(`${K0S_MANIFESTS_DIR}/`) ? maskManifestSecrets : maskEmbeddedSecrets)(text, mask);
+}
+
 function maskFile(path: string, text: string, key: string): string {
-  const maskSecrets = path.startsWith(`${K0S_MANIFESTS_DIR}/`) ? maskManifestSecrets : maskEmbeddedSecrets;
   return maskSecretsInText(
-    maskSecrets(text, (value) => fingerprintSecret(key, value)),
+    maskKubernetesSecrets(path, text, (value) => fingerprintSecret(key, value)),
     key,
   );
 }

@@ -47,6 +47,17 @@ describe("corium render", () => {
     expect(out).not.toContain("hunter22");
   });
 
+  test.each(["text", "json", "yaml"])("prints no value of a Kubernetes Secret as %s", async (format) => {
+    const secret = "{apiVersion: v1, kind: Secret, metadata: {name: db, namespace: shop}, stringData: {pw: hunter22}}";
+    const document = `role: single
+manifests: [{name: shop, files: [{name: db.yaml, content: "${secret}"}]}]
+addons: [{name: shop, chart: "oci://example.net/shop", version: 1.0.0, values: {extraObjects: [${secret}]}}]
+`;
+    const { exit, out } = await run(renderCommand, ["--output", format, "-"], document);
+    expect([exit, out.match(/<secret>/g)?.length]).toEqual([0, 2]);
+    expect(out).not.toContain("hunter22");
+  });
+
   test("reads standard input, and derives a default hostname from the machine ID", async () => {
     const { exit, out } = await run(
       renderCommand,

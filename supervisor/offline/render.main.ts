@@ -2,6 +2,7 @@
  * `corium render` prints every file that a node would generate from a document. It runs offline, resolves no secrets
  * and changes nothing.
  */
+import { maskKubernetesSecrets } from "../../apply/diff.ts";
 import { parseIp } from "../../config/ip.ts";
 import { isDnsName } from "../../config/names.ts";
 import { chooseAddressesToRecord } from "../../k0s/addresses.ts";
@@ -64,7 +65,12 @@ export const renderCommand: CliCommandHandler = async (argv, io) => {
   for (const finding of rendered.findings) {
     if (!isAlreadyReported(finding.path)) io.err(`${formatFinding({ ...finding, file })}\n`);
   }
-  io.out(output === "text" ? formatRenderedNode(rendered) : formatAsJsonOrYaml(renderedNodeToJson(rendered), output));
+  const files = rendered.files.map((each) => ({
+    ...each,
+    content: maskKubernetesSecrets(each.path, each.content, () => "<secret>"),
+  }));
+  const shown = { ...rendered, files };
+  io.out(output === "text" ? formatRenderedNode(shown) : formatAsJsonOrYaml(renderedNodeToJson(shown), output));
   return 0;
 };
 
