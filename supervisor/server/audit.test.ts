@@ -45,3 +45,15 @@ test("limits the records of requests that are refused because another operation 
   state.audit.flushRefusalCounts();
   expect(state.audit.last(1)).toMatchObject([{ outcome: "busy", count: 5 }]);
 });
+
+test("limits the records of requests to retry an operation that has not failed", async () => {
+  const { call, services, state } = await fakeApi();
+  const begun = beginOperation(services, "bootstrap", { kind: "local" });
+  const id = begun.ok ? begun.value.id : "";
+  state.operations.end(id, { phase: "succeeded" }, 1);
+  for (let count = 0; count < AUDITED_REFUSALS_PER_HOUR + 5; count += 1) {
+    const { status, json } = await call("POST", `/v1/operations/${id}/retry`, { as: operatorCaller("admin") });
+    expect([status, json["reason"]]).toEqual([409, "not-failed"]);
+  }
+  expect(state.audit.last().length).toBe(AUDITED_REFUSALS_PER_HOUR);
+});

@@ -14,6 +14,8 @@ import type { ApiServices } from "./services.ts";
  */
 const MAX_AUDITED_PATH_LENGTH = 200;
 const REFUSAL_FLUSH_INTERVAL_MS = 60_000;
+/** These refusals name an operation that another request started. */
+const REASONS_NAMING_ANOTHER_OPERATION: ReadonlySet<string | undefined> = new Set(["busy", "not-failed"]);
 
 /** Requests from a node that sends backups are not audited, or that node could fill the state partition. */
 export function audit(services: ApiServices, route: Route | BackupStoreUploaderRoute): MiddlewareHandler<ApiHonoEnv> {
@@ -34,8 +36,8 @@ export function audit(services: ApiServices, route: Route | BackupStoreUploaderR
         outcome: refusal === undefined ? auditOutcome : (refusal.said.reason ?? "refused"),
       };
       // A request that started an operation or failed inside the node may have changed something, so it is not limited.
-      // A `busy` refusal also names an operation, but one that another request started.
-      const hasStartedOperation = refusal?.said.operation !== undefined && refusal.said.reason !== "busy";
+      const hasStartedOperation =
+        refusal?.said.operation !== undefined && !REASONS_NAMING_ANOTHER_OPERATION.has(refusal.said.reason);
       const isRefused = record.status >= 400 && record.status < 500 && !hasStartedOperation;
       if (isRefused) state.audit.addRefusal(record, host.clock.monotonicMs());
       else state.audit.add(record);
