@@ -1,6 +1,7 @@
 /**
  * Decides which keys a finding may print. A secret that lost its field name or colon ends up in the position of a key.
  */
+import type * as z from "zod";
 import { containsEncodedKey } from "./messages/codes.ts";
 import { isMisspelling } from "./names.ts";
 import { isSecretFieldPath, type DocumentFieldPath } from "./path.ts";
@@ -34,8 +35,11 @@ export function isYamlKeySafeToPrint(key: string, known: readonly string[] | und
  * Returns the path with keys that might be secrets masked. In free-form maps and labels, only keys that look like
  * encoded secrets are masked.
  */
-export function maskSecretKeysInPath(path: DocumentFieldPath): DocumentFieldPath {
-  let next: SchemaShape | undefined = getSchemaShape(documentSchema);
+export function maskSecretKeysInPath(
+  path: DocumentFieldPath,
+  schema: z.core.$ZodType = documentSchema,
+): DocumentFieldPath {
+  let next: SchemaShape | undefined = getSchemaShape(schema);
   return path.map((part) => {
     const shape = next;
     next = shape === undefined || shape.kind === "anything" ? shape : descend(shape, part);

@@ -74,6 +74,9 @@ export function normalizeIp(text: string): string {
   return ip?.family === 6 ? [loadIpLibrary().Address6.fromBigInt(ip.value).correctForm(), ...prefix].join("/") : text;
 }
 
+/** Formats the numeric value of an IPv4 address. */
+export const formatIpv4 = (value: bigint): string => [24n, 16n, 8n, 0n].map((bits) => (value >> bits) & 255n).join(".");
+
 /** Returns a key that is equal for equal networks, however they are written. */
 export const cidrKey = (cidr: Cidr): string => `${cidr.ip.family}:${cidr.first}/${cidr.prefix}`;
 

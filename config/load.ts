@@ -177,7 +177,7 @@ function toPositionedFindings(
   const seen = new Set<string>();
   return (
     problems
-      .map((found) => ({ found, offset: found.offset ?? offsetInBlock(decoded, found) ?? offsetFor(decoded, found) }))
+      .map((found) => ({ found, offset: locateProblem(decoded, found) }))
       .sort((a, b) => a.offset - b.offset)
       // Deduplicate by the full path, so that two keys whose names are hidden still give two findings.
       .filter(({ found }) => {
@@ -196,8 +196,14 @@ function toPositionedFindings(
   );
 }
 
+type ProblemPlace = Pick<DocumentProblem, "path" | "offset" | "offsetInValue"> & { readonly code: string };
+
+/** Returns the text offset at which a problem is reported. */
+export const locateProblem = (decoded: DecodedYaml, found: ProblemPlace): number =>
+  found.offset ?? offsetInBlock(decoded, found) ?? offsetFor(decoded, found);
+
 /** Returns the text offset for a problem inside a literal block. Other kinds of string do not keep their lines. */
-function offsetInBlock(decoded: DecodedYaml, { path, offsetInValue }: DocumentProblem): number | undefined {
+function offsetInBlock(decoded: DecodedYaml, { path, offsetInValue }: ProblemPlace): number | undefined {
   const place = decoded.places.get(formatDocumentPath(path));
   if (offsetInValue === undefined || place?.isLiteralBlock !== true || place.source === undefined) return undefined;
   const { source, value } = place;
@@ -213,7 +219,7 @@ function offsetInBlock(decoded: DecodedYaml, { path, offsetInValue }: DocumentPr
  * Returns the text offset for a problem. An unknown key points at the key, and a missing field points at the map that
  * should contain it.
  */
-function offsetFor(decoded: DecodedYaml, { path, code }: DocumentProblem): number {
+function offsetFor(decoded: DecodedYaml, { path, code }: ProblemPlace): number {
   for (let length = path.length; length > 0; length--) {
     const found = decoded.places.get(formatDocumentPath(path.slice(0, length)));
     if (found === undefined) continue;

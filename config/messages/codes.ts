@@ -75,6 +75,18 @@ export const DOCUMENT_FINDING_CODES = {
     severity: "warning",
     meaning: "a server has an IPv6 link-local address, which the node cannot reach",
   },
+  "cluster-file": {
+    severity: "error",
+    meaning: "the file is a cluster file, but the command needs one node's document",
+  },
+  "even-controllers": {
+    severity: "warning",
+    meaning: "a cluster file has an even number of controllers, which tolerates no more failures than one fewer",
+  },
+  "controllers-differ": {
+    severity: "warning",
+    meaning: "a setting that is usually the same on all controllers differs between them",
+  },
   overruled: { severity: "warning", meaning: "a field has no effect, because another field overrides it" },
 } as const satisfies Readonly<Record<string, { readonly severity: "error" | "warning"; readonly meaning: string }>>;
 

@@ -1,0 +1,82 @@
+/**
+ * Keeps what cctl has generated for a cluster file, in `clusters/NAME.json` of the store. The nodes are the source of
+ * truth: a lost record is rebuilt from them.
+ */
+import * as z from "zod";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { Files } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import type { CctlStore } from "./store.ts";
+import { readUserText } from "./user-text.ts";
+
+export interface MachineRecord {
+  /** An IP address without a prefix length. */
+  readonly meshAddress?: string;
+  readonly meshPublicKey?: string;
+  /** Where the machine was last found, without a port. */
+  readonly host?: string;
+  readonly isDocumentSent?: boolean;
+}
+
+export interface ClusterRecord {
+  readonly founder?: string;
+  readonly vrrpPassword?: string;
+  readonly machines: Readonly<Record<string, MachineRecord>>;
+}
+
+interface StoreContext {
+  readonly files: Files;
+  readonly store: Pick<CctlStore, "dir">;
+}
+
+const optionalText = z.string().optional();
+const recordSchema = z.looseObject({
+  founder: optionalText,
+  vrrpPassword: optionalText,
+  machines: z.record(
+    z.string(),
+    z.looseObject({
+      meshAddress: optionalText,
+      meshPublicKey: optionalText,
+      host: optionalText,
+      isDocumentSent: z.boolean().optional(),
+    }),
+  ),
+});
+
+export const clusterRecordPath = ({ store }: Pick<StoreContext, "store">, clusterName: string): string =>
+  `${store.dir}/clusters/${clusterName}.json`;
+
+/** Reads a cluster's record, which is empty if the file or the store does not exist. Unknown fields are kept. */
+export async function readClusterRecord(
+  context: StoreContext,
+  clusterName: string,
+): Promise<Result<ClusterRecord, AppError>> {
+  if (context.store.dir === "") return ok({ machines: {} });
+  const path = clusterRecordPath(context, clusterName);
+  const text = await readUserText(context.files, path);
+  if (!text.ok) return text.error.code === "ENOENT" ? ok({ machines: {} }) : text;
+  const record = recordSchema.safeParse(parseJson(text.value.trim()));
+  if (record.success) return ok(record.data as ClusterRecord);
+  return fail("store", `${path} is not a valid cluster record`, {
+    hint: "repair the file or move it away; `cctl cluster apply` rebuilds it from the nodes",
+  });
+}
+
+/** Replaces a cluster's record. Build it from the one that was read, so that the fields of a newer cctl survive. */
+export async function writeClusterRecord(
+  context: StoreContext,
+  clusterName: string,
+  record: ClusterRecord,
+): Promise<Result<void, AppError>> {
+  const { files, store } = context;
+  if (store.dir === "") return fail("store", "there is no store directory", { hint: "pass --dir, or set CORIUM_DIR" });
+  for (const directory of [store.dir, `${store.dir}/clusters`]) {
+    const created = await files.mkdir(directory, { mode: 0o700 });
+    if (!created.ok) return created;
+  }
+  return files.write(clusterRecordPath(context, clusterName), `${JSON.stringify(record, undefined, 2)}\n`, {
+    mode: 0o600,
+  });
+}

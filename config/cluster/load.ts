@@ -1,0 +1,198 @@
+/** Parses and validates a cluster file. It does not access the network, disk or clock. */
+import type * as z from "zod";
+import { type Finding, hasErrors } from "../../lib/core/finding.ts";
+import { collectSecretValues, maskKnownSecrets } from "../known-secrets.ts";
+import { type LimitedFindings, limitFindings } from "../limit-findings.ts";
+import { locateProblem, parseDocument, type ParseDocumentOptions, type ParsedDocument } from "../load.ts";
+import { clusterFileHints, clusterFileMessages } from "../messages/cluster-file.ts";
+import { isMacAddress, normalizeInterfaceMatch } from "../names.ts";
+import { addPasteArtifactHints } from "../paste-artifacts.ts";
+import { formatDocumentPath, getValueAtPath } from "../path.ts";
+import { findKeysWithoutValue } from "../schema/empty-keys.ts";
+import { type DeepReadonlyDefined, documentSchema } from "../schema/root.ts";
+import { freeFormMapSchema } from "../schema/fields.ts";
+import { yamlErrorMessages } from "../messages/decode.ts";
+import { objectFromEntriesSafely } from "../schema/walk.ts";
+import { validateAgainstSchema } from "../shape.ts";
+import { type DecodedYaml, decodeYamlDocument, type DocumentProblem } from "../yaml.ts";
+import { checkMachineList, checkMesh, checkSharedSettings } from "./checks.ts";
+import { CLUSTER_FILE_KEYS } from "./detect.ts";
+import { groupMachineFindings, identifyFinding, type MachineFinding, toFileFinding, traceFinding } from "./findings.ts";
+import { completeDocument } from "./generate.ts";
+import { mergeBlocks, withoutControllerFields } from "./merge.ts";
+import { findMeshAddress } from "./mesh.ts";
+import type { ClusterFile, ClusterMachine, ClusterMesh, MachineEntry } from "./model.ts";
+import { chooseDefaultFounder } from "./render.ts";
+import { buildClusterFileSchema, MESH_DEFAULTS } from "./schema.ts";
+import { EMPTY_MAP, getTree, getTreeItems, type MapTree, readTree, type Tree } from "./tree.ts";
+import { formatWrittenDocument, writeTree } from "./write.ts";
+
+export { isClusterFile } from "./detect.ts";
+
+export interface ParsedClusterFile extends LimitedFindings {
+  /** Present if and only if there are no errors. */
+  readonly cluster?: ClusterFile;
+}
+
+type DocumentCheck = (text: string) => Pick<ParsedDocument, "findings" | "document">;
+
+/** The schema of everything outside the blocks. */
+const outlineSchema = buildClusterFileSchema(freeFormMapSchema);
+type Outline = DeepReadonlyDefined<z.input<typeof outlineSchema>>;
+
+/**
+ * Parses a cluster file and validates each machine's document with `checkDocument`. Findings have their path and
+ * position in the cluster file, and appear once however many machines they concern.
+ */
+export function parseClusterFile(
+  text: string | Uint8Array,
+  options: ParseDocumentOptions,
+  checkDocument: DocumentCheck = (document) => parseDocument(document, options),
+): ParsedClusterFile {
+  const decoded = decodeYamlDocument(text, CLUSTER_FILE_KEYS);
+  const { problems, outline } = readOutline(decoded);
+  const findings = problems.map((problem) => toFileFinding(decoded, problem));
+  const checked =
+    outline && !hasErrors(findings) ? checkMachines(decoded, outline, readTree(text), checkDocument) : undefined;
+  const all = finishFindings([...findings, ...(checked?.findings ?? [])], decoded, options.file);
+  const limited = limitFindings(addPasteArtifactHints(all, text));
+  return checked === undefined || hasErrors(all) ? limited : { ...limited, cluster: checked.cluster };
+}
+
+function readOutline(decoded: DecodedYaml): {
+  readonly problems: readonly DocumentProblem[];
+  readonly outline?: Outline;
+} {
+  const isOtherFile =
+    decoded.root === undefined
+      ? decoded.problems.some(({ code }) => code === "no-configuration")
+      : !Object.hasOwn(decoded.root, "machines") &&
+        !Object.keys(decoded.root).some((key) => CLUSTER_FILE_KEYS.includes(key));
+  if (isOtherFile) return { problems: [{ ...clusterFileMessages.notAClusterFile(), path: [] }] };
+  if (decoded.root === undefined) return { problems: decoded.problems };
+  // Keys that start with `x-` hold anchors and notes.
+  const root = objectFromEntriesSafely(Object.entries(decoded.root).filter(([key]) => !key.startsWith("x-")));
+  const { machines } = root;
+  if (Array.isArray(machines))
+    root["machines"] = machines.map((machine: unknown, index) => withMacAsWritten(decoded, machine, index));
+  const { problems, value } = validateAgainstSchema(outlineSchema, root, decoded.places);
+  const templates = new Set(decoded.problems.map(({ path }) => formatDocumentPath(path)));
+  const shape = problems.filter(({ path }) => !templates.has(formatDocumentPath(path))).map(withMisplacedFieldHint);
+  const refused = new Set(shape.map(({ path }) => formatDocumentPath(path)));
+  const valueless = findKeysWithoutValue(outlineSchema, root)
+    .filter(({ path }) => !refused.has(formatDocumentPath(path)))
+    .map(({ path, name, is }) => ({ ...yamlErrorMessages.valueless(name, is), path }));
+  return { problems: [...decoded.problems, ...shape, ...valueless], outline: value as Outline };
+}
+
+/** YAML reads a MAC address such as `525400000011` or `5254000000e1` as a number. */
+function withMacAsWritten({ places }: DecodedYaml, machine: unknown, index: number): unknown {
+  const mac = places.get(formatDocumentPath(["machines", index, "mac"]))?.source ?? "";
+  return typeof getValueAtPath(machine, ["mac"]) === "number" && isMacAddress(mac)
+    ? { ...(machine as object), mac }
+    : machine;
+}
+
+function withMisplacedFieldHint(problem: DocumentProblem): DocumentProblem {
+  const { code, path } = problem;
+  const key = String(path.at(-1));
+  if (code !== "unknown-key" || path[0] === "mesh" || !Object.hasOwn(documentSchema.shape, key)) return problem;
+  return { ...problem, hint: path.length === 1 ? clusterFileHints.belowAll(key) : clusterFileHints.belowDocument(key) };
+}
+
+function checkMachines(
+  decoded: DecodedYaml,
+  outline: Outline,
+  file: Tree,
+  checkDocument: DocumentCheck,
+): { readonly findings: readonly Finding[]; readonly cluster: ClusterFile } {
+  const mesh: ClusterMesh | undefined = outline.mesh && { ...MESH_DEFAULTS, ...outline.mesh };
+  const problems: DocumentProblem[] = [];
+  const entries = mergeMachines(outline, file, mesh, (problem) => problems.push(problem));
+  const founder = chooseDefaultFounder(entries);
+  const found: MachineFinding[] = [];
+  const machines = entries.flatMap((machine): readonly ClusterMachine[] => {
+    // The range stands in for the machine's address, so that an overlap gives the same message for every machine.
+    const meshValues = mesh && { settings: mesh, address: mesh.network, peers: [] };
+    const written = writeTree(
+      completeDocument(machine, { isFounder: machine.name === founder, unicastPeers: [], mesh: meshValues }),
+    );
+    const { findings, document } = checkDocument(formatWrittenDocument(written));
+    for (const finding of findings) found.push({ machine, finding: traceFinding(decoded, written, finding) });
+    return document === undefined ? [] : [{ ...machine, settings: document }];
+  });
+  const lineOf = (path: DocumentProblem["path"]): number =>
+    decoded.positionOf(locateProblem(decoded, { path, code: "" })).line;
+  const findings = [
+    ...problems,
+    ...checkMachineList(entries, lineOf),
+    ...(mesh === undefined ? [] : checkMesh(mesh, entries)),
+    ...checkSharedSettings(machines),
+    ...(entries.some(({ role }) => role === "worker") ? [] : checkUnusedBlock(outline, "workers")),
+  ].map((problem) => toFileFinding(decoded, problem));
+  const name = machines[0]?.settings.cluster.name ?? "";
+  return {
+    findings: [...groupMachineFindings(found, entries), ...findings],
+    cluster: { name, ...(mesh === undefined ? {} : { mesh }), machines },
+  };
+}
+
+function mergeMachines(
+  outline: Outline,
+  file: Tree,
+  mesh: ClusterMesh | undefined,
+  report: (problem: DocumentProblem) => void,
+): readonly MachineEntry[] {
+  const blockOf = (parent: Tree | undefined, key: string): MapTree => {
+    const block = getTree(parent, key);
+    return block?.kind === "map" ? block : EMPTY_MAP;
+  };
+  const controllers = mergeBlocks(blockOf(file, "all"), blockOf(file, "controllers"), report);
+  const workers = mergeBlocks(withoutControllerFields(blockOf(file, "all")), blockOf(file, "workers"), report);
+  const trees = getTreeItems(getTree(file, "machines"));
+  return outline.machines.map(({ name, role, address, mac }, index) => {
+    const own = blockOf(trees[index], "document");
+    const fields = mergeBlocks(role === "worker" ? workers : controllers, own, report);
+    const fixedMeshAddress = mesh && findMeshAddress(fields, mesh);
+    return {
+      index,
+      name,
+      role,
+      fields,
+      hasOwnJoin: getTree(own, "join") !== undefined,
+      ...(address === undefined ? {} : { address }),
+      ...(mac === undefined ? {} : { mac: normalizeInterfaceMatch(mac) }),
+      ...(fixedMeshAddress === undefined ? {} : { fixedMeshAddress }),
+    };
+  });
+}
+
+/** Finds misspelt keys in a block that no machine uses yet. */
+const checkUnusedBlock = (outline: Outline, block: "workers"): readonly DocumentProblem[] =>
+  validateAgainstSchema(documentSchema, outline[block] ?? {}, new Map())
+    .problems.filter(({ code }) => code === "unknown-key")
+    .map((problem) => ({ ...problem, path: [block, ...problem.path] }));
+
+/** Sorts the findings, removes duplicates, and masks the secrets of every block in every message. */
+function finishFindings(
+  findings: readonly Finding[],
+  { root }: DecodedYaml,
+  file: string | undefined,
+): readonly Finding[] {
+  if (findings.length === 0) return findings;
+  const machines = root?.["machines"];
+  const documents = Array.isArray(machines)
+    ? machines.flatMap((each: unknown) => [each, getValueAtPath(each, ["document"])])
+    : [];
+  const secrets = [
+    ...new Set([root, ...Object.values(root ?? {}), ...documents].flatMap(collectSecretValues)),
+  ].toSorted((a, b) => b.length - a.length);
+  return [...new Map(findings.map((finding) => [identifyFinding(finding), finding])).values()]
+    .toSorted((a, b) => (a.line ?? 0) - (b.line ?? 0) || (a.column ?? 0) - (b.column ?? 0))
+    .map((finding) => ({
+      ...finding,
+      message: maskKnownSecrets(finding.message, secrets),
+      ...(finding.hint === undefined ? {} : { hint: maskKnownSecrets(finding.hint, secrets) }),
+      ...(file === undefined ? {} : { file }),
+    }));
+}

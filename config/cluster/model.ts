@@ -1,0 +1,58 @@
+/** The types of a validated cluster file. docs/reference/cluster-file.md describes the format. */
+import { type NodeApiEndpoint, parseNodeAddress } from "../../lib/core/node-address.ts";
+import type { Document, Role } from "../document.ts";
+import type { MapTree } from "./tree.ts";
+
+export const MAX_CLUSTER_MACHINES = 1000;
+
+export interface MachineEntry {
+  /** The position in the file's `machines` list. */
+  readonly index: number;
+  readonly name: string;
+  readonly role: Role;
+  /** Where the machine's API is reached, as HOST or HOST:PORT. */
+  readonly address?: string;
+  /** The MAC address, in lower case with colons. */
+  readonly mac?: string;
+  /** `all`, the role's block and the machine's `document`, merged. It lacks everything that cctl generates. */
+  readonly fields: MapTree;
+  /** True if the machine's own `document` has a `join` block, so that the machine cannot create the cluster. */
+  readonly hasOwnJoin: boolean;
+  /** The mesh address without a prefix length, if the machine's `wireguard` entry in the file sets one. */
+  readonly fixedMeshAddress?: string;
+}
+
+export interface ClusterMachine extends MachineEntry {
+  /**
+   * The machine's parsed document, for reading what the file sets. The generated fields are placeholders: `join`, the
+   * mesh's address and peers, and automatic unicast peers. Only renderMachineDocuments gives their real values.
+   */
+  readonly settings: Document;
+}
+
+export interface ClusterMesh {
+  /** An IPv4 range without host bits. */
+  readonly network: string;
+  readonly interface: string;
+  readonly listenPort: number;
+  readonly mtu?: number;
+  readonly persistentKeepalive?: number;
+}
+
+export interface ClusterFile {
+  readonly name: string;
+  readonly mesh?: ClusterMesh;
+  readonly machines: readonly ClusterMachine[];
+}
+
+/** Returns true for every role that runs a control plane, including `single`. */
+export const isControllerMachine = ({ role }: Pick<MachineEntry, "role">): boolean => role !== "worker";
+
+/** This repeats API_PORT of api/wire.ts, which is in a higher layer. */
+const DEFAULT_API_PORT = 7443;
+
+/** Returns the host and port of a machine's API, or undefined if the file gives no address. */
+export function getMachineEndpoint({ address }: Pick<MachineEntry, "address">): NodeApiEndpoint | undefined {
+  const parsed = address === undefined ? undefined : parseNodeAddress(address, DEFAULT_API_PORT);
+  return parsed?.ok === true ? parsed.value : undefined;
+}

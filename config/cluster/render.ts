@@ -1,0 +1,156 @@
+/** Renders the document of each machine in a cluster file. The same file and facts always give the same text. */
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { formatNodeAddress } from "../../lib/core/node-address.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { cidrContains, parseCidr, parseIp } from "../ip.ts";
+import { clusterFileMessages } from "../messages/cluster-file.ts";
+import { documentSchema } from "../schema/root.ts";
+import { decodeYamlDocument } from "../yaml.ts";
+import { completeDocument, hasAutoUnicastPeers } from "./generate.ts";
+import { assignMeshAddresses, findMeshAddress, findMeshInterface } from "./mesh.ts";
+import { getMachineEndpoint, isControllerMachine } from "./model.ts";
+import type { ClusterFile, ClusterMachine, ClusterMesh, MachineEntry } from "./model.ts";
+import { getTree, getTreeValue, type MapTree, readTree, toTree, type Tree } from "./tree.ts";
+import { formatWrittenDocument, writeTree } from "./write.ts";
+
+export { JOIN_TOKEN_SECRET, VRRP_SECRET } from "./generate.ts";
+
+export interface MachineFacts {
+  /** Where the machine was found, without a port. The default is the host of its `address`. */
+  readonly host?: string | undefined;
+  /** An IP address without a prefix length. */
+  readonly meshAddress?: string | undefined;
+  readonly meshPublicKey?: string | undefined;
+  /** The unredacted document that the node has already. One without a role is ignored. */
+  readonly currentDocument?: string | undefined;
+}
+
+export interface ClusterFacts {
+  /** The machine that creates or created the cluster. If it has left the file, every machine joins. */
+  readonly founder: string | undefined;
+  /** The facts by machine name. Include the machines that left the file, to keep their mesh addresses reserved. */
+  readonly machines: ReadonlyMap<string, MachineFacts>;
+}
+
+export interface RenderedMachine {
+  readonly machine: ClusterMachine;
+  readonly text: string;
+  /** The machines that are missing from this one's mesh peers, because their public keys are not known. */
+  readonly omittedPeers: readonly string[];
+  /** True if the document has no `join` block. */
+  readonly isFounder: boolean;
+  readonly meshAddress?: string;
+}
+
+/** Returns the documents in the order of the file. */
+export function renderMachineDocuments(
+  cluster: ClusterFile,
+  facts: ClusterFacts,
+): Result<readonly RenderedMachine[], AppError> {
+  const { mesh, machines } = cluster;
+  const current = new Map(
+    machines.map(({ name }) => [name, readCurrentTree(facts.machines.get(name)?.currentDocument)]),
+  );
+  const known = [...facts.machines].flatMap(([name, { meshAddress }]) => {
+    const address = (mesh && findMeshAddress(current.get(name), mesh)) ?? meshAddress;
+    return address === undefined ? [] : [[name, address] as const];
+  });
+  const addresses = assignMeshAddresses(cluster, new Map(known));
+  if (!addresses.ok) return addresses;
+  const hostOf = (machine: MachineEntry): string | undefined =>
+    facts.machines.get(machine.name)?.host ?? getMachineEndpoint(machine)?.host;
+  const byName = machines.toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const controllers = byName.filter(isControllerMachine);
+  const peers = (mesh === undefined ? [] : byName).map((machine) => {
+    const { name } = machine;
+    const peer = {
+      host: hostOf(machine),
+      address: addresses.value.get(name),
+      publicKey: facts.machines.get(name)?.meshPublicKey,
+    };
+    return { name, tree: mesh && buildMeshPeer(mesh, machine, peer) };
+  });
+  // If any node has a document, the cluster exists, and no new machine may create a second one.
+  const isNewCluster = [...current.values()].every((document) => document === undefined);
+  const founder = facts.founder ?? (isNewCluster ? chooseDefaultFounder(machines) : undefined);
+  const rendered: RenderedMachine[] = [];
+  for (const machine of machines) {
+    const unicastPeers = listUnicastPeers(machine, controllers, hostOf);
+    if (!unicastPeers.ok) return unicastPeers;
+    const others = peers.filter(({ name }) => name !== machine.name);
+    const meshAddress = addresses.value.get(machine.name);
+    const document = completeDocument(machine, {
+      isFounder: machine.name === founder && isControllerMachine(machine),
+      current: current.get(machine.name),
+      unicastPeers: unicastPeers.value,
+      mesh: mesh && {
+        settings: mesh,
+        address: `${meshAddress}/${mesh.network.split("/")[1]}`,
+        peers: others.flatMap(({ tree }) => tree ?? []),
+      },
+    });
+    rendered.push({
+      machine,
+      text: formatWrittenDocument(writeTree(document)),
+      omittedPeers: others.filter(({ tree }) => tree === undefined).map(({ name }) => name),
+      isFounder: getTree(document, "join") === undefined,
+      ...(meshAddress === undefined ? {} : { meshAddress }),
+    });
+  }
+  return ok(rendered);
+}
+
+/** Returns the machine that creates a new cluster: the first controller that has no `join` block of its own. */
+export const chooseDefaultFounder = (machines: readonly MachineEntry[]): string | undefined =>
+  machines.find((machine) => isControllerMachine(machine) && !machine.hasOwnJoin)?.name;
+
+/** Reads from a node's document whether the node created its cluster, and its address in this file's mesh. */
+export function readCurrentDocumentFacts(
+  { mesh }: Pick<ClusterFile, "mesh">,
+  text: string,
+): { readonly isFounder: boolean; readonly meshAddress?: string } {
+  const document = readCurrentTree(text);
+  const meshAddress = mesh && findMeshAddress(document, mesh);
+  const isFounder = document !== undefined && getTree(document, "join") === undefined;
+  return { isFounder, ...(meshAddress === undefined ? {} : { meshAddress }) };
+}
+
+function readCurrentTree(text: string | undefined): MapTree | undefined {
+  if (
+    text === undefined ||
+    typeof decodeYamlDocument(text, Object.keys(documentSchema.shape)).root?.["role"] !== "string"
+  )
+    return undefined;
+  const tree = readTree(text);
+  return tree.kind === "map" ? tree : undefined;
+}
+
+function buildMeshPeer(
+  mesh: ClusterMesh,
+  machine: MachineEntry,
+  { host, address, publicKey }: Readonly<Record<"host" | "address" | "publicKey", string | undefined>>,
+): Tree | undefined {
+  if (publicKey === undefined) return undefined;
+  const port = Number(getTreeValue(findMeshInterface(machine.fields, mesh), "listenPort") ?? mesh.listenPort);
+  const [ip, range] = [parseIp(host ?? ""), parseCidr(mesh.network)];
+  // A tunnel cannot be reached through itself.
+  const isReachable = host !== undefined && port !== 0 && !(ip && range && cidrContains(range, ip));
+  return toTree({
+    publicKey,
+    endpoint: isReachable ? formatNodeAddress({ host, port }) : undefined,
+    allowedIPs: [`${address}/32`],
+    persistentKeepalive: mesh.persistentKeepalive,
+  });
+}
+
+function listUnicastPeers(
+  machine: MachineEntry,
+  controllers: readonly MachineEntry[],
+  hostOf: (machine: MachineEntry) => string | undefined,
+): Result<readonly string[], AppError> {
+  const others = hasAutoUnicastPeers(machine) ? controllers.filter((other) => other !== machine) : [];
+  const unknown = others.find((other) => parseIp(hostOf(other) ?? "") === undefined);
+  if (unknown === undefined) return ok(others.flatMap((other) => hostOf(other) ?? []));
+  const { message, hint = "" } = clusterFileMessages.autoPeersNeedIp(unknown.name);
+  return fail("unicast-peers", message, { hint });
+}

@@ -1,0 +1,117 @@
+/** The schema of a cluster file. Its blocks are parts of documents, and are validated after they have been merged. */
+import * as z from "zod";
+import { parseNodeAddress } from "../../lib/core/node-address.ts";
+import { clearCidrHostBits, isAssignableAddress, isLinkLocal, parseCidr } from "../ip.ts";
+import { clusterFileMessages } from "../messages/cluster-file.ts";
+import type { ValidationProblem } from "../messages/codes.ts";
+import { invalidValueMessages } from "../messages/values.ts";
+import { isMacAddress } from "../names.ts";
+import { roleSchema } from "../schema/cluster.ts";
+import { boundedListSchema, checkedStringSchema, dnsLabelSchema, integerRangeSchema } from "../schema/fields.ts";
+import { documentSchema } from "../schema/root.ts";
+import { wireguardSchema } from "../schema/wireguard.ts";
+import { MAX_CLUSTER_MACHINES } from "./model.ts";
+
+export const MESH_DEFAULTS = { interface: "wg0", listenPort: 51820 } as const;
+
+function findMeshNetworkProblem(value: string): ValidationProblem | undefined {
+  const cidr = parseCidr(value);
+  if (cidr?.ip.family !== 4 || !isAssignableAddress(cidr.ip) || isLinkLocal(cidr.ip))
+    return clusterFileMessages.meshNetwork(value);
+  return cidr.hasHostBits ? invalidValueMessages.hostBits(value, clearCidrHostBits(value)) : undefined;
+}
+
+const meshSchema = z.strictObject({
+  network: checkedStringSchema(findMeshNetworkProblem, { pattern: "^[0-9.]+/[0-9]{1,2}$" }).meta({
+    description: "IP range from which each machine gets its mesh address.",
+    rule: "an IPv4 range without host bits; must not overlap the pod or service range, the virtual IP or a machine's address",
+    examples: ["10.9.0.0/24"],
+  }),
+  interface: wireguardSchema
+    .unwrap()
+    .element.shape.name.default(MESH_DEFAULTS.interface)
+    .meta({
+      description: "Name of the WireGuard interface on each machine.",
+      examples: ["mesh0"],
+    }),
+  listenPort: integerRangeSchema(1, 65535)
+    .default(MESH_DEFAULTS.listenPort)
+    .meta({ description: "UDP port on which each machine listens.", rule: "1 to 65535", examples: [51821] }),
+  mtu: integerRangeSchema(576, 65535)
+    .optional()
+    .meta({
+      description: "MTU of the tunnel in bytes. Default: the kernel's default.",
+      rule: "576 to 65535",
+      examples: [1380],
+    }),
+  persistentKeepalive: integerRangeSchema(0, 65535)
+    .optional()
+    .meta({
+      description: "Seconds between keepalive packets to each peer. If 0 or omitted, none are sent.",
+      rule: "0 to 65535",
+      examples: [25],
+    }),
+});
+
+/** Builds the schema around the given schema of a block. */
+export function buildClusterFileSchema(block: z.ZodType) {
+  const machine = z.strictObject({
+    name: dnsLabelSchema.meta({
+      description: "Name of the machine. It becomes node.name in the machine's document.",
+      rule: "a lowercase DNS label of up to 63 characters; must be unique",
+      examples: ["harbour-1"],
+    }),
+    role: z.enum(roleSchema.options).meta({
+      description: "The machine's role in the cluster.",
+      rule: "single is only allowed for the only machine of a file",
+      examples: ["controller+worker", "worker"],
+    }),
+    address: checkedStringSchema((value) =>
+      parseNodeAddress(value, 1).ok ? undefined : clusterFileMessages.address(value),
+    )
+      .optional()
+      .meta({
+        description: "Where cctl reaches the machine's API. It does not configure a network interface.",
+        rule: "host, host:port or [IPv6]:port; must be unique; set address, mac or both",
+        examples: ["192.0.2.11", "harbour-1.example.net:7443"],
+      }),
+    mac: checkedStringSchema((value) => (isMacAddress(value) ? undefined : clusterFileMessages.mac(value)))
+      .optional()
+      .meta({
+        description: "MAC address of the interface that the machine boots from over the network.",
+        rule: "in any usual notation; must be unique; set address, mac or both",
+        examples: ["52:54:00:00:00:11"],
+      }),
+    document: block.optional().meta({
+      description: "Document fields for this machine only. They override those of all and of the role's block.",
+      examples: [{ node: { labels: { line: "3" } } }],
+    }),
+  });
+  return z.strictObject({
+    all: block.optional().meta({
+      description: "Document fields for every machine. Workers do not get the fields that only controllers use.",
+      examples: [{ cluster: { name: "harbour", endpoint: "192.0.2.100" }, install: { disk: { type: "nvme" } } }],
+    }),
+    controllers: block.optional().meta({
+      description:
+        "Document fields for the roles controller, controller+worker and single. They override those of all.",
+      examples: [{ ha: { enabled: true, virtualIP: "192.0.2.100/24" } }],
+    }),
+    workers: block.optional().meta({
+      description: "Document fields for the role worker. They override those of all.",
+      examples: [{ node: { labels: { pool: "general" } } }],
+    }),
+    mesh: meshSchema.optional().meta({
+      description: "A full WireGuard mesh between all machines, which Kubernetes runs over.",
+      examples: [{ network: "10.9.0.0/24" }],
+    }),
+    machines: boundedListSchema(MAX_CLUSTER_MACHINES, machine).meta({
+      description: "The machines of the cluster. A file that has this key is a cluster file.",
+      rule: `1 to ${MAX_CLUSTER_MACHINES} machines, of which at least one is a controller`,
+      examples: [[{ name: "harbour-1", role: "controller+worker", address: "192.0.2.11" }]],
+    }),
+  });
+}
+
+/** The schema with complete documents as blocks, for looking up a field by its path. */
+export const clusterFileSchema = buildClusterFileSchema(documentSchema);

@@ -1,0 +1,111 @@
+/** Messages about cluster files. */
+import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
+
+export const clusterFileMessages = {
+  notADocument: (): ValidationProblem =>
+    problem(
+      "cluster-file",
+      "this is a cluster file, but the command needs the document of one node",
+      "run `cctl cluster apply -f FILE`, or write each node's document with `cctl cluster render -f FILE --out DIR`",
+    ),
+  notAClusterFile: (): ValidationProblem =>
+    problem(
+      "missing",
+      "this is not a cluster file: it has no machines list",
+      "`cctl cluster init` writes a cluster file to start from; send one node's document with `cctl apply NODE -f FILE`",
+    ),
+  noMachines: (): ValidationProblem =>
+    problem(
+      "missing",
+      "the list of machines is empty",
+      "add a machine: - { name: n1, role: single, address: 192.0.2.11 }",
+    ),
+  address: (text: string): ValidationProblem =>
+    problem(
+      "value",
+      `${quoteUserText(text)} is not a valid address`,
+      "use host, host:port or [IPv6]:port, without a prefix length or https://",
+    ),
+  mac: (text: string): ValidationProblem =>
+    problem("value", `${quoteUserText(text)} is not a valid MAC address`, 'e.g. "52:54:00:00:00:11"'),
+  unreachable: (name: string): ValidationProblem =>
+    problem("missing", `${name} has neither an address nor a MAC address`, "set address, mac or both"),
+  duplicate: (what: string, text: string, firstLine: number): ValidationProblem =>
+    problem(
+      "conflict",
+      `${what} ${quoteUserText(text)} is already used by the machine on line ${firstLine}`,
+      `give each machine its own ${what}`,
+    ),
+  contradicts: (field: string, expected: string): ValidationProblem =>
+    problem(
+      "conflict",
+      `${field} differs from the machine's ${expected}`,
+      `remove ${field}; it is taken from the ${expected} in the machines list`,
+    ),
+  noController: (): ValidationProblem =>
+    problem("missing", "the cluster has no controller", "give a machine the role controller or controller+worker"),
+  singleWithOthers: (): ValidationProblem =>
+    problem(
+      "role",
+      "a machine with role single cannot have other machines beside it",
+      "use the role controller+worker",
+    ),
+  evenControllers: (count: number): ValidationProblem =>
+    problem(
+      "even-controllers",
+      `${count} controllers tolerate no more failures than ${count - 1}, because etcd needs a majority`,
+      `use ${count - 1} or ${count + 1} controllers`,
+    ),
+  noEndpoint: (count: number): ValidationProblem =>
+    problem(
+      "missing",
+      `${count} controllers need a shared cluster.endpoint`,
+      "set all.cluster.endpoint to a load balancer's address, or to a virtual IP that you configure in controllers.ha",
+    ),
+  differs: (field: string, name: string, other: string, block: string): ValidationProblem =>
+    problem(
+      "conflict",
+      `${field} differs between ${name} and ${other}, but applies to the whole cluster`,
+      `set it once, under ${block}`,
+    ),
+  usuallySame: (field: string, name: string, other: string): ValidationProblem =>
+    problem(
+      "controllers-differ",
+      `${field} differs between ${name} and ${other}`,
+      "unless that is intended, set it once, under controllers",
+    ),
+  addressIsVip: (address: string): ValidationProblem =>
+    problem(
+      "conflict",
+      `${address} is the virtual IP, which moves between the controllers`,
+      "use the machine's own address here, and an unused address as ha.virtualIP",
+    ),
+  meshNetwork: (text: string): ValidationProblem =>
+    problem("value", `${quoteUserText(text)} is not an IPv4 range for a mesh`, "use a private range, e.g. 10.9.0.0/24"),
+  meshTooSmall: (network: string, size: number, count: number): ValidationProblem =>
+    problem(
+      "value",
+      `${network} has ${size} usable addresses, but the file has ${count} machines`,
+      "use a larger range, with space for the machines that you will add",
+    ),
+  meshContains: (network: string, what: string): ValidationProblem =>
+    problem("conflict", `the mesh range ${network} contains ${what}`, "choose a range that the site does not use"),
+  outsideMesh: (network: string): ValidationProblem =>
+    problem(
+      "conflict",
+      `the mesh interface has no address in the mesh range ${network}`,
+      "use a host address in that range, or remove the field to let cctl choose one",
+    ),
+  autoPeersNeedIp: (name: string): ValidationProblem =>
+    problem(
+      "value",
+      `ha.unicastPeers: auto needs the IP address of ${name}, in the same family as the virtual IP`,
+      "use that IP address as the machine's address, or list each controller's peers in its document",
+    ),
+};
+
+/** Hints for a document field that was written outside a block. */
+export const clusterFileHints = {
+  belowAll: (key: string): string => `${key} is a document field: put it under all, controllers or workers`,
+  belowDocument: (key: string): string => `${key} is a document field: put it under the machine's document key`,
+};
