@@ -17,6 +17,8 @@ import { applyCommands } from "./commands/apply.ts";
 import { backupCommands } from "./commands/backup.ts";
 import { baselineAdoptCommand } from "./commands/baseline.ts";
 import { createNodeClient } from "./client/client.ts";
+import { clusterInitCommand } from "./commands/cluster-init.ts";
+import { clusterRenderCommand } from "./commands/cluster-write-documents.ts";
 import { diskAddCommand } from "./commands/disk-add.ts";
 import { enrollCommand } from "./commands/enroll.ts";
 import { pkiExportCommand } from "./commands/export-node.ts";
@@ -102,6 +104,8 @@ export const cctlCommands: readonly CctlCommand[] = [
   caRotateCommand,
   ...applyCommands,
   baselineAdoptCommand,
+  clusterInitCommand,
+  clusterRenderCommand,
   ...controllerSettingCommands,
   registryPasswordCommand,
   ...overlayKeyCommands,

@@ -1,7 +1,8 @@
+import { clusterFileOutlineSchema } from "./cluster/schema.ts";
 import { findClosestWord } from "./names.ts";
-import type { FieldClass, FieldMeta } from "./schema/meta.ts";
+import { type FieldClass, type FieldMeta, getFieldMeta } from "./schema/meta.ts";
 import { type DocumentField, DOCUMENT_FIELDS } from "./schema/table.ts";
-import { getSchemaShape, type SchemaShape } from "./schema/walk.ts";
+import { getSchemaShape, listSchemaFields, type SchemaShape } from "./schema/walk.ts";
 
 export interface FieldDocumentation {
   /** The field's path pattern, such as `wireguard[].peers[].endpoint`. */
@@ -26,7 +27,22 @@ export interface FieldDocumentation {
 const FIRST_RELEASE = "0.1";
 
 /** Returns the documentation of every document field, as shown in docs/reference. */
-export const explainAllFields = (): readonly FieldDocumentation[] => DOCUMENT_FIELDS.map(documentField);
+export const explainAllFields = (): readonly FieldDocumentation[] =>
+  DOCUMENT_FIELDS.map((field) => documentField(field, DOCUMENT_FIELDS));
+
+/** Returns the documentation of a cluster file's own fields, without the document fields in its blocks. */
+export function explainClusterFileFields(): readonly FieldDocumentation[] {
+  const fields = listSchemaFields(clusterFileOutlineSchema).map((field) => ({
+    ...getFieldMeta(field.schema),
+    ...field,
+    shape: field.shape.kind === "record" ? ({ kind: "map", fields: {} } as const) : field.shape,
+    class: undefined,
+  }));
+  return fields.map((field) => documentField(field, fields));
+}
+
+/** Matches the start of a path into a block of a cluster file, where the fields are those of a document. */
+const BLOCK_PREFIX = /^(?:all|controllers|workers|machines\.document)\./;
 
 /**
  * Looks up a field's documentation by a path such as `wireguard.peers.endpoint`; brackets and their contents are
@@ -34,10 +50,12 @@ export const explainAllFields = (): readonly FieldDocumentation[] => DOCUMENT_FI
  */
 export function explainField(field: string): FieldDocumentation | { readonly near: readonly string[] } {
   const plain = (pattern: string): string => pattern.replace(/\[[^\]]*\]/g, "");
-  const wanted = plain(field.replace(/^corium\./, ""));
-  const all = explainAllFields();
-  const found = all.find(({ pattern }) => plain(pattern) === wanted);
+  const wanted = plain(field.replace(/^corium\./, "")).replace(BLOCK_PREFIX, "");
+  const [documentFields, clusterFields] = [explainAllFields(), explainClusterFileFields()];
+  const candidates = BLOCK_PREFIX.test(plain(field)) ? documentFields : [...documentFields, ...clusterFields];
+  const found = candidates.find(({ pattern }) => plain(pattern) === wanted);
   if (found !== undefined) return found;
+  const all = /^(?:machines?|mesh)\b/.test(wanted) ? clusterFields : documentFields;
   const last = (pattern: string): string => plain(pattern).split(".").at(-1) ?? "";
   const endingIn = (name: string | undefined): readonly string[] =>
     all.map(({ pattern }) => pattern).filter((pattern) => last(pattern) === name);
@@ -53,9 +71,9 @@ export function explainField(field: string): FieldDocumentation | { readonly nea
   return { near: lists.find((list) => list.length > 0) ?? [] };
 }
 
-function documentField(field: DocumentField): FieldDocumentation {
+function documentField(field: DocumentField, fields: readonly DocumentField[]): FieldDocumentation {
   const prefix = `${field.pattern}${field.shape.kind === "list" ? "[]" : ""}.`;
-  const childFields = DOCUMENT_FIELDS.filter(
+  const childFields = fields.filter(
     ({ pattern }) => pattern.startsWith(prefix) && !pattern.slice(prefix.length).includes("."),
   );
   return {

@@ -1,14 +1,39 @@
 import * as z from "zod";
+import { clusterFileOutlineSchema } from "./cluster/schema.ts";
+import { getValueAtPath } from "./path.ts";
 import { formatFieldDescription } from "./explain.ts";
 import { documentSchema } from "./schema/root.ts";
 import { type FieldMeta, getFieldMeta, type DocumentFieldSchemaMeta } from "./schema/meta.ts";
 
+type JsonSchema = Record<string, unknown>;
+
 /**
- * Builds the JSON Schema (2020-12) for a document, standalone or inside a cloud-config. It covers keys, types and
- * ranges. Only `corium validate` checks cross-field rules and the syntax of names and addresses.
+ * Builds the JSON Schema (2020-12) for a document, standalone or inside a cloud-config, and for a cluster file. It
+ * covers keys, types and ranges. Only `corium validate` checks cross-field rules and the syntax of names and addresses.
  */
-export function buildDocumentJsonSchema(): Readonly<Record<string, unknown>> {
-  const { $schema, ...document } = z.toJSONSchema(documentSchema, {
+export function buildDocumentJsonSchema(): Readonly<JsonSchema> {
+  const { $schema, ...document } = convertSchema(documentSchema);
+  return {
+    $schema,
+    title: "Corium document",
+    description:
+      "The configuration of one node, either standalone or under the corium key of a cloud-config, or a cluster file.",
+    type: "object",
+    if: { properties: { corium: true }, required: ["corium"] },
+    // oxlint-disable-next-line unicorn/no-thenable -- the keyword of JSON Schema
+    then: { properties: { corium: { $ref: "#/$defs/document" } } },
+    else: {
+      if: { properties: { machines: true }, required: ["machines"] },
+      // oxlint-disable-next-line unicorn/no-thenable -- the keyword of JSON Schema
+      then: { $ref: "#/$defs/clusterFile" },
+      else: { $ref: "#/$defs/document" },
+    },
+    $defs: { document, clusterFile: buildClusterFileJsonSchema(), block: buildBlockJsonSchema(document) },
+  };
+}
+
+const convertSchema = (schema: z.ZodType): JsonSchema =>
+  z.toJSONSchema(schema, {
     target: "draft-2020-12",
     io: "input",
     override: ({ jsonSchema, zodSchema }) => {
@@ -17,17 +42,31 @@ export function buildDocumentJsonSchema(): Readonly<Record<string, unknown>> {
       if (zodSchema instanceof z.ZodObject) allowNulls(jsonSchema, zodSchema);
     },
   });
-  return {
-    $schema,
-    title: "Corium document",
-    description: "The configuration of one node, either standalone or under the corium key of a cloud-config.",
-    type: "object",
-    if: { properties: { corium: true }, required: ["corium"] },
-    // oxlint-disable-next-line unicorn/no-thenable -- the keyword of JSON Schema
-    then: { properties: { corium: { $ref: "#/$defs/document" } } },
-    else: { $ref: "#/$defs/document" },
-    $defs: { document },
+
+const getProperties = (schema: unknown, ...path: readonly string[]): Record<string, JsonSchema> =>
+  getValueAtPath(schema, [...path, "properties"]) as Record<string, JsonSchema>;
+
+function buildClusterFileJsonSchema(): JsonSchema {
+  const { $schema: _, ...file } = convertSchema(clusterFileOutlineSchema);
+  for (const fields of [getProperties(file), getProperties(file, "properties", "machines", "items")]) {
+    for (const name of ["all", "controllers", "workers", "document"].filter((key) => key in fields)) {
+      const { description, examples } = fields[name] ?? {};
+      fields[name] = { description, examples, anyOf: [{ $ref: "#/$defs/block" }, { type: "null" }] };
+    }
+  }
+  return { ...file, patternProperties: { "^x-": true } };
+}
+
+/** A block is part of a document, so a field that a document requires may come from another block. */
+function buildBlockJsonSchema(document: JsonSchema): JsonSchema {
+  const block = JSON.parse(JSON.stringify(document), (key, value: unknown) =>
+    key === "required" && Array.isArray(value) ? undefined : value,
+  ) as JsonSchema;
+  const ha = getProperties(block, "properties", "ha");
+  ha["unicastPeers"] = {
+    anyOf: [ha["unicastPeers"], { const: "auto", description: "The other controllers' addresses." }],
   };
+  return block;
 }
 
 /**

@@ -6,6 +6,7 @@ import { describe, expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { parseCctlCommandLine } from "../cctl/command-table.ts";
+import { isClusterFile, parseClusterFile } from "../config/cluster/load.ts";
 import { parseDocument } from "../config/load.ts";
 import {
   parseCodeBlocks,
@@ -39,7 +40,10 @@ describe("the guides", () => {
 
   test("each document is valid", () => {
     for (const { page, line, text } of blocks.filter(({ kind }) => kind === "yaml")) {
-      const { findings } = parseDocument(text, { file: `${page}:${line}`, nowMs: Date.UTC(2026, 0, 1) });
+      const { findings } = (isClusterFile(text) ? parseClusterFile : parseDocument)(text, {
+        file: `${page}:${line}`,
+        nowMs: Date.UTC(2026, 0, 1),
+      });
       expect(findings).toEqual([]);
     }
   });

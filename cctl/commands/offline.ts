@@ -16,7 +16,7 @@ export const offlineCommandUsages: readonly CommandUsage[] = [
   {
     words: ["validate"],
     operands: "FILE…",
-    summary: "Validate documents offline, with the same checks as a node",
+    summary: "Validate documents and cluster files offline",
     flags: [],
   },
   {
@@ -29,13 +29,13 @@ export const offlineCommandUsages: readonly CommandUsage[] = [
   {
     words: ["explain"],
     operands: "FIELD",
-    summary: "Describe a field of the document",
+    summary: "Describe a field of a document or cluster file",
     flags: [],
-    values: async () => ({
-      FIELD: (await import("../../config/explain.ts"))
-        .explainAllFields()
-        .map(({ pattern }) => pattern.replaceAll("[]", "")),
-    }),
+    async values() {
+      const { explainAllFields, explainClusterFileFields } = await import("../../config/explain.ts");
+      const fields = [...explainAllFields(), ...explainClusterFileFields()];
+      return { FIELD: fields.map(({ pattern }) => pattern.replaceAll("[]", "")) };
+    },
   },
 ];
 

@@ -55,10 +55,13 @@ export function completeDocument(machine: MachineEntry, values: GeneratedValues)
   return values.mesh === undefined ? document : withMesh(document, values.mesh, values.current);
 }
 
-function chooseJoin({ fields, hasOwnJoin }: MachineEntry, { isFounder, current }: GeneratedValues): Tree | undefined {
+function chooseJoin(
+  { role, fields, hasOwnJoin }: MachineEntry,
+  { isFounder, current }: GeneratedValues,
+): Tree | undefined {
   // A join block that is shared with other machines is not meant for the one that creates the cluster.
   const createsCluster = current === undefined ? isFounder : getTree(current, "join") === undefined;
-  if (createsCluster && !hasOwnJoin) return undefined;
+  if ((createsCluster || role === "single") && !hasOwnJoin) return undefined;
   return getTree(fields, "join") ?? getTree(current, "join") ?? JOIN;
 }
 

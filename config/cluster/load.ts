@@ -10,7 +10,6 @@ import { addPasteArtifactHints } from "../paste-artifacts.ts";
 import { formatDocumentPath, getValueAtPath } from "../path.ts";
 import { findKeysWithoutValue } from "../schema/empty-keys.ts";
 import { type DeepReadonlyDefined, documentSchema } from "../schema/root.ts";
-import { freeFormMapSchema } from "../schema/fields.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
 import { objectFromEntriesSafely } from "../schema/walk.ts";
 import { validateAgainstSchema } from "../shape.ts";
@@ -23,7 +22,7 @@ import { mergeBlocks, withoutControllerFields } from "./merge.ts";
 import { findMeshAddress } from "./mesh.ts";
 import type { ClusterFile, ClusterMachine, ClusterMesh, MachineEntry } from "./model.ts";
 import { chooseDefaultFounder } from "./render.ts";
-import { buildClusterFileSchema, MESH_DEFAULTS } from "./schema.ts";
+import { clusterFileOutlineSchema, MESH_DEFAULTS } from "./schema.ts";
 import { EMPTY_MAP, getTree, getTreeItems, type MapTree, readTree, type Tree } from "./tree.ts";
 import { formatWrittenDocument, writeTree } from "./write.ts";
 
@@ -36,9 +35,7 @@ export interface ParsedClusterFile extends LimitedFindings {
 
 type DocumentCheck = (text: string) => Pick<ParsedDocument, "findings" | "document">;
 
-/** The schema of everything outside the blocks. */
-const outlineSchema = buildClusterFileSchema(freeFormMapSchema);
-type Outline = DeepReadonlyDefined<z.input<typeof outlineSchema>>;
+type Outline = DeepReadonlyDefined<z.input<typeof clusterFileOutlineSchema>>;
 
 /**
  * Parses a cluster file and validates each machine's document with `checkDocument`. Findings have their path and
@@ -75,11 +72,11 @@ function readOutline(decoded: DecodedYaml): {
   const { machines } = root;
   if (Array.isArray(machines))
     root["machines"] = machines.map((machine: unknown, index) => withMacAsWritten(decoded, machine, index));
-  const { problems, value } = validateAgainstSchema(outlineSchema, root, decoded.places);
+  const { problems, value } = validateAgainstSchema(clusterFileOutlineSchema, root, decoded.places);
   const templates = new Set(decoded.problems.map(({ path }) => formatDocumentPath(path)));
   const shape = problems.filter(({ path }) => !templates.has(formatDocumentPath(path))).map(withMisplacedFieldHint);
   const refused = new Set(shape.map(({ path }) => formatDocumentPath(path)));
-  const valueless = findKeysWithoutValue(outlineSchema, root)
+  const valueless = findKeysWithoutValue(clusterFileOutlineSchema, root)
     .filter(({ path }) => !refused.has(formatDocumentPath(path)))
     .map(({ path, name, is }) => ({ ...yamlErrorMessages.valueless(name, is), path }));
   return { problems: [...decoded.problems, ...shape, ...valueless], outline: value as Outline };

@@ -7,7 +7,13 @@ import type { ValidationProblem } from "../messages/codes.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import { isMacAddress } from "../names.ts";
 import { roleSchema } from "../schema/cluster.ts";
-import { boundedListSchema, checkedStringSchema, dnsLabelSchema, integerRangeSchema } from "../schema/fields.ts";
+import {
+  boundedListSchema,
+  checkedStringSchema,
+  dnsLabelSchema,
+  freeFormMapSchema,
+  integerRangeSchema,
+} from "../schema/fields.ts";
 import { documentSchema } from "../schema/root.ts";
 import { wireguardSchema } from "../schema/wireguard.ts";
 import { MAX_CLUSTER_MACHINES } from "./model.ts";
@@ -54,7 +60,7 @@ const meshSchema = z.strictObject({
 });
 
 /** Builds the schema around the given schema of a block. */
-export function buildClusterFileSchema(block: z.ZodType) {
+function buildClusterFileSchema(block: z.ZodType) {
   const machine = z.strictObject({
     name: dnsLabelSchema.meta({
       description: "Name of the machine. It becomes node.name in the machine's document.",
@@ -115,3 +121,6 @@ export function buildClusterFileSchema(block: z.ZodType) {
 
 /** The schema with complete documents as blocks, for looking up a field by its path. */
 export const clusterFileSchema = buildClusterFileSchema(documentSchema);
+
+/** The schema of everything outside the blocks. */
+export const clusterFileOutlineSchema = buildClusterFileSchema(freeFormMapSchema);

@@ -1,4 +1,6 @@
 /** Runs every check that needs no node: the parser's checks, and whether k0s would accept the document's patch. */
+import { isClusterFile } from "../../config/cluster/detect.ts";
+import { clusterFileMessages } from "../../config/messages/cluster-file.ts";
 import { limitFindings } from "../../config/limit-findings.ts";
 import { parseDocument, type ParsedDocument } from "../../config/load.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
@@ -13,6 +15,10 @@ export function checkDocumentOffline(
 ): ParsedDocument {
   const parsed = parseDocument(text, { ...options, k0sVersions: listedK0sVersions });
   const { document, positionOf } = parsed;
+  if (document === undefined && isClusterFile(text)) {
+    const finding: Finding = { severity: "error", path: "", ...clusterFileMessages.notADocument(), file: options.file };
+    return { findings: [finding], omitted: 0, positionOf };
+  }
   if (document === undefined) return parsed;
   const { findings } = renderK0sConfig({ document, addresses: chooseAddressesToRecord(document, undefined) });
   const positioned = findings.map((finding): Finding => ({

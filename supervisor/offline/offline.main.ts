@@ -3,6 +3,8 @@ import { open } from "node:fs/promises";
 import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { ParsedDocument } from "../../config/load.ts";
+import { isClusterFile } from "../../config/cluster/detect.ts";
+import type { ClusterFile } from "../../config/cluster/model.ts";
 import { MAX_REPORTED_FINDINGS } from "../../config/limit-findings.ts";
 import { yamlErrorMessages } from "../../config/messages/decode.ts";
 import { formatFinding, escapeControlCharacters } from "../../lib/core/finding.ts";
@@ -14,7 +16,7 @@ const VALIDATE_SPEC: OfflineCommandSpec = {
   name: "validate",
   example: "node.yaml",
   operands: "FILE… | -",
-  summary: "Validate documents as a node would. Exit status: 0 all valid, 1 invalid or unreadable, 2 usage error.",
+  summary: "Validate documents and cluster files. Exit status: 0 all valid, 1 invalid or unreadable, 2 usage error.",
   count: [1, Number.POSITIVE_INFINITY],
 };
 
@@ -23,20 +25,26 @@ export const validateCommand: CliCommandHandler = async (argv, io) => {
   if (typeof args === "number") return args;
   const { positionals, output } = args;
   const results = [];
-  for (const file of positionals) results.push({ file, ...(await loadAndCheckDocument(file, io)) });
+  for (const file of positionals)
+    results.push({ file, ...(await loadAndCheckDocument(file, io, checkDocumentOrClusterFile)) });
   io.out(
     output === "text"
       ? results.map(formatValidationResult).join("")
       : formatAsJsonOrYaml(results.map(validationResultToJson), output),
   );
-  return results.every(({ document }) => document !== undefined) ? 0 : 1;
+  return results.every(({ document, cluster }) => (document ?? cluster) !== undefined) ? 0 : 1;
 };
+
+async function checkDocumentOrClusterFile(...args: Parameters<typeof checkDocumentOffline>): Promise<LoadedDocument> {
+  if (!isClusterFile(args[0])) return checkDocumentOffline(...args);
+  return (await import("./check-cluster-file.ts")).checkClusterFileOffline(...args);
+}
 
 const SCHEMA_SPEC: OfflineCommandSpec = {
   name: "schema",
   example: "> corium.schema.json",
   operands: "",
-  summary: "Print the document's JSON Schema, for use in editors.",
+  summary: "Print the JSON Schema of documents and cluster files, for use in editors.",
   count: [0, 0],
 };
 
@@ -52,7 +60,7 @@ const EXPLAIN_SPEC: OfflineCommandSpec = {
   name: "explain",
   example: "wireguard.peers.endpoint",
   operands: "FIELD",
-  summary: "Describe a document field, for example wireguard.peers.endpoint",
+  summary: "Describe a field of a document or cluster file, for example wireguard.peers.endpoint",
   count: [1, 1],
 };
 
@@ -78,13 +86,18 @@ export const explainCommand: CliCommandHandler = async (argv, io) => {
 
 const MAX_FILE_BYTES = 1024 * 1024;
 
-type LoadedDocument = Pick<ParsedDocument, "findings" | "omitted" | "document">;
+interface LoadedDocument extends Pick<ParsedDocument, "findings" | "omitted" | "document"> {
+  /** Present in place of `document` for a valid cluster file. */
+  readonly cluster?: ClusterFile;
+}
 
 /** Reads a document from a file or from standard input (`-`) and runs all offline checks on it. */
 export async function loadAndCheckDocument(
   file: string,
   io: CommandIo,
-  check: (...args: Parameters<typeof checkDocumentOffline>) => LoadedDocument = checkDocumentOffline,
+  check: (
+    ...args: Parameters<typeof checkDocumentOffline>
+  ) => LoadedDocument | Promise<LoadedDocument> = checkDocumentOffline,
 ): Promise<LoadedDocument> {
   const name = file === "-" ? "standard input" : file;
   let content: string | Uint8Array;
@@ -101,7 +114,7 @@ export async function loadAndCheckDocument(
   // UTF-8 and oversized files stay bytes, so that the parser reports invalid bytes and the size.
   if (typeof content === "string" || content.length > MAX_FILE_BYTES || detectTextEncoding(content) === "utf-8")
     return check(content, options);
-  const checked = check(decodeUserText(content), options);
+  const checked = await check(decodeUserText(content), options);
   const warning: Finding = { severity: "warning", path: "", ...yamlErrorMessages.utf16(), file: name };
   return { ...checked, findings: [warning, ...checked.findings] };
 }
@@ -126,15 +139,19 @@ async function readFileCapped(file: string): Promise<Uint8Array> {
   }
 }
 
-export interface FileValidationResult extends Pick<ParsedDocument, "findings" | "omitted" | "document"> {
+export interface FileValidationResult extends LoadedDocument {
   readonly file: string;
 }
 
-export function validationResultToJson({ file, findings, omitted, document }: FileValidationResult): unknown {
+export function validationResultToJson({ file, findings, omitted, document, cluster }: FileValidationResult): unknown {
   const details = { problems: findings.map(findingToJson), ...(omitted === 0 ? {} : { omitted }) };
+  if (cluster !== undefined) {
+    const machines = cluster.machines.map(({ name, role }) => ({ name, role }));
+    return { file, valid: true, cluster: cluster.name, machines, ...details };
+  }
   if (document === undefined) return { file, valid: false, ...details };
-  const { role, cluster } = document;
-  return { file, valid: true, ...(role === undefined ? {} : { role }), cluster: cluster.name, ...details };
+  const { role } = document;
+  return { file, valid: true, ...(role === undefined ? {} : { role }), cluster: document.cluster.name, ...details };
 }
 
 /** Converts a finding for JSON output. The file name is omitted, because it appears next to the list of findings. */
@@ -148,12 +165,14 @@ export const findingToJson = ({ severity, code, path, line, column, message, hin
   hint,
 });
 
-export function formatValidationResult({ file, findings, omitted, document }: FileValidationResult): string {
+export function formatValidationResult({ file, findings, omitted, document, cluster }: FileValidationResult): string {
   const lines = findings.map(formatFinding);
   const name = file === "-" ? "standard input" : escapeControlCharacters(file);
   const errors = findings.filter(({ severity }) => severity === "error").length;
   const count = omitted > 0 ? `more than ${MAX_REPORTED_FINDINGS}` : String(errors);
-  if (document === undefined) lines.push(`${name}: not valid: ${count} ${count === "1" ? "problem" : "problems"}`);
+  const machines = `${cluster?.machines.length} ${cluster?.machines.length === 1 ? "machine" : "machines"}`;
+  if (cluster !== undefined) lines.push(`${name}: valid: cluster ${cluster.name} with ${machines}`);
+  else if (document === undefined) lines.push(`${name}: not valid: ${count} ${count === "1" ? "problem" : "problems"}`);
   else lines.push(`${name}: valid: ${document.role ?? "no role yet"} of cluster ${document.cluster.name}`);
   return `${lines.join("\n")}\n`;
 }

@@ -4,6 +4,7 @@
  */
 import { availableParallelism, release } from "node:os";
 import { backupBenchmark } from "./backup.ts";
+import { clusterFileBenchmark } from "./cluster-file.ts";
 import { daemonBenchmark } from "./daemon.ts";
 import { idleBenchmark } from "./idle.ts";
 import { limitsBenchmarks } from "./limits/all.ts";
@@ -17,6 +18,7 @@ const BENCHES: readonly Benchmark[] = [
   startupBenchmark,
   daemonBenchmark,
   validateBenchmark,
+  clusterFileBenchmark,
   statusBenchmark,
   backupBenchmark,
   ...limitsBenchmarks,

@@ -3,6 +3,7 @@
  * without a sample does not compile.
  */
 import { onCalendarErrorMessages } from "../../config/messages/calendar.ts";
+import { clusterFileMessages } from "../../config/messages/cluster-file.ts";
 import type { ValidationProblem } from "../../config/messages/codes.ts";
 import { yamlErrorMessages } from "../../config/messages/decode.ts";
 import { hostValidationMessages } from "../../config/messages/host.ts";
@@ -344,6 +345,29 @@ const hostSamples: Samples<typeof hostValidationMessages> = {
   sysctlNumbers: [["10 bananas"]],
 };
 
+const clusterFileSamples: Samples<typeof clusterFileMessages> = {
+  notADocument: [[]],
+  notAClusterFile: [[]],
+  noMachines: [[]],
+  address: [["192.0.2.11/24"]],
+  mac: [["52:54:00"]],
+  unreachable: [["press-1"]],
+  duplicate: [["name", "press-1", 12]],
+  contradicts: [["node.name", "name"]],
+  noController: [[]],
+  singleWithOthers: [[]],
+  evenControllers: [[2]],
+  noEndpoint: [[3]],
+  differs: [["addons", "harbour-1", "harbour-2", "controllers"]],
+  usuallySame: [["kubernetes.version", "harbour-1", "harbour-2"]],
+  addressIsVip: [["192.0.2.100"]],
+  meshNetwork: [["fd09::/64"]],
+  meshTooSmall: [["10.9.0.0/30", 2, 5]],
+  meshContains: [["192.0.2.0/24", "the address of press-1"]],
+  outsideMesh: [["10.9.0.0/24"]],
+  autoPeersNeedIp: [["harbour-2"]],
+};
+
 const callAll = <T extends Catalogue>(catalogue: T, samples: Samples<T>): readonly ValidationProblem[] =>
   Object.entries(samples).flatMap(([name, calls]) =>
     (calls as readonly (readonly never[])[]).map((args) => (catalogue[name] as Catalogue[string])(...args)),
@@ -358,4 +382,5 @@ export const sampleProblems: readonly ValidationProblem[] = [
   ...callAll(proxyRegistryTrustMessages, outboundSamples),
   ...callAll(s3ValidationMessages, s3Samples),
   ...callAll(hostValidationMessages, hostSamples),
+  ...callAll(clusterFileMessages, clusterFileSamples),
 ];

@@ -1,0 +1,77 @@
+/** `cctl cluster init` writes a commented cluster file to start from. */
+import { fail } from "../../lib/core/app-error.ts";
+import { ok } from "../../lib/core/result.ts";
+import { type CctlCommand, cctlExitCodes } from "../cli/context.ts";
+import { printJsonOrYaml } from "../client/print-response.ts";
+
+const TEMPLATE = `# This file describes a whole cluster. Replace the example addresses, then run:
+#   cctl validate cluster.yaml
+#   cctl cluster apply -f cluster.yaml
+# To read about a field, run for example: cctl explain all.install.disk
+
+# Any fields of a node document, for every machine.
+all:
+  cluster:
+    name: my-cluster
+    endpoint: 192.0.2.100 # Nodes and kubectl use this address. Here it is the virtual IP below.
+  install:
+    disk: { type: nvme } # The system is installed on this disk. The selector must match exactly one.
+
+# Fields for the roles controller and controller+worker. They override those above.
+controllers:
+  ha: # With one controller, you can remove this block and cluster.endpoint.
+    enabled: true
+    virtualIP: 192.0.2.100/24 # Choose an unused address in the controllers' subnet.
+    # unicastPeers: auto # Use this if the network drops multicast.
+
+# Fields for the role worker.
+workers:
+  node:
+    labels: { pool: general }
+
+# Uncomment this to run Kubernetes over a WireGuard mesh. You cannot add it to a running cluster.
+# mesh: { network: 10.9.0.0/24 }
+
+# Each machine needs an address, a MAC address or both. The address tells cctl where to reach the machine, and does not
+# configure an interface. The MAC address is needed for booting over the network.
+machines:
+  - { name: controller-1, role: controller+worker, address: 192.0.2.11 }
+  - { name: controller-2, role: controller+worker, address: 192.0.2.12 }
+  - { name: controller-3, role: controller+worker, address: 192.0.2.13 }
+  - name: worker-1
+    role: worker
+    address: 192.0.2.21
+    # mac: "52:54:00:00:00:21"
+    # document: # Fields for this machine only.
+    #   install: { disk: { type: ssd } }
+`;
+
+export const clusterInitCommand: CctlCommand = {
+  words: ["cluster", "init"],
+  operands: "",
+  summary: "Write a commented cluster file to start from",
+  example: "cctl cluster init --output-file harbour.yaml",
+  flags: [
+    {
+      name: "output-file",
+      short: "f",
+      value: "FILE",
+      help: "Write to FILE (default: cluster.yaml; - for standard output)",
+    },
+  ],
+  isStoreOptional: true,
+  async run(context, { flags }) {
+    const file = flags.get("output-file") ?? "cluster.yaml";
+    if (file === "-") {
+      context.io.out(TEMPLATE);
+      return ok(cctlExitCodes.done);
+    }
+    const written = await context.files.write(file, TEMPLATE, { mode: 0o644, isNew: true });
+    if (!written.ok && written.error.code === "EEXIST")
+      return fail("file", `${file} already exists`, { hint: "choose another name with --output-file" });
+    if (!written.ok) return written;
+    if (context.output === "text") context.io.out(`wrote ${file}; edit it, then run: cctl cluster apply -f ${file}\n`);
+    else printJsonOrYaml(context, { file });
+    return ok(cctlExitCodes.done);
+  },
+};

@@ -1,0 +1,78 @@
+import { expect, test } from "bun:test";
+import { Ajv2020 } from "ajv/dist/2020.js";
+import { parse } from "yaml";
+import { buildClusterFileText, fakeMeshPublicKey } from "../../test/support/cluster-files.ts";
+import { fakeHost, type FakeHost } from "../../test/support/fake-host.ts";
+import { runCctl } from "../../test/support/run-cctl.ts";
+
+const stdin = buildClusterFileText(4);
+const RENDER = ["cluster", "render", "-f", "-", "--out", "/out"];
+const RECORD = "/home/ann/.corium/clusters/harbour.json";
+
+async function read(host: FakeHost, path: string): Promise<string | undefined> {
+  const text = await host.files.readText(path);
+  return text.ok ? text.value : undefined;
+}
+
+test("cluster init writes a valid file and never overwrites one", async () => {
+  const host = fakeHost();
+  const init = ["cluster", "init", "--output-file", "/c.yaml"];
+  expect((await runCctl(host, init, { home: "" })).status).toBe(0);
+  expect((await runCctl(host, init)).err).toContain("/c.yaml already exists");
+  const validated = await runCctl(host, ["validate", "-"], { stdin: (await read(host, "/c.yaml")) ?? "" });
+  expect(validated).toMatchObject({ status: 0, all: "standard input: valid: cluster my-cluster with 4 machines\n" });
+});
+
+test.each(["", "/home/ann"])("cluster render needs no store and creates none, with HOME=%p", async (home) => {
+  const host = fakeHost();
+  const { status, err } = await runCctl(host, RENDER, { stdin, home });
+  expect(status).toBe(0);
+  expect(err).toContain("not known yet: m0, m1, m2, m3");
+  expect(await host.files.stat("/out/m3.yaml")).toMatchObject({ value: { mode: 0o600 } });
+  expect(await read(host, RECORD)).toBeUndefined();
+});
+
+test("cluster render uses and extends the record, and does not write its password", async () => {
+  const host = fakeHost();
+  const m1 = { meshAddress: "10.9.5.5", meshPublicKey: fakeMeshPublicKey("m1"), later: 1 };
+  const record = { founder: "m1", vrrpPassword: "s3cr3t99", later: 2, machines: { m1 } };
+  await host.files.write(RECORD, JSON.stringify(record), { mode: 0o600 });
+  expect((await runCctl(host, RENDER, { stdin })).out).toContain("/out/m1.yaml (creates the cluster)");
+  expect(await read(host, "/out/m0.yaml")).toContain("10.9.5.5/32");
+  expect(await read(host, "/out/m0.yaml")).not.toContain("s3cr3t99");
+  expect(JSON.parse((await read(host, RECORD)) ?? "")).toMatchObject({
+    ...record,
+    machines: { m1, m0: { meshAddress: "10.9.1.1" } },
+  });
+});
+
+test("cluster render overwrites only its own files, unless it is forced", async () => {
+  const host = fakeHost();
+  await host.files.write("/out/m2.yaml", "mine", { mode: 0o600 });
+  expect((await runCctl(host, RENDER, { stdin })).status).toBe(1);
+  expect(await read(host, "/out/m0.yaml")).toBeUndefined();
+  expect((await runCctl(host, [...RENDER, "--force"], { stdin })).status).toBe(0);
+  expect((await runCctl(host, RENDER, { stdin })).status).toBe(0);
+});
+
+test.each(["render -", "apply n1 -f -", "enroll 127.0.0.1 -f -"])(
+  "%s names the command that takes a cluster file",
+  async (line) => {
+    expect((await runCctl(fakeHost(), line.split(" "), { stdin })).err).toContain("cctl cluster apply -f FILE");
+  },
+);
+
+test.each(["machines.mac", "mesh.network", "all.install.disk", "machines[].document.node.labels", "workers"])(
+  "explain knows %s",
+  async (field) => {
+    expect((await runCctl(fakeHost(), ["explain", field])).status).toBe(0);
+  },
+);
+
+test("the JSON Schema covers cluster files", async () => {
+  const schema = JSON.parse((await runCctl(fakeHost(), ["schema"])).out) as object;
+  const validate = new Ajv2020({ strict: true, allowUnionTypes: true }).compile(schema);
+  expect(validate(parse(`${stdin}workers: { disks: [{ name: a }] }\nx-note: 1\n`))).toBe(true);
+  expect(validate(parse(stdin.replace("install", "instal")))).toBe(false);
+  expect(validate(parse(stdin.replace("role: worker, ", "")))).toBe(false);
+});

@@ -1,0 +1,129 @@
+/** `cctl cluster render` writes the document of each machine in a cluster file, without contacting any of them. */
+import { join } from "node:path";
+import { formatMachineNames } from "../../config/cluster/findings.ts";
+import { type RenderedMachine, renderMachineDocuments } from "../../config/cluster/render.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { ParsedArguments } from "../../lib/core/arguments.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
+import { readClusterFile } from "../client/cluster-file.ts";
+import { printJsonOrYaml } from "../client/print-response.ts";
+import { type ClusterRecord, readClusterRecord, writeClusterRecord } from "../store/cluster-record.ts";
+
+/** Marks the files that this command may overwrite. */
+const HEADER = "# Written by cctl cluster render. Edit the cluster file instead of this one.\n";
+
+export const clusterRenderCommand: CctlCommand = {
+  words: ["cluster", "render"],
+  operands: "",
+  summary: "Write the document of each machine in a cluster file, offline",
+  example: "cctl cluster render -f cluster.yaml --out documents",
+  flags: [
+    { name: "file", short: "f", value: "FILE", help: "Read the cluster file FILE (- for standard input)" },
+    { name: "out", value: "FOLDER", help: "Write NAME.yaml for each machine to this directory" },
+    { name: "force", help: "Also overwrite files that this command did not write" },
+  ],
+  isStoreOptional: true,
+  run: writeMachineDocuments,
+};
+
+async function writeMachineDocuments(
+  context: CctlContext,
+  { flags }: ParsedArguments,
+): Promise<Result<number, AppError>> {
+  const [file = "", directory = ""] = [flags.get("file"), flags.get("out")];
+  if (file === "" || directory === "")
+    return fail("usage", "both --file and --out are required", { hint: `e.g. ${clusterRenderCommand.example}` });
+  const cluster = await readClusterFile(context, file);
+  if (!cluster.ok) return cluster;
+  const record = await readClusterRecord(context, cluster.value.name);
+  if (!record.ok) return record;
+  const facts = Object.entries(record.value.machines).map(([name, { host, meshAddress, meshPublicKey }]) => {
+    // An address in the file is newer than the place where the machine was last found.
+    const hasAddress = cluster.value.machines.some((machine) => machine.name === name && machine.address !== undefined);
+    return [name, { meshAddress, meshPublicKey, host: hasAddress ? undefined : host }] as const;
+  });
+  const rendered = renderMachineDocuments(cluster.value, { founder: record.value.founder, machines: new Map(facts) });
+  if (!rendered.ok) return rendered;
+  const outputs = rendered.value.map((each) => ({ ...each, path: join(directory, `${each.machine.name}.yaml`) }));
+  const free = flags.has("force")
+    ? ok(undefined)
+    : await requireNoForeignFiles(
+        context,
+        outputs.map(({ path }) => path),
+      );
+  if (!free.ok) return free;
+  const saved = await saveMeshAddresses(context, cluster.value.name, record.value, outputs);
+  if (!saved.ok) context.io.err(`cctl: warning: failed to save the mesh addresses: ${saved.error.message}\n`);
+  for (const { path, text } of outputs) {
+    const written = await context.files.write(path, HEADER + text, { mode: 0o600 });
+    if (!written.ok) return written;
+  }
+  printSummary(context, cluster.value.name, outputs);
+  return ok(cctlExitCodes.done);
+}
+
+async function requireNoForeignFiles(
+  { files }: CctlContext,
+  paths: readonly string[],
+): Promise<Result<void, AppError>> {
+  const foreign: string[] = [];
+  for (const path of paths) {
+    const text = await files.readText(path);
+    if (!text.ok && text.error.code !== "ENOENT") return text;
+    if (text.ok && !text.value.startsWith(HEADER.trimEnd())) foreign.push(path);
+  }
+  if (foreign.length === 0) return ok(undefined);
+  return fail(
+    "file",
+    `refusing to overwrite files that cctl cluster render did not write: ${formatMachineNames(foreign)}`,
+    {
+      hint: "choose another directory with --out, or pass --force",
+    },
+  );
+}
+
+/** Saves the addresses of machines that have none recorded yet. It never creates a store. */
+async function saveMeshAddresses(
+  context: CctlContext,
+  clusterName: string,
+  record: ClusterRecord,
+  rendered: readonly RenderedMachine[],
+): Promise<Result<void, AppError>> {
+  const known = new Map(Object.entries(record.machines));
+  const added = rendered.flatMap(({ machine: { name }, meshAddress }) =>
+    meshAddress === undefined || known.get(name)?.meshAddress !== undefined
+      ? []
+      : [[name, { ...known.get(name), meshAddress }] as const],
+  );
+  const store = added.length === 0 || context.store.dir === "" ? ok(null) : await context.files.stat(context.store.dir);
+  if (!store.ok) return store;
+  if (store.value === null) return ok(undefined);
+  return writeClusterRecord(context, clusterName, { ...record, machines: Object.fromEntries([...known, ...added]) });
+}
+
+function printSummary(
+  context: CctlContext,
+  cluster: string,
+  outputs: readonly (RenderedMachine & { readonly path: string })[],
+): void {
+  const omittedPeers = [...new Set(outputs.flatMap((output) => output.omittedPeers))].toSorted();
+  if (context.output === "text") {
+    for (const { path, isFounder } of outputs)
+      context.io.out(`wrote ${path}${isFounder ? " (creates the cluster)" : ""}\n`);
+  } else {
+    const machines = outputs.map(({ machine: { name, role }, path, isFounder, meshAddress }) => ({
+      name,
+      role,
+      file: path,
+      isFounder,
+      meshAddress,
+    }));
+    printJsonOrYaml(context, { cluster, machines, omittedPeers });
+  }
+  if (omittedPeers.length === 0) return;
+  context.io.err(
+    `cctl: warning: left out the mesh peers whose public keys are not known yet: ${formatMachineNames(omittedPeers)}\n` +
+      "  hint: `cctl cluster apply` reads the keys from the machines\n",
+  );
+}

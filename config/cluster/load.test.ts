@@ -1,0 +1,133 @@
+import { describe, expect, test } from "bun:test";
+import { buildClusterFileText } from "../../test/support/cluster-files.ts";
+import { parseDocument } from "../load.ts";
+import { isClusterFile, parseClusterFile } from "./load.ts";
+
+const options = { nowMs: Date.UTC(2027, 0, 1) };
+const machine = (name: string, role: string, host: number, more = ""): string =>
+  `  - { name: ${name}, role: ${role}, address: 192.0.2.${host}${more === "" ? "" : `, ${more}`} }\n`;
+const PAIR = `machines:\n${machine("c1", "controller", 11)}${machine("w1", "worker", 21)}`;
+const trio = (more = ""): string =>
+  `machines:\n${machine("c1", "controller", 11)}${machine("c2", "controller", 12, more)}${machine("c3", "controller", 13)}`;
+const ENDPOINT = "all: { cluster: { endpoint: 192.0.2.100 } }\n";
+const ha = (more = ""): string =>
+  `${ENDPOINT}controllers: { ha: { enabled: true, virtualIP: 192.0.2.100/24${more} } }\n`;
+
+const summarize = (text: string): readonly string[] =>
+  parseClusterFile(text, options).findings.map(({ line, code, path }) => `${line} ${code} ${path}`);
+
+describe("findings", () => {
+  test.each<[string, string, readonly string[]]>([
+    ["a valid file", PAIR, []],
+    ["a node's document", "role: single\n", ["1 missing "]],
+    ["no machines", "machines: []\n", ["1 missing machines"]],
+    ["a document field at the top", `install: {}\n${PAIR}`, ["1 unknown-key install"]],
+    ["no address or MAC", "machines:\n  - { name: a, role: single }\n", ["2 missing machines[0]"]],
+    ["a duplicate name", PAIR + machine("w1", "worker", 22), ["4 conflict machines[2].name"]],
+    [
+      "a duplicate address",
+      `${PAIR}  - { name: b, role: worker, address: "192.0.2.21:7443" }\n`,
+      ["4 conflict machines[2].address"],
+    ],
+    ["one host with two ports", `${PAIR}  - { name: b, role: worker, address: "192.0.2.21:7444" }\n`, []],
+    [
+      "one MAC in two notations",
+      PAIR + machine("a", "worker", 2, "mac: 525400000011") + machine("b", "worker", 3, "mac: 52-54-00-00-00-11"),
+      ["5 conflict machines[3].mac"],
+    ],
+    ["no controller", `machines:\n${machine("w", "worker", 1)}`, ["2 missing machines"]],
+    ["single beside others", PAIR + machine("s", "single", 5), ["4 role machines[2].role"]],
+    ["two controllers", ENDPOINT + PAIR + machine("c2", "controller", 12), ["3 even-controllers machines"]],
+    ["no shared endpoint", trio(), ["1 missing all.cluster.endpoint"]],
+    ["a role in a block", `all: { role: worker }\n${PAIR}`, ["1 conflict all.role"]],
+    ["a name in a block", `workers: { node: { name: x } }\n${PAIR}`, ["1 conflict workers.node.name"]],
+    ["two cluster names", `workers: { cluster: { name: x } }\n${PAIR}`, ["1 conflict workers.cluster.name"]],
+    [
+      "two CNIs",
+      ENDPOINT + trio("document: { network: { cni: calico } }"),
+      ["4 conflict machines[1].document.network.cni"],
+    ],
+    [
+      "a controller's own address in the patch",
+      ENDPOINT + trio("document: { k0s: { patch: { spec: { api: { address: 192.0.2.12 } } } } }"),
+      [],
+    ],
+    ["a machine at the virtual IP", ha() + PAIR + machine("v", "worker", 100), ["6 conflict machines[2].address"]],
+    ["a small mesh", `mesh: { network: 10.9.0.0/30 }\n${ENDPOINT}${trio()}`, ["1 value mesh.network"]],
+    ["a mesh in the pod range", `mesh: { network: 10.244.1.0/24 }\n${PAIR}`, ["1 conflict mesh.network"]],
+    ["a mesh around the machines", `mesh: { network: 192.0.2.0/24 }\n${PAIR}`, ["1 conflict mesh.network"]],
+    ["a mesh around the virtual IP", `mesh: { network: 192.0.2.96/28 }\n${ha()}${PAIR}`, ["1 conflict mesh.network"]],
+    [
+      "automatic peers with a host name",
+      `${ha(", unicastPeers: auto")}machines:\n  - { name: a, role: controller, address: a.example.net }\n`,
+      ["4 value machines[0].address"],
+    ],
+    [
+      "controller fields in all",
+      `all: { cluster: { endpoint: 192.0.2.100 }, ha: { enabled: true, virtualIP: 192.0.2.100/24 }, addons: [{ name: a, chart: "oci://r.example.net/a" }] }\n${PAIR}`,
+      [],
+    ],
+    ["a typo in an unused block", `workers: { nod: {} }\n${ENDPOINT}${trio()}`, ["1 unknown-key workers.nod"]],
+    [
+      "a blank override",
+      `all: { node: { labels: { a: b } } }\nworkers:\n  node:\n${PAIR}`,
+      ["3 no-value workers.node"],
+    ],
+    [
+      "a mistake in an appended entry",
+      `all: { disks: [{ name: a, device: { serial: A }, mountPoint: /srv/a }] }\nworkers:\n  disks:\n    - { name: b, device: 5, mountPoint: /srv/b }\n${PAIR}`,
+      ["4 type workers.disks[0].device"],
+    ],
+  ])("%s", (_, text, expected) => expect(summarize(text)).toEqual([...expected]));
+
+  test("a mistake in a shared block is reported once, also with a BOM and CRLF", () => {
+    const text = `\ufeff${buildClusterFileText(200).replace("nvme", "nvm").replaceAll("\n", "\r\n")}`;
+    expect(parseClusterFile(text, options).findings).toMatchObject([
+      { path: "all.install.disk.type", line: 3, column: 28, message: 'expected nvme, ssd or hdd, got "nvm"' },
+    ]);
+  });
+
+  test("a finding names the machines if it concerns only some", () => {
+    const text = `all: { node: { labels: { a: "!" } } }\ncontrollers: { node: { labels: { a: b } } }\n${PAIR}`;
+    expect(parseClusterFile(text, options).findings[0]?.message).toEndWith("(for w1)");
+  });
+
+  test("a mistake inside a manifest has the position that it has in a document", () => {
+    const block =
+      "  manifests:\n    - name: a\n      files:\n      - name: a.yaml\n        content: |\n            kind: A\n            b: 1\n            b: 2\n";
+    const places = ({ findings }: { findings: readonly { line?: number; column?: number }[] }) =>
+      findings.map(({ line, column }) => [line, column]);
+    const expected = places(parseDocument(`corium:\n${block}`, options));
+    expect(expected).not.toEqual([]);
+    expect(places(parseClusterFile(`controllers:\n${block}${PAIR}`, options))).toEqual(expected);
+  });
+
+  test("a secret of one block is masked in a finding about another", () => {
+    const text = `${ha(", authPass: s3cr_t99")}workers: { node: { labels: { a: "s3cr_t99!" } } }\n${PAIR}`;
+    const { findings } = parseClusterFile(text, options);
+    expect(findings).toHaveLength(1);
+    expect(JSON.stringify(findings)).not.toContain("s3cr_t99");
+  });
+});
+
+test("only a file with a top-level machines key is a cluster file", () => {
+  expect([PAIR, "machines: [\n", '{"machines": []}'].map(isClusterFile)).toEqual([true, true, true]);
+  expect(["role: single # machines", "machines: 1\ncorium: { role: single }"].map(isClusterFile)).toEqual([
+    false,
+    false,
+  ]);
+});
+
+test("the text that is validated grows linearly with the machines, up to the limit", () => {
+  const countBytes = (count: number): number => {
+    let bytes = 0;
+    const { findings } = parseClusterFile(buildClusterFileText(count), options, (text) => {
+      bytes += text.length;
+      return parseDocument(text, options);
+    });
+    expect(findings).toEqual([]);
+    return bytes;
+  };
+  expect(countBytes(1000)).toBeLessThan(countBytes(20) * 51);
+  expect(summarize(buildClusterFileText(1001))).toEqual(["8 value machines"]);
+});
