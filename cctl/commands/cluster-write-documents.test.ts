@@ -58,7 +58,9 @@ test("cluster render overwrites only its own files, unless it is forced", async 
 test.each(["render -", "apply n1 -f -", "enroll 127.0.0.1 -f -"])(
   "%s names the command that takes a cluster file",
   async (line) => {
-    expect((await runCctl(fakeHost(), line.split(" "), { stdin })).err).toContain("cctl cluster apply -f FILE");
+    const host = fakeHost();
+    await runCctl(host, ["pki", "init"]);
+    expect((await runCctl(host, line.split(" "), { stdin })).err).toContain("cctl cluster apply -f FILE");
   },
 );
 
