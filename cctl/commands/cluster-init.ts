@@ -54,7 +54,7 @@ export const clusterInitCommand: CctlCommand = {
   flags: [
     {
       name: "output-file",
-      short: "f",
+
       value: "FILE",
       help: "Write to FILE (default: cluster.yaml; - for standard output)",
     },
