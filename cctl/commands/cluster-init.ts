@@ -32,7 +32,7 @@ workers:
 # Uncomment this to run Kubernetes over a WireGuard mesh. You cannot add it to a running cluster.
 # mesh: { network: 10.9.0.0/24 }
 
-# Each machine needs an address, a MAC address or both. The address tells cctl where to reach the machine, and does not
+# Each machine needs an address, a MAC address or both. The address says where the API is reached, and does not
 # configure an interface. The MAC address is needed for booting over the network.
 machines:
   - { name: controller-1, role: controller+worker, address: 192.0.2.11 }

@@ -77,7 +77,7 @@ function buildClusterFileSchema(block: z.ZodType) {
     )
       .optional()
       .meta({
-        description: "Where cctl reaches the machine's API. It does not configure a network interface.",
+        description: "Where the machine's API is reached. It does not configure a network interface.",
         rule: "host, host:port or [IPv6]:port; must be unique; set address, mac or both",
         examples: ["192.0.2.11", "harbour-1.example.net:7443"],
       }),

@@ -94,7 +94,7 @@ export const clusterFileMessages = {
     problem(
       "conflict",
       `the mesh interface has no address in the mesh range ${network}`,
-      "use a host address in that range, or remove the field to let cctl choose one",
+      "use a host address in that range, or remove the field to have one assigned",
     ),
   autoPeersNeedIp: (name: string): ValidationProblem =>
     problem(
