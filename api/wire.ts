@@ -7,9 +7,11 @@ import type { Finding } from "../lib/core/finding.ts";
 import type { DeviceRef, Role } from "../config/document.ts";
 import type { FieldClass } from "../config/schema/meta.ts";
 import type { AuditRecord, EventRecord, Operation } from "../state/model.ts";
+import type { FirstBootPlan, InstallOffer } from "./first-boot.ts";
 
 export type * from "./arrays.ts";
 export type * from "./cluster.ts";
+export type * from "./first-boot.ts";
 export type * from "./node.ts";
 
 export const API_PORT = 7443;
@@ -77,26 +79,6 @@ export interface EnrollAnswer {
 export interface DiskAnswer extends Disk {
   readonly usable: boolean;
   /** Explains why the disk is or is not usable. */
-  readonly reason: string;
-}
-
-/** A disk seen by a live system, with whether Corium can be installed on it and what data would be lost. */
-export interface InstallOffer {
-  readonly path: string;
-  readonly sizeBytes: number;
-  readonly model?: string;
-  readonly serial?: string;
-  readonly wwn?: string;
-  /** A reference to this disk for the body of `POST /v1/install`. Absent if the disk cannot be identified uniquely. */
-  readonly ref?: DeviceRef;
-  readonly isAccepted: boolean;
-  /**
-   * The confirmation needed to install here. `wipe`: the disk holds data. `wipe-own`: it holds a Corium installation.
-   */
-  readonly consent: "none" | "wipe" | "wipe-own";
-  /** A description of what the disk holds. Empty for a blank disk. */
-  readonly content: string;
-  /** Explains why the disk cannot be used. Empty if it is accepted. */
   readonly reason: string;
 }
 
@@ -293,6 +275,8 @@ export interface ApplyAnswer {
   readonly secrets?: readonly string[];
   /** In a dry run, the names of the secrets that the document reads from files that do not exist on the node. */
   readonly missingSecrets?: readonly string[];
+  /** In a dry run before bootstrap, what the installation and the first boot would do on this machine. */
+  readonly firstBoot?: FirstBootPlan;
 }
 
 /** Describes what was removed from the cluster for a node. */

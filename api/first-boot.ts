@@ -1,0 +1,71 @@
+/** API types for preparing a node's first boot. Import them through wire.ts. */
+import type { Finding } from "../lib/core/finding.ts";
+import type { DeviceRef } from "../config/document.ts";
+
+/** A disk seen by a live system, with whether Corium can be installed on it and what data would be lost. */
+export interface InstallOffer {
+  readonly path: string;
+  readonly sizeBytes: number;
+  readonly model?: string;
+  readonly serial?: string;
+  readonly wwn?: string;
+  /** A reference to this disk for the body of `POST /v1/install`. Absent if the disk cannot be identified uniquely. */
+  readonly ref?: DeviceRef;
+  readonly isAccepted: boolean;
+  /**
+   * The confirmation needed to install here. `wipe`: the disk holds data. `wipe-own`: it holds a Corium installation.
+   */
+  readonly consent: "none" | "wipe" | "wipe-own";
+  /** A description of what the disk holds. Empty for a blank disk. */
+  readonly content: string;
+  /** Explains why the disk cannot be used. Empty if it is accepted. */
+  readonly reason: string;
+}
+
+/** A disk that the installation or the first boot would use. */
+export interface FirstBootDisk {
+  /** The kernel's name for the disk in this boot, such as `/dev/sda`. */
+  readonly device: string;
+  /** The disk's device, model, serial and size as one human-readable phrase. */
+  readonly description: string;
+  readonly model?: string;
+  readonly serial?: string;
+  readonly sizeBytes: number;
+  /** What the disk is for, such as `system`, `system mirror` or `member of array data (raid1) at /srv/data`. */
+  readonly use: string;
+  /**
+   * `blank`: the disk holds no data. `erased`: its data is destroyed. `reused`: its data is kept. `refused`: a problem
+   * concerns this disk, so the node leaves it as it is.
+   */
+  readonly effect: "blank" | "erased" | "reused" | "refused";
+  /** A description of what the disk holds now. Empty for a blank disk. */
+  readonly content: string;
+}
+
+/** What a document would do to a machine that is not in service yet. */
+export interface FirstBootPlan {
+  /** True if the machine runs from the ISO or from the network. */
+  readonly isLive: boolean;
+  /** True if the machine is live and the document has `install`. It installs only if there are no problems. */
+  readonly willInstall: boolean;
+  /** Every disk that would be written, including those of the first boot that follows an installation. */
+  readonly disks: readonly FirstBootDisk[];
+  /** The errors for which the installation or the first boot would refuse the document. */
+  readonly problems: readonly Finding[];
+  /** Findings about this machine that would not stop it. */
+  readonly warnings: readonly Finding[];
+  /** The machine's disks. Present if the machine is live and the document has no `install`. */
+  readonly availableDisks?: readonly InstallOffer[];
+  /** A line to add to the document, such as `install: { disk: { serial: S1 } }`. Absent if no disk is suitable. */
+  readonly installHint?: string;
+}
+
+export interface OverlayKeyAnswer {
+  /** The WireGuard public key of the interface. The private key never leaves the node. */
+  readonly publicKey: string;
+}
+
+export interface HaPasswordAnswer {
+  /** The VRRP password that all controllers of the cluster share. */
+  readonly password: string;
+}
