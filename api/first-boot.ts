@@ -31,7 +31,7 @@ export interface FirstBootDisk {
   readonly model?: string;
   readonly serial?: string;
   readonly sizeBytes: number;
-  /** What the disk is for, such as `system`, `system mirror` or `member of array data (raid1) at /srv/data`. */
+  /** What the disk is for, such as `system`, `system mirror` or `member of RAID 1 array data at /srv/data`. */
   readonly use: string;
   /**
    * `blank`: the disk holds no data. `erased`: its data is destroyed. `reused`: its data is kept. `refused`: a problem
@@ -54,9 +54,14 @@ export interface FirstBootPlan {
   readonly problems: readonly Finding[];
   /** Findings about this machine that would not stop it. */
   readonly warnings: readonly Finding[];
+  /**
+   * Present while the node is already installing or running its first boot. It accepts no document then, and the lists
+   * above are empty because the machine was not inspected.
+   */
+  readonly isProvisioning?: true;
   /** The machine's disks. Present if the machine is live and the document has no `install`. */
   readonly availableDisks?: readonly InstallOffer[];
-  /** A line to add to the document, such as `install: { disk: { serial: S1 } }`. Absent if no disk is suitable. */
+  /** A line to add to the document, such as `install: { disk: { serial: S1 } }`. Absent if no disk is blank. */
   readonly installHint?: string;
 }
 

@@ -58,6 +58,8 @@ export interface ResponsesByOperation {
   listRevoked: { 200: RevokedAnswer };
   getKubeconfig: { 200: requestContext.KubeconfigAnswer };
   createJoinToken: { 200: requestContext.JoinTokenAnswer };
+  getHaPassword: { 200: requestContext.HaPasswordAnswer };
+  ensureOverlayKey: { 200: requestContext.OverlayKeyAnswer };
 
   reboot: { 202: requestContext.RebootAnswer };
   shutdown: { 202: requestContext.ShutdownAnswer };

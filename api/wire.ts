@@ -74,6 +74,8 @@ export interface EnrollAnswer {
   /** The fingerprint of the operator CA that the node now trusts. */
   readonly operatorCA: string;
   readonly operation?: string;
+  /** Present if the machine is live and the document has no `install`, so that nothing will be installed. */
+  readonly firstBoot?: FirstBootPlan;
 }
 
 export interface DiskAnswer extends Disk {
@@ -275,7 +277,10 @@ export interface ApplyAnswer {
   readonly secrets?: readonly string[];
   /** In a dry run, the names of the secrets that the document reads from files that do not exist on the node. */
   readonly missingSecrets?: readonly string[];
-  /** In a dry run before bootstrap, what the installation and the first boot would do on this machine. */
+  /**
+   * In a dry run before bootstrap, what the installation and the first boot would do on this machine. Also present
+   * when a live system accepts a document without `install`.
+   */
   readonly firstBoot?: FirstBootPlan;
 }
 

@@ -36,3 +36,7 @@ export function withInstallBlock(text: string, install: InstallBlock): Result<st
   root.set("install", document.createNode(toEditableYamlValue(block)));
   return ok(document.toString({ lineWidth: 0 }));
 }
+
+/** Formats an `install` block as one line of YAML that an operator can paste into a document. */
+export const formatInstallLine = ({ wipe, ...disks }: InstallBlock): string =>
+  `install: ${stringify({ ...disks, ...(wipe && { wipe }) }, { collectionStyle: "flow", lineWidth: 0 }).trim()}`;

@@ -13,7 +13,13 @@ import type {
   WireguardStep,
 } from "./model.ts";
 import { parseNetworkctl, wgInterfaceUsesKeys } from "./parse.ts";
-import { WIREGUARD_KEY_DIRECTORY, WIREGUARD_KEY_MODE, NETWORKD_FILE_OWNER, overlayPrivateKeyPath } from "./render.ts";
+import {
+  WIREGUARD_KEY_DIRECTORY,
+  WIREGUARD_KEY_MODE,
+  NETWORKD_FILE_OWNER,
+  generatedWgKeyMarkerPath,
+  overlayPrivateKeyPath,
+} from "./render.ts";
 import type { OverlayReport } from "./report.ts";
 import { isLinkUpWithAddresses, buildOverlayReport } from "./report.ts";
 import type { OverlayWatchState, WatchedOverlay } from "./watch.ts";
@@ -54,8 +60,7 @@ export async function readOverlayReports(
   return Promise.all(
     wanted.map(async (each) => {
       const status = interfaces.find((found) => found.name === each.name);
-      const kept = await host.files.readText(overlayPrivateKeyPath(each.name));
-      const keptKey = kept.ok ? deriveWireguardPublicKey(kept.value) : undefined;
+      const keptKey = await readOverlayPublicKey(host, each.name);
       const link = await readNetworkctlLink(host, each.name);
       return buildOverlayReport(each, { link, status, keptKey, memory, nowSeconds });
     }),
@@ -67,7 +72,21 @@ export async function readNetworkctlLink(host: Host, name: string): Promise<Netw
   return result.exitCode === 0 ? parseNetworkctl(result.stdout) : undefined;
 }
 
-async function checkKeys(step: WireguardKeyStep, context: StepContext): Promise<Result<StepState, AppError>> {
+/** Returns the public key of an overlay's key file, or undefined if there is no valid key. */
+export async function readOverlayPublicKey(host: Host, name: string): Promise<string | undefined> {
+  const text = await host.files.readText(overlayPrivateKeyPath(name));
+  return text.ok ? deriveWireguardPublicKey(text.value) : undefined;
+}
+
+/** Generates the key that a first boot with `generateKey` will use, unless it exists. It needs no kernel support. */
+export function ensureGeneratedOverlayKey(host: Host, name: string): Promise<Result<void, AppError>> {
+  const key = { path: overlayPrivateKeyPath(name), generatedMarkerPath: generatedWgKeyMarkerPath(name) };
+  return writeKeys({ keys: [key] }, { host, secrets: new Map() });
+}
+
+type KeyContext = Pick<StepContext, "host" | "secrets">;
+
+async function checkKeys(step: WireguardKeyStep, context: KeyContext): Promise<Result<StepState, AppError>> {
   for (const key of step.keys) {
     const found = await context.host.files.readText(key.path);
     if (!found.ok) return ok("todo");
@@ -87,21 +106,21 @@ async function checkKeys(step: WireguardKeyStep, context: StepContext): Promise<
 async function isGeneratedKey(
   { generatedMarkerPath }: WireguardKeyFile,
   text: string,
-  { host }: StepContext,
+  { host }: KeyContext,
 ): Promise<boolean> {
   const mark = generatedMarkerPath === undefined ? undefined : await host.files.stat(generatedMarkerPath);
   return mark?.ok === true && mark.value !== null && isWireguardKey(text.trim());
 }
 
 /** Returns the expected content of a key file, or undefined if any key that this node generated is acceptable. */
-function wantedKey({ field }: WireguardKeyFile, { secrets }: StepContext): Result<string | undefined, AppError> {
+function wantedKey({ field }: WireguardKeyFile, { secrets }: KeyContext): Result<string | undefined, AppError> {
   if (field === undefined) return ok(undefined);
   const secret = secrets.get(field);
   if (secret === undefined) return fail("secret-missing", `the secret ${field} has not been resolved yet`);
   return ok(`${secret.reveal().trim()}\n`);
 }
 
-async function writeKeys(step: WireguardKeyStep, context: StepContext): Promise<Result<void, AppError>> {
+async function writeKeys(step: Pick<WireguardKeyStep, "keys">, context: KeyContext): Promise<Result<void, AppError>> {
   const { host } = context;
   const created = await host.files.mkdir(WIREGUARD_KEY_DIRECTORY.path, {
     mode: WIREGUARD_KEY_DIRECTORY.mode,
@@ -148,8 +167,7 @@ const hasMtu = ({ mtu }: WireguardInterfaceStep, link: NetworkctlLinkStatus | un
 async function usesKeysOnDisk({ name, sharedKeyPaths }: WireguardInterfaceStep, host: Host): Promise<boolean> {
   const dump = await host.exec({ argv: ["wg", "show", "all", "dump"], timeoutMs: 10_000 });
   if (dump.exitCode !== 0) return true;
-  const own = await host.files.readText(overlayPrivateKeyPath(name));
-  const publicKey = own.ok ? deriveWireguardPublicKey(own.value) : undefined;
+  const publicKey = await readOverlayPublicKey(host, name);
   const shared = new Map<string, string>();
   for (const [peer, path] of sharedKeyPaths) {
     const text = await host.files.readText(path);

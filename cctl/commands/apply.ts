@@ -21,6 +21,7 @@ import {
   collectSecretsNextToDocument,
 } from "../client/secrets.ts";
 import { rollOutDocumentToControllers } from "../cluster/apply.ts";
+import { formatMissingInstallWarning } from "../output/first-boot.ts";
 import { formatOperationDetails } from "../output/lists.ts";
 import {
   formatApplyResult,
@@ -135,7 +136,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (context.output === "text") context.io.out(formatApplyPlan(plan, label, context.paint));
   else if (context.io.ask !== undefined && !context.hasYesFlag) {
     context.io.err(formatApplyPlan(plan, label, context.paint));
-  }
+  } else context.io.err(formatMissingInstallWarning(plan.firstBoot, context.paint));
   const secretsNote = names.length === 0 ? "" : `, with the secrets ${names.join(", ")},`;
   const agreed = await requireUserConfirmation(context, `Apply this plan${secretsNote} to ${label}`);
   if (!agreed.ok) return agreed;

@@ -15,6 +15,7 @@ import { printRefusalUnlessText, printResponse } from "../client/print-response.
 import { isYesReply, obtainVerifiedFingerprint } from "../client/fingerprint.ts";
 import { pinAndNameNode } from "../client/naming.ts";
 import { nodeNameOrAddress } from "../store/pins.ts";
+import { formatMissingInstallWarning, isInstallMissing } from "../output/first-boot.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { sendRevocationsAfterClaim } from "./revocation/revoke.ts";
 import {
@@ -126,10 +127,13 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   const claimed = { ...pin, ...(pinned.value !== undefined && { name: pinned.value }) };
   await sendRevocationsAfterClaim(context, claimed);
   const result: ApiResponse = { ...response.value, json: parseJson(response.value.body) };
+  const { firstBoot } = (result.json ?? {}) as Partial<EnrollAnswer>;
+  context.io.err(formatMissingInstallWarning(firstBoot, context.paint));
   printResponse<EnrollAnswer>(context, result, ({ operation }) => {
     const node = nodeNameOrAddress(claimed);
-    const next =
-      operation === undefined
+    const next = isInstallMissing(firstBoot)
+      ? `add install to the document, then run: cctl apply ${node} -f ${escapeControlChars(file ?? "FILE")}`
+      : operation === undefined
         ? `cctl status ${node}`
         : `cctl operations ${node} ${escapeControlChars(operation)} --follow`;
     const sent =

@@ -1,6 +1,7 @@
 /** Formats apply plans and configuration status as text. All values come from a node, so they must be escaped. */
 import type { ApplyAnswer, ConfigStatusAnswer, FieldChange } from "../../api/wire.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
+import { formatFirstBootPlan, isInstallMissing } from "./first-boot.ts";
 import { type Colorizer, escapeControlChars } from "./printable.ts";
 
 /** Returns the warnings about secret files that have changed but that this apply does not pick up. */
@@ -20,9 +21,12 @@ export function formatApplyPlan(answer: ApplyAnswer, label: string, paint: Color
     lines.push(...diffLines(file.diff, paint));
   }
   lines.push("");
+  const { firstBoot } = answer;
   const restarts = answer.restarted.map((unit) => escapeControlChars(unit)).join(", ");
-  lines.push(restarts === "" ? "  restarts nothing" : paint(`  restarts ${restarts}`, "yellow"));
+  if (firstBoot === undefined)
+    lines.push(restarts === "" ? "  restarts nothing" : paint(`  restarts ${restarts}`, "yellow"));
   for (const consequence of answer.consequences) lines.push(`  ${escapeControlChars(consequence)}`);
+  if (firstBoot !== undefined) lines.push(...formatFirstBootPlan(firstBoot, paint).map((line) => `  ${line}`));
   const missing = answer.missingSecrets ?? [];
   if (missing.length > 0) lines.push(`  secrets not on the node yet: ${escapeControlChars(missing.join(", "))}`);
   lines.push(...warningLines(answer.warnings));
@@ -40,6 +44,8 @@ export function formatApplyResult(answer: ApplyAnswer): string {
       : `restarted ${escapeControlChars(answer.restarted.join(", "))}`;
   const { secrets = [] } = answer;
   const secretsLine = secrets.length === 0 ? "" : `secrets stored: ${escapeControlChars(secrets.join(", "))}\n`;
+  if (isInstallMissing(answer.firstBoot))
+    return `${secretsLine}accepted, but nothing will be installed until you apply a document with an install section\n`;
   if (answer.status === "applied") return `${secretsLine}accepted: the node will bootstrap with this document\n`;
   if (answer.status !== "unchanged") return `${secretsLine}applied: ${restarted}\n`;
   return secretsLine === "" ? "unchanged: nothing was written\n" : `${secretsLine}everything else is unchanged\n`;

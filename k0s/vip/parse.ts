@@ -1,5 +1,6 @@
 /** Parses the packets and tool output that show who holds or advertises a virtual IP. */
 import { Address4, Address6 } from "ip-address";
+import { parseDocument } from "yaml";
 import { z } from "zod";
 import { parseJson } from "../../lib/core/json.ts";
 
@@ -97,4 +98,11 @@ export function isLocalIpInProcNet(address: string, text: string): boolean {
   }
   const wanted = new Address4(address).correctForm().replaceAll(".", "\\.");
   return new RegExp(`\\|-- ${wanted}\\n(?:\\s+/\\d+ (?!host LOCAL).*\\n)*\\s+/32 host LOCAL`).test(text);
+}
+
+/** Returns the VRRP password in the text of a k0s.yaml. */
+export function parseRenderedVrrpPassword(k0sConfig: string): string | undefined {
+  const path = ["spec", "network", "controlPlaneLoadBalancing", "keepalived", "vrrpInstances", 0, "authPass"];
+  const password = parseDocument(k0sConfig).getIn(path);
+  return typeof password === "string" ? password : undefined;
 }

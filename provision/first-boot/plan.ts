@@ -4,6 +4,7 @@
  */
 import { isIP } from "node:net";
 import type { Document, SecretSource } from "../../config/document.ts";
+import type { DiskClaim } from "../../disks/lint.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import type { DiskInventory, OwnedStorage, ReplacedDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
@@ -95,6 +96,8 @@ export interface BootstrapPlan {
   readonly addresses: RecordedNodeIps;
   /** The storage ownership records to save once the storage steps have run. */
   readonly owned: readonly OwnedStorage[];
+  /** The data disks that the document selects, even if the plan is refused. */
+  readonly claims: readonly DiskClaim[];
 }
 
 export function planBootstrap(input: BootstrapInput): BootstrapPlan {
@@ -126,7 +129,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
     ...leftovers.findings,
     ...rendered.findings,
   ];
-  const base = { findings, rendered, addresses, owned: storage.owned };
+  const base = { findings, rendered, addresses, owned: storage.owned, claims: storage.claims };
   if (hasErrors(findings)) return { ...base, steps: [], owned: [] };
   const [direct, behindOverlay] = splitSecrets(input);
   const clusterChecks = [...joinSteps(input, rendered.hostname, addresses), ...existingClusterCheckSteps(input)];

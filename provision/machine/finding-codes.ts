@@ -35,6 +35,18 @@ export const PLANNING_FINDING_CODES = {
     meaning: "the node runs from a different disk than the one in install.disk",
     hint: "boot the live system to install onto that disk, or fix install.disk",
   },
+  "other-installation": {
+    meaning: "a disk that the installation does not write contains another Corium installation",
+    hint: "disconnect or erase that disk, because the machine may boot it instead of the new installation",
+  },
+  "not-inspected": {
+    meaning: "the machine's disks, network or OS image could not be read, so nothing can be planned",
+    hint: "the message names what failed; the first boot would fail in the same way",
+  },
+  "secret-invalid": {
+    meaning: "a secret that was sent with the document is not valid for the field that reads it",
+    hint: "check that the right file was given for this secret",
+  },
   "system-array": {
     meaning: "an array in the document has the same name as one of the system mirror's arrays",
     hint: "choose another name",

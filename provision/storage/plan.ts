@@ -7,7 +7,7 @@ import { findReplacementDisk } from "../../config/replaced-disks.ts";
 import type { DeviceRef, DiskSpec, RaidSpec } from "../../config/document.ts";
 import { describeDisk, describeDiskIdentity } from "../../disks/describe.ts";
 import { buildFilesystemLabel } from "../../disks/label.ts";
-import { lintDisksClaimedByDocument } from "../../disks/lint.ts";
+import { type DiskClaim, lintDisksClaimedByDocument } from "../../disks/lint.ts";
 import type { DiskMountStep } from "../../disks/model.ts";
 import { compareMountDepth } from "../../disks/mount.ts";
 import { planFilesystemStep, diskToStepTargetDevice } from "../../disks/plan.ts";
@@ -41,6 +41,8 @@ export interface StoragePlan {
   readonly findings: readonly Finding[];
   /** The ownership records to save after the steps have run, and not before. */
   readonly owned: readonly OwnedStorage[];
+  /** The disks that the document selects, even if the plan is refused. */
+  readonly claims: readonly DiskClaim[];
 }
 
 export function planStorage(originalInput: StoragePlanInput): StoragePlan {
@@ -57,18 +59,16 @@ export function planStorage(originalInput: StoragePlanInput): StoragePlan {
   parts.push(...document.luks.map((spec, index) => planLuksVolume(spec, `luks[${index}]`, arrays, input)));
   const mounts = parts.flatMap((part) => part.mounts).toSorted((a, b) => compareMountDepth(a.point, b.point));
   const stale = findStaleMounts(written, mounts);
+  const claims = parts.flatMap((part) => part.claims);
   const findings = [
     ...lintUnsupportedSections(document),
     ...lintMountPointsEmpty(input),
     ...lintStaleK0sMounts(stale, hasK0sRecord),
     ...parts.flatMap((part) => part.findings),
-    ...lintDisksClaimedByDocument(
-      parts.flatMap((part) => part.claims),
-      inventory,
-    ),
+    ...lintDisksClaimedByDocument(claims, inventory),
     ...lintDuplicateUuids(parts, inventory),
   ];
-  if (hasErrors(findings)) return { steps: [], findings, owned: [] };
+  if (hasErrors(findings)) return { steps: [], findings, owned: [], claims };
   return {
     steps: [
       ...planUnmountSteps(stale),
@@ -80,6 +80,7 @@ export function planStorage(originalInput: StoragePlanInput): StoragePlan {
     ],
     findings,
     owned: parts.flatMap((part) => part.owned),
+    claims,
   };
 }
 

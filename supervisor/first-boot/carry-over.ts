@@ -10,6 +10,8 @@ import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { openState } from "../../state/open.ts";
 import { listInterruptedOperations, getOperationHandle } from "../../state/runner.ts";
+import { NETWORKD_DIRECTORY } from "../../provision/network/render.ts";
+import { WIREGUARD_KEY_DIRECTORY } from "../../wireguard/render.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
 export interface InstallStateCopyOptions {
@@ -48,6 +50,16 @@ export function createLiveStateCopier({
       if (result.exitCode !== 0) return fail("carry-over", `${argv[0]} failed: ${result.stderr.trim()}`);
     }
     return ok(undefined);
+  }
+
+  /** Copies the keys that were generated before the installation, because the peers' documents already name them. */
+  async function copyOverlayKeys(root: string): Promise<Result<void, AppError>> {
+    const { path } = WIREGUARD_KEY_DIRECTORY;
+    const stat = await files.stat(path);
+    if (!stat.ok || stat.value === null) return stat.ok ? ok(undefined) : stat;
+    // Every boot copies the parent's mode to /etc. With this process's umask, networkd could not read its directory.
+    const created = await files.mkdir(`${root}${NETWORKD_DIRECTORY}`, { mode: 0o755 });
+    return created.ok ? copyTree(path, `${root}${path}`) : created;
   }
 
   /**
@@ -106,6 +118,8 @@ export function createLiveStateCopier({
         const copied = await copyTree(from, to);
         if (!copied.ok) return copied;
       }
+      const keys = await copyOverlayKeys(root);
+      if (!keys.ok) return keys;
       const document = await files.write(`${root}/etc/corium/config.yaml`, documentText, { mode: 0o600 });
       if (!document.ok) return document;
       const database = await copyDatabase(root, step.installation);

@@ -2,6 +2,7 @@
  * Installs the live system onto the disk that the document names and reboots from it. A live system never becomes a
  * node itself.
  */
+import type { Document } from "../../config/document.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -146,7 +147,7 @@ async function persistSiteCa({ host, boot, cmdline }: BootstrapServices): Promis
 
 export async function inspectAndPlanInstall(
   services: Pick<BootstrapServices, "host" | "state" | "version" | "cmdline" | "boot" | "readInventory">,
-  { document, found }: ValidatedBootstrapDocument,
+  { document, found }: { readonly document: Document; readonly found: { readonly sha256: string } },
 ): Promise<Result<InstallPlan, AppError>> {
   const { host, state, version, cmdline } = services;
   const image = await readLiveImage(services);

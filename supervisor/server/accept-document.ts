@@ -5,6 +5,15 @@ import { problem, type ErrorResponse, formatErrorForResponse } from "./problem.t
 import type { ApiServices } from "./services.ts";
 
 /**
+ * Returns true while bootstrap is changing the machine. A live system that has finished installing counts too, because
+ * it is about to reboot and lose whatever it is given.
+ */
+export async function isProvisioning({ bootstrap, install }: ApiServices): Promise<boolean> {
+  const state = await bootstrap.settled();
+  return state === "running" || (state === "done" && install !== undefined);
+}
+
+/**
  * Writes the document where bootstrap looks first, and starts bootstrap. Returns the error response, or undefined on
  * success.
  */
@@ -16,7 +25,7 @@ export async function acceptFirstBootDocument(
   secrets: SecretChange = {},
 ): Promise<ErrorResponse | undefined> {
   const { state, host, paths, bootstrap } = services;
-  if ((await bootstrap.settled()) === "running") {
+  if (await isProvisioning(services)) {
     const operation = state.operations.running()?.id;
     const hint = Object.keys(secrets).length === 0 ? "" : "; to send only secrets now, omit the document";
     return problem(409, `the node is being provisioned; wait until provisioning finishes or fails${hint}`, {

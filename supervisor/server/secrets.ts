@@ -13,13 +13,14 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import { appError } from "../../lib/core/app-error.ts";
 import { findMissingSecrets, snapshotSecrets, storeSecrets } from "../../provision/machine/store-secrets.ts";
 import type { ApplyAnswer } from "../../api/wire.ts";
+import { isProvisioning } from "./accept-document.ts";
 import { problem, type ErrorResponse, formatErrorForResponse } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 import { overlayKeyPathsByField } from "../../wireguard/render.ts";
 import { isPasswordFieldChanged, isOutboundPasswordField } from "../../provision/outbound/passwords.ts";
 
 export const requestSecretsSchema = z.record(z.string(), z.string()).meta({
-  description: `Secrets by name. Each is stored as a file under ${NODE_SECRETS_DIRECTORY} for the document to refer to, and is never returned by the API.`,
+  description: `Secrets by name. Each is stored as a file under ${NODE_SECRETS_DIRECTORY} for the document to refer to, and is never returned by the API, except for the VRRP password.`,
 });
 
 const OPERATOR_CA = "api.operatorCA";
@@ -48,7 +49,7 @@ export async function storeSecretsWithoutDocument(
   const answer = { fields: [], restarted: [], files: [], consequences: [], warnings: [], secrets: names };
   if (isDryRun) return { ...answer, status: "planned" };
   // The installer may already have copied the secrets to the disk.
-  if (services.install !== undefined && (await bootstrap.settled()) === "running") {
+  if (services.install !== undefined && (await isProvisioning(services))) {
     const error = "the installation is running; send the secrets after the node has rebooted from its disk";
     return problem(409, error, { reason: "busy" });
   }

@@ -40,6 +40,7 @@ import { postponeInterruptedChangeRecovery, recoverInterruptedChanges } from "..
 import { createBootstrapControl } from "../node/bootstrap-control.ts";
 import { createStatusCollectors } from "../status/collectors.ts";
 import { createInstallPreflight } from "../first-boot/installer.ts";
+import { createFirstBootPlanner } from "../first-boot/preview.ts";
 import { createDiskIdentityReader } from "../node/disk-identities.ts";
 import { tryReadBootFacts, readHostnameAndOsInfo } from "../node/machine.ts";
 import { warnAboutOtherInstallations } from "../node/other-systems.ts";
@@ -271,6 +272,9 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     ...(boot?.mode === "live" && options.isNode
       ? { install: createInstallPreflight({ host, state, version, boot, readInventory: inventoryOf }) }
       : {}),
+    ...(options.isNode && {
+      planFirstBoot: createFirstBootPlanner({ ...gate, boot: boot ?? { mode: "disk" }, readInventory: inventoryOf }),
+    }),
     diskMove,
     upgrades,
     isInstalled: upgrades !== undefined,

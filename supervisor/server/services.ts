@@ -13,6 +13,7 @@ import type { RecordedLuksVolume } from "../../luks/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { BackupDependencies } from "../backup/model.ts";
 import type { InstallPreflight } from "../first-boot/installer.ts";
+import type { FirstBootPlanner } from "../first-boot/preview.ts";
 import type { RaidArrayService } from "../watches/array-service.ts";
 import type { DiskMoveBetweenMachines } from "../node/machine-change-hold.ts";
 import type { UnfinishedJoinWatcher } from "../watches/unfinished-join-watch.ts";
@@ -45,6 +46,8 @@ export interface ApiServices {
   readonly apply: ApplyService;
   /** Present only on the live system. */
   readonly install?: InstallPreflight;
+  /** Present only on a node. Elsewhere the disks and the network belong to the host. */
+  readonly planFirstBoot?: FirstBootPlanner;
   /** Present on a system that booted from its disk. */
   readonly upgrades?: UpgradeService | undefined;
   /** The system booted from its disk. Otherwise /var is in memory or belongs to the host. */

@@ -36,7 +36,7 @@ export interface AddedDisk {
   readonly isOverwritten: boolean;
 }
 
-export interface StorageAdditionPlan extends StoragePlan {
+export interface StorageAdditionPlan extends Omit<StoragePlan, "claims"> {
   readonly disks: readonly AddedDisk[];
 }
 

@@ -13,6 +13,7 @@ import { DISK_ROUTES } from "./disks.ts";
 import { EVENT_ROUTES } from "./events.ts";
 import { UNFENCE_CONTROLLER_ROUTES } from "./fencing.ts";
 import { CNI_HANDOVER_ROUTES } from "./handover.ts";
+import { HA_PASSWORD_ROUTES } from "./ha-password.ts";
 import { IMAGE_BUNDLE_ROUTES } from "./images.ts";
 import { INSTALL_ROUTES } from "./install.ts";
 import { POWER_ROUTES } from "./lifecycle.ts";
@@ -22,6 +23,7 @@ import { METRICS_ROUTES } from "./metrics.ts";
 import { RECORD_MACHINE_MOVE_ROUTES } from "./moved.ts";
 import { OPENAPI_ROUTE } from "./openapi.ts";
 import { OPERATION_ROUTES } from "./operations.ts";
+import { OVERLAY_KEY_ROUTES } from "./overlay-key.ts";
 import { REGISTRY_LOGIN_ROUTES } from "./registries.ts";
 import { REMOVE_NODE_ROUTES } from "./remove-node.ts";
 import { RESET_ROUTES } from "./reset.ts";
@@ -60,6 +62,8 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...CNI_HANDOVER_ROUTES,
   ...ADDON_ROUTES,
   ...CLUSTER_CREDENTIAL_ROUTES,
+  ...HA_PASSWORD_ROUTES,
+  ...OVERLAY_KEY_ROUTES,
   ...BACKUP_ROUTES,
   ...RESET_ROUTES,
   ...RESTORE_ROUTES,

@@ -10,6 +10,7 @@ import { err, ok, type Result } from "../../../lib/core/result.ts";
 import type { ApplyAnswer } from "../../../api/wire.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { acceptFirstBootDocument } from "../accept-document.ts";
+import { describeFirstBootConsequence, explainMissingInstall, previewFirstBoot } from "../first-boot-plan.ts";
 import { matchesIfNoneMatch, parseEntityTags } from "../etag.ts";
 import { jsonResponse, problem, ErrorResponse, refusalToResponse, formatErrorForResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut } from "../address-filter.ts";
@@ -191,30 +192,33 @@ async function acceptBeforeBootstrap(
 ): Promise<RouteResult<"applyConfig">> {
   const { services, requester } = context;
   const { findings, document } = services.config.parse(text);
+  if (document === undefined) return invalidDocumentProblem(findings);
   const lockOut = refuseIfCallerLockedOut(document, context.requestContext);
   if (lockOut !== undefined) return lockOut;
-  const consequence =
-    document?.role === undefined
-      ? "the document has no role, so the node keeps waiting for one"
-      : `the node takes the role ${document.role} in cluster ${document.cluster.name}`;
   const response: ApplyAnswer = {
     status: isDryRun ? "planned" : "applied",
-    ...(document?.role === undefined ? {} : { role: document.role }),
+    ...(document.role === undefined ? {} : { role: document.role }),
     fields: [],
     restarted: [],
     files: [],
-    consequences: [consequence],
+    consequences: [describeFirstBootConsequence(services, document)],
     warnings: findings,
   };
   const { secrets = {} } = context.body;
   if (isDryRun)
     return jsonResponse(200, {
       ...response,
-      ...(document === undefined ? {} : await findMissingSecretsForApply(services, document)),
+      ...(await findMissingSecretsForApply(services, document)),
+      ...(await previewFirstBoot(services, document, secrets)),
     });
   const refused = await acceptFirstBootDocument(services, text, requester, "apply", secrets);
+  if (refused !== undefined) return refused;
   const names = Object.keys(secrets);
-  return refused ?? jsonResponse(200, names.length === 0 ? response : { ...response, secrets: names });
+  return jsonResponse(200, {
+    ...response,
+    ...(names.length === 0 ? {} : { secrets: names }),
+    ...(await explainMissingInstall(services, document)),
+  });
 }
 
 /**

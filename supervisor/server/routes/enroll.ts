@@ -15,10 +15,12 @@ import type { Requester } from "../../../state/model.ts";
 import { describeRequester } from "../../../state/requester.ts";
 import { recordWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import { isAwaitingClaimAfterReKey } from "../../node/re-key.ts";
+import { isProvisioning } from "../accept-document.ts";
 import { validateBody, readJsonBody } from "../body.ts";
 import { setClockFromEnrollingClient, CLIENT_TIME_HEADER } from "../clock.ts";
 import type { EnrollAnswer } from "../../../api/wire.ts";
 import type { ClaimCodeVerifier } from "../enrollment.ts";
+import { explainMissingInstall } from "../first-boot-plan.ts";
 import type { RequestContext } from "../http-server.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
@@ -167,7 +169,7 @@ async function claimNode(
     };
     return problem(400, formatErrorForResponse(authority.error), { reason: code, problems: [finding] });
   }
-  if (body.document !== undefined && (await services.bootstrap.settled()) === "running") {
+  if (body.document !== undefined && (await isProvisioning(services))) {
     return problem(
       409,
       "this node is being provisioned; claim it without a document, or wait until provisioning finishes or fails",
@@ -240,6 +242,7 @@ async function claimNode(
     enrolled: true,
     operatorCA: fingerprint,
     ...(operation === undefined ? {} : { operation }),
+    ...(sentDocument.value === undefined ? {} : await explainMissingInstall(services, sentDocument.value)),
   };
   return jsonResponse(200, response);
 }

@@ -1,0 +1,38 @@
+import { expect, test } from "bun:test";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { ok } from "../../lib/core/result.ts";
+import { createRealHost } from "../../lib/host/real.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { overlayPrivateKeyPath, WIREGUARD_KEY_DIRECTORY } from "../../wireguard/render.ts";
+import { createLiveStateCopier } from "./carry-over.ts";
+
+test("the installer copies overlay keys to a place that networkd can read", async () => {
+  const directory = mkdtempSync(`${tmpdir()}/carry-over-`);
+  const [live, disk] = [`${directory}/live`, `${directory}/disk`];
+  const inLive = (path: string): string => (path.startsWith("/etc/") ? `${live}${path}` : path);
+  const real = createRealHost();
+  const stat: typeof real.files.stat = (path) => real.files.stat(inLive(path));
+  // The bootstrap unit has UMask=0077.
+  const exec: typeof real.exec = ({ argv }) =>
+    real.exec({
+      argv: argv[0] === "sync" ? ["true"] : ["sh", "-c", 'umask 077; exec "$@"', "sh", ...argv.map(inLive)],
+    });
+  try {
+    mkdirSync(inLive(WIREGUARD_KEY_DIRECTORY.path), { recursive: true });
+    writeFileSync(inLive(overlayPrivateKeyPath("wg0")), "key\n");
+    const copier = createLiveStateCopier({
+      host: { ...real, exec, files: { ...real.files, stat } },
+      stateDir: live,
+      snapshotTo: (path) => createInMemoryState().snapshotTo(path),
+      documentText: "",
+      operation: "o",
+    });
+    const step = { installation: "i" } as Parameters<typeof copier.copy>[1];
+    expect(await copier.copy(disk, step)).toEqual(ok(undefined));
+    expect(readFileSync(`${disk}${overlayPrivateKeyPath("wg0")}`, "utf8")).toBe("key\n");
+    expect(statSync(`${disk}/etc/systemd/network`).mode & 0o777).toBe(0o755);
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+});

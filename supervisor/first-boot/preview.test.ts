@@ -1,0 +1,244 @@
+import { describe, expect, test } from "bun:test";
+import type { ApplyAnswer, EnrollAnswer, FirstBootPlan } from "../../api/wire.ts";
+import { parseDocument } from "../../config/load.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import type { Disk } from "../../lib/core/disk.ts";
+import { ok } from "../../lib/core/result.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { createOperatorCa } from "../../lib/pki/issue.ts";
+import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
+import { beginOperation } from "../../state/runner.ts";
+import { fakeApi, readFakeClaimCode } from "../../test/support/fake-api.ts";
+import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
+import { recordWipeOwnConsent } from "../node/wipe-own-consent.ts";
+import { createInstallPreflight } from "./installer.ts";
+import { createFirstBootPlanner } from "./preview.ts";
+
+const GIB = 1024 ** 3;
+const IMAGE = "/run/corium/medium/corium";
+const LIVE = { mode: "live", rootHash: "a".repeat(64), image: { directory: IMAGE, hashOffsetBytes: 4096 } } as const;
+
+const disk = (serial: string, more: Partial<Disk> = {}): Disk => ({
+  path: `/dev/vd${serial.toLowerCase()}`,
+  links: [],
+  identity: { serial, model: "QEMU", sizeBytes: more.sizeBytes ?? 16 * GIB },
+  sizeBytes: 16 * GIB,
+  logicalSectorBytes: 512,
+  physicalSectorBytes: 512,
+  bus: "virtio",
+  type: "ssd",
+  isRemovable: false,
+  isReadOnly: false,
+  partitions: [],
+  signatures: [],
+  users: [],
+  isBootMedium: false,
+  isSystemDisk: false,
+  ...more,
+});
+const withExt4 = (serial: string, label = "old"): Disk =>
+  disk(serial, {
+    signatures: [{ type: "ext4", device: disk(serial).path, where: "the whole disk", uuid: `uuid-${serial}`, label }],
+  });
+const withCorium = (serial: string): Disk =>
+  disk(serial, {
+    partitions: SYSTEM_PARTITIONS.map(({ number, name }) => ({
+      path: `${disk(serial).path}${number}`,
+      number,
+      sizeBytes: GIB,
+      label: name,
+    })),
+  });
+
+async function machineWith(mode: "live" | "disk", disks: readonly Disk[] | "unreadable") {
+  const machine = createFirstBootMachine(undefined, {
+    [`${IMAGE}/root.img`]: "x".repeat(8192),
+    [`${IMAGE}/vmlinuz`]: "k",
+    [`${IMAGE}/initrd`]: "i",
+  });
+  const services = createFakeBootstrapServices(machine, {
+    boot: mode === "live" ? LIVE : { mode },
+    readInventory: async () =>
+      disks === "unreadable" ? fail("lsblk", "lsblk failed") : ok({ disks, arrays: [], unknown: [] }),
+  });
+  const api = await fakeApi({
+    state: machine.state,
+    planFirstBoot: createFirstBootPlanner(services),
+    ...(mode === "live" && { install: createInstallPreflight(services) }),
+  });
+  const plan = async (document: string, secrets?: Record<string, string>): Promise<FirstBootPlan> => {
+    const response = await api.call("POST", "/v1/config?dryRun=true", { json: { document, secrets } });
+    const { firstBoot } = response.json as unknown as ApplyAnswer;
+    if (firstBoot === undefined) throw new Error(`no plan: ${response.text}`);
+    return firstBoot;
+  };
+  return { machine, api, plan };
+}
+
+const disksOf = ({ disks }: FirstBootPlan) => disks.map(({ serial, use, effect }) => `${serial}: ${use}: ${effect}`);
+const problemsOf = ({ problems }: FirstBootPlan) => problems.map(({ code, path }) => `${code} ${path}`);
+const INSTALL_ON_A = "role: single\ninstall: {disk: {serial: A}}\n";
+
+describe("a dry run on a live system", () => {
+  test("lists every disk of the installation and of the first boot, and writes nothing", async () => {
+    const { machine, api, plan } = await machineWith("live", [
+      ...[..."ACDFGH"].map((serial) => disk(serial)),
+      withExt4("B"),
+      withExt4("E"),
+      withExt4("K", "corium-kept"),
+    ]);
+    const files = machine.host.paths("/");
+    const planned = await plan(`role: single
+install: {disk: {serial: A}, mirror: {serial: B}, wipe: true}
+disks:
+  - {name: logs, device: {serial: E}, mountPoint: /srv/logs, wipe: true}
+  - {name: kept, device: {serial: K}, mountPoint: /srv/kept, wipe: true}
+raid: [{name: data, level: 1, devices: [{serial: C}, {serial: D}], spares: [{serial: F}], filesystem: none}]
+luks:
+  - {name: vault, device: /dev/md/data, unlock: passphrase, passphrase: correct horse battery, mountPoint: /srv/vault}
+  - {name: safe, device: {serial: G}, unlock: passphrase, passphrase: correct horse battery, mountPoint: /srv/safe}
+`);
+    expect(planned).toMatchObject({ isLive: true, willInstall: true, problems: [] });
+    expect(disksOf(planned)).toEqual([
+      "A: system: blank",
+      "B: system mirror: erased",
+      "E: data disk logs at /srv/logs: erased",
+      "K: data disk kept at /srv/kept: reused",
+      "C: member of RAID 1 array data, with encrypted volume vault at /srv/vault: blank",
+      "D: member of RAID 1 array data, with encrypted volume vault at /srv/vault: blank",
+      "F: spare of RAID 1 array data, with encrypted volume vault at /srv/vault: blank",
+      "G: encrypted volume safe at /srv/safe: blank",
+    ]);
+    expect(planned.disks[1]).toMatchObject({
+      device: "/dev/vdb",
+      description: "/dev/vdb (QEMU, serial B, 16 GiB)",
+      content: 'ext4 "old" on the whole disk',
+    });
+    expect([machine.host.paths("/"), machine.destroyed, api.pokes.count]).toEqual([files, [], 0]);
+    expect([machine.state.documents.list(), machine.state.journal.intents()]).toEqual([[], []]);
+  });
+
+  test("resolves a data disk's selector among the disks that the installation leaves", async () => {
+    const { plan } = await machineWith("live", [disk("A"), disk("B")]);
+    const planned = await plan(`${INSTALL_ON_A}disks: [{name: data, device: {type: ssd}, mountPoint: /srv/data}]\n`);
+    expect([disksOf(planned), planned.problems]).toEqual([
+      ["A: system: blank", "B: data disk data at /srv/data: blank"],
+      [],
+    ]);
+  });
+
+  test.each([
+    ["install: {disk: {serial: Z}}", ["disk-not-found install.disk"]],
+    ["install: {disk: {type: ssd}}", ["disk-ambiguous install.disk"]],
+    ["install: {disk: {serial: B}}", ["holds-data install.disk"]],
+    [
+      "install: {disk: {serial: A}}\ndisks: [{name: d, device: {type: nvme}, mountPoint: /srv/d}]",
+      ["claimed-twice disks[0].device"],
+    ],
+    [
+      "install: {disk: {serial: A}}\ndisks: [{name: d, device: {serial: B}, mountPoint: /srv/d}]\nlinks: [{match: eth9, dhcp4: true}]",
+      ["no-card links[0].match", "holds-data disks[0].device"],
+    ],
+  ])("reports why %j would be refused", async (text, expected) => {
+    const { plan } = await machineWith("live", [disk("A", { type: "nvme" }), withExt4("B"), disk("C")]);
+    expect(problemsOf(await plan(`role: single\n${text}\n`))).toEqual(expected);
+  });
+
+  test("shows an installed Corium as erased only with wipe and --wipe-own", async () => {
+    const { machine, plan } = await machineWith("live", [withCorium("A")]);
+    const text = "role: single\ninstall: {disk: {serial: A}, wipe: true}\n";
+    const refused = await plan(text);
+    expect([disksOf(refused), problemsOf(refused)]).toEqual([["A: system: refused"], ["installed install.disk"]]);
+    recordWipeOwnConsent(machine.state, { atMs: 1, by: "ann" });
+    const erased = await plan(text);
+    expect([erased.disks[0]?.content, disksOf(erased), erased.problems]).toEqual([
+      "a Corium installation",
+      ["A: system: erased"],
+      [],
+    ]);
+  });
+
+  test("warns about a Corium installation that stays on another disk", async () => {
+    const { plan } = await machineWith("live", [disk("A"), withCorium("B")]);
+    const planned = await plan(INSTALL_ON_A);
+    expect([planned.problems, planned.warnings.map(({ code }) => code)]).toEqual([[], ["other-installation"]]);
+  });
+
+  test("does not inspect a machine that is being installed", async () => {
+    const { machine, api, plan } = await machineWith("live", "unreadable");
+    api.bootstrap = "running";
+    expect(problemsOf(await plan(INSTALL_ON_A))).toEqual(["not-inspected "]);
+    beginOperation({ ...machine, version: "1" }, "install", { kind: "document" });
+    expect(await plan(INSTALL_ON_A)).toMatchObject({ isProvisioning: true, problems: [] });
+  });
+});
+
+describe("a document without install on a live system", () => {
+  const disks = [disk("A", { sizeBytes: 500 * GIB }), disk("B"), withExt4("C"), disk("D", { sizeBytes: GIB })];
+
+  test("gets the disks and a valid line for the smallest blank one that fits", async () => {
+    const planned = await (await machineWith("live", disks)).plan("role: single\n");
+    expect(planned).toMatchObject({ isLive: true, willInstall: false, disks: [], problems: [] });
+    expect([planned.availableDisks?.length, planned.installHint]).toEqual([4, "install: { disk: { serial: B } }"]);
+    expect(parseDocument(`role: single\n${planned.installHint}\n`, { nowMs: 0 }).findings).toEqual([]);
+  });
+
+  test("gets no line that would erase data", async () => {
+    const planned = await (await machineWith("live", [withExt4("C"), withCorium("E")])).plan("role: single\n");
+    expect(planned.installHint).toBeUndefined();
+  });
+
+  test("is accepted by a claim and by an apply, whose responses say that nothing is installed", async () => {
+    const { api } = await machineWith("live", disks);
+    const ca = await createOperatorCa({ commonName: "ops", nowMs: api.fake.clock.nowMs(), random: realRandom });
+    const json = { code: readFakeClaimCode(api.fake), operatorCA: ca.certificate, document: "role: single\n" };
+    const enrolled = await api.call("POST", "/v1/enroll", { json, as: { kind: "unclaimed" } });
+    expect((enrolled.json as unknown as EnrollAnswer).firstBoot).toMatchObject({ isLive: true, willInstall: false });
+    const applied = await api.call("POST", "/v1/config", { json: { document: "role: single\n" } });
+    expect(applied.json).toMatchObject({
+      status: "applied",
+      consequences: ["the machine keeps waiting for a document with an install section"],
+      firstBoot: { willInstall: false },
+    });
+  });
+});
+
+describe("a dry run on an installed node that has no document yet", () => {
+  const HA = "role: controller\ncluster: {endpoint: 192.168.1.100}\njoin: {tokenFrom: {file: /t}}\n";
+  const ha = (link: string) =>
+    `ha: {enabled: true, virtualIP: 192.168.1.100/24, interface: ${link}, authPassFrom: {file: /etc/corium/secrets/vrrp}}\n`;
+
+  test("lists the data disks, and never the system disk", async () => {
+    const { plan } = await machineWith("disk", [disk("A", { isSystemDisk: true }), withExt4("B")]);
+    const planned = await plan(`${INSTALL_ON_A}disks: [{name: d, device: {serial: B}, mountPoint: /srv/d}]\n`);
+    expect(planned).toMatchObject({ isLive: false, willInstall: false });
+    expect(disksOf(planned)).toEqual(["B: data disk d at /srv/d: refused"]);
+  });
+
+  test("has no problem on a machine without disks", async () => {
+    const { plan } = await machineWith("disk", []);
+    expect(await plan(INSTALL_ON_A)).toEqual({
+      isLive: false,
+      willInstall: false,
+      disks: [],
+      problems: [],
+      warnings: [],
+    });
+  });
+
+  test("reports an invalid secret that comes with the document, without showing it", async () => {
+    const { plan } = await machineWith("disk", []);
+    expect((await plan(HA + ha("eth0"), { vrrp: "hunter2" })).problems).toEqual([]);
+    const planned = await plan(HA + ha("eth0"), { vrrp: "much-too-long" });
+    expect(problemsOf(planned)).toEqual(["secret-invalid ha.authPassFrom"]);
+    expect(JSON.stringify(planned)).not.toContain("much-too-long");
+  });
+
+  test("only warns about a virtual IP on a VLAN that has no lease yet", async () => {
+    const { plan } = await machineWith("disk", []);
+    const links = "links: [{match: eth0, dhcp4: true}, {name: v7, vlan: {id: 7, link: eth0}, dhcp4: true}]\n";
+    const planned = await plan(HA + ha("v7") + links);
+    expect(planned.warnings.map(({ code }) => code)).toContain("vip-off-subnet");
+    expect(planned.problems.map(({ code }) => code)).not.toContain("vip-off-subnet");
+  });
+});

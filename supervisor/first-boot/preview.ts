@@ -1,0 +1,161 @@
+/**
+ * Tells what a document would do to a machine that is not in service yet. It runs the planners of the installation and
+ * of the first boot, and changes nothing.
+ */
+import type { FirstBootPlan } from "../../api/wire.ts";
+import type { Document } from "../../config/document.ts";
+import { secretNameFromPath } from "../../config/secret-files.ts";
+import { checkResolvedSecret, listSecretFields, type SecretField } from "../../config/secrets.ts";
+import { type AppError, formatError } from "../../lib/core/app-error.ts";
+import type { Finding } from "../../lib/core/finding.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { Secret } from "../../lib/core/secret.ts";
+import {
+  findInstallTargets,
+  lintOtherInstallations,
+  listDataDisks,
+  listSystemDisks,
+  predictInventoryAfterInstall,
+  suggestInstallLine,
+} from "../../provision/first-boot/disk-plan.ts";
+import type { BootstrapServices } from "./bootstrap-services.ts";
+import { inspectAndPlanBootstrap } from "./bootstrap.ts";
+import { inspectAndPlanInstall } from "./install.ts";
+import { createInstallPreflight } from "./installer.ts";
+
+type PreviewServices = Pick<BootstrapServices, "host" | "state" | "paths" | "version" | "boot" | "readInventory">;
+type SecretsByName = Readonly<Record<string, string>>;
+
+/** `secrets` are those that come with the document. The plan treats them as stored. */
+export type FirstBootPlanner = (document: Document, secrets: SecretsByName) => Promise<FirstBootPlan>;
+
+interface Preview extends Pick<FirstBootPlan, "disks" | "availableDisks" | "installHint"> {
+  readonly findings: readonly Finding[];
+}
+
+export function createFirstBootPlanner(services: PreviewServices): FirstBootPlanner {
+  const isLive = services.boot.mode === "live";
+  return async (document, secrets) => {
+    const willInstall = isLive && document.install !== undefined;
+    const previewed = await (willInstall
+      ? previewInstall(services, document, secrets)
+      : isLive
+        ? previewAvailableDisks(services)
+        : previewBootstrap(services, document, secrets));
+    const { findings, ...disks } = previewed.ok ? previewed.value : toFailedPreview(previewed.error);
+    return {
+      isLive,
+      willInstall,
+      ...disks,
+      problems: findings.filter(({ severity }) => severity === "error"),
+      warnings: findings.filter(({ severity }) => severity === "warning"),
+    };
+  };
+}
+
+/** Bootstrap inspects the machine in the same way, so it would fail too. */
+function toFailedPreview(error: AppError): Preview {
+  const [first = "", ...details] = formatError(error).split("\n");
+  const message = `failed to inspect the machine: ${first}`;
+  return { disks: [], findings: [{ severity: "error", code: "not-inspected", path: "", message, details }] };
+}
+
+async function previewAvailableDisks(services: PreviewServices): Promise<Result<Preview, AppError>> {
+  const offers = await createInstallPreflight(services).offers();
+  if (!offers.ok) return offers;
+  const availableDisks = offers.value.disks;
+  const installHint = suggestInstallLine(availableDisks);
+  return ok({ disks: [], findings: [], availableDisks, ...(installHint === undefined ? {} : { installHint }) });
+}
+
+async function previewInstall(
+  services: PreviewServices,
+  document: Document,
+  secrets: SecretsByName,
+): Promise<Result<Preview, AppError>> {
+  const inventory = await services.readInventory();
+  if (!inventory.ok) return inventory;
+  const cmdline = await services.host.files.readText("/proc/cmdline", { maxBytes: 65_536 });
+  const install = await inspectAndPlanInstall(
+    { ...services, cmdline: cmdline.ok ? cmdline.value.trim() : "", readInventory: async () => inventory },
+    { document, found: { sha256: "" } },
+  );
+  if (!install.ok) return install;
+  const targets = findInstallTargets(document, inventory.value);
+  const readInventory = async () => ok(predictInventoryAfterInstall(inventory.value, targets));
+  const bootstrap = await previewBootstrap({ ...services, readInventory }, document, secrets);
+  if (!bootstrap.ok) return bootstrap;
+  const { findings } = install.value;
+  const disks = [...listSystemDisks(targets, findings), ...bootstrap.value.disks];
+  // The installer's finding about a field is the cause, and the first boot's finding about it would only be the effect.
+  const later = bootstrap.value.findings.filter(({ path }) => !findings.some((earlier) => earlier.path === path));
+  return ok({ disks, findings: [...findings, ...lintOtherInstallations(inventory.value, disks), ...later] });
+}
+
+async function previewBootstrap(
+  services: PreviewServices,
+  document: Document,
+  given: SecretsByName,
+): Promise<Result<Preview, AppError>> {
+  // Without a role the node only waits, and touches no data disk.
+  if (document.role === undefined) return ok({ disks: [], findings: [] });
+  const fields = listSecretFields(document);
+  const secrets = await Promise.all(fields.map((field) => withLocalValue(services, field, given)));
+  const planned = await inspectAndPlanBootstrap(services, document, "", secrets, { isDry: true });
+  if (!planned.ok) return planned;
+  const { plan } = planned.value;
+  const invalidSecrets = fields.flatMap((field) => lintGivenSecret(services, document, field, given));
+  return ok({
+    disks: listDataDisks(document, plan),
+    findings: [...plan.findings.map((finding) => allowForUnknownLease(document, finding)), ...invalidSecrets],
+  });
+}
+
+function findGivenSecret({ path, source }: SecretField, given: SecretsByName): Secret | undefined {
+  const name = secretNameFromPath(source?.file ?? "");
+  return name !== undefined && Object.hasOwn(given, name) ? new Secret(path, given[name] ?? "") : undefined;
+}
+
+/**
+ * Adds the value of a passphrase that is in a file, because it decides whether an existing volume is reused. A URL is
+ * never fetched, because a server may provide a secret only once.
+ */
+async function withLocalValue(
+  { host }: PreviewServices,
+  field: SecretField,
+  given: SecretsByName,
+): Promise<SecretField> {
+  const file = field.source?.file;
+  if (file === undefined || !field.path.startsWith("luks[")) return field;
+  const sent = findGivenSecret(field, given);
+  if (sent !== undefined) return { path: field.path, inline: sent };
+  const stored = await host.files.readText(file, { maxBytes: 1_048_576 });
+  return stored.ok ? { path: field.path, inline: new Secret(field.path, stored.value) } : field;
+}
+
+function lintGivenSecret(
+  { host }: PreviewServices,
+  { role }: Document,
+  field: SecretField,
+  given: SecretsByName,
+): Finding[] {
+  const secret = findGivenSecret(field, given);
+  const context = { ...(role === undefined ? {} : { role }), nowMs: host.clock.nowMs() };
+  const checked = secret === undefined ? undefined : checkResolvedSecret(field.path, secret, context);
+  if (checked?.ok !== false) return [];
+  const { message, hint } = checked.error;
+  return [
+    { severity: "error", code: "secret-invalid", path: field.path, message, ...(hint !== undefined && { hint }) },
+  ];
+}
+
+/** A new bond or VLAN gets its DHCP lease only at the first boot, so its subnet and its route cannot be checked yet. */
+function allowForUnknownLease({ links = [] }: Document, finding: Finding): Finding {
+  const isLeaseUnknown = links.some(({ match, dhcp4, dhcp6 }) => match === undefined && (dhcp4 || dhcp6));
+  if (!isLeaseUnknown || !["vip-off-subnet", "no-link"].includes(finding.code)) return finding;
+  return {
+    ...finding,
+    severity: "warning",
+    hint: "the first boot checks this again, once the links have their leases",
+  };
+}
