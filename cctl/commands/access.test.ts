@@ -105,12 +105,72 @@ test("writes a file with mode 0600, and refuses an existing file before creating
 });
 
 describe("worker-config", () => {
+  const NO_INSTALL =
+    "the document has no install section, so a machine that runs from the ISO will not install; to name its disk, pass --install-disk, such as --install-disk type=nvme\n";
+  const INSTALLS_TO_NVME =
+    "the worker installs to the blank disk that matches {type: nvme}; to name another, pass --install-disk\n";
+
+  test.each([
+    ["{disk: {type: nvme, serial: S1}, wipe: true}", "", { disk: { type: "nvme" } }],
+    ["{disk: {type: nvme}, mirror: {type: ssd, serial: S2}}", "", { disk: { type: "nvme" }, mirror: { type: "ssd" } }],
+    ["{disk: {type: nvme, serial: S1}, mirror: {type: nvme, serial: S2}}", "", undefined],
+    ['{disk: {wwn: "0x5002538e40a1b2c3"}}', "", undefined],
+    ["{disk: /dev/disk/by-id/ata-S1}", "", undefined],
+    [
+      "{disk: {type: nvme}, wipe: true}",
+      " --install-disk serial=007,type=ssd",
+      { disk: { serial: "007", type: "ssd" } },
+    ],
+    ["{disk: {type: nvme}}", " --install-disk /dev/disk/by-id/ata-W1", { disk: "/dev/disk/by-id/ata-W1" }],
+  ])("takes from install %s%s only what suits another machine", async (install, flag, expected) => {
+    const { cctl } = await enrollController(`${defaultDocument}install: ${install}\n`);
+    const result = await cctl(`worker-config n1${flag}`);
+    expect((parse(result.out) as { readonly install?: unknown }).install).toEqual(expected);
+    expect(result.err === NO_INSTALL).toBe(expected === undefined);
+  });
+
+  test("carries over the site's settings, and names secret files instead of copying passwords", async () => {
+    const sha256 = "a".repeat(64);
+    const { cctl } = await enrollController(`${defaultDocument}dns: {servers: [192.0.2.53]}
+time: {servers: [ntp.example.com]}
+trust: {certificates: [${JSON.stringify(certificate)}]}
+proxy: {https: "http://proxy.example.com:3128", user: shop, password: hunter2}
+registries:
+  - {host: "r.example.com:5000", user: a, passwordFrom: {url: "https://s.example.com/hunter3"}}
+  - {host: q.example.com, user: b, passwordFrom: {file: /etc/corium/secrets/quay}}
+  - {host: docker.io, mirrors: ["https://r.example.com:5000"]}
+images: [{name: web, sha256: ${sha256}, url: "https://s.example.com/web.tar"}, {name: k0s, sha256: ${"b".repeat(64)}, seed: k.tar}]
+`);
+    const result = await cctl("worker-config n1");
+    expect(parse(result.out)).toMatchObject({
+      dns: { servers: ["192.0.2.53"] },
+      time: { servers: ["ntp.example.com"] },
+      trust: { certificates: [certificate] },
+      proxy: { user: "shop", passwordFrom: { file: "/etc/corium/secrets/proxy-password" } },
+      registries: [{ user: "a" }, { user: "b" }, { mirrors: ["https://r.example.com:5000"] }],
+      images: [{ name: "web" }],
+    });
+    expect([...(result.err.match(/--secret \S+/g) ?? [])]).toEqual(
+      ["proxy-password", "registry-r.example.com_5000", "quay"].map((name) => `--secret ${name}=FILE`),
+    );
+    expect(result.err).toContain("the image bundle k0s has no url");
+    expect(result.out + result.err).not.toContain("hunter");
+  });
+
+  test("creates no token for an invalid disk", async () => {
+    const { cctl } = await enrollController();
+    expect((await cctl("worker-config n1 --install-disk nvme")).status).toBe(2);
+    const result = await cctl("worker-config n1 --install-disk type=tape");
+    expect([result.status, result.out, sentRequests()]).toEqual([1, "", ["GET /v1/config"]]);
+    expect(result.err).toContain("install.disk");
+  });
+
   test("prints a valid worker document without the controller's own settings", async () => {
     const { cctl } = await enrollController(
       `${defaultDocument}node: {name: n1, labels: {a: b}}\naddons: [{name: x, chart: "oci://r.example.com/x"}]\nha: {enabled: true, virtualIP: 192.0.2.10/24, interface: eth0, authPass: hunter2}\n`,
     );
     const result = await cctl("worker-config n1 --name w1 --label rack=a,zone=");
-    expect([result.status, result.err]).toEqual([0, ""]);
+    expect([result.status, result.err]).toEqual([0, NO_INSTALL]);
     expect(parse(result.out)).toEqual({
       role: "worker",
       cluster: { name: "shop", endpoint: "192.0.2.10" },
@@ -124,7 +184,7 @@ describe("worker-config", () => {
   test("works when the controller runs a document that only this release rejects", async () => {
     const { cctl } = await enrollController(`${defaultDocument}install: {disk: {type: nvme, serial: }}\n`);
     const result = await cctl("worker-config n1");
-    expect([result.status, result.err]).toEqual([0, ""]);
+    expect([result.status, result.err]).toEqual([0, INSTALLS_TO_NVME]);
     expect(parse(result.out)).toMatchObject({ role: "worker", join: { token: TOKEN } });
   });
 
@@ -138,7 +198,7 @@ describe("worker-config", () => {
     const network = "{dualStack: {enabled: true, IPv6podCIDR: 'fd00:2::/108', IPv6serviceCIDR: 'fd00:1::/108'}}";
     const { cctl } = await enrollController(`${defaultDocument}k0s: {patch: {spec: {network: ${network}}}}\n`);
     const result = await cctl("worker-config n1");
-    expect([result.status, result.err]).toEqual([0, ""]);
+    expect([result.status, result.err]).toEqual([0, NO_INSTALL]);
     expect(parse(result.out)).toMatchObject({
       k0s: { patch: { spec: { network: { dualStack: { enabled: true } } } } },
     });

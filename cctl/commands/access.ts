@@ -5,7 +5,6 @@
 import { stringify } from "yaml";
 import type { Document } from "../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
-import { isDualStack } from "../../k0s/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -16,6 +15,7 @@ import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
+import { buildWorkerDocument, listWorkerNotices, type WorkerSettings } from "./worker-document.ts";
 
 const fileFlags: readonly FlagSpec[] = [
   {
@@ -68,6 +68,7 @@ export const clusterCredentialCommands: readonly CctlCommand[] = [
     flags: [
       { name: "name", value: "NAME", help: "Set the worker's node.name" },
       { name: "label", value: "KEY=VALUE,…", help: "Set labels on the worker's Kubernetes Node object" },
+      { name: "install-disk", value: "DISK", help: "Install to this disk: a /dev path or KEY=VALUE,… (type=nvme)" },
       expiryFlag,
       ...fileFlags,
     ],
@@ -104,8 +105,8 @@ async function joinToken(context: CctlContext, args: ParsedArguments): Promise<R
 }
 
 async function workerConfig(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const labels = parseLabels(args.flags.get("label"));
-  if (!labels.ok) return labels;
+  const settings = parseWorkerSettings(args);
+  if (!settings.ok) return settings;
   const connected = await checkOutputFileAndConnect(context, args);
   if (!connected.ok) return connected;
   const client = connected.value;
@@ -115,12 +116,10 @@ async function workerConfig(context: CctlContext, args: ParsedArguments): Promis
   const running = (config.value.json as ConfigAnswer).document;
   const { document } = checkDocumentOffline(running, { file: client.label, nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   if (document === undefined) return fail("document", `this client cannot parse the document of ${client.label}`);
-  const name = args.flags.get("name");
-  const workerSettings = { labels: labels.value, ...(name === undefined ? {} : { name }) };
   // Validate a draft before creating the token. If the document were refused later, the unused token would only be a
   // security risk.
   const draft = validateWorkerDocument(
-    stringify(buildWorkerDocument(document, { ...workerSettings, join: { tokenFrom: { file: "/token" } } })),
+    stringify(buildWorkerDocument(document, settings.value, { tokenFrom: { file: "/token" } })),
     nowMs,
   );
   if (!draft.ok) return draft;
@@ -128,62 +127,45 @@ async function workerConfig(context: CctlContext, args: ParsedArguments): Promis
   if (!minted.ok) return minted;
   const { token, expiresAt } = minted.value.json as JoinTokenAnswer;
   const header = `# A worker of cluster ${document.cluster.name}. Its token lets anybody in until ${escapeControlChars(expiresAt)}: keep it to yourself.\n`;
-  const text =
-    header + stringify(buildWorkerDocument(document, { ...workerSettings, join: { token } }), { lineWidth: 0 });
+  const text = header + stringify(buildWorkerDocument(document, settings.value, { token }), { lineWidth: 0 });
   const checked = validateWorkerDocument(text, nowMs);
   if (!checked.ok) return checked;
-  for (const warning of checked.value) context.io.err(`${formatFinding(warning)}\n`);
-  if (document.wireguard.some(({ nodeAddress }) => nodeAddress)) {
-    context.io.err(
-      "the controllers are reached over WireGuard: add a wireguard block to the worker's document, and add the worker as a peer on the controllers\n",
-    );
-  }
+  for (const warning of checked.value.warnings) context.io.err(`${formatFinding(warning)}\n`);
+  for (const notice of listWorkerNotices(document, checked.value.document, settings.value))
+    context.io.err(`${escapeControlChars(notice)}\n`);
   return writeCredential(context, args, { text });
 }
 
-/** Validates the worker's document. Returns its warnings, or an error with all findings. */
-function validateWorkerDocument(text: string, nowMs: number): Result<readonly Finding[], AppError> {
+/** Validates the worker's document. Returns it with its warnings, or an error with all findings. */
+function validateWorkerDocument(
+  text: string,
+  nowMs: number,
+): Result<{ readonly document: Document; readonly warnings: readonly Finding[] }, AppError> {
   const { document, findings } = checkDocumentOffline(text, { file: "the worker's document", nowMs });
-  if (document !== undefined && !hasErrors(findings)) return ok(findings);
+  if (document !== undefined && !hasErrors(findings)) return ok({ document, warnings: findings });
   return fail("document", "the generated worker document is invalid and was not written", {
     details: findings.flatMap((finding) => formatFinding(finding).split("\n")),
   });
 }
 
-/** Builds a worker's document from only the settings that it must share with the controllers. */
-function buildWorkerDocument(
-  document: Document,
-  workerSettings: { readonly join: object; readonly name?: string; readonly labels: Readonly<Record<string, string>> },
-): unknown {
-  const { cluster, network } = document;
-  const defaults = checkDocumentOffline("role: controller\n", { file: "", nowMs: 0 }).document?.network;
-  const ranges = (["podCIDR", "serviceCIDR", "cni"] as const).filter((key) => network[key] !== defaults?.[key]);
-  const hasLabels = Object.keys(workerSettings.labels).length > 0;
-  return {
-    role: "worker",
-    cluster: { name: cluster.name, ...(cluster.endpoint === undefined ? {} : { endpoint: cluster.endpoint }) },
-    ...(ranges.length === 0 ? {} : { network: Object.fromEntries(ranges.map((key) => [key, network[key]])) }),
-    ...(workerSettings.name === undefined && !hasLabels
-      ? {}
-      : {
-          node: {
-            ...(workerSettings.name === undefined ? {} : { name: workerSettings.name }),
-            ...(hasLabels ? { labels: workerSettings.labels } : {}),
-          },
-        }),
-    join: workerSettings.join,
-    ...(isDualStack(document) ? { k0s: { patch: { spec: { network: { dualStack: { enabled: true } } } } } } : {}),
-  };
-}
-
-function parseLabels(text: string | undefined): Result<Readonly<Record<string, string>>, AppError> {
-  const labels: Record<string, string> = Object.create(null) as Record<string, string>;
+function parsePairs(text: string | undefined, what: string): Result<Readonly<Record<string, string>>, AppError> {
+  const pairs: Record<string, string> = Object.create(null) as Record<string, string>;
   for (const pair of text === undefined ? [] : text.split(",")) {
     const [, key, value] = /^([^=]+)=(.*)$/.exec(pair) ?? [];
-    if (key === undefined || value === undefined) return fail("usage", `invalid label '${pair}': expected KEY=VALUE`);
-    labels[key] = value;
+    if (key === undefined || value === undefined) return fail("usage", `invalid ${what} '${pair}': expected KEY=VALUE`);
+    pairs[key] = value;
   }
-  return ok({ ...labels });
+  return ok({ ...pairs });
+}
+
+function parseWorkerSettings({ flags }: ParsedArguments): Result<WorkerSettings, AppError> {
+  const labels = parsePairs(flags.get("label"), "label");
+  if (!labels.ok) return labels;
+  const [name, disk] = [flags.get("name"), flags.get("install-disk")];
+  const settings = { labels: labels.value, ...(name === undefined ? {} : { name }) };
+  if (disk === undefined) return ok(settings);
+  const installDisk = disk.startsWith("/") ? ok(disk) : parsePairs(disk, "--install-disk selector");
+  return installDisk.ok ? ok({ ...settings, installDisk: installDisk.value }) : installDisk;
 }
 
 async function createJoinToken(

@@ -6,3 +6,5 @@
 role: single
 node:
   name: shop-7 # Without a name, the node is named after its machine ID.
+install:
+  disk: { type: nvme } # A machine that runs from the ISO installs to the one disk that matches, if it is blank.

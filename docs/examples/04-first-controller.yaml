@@ -7,6 +7,8 @@ cluster:
   subjectAltNames: [api.harbour.example.net] # Clients use these names. Adding one later restarts k0s.
 node:
   name: harbour-1
+install:
+  disk: { type: nvme } # A machine that runs from the ISO installs to the one disk that matches, if it is blank.
 ha:
   enabled: true
   virtualIP: 192.0.2.100/24 # The address must be in the subnet of the interface and not assigned to any machine.

@@ -8,6 +8,8 @@ cluster:
   subjectAltNames: [api.harbour.example.net]
 node:
   name: harbour-2
+install:
+  disk: { type: nvme } # A machine that runs from the ISO installs to the one disk that matches, if it is blank.
 ha:
   enabled: true
   virtualIP: 192.0.2.100/24

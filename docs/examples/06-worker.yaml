@@ -18,6 +18,8 @@ node:
     maxPods: 60
     reserved: { cpu: 500m, memory: 1Gi }
     eviction: { memory: 500Mi, disk: 5% }
+install:
+  disk: { type: nvme } # A machine that runs from the ISO installs to the one disk that matches, if it is blank.
 logs:
   maxSize: 1Gi
   upload: https://logs.example.net:19532 # The collector must speak the protocol of systemd-journal-remote.

@@ -7,6 +7,8 @@ cluster:
   endpoint: 10.9.0.1 # This address is inside the tunnel, so the API server is reached only through the tunnel.
 node:
   name: office
+install:
+  disk: { type: nvme } # A machine that runs from the ISO installs to the one disk that matches, if it is blank.
 wireguard:
   - name: wg0
     # This range must not overlap the pod and service ranges or any network that a harbor's router assigns.

@@ -7,6 +7,8 @@ node:
   name: vessel-1
   taints:
     - { key: example.com/at-sea, effect: NoSchedule } # Only pods that can tolerate hours offline should run here.
+install:
+  disk: { type: nvme } # A machine that runs from the ISO installs to the one disk that matches, if it is blank.
 wireguard:
   - name: wg0
     address: 10.9.0.2/24
