@@ -9,6 +9,7 @@
 import type { Operation } from "../state/model.ts";
 import type { BackupBegun, BackupsAnswer, KeptAnswer, KeptBackupsAnswer } from "./backup.ts";
 import type { ImagesAnswer, PushAnswer } from "./images.ts";
+import type { MediaProofAnswer } from "./media.ts";
 import type { GreetingAnswer, OverruleAnswer, RestoreAnswer, RestoreProgress, UploadAnswer } from "./restore.ts";
 import type { RevokeAnswer, RevokedAnswer } from "./revocation.ts";
 import type { OfferAnswer, PartAnswer, UpgradeAnswer, UpgradeBegun } from "./upgrade.ts";
@@ -75,6 +76,7 @@ export interface ResponsesByOperation {
 
   listInstallOffers: { 200: requestContext.InstallOffersAnswer };
   install: { 200: requestContext.InstallAnswer };
+  proveMedia: { 200: MediaProofAnswer };
   listDisks: { 200: requestContext.DisksAnswer };
   replaceDisk: { 200: requestContext.ReplaceAnswer; 202: requestContext.ReplaceAnswer };
   addStorage: { 200: requestContext.AddStorageAnswer; 202: requestContext.AddStorageAnswer };

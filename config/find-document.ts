@@ -55,6 +55,8 @@ interface Candidate extends DocumentOrigin {
 type Search = (notes: string[]) => Promise<DocumentSearchResult>;
 
 const MAX_BYTES = 1024 * 1024;
+const AWAITING_DOCUMENT_NOTE =
+  "the boot media tell this node to wait for cctl, so seeds, corium.config= and an embedded document are ignored";
 /** If the image includes cloud-init, Corium lets it read the seed media and uses its merged result. */
 const CLOUD_INIT = "/usr/bin/cloud-init";
 /**
@@ -71,6 +73,13 @@ export async function findDocument(host: Host, context: DocumentSearchContext): 
   const { paths, boot, cmdline } = context;
   const list = parseCmdline(cmdline);
   const notes: string[] = [...warningsForUnknownKernelArguments(list)];
+  // The operator of such media approves a plan first, so a forgotten seed or a baked document must not start anything.
+  const marker = await host.files.stat(paths.awaitDocument);
+  if (!marker.ok) return documentSearchFailure({ origin: paths.awaitDocument }, marker.error, notes);
+  if (marker.value !== null) {
+    const own = await tryCandidate(fileCandidate(host, paths.config, true), notes);
+    return own.kind === "none" ? { ...own, looked: [AWAITING_DOCUMENT_NOTE] } : own;
+  }
   const value = findKernelArgumentValue(list, "corium.config");
   const pin = findKernelArgumentValue(list, "corium.config.sha256")?.toLowerCase();
   const argumentError = validateDocumentSourceKernelArgs(value, pin);

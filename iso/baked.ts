@@ -1,39 +1,6 @@
-/**
- * Embeds a document in boot media as a cpio archive that is loaded after the initramfs. The archive uses the kernel's
- * "newc" format (Documentation/driver-api/early-userspace/buffer-format.rst).
- */
+/** Embeds a document in boot media as a cpio archive that is loaded after the initramfs. */
+import { buildPrivateDirectoryCpio } from "../lib/archive/cpio.ts";
 
-const paddingLength = (length: number): number => (4 - (length % 4)) % 4;
-
-function cpioEntry(name: string, mode: number, content: Uint8Array, inode: number): Uint8Array[] {
-  const field = (value: number): string => value.toString(16).padStart(8, "0").toUpperCase();
-  const nameBytes = new TextEncoder().encode(`${name}\0`);
-  const fields = [inode, mode, 0, 0, 1, 0, content.length, 0, 0, 0, 0, nameBytes.length, 0];
-  const header = new TextEncoder().encode(`070701${fields.map(field).join("")}`);
-  return [
-    header,
-    nameBytes,
-    new Uint8Array(paddingLength(header.length + nameBytes.length)),
-    content,
-    new Uint8Array(paddingLength(content.length)),
-  ];
-}
-
-/**
- * Builds a cpio archive that holds `/corium-baked/config.yaml`. The mode is 0600 because the document may contain
- * secrets.
- */
-export function buildEmbeddedConfigCpio(document: string): Uint8Array {
-  const parts = [
-    ...cpioEntry("corium-baked", 0o040700, new Uint8Array(), 1),
-    ...cpioEntry("corium-baked/config.yaml", 0o100600, new TextEncoder().encode(document), 2),
-    ...cpioEntry("TRAILER!!!", 0, new Uint8Array(), 0),
-  ];
-  const bytes = new Uint8Array(Math.ceil(parts.reduce((sum, part) => sum + part.length, 0) / 512) * 512);
-  let offset = 0;
-  for (const part of parts) {
-    bytes.set(part, offset);
-    offset += part.length;
-  }
-  return bytes;
-}
+/** Builds a cpio archive that holds `/corium-baked/config.yaml`. */
+export const buildEmbeddedConfigCpio = (document: string): Uint8Array =>
+  buildPrivateDirectoryCpio("corium-baked", { "config.yaml": document });

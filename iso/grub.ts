@@ -247,7 +247,9 @@ if regexp 'corium\\.renew' "$args"; then set default=live; fi
 function start_live {
   set root="$medium"
   linux ($medium)/corium/vmlinuz ${formatFixedKernelArgs()} $consoles corium.mode=live corium.roothash=${image.rootHash} corium.hashoffset=${image.hashOffsetBytes} $args $rescue
-  if [ -f ($medium)/corium/baked.img ]; then
+  if [ -f ($medium)/corium/media.img ]; then
+    initrd /corium/initrd ($medium)/corium/media.img
+  elif [ -f ($medium)/corium/baked.img ]; then
     initrd /corium/initrd ($medium)/corium/baked.img
   else
     initrd /corium/initrd

@@ -170,7 +170,7 @@ function explainInterruptedWrite(error: AppError, { method, path }: NodeHttpRequ
 
 type Credentials = NonNullable<Parameters<typeof openNodeConnection>[0]["credentials"]>;
 
-async function readCredentials(context: CctlContext): Promise<Result<Credentials, AppError>> {
+export async function readCredentials(context: CctlContext): Promise<Result<Credentials, AppError>> {
   const { store } = context;
   const certificate = await store.readText("certificate");
   if (!certificate.ok) return certificate;

@@ -109,16 +109,9 @@ export function openCctlStore(files: Files, dir: string): CctlStore {
     write,
     nodes,
     async readKey(file) {
-      const stat = await files.stat(path(file));
-      if (!stat.ok) return stat;
-      if (stat.value === null) return ok(undefined);
-      if ((stat.value.mode & 0o077) !== 0) {
-        return fail("store", `private key ${path(file)} is accessible to other users`, {
-          hint: `chmod 600 ${path(file)}`,
-        });
-      }
-      const text = await readUserText(files, path(file));
-      return text.ok ? ok(new Secret(cctlStoreFileNames[file], text.value)) : text;
+      const text = await readPrivateFile(files, path(file));
+      if (!text.ok) return text;
+      return ok(text.value === undefined ? undefined : new Secret(cctlStoreFileNames[file], text.value));
     },
     pin: (node, clock) =>
       update(clock, (known) => {
@@ -146,6 +139,16 @@ export function openCctlStore(files: Files, dir: string): CctlStore {
     },
     resolve,
   };
+}
+
+/** Reads a key file, or returns undefined if it does not exist. Refuses a file that other users may read. */
+export async function readPrivateFile(files: Files, path: string): Promise<Result<string | undefined, AppError>> {
+  const stat = await files.stat(path);
+  if (!stat.ok) return stat;
+  if (stat.value === null) return ok(undefined);
+  if ((stat.value.mode & 0o077) !== 0)
+    return fail("store", `private key ${path} is accessible to other users`, { hint: `chmod 600 ${path}` });
+  return readUserText(files, path);
 }
 
 /** Returns a store that reads the node list only once, for a command that looks up many nodes without changing it. */

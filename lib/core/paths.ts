@@ -36,6 +36,13 @@ export interface NodePaths {
    * start during this boot.
    */
   readonly diskMove: string;
+  /**
+   * The operator CA and the media key from boot media that cctl made. The initramfs writes the file, an installation
+   * keeps it and a reset removes it. Backups leave it out.
+   */
+  readonly mediaClaim: string;
+  /** The initramfs writes this marker file if the boot media tell the node to use no document but its own. */
+  readonly awaitDocument: string;
   /** The node's own document, which is the highest-priority configuration source. */
   readonly config: string;
   /** The default document in the image, which is the lowest-priority configuration source. */
@@ -73,6 +80,8 @@ export function nodePaths(stateDir = "/var/lib/corium", runDir = "/run/corium"):
     resetErasing: `${stateDir}/reset-erasing`,
     board: `${stateDir}/state/board`,
     diskMove: `${runDir}/other-board`,
+    mediaClaim: `${stateDir}/state/media-claim.json`,
+    awaitDocument: `${runDir}/wait-for-document`,
     config: "/etc/corium/config.yaml",
     bakedConfig: "/usr/share/corium/config.yaml",
   };

@@ -113,6 +113,8 @@ export function createLiveStateCopier({
         // Recording the hardware identity lets each clone of a never-booted disk detect the new machine and generate
         // its own machine-id.
         [nodePaths(stateDir).board, nodePaths(root).board],
+        // After an unattended installation, cctl has not yet asked for the proof.
+        [nodePaths(stateDir).mediaClaim, nodePaths(root).mediaClaim],
       ] as const;
       for (const [from, to] of trees) {
         const copied = await copyTree(from, to);

@@ -165,6 +165,17 @@ describe("a live system", () => {
     }
   });
 
+  test("ignores seeds and a baked document if its media say so, and installs once it is sent a document", async () => {
+    const system = createLiveSystem(installDocument);
+    system.put(paths.bakedConfig, installDocument);
+    system.put(paths.awaitDocument, "");
+    const services = { ...system.services, readInventory: readLargeDisks };
+    expect(await runBootstrap(services)).toBe(0);
+    expect([system.status()?.state, system.done]).toEqual(["idle", []]);
+    system.put(paths.config, installDocument);
+    expect([await runBootstrap(services), system.rebooted()]).toEqual([0, true]);
+  });
+
   test("installs from a USB drive labeled CORIUM, even if a disc holds the same document", async () => {
     const usbDrive: FakeMedium = { filesystem: "vfat", label: "CORIUM", files: { "config.yaml": installDocument } };
     const userData = `#cloud-config\nusers: []\ncorium:\n  ${installDocument.trimEnd().replaceAll("\n", "\n  ")}\n`;

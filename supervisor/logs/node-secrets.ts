@@ -9,6 +9,7 @@ import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { SECRET_KEY_NAME_PATTERN } from "../../lib/core/secret.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
+import { parseMediaClaim } from "../../lib/pki/media-proof.ts";
 import { LUKS_KEY_DIRECTORY } from "../../luks/argv.ts";
 import {
   registryHostsFilePath,
@@ -154,7 +155,7 @@ async function readRenderedSecrets(ports: SecretMaskerDependencies): Promise<rea
   return [...passwords, vrrp].filter((secret) => typeof secret === "string");
 }
 
-/** Reads the claim code and the secrets on the kernel command line. */
+/** Reads the claim code, the media key and the secrets on the kernel command line. */
 async function readBootSecrets(ports: SecretMaskerDependencies, isWary: boolean): Promise<readonly string[]> {
   const enrollment = (parseJson(await readTextOrEmpty(ports, ports.paths.enrollment)) ?? {}) as Record<string, unknown>;
   const codes = [enrollment["code"], enrollment["hiddenCode"]]
@@ -165,5 +166,6 @@ async function readBootSecrets(ports: SecretMaskerDependencies, isWary: boolean)
     ...(SECRET_KEY_NAME_PATTERN.test(name) ? [value] : findUrlSecrets(value)),
     ...(isWary && name === "corium.config" ? [URL.parse(value)?.pathname ?? ""] : []),
   ]);
-  return [...codes, ...cmdlineSecrets];
+  const media = parseMediaClaim(await readTextOrEmpty(ports, ports.paths.mediaClaim));
+  return [...codes, ...(media === undefined ? [] : [media.key.reveal()]), ...cmdlineSecrets];
 }

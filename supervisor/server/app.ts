@@ -1,6 +1,7 @@
 /** The API as a Hono app. Each route is registered with the middleware that its declaration asks for. */
 import { type Handler, Hono } from "hono";
 
+import { MEDIA_PROOF_PATH } from "../../lib/pki/media-proof.ts";
 import { RESTORE_PEER_CHECK_ROUTE } from "../restore/peer-message.ts";
 import { audit, exceptionToResponse } from "./audit.ts";
 import { authMiddleware, callerHasRole, requireRole } from "./authorize.ts";
@@ -18,6 +19,7 @@ import type { BackupStoreUploaderRoute, Route } from "./route.ts";
 import { AUTHENTICATED_ROUTES } from "./routes/all.ts";
 import { ENROLL_URL_PATH, handleNodeClaimRequest } from "./routes/enroll.ts";
 import { handleRestorePeerCheck } from "./routes/fencing.ts";
+import { mediaProofClockMiddleware } from "./routes/media.ts";
 import type { ApiServices } from "./services.ts";
 
 /** These routes need no role, because each authenticates the request itself. */
@@ -34,6 +36,7 @@ export function createApi(services: ApiServices): Hono<ApiHonoEnv> {
     // A refused or failed request may still have changed something, so the cached status is dropped for those too.
     if (c.req.method !== "GET" && c.req.method !== "HEAD") services.status.invalidate();
   });
+  app.post(MEDIA_PROOF_PATH, mediaProofClockMiddleware(services));
   app.use(authMiddleware(services), urlParsingMiddleware);
 
   for (const route of ROUTES_WITHOUT_ROLE) {

@@ -75,7 +75,8 @@ interface ClaimRecords {
   readonly revoked: WeakMap<ClientCertificateIdentity, boolean>;
 }
 
-export type Authenticator = (credentials: ConnectionCredentials) => ApiCallerIdentity;
+/** With `atMs`, expiry is checked against that time instead of the node's clock. */
+export type Authenticator = (credentials: ConnectionCredentials, atMs?: number) => ApiCallerIdentity;
 
 /**
  * Creates the function that identifies the caller of a request. `newCa` returns the PEM of a CA that awaits
@@ -110,7 +111,7 @@ export function createAuthenticator(
     return sender && { kind: "sender", name: sender.name };
   };
 
-  const authenticate = (credentials: ConnectionCredentials): ApiCallerIdentity => {
+  const authenticate: Authenticator = (credentials, atMs) => {
     const { operatorCA, floorMs, revoked } = lastRecords(state.revision(), readRecords);
     if (operatorCA === undefined) return { kind: "unclaimed" };
     const cas = trustedCasFor(operatorCA);
@@ -119,7 +120,7 @@ export function createAuthenticator(
     const { authority, identity } = verdict.value;
     if (!identity.ok) return identifySender(credentials) ?? { kind: "refused", error: identity.error };
     const validity = checkExpiryAndRevocation(identity.value, authority, {
-      nowMs: Math.max(clock.nowMs(), floorMs),
+      nowMs: atMs ?? Math.max(clock.nowMs(), floorMs),
       isRevoked(issuer, serial) {
         if (!revoked.has(identity.value)) revoked.set(identity.value, state.claim.isRevoked(issuer, serial));
         return revoked.get(identity.value) !== false;
@@ -135,9 +136,9 @@ export function createAuthenticator(
       ...(authority === cas.incoming ? { isFromNewCa: true } : {}),
     };
   };
-  return (credentials) => {
+  return (credentials, atMs) => {
     try {
-      return authenticate(credentials);
+      return authenticate(credentials, atMs);
     } catch (thrown) {
       if (thrown instanceof UnreadableCaError) return { kind: "undecided", error: thrown.reason };
       if (!isSqliteError(thrown)) throw thrown;

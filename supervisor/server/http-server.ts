@@ -25,7 +25,7 @@ export interface RequestContext {
    * Identifies the caller again, because the CA may have changed or the certificate may have been revoked or expired
    * since.
    */
-  readonly recheck: () => ApiCallerIdentity;
+  readonly recheck: (atMs?: number) => ApiCallerIdentity;
   readonly address: string;
   /** The node's address that the client connected to. It is absent on the local socket. */
   readonly calledAt?: string | undefined;

@@ -164,7 +164,7 @@ export function listenOnTls(options: TlsListenerOptions): Promise<ApiListener> {
       address: connection.address,
       calledAt: connection.calledAt,
       connection: connection.number,
-      recheck: () => options.authenticate(connection),
+      recheck: (atMs) => options.authenticate(connection, atMs),
       limits,
       handle(request, context) {
         if (context.caller.kind === "operator") connection.isAuthenticated = true;

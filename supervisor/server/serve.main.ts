@@ -43,6 +43,7 @@ import { createInstallPreflight } from "../first-boot/installer.ts";
 import { createFirstBootPlanner } from "../first-boot/preview.ts";
 import { createDiskIdentityReader } from "../node/disk-identities.ts";
 import { tryReadBootFacts, readHostnameAndOsInfo } from "../node/machine.ts";
+import { claimByBootMedia } from "../node/media-claim.ts";
 import { warnAboutOtherInstallations } from "../node/other-systems.ts";
 import { findNodeDocument, readApiAccessSettings } from "../node/own-document.ts";
 import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
@@ -156,6 +157,10 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   const isAdoptable = incomplete !== undefined && !(await isResetInProgress(host, paths));
   // None of these operations is resumed, and none may block the adoption.
   if (isAdoptable) finishInterruptedOperations(state, host.clock.nowMs(), { isResetting: false });
+
+  // The CA on the boot media takes precedence over one in a document, which is read next.
+  const claimed = stateProblem === undefined ? await claimByBootMedia(gate) : undefined;
+  if (claimed?.ok === false) emit(formatError(claimed.error));
 
   const booted = boot === undefined ? {} : { boot };
   // With `--state-dir` the daemon does not run on a node, so it must not read the host's USB drives.

@@ -18,6 +18,7 @@ import { IMAGE_BUNDLE_ROUTES } from "./images.ts";
 import { INSTALL_ROUTES } from "./install.ts";
 import { POWER_ROUTES } from "./lifecycle.ts";
 import { LOG_ROUTES } from "./logs.ts";
+import { MEDIA_ROUTES } from "./media.ts";
 import { ETCD_JOIN_CLEANUP_ROUTES } from "./members.ts";
 import { METRICS_ROUTES } from "./metrics.ts";
 import { RECORD_MACHINE_MOVE_ROUTES } from "./moved.ts";
@@ -70,6 +71,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...UNFENCE_CONTROLLER_ROUTES,
   ...RECORD_MACHINE_MOVE_ROUTES,
   ...INSTALL_ROUTES,
+  ...MEDIA_ROUTES,
   ...ENCRYPTED_VOLUME_ROUTES,
   ...DISK_ROUTES,
   ...ARRAY_START_ROUTES,

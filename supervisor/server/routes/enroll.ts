@@ -145,7 +145,7 @@ function isClusterMember(state: ApiServices["state"]): boolean {
  * Returns true if certificates may have been issued with this node's clock. After that, the clock is changed only on
  * explicit request.
  */
-const hasReliedOnClock = (state: ApiServices["state"]): boolean =>
+export const hasReliedOnClock = (state: ApiServices["state"]): boolean =>
   isClusterMember(state) ||
   (state.operations.running()?.steps.some(({ id, state: at }) => id === "clock" && at === "done") ?? false);
 
