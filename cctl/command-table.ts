@@ -26,6 +26,7 @@ import { knownNodeCommands } from "./commands/nodes.ts";
 import { cniHandoverCommand } from "./commands/handover.ts";
 import { arrayStartCommand } from "./commands/array-start.ts";
 import { imagesCommands } from "./commands/images.ts";
+import { isoCustomizeCommand } from "./media/iso-command.ts";
 import { logCommands } from "./commands/logs.ts";
 import { operationsCommand } from "./commands/operations.ts";
 import { luksCommands } from "./commands/luks.ts";
@@ -98,6 +99,7 @@ export const cctlCommands: readonly CctlCommand[] = [
   ...pkiCommands,
   pkiRevokeCommand,
   pkiExportCommand,
+  isoCustomizeCommand,
   enrollCommand,
   trustCommand,
   ...knownNodeCommands,

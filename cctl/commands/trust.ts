@@ -4,12 +4,14 @@
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { formatNodeAddress, isFingerprint } from "../../lib/core/node-address.ts";
+import { type NodeApiEndpoint, formatNodeAddress, isFingerprint } from "../../lib/core/node-address.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { obtainVerifiedFingerprint } from "../client/fingerprint.ts";
 import { pinAndNameNode } from "../client/naming.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
+import { describeMediaTrust } from "../media/model.ts";
+import { proveBootedFromMedia } from "../media/prove.ts";
 import { nodeHasName, nodeNameOrAddress } from "../store/pins.ts";
 
 export const trustCommand: CctlCommand = {
@@ -43,7 +45,11 @@ async function trust(context: CctlContext, args: ParsedArguments): Promise<Resul
   // cannot silently take its place.
   const candidates = before !== undefined && nodeHasName(before, typed) ? [before] : known.value;
   const fingerprints = candidates.map((node) => node.fingerprint);
-  const fingerprint = await obtainVerifiedFingerprint(context, target.value, expectedFingerprint, fingerprints);
+  // A media key is shared by many machines, so it never replaces an existing pin.
+  const isUnknown = before === undefined && expectedFingerprint === undefined;
+  const proven = isUnknown ? await tryMediaProof(context, target.value.address) : undefined;
+  const expected = expectedFingerprint ?? proven;
+  const fingerprint = await obtainVerifiedFingerprint(context, target.value, expected, fingerprints);
   if (!fingerprint.ok) return fingerprint;
   const formattedAddress = formatNodeAddress(target.value.address);
   const chosen = args.flags.get("name");
@@ -61,4 +67,12 @@ async function trust(context: CctlContext, args: ParsedArguments): Promise<Resul
     `trusted ${formattedAddress} with fingerprint ${fingerprint.value}\nNext: cctl status ${displayName}\n`,
   );
   return ok(cctlExitCodes.done);
+}
+
+/** Returns the fingerprint of a node that booted from one of the store's ISOs. After any failure, the prompt remains. */
+async function tryMediaProof(context: CctlContext, address: NodeApiEndpoint): Promise<string | undefined> {
+  const proven = await proveBootedFromMedia(context, address, undefined);
+  if (!proven.ok || proven.value === undefined) return undefined;
+  context.io.err(`${formatNodeAddress(address)} booted from your media. ${describeMediaTrust(proven.value.origin)}\n`);
+  return proven.value.fingerprint;
 }

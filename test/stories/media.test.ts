@@ -1,5 +1,6 @@
 /** A machine boots from media that cctl made, and cctl trusts it without a look at its console. */
 import { afterEach, describe, expect, test } from "bun:test";
+import { createNodeClient } from "../../cctl/client/client.ts";
 import { forgetMediaKey } from "../../cctl/media/keys.ts";
 import type { MediaOrigin } from "../../cctl/media/model.ts";
 import { buildMediaOverlay } from "../../cctl/media/overlay.ts";
@@ -114,9 +115,8 @@ describe("the proof", () => {
     node.bootstrap("role: single\nnode: { name: n1 }\n");
     expect(valueOf(await laptop.prove(node))?.fingerprint).toBe(node.fingerprint);
     await runCctl(laptop.host, ["trust", node.address, "--fingerprint", node.fingerprint]);
-    expect(await runCctl(laptop.host, ["reset", node.address, "--confirm", "n1", "--destroy-cluster"])).toMatchObject({
-      status: 0,
-    });
+    const client = valueOf(await createNodeClient(laptop.context, node.address));
+    valueOf(await client.post("/v1/lifecycle/reset", { confirm: "n1", destroyCluster: true }));
     await node.settled();
     expect(node.machine.text(paths.mediaClaim)).toBeUndefined();
     loadMediaOverlay(node.machine, overlay);
@@ -165,4 +165,13 @@ test("the key is private in the store, and masked in the node's logs and support
   expect([laptop.host.text(file), valueOf(await laptop.host.files.stat(file))?.mode]).toEqual([`${key}\n`, 0o600]);
   const mask = await createNodeSecretMasker(node.services)();
   expect(mask(`found ${key} here`)).not.toContain(key);
+});
+
+test("cctl trust accepts a proof in place of the prompt, but not to replace a pin", async () => {
+  const laptop = await createLaptop();
+  const node = await bootNode(await laptop.build(ISO));
+  const trust = (...flags: string[]) => runCctl(laptop.host, ["trust", node.address, ...flags]);
+  expect(await trust()).toMatchObject({ status: 0, err: expect.stringContaining("anyone with a copy of that ISO") });
+  await trust("--fingerprint", `SHA256:${"A".repeat(43)}`);
+  expect((await trust()).err).toContain("the fingerprint needs confirmation");
 });
