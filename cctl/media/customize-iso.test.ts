@@ -36,10 +36,30 @@ function buildSmallIso(name: string, { label = "CORIUM", grubConfig = "initrd /c
     put(`tree/${file}`, new Uint8Array(4096));
   put("tree/boot/grub/grub.cfg", grubConfig);
   xorriso(
-    ...["-as", "mkisofs", "-R", "-V", label, "-o", at(name), "--grub2-mbr", put("mbr", new Uint8Array(512).fill(1))],
-    ...["-partition_offset", "16", "-append_partition", "2", "0xef", put("esp", new Uint8Array(65_536))],
-    ...["-appended_part_as_gpt", "-b", "boot/grub/eltorito.img", "-no-emul-boot", "-eltorito-alt-boot"],
-    ...["-e", "--interval:appended_partition_2:all::", "-no-emul-boot", at("tree")],
+    "-as",
+    "mkisofs",
+    "-R",
+    "-V",
+    label,
+    "-o",
+    at(name),
+    "--grub2-mbr",
+    put("mbr", new Uint8Array(512).fill(1)),
+    "-partition_offset",
+    "16",
+    "-append_partition",
+    "2",
+    "0xef",
+    put("esp", new Uint8Array(65_536)),
+    "-appended_part_as_gpt",
+    "-b",
+    "boot/grub/eltorito.img",
+    "-no-emul-boot",
+    "-eltorito-alt-boot",
+    "-e",
+    "--interval:appended_partition_2:all::",
+    "-no-emul-boot",
+    at("tree"),
   );
   return at(name);
 }

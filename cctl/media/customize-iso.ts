@@ -48,9 +48,9 @@ export async function customizeIso(context: IsoContext, args: ParsedArguments): 
   const workDirectory = `${directory.value}/.cctl-iso-${random.uuid()}`;
   const created = await files.mkdir(workDirectory, { mode: 0o700 });
   if (!created.ok) return fail(created.error.code, `cannot write to ${directory.value}`, { cause: created.error });
-  const written = await buildIso(context, { input, output, additions: additions.value, workDirectory }).finally(() =>
-    files.remove(workDirectory, { recursive: true }),
-  );
+  const written = await buildIso(context, { input, output, additions: additions.value, workDirectory });
+  const cleaned = await files.remove(workDirectory, { recursive: true });
+  if (!cleaned.ok) io.err(`cctl: warning: failed to remove ${workDirectory}, which may contain secrets\n`);
   if (!written.ok) return written;
   const { authority, document, kernelArgs } = additions.value;
   if (context.output === "text") io.out(escapeControlChars(formatIsoSummary(written.value), "line-feeds"));

@@ -85,10 +85,16 @@ export async function writeChangedIso(
   output: string,
 ): Promise<Result<void, AppError>> {
   const written = await runXorriso(context, [
-    ...["-indev", `stdio:${source.path}`, "-outdev", `stdio:${output}`],
+    "-indev",
+    `stdio:${source.path}`,
+    "-outdev",
+    `stdio:${output}`,
     ...removed.flatMap((path) => ["-rm_r", path, "--"]),
     ...[...added].flatMap(([path, file]) => ["-map", file, path, "-chown", "0", path, "--", "-chgrp", "0", path, "--"]),
-    ...["-boot_image", "any", "replay", "-commit"],
+    "-boot_image",
+    "any",
+    "replay",
+    "-commit",
   ]);
   return written.ok ? ok(undefined) : written;
 }
