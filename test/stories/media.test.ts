@@ -115,6 +115,7 @@ describe("the proof", () => {
     node.bootstrap("role: single\nnode: { name: n1 }\n");
     expect(valueOf(await laptop.prove(node))?.fingerprint).toBe(node.fingerprint);
     await runCctl(laptop.host, ["trust", node.address, "--fingerprint", node.fingerprint]);
+    node.machine.put("/proc/self/mounts", "/dev/vda8 /var ext4 rw 0 0\n");
     const client = valueOf(await createNodeClient(laptop.context, node.address));
     valueOf(await client.post("/v1/lifecycle/reset", { confirm: "n1", destroyCluster: true }));
     await node.settled();

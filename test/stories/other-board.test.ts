@@ -118,7 +118,7 @@ test("a half-finished apply on a copied disk stays open for a move, and does not
   expect(await post("lifecycle/reset", { confirm: "n1", clone: true })).toEqual([202, undefined]);
 });
 
-test("a newly installed disk records the machine that installed it before its first boot", async () => {
+test("a newly installed disk has its machine's record and its media key before its first boot", async () => {
   const directory = mkdtempSync(`${tmpdir()}/carry-over-`);
   const [live, disk] = [nodePaths(`${directory}/live`), nodePaths(`${directory}/disk`)];
   const real = createRealHost();
@@ -127,6 +127,7 @@ test("a newly installed disk records the machine that installed it before its fi
   const host = { ...real, exec, files: { ...real.files, stat } };
   try {
     await host.files.write(live.board, `uuid=${FOUND}\n`, { mode: 0o600 });
+    await host.files.write(live.mediaClaim, "claim", { mode: 0o600 });
     const snapshotTo = (path: string) => createInMemoryState().snapshotTo(path);
     const carry = createLiveStateCopier({
       host,
@@ -138,6 +139,7 @@ test("a newly installed disk records the machine that installed it before its fi
     const step = { installation: "i" } as Parameters<typeof carry.copy>[1];
     expect(await carry.copy(disk.stateDir, step)).toEqual(ok(undefined));
     expect(readFileSync(disk.board, "utf8")).toContain(FOUND);
+    expect(readFileSync(disk.mediaClaim, "utf8")).toBe("claim");
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
