@@ -117,14 +117,7 @@ describe("a customized ISO", () => {
     expect(extract("a.iso", "/secrets/token").toString()).toBe("a-very-secret-value");
     expect([...unpackCpio(extract("a.iso", "/corium/media.img")).keys()]).toEqual(["corium-media/claim.json"]);
 
-    const second = await customize(
-      at("a.iso"),
-      "b.iso",
-      "--kernel-args",
-      "hostname=n1 a=$b;c",
-      "--kernel-arg",
-      "nosmt",
-    );
+    const second = await customize(at("a.iso"), "b.iso", "--kernel-arg", "hostname=n1 a=$b;c", "--kernel-arg", "nosmt");
     expect(second.text).toContain("Not kept from it: document, secrets, operator CA and media key.");
     expect(extract("b.iso", "/corium/args").toString()).toBe("args='hostname=n1 a=$b;c nosmt'\n");
     expect(readFileSync(at("b.iso"), "latin1")).not.toMatch(/a-very-secret-value|claim\.json|role: worker/);

@@ -17,10 +17,7 @@ export async function readIsoAdditions(
   context: CctlContext,
   args: ParsedArguments,
 ): Promise<Result<IsoAdditions, AppError>> {
-  const kernelArgs = [
-    ...(args.flags.get("kernel-args")?.match(/\S+/g) ?? []),
-    ...(args.repeated?.get("kernel-arg") ?? []),
-  ];
+  const kernelArgs = (args.repeated?.get("kernel-arg") ?? []).flatMap((text) => text.match(/\S+/g) ?? []);
   const invalid = validateMediaKernelArgs(kernelArgs);
   if (invalid !== undefined) return err(invalid);
   const file = args.flags.get("config");

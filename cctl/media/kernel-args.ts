@@ -27,7 +27,7 @@ export function validateMediaKernelArgs(args: readonly string[]): AppError | und
     const name = quoteUserText(argument.replace(/=[^]*/, ""));
     const hint =
       refusal === "syntax"
-        ? "write NAME or NAME=VALUE without spaces, quotes or backslashes; for several arguments, use --kernel-args"
+        ? "write NAME or NAME=VALUE without spaces, quotes or backslashes"
         : (warningsForUnknownKernelArguments(parseCmdline(argument))[0] ?? "remove the argument");
     const message = `kernel argument ${index + 1}, ${name}, is not allowed: ${describeKernelArgRefusal(refusal)}`;
     return appError("usage", message, { hint });

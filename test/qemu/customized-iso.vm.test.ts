@@ -27,7 +27,7 @@ await cctl("ours", "pki", "init");
 // This store has the same CA, so the node answers it, but its only media key is that of another ISO.
 cpSync(at("ours"), at("theirs"), { recursive: true });
 await cctl("theirs", "iso", "customize", image.iso, "--out", at("theirs.iso"), "--operator-ca");
-const flags = ["--operator-ca", "--kernel-args", `${DISABLE_ASLR_ARGUMENT} site.rack=a;$7`];
+const flags = ["--operator-ca", "--kernel-arg", `${DISABLE_ASLR_ARGUMENT} site.rack=a;$7`];
 await cctl("ours", "iso", "customize", at("theirs.iso"), "--out", at("ours.iso"), ...flags);
 writeFileSync(at("node.yaml"), "role: single\ninstall: { disk: { serial: system } }\n");
 
