@@ -39,6 +39,8 @@ const prove = (vm: Vm, store: string) =>
   );
 
 async function waitForProof(vm: Vm): Promise<string | undefined> {
+  // OVMF passes the shell's serial port to GRUB, where any key would stop the countdown.
+  await vm.console.expect(/phase: /, LONG_MS);
   await vm.shell.waitReady(LONG_MS);
   await until("the API", async () => (await prove(vm, "ours")).ok, { limitMs: LONG_MS });
   const proven = await prove(vm, "ours");
