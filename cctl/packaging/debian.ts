@@ -44,6 +44,8 @@ export function buildDebianPackage(
     Maintainer: "The Corium authors",
     "Installed-Size": Math.ceil(bytes.length / 1024),
     Depends: "libc6",
+    // `cluster apply --netboot` runs dnsmasq itself. The package named dnsmasq would also start a daemon.
+    Recommends: "dnsmasq-base",
     Section: "admin",
     Priority: "optional",
     Description: CCTL_PACKAGE_DESCRIPTION,

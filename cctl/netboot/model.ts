@@ -1,0 +1,66 @@
+/** Defines the types, ports and file names of network boot. */
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
+
+/**
+ * The HTTP port is fixed, because a machine retries an interrupted download at the same URL until cctl runs again. It
+ * also keeps two cctl processes from serving the same interface.
+ */
+export const NETBOOT_HTTP_PORT = 7480;
+
+/** The subdirectory of the PXE files that holds the iPXE loaders. Only this directory is served over TFTP. */
+export const LOADER_DIRECTORY = "ipxe";
+export const BIOS_LOADER = "undionly.kpxe";
+export const UEFI_LOADER = "snponly.efi";
+
+/** The names of the two files that cctl generates for each machine. */
+export const START_SCRIPT = "start.ipxe";
+export const OVERLAY_FILE = "overlay.img";
+
+export interface NetbootMachine {
+  readonly name: string;
+  /** The MAC address, in lower case with colons. */
+  readonly mac: string;
+}
+
+export interface NetbootOptions {
+  /** The directory with the PXE files, or its parent. */
+  readonly image: string;
+  readonly interfaceName: string;
+  readonly machines: readonly NetbootMachine[];
+  /** Returns the extra initrd for a machine. It is called for each download. */
+  overlayFor(mac: string): Promise<Result<Uint8Array, AppError>>;
+  /** Returns true if the machine should try its disks before the installer. It is called at each boot. */
+  prefersDisk(mac: string): boolean;
+  /** Receives a line for the operator, without a newline. */
+  report(line: string): void;
+}
+
+export interface NetbootServer {
+  /** Returns the IP address from which the machine's Linux last requested the root image. */
+  addressOf(mac: string): string | undefined;
+  /** Describes how far the machine has come, for a progress display. */
+  stageOf(mac: string): string;
+  /** Lists the other machines that tried to boot from the network. None of them was answered. */
+  unknownMacs(): readonly string[];
+  /** Returns the reason if the server has stopped working. */
+  failure(): AppError | undefined;
+  close(): Promise<void>;
+}
+
+export interface NetbootInterface {
+  readonly name: string;
+  readonly address: string;
+  readonly netmask: string;
+}
+
+export const NETBOOT_STAGES = {
+  waiting: "waiting for it to boot from the network",
+  offered: "loading iPXE",
+  disk: "booting from its disk",
+  kernel: "loading the kernel",
+  root: "downloading the root image",
+  starting: "starting the installer",
+} as const;
+
+export const formatNetbootUrl = ({ address }: NetbootInterface): string => `http://${address}:${NETBOOT_HTTP_PORT}/`;

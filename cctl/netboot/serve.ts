@@ -1,0 +1,99 @@
+/**
+ * Handles the HTTP requests of booting machines. A machine is identified by the MAC address that responses to it are
+ * sent to, never by what its request claims. Only a host that forges that address can get another machine's overlay.
+ */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { join } from "node:path";
+import { pipeline } from "node:stream/promises";
+import { formatErrorOnOneLine } from "../../lib/core/app-error.ts";
+import type { Files } from "../../lib/core/ports.ts";
+import { PXE_FILES } from "./image.ts";
+import {
+  LOADER_DIRECTORY,
+  NETBOOT_STAGES,
+  type NetbootInterface,
+  type NetbootMachine,
+  type NetbootOptions,
+  OVERLAY_FILE,
+  START_SCRIPT,
+  UEFI_LOADER,
+  formatNetbootUrl,
+} from "./model.ts";
+import { parseNeighbourMac } from "./parse.ts";
+import { renderStartScript } from "./render.ts";
+
+/** A listed machine and how far it has come. */
+export interface BootingMachine extends NetbootMachine {
+  stage: string;
+  address?: string;
+}
+
+export interface NetbootSite {
+  readonly files: Files;
+  readonly directory: string;
+  readonly network: NetbootInterface;
+  /** The listed machines, by MAC address. */
+  readonly machines: ReadonlyMap<string, BootingMachine>;
+  readonly options: Pick<NetbootOptions, "overlayFor" | "prefersDisk">;
+  /** Reports a line, unless it has been reported before. */
+  readonly reportOnce: (line: string) => void;
+}
+
+export async function handleNetbootRequest(
+  site: NetbootSite,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const address = request.socket.remoteAddress ?? "";
+  const neighbours = await site.files.readText("/proc/net/arp");
+  const mac = neighbours.ok ? parseNeighbourMac(neighbours.value, address, site.network.name) : undefined;
+  const machine = site.machines.get(mac ?? "");
+  if (machine === undefined) {
+    site.reportOnce(
+      `refused a download by ${address} (${mac ?? "not on this network"}), which is not in the cluster file`,
+    );
+    return send(response, 403, "this machine is not in the cluster file\n");
+  }
+  if (request.method !== "GET") return send(response, 405, "only GET is supported\n");
+  const name = (request.url ?? "").slice(1);
+  if (name === START_SCRIPT) {
+    const prefersDisk = site.options.prefersDisk(machine.mac);
+    machine.stage = prefersDisk ? NETBOOT_STAGES.disk : NETBOOT_STAGES.kernel;
+    const isOwnLoader = await isShippedLoader(site, request.headers["user-agent"] ?? "");
+    return send(
+      response,
+      200,
+      renderStartScript({ baseUrl: formatNetbootUrl(site.network), prefersDisk, isOwnLoader }),
+    );
+  }
+  if (name === OVERLAY_FILE) {
+    const overlay = await site.options.overlayFor(machine.mac);
+    if (overlay.ok) return send(response, 200, overlay.value);
+    site.reportOnce(`${machine.name} cannot boot the installer: ${formatErrorOnOneLine(overlay.error)}`);
+    return send(response, 500, "failed to build the overlay\n");
+  }
+  if (!PXE_FILES.includes(name)) return send(response, 404, "not found\n");
+  const path = join(site.directory, name);
+  const stat = await site.files.stat(path);
+  if (!stat.ok || stat.value === null) {
+    site.reportOnce(`${machine.name} cannot boot the installer: ${path} is no longer readable`);
+    return send(response, 500, "failed to read the file\n");
+  }
+  if (name === "boot.ipxe") machine.stage = NETBOOT_STAGES.kernel;
+  if (name === "root.squashfs") [machine.stage, machine.address] = [NETBOOT_STAGES.root, address];
+  // The initramfs downloads this file last.
+  if (name === "initrd") [machine.stage, machine.address] = [NETBOOT_STAGES.starting, address];
+  response.writeHead(200, { "content-type": "application/octet-stream", "content-length": stat.value.sizeBytes });
+  await pipeline(site.files.readChunks(path), response);
+}
+
+/** iPXE sends its version as the user agent, and the UEFI loader contains the same text. */
+async function isShippedLoader({ files, directory }: NetbootSite, userAgent: string): Promise<boolean> {
+  const loader = await files.read(join(directory, LOADER_DIRECTORY, UEFI_LOADER));
+  return loader.ok && Buffer.from(loader.value).includes(`${userAgent.replace(/^iPXE\//, "")}\0`);
+}
+
+function send(response: ServerResponse, status: number, body: string | Uint8Array): void {
+  response.writeHead(status, { "content-length": Buffer.byteLength(body), "cache-control": "no-store" });
+  response.end(body);
+}
