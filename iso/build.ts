@@ -3,7 +3,7 @@
  * `corium` and k0s. Every stage is cached by a hash of its inputs, so a change to the program alone rebuilds only the
  * squashfs and the artifacts that contain it.
  */
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { valid } from "semver";
@@ -15,12 +15,14 @@ import { resolveUpgradeBundleSigning } from "./build/signing.ts";
 import { buildDebianBase } from "./build/base.ts";
 import { assembleRootTree, type RootImageOptions, buildRootImage } from "./build/image.ts";
 import { buildBootFiles } from "./build/initrd.ts";
+import { fetchIpxeLoaders } from "./build/ipxe.ts";
 import { prepareK0sArtifact, getK0sArtifactVersion, formatK0sSimulatorWarning } from "./build/k0s.ts";
 import { exportBootloaderFiles, buildIso, buildPxeFiles } from "./build/media.ts";
 import { checkPackageLock, updatePackageLock } from "./build/lock-file.ts";
 import { buildRootfs } from "./build/rootfs.ts";
 import { BuildError, hashDirectoryTrees, runBuildTool, logBuildProgress } from "./build/run.ts";
 import { checkOsImageSizes } from "./image-content.ts";
+import { parsePackageLock } from "./package-lock.ts";
 import { compileBinary, readBuildVersion } from "./compile.ts";
 
 const USAGE = `usage: bun iso/build.ts [OPTION…]
@@ -163,7 +165,10 @@ async function build(): Promise<void> {
   };
   const base = buildDebianBase({ cache, work }, { hasSimulator: k0s.name === "sim", epoch, refresh });
   const boot = buildBootFiles(base, { repository, cache, work, epoch });
-  const listing = join(boot.directory, "packages");
+  const ipxe = fetchIpxeLoaders({ cache, work }, refresh);
+  const listing = join(work, "packages");
+  const packages = [join(boot.directory, "packages"), ipxe.listing].map((path) => readFileSync(path, "utf8"));
+  writeFileSync(listing, parsePackageLock(packages.join("")).toSorted().join("\n"));
   if (values["update-lock"]) updatePackageLock(LOCK_FILE, listing);
   else checkPackageLock(LOCK_FILE, listing, { isRelease });
   const rootfs = buildRootfs(base, boot, { repository, cache });
@@ -213,7 +218,7 @@ async function build(): Promise<void> {
     const problems = checkOsImageSizes({ rootBytes: Bun.file(image.file).size, isoBytes: Bun.file(iso).size });
     if (problems.length > 0) throw new BuildError(problems.join("\n"));
   }
-  buildPxeFiles(boot, image, join(out, "pxe"), media);
+  buildPxeFiles({ boot, image, ipxe }, join(out, "pxe"), media);
   const { file, rootHash, hashOffsetBytes, sha256 } = image;
   const imageInfo = {
     version,

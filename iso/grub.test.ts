@@ -127,7 +127,7 @@ describe("iPXE script", () => {
   test("retries every failed download and prints its URL", () => {
     const text = renderIpxeScript({ ...image, sha256: "cd".repeat(32), isBaked: true, args: "corium.ntp=10.0.0.1" });
     const fetches = text.split("\n").filter((line) => /^(kernel|initrd|boot)\b/.test(line));
-    expect(fetches.length).toBe(4);
+    expect(fetches.length).toBe(5);
     for (const line of fetches) expect(line).toEndWith("|| goto failed");
     expect(text).toMatch(/:failed\necho .*\$\{cwduri\}/);
     expect(text).toContain(`corium.sha256=${"cd".repeat(32)}`);

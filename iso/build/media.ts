@@ -1,11 +1,13 @@
 /** Builds the boot media: the hybrid ISO and the PXE files. */
-import { copyFileSync, linkSync, mkdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { copyFileSync, cpSync, linkSync, mkdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { LOADER_DIRECTORY } from "../../cctl/netboot/model.ts";
 import { renderIpxeScript, renderMediaEarlyGrubConfig, renderMediaGrubConfig } from "../grub.ts";
 import { buildEmbeddedConfigCpio } from "../baked.ts";
 import { INSTALLED_BOOTLOADER_FILES } from "./base.ts";
 import type { BootFilesArtifact } from "./initrd.ts";
 import type { RootImage } from "./image.ts";
+import type { IpxeArtifact } from "./ipxe.ts";
 import { runBuildTool } from "./run.ts";
 
 export interface BootMediaOptions {
@@ -115,8 +117,7 @@ export function buildIso(boot: BootFilesArtifact, image: RootImage, iso: string,
 }
 
 export function buildPxeFiles(
-  boot: BootFilesArtifact,
-  image: RootImage,
+  { boot, image, ipxe }: { readonly boot: BootFilesArtifact; readonly image: RootImage; readonly ipxe: IpxeArtifact },
   directory: string,
   options: BootMediaOptions,
 ): void {
@@ -125,6 +126,7 @@ export function buildPxeFiles(
   for (const name of ["vmlinuz", "initrd", "initrd-net"])
     hardLinkOrCopy(join(boot.directory, name), join(directory, name));
   hardLinkOrCopy(image.file, join(directory, "root.squashfs"));
+  cpSync(ipxe.directory, join(directory, LOADER_DIRECTORY), { recursive: true });
   const isBaked = options.baked !== undefined;
   if (options.baked !== undefined) writeFileSync(join(directory, "baked.img"), buildEmbeddedConfigCpio(options.baked));
   const { version, args = "" } = options;
