@@ -11,13 +11,16 @@ import { COMPLETION_SUBCOMMAND, cctlExitCodes } from "./cli/context.ts";
 import { runIfOfflineCommand } from "./commands/offline.ts";
 import type { CctlHostEnvironment } from "./run-command.ts";
 
-export const cctl: CliCommandHandler = (argv, io) =>
-  runCctlWithEnvironment(argv, io, {
+export const cctl: CliCommandHandler = async (argv, io) => {
+  const isNetboot = argv.some((word) => /^--netboot(=|$)/.test(word));
+  const userIo = isNetboot ? (await import("./netboot/sudo.main.ts")).switchToSudoUser(io) : io;
+  return runCctlWithEnvironment(argv, userIo, {
     files: createRealFiles({ takesPipes: true }),
     largeFiles: realLargeFiles,
     clock: realClock,
     random: realRandom,
   });
+};
 
 /**
  * Runs cctl on the given machine; story tests pass an in-memory one. Only the modules that the command needs are

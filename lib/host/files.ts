@@ -270,7 +270,7 @@ async function mirror(from: string, to: string): Promise<void> {
   const oldStat = await fs.lstat(to).catch(() => undefined);
   if (old !== undefined && old.equals(content) && oldStat?.mode === stat.mode && oldStat.uid === stat.uid) return;
   await writeDurably(to, content, { mode: stat.mode & 0o7777 });
-  if (process.getuid?.() === 0) await fs.chown(to, stat.uid, stat.gid);
+  if (process.geteuid?.() === 0) await fs.chown(to, stat.uid, stat.gid);
 }
 
 async function makeDirectories(path: string, mode: number): Promise<void> {
@@ -305,7 +305,7 @@ async function syncDirectory(path: string): Promise<void> {
 }
 
 async function setOwner(path: string, writeOptions: FileWriteOptions): Promise<void> {
-  if (process.getuid?.() !== 0) return;
+  if (process.geteuid?.() !== 0) return;
   const { user, group } = writeOptions.owner ?? { user: "root", group: "root" };
   await fs.chown(path, await idOf("/etc/passwd", user), await idOf("/etc/group", group));
 }
