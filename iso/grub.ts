@@ -207,6 +207,22 @@ export interface BootMediaImage {
   readonly hashOffsetBytes: number;
 }
 
+/** Sets `installed` to the ESP of a finished installation, if there is one. */
+const FIND_INSTALLED_DISK = `# If Corium is already installed on a disk, boot that disk. A power loss at the end of an installation
+# can leave an empty boot environment. In that case the live system resumes the installation.
+set installed=""
+for file in (hd*,gpt2)/corium/env; do
+  if [ -f "$file" -a -z "$installed" ]; then
+    set id=""
+    if load_env -f "$file" id; then
+      if [ -n "$id" ]; then
+        if regexp --set=1:installed '^\\((hd[0-9]+,gpt2)\\)' "$file"; then set default=installed; fi
+      fi
+    fi
+  fi
+done
+`;
+
 /** Renders `/boot/grub/grub.cfg` for the ISO. */
 export function renderMediaGrubConfig(image: BootMediaImage): string {
   return `# Corium ${image.version}: boot loader configuration of the boot media.
@@ -227,20 +243,7 @@ if [ -f ($medium)/corium/config.yaml ]; then
 fi
 if regexp '(^| )console=' "$args"; then set consoles=""; fi
 
-# If Corium is already installed on a disk, boot that disk. A power loss at the end of an installation
-# can leave an empty boot environment. In that case the live system resumes the installation.
-set installed=""
-for file in (hd*,gpt2)/corium/env; do
-  if [ -f "$file" -a -z "$installed" ]; then
-    set id=""
-    if load_env -f "$file" id; then
-      if [ -n "$id" ]; then
-        if regexp --set=1:installed '^\\((hd[0-9]+,gpt2)\\)' "$file"; then set default=installed; fi
-      fi
-    fi
-  fi
-done
-# A disk that needs renewal may look intact to GRUB, so the live system decides whether the renewal is done.
+${FIND_INSTALLED_DISK}# A disk that needs renewal may look intact to GRUB, so the live system decides whether the renewal is done.
 if regexp 'corium\\.renew' "$args"; then set default=live; fi
 
 # Ventoy reads this file to find the initramfs that it must add its hook to, and ignores paths that contain a variable.
@@ -285,6 +288,19 @@ export function renderMediaEarlyGrubConfig(rootHash: string): string {
   return `search --no-floppy --set=root --file /corium/id/${rootHash.slice(0, 32)}
 set prefix=($root)/boot/grub
 configfile ($root)/boot/grub/grub.cfg
+`;
+}
+
+/**
+ * Renders the configuration of the GRUB that iPXE starts on a BIOS machine. iPXE cannot tell whether an installation is
+ * finished, and would hang in the boot sector of one that is not. `exit` returns to iPXE.
+ */
+export function renderDiskFinderGrubConfig(): string {
+  return `${FIND_INSTALLED_DISK}if [ -n "$installed" ]; then
+  set root="$installed"
+  configfile ($installed)/EFI/debian/grub.cfg
+fi
+exit
 `;
 }
 

@@ -3,7 +3,7 @@ import { dirname, join, resolve } from "node:path";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Files } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { BIOS_LOADER, LOADER_DIRECTORY, UEFI_LOADER } from "./model.ts";
+import { BIOS_DISK_FINDER, BIOS_LOADER, LOADER_DIRECTORY, UEFI_LOADER } from "./model.ts";
 
 /** The only files that are ever served from the directory. */
 export const PXE_FILES: readonly string[] = [
@@ -14,6 +14,7 @@ export const PXE_FILES: readonly string[] = [
   "root.squashfs",
   `${LOADER_DIRECTORY}/${BIOS_LOADER}`,
   `${LOADER_DIRECTORY}/${UEFI_LOADER}`,
+  BIOS_DISK_FINDER,
 ];
 
 async function isFile(files: Files, path: string): Promise<boolean> {

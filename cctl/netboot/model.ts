@@ -13,6 +13,9 @@ export const LOADER_DIRECTORY = "ipxe";
 export const BIOS_LOADER = "undionly.kpxe";
 export const UEFI_LOADER = "snponly.efi";
 
+/** A small disk image among the PXE files. It boots a finished installation on a BIOS machine, or returns to iPXE. */
+export const BIOS_DISK_FINDER = "find-disk.img";
+
 /** The names of the two files that cctl generates for each machine. */
 export const START_SCRIPT = "start.ipxe";
 export const OVERLAY_FILE = "overlay.img";

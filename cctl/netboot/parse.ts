@@ -1,5 +1,6 @@
-/** Parses the log of dnsmasq and the kernel's network tables. */
+/** Parses the log of dnsmasq, the kernel's network tables and HTTP ranges. */
 import { type AppError, appError } from "../../lib/core/app-error.ts";
+import type { ByteRange } from "../../lib/core/byte-stream.ts";
 
 /** Returns the MAC address in a log line about a PXE request, whether or not dnsmasq answered it. */
 export const parsePxeClientMac = (line: string): string | undefined =>
@@ -35,3 +36,11 @@ export function parseNeighbourMac(table: string, address: string, interfaceName:
 /** Lists the interfaces in /proc/net/dev, which includes those that are down. */
 export const parseInterfaceNames = (table: string): string[] =>
   [...table.matchAll(/^\s*([^\s:|]+):/gm)].map((match) => match[1] ?? "");
+
+/** Parses a Range header with one closed range. A server may ignore any other and send the whole file. */
+export function parseByteRange(header: string | undefined, fileBytes: number): ByteRange | undefined {
+  const match = /^bytes=(\d+)-(\d+)$/.exec(header ?? "");
+  if (match === null) return undefined;
+  const [offset, last] = [Number(match[1]), Math.min(Number(match[2]), fileBytes - 1)];
+  return offset <= last ? { offset, sizeBytes: last - offset + 1 } : undefined;
+}

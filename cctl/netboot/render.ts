@@ -1,5 +1,5 @@
 /** Renders the iPXE script that a machine runs first. It ends in the image's own boot.ipxe. */
-import { LOADER_DIRECTORY, OVERLAY_FILE, UEFI_LOADER } from "./model.ts";
+import { BIOS_DISK_FINDER, LOADER_DIRECTORY, OVERLAY_FILE, UEFI_LOADER } from "./model.ts";
 
 export interface StartScriptOptions {
   readonly baseUrl: string;
@@ -8,24 +8,22 @@ export interface StartScriptOptions {
   readonly isOwnLoader: boolean;
 }
 
-/** A BIOS numbers the disks from 0x80, in its boot order. */
-const BIOS_DRIVES = ["0x80", "0x81", "0x82", "0x83"];
-
 /**
- * `sanboot` returns if a disk is not bootable, so the installer can follow. After `exit`, most firmware would stop
- * instead. Under UEFI only a recent iPXE can boot a local disk, so the firmware's own first loads ours.
+ * Boots a disk only if it has a boot environment, which the installer writes last. Otherwise `sanboot` returns and the
+ * installer follows; after `exit`, most firmware would stop. Under UEFI only a recent iPXE can boot a local disk, so the
+ * firmware's own first loads ours.
  */
 const renderDiskBoot = ({ baseUrl, isOwnLoader }: StartScriptOptions): string[] => [
   "echo Corium: booting from the disk",
   "iseq ${platform} efi && goto uefi ||",
-  ...BIOS_DRIVES.map((drive) => `sanboot --no-describe --drive ${drive} ||`),
+  `sanboot --no-describe ${baseUrl}${BIOS_DISK_FINDER} ||`,
   "goto install",
   ":uefi",
   isOwnLoader
-    ? "sanboot --no-describe --drive 0 --extra \\corium ||"
+    ? "sanboot --no-describe --drive 0 --extra \\corium\\env ||"
     : `chain ${baseUrl}${LOADER_DIRECTORY}/${UEFI_LOADER} || exit 1`,
   ":install",
-  "echo Corium: no disk is bootable, starting the installer",
+  "echo Corium: no disk has a finished installation, starting the installer",
 ];
 
 export function renderStartScript(options: StartScriptOptions): string {

@@ -19,7 +19,7 @@ import {
   UEFI_LOADER,
   formatNetbootUrl,
 } from "./model.ts";
-import { parseNeighbourMac } from "./parse.ts";
+import { parseByteRange, parseNeighbourMac } from "./parse.ts";
 import { renderStartScript } from "./render.ts";
 
 /** A listed machine and how far it has come. */
@@ -54,7 +54,7 @@ export async function handleNetbootRequest(
     );
     return send(response, 403, "this machine is not in the cluster file\n");
   }
-  if (request.method !== "GET") return send(response, 405, "only GET is supported\n");
+  if (request.method !== "GET" && request.method !== "HEAD") return send(response, 405, "method not allowed\n");
   const name = (request.url ?? "").slice(1);
   if (name === START_SCRIPT) {
     const prefersDisk = site.options.prefersDisk(machine.mac);
@@ -83,8 +83,14 @@ export async function handleNetbootRequest(
   if (name === "root.squashfs") [machine.stage, machine.address] = [NETBOOT_STAGES.root, address];
   // The initramfs downloads this file last.
   if (name === "initrd") [machine.stage, machine.address] = [NETBOOT_STAGES.starting, address];
-  response.writeHead(200, { "content-type": "application/octet-stream", "content-length": stat.value.sizeBytes });
-  await pipeline(site.files.readChunks(path), response);
+  const { sizeBytes } = stat.value;
+  // iPXE reads a disk image in ranges.
+  const range = parseByteRange(request.headers.range, sizeBytes);
+  if (range !== undefined)
+    response.setHeader("content-range", `bytes ${range.offset}-${range.offset + range.sizeBytes - 1}/${sizeBytes}`);
+  response.writeHead(range === undefined ? 200 : 206, { "content-length": range?.sizeBytes ?? sizeBytes });
+  if (request.method === "HEAD") response.end();
+  else await pipeline(site.files.readChunks(path, range), response);
 }
 
 /** iPXE sends its version as the user agent, and the UEFI loader contains the same text. */

@@ -13,7 +13,7 @@ const readOutput = (program: string, ...args: readonly string[]): string =>
  * Changes the effective user, and returns `io` with that user's HOME. The real user stays root, so that dnsmasq can
  * still be given its capabilities.
  */
-export function switchToSudoUser(io: CommandIo): CommandIo {
+export function switchToSudoUser<Io extends Pick<CommandIo, "env">>(io: Io): Io {
   const { SUDO_UID: uid = "0", SUDO_COMMAND: command = "", HOME: rootHome = "" } = io.env;
   // In a root shell that sudo opened, the other cctl commands run as root too.
   if (process.geteuid?.() !== 0 || !/^[1-9]\d*$/.test(uid) || !command.includes("--netboot")) return io;

@@ -2,7 +2,9 @@
 import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Glob } from "bun";
-import { GRUB_BIOS_MODULES, installedGrubPrefix } from "../grub.ts";
+import { MBR_BOOT_CODE_BYTES } from "../../boot/loader.ts";
+import { BIOS_DISK_FINDER } from "../../cctl/netboot/model.ts";
+import { GRUB_BIOS_MODULES, installedGrubPrefix, renderDiskFinderGrubConfig } from "../grub.ts";
 import { checkInitrdContents, findMissingMicrocode } from "../initrd-content.ts";
 import {
   copyTreeIntoRootfs,
@@ -54,6 +56,18 @@ function validateInitrd(root: string, name: string): void {
   rmSync(join(root, "unpacked"), { recursive: true, force: true });
 }
 
+/** Builds a disk image that holds only GRUB. Unpatched, the boot sector loads the core image from the next sectors. */
+export function buildDiskFinderImage(root: string): Uint8Array {
+  writeFileSync(join(root, "grub.cfg"), renderDiskFinderGrubConfig());
+  runInChroot(root, ["tar", "--create", "--file=/memdisk.tar", "--mtime=@0", "--mode=644", "grub.cfg"]);
+  const options = ["-O", "i386-pc", "-m", "/memdisk.tar", "-p", "(memdisk)", "-o", "/core.img"];
+  runInChroot(root, ["grub-mkimage", ...options, ...GRUB_BIOS_MODULES, "memdisk", "tar"]);
+  // iPXE would take the floppy code in the place of the partition table for a disk geometry.
+  const bootSector = readFileSync(join(root, "usr/lib/grub/i386-pc/boot.img")).fill(0, MBR_BOOT_CODE_BYTES, 510);
+  // Without a partition table iPXE assumes 255 heads and 63 sectors, and cannot read a disk of less than one cylinder.
+  return Buffer.concat([bootSector, readFileSync(join(root, "core.img"))], 8 * 1024 * 1024);
+}
+
 export function buildBootFiles(base: DebianBaseArchive, options: InitrdOptions): BootFilesArtifact {
   const { repository, cache, work, epoch } = options;
   const sources = [join(repository, "iso/initramfs"), join(repository, "iso/rootfs-storage")];
@@ -63,6 +77,7 @@ export function buildBootFiles(base: DebianBaseArchive, options: InitrdOptions):
     KEPT_ETC: PERSISTENT_ETC_PATHS,
     BIOS_MODULES: GRUB_BIOS_MODULES,
     installedCorePrefix: installedGrubPrefix,
+    diskFinder: renderDiskFinderGrubConfig(),
     epoch,
     recipe: hashDirectoryTrees([import.meta.path]),
   });
@@ -120,6 +135,7 @@ export function buildBootFiles(base: DebianBaseArchive, options: InitrdOptions):
       ...GRUB_BIOS_MODULES,
     ]);
     renameSync(join(root, "core.img"), join(target, "eltorito.img"));
+    writeFileSync(join(target, BIOS_DISK_FINDER), buildDiskFinderImage(root));
     rmSync(root, { recursive: true, force: true });
   });
   return { key, directory };

@@ -1,7 +1,7 @@
 /** Builds the boot media: the hybrid ISO and the PXE files. */
 import { copyFileSync, cpSync, linkSync, mkdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { LOADER_DIRECTORY } from "../../cctl/netboot/model.ts";
+import { BIOS_DISK_FINDER, LOADER_DIRECTORY } from "../../cctl/netboot/model.ts";
 import { renderIpxeScript, renderMediaEarlyGrubConfig, renderMediaGrubConfig } from "../grub.ts";
 import { buildEmbeddedConfigCpio } from "../baked.ts";
 import { INSTALLED_BOOTLOADER_FILES } from "./base.ts";
@@ -123,7 +123,7 @@ export function buildPxeFiles(
 ): void {
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
-  for (const name of ["vmlinuz", "initrd", "initrd-net"])
+  for (const name of ["vmlinuz", "initrd", "initrd-net", BIOS_DISK_FINDER])
     hardLinkOrCopy(join(boot.directory, name), join(directory, name));
   hardLinkOrCopy(image.file, join(directory, "root.squashfs"));
   cpSync(ipxe.directory, join(directory, LOADER_DIRECTORY), { recursive: true });
