@@ -130,9 +130,11 @@ function networkArguments(options: VmOptions, resources: QemuHostPathsAndAccel):
   }
   const nic = ["virtio-net-pci", "netdev=net0", "id=nic0", `mac=${options.mac ?? "52:54:00:12:34:56"}`];
   // Without a boot index, OVMF tries the network before the timeout for an empty disk has elapsed.
-  if (options.pxe === undefined) nic.push("romfile=");
-  else nic.push("bootindex=9");
-  const argv = ["-netdev", user.join(","), "-device", nic.join(",")];
+  const { tap } = options;
+  if (tap !== undefined) nic.push("bootindex=0", ...(tap.hasIpxeRom ? [] : ["romfile="]));
+  else nic.push(options.pxe === undefined ? "romfile=" : "bootindex=9");
+  const backend = tap === undefined ? user.join(",") : `tap,id=net0,ifname=${tap.name},script=no,downscript=no`;
+  const argv = ["-netdev", backend, "-device", nic.join(",")];
   if (options.capture !== undefined)
     argv.push("-object", `filter-dump,id=dump0,netdev=net0,file=${quote(options.capture)}`);
   if (options.lan !== undefined)

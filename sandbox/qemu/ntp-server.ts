@@ -41,10 +41,10 @@ export function buildNtpResponse(request: Uint8Array, nowMs: number): Uint8Array
  * Returns undefined if port 123 cannot be bound. Binding needs root, and the host may run its own NTP server, which
  * then serves the guests.
  */
-export async function startNtpServer(): Promise<TestNtpServer | undefined> {
+export async function startNtpServer(hostname = "127.0.0.1"): Promise<TestNtpServer | undefined> {
   try {
     const socket = await Bun.udpSocket({
-      hostname: "127.0.0.1",
+      hostname,
       port: PORT,
       socket: {
         data: (server, data, port, address) => {

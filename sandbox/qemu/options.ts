@@ -64,6 +64,12 @@ export interface VmOptions {
    * `directory` (served by TFTP) or an http URL (the host is 10.0.2.2).
    */
   readonly pxe?: { readonly directory?: string; readonly file: string };
+  /**
+   * Connects the first network interface to a tap device instead of QEMU's user network, and gives it boot index 0.
+   * `enter` is the argv prefix that enters the device's network namespace. Without the interface's iPXE ROM, OVMF uses
+   * its own PXE client.
+   */
+  readonly tap?: { readonly enter: readonly string[]; readonly name: string; readonly hasIpxeRom: boolean };
   /** Guest TCP ports to forward to 127.0.0.1. `vm.port(7443)` returns the host port. */
   readonly forwards?: readonly number[];
   /**

@@ -89,7 +89,7 @@ export async function startVm(options: VmOptions): Promise<Vm> {
   });
   const qemu = await launchQemu({
     name: options.name,
-    argv,
+    argv: [...(options.tap?.enter ?? []), ...argv],
     directory,
     log: `${logBase}.qemu.log`,
     accel,

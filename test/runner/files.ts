@@ -64,7 +64,7 @@ export function findTestFiles(repository: string): readonly TestFile[] {
     const kind = classifyTestFile(path);
     const text = readFileSync(join(repository, path), "utf8");
     const needsImage = kind === "vm" && path !== MAIN_JOB_TEST_PATH && !path.startsWith("test/qemu/harness/");
-    const isVmCluster = kind === "vm" && text.includes("harness/cluster.ts");
+    const isVmCluster = kind === "vm" && (text.includes("harness/cluster.ts") || path.endsWith("-cluster.vm.test.ts"));
     return { path, kind, budgetSeconds: parseBudgetSeconds(text, kind), needsImage, isVmCluster };
   });
   return files.toSorted((a, b) => TEST_CLASSES.indexOf(a.kind) - TEST_CLASSES.indexOf(b.kind));

@@ -1,0 +1,78 @@
+// budget: 1800 s
+/** Tests which system real firmware starts when cctl sends a machine to its disk. */
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { join } from "node:path";
+import type { VmOptions } from "../../sandbox/qemu/options.ts";
+import { type Vm, withVm } from "../../sandbox/qemu/vm.ts";
+import { createTestLan } from "../netboot/lan.ts";
+import { startNetbootProcess } from "../netboot/server.ts";
+import { createRawImage, makePartitionTable, runHostTool } from "./harness/disk.ts";
+import { getTestImage } from "./harness/image.ts";
+import { getInstalledBaseDisk } from "./harness/installed.ts";
+
+setDefaultTimeout(600_000);
+
+const MAC = "52:54:00:00:00:11";
+const image = await getTestImage();
+const lan = await createTestLan();
+await lan.startRouter();
+const server = await startNetbootProcess(lan.laptop, {
+  image: image.pxe,
+  interfaceName: "eth0",
+  machines: [{ name: "node1", mac: MAC, overlayBase64: "", prefersDisk: true }],
+});
+afterAll(async () => {
+  await server[Symbol.asyncDispose]();
+  await lan.close();
+});
+
+/** Boots a machine whose first disk has a partition table but no boot code, so that a BIOS would hang on it. */
+async function boot(
+  { firmware, hasIpxeRom, isFinished }: { firmware: "bios" | "ovmf"; hasIpxeRom: boolean; isFinished: boolean },
+  use: (vm: Vm) => Promise<void>,
+): Promise<void> {
+  const data = createRawImage(join(lan.directory, "data.raw"), 64);
+  await makePartitionTable(data);
+  const system = join(lan.directory, "system.raw");
+  await runHostTool(["qemu-img", "convert", "-O", "raw", await getInstalledBaseDisk(image), system]);
+  if (!isFinished) {
+    const table = await runHostTool(["sfdisk", "--dump", system]);
+    const espSector = Number(/2 : start= *(\d+)/.exec(table)?.[1]);
+    await runHostTool(["mdel", "-i", `${system}@@${espSector * 512}`, "::corium/env"]);
+  }
+  const options: VmOptions = {
+    name: `netboot-${firmware}`,
+    firmware,
+    mac: MAC,
+    disks: [
+      { serial: "data", path: data, bootIndex: 1 },
+      { serial: "system", path: system, bootIndex: 2 },
+    ],
+    tap: { ...(await lan.addTap()), hasIpxeRom },
+    // This makes SeaBIOS copy its screen to the serial port.
+    extraArgs: ["-machine", "graphics=off"],
+  };
+  await withVm(options, use);
+}
+
+const INSTALLER = /starting the installer/;
+
+for (const [name, firmware, hasIpxeRom] of [
+  ["a BIOS", "bios", true],
+  ["UEFI with its own PXE client", "ovmf", false],
+  ["UEFI with an iPXE ROM", "ovmf", true],
+] as const) {
+  test(`${name} boots a finished installation`, () =>
+    boot({ firmware, hasIpxeRom, isFinished: true }, async (vm) => {
+      await vm.console.expect(/Corium: booting from the disk/, 180_000);
+      await vm.console.expect(/claim with: /, 400_000, { unless: INSTALLER });
+      await vm.shell.waitReady(120_000);
+      expect(await vm.shell.must("cat /proc/cmdline")).toContain("corium.mode=disk");
+    }));
+
+  test(`${name} starts the installer if the installation was interrupted`, () =>
+    boot({ firmware, hasIpxeRom, isFinished: false }, async (vm) => {
+      await vm.console.expect(INSTALLER, 180_000);
+      await vm.console.expect(/corium: downloading http/, 300_000);
+    }));
+}
