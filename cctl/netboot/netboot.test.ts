@@ -1,0 +1,158 @@
+/** Runs the network boot server with the real dnsmasq, on a LAN of network namespaces. */
+import { afterAll, expect, setDefaultTimeout } from "bun:test";
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import {
+  readChildPids,
+  readFileOrEmpty,
+  runOnSandboxHost,
+  runProgramOrThrow,
+} from "../../sandbox/container/process.ts";
+import { until } from "../../sandbox/until.ts";
+import { LAN_LAPTOP_ADDRESS, createTestLan, runIpCommands } from "../../test/netboot/lan.ts";
+import { NETBOOT_SERVER_SOURCE, startNetbootProcess } from "../../test/netboot/server.ts";
+import { nodeJsBinDirectory, testNeeding } from "../../test/runner/needs.ts";
+import { PXE_FILES } from "./image.ts";
+
+setDefaultTimeout(120_000);
+
+const NEEDS = ["network namespaces", "dnsmasq", "curl"];
+const MACS = { first: "52:54:00:00:00:11", second: "52:54:00:00:00:12", stranger: "52:54:00:00:00:99" };
+
+async function createSite() {
+  const lan = await createTestLan();
+  const image = join(lan.directory, "pxe");
+  mkdirSync(join(image, "ipxe"), { recursive: true });
+  for (const name of [...PXE_FILES, "private.txt"]) writeFileSync(join(image, name), `content of ${name}`);
+  const bundle = join(lan.directory, "server.mjs");
+  await runProgramOrThrow([process.execPath, "build", "--target=node", `--outfile=${bundle}`, NETBOOT_SERVER_SOURCE]);
+  await runProgramOrThrow(["chmod", "-R", "a+rX", lan.directory]);
+  const machines = [
+    { name: "first", mac: MACS.first, overlayBase64: btoa("key of first") },
+    { name: "second", mac: MACS.second, prefersDisk: true },
+  ];
+  return {
+    lan,
+    bundle,
+    options: { image, interfaceName: "eth0", machines },
+    first: await lan.addHost("192.0.2.11", MACS.first),
+    second: await lan.addHost("192.0.2.12", MACS.second),
+    stranger: await lan.addHost("192.0.2.99", MACS.stranger),
+  };
+}
+
+let created: ReturnType<typeof createSite> | undefined;
+const getSite = () => (created ??= createSite());
+afterAll(async () => (await created)?.lan.close());
+
+const curl = (host: readonly string[], ...args: readonly string[]) =>
+  runOnSandboxHost([...host, "curl", "--disable", "--silent", "--noproxy", "*", "--path-as-is", ...args]);
+const get = async (host: readonly string[], name: string, ...args: readonly string[]): Promise<string> =>
+  (await curl(host, ...args, "--write-out", " %{http_code}", `http://${LAN_LAPTOP_ADDRESS}:7480/${name}`)).stdout;
+const isRunning = (pid: number | undefined): boolean => /^State:\s+[^Z]/m.test(readFileOrEmpty(`/proc/${pid}/status`));
+
+testNeeding(NEEDS, "answers only listed machines, offers no address, and lists the others", async () => {
+  const { lan, options, first } = await getSite();
+  await using server = await startNetbootProcess(lan.laptop, options);
+  const client = join(import.meta.dir, "../../test/netboot/pxe-client.main.ts");
+  const response = await runProgramOrThrow([...first, process.execPath, client, MACS.stranger, MACS.first]);
+  expect(JSON.parse(response)).toEqual({ mac: MACS.first, offeredAddress: "0.0.0.0" });
+  await until("the log line", async () => (await server.state()).machines["first"]?.stage === "loading iPXE");
+  expect(await server.state()).toMatchObject({
+    unknownMacs: [MACS.stranger],
+    reports: [`ignored a network boot request from ${MACS.stranger}, which is not in the cluster file`],
+  });
+  const sockets = await runProgramOrThrow([...lan.laptop, "ss", "-4", "-Htuln"]);
+  expect(sockets.match(/\S+:\d+/g)?.toSorted()).toEqual([
+    "0.0.0.0%eth0:4011",
+    "0.0.0.0%eth0:67",
+    "192.0.2.2:69",
+    "192.0.2.2:7480",
+  ]);
+});
+
+for (const [runtime, needs, program] of [
+  ["Bun", NEEDS, process.execPath],
+  ["Node", [...NEEDS, "Node 20 in out/node"], join(nodeJsBinDirectory, "node")],
+] as const) {
+  testNeeding(needs, `serves each machine its own overlay, and only the PXE files, under ${runtime}`, async () => {
+    const { lan, options, bundle, first, second, stranger } = await getSite();
+    await using server = await startNetbootProcess(lan.laptop, options, [program, bundle]);
+    expect(await get(first, "overlay.img")).toBe("key of first 200");
+    expect(await get(second, "overlay.img")).toEndWith(" 500");
+    for (const name of ["overlay.img", "start.ipxe", "vmlinuz"]) expect(await get(stranger, name)).toEndWith(" 403");
+    for (const name of ["private.txt", "ipxe/../private.txt", ""]) expect(await get(first, name)).toEndWith(" 404");
+    expect(await get(first, "start.ipxe")).not.toContain("sanboot");
+    expect(await get(second, "start.ipxe")).toContain("sanboot");
+    expect(await get(first, "find-disk.img", "--range", "3-6")).toBe("tent 206");
+    expect((await server.state()).machines["first"]?.address).toBeUndefined();
+    expect(await get(first, "root.squashfs")).toBe("content of root.squashfs 200");
+    const { machines, reports } = await server.state();
+    expect(machines["first"]).toEqual({ stage: "downloading the root image", address: "192.0.2.11" });
+    expect(reports[0]).toBe("second cannot boot the installer: the store is locked");
+    expect((await curl(first, `tftp://${LAN_LAPTOP_ADDRESS}/snponly.efi`)).stdout).toBe("content of ipxe/snponly.efi");
+    expect((await curl(first, `tftp://${LAN_LAPTOP_ADDRESS}/private.txt`)).stdout).toBe("");
+  });
+}
+
+testNeeding(NEEDS, "dnsmasq ends with a killed cctl, and the server can start again", async () => {
+  const { lan, options } = await getSite();
+  const server = await startNetbootProcess(lan.laptop, options);
+  const [dnsmasq] = readChildPids(server.pid);
+  expect(isRunning(dnsmasq)).toBe(true);
+  await expect(startNetbootProcess(lan.laptop, options)).rejects.toThrow(
+    "TCP port 7480 on 192.0.2.2 is already in use",
+  );
+  await server.kill();
+  await using again = await startNetbootProcess(lan.laptop, options);
+  await until("dnsmasq to end", async () => !isRunning(dnsmasq));
+  for (const pid of readChildPids(again.pid)) process.kill(pid, "SIGKILL");
+  expect(await until("the failure", async () => (await again.state()).failure)).toContain("dnsmasq stopped (SIGKILL)");
+});
+
+testNeeding(NEEDS, "under sudo, cctl and dnsmasq run as the user, and dnsmasq still ends with cctl", async () => {
+  const { lan, options, bundle, first } = await getSite();
+  const sudo = [
+    "env",
+    `HOME=${lan.directory}`,
+    "SUDO_UID=65534",
+    "SUDO_COMMAND=/usr/bin/cctl cluster apply --netboot x",
+  ];
+  const server = await startNetbootProcess([...lan.laptop, ...sudo], options, [process.execPath, bundle]);
+  const [dnsmasq] = readChildPids(server.pid);
+  expect(readFileSync(`/proc/${server.pid}/status`, "utf8")).toMatch(/^Uid:\t0\t65534\t/m);
+  expect(readFileSync(`/proc/${dnsmasq}/status`, "utf8")).toMatch(/^Uid:\t65534\t65534\t65534/m);
+  expect((await curl(first, `tftp://${LAN_LAPTOP_ADDRESS}/snponly.efi`)).stdout).toBe("content of ipxe/snponly.efi");
+  await server.kill();
+  await until("dnsmasq to end", async () => !isRunning(dnsmasq));
+});
+
+testNeeding(NEEDS, "explains why it cannot start", async () => {
+  const { lan, options, bundle } = await getSite();
+  const failure = (change: Partial<typeof options>, prefix: readonly string[] = []): Promise<string> =>
+    startNetbootProcess([...lan.laptop, ...prefix], { ...options, ...change }, [process.execPath, bundle]).then(
+      (server) => server.kill().then(() => "started"),
+      (error: Error) => error.message,
+    );
+  expect(await failure({ interfaceName: "eth7" })).toMatch(/eth7 does not exist\n.*eth0 \(192.0.2.2\)/);
+  await runIpCommands(lan.laptop, ["link add bare up type bridge"]);
+  expect(await failure({ interfaceName: "bare" })).toContain("has no IPv4 address");
+  expect(await failure({}, ["setpriv", "--bounding-set=-all"])).toMatch(/needs root[^]*with sudo/);
+  const hideSbin = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs none /usr/sbin && PATH=/none exec "$@"', "sh"];
+  expect(await failure({}, hideSbin)).toMatch(/needs dnsmasq[^]*install dnsmasq-base/);
+
+  const holdPort = `require("dgram").createSocket("udp4").bind(69, () => console.log("bound"))`;
+  await using tftp = Bun.spawn([...lan.laptop, process.execPath, "-e", holdPort]);
+  await tftp.stdout.getReader().read();
+  expect(await failure({})).toContain("a port for network boot is already in use");
+  tftp.kill();
+  await tftp.exited;
+
+  expect(await failure({ image: lan.directory })).toBe("started");
+  expect(await failure({ image: bundle })).toContain(`--netboot ${options.image}`);
+  expect(await failure({ image: join(options.image, "ipxe") })).toContain("has no boot.ipxe");
+  const baked = join(lan.directory, "baked");
+  cpSync(options.image, baked, { recursive: true });
+  writeFileSync(join(baked, "baked.img"), "");
+  expect(await failure({ image: baked })).toContain("has an embedded document");
+});
