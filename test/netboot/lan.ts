@@ -78,8 +78,15 @@ export async function createTestLan(): Promise<TestLan> {
       const router = await addHost(LAN_ROUTER_ADDRESS);
       start([
         ...router,
-        ...["dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--log-facility=-", "--port=0", "--leasefile-ro"],
-        ...["--no-ping", "--dhcp-range=192.0.2.150,192.0.2.199", "--dhcp-option=option:ntp-server,0.0.0.0"],
+        "dnsmasq",
+        "--no-daemon",
+        "--conf-file=/dev/null",
+        "--log-facility=-",
+        "--port=0",
+        "--leasefile-ro",
+        "--no-ping",
+        "--dhcp-range=192.0.2.150,192.0.2.199",
+        "--dhcp-option=option:ntp-server,0.0.0.0",
         ...Object.entries(reservations).map(([mac, address]) => `--dhcp-host=${mac},${address}`),
       ]);
       const ntpServer = JSON.stringify(join(import.meta.dir, "../../sandbox/qemu/ntp-server.ts"));

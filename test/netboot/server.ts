@@ -34,7 +34,7 @@ export async function startNetbootProcess(
   options: NetbootProcessOptions,
   program: readonly string[] = [process.execPath, NETBOOT_SERVER_SOURCE],
 ): Promise<NetbootProcess> {
-  const [first = "", ...args] = [...prefix, ...program, JSON.stringify(options)];
+  const [first, ...args] = [...prefix, ...program, JSON.stringify(options)];
   const child = spawn(first, args);
   child.stdin.on("error", () => undefined);
   const [exited, stderr] = [once(child, "close"), text(child.stderr)];
