@@ -146,7 +146,7 @@ function startHttpServer(site: NetbootSite): Promise<Result<Server, AppError>> {
       settle(
         code === "EADDRINUSE"
           ? fail("netboot", `TCP port ${NETBOOT_HTTP_PORT} on ${address} is already in use`, {
-              hint: "another cctl may be serving network boot on this interface; `sudo ss -tlpn` shows the program",
+              hint: "network boot may already be running on this interface; `sudo ss -tlpn` shows the program",
             })
           : fail("netboot", `failed to listen on ${address}:${NETBOOT_HTTP_PORT} (${code})`),
       ),

@@ -2,6 +2,7 @@
 /** Tests which system real firmware starts when cctl sends a machine to its disk. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
+import { buildEmbeddedConfigCpio } from "../../iso/baked.ts";
 import type { VmOptions } from "../../sandbox/qemu/options.ts";
 import { type Vm, withVm } from "../../sandbox/qemu/vm.ts";
 import { createTestLan } from "../netboot/lan.ts";
@@ -16,10 +17,12 @@ const MAC = "52:54:00:00:00:11";
 const image = await getTestImage();
 const lan = await createTestLan();
 await lan.startRouter();
+// Old iPXE ROMs hang on an empty initrd.
+const overlayBase64 = Buffer.from(buildEmbeddedConfigCpio("role: single\n")).toString("base64");
 const server = await startNetbootProcess(lan.laptop, {
   image: image.pxe,
   interfaceName: "eth0",
-  machines: [{ name: "node1", mac: MAC, overlayBase64: "", prefersDisk: true }],
+  machines: [{ name: "node1", mac: MAC, overlayBase64, prefersDisk: true }],
 });
 afterAll(async () => {
   await server[Symbol.asyncDispose]();
