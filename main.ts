@@ -27,6 +27,7 @@ const commands: Readonly<Record<string, () => Promise<CliCommandHandler>>> = {
   reset: async () => (await import("./supervisor/operations/reset.main.ts")).resetCommand,
   schema: async () => (await import("./supervisor/offline/offline.main.ts")).schemaCommand,
   serve: async () => (await import("./supervisor/server/serve.main.ts")).serveCommand,
+  "stop-containers": async () => (await import("./supervisor/node/stop-containers.main.ts")).stopContainersCommand,
   trial: async () => (await import("./supervisor/upgrade/trial.main.ts")).trialBootCommand,
   validate: async () => (await import("./supervisor/offline/offline.main.ts")).validateCommand,
   version: async () => printVersion,

@@ -3,6 +3,7 @@ import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { GRACE_LIMIT_SECONDS } from "../k0s/pods/model.ts";
 
 // The script under test sleeps, so the timeout is generous.
 setDefaultTimeout(60_000);
@@ -53,7 +54,45 @@ async function runStopPods(onTerm: string | undefined): Promise<{ out: string; k
   return { out, killed: readFileSync(kill, "utf8"), isAlive };
 }
 
+/** Runs the script on a node that has a container, and returns what the fake containerd and corium recorded. */
+async function runWithContainer(systemState: string): Promise<string> {
+  const root = mkdtempSync(join(tmpdir(), "corium-pods-"));
+  directories.push(root);
+  const [bin, log] = [join(root, "var/lib/k0s/bin"), join(root, "log")];
+  for (const directory of [bin, join(root, "run/k0s/containerd/io.containerd.runtime.v2.task/k8s.io/c1")])
+    mkdirSync(directory, { recursive: true });
+  writeFileSync(log, "");
+  const programs = {
+    systemctl: `echo ${systemState}`,
+    containerd: `trap 'echo containerd stops >>${log}; exit' TERM; echo containerd starts >>${log}; while :; do sleep 0.05; done`,
+    corium: `until [ -s ${log} ]; do sleep 0.05; done; echo corium "$@" >>${log}`,
+  };
+  for (const [name, text] of Object.entries(programs))
+    writeFileSync(join(bin, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+  const env = { PATH: `${bin}:/usr/bin:/bin`, CORIUM_ROOT: root };
+  expect(await Bun.spawn(["sh", script], { env, stderr: "ignore" }).exited).toBe(0);
+  return readFileSync(log, "utf8");
+}
+
 describe("stop-pods", () => {
+  test("runs containerd at shutdown for as long as it takes to stop the containers", async () => {
+    expect(await runWithContainer("stopping")).toBe("containerd starts\ncorium stop-containers\ncontainerd stops\n");
+  });
+
+  test("does not wait for grace periods during a reset or a fence", async () => {
+    expect(await runWithContainer("running")).toBe("");
+  });
+
+  test("has time limits that cover the grace periods and fit into the unit's", () => {
+    const unit = readFileSync(join(tree, "systemd/system/corium-pods.service"), "utf8");
+    const numberAfter = (name: string): number =>
+      Number(new RegExp(`${name}(\\d+)`).exec(unit + readFileSync(script, "utf8"))?.[1]);
+    expect(numberAfter("containers_limit=")).toBeGreaterThan(GRACE_LIMIT_SECONDS.workload + GRACE_LIMIT_SECONDS.system);
+    expect(numberAfter("TimeoutStopSec=")).toBeGreaterThan(
+      numberAfter("containers_limit=") + 2 * numberAfter("CORIUM_WAIT:-"),
+    );
+  });
+
   test("does nothing if there are no pods", async () => {
     expect(await runStopPods(undefined)).toEqual({ out: "", killed: "", isAlive: false });
   });

@@ -254,6 +254,13 @@ export interface HttpClientResponse {
   readonly challenge?: string;
 }
 
+/** Calls a gRPC method, named `SERVICE/METHOD`, with an encoded message, and returns the encoded response. */
+export type GrpcClient = (
+  method: string,
+  message: Uint8Array,
+  timeoutMs: number,
+) => Promise<Result<Uint8Array, AppError>>;
+
 /** Bundles the interfaces through which a step accesses the machine. */
 export interface Host {
   readonly exec: Exec;

@@ -1,0 +1,33 @@
+/** The containers of a node's pods, and the time that they get to exit when the node shuts down. */
+
+/** The grace period of a pod that sets none. */
+export const DEFAULT_GRACE_SECONDS = 30;
+
+/**
+ * The longest grace period for each of the two rounds of a shutdown. Their sum must stay below the time limit in
+ * iso/rootfs/usr/lib/corium/stop-pods.
+ */
+export const GRACE_LIMIT_SECONDS = { workload: 300, system: 60 } as const;
+
+export type PreStopHook =
+  | { readonly kind: "exec"; readonly command: readonly string[] }
+  | { readonly kind: "sleep"; readonly seconds: number }
+  | {
+      readonly kind: "http";
+      readonly scheme: string;
+      /** Undefined means the pod's own address. */
+      readonly host: string | undefined;
+      readonly port: number;
+      readonly path: string;
+      readonly headers: Readonly<Record<string, string>>;
+    };
+
+export interface PodContainer {
+  readonly id: string;
+  readonly sandboxId: string;
+  readonly namespace: string;
+  /** The name for messages: NAMESPACE/POD/CONTAINER. */
+  readonly name: string;
+  readonly graceSeconds: number;
+  readonly preStop: PreStopHook | undefined;
+}
