@@ -42,6 +42,7 @@ import { overlayPeerCommands } from "./cluster/overlay-peers.ts";
 import { registryPasswordCommand } from "./cluster/registry-password.ts";
 import { clusterMoveCommand } from "./commands/move.ts";
 import { clusterReplaceCommand } from "./cluster/replace.ts";
+import { clusterShutdownCommand } from "./cluster/shutdown/command.ts";
 import { controllerSettingCommands } from "./cluster/controller-settings.ts";
 import { findVersionSkewError } from "./client/skew.ts";
 import { sshAccessCommands } from "./commands/ssh/commands.ts";
@@ -114,6 +115,7 @@ export const cctlCommands: readonly CctlCommand[] = [
   ...overlayPeerCommands,
   clusterReplaceCommand,
   clusterMoveCommand,
+  clusterShutdownCommand,
   statusCommand,
   ...inspectionCommands,
   operationsCommand,

@@ -11,7 +11,13 @@ import {
   UNKNOWN_FLAG_ERROR_PREFIX,
   parseArguments,
 } from "../../lib/core/arguments.ts";
-import { type OutputFormat, type CommandUsage, globalFlagSpecs, operandCountRange } from "./context.ts";
+import {
+  type OutputFormat,
+  type CommandUsage,
+  clusterFileFlag,
+  globalFlagSpecs,
+  operandCountRange,
+} from "./context.ts";
 import { formatCommandHelp, formatCommandList, formatHelpOverview } from "./help.ts";
 
 export type ParsedCommandLine<C> =
@@ -64,7 +70,10 @@ export function parseCommandLine<C extends CommandUsage>(
     const flag = parsed.error.startsWith(UNKNOWN_FLAG_ERROR_PREFIX)
       ? parsed.error.slice(UNKNOWN_FLAG_ERROR_PREFIX.length)
       : undefined;
-    return fail("usage", parsed.error, { hint: flag === undefined ? helpCommandFor(meant) : flagHint(flag, meant) });
+    if (flag !== undefined) return fail("usage", parsed.error, { hint: flagHint(flag, meant) });
+    // Other tools use a bare -f to follow, which is --watch here.
+    const meansWatch = parsed.error.startsWith("-f ") && meant?.flags.some(({ name }) => name === "watch") === true;
+    return fail("usage", parsed.error, { hint: meansWatch ? didYouMean(["--watch"]) : helpCommandFor(meant) });
   }
   const { flags, repeated } = parsed.value;
   const isHelp = parsed.value.positionals[0] === "help";
@@ -195,7 +204,9 @@ function checkUsage(
   const { min, max } = operandCountRange(command.operands);
   const count = given.positionals.length;
   const document = given.positionals.find((operand) => /\.ya?ml$/.test(operand));
-  const takesFile = command.flags.some((flag) => flag.name === "file") && !/FILE|NAME/.test(command.operands);
+  const takesFile =
+    command.flags.some((flag) => flag.name === "file" && flag !== clusterFileFlag) &&
+    !/FILE|NAME/.test(command.operands);
   if (document !== undefined && takesFile) {
     return fail("usage", `${name} takes the file with --file, not as an argument`, {
       hint: didYouMean([`--file ${document}`]),

@@ -74,6 +74,14 @@ export const globalFlagSpecs: readonly FlagSpec[] = [
   { name: "version", help: "Show the client version" },
 ];
 
+/** The flag of the commands that accept a cluster file in place of a list of nodes, also as their only operand. */
+export const clusterFileFlag: FlagSpec = {
+  name: "file",
+  short: "f",
+  value: "FILE",
+  help: "Select the machines of this cluster file instead of listing nodes",
+};
+
 /** Returns the minimum and maximum number of operands that a command takes. */
 export function operandCountRange(operands: string): { readonly min: number; readonly max: number } {
   const all = operands.split(" ").filter((word) => word !== "");

@@ -8,6 +8,7 @@ import { printResponse, printResponseUnlessText } from "../client/print-response
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
+import { POWER_OFF_CAVEAT, requestPowerOff, waitUntilNodeIsSilent } from "../client/power-off.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { K0S_UNITS } from "../../k0s/paths.ts";
 import { checkUnitRestartable } from "../client/units.ts";
@@ -41,8 +42,8 @@ export const nodeActionCommands: readonly CctlCommand[] = [
     operands: "ADDR",
     summary: "Power off a node",
     example: "cctl shutdown node1",
-    flags: [],
-    run: (context, args) => runAction(context, args, "/v1/lifecycle/shutdown", "Shut down"),
+    flags: [{ name: "wait", help: "Wait until the node stops responding" }],
+    run: shutDown,
   },
   {
     words: ["cordon"],
@@ -122,6 +123,20 @@ async function restart(context: CctlContext, args: ParsedArguments): Promise<Res
     return result;
   const check = await checkUnitRestartable(client.value, unit);
   return check.ok || check.error.hint === undefined ? result : err({ hint: check.error.hint, ...result.error });
+}
+
+async function shutDown(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
+  if (!client.ok) return client;
+  const agreed = await requireUserConfirmation(context, `Shut down ${client.value.label}`);
+  if (!agreed.ok) return agreed;
+  const response = await requestPowerOff(client.value);
+  if (!response.ok) return response;
+  if (response.value.body !== "") printResponseUnlessText(context, response.value);
+  const accepted = printOutcome(context, "request accepted");
+  if (!args.flags.has("wait")) return accepted;
+  const silent = await waitUntilNodeIsSilent(context, client.value);
+  return silent.ok ? printOutcome(context, `the node stopped responding\n${POWER_OFF_CAVEAT}`) : silent;
 }
 
 const nodeBody = (args: ParsedArguments): object => {

@@ -4,10 +4,11 @@ import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes, clusterFileFlag } from "../cli/context.ts";
 import { NO_KNOWN_NODES_ERROR } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { type NodeStatusResult, queryNodeStatuses } from "../client/query-nodes.ts";
+import { type SelectedNodes, notEnrolledError, selectNodes } from "../client/cluster-nodes.ts";
+import { type NodeStatusResult, type StatusQueryOptions, queryNodeStatuses } from "../client/query-nodes.ts";
 import {
   formatStatusUnavailable,
   describeControllerMismatches,
@@ -23,15 +24,41 @@ export const statusCommand: CctlCommand = {
   summary: "Show the role, health and activity of nodes (default: all)",
   example: "cctl status node1 --watch",
   flags: [
+    clusterFileFlag,
     { name: "check", help: "Exit 5 unless all nodes are in service, healthy, in-sync and consistent" },
     { name: "watch", short: "w", help: "Refresh every 2 seconds" },
   ],
-  run: (context, args) => (args.flags.has("watch") ? watch(context, args) : showOnce(context, args)),
+  async run(context, args) {
+    const selected = await selectNodes(context, args);
+    if (!selected.ok) return selected;
+    return args.flags.has("watch") ? watch(context, selected.value) : showOnce(context, selected.value, args);
+  },
 };
 
-async function showOnce(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const results = await queryNodeStatuses(context, {
-    names: args.positionals,
+/** Queries the selected nodes, and adds a failed result for each machine of a cluster file that is not enrolled. */
+async function querySelectedNodes(
+  context: CctlContext,
+  { nodes, notEnrolled }: SelectedNodes,
+  options: Omit<StatusQueryOptions, "names">,
+): ReturnType<typeof queryNodeStatuses> {
+  if (notEnrolled === undefined) return queryNodeStatuses(context, { ...options, names: nodes });
+  const missing = notEnrolled.names.map((name) => ({ name, status: err(notEnrolledError([name], notEnrolled.path)) }));
+  const onSighting = (nodeResult: NodeStatusResult, at: number): void =>
+    options.onSighting?.(nodeResult, at, nodes.length + missing.length);
+  // An empty list of names would select every known node.
+  const results =
+    nodes.length === 0 ? ok([]) : await queryNodeStatuses(context, { ...options, names: nodes, onSighting });
+  if (!results.ok) return results;
+  for (const [at, nodeResult] of missing.entries()) onSighting(nodeResult, nodes.length + at);
+  return ok([...results.value, ...missing]);
+}
+
+async function showOnce(
+  context: CctlContext,
+  selected: SelectedNodes,
+  args: ParsedArguments,
+): Promise<Result<number, AppError>> {
+  const results = await querySelectedNodes(context, selected, {
     onWarning: context.io.err,
     onSighting: (nodeResult, at, count) => printNodeStatus(context, nodeResult, at, count),
   });
@@ -47,13 +74,10 @@ async function showOnce(context: CctlContext, args: ParsedArguments): Promise<Re
 }
 
 /** Repeats the status for as long as any node responds or may become reachable again. */
-async function watch(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+async function watch(context: CctlContext, selected: SelectedNodes): Promise<Result<number, AppError>> {
   const { io, clock } = context;
   for (let round = 0; !io.signal.aborted; round += 1) {
-    const results = await queryNodeStatuses(context, {
-      names: args.positionals,
-      ...(round === 0 && { onWarning: io.err }),
-    });
+    const results = await querySelectedNodes(context, selected, round === 0 ? { onWarning: io.err } : {});
     if (!results.ok) return results;
     if (io.signal.aborted) break;
     if (results.value.length === 0) return err(NO_KNOWN_NODES_ERROR);

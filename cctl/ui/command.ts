@@ -1,4 +1,4 @@
-import type { CctlCommand } from "../cli/context.ts";
+import { type CctlCommand, clusterFileFlag } from "../cli/context.ts";
 
 export const uiCommand: CctlCommand = {
   words: ["ui"],
@@ -6,6 +6,7 @@ export const uiCommand: CctlCommand = {
   summary: "Open a web UI for the given nodes, or for all known nodes",
   example: "cctl ui --port 8080",
   flags: [
+    clusterFileFlag,
     { name: "port", value: "PORT", help: "Listen on this port of 127.0.0.1 (default: any free port)" },
     { name: "no-open", help: "Write the login file without opening a browser" },
   ],

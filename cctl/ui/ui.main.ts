@@ -7,10 +7,11 @@ import { once } from "node:events";
 import { type Server, createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { resolve } from "node:path";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
+import { notEnrolledError, selectNodes } from "../client/cluster-nodes.ts";
 import { createUiBackend } from "./calls.ts";
 import { type UiServerContext, handleUiRequest, sendJsonResponse } from "./handle-request.ts";
 import { createNodeStatusCache } from "./fleet.ts";
@@ -24,7 +25,15 @@ export async function serveUi(
   const portFlag = flags.get("port");
   if (portFlag !== undefined && !(/^[1-9]\d*$/.test(portFlag) && Number(portFlag) <= 65_535))
     return fail("usage", `invalid port '${portFlag}': expected a number from 1 to 65535`);
-  const fleet = await createNodeStatusCache(context, positionals);
+  const selected = await selectNodes(context, { positionals, flags });
+  if (!selected.ok) return selected;
+  const { nodes, notEnrolled } = selected.value;
+  if (notEnrolled !== undefined) {
+    const error = notEnrolledError(notEnrolled.names, notEnrolled.path);
+    if (nodes.length === 0) return err(error);
+    io.err(`cctl: warning: ${formatError(error)}\n`);
+  }
+  const fleet = await createNodeStatusCache(context, nodes);
   if (!fleet.ok) return fleet;
   const server = createServer();
   const port = await listen(server, Number(portFlag ?? 0));

@@ -1,12 +1,13 @@
 /** Defines `cctl upgrade` and `cctl rollback`, and parses their command lines. */
 import { parseDuration } from "../../config/duration.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
 import { TRIAL_HEALTH_TIMEOUT_SECONDS } from "../../supervisor/upgrade/model.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
-import { type CctlCommand, type CctlContext, cctlExitCodes, globalFlagSpecs } from "../cli/context.ts";
+import { hasYamlExtension, notEnrolledError, selectNodes } from "../client/cluster-nodes.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes, clusterFileFlag, globalFlagSpecs } from "../cli/context.ts";
 import { formatUpgradeStatus } from "./output.ts";
 import { fetchUpgradeStatus } from "./check.ts";
 import type { UpgradeCommandOptions } from "./model.ts";
@@ -34,20 +35,18 @@ const TRIAL_FLAGS: readonly FlagSpec[] = [
 export const upgradeCommands: readonly CctlCommand[] = [
   {
     words: ["upgrade"],
-    operands: "ADDR… [FILE|URL]",
+    operands: "[ADDR…] [FILE|URL]",
     summary: "Upgrade nodes to a .raucb bundle, or to the staged release",
     example: "cctl upgrade c1 c2 c3 w1 corium-0.2.0-amd64.raucb",
     flags: [
+      clusterFileFlag,
       ...TRIAL_FLAGS,
       ...STAGE_FLAGS,
       { name: "no-backup", help: "Skip the backup before a Kubernetes minor version upgrade" },
       { name: "kernel-args", help: "Keep the release, and reboot with the kernel arguments of the node's document" },
       { name: "status", help: "Show the running, staged, previous and failed releases" },
     ],
-    run: (context, args) =>
-      args.flags.has("status")
-        ? printUpgradeStatus(context, args)
-        : changeRelease(context, args, args.flags.has("kernel-args") ? "kernelArgs" : "apply"),
+    run: upgrade,
   },
   {
     words: ["rollback"],
@@ -61,6 +60,33 @@ export const upgradeCommands: readonly CctlCommand[] = [
 
 /** Checks whether an operand is a bundle. No node address or name contains a slash or ends in `.raucb`. */
 const isBundle = (operand: string): boolean => operand.includes("/") || operand.endsWith(".raucb");
+
+async function upgrade(context: CctlContext, given: ParsedArguments): Promise<Result<number, AppError>> {
+  const { positionals, flags } = given;
+  const usage = "cctl upgrade ADDR… BUNDLE, or cctl upgrade -f CLUSTER-FILE BUNDLE";
+  if (flags.get("file")?.endsWith(".raucb") === true)
+    return fail("usage", "--file takes a cluster file; give the bundle as the last argument", { hint: usage });
+  if (positionals.length === 0 && !flags.has("file"))
+    return fail("usage", "missing argument: upgrade requires nodes or a cluster file", { hint: usage });
+  // A cluster file's path may contain a slash too, but a bundle is never the first operand unless --file is given.
+  const last = positionals.at(-1) ?? "";
+  const isLastClusterFile = positionals.length === 1 && !flags.has("file") && hasYamlExtension(last);
+  const bundle = isBundle(last) && !isLastClusterFile ? [last] : [];
+  const selected = await selectNodes(context, {
+    flags,
+    positionals: positionals.slice(0, positionals.length - bundle.length),
+  });
+  if (!selected.ok) return selected;
+  const { nodes, notEnrolled } = selected.value;
+  const args = { ...given, positionals: [...nodes, ...bundle] };
+  const missing = notEnrolled && notEnrolledError(notEnrolled.names, notEnrolled.path);
+  if (flags.has("status")) return printUpgradeStatus(context, args, missing);
+  if (missing !== undefined) {
+    const hint = `${missing.hint}; or list the nodes to upgrade instead of the file`;
+    return err({ ...missing, message: `${missing.message}; no node was changed`, hint });
+  }
+  return changeRelease(context, args, flags.has("kernel-args") ? "kernelArgs" : "apply");
+}
 
 async function changeRelease(
   context: CctlContext,
@@ -122,9 +148,10 @@ function parseUpgradeOptions(
 async function printUpgradeStatus(
   context: CctlContext,
   { positionals, flags }: ParsedArguments,
+  notEnrolled: AppError | undefined,
 ): Promise<Result<number, AppError>> {
   const isAllowedFlag = (flag: string): boolean =>
-    flag === "status" || globalFlagSpecs.some(({ name }) => name === flag);
+    flag === "status" || flag === "file" || globalFlagSpecs.some(({ name }) => name === flag);
   if (positionals.some(isBundle) || ![...flags.keys()].every(isAllowedFlag)) {
     return fail("usage", "upgrade --status accepts only nodes, not a bundle or other flags");
   }
@@ -138,6 +165,7 @@ async function printUpgradeStatus(
     else if (context.output === "text") context.io.out(formatUpgradeStatus(response.value, label));
     else printJsonOrYaml(context, response.value);
   }
+  if (notEnrolled !== undefined) errors.push(notEnrolled);
   const [first, ...others] = errors;
   if (first === undefined) return ok(cctlExitCodes.done);
   return {

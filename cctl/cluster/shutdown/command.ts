@@ -1,0 +1,146 @@
+/**
+ * Implements `cctl cluster shutdown`. It neither cordons nor drains: pods have nowhere to move to, an eviction hangs once
+ * etcd has lost its quorum, and the cluster must come back when the machines are powered on.
+ */
+import { type AppError, appError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
+import type { ParsedArguments } from "../../../lib/core/arguments.ts";
+import { type Result, err, ok } from "../../../lib/core/result.ts";
+import { createConcurrencyLimiter } from "../../../lib/wait/concurrency.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
+import { createNodeClient } from "../../client/client.ts";
+import { type ClusterFileNodes, notEnrolledError, readClusterFileNodes } from "../../client/cluster-nodes.ts";
+import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
+import { MAX_CONCURRENT_NODES } from "../../client/many-nodes.ts";
+import { POWER_OFF_CAVEAT, requestPowerOff, waitUntilNodeIsSilent } from "../../client/power-off.ts";
+import { printJsonOrYaml } from "../../client/print-response.ts";
+import { escapeControlChars } from "../../output/printable.ts";
+import { withNodeListReadOnce } from "../../store/store.ts";
+import type { RunningMachine, ShutdownOutcome } from "./model.ts";
+import { SHUTDOWN_OUTCOME_LABELS, formatShutdownPlan } from "./output.ts";
+import { isShuttingDown } from "./plan.ts";
+import { type ShutdownSurvey, surveyAndPlanShutdown } from "./survey.ts";
+
+export const clusterShutdownCommand: CctlCommand = {
+  words: ["cluster", "shutdown"],
+  operands: "",
+  summary: "Power off all machines of a cluster file, workers first",
+  example: "cctl cluster shutdown -f cluster.yaml --dry-run",
+  flags: [
+    { name: "file", short: "f", value: "FILE", help: "Read the machines from this cluster file" },
+    { name: "dry-run", help: "Show the plan without executing it" },
+  ],
+  run: shutDownCluster,
+};
+
+interface ShutdownRun {
+  /** The context for calls to nodes. It prints no refusals, because the command prints one JSON document of its own. */
+  readonly context: CctlContext;
+  readonly print: (line: string) => void;
+  /** The outcomes by machine name. A running machine that is missing here is untouched. */
+  readonly outcomes: Map<string, ShutdownOutcome>;
+}
+
+async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments): Promise<Result<number, AppError>> {
+  const path = flags.get("file");
+  if (path === undefined)
+    return fail("usage", "cluster shutdown requires --file", { hint: "cctl cluster shutdown -f FILE" });
+  const file = await readClusterFileNodes(context, path);
+  if (!file.ok) return file;
+  const notEnrolled = file.value.machines.flatMap(({ machine, pinned }) => (pinned === undefined ? machine.name : []));
+  if (notEnrolled.length === file.value.machines.length) return err(notEnrolledError(notEnrolled, path));
+
+  const run = createShutdownRun(context);
+  const survey = await surveyAndPlanShutdown(run.context, file.value);
+  if (!survey.ok) return survey;
+  const { machines, plan } = survey.value;
+  for (const line of formatShutdownPlan(file.value.clusterName, survey.value)) run.print(line);
+  for (const warning of plan.warnings) context.io.err(`cctl: warning: ${escapeControlChars(warning)}\n`);
+
+  const isDryRun = flags.has("dry-run");
+  const result =
+    isDryRun || plan.steps.length === 0 ? ok(undefined) : await confirmAndExecute(run, file.value, survey.value);
+  const rows = machines.map((machine) => {
+    const step = plan.steps.findIndex((members) => members.some(({ name }) => name === machine.name)) + 1;
+    return {
+      name: machine.name,
+      address: machine.address,
+      outcome: machine.state === "running" ? (run.outcomes.get(machine.name) ?? "untouched") : machine.state,
+      ...(step > 0 && { step }),
+      ...(machine.state === "unreachable" && { reason: machine.reason }),
+    };
+  });
+  if (context.output !== "text")
+    printJsonOrYaml(context, { cluster: file.value.clusterName, machines: rows, warnings: plan.warnings });
+
+  if (!result.ok) {
+    if (run.outcomes.size === 0) return result;
+    return fail(result.error.code, "the shutdown stopped before it finished", {
+      cause: result.error,
+      details: rows.map(({ name, outcome }) => `${name}: ${SHUTDOWN_OUTCOME_LABELS[outcome]}`),
+      hint: "run the same command again to continue; machines that are off are skipped",
+    });
+  }
+  if (run.outcomes.size > 0) run.print(POWER_OFF_CAVEAT);
+  if (isDryRun || notEnrolled.length === 0) return ok(cctlExitCodes.done);
+  return err(
+    appError("not-enrolled", "not every machine was shut down", { cause: notEnrolledError(notEnrolled, path) }),
+  );
+}
+
+function createShutdownRun(context: CctlContext): ShutdownRun {
+  const { io, output } = context;
+  const warnings = new Set<string>();
+  const warnOnce = (text: string): void => {
+    if (!warnings.has(text)) io.err(text);
+    warnings.add(text);
+  };
+  return {
+    context: { ...context, output: "text", store: withNodeListReadOnce(context.store), io: { ...io, err: warnOnce } },
+    print: (line) => void (output === "text" && io.out(`${escapeControlChars(line)}\n`)),
+    outcomes: new Map(),
+  };
+}
+
+async function confirmAndExecute(
+  run: ShutdownRun,
+  file: ClusterFileNodes,
+  { plan }: ShutdownSurvey,
+): Promise<Result<void, AppError>> {
+  const { context } = run;
+  const names = new Set(plan.steps.flat().map(({ name }) => name));
+  const question = `Shut down ${names.size} ${names.size === 1 ? "machine" : "machines"} of cluster ${file.clusterName}`;
+  const agreed = await requireUserConfirmation(context, question);
+  if (!agreed.ok) return agreed;
+  if (!context.hasYesFlag) {
+    // An upgrade may have started while the question was open, and a node accepts a shutdown during an upgrade.
+    const machines = file.machines.filter(({ machine }) => names.has(machine.name));
+    const again = await surveyAndPlanShutdown(context, { ...file, machines });
+    if (!again.ok) return again;
+  }
+  const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
+  for (const step of plan.steps) {
+    run.print(`shutting down ${step.map(({ name }) => name).join(", ")}`);
+    const results = await Promise.all(step.map((machine) => limit(() => shutDownMachine(run, machine))));
+    const [first, ...others] = results.flatMap((result) => (result.ok ? [] : result.error));
+    if (first !== undefined)
+      return err({ ...first, details: [...(first.details ?? []), ...others.map(formatErrorOnOneLine)] });
+  }
+  return ok(undefined);
+}
+
+async function shutDownMachine(
+  { context, print, outcomes }: ShutdownRun,
+  machine: RunningMachine,
+): Promise<Result<void, AppError>> {
+  const { name, address } = machine;
+  const client = await createNodeClient(context, address);
+  if (!client.ok) return client;
+  const requested = isShuttingDown(machine) ? ok(undefined) : await requestPowerOff(client.value);
+  outcomes.set(name, requested.ok ? "requested" : "failed");
+  if (!requested.ok) return requested;
+  const silent = await waitUntilNodeIsSilent(context, { name: address, label: client.value.label });
+  if (!silent.ok) return silent;
+  outcomes.set(name, "stopped");
+  print(`${name}: ${SHUTDOWN_OUTCOME_LABELS.stopped}`);
+  return silent;
+}

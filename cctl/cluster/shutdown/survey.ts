@@ -1,0 +1,58 @@
+/** Finds out which machines of a cluster file are running, and what their cluster reports. */
+import type { UpgradeClusterAnswer } from "../../../api/upgrade-cluster.ts";
+import type { NodeAnswer } from "../../../api/wire.ts";
+import { type AppError, fail } from "../../../lib/core/app-error.ts";
+import { type Result, ok } from "../../../lib/core/result.ts";
+import { createConcurrencyLimiter } from "../../../lib/wait/concurrency.ts";
+import type { CctlContext } from "../../cli/context.ts";
+import type { ClusterFileNodes } from "../../client/cluster-nodes.ts";
+import { MAX_CONCURRENT_NODES } from "../../client/many-nodes.ts";
+import { getWithDeadline } from "../../client/power-off.ts";
+import { formatNodeNameAndAddress, stripNodeNameFromError } from "../../store/pins.ts";
+import type { ShutdownPlan, SurveyedMachine } from "./model.ts";
+import { isClusterController, planClusterShutdown } from "./plan.ts";
+
+/** A status can be slow on a controller whose etcd has no quorum. */
+const STATUS_TIMEOUT_MS = 90_000;
+
+export interface ShutdownSurvey {
+  readonly machines: readonly SurveyedMachine[];
+  readonly plan: ShutdownPlan;
+}
+
+export async function surveyAndPlanShutdown(
+  context: CctlContext,
+  file: ClusterFileNodes,
+): Promise<Result<ShutdownSurvey, AppError>> {
+  const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
+  const machines: SurveyedMachine[] = [];
+  for (const result of await Promise.all(file.machines.map((entry) => limit(() => surveyMachine(context, entry))))) {
+    if (!result.ok) return result;
+    machines.push(result.value);
+  }
+  const controllers = machines.filter((machine) => machine.state === "running").filter(isClusterController);
+  const responses = await Promise.all(
+    controllers.map(({ address }) => getWithDeadline(context, address, "/v1/upgrade/cluster")),
+  );
+  if (context.io.signal.aborted) return fail("interrupted", "interrupted; nothing was shut down");
+  const cluster = responses.find((response) => response.ok)?.value.json as UpgradeClusterAnswer | undefined;
+  const plan = planClusterShutdown(file.clusterName, machines, cluster);
+  return plan.ok ? ok({ machines, plan: plan.value }) : plan;
+}
+
+async function surveyMachine(
+  context: CctlContext,
+  { machine: { name }, pinned }: ClusterFileNodes["machines"][number],
+): Promise<Result<SurveyedMachine, AppError>> {
+  if (pinned === undefined) return ok({ name, state: "not-enrolled" });
+  const { address } = pinned;
+  // The cheap request comes first, so that a machine with a slow status is not mistaken for one that is off.
+  const health = await getWithDeadline(context, address, "/v1/health");
+  if (!health.ok && health.error.code === "unreachable") {
+    const reason = stripNodeNameFromError(formatNodeNameAndAddress(pinned), health.error).message;
+    return ok({ name, state: "unreachable", address, reason });
+  }
+  const status = health.ok ? await getWithDeadline(context, address, "/v1/node", STATUS_TIMEOUT_MS) : health;
+  if (status.ok) return ok({ name, state: "running", address, node: status.value.json as NodeAnswer });
+  return fail(status.error.code, `failed to get the status of ${name}; nothing was shut down`, { cause: status.error });
+}
