@@ -32,7 +32,8 @@ export async function parseCommandLineLazily(
   argv: readonly string[],
 ): Promise<Result<ParsedCommandLine<CctlCommand>, AppError>> {
   const asStatus = parseCommandLine(argv, [statusCommand], []);
-  return asStatus.ok && "command" in asStatus.value
+  // In `-f logs status`, the word after -f is the command and not a cluster file.
+  return asStatus.ok && "command" in asStatus.value && !asStatus.value.given.flags.has("file")
     ? asStatus
     : (await import("./command-table.ts")).parseCctlCommandLine(argv);
 }
