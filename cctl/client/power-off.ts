@@ -14,7 +14,7 @@ const PROBE_INTERVAL_MS = 1_000;
 const SILENT_PROBES = 3;
 
 export const POWER_OFF_CAVEAT =
-  "cctl cannot see the power state: a machine still unmounts its disks after it stops responding, so check that it is off before you cut the power";
+  "the power state is unknown: a machine still unmounts its disks after it stops responding, so check that it is off before you cut the power";
 
 export const requestPowerOff = (client: NodeClient): Promise<Result<ApiResponse, AppError>> =>
   client.post("/v1/lifecycle/shutdown", {});

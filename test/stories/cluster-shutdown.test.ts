@@ -100,7 +100,7 @@ describe("cluster shutdown", () => {
   3. c1 (controller, leader)
   4. c2 (controller, holds the virtual IP)
 `);
-    expect(result.out).toContain("c2: stopped responding\ncctl cannot see the power state");
+    expect(result.out).toContain("c2: stopped responding\nthe power state is unknown");
     expect([result.status, result.err]).toEqual([0, "Shut down 5 machines of cluster shop? [y/N] y\n"]);
     expect(poweredOff.slice(2)).toEqual(["c3", "c1", "c2"]);
     expect([...cluster.kube.nodes.values()].some((node) => node.unschedulable)).toBe(false);

@@ -10,7 +10,7 @@ export const SHUTDOWN_OUTCOME_LABELS: Readonly<Record<ShutdownOutcome, string>> 
   failed: "the shutdown request failed",
   untouched: "still running",
   unreachable: "did not respond, so it may be off already",
-  "not-enrolled": "not enrolled, so cctl cannot shut it down",
+  "not-enrolled": "not enrolled, so it cannot be shut down",
 };
 
 export function formatShutdownPlan(clusterName: string, { machines, plan }: ShutdownSurvey): readonly string[] {
