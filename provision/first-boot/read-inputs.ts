@@ -14,6 +14,7 @@ import { appError, fail } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { redactUrl } from "../../lib/core/redact-url.ts";
+import { pollUntil } from "../../lib/wait/poll.ts";
 import { parseDuration } from "../../config/duration.ts";
 import { evaluateClock } from "./clock.ts";
 import { parseMemTotalBytes, parseNameservers } from "../machine/facts.ts";
@@ -180,6 +181,9 @@ export async function resolveSecrets(
   return ok(new Map(outcomes.flatMap(({ field, got }) => (got.ok ? [[field.path, got.value] as const] : []))));
 }
 
+/** The backoff protects servers. A local file is cheap to read, and a node should join as soon as its token arrives. */
+const SECRET_FILE_POLL_MS = 250;
+
 async function resolveSecret(
   host: Host,
   field: SecretSourceField,
@@ -201,7 +205,12 @@ async function resolveSecret(
     const reason = outcome.error.cause?.message ?? outcome.error.message;
     const hint = outcome.error.hint === undefined ? "" : `; ${outcome.error.hint}`;
     report(`waiting up to ${source.waitFor ?? ""} for ${field.path}: ${reason}${hint}`);
-    await host.clock.sleep(Math.min(secretRetryBackoffMs(attempt), leftMs), signal);
+    const timeoutMs = Math.min(secretRetryBackoffMs(attempt), leftMs);
+    if (source.file === undefined) await host.clock.sleep(timeoutMs, signal);
+    else {
+      const polling = { intervalMs: SECRET_FILE_POLL_MS, timeoutMs, signal };
+      await pollUntil(host.clock, polling, async () => (await attemptSecret(host, field)).kind !== "later");
+    }
     if (signal?.aborted === true) return fail("stopped", `interrupted while waiting for ${field.path}`);
   }
 }

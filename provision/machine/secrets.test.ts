@@ -79,7 +79,18 @@ describe("resolving secrets", () => {
     const result = await resolving;
     expect(result.ok ? result.value.get("join.tokenFrom")?.reveal() : "").toBe("abc");
     expect(messages[0]).toContain("waiting up to 5m for join.tokenFrom: /etc/corium/token does not exist");
-    expect(host.clock.monotonicMs()).toBeGreaterThanOrEqual(14_000);
+  });
+
+  test("notices a file at once, however long it has waited", async () => {
+    const host = fakeHost();
+    const arrivalMs = host.clock.monotonicMs() + 100_000;
+    const sleep: typeof host.clock.sleep = async (ms, signal) => {
+      await host.clock.sleep(ms, signal);
+      if (host.clock.monotonicMs() >= arrivalMs) host.put("/token", "abc\n");
+    };
+    const fields = [field("join.tokenFrom", { file: "/token", waitFor: "1h" })];
+    const result = await resolveSecrets({ ...host, clock: { ...host.clock, sleep } }, fields, { report: () => {} });
+    expect([result.ok, host.clock.monotonicMs()]).toEqual([true, arrivalMs]);
   });
 
   test("explains how to supply a secret that is awaited or missing", async () => {
