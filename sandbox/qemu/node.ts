@@ -34,6 +34,8 @@ const apiAddressOf = (machine: EnrollableMachine): string =>
 /** A simulated operator who runs cctl with a private, temporary store. */
 export interface TestCctlUser {
   readonly directory: string;
+  /** The argv and the environment that start cctl, for a test that needs the process itself. */
+  readonly launch: { readonly command: readonly string[]; readonly env: Readonly<Record<string, string>> };
   /** Runs cctl without a terminal. Pass `--yes` to commands that would ask for confirmation. */
   cctl(argv: readonly string[], timeoutMs?: number, stdin?: string): Promise<CctlRunResult>;
   /** Runs cctl and returns its standard output. Throws if cctl fails. */
@@ -82,10 +84,14 @@ export async function createTestCctlUser({
   if (command === undefined && !existsSync(cctlPath))
     throw new Error("out/cctl does not exist; build it with: bun iso/compile.ts");
   const directory = mkdtempSync(join(tmpdir(), "corium-operator-"));
+  const launch = {
+    command: command ?? [cctlPath],
+    env: { PATH: process.env["PATH"] ?? "", HOME: directory, CORIUM_DIR: join(directory, "store"), NO_COLOR: "1" },
+  };
   const cctl: TestCctlUser["cctl"] = async (argv, timeoutMs = 60_000, stdin) => {
-    const child = Bun.spawn([...(command ?? [cctlPath]), ...argv], {
+    const child = Bun.spawn([...launch.command, ...argv], {
       cwd: directory,
-      env: { PATH: process.env["PATH"] ?? "", HOME: directory, CORIUM_DIR: join(directory, "store"), NO_COLOR: "1" },
+      env: launch.env,
       stdin: stdin === undefined ? "ignore" : Buffer.from(stdin),
       stdout: "pipe",
       stderr: "pipe",
@@ -112,6 +118,7 @@ export async function createTestCctlUser({
   await must(["pki", "init", "--name", "tester"]);
   return {
     directory,
+    launch,
     cctl,
     must,
     status,

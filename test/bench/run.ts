@@ -5,6 +5,7 @@
 import { availableParallelism, release } from "node:os";
 import { backupBenchmark } from "./backup.ts";
 import { clusterFileBenchmark } from "./cluster-file.ts";
+import { clusterBenchmark } from "./cluster.ts";
 import { daemonBenchmark } from "./daemon.ts";
 import { idleBenchmark } from "./idle.ts";
 import { limitsBenchmarks } from "./limits/all.ts";
@@ -16,6 +17,7 @@ import { validateBenchmark } from "./validate.ts";
 const BENCHES: readonly Benchmark[] = [
   idleBenchmark,
   startupBenchmark,
+  clusterBenchmark,
   daemonBenchmark,
   validateBenchmark,
   clusterFileBenchmark,

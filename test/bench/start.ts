@@ -1,5 +1,5 @@
 /** Times a single node from power on to Ready, against the same container with k0s alone. */
-import { cpSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseNodeReadiness } from "../../k0s/membership/parse.ts";
 import { FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
@@ -7,14 +7,13 @@ import type { ContainerLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { readFileOrEmpty } from "../../sandbox/container/process.ts";
 import { until } from "../../sandbox/until.ts";
+import { createBareNode, readK0sStartMs, requestKubernetesApi, saveKeptEtc } from "./bare-node.ts";
 import { type Benchmark, median, formatGoalResult } from "./model.ts";
 import { withRealK0s } from "./real-k0s.ts";
 
 const PAIRS = Number(process.env["CORIUM_BENCH_PAIRS"] ?? 3);
 const GOAL_RATIO = 1.1;
 const [NAME, NUMBER] = ["solo", 11];
-const UNITS = join(import.meta.dir, "../../iso/rootfs/usr/lib/systemd/system");
-const STORAGE_UNITS = join(import.meta.dir, "../../iso/rootfs-storage/usr/lib/systemd/system");
 
 /** The timings of one boot, in seconds since the container started. */
 interface Boot {
@@ -36,10 +35,10 @@ export const startupBenchmark: Benchmark = {
       // The first boot of a run reads the programs from disk, and renders the files that bare k0s needs.
       const first = createCoriumNode(lab);
       await timeBoot(first, apiPort);
-      cpSync(join(first.directory, "state/etc"), keptEtc, { recursive: true, verbatimSymlinks: true });
+      saveKeptEtc(first, keptEtc);
       await lab.destroy(first);
       for (let pair = 0; pair < PAIRS; pair++) {
-        bare.push(await timeBoots(lab, createBareNode(lab, keptEtc), apiPort));
+        bare.push(await timeBoots(lab, createBareNode(lab, NAME, NUMBER, keptEtc), apiPort));
         corium.push(await timeBoots(lab, createCoriumNode(lab), apiPort));
       }
       return (["first boot", "later boot"] as const).flatMap((kind) =>
@@ -62,22 +61,6 @@ function createCoriumNode(lab: ContainerLab): ContainerNode {
   return node;
 }
 
-/** Creates a node with the k0s.yaml and k0s unit from a first boot, but with Corium's units and drop-ins masked. */
-function createBareNode(lab: ContainerLab, keptEtc: string): ContainerNode {
-  const node = lab.create(NAME, NUMBER);
-  cpSync(keptEtc, join(node.directory, "state/etc"), { recursive: true, verbatimSymlinks: true });
-  const masks = join(node.directory, "state/etc/systemd/system");
-  const dropIns = "k0scontroller.service.d";
-  mkdirSync(join(masks, dropIns), { recursive: true });
-  const units = [UNITS, STORAGE_UNITS].flatMap((directory) => readdirSync(directory));
-  for (const name of [
-    ...units.filter((unit) => /^corium-.*\.(service|timer)$/.test(unit)),
-    ...readdirSync(join(UNITS, dropIns)).map((file) => join(dropIns, file)),
-  ])
-    symlinkSync("/dev/null", join(masks, name));
-  return node;
-}
-
 async function timeBoots(lab: ContainerLab, node: ContainerNode, apiPort: number): Promise<Boots> {
   const first = await timeBoot(node, apiPort);
   await node.shell.must(
@@ -90,28 +73,17 @@ async function timeBoots(lab: ContainerLab, node: ContainerNode, apiPort: number
   return { "first boot": first, "later boot": later };
 }
 
-/** Polls from the host over HTTPS, because a kubectl ten times a second would slow the node down. */
 async function timeBoot(node: ContainerNode, apiPort: number): Promise<Boot> {
   const startedMs = Date.now();
   await node.start();
   const bootId = await node.shell.must("cat /proc/sys/kernel/random/boot_id");
   const isReady = async (): Promise<boolean> => {
-    const pem = (name: string): string => readFileOrEmpty(join(node.directory, "var/lib/k0s/pki", name));
-    const tls = { ca: pem("ca.crt"), cert: pem("admin.crt"), key: pem("admin.key") };
-    if (Object.values(tls).includes("")) return false;
-    try {
-      const url = `https://127.0.0.1:${apiPort}/api/v1/nodes/${NAME}`;
-      const response = await fetch(url, { tls, signal: AbortSignal.timeout(1000) });
-      return parseNodeReadiness(response.status, await response.text(), bootId).isReady === true;
-    } catch {
-      return false;
-    }
+    const response = await requestKubernetesApi(node, apiPort, `/api/v1/nodes/${NAME}`);
+    return response !== undefined && parseNodeReadiness(response.status, response.text, bootId).isReady === true;
   };
   await until(`${NAME} to be Ready`, isReady, { limitMs: FIRST_BOOT_TIMEOUT_MS });
   const readyMs = Date.now();
-  // The first entry counts, in case k0s was restarted.
-  const journal = await node.shell.must("journalctl --boot --unit=k0scontroller --output=short-unix _PID=1");
-  const k0sStartedMs = Number(/^([\d.]+) .* Started /m.exec(journal)?.[1]) * 1000;
+  const k0sStartedMs = await readK0sStartMs(node);
   return { k0sStarted: (k0sStartedMs - startedMs) / 1000, ready: (readyMs - startedMs) / 1000 };
 }
 

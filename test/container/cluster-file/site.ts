@@ -1,0 +1,74 @@
+/** A site of container machines and the cluster file that describes them: three controllers and two workers. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { stringify } from "yaml";
+import { TEST_CLUSTER_VIP, type TestClusterNodeSpec } from "../../../sandbox/container/cluster.ts";
+import type { ContainerLab } from "../../../sandbox/container/lab.ts";
+import { formatTestNetworkIp } from "../../../sandbox/container/network.ts";
+import type { ContainerNode } from "../../../sandbox/container/node.ts";
+
+export interface SiteMachine extends Omit<TestClusterNodeSpec, "fields"> {
+  readonly document?: object;
+}
+
+export const SITE_CONTROLLERS: readonly SiteMachine[] = [
+  { name: "c1", number: 11, role: "controller+worker" },
+  { name: "c2", number: 12, role: "controller+worker" },
+  { name: "c3", number: 13, role: "controller+worker" },
+];
+export const SITE_WORKERS: readonly SiteMachine[] = [
+  { name: "w1", number: 21, role: "worker" },
+  { name: "w2", number: 22, role: "worker" },
+];
+export const SITE_MACHINES = [...SITE_CONTROLLERS, ...SITE_WORKERS];
+
+/** These two paths are relative to the operator's directory, in which cctl runs. */
+export const CLUSTER_FILE = "cluster.yaml";
+export const KUBECONFIG_FILE = "kubeconfig";
+export const CLUSTER_APPLY = ["cluster", "apply", "-f", CLUSTER_FILE, "--kubeconfig", KUBECONFIG_FILE, "--wait", "5m"];
+
+export interface Site {
+  readonly lab: ContainerLab;
+  readonly nodes: ReadonlyMap<string, ContainerNode>;
+  readonly node: (name: string) => ContainerNode;
+  /** Boots a blank machine and leaves it unclaimed. */
+  readonly boot: (name: string, number: number) => Promise<ContainerNode>;
+  /** Boots blank machines and claims them without a document, so that `cluster apply` needs no terminal. */
+  readonly bootAndClaim: (machines: readonly SiteMachine[]) => Promise<void>;
+  /** Writes the cluster file. `blocks` has more document fields for each of the file's shared blocks. */
+  readonly writeFile: (machines: readonly SiteMachine[], blocks?: SharedBlocks) => void;
+}
+
+type SharedBlocks = Partial<Record<"all" | "controllers" | "workers", object>>;
+
+const renderClusterFile = (machines: readonly SiteMachine[], blocks: SharedBlocks = {}): string =>
+  stringify({
+    ...blocks,
+    all: { cluster: { name: "demo", endpoint: TEST_CLUSTER_VIP }, ...blocks.all },
+    controllers: { ha: { enabled: true, virtualIP: `${TEST_CLUSTER_VIP}/24` }, ...blocks.controllers },
+    machines: machines.map(({ number, ...machine }) => ({ ...machine, address: formatTestNetworkIp(number) })),
+  });
+
+export function createSite(lab: ContainerLab): Site {
+  const nodes = new Map<string, ContainerNode>();
+  const boot: Site["boot"] = async (name, number) => {
+    const node = await lab.boot(name, number);
+    nodes.set(name, node);
+    return node;
+  };
+  return {
+    lab,
+    nodes,
+    boot,
+    node: (name) => {
+      const node = nodes.get(name);
+      if (node === undefined) throw new Error(`${name} was not started`);
+      return node;
+    },
+    bootAndClaim: async (machines) => {
+      await Promise.all(machines.map(async ({ name, number }) => await lab.enroll(await boot(name, number))));
+    },
+    writeFile: (machines, blocks) =>
+      writeFileSync(join(lab.operator.directory, CLUSTER_FILE), renderClusterFile(machines, blocks)),
+  };
+}
