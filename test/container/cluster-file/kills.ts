@@ -60,7 +60,7 @@ const BRING_UP = [
   hasStartedEtcd("c2"),
   isInService("c2"),
   hasToken("c3"),
-  isInService("c3"),
+  hasStartedEtcd("c3"),
   hasToken("w1"),
 ];
 const NEW_WORKER = [printed(/./), hasDocument("w3"), hasToken("w3")];
