@@ -12,7 +12,7 @@ import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
+import { readValidatedDocument } from "../cli/document-file.ts";
 import { refuseIfChangePending } from "../client/confirm.ts";
 import { sendConfirmWithProgress } from "../client/follow.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
@@ -27,8 +27,9 @@ import {
   findLeaderName,
 } from "./controllers.ts";
 
-interface PlannedController extends ControllerWithStatus {
+export interface PlannedController extends ControllerWithStatus {
   readonly client: NodeClient;
+  readonly body: ApplyBody;
   readonly plan: ApplyAnswer;
 }
 
@@ -51,13 +52,14 @@ export async function rollOutDocumentToControllers(
     coordinated: true,
     ...(flags.has("own-patch") ? { acknowledge: true } : {}),
   };
-  const planned = await planAll(context, { addresses: positionals, body, document: document.value });
+  const planned = await planControllerRollout(context, {
+    addresses: positionals,
+    bodyFor: () => body,
+    cluster: document.value.cluster,
+  });
   if (!planned.ok) return planned;
   const nodes = planned.value;
-  const changed = orderLeaderLast(
-    nodes.filter(({ plan }) => plan.status !== "unchanged"),
-    findLeaderName(nodes),
-  );
+  const changed = listChangedLeaderLast(nodes);
   if (!flags.has("dry-run") && changed.length === 0) {
     for (const { client } of nodes) {
       const noPendingChange = await refuseIfChangePending(client);
@@ -73,19 +75,36 @@ export async function rollOutDocumentToControllers(
   const names = changed.map(({ hostname }) => escapeControlChars(hostname)).join(", ");
   const agreed = await requireUserConfirmation(context, `Apply this to ${names}`);
   if (!agreed.ok) return agreed;
-  const written = await writeAll(changed, body);
-  if (!written.ok) return written;
-  return restartAll(context, nodes, written.value);
+  return executeControllerRollout(context, nodes);
+}
+
+const listChangedLeaderLast = (nodes: readonly PlannedController[]): readonly PlannedController[] =>
+  orderLeaderLast(
+    nodes.filter(({ plan }) => plan.status !== "unchanged"),
+    findLeaderName(nodes),
+  );
+
+/** Writes the change on all controllers, and then restarts k0s on one at a time. */
+export async function executeControllerRollout(
+  context: CctlContext,
+  nodes: readonly PlannedController[],
+): Promise<Result<number, AppError>> {
+  const written = await writeAll(listChangedLeaderLast(nodes));
+  return written.ok ? restartAll(context, nodes, written.value) : written;
 }
 
 /** Dry-runs the change on every controller, so that any refusal comes before the first node is changed. */
-async function planAll(
+export async function planControllerRollout(
   context: CctlContext,
   {
     addresses,
-    body,
-    document,
-  }: { readonly addresses: readonly string[]; readonly body: ApplyBody; readonly document: DocumentFile },
+    bodyFor,
+    cluster,
+  }: {
+    readonly addresses: readonly string[];
+    readonly bodyFor: (address: string) => ApplyBody;
+    readonly cluster: string | undefined;
+  },
 ): Promise<Result<readonly PlannedController[], AppError>> {
   const clients: NodeClient[] = [];
   for (const address of addresses) {
@@ -102,12 +121,13 @@ async function planAll(
     if (!answer.ok) return queryFailedError(client, answer.error);
     found.push({ label: client.label, client, node: answer.value.json as NodeAnswer });
   }
-  const roles = checkControllersOfOneCluster(found, document.cluster);
+  const roles = checkControllersOfOneCluster(found, cluster);
   if (!roles.ok) return roles;
 
   const nodes: PlannedController[] = [];
   const refusals: string[] = [];
-  for (const { label, client, node } of found) {
+  for (const [at, { label, client, node }] of found.entries()) {
+    const body = bodyFor(addresses[at] ?? "");
     const planned = await client.post("/v1/config?dryRun=true", body);
     if (!planned.ok) {
       if (planned.error.code === "unreachable") return queryFailedError(client, planned.error);
@@ -120,6 +140,7 @@ async function planAll(
       label,
       client,
       hostname: node.hostname,
+      body,
       plan,
       ...(controlPlane === undefined ? {} : { controlPlane }),
     });
@@ -185,14 +206,11 @@ interface StagedChange {
  * Writes the files in restart order (the leader last), because an add-on's manifests take effect as soon as the leader
  * has them.
  */
-async function writeAll(
-  nodes: readonly PlannedController[],
-  body: ApplyBody,
-): Promise<Result<readonly StagedChange[], AppError>> {
+async function writeAll(nodes: readonly PlannedController[]): Promise<Result<readonly StagedChange[], AppError>> {
   const written: StagedChange[] = [];
   for (const node of nodes) {
     const { etag } = node.plan;
-    const answer = await node.client.post("/v1/config", body, etag === undefined ? {} : { "If-Match": etag });
+    const answer = await node.client.post("/v1/config", node.body, etag === undefined ? {} : { "If-Match": etag });
     const { status, operation } = answer.ok ? (answer.value.json as ApplyAnswer) : {};
     if (answer.ok && status === "unchanged") continue;
     if (answer.ok && operation !== undefined) {

@@ -19,6 +19,8 @@ import { stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 
+export const DEFAULT_ROLLOUT_TIME_LIMIT = "30m";
+
 export const CONFIG_ROLLOUT_FLAGS: readonly FlagSpec[] = [
   { name: "dry-run", help: "Show the plan without changing anything" },
   {
@@ -39,7 +41,7 @@ export interface ConfigRolloutNode {
 
 export interface ConfigRolloutStep {
   readonly member: ConfigRolloutNode;
-  readonly body: Pick<ApplyBody, "document" | "rotate">;
+  readonly body: Pick<ApplyBody, "document" | "rotate" | "acknowledge">;
   /**
    * Builds the request body at the time of the step, if it depends on the results of earlier steps. `body` is then used
    * only for the dry run.
@@ -113,7 +115,7 @@ export async function dryRunRolloutStep(
     : nothingChangedError(member.label, "did not accept the change", response.error);
 }
 
-interface PlannedStep extends ConfigRolloutStep {
+export interface PlannedStep extends ConfigRolloutStep {
   readonly plan: ApplyAnswer;
 }
 
@@ -129,7 +131,7 @@ export async function confirmAndRollOutToNodes(
   steps: readonly ConfigRolloutStep[],
   hooks: ConfigRolloutHooks,
 ): Promise<Result<number, AppError>> {
-  const within = flags.get("confirm-within") ?? "30m";
+  const within = flags.get("confirm-within") ?? DEFAULT_ROLLOUT_TIME_LIMIT;
   const all: PlannedStep[] = [];
   for (const step of steps) {
     const plan = await dryRunRolloutStep(step, within);
@@ -186,7 +188,8 @@ async function forEachInHookOrder<T extends { readonly member: ConfigRolloutNode
   }
 }
 
-async function executeRollout(
+/** Applies the steps one node at a time, and confirms them once every node has the change. */
+export async function executeRollout(
   context: CctlContext,
   steps: readonly PlannedStep[],
   hooks: ConfigRolloutHooks,

@@ -55,6 +55,33 @@ export const pkiCommands: readonly CctlCommand[] = [
   },
 ];
 
+/**
+ * Creates the CA and an admin certificate if the store has none, and finishes a `pki init` that was interrupted. It
+ * reports a new CA on standard error.
+ */
+export async function ensureOperatorCredentials(context: CctlContext): Promise<Result<unknown, AppError>> {
+  const { store, io } = context;
+  const [ca, certificate, nodes] = [
+    await store.readText("ca"),
+    await store.readText("certificate"),
+    await store.nodes(),
+  ];
+  if (!ca.ok) return ca;
+  if (!certificate.ok || certificate.value !== undefined) return certificate;
+  if (!nodes.ok) return nodes;
+  const quiet = { ...context, io: { ...io, out: () => undefined } };
+  const defaults: ParsedArguments = { positionals: [], flags: new Map() };
+  if (ca.value !== undefined) return issue(quiet, defaults);
+  // A key without a certificate, in a store that knows no node, was never used.
+  const removed = nodes.value.length === 0 ? await context.files.remove(store.path("caKey")) : ok(undefined);
+  const created = removed.ok ? await init(quiet, defaults) : removed;
+  if (created.ok) io.err(`created an operator CA in ${store.dir}\n${formatBackupAdvice(store)}\n`);
+  return created;
+}
+
+const formatBackupAdvice = (store: CctlContext["store"]): string =>
+  `Back up ${store.path("caKey")}. Anyone with this key has full control of your nodes. If you lose it, you need console access to each node.`;
+
 async function init(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const { store } = context;
   const existingCa = await store.readText("ca");
@@ -86,7 +113,7 @@ async function init(context: CctlContext, args: ParsedArguments): Promise<Result
     `operator CA   ${fingerprintOfPem(authority.certificate) ?? ""}\n` +
       `certificate   ${request.value.name} (${request.value.role}), expires ${issued.value}\n` +
       `stored in     ${store.dir}\n\n` +
-      `Back up ${store.path("caKey")}. Anyone with this key has full control of your nodes. If you lose it, you need console access to each node.\n` +
+      `${formatBackupAdvice(store)}\n` +
       "Next: cctl enroll ADDRESS\n",
   );
   return ok(cctlExitCodes.done);
