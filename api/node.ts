@@ -120,6 +120,19 @@ export interface NodeAnswer {
     /** Describes who renews the certificate and when. */
     readonly renewal: string;
   }[];
+  /** The progress of the installation or first boot. Absent once the node is in service, and in older releases. */
+  readonly setup?: {
+    /** True if the machine runs from the ISO or from the network. */
+    readonly isLive: boolean;
+    /** `idle`: the node needs a claim or a document. */
+    readonly state: "idle" | "waiting" | "running" | "failed" | "done";
+    /** What the node is doing or waiting for. */
+    readonly message?: string;
+    /** The cause of a failure, as lines of text. */
+    readonly error?: readonly string[];
+    /** The MAC addresses of the machine's network interfaces. */
+    readonly macAddresses: readonly string[];
+  };
   readonly operation?: {
     readonly id: string;
     readonly kind: string;

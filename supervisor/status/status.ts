@@ -12,6 +12,7 @@ import type { AppliedConfigBaseline, Operation } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { DiskMoveBetweenMachines } from "../node/machine-change-hold.ts";
 import type { BootstrapControl } from "../node/bootstrap-control.ts";
+import { readSetupStatus } from "./setup.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { toCertificateStatus, readCertificateExpiries, formatCertificateExpiries } from "../node/certificates.ts";
 import { readAutoUpgradeStatus } from "./auto-upgrade-status.ts";
@@ -256,6 +257,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
         ...(digest === undefined ? {} : { clusterDigest: digest }),
       },
       certificates: certificateExpiries.map((end) => toCertificateStatus(end, nowMs)),
+      ...(isInService() ? {} : { setup: await readSetupStatus(input, bootstrap) }),
       ...(operation === undefined ? {} : { operation: summarizeOperation(operation) }),
     };
   };
