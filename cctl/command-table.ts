@@ -40,6 +40,7 @@ import { pkiRevokeCommand } from "./commands/revocation/revoke.ts";
 import { overlayKeyCommands } from "./cluster/keys.ts";
 import { overlayPeerCommands } from "./cluster/overlay-peers.ts";
 import { registryPasswordCommand } from "./cluster/registry-password.ts";
+import { clusterApplyCommand } from "./cluster-apply/command.ts";
 import { clusterMoveCommand } from "./commands/move.ts";
 import { clusterReplaceCommand } from "./cluster/replace.ts";
 import { clusterShutdownCommand } from "./cluster/shutdown/command.ts";
@@ -109,6 +110,7 @@ export const cctlCommands: readonly CctlCommand[] = [
   baselineAdoptCommand,
   clusterInitCommand,
   clusterRenderCommand,
+  clusterApplyCommand,
   ...controllerSettingCommands,
   registryPasswordCommand,
   ...overlayKeyCommands,

@@ -54,6 +54,7 @@ describe("the guides", () => {
         const location = `${block.page}:${block.line}`;
         if (program === "cctl") expect([location, parseCctlCommandLine(argv).ok]).toEqual([location, true]);
         else if (program === "./dev") expect([location, script.includes(`\n  ${argv[0]}`)]).toEqual([location, true]);
+        else if (program === "kubectl") expect([location, argv[0]]).toEqual([location, "--kubeconfig"]);
         else expect([location, program]).toEqual([location, program === "npm" ? "npm" : "corium"]);
       }
     }

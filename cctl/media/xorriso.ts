@@ -104,7 +104,7 @@ async function runXorriso({ exec, io }: IsoContext, args: readonly string[]): Pr
   const result = await exec({ argv, timeoutMs: XORRISO_TIMEOUT_MS });
   if (io.signal.aborted) return fail("interrupted", "interrupted");
   if (result.failure === "not-found") {
-    return fail("no-xorriso", "xorriso was not found, and cctl needs it to write an ISO", {
+    return fail("no-xorriso", "xorriso was not found, and it is needed to write an ISO", {
       hint: "install it with `apt install xorriso`, `dnf install xorriso` or `brew install xorriso`",
     });
   }

@@ -32,11 +32,11 @@ testNeeding(
   "the README's quick start builds and installs cctl from a fresh clone, and claims a real daemon from an empty home",
   async () => {
     const readme = await Bun.file(join(repositoryRoot, "README.md")).text();
-    const section = readme.split(/^## /m).find((text) => text.startsWith("Your first node, in five minutes")) ?? "";
-    const lines = linesOf(parseCodeBlocks("README.md", section));
-    const first = lines.findIndex((line) => line.startsWith("cctl "));
+    const linesUnder = (heading: string) =>
+      linesOf(parseCodeBlocks("README.md", readme.split(/^## /m).find((text) => text.startsWith(heading)) ?? ""));
     const clone = machine.clone();
-    for (const line of lines.slice(0, first)) await outputOfSuccessfulRun(machine.install(line, clone));
+    const installation = linesUnder("Your first cluster").filter((line) => line.includes("npm"));
+    for (const line of installation) await outputOfSuccessfulRun(machine.install(line, clone));
     await outputOfSuccessfulRun(machine.type(`rm -rf ${clone}`));
     expect(await outputOfSuccessfulRun(machine.type("node --version; command -v cctl"))).toMatch(
       /^v20\.[^]*\/npm\/bin\/cctl\n$/,
@@ -51,7 +51,7 @@ testNeeding(
       [/code[^\n]*: $/i, `${daemon.enrollment().code}\r`],
     ] as const;
     const shown = new Map<string | undefined, string>();
-    for (const line of lines.slice(first)) {
+    for (const line of linesUnder("One machine, from a USB drive")) {
       // Like any reader, the test substitutes its own node's address.
       const typed = line.replace("10.0.0.5", `127.0.0.1:${daemon.port}`);
       shown.set(line.split(" ")[1], await outputOfSuccessfulRun(machine.type(typed, answers)));

@@ -1,6 +1,7 @@
 /**
  * Runs every command in the guides, in order. cctl talks to a story node in place of the guides' address, and `corium`
  * runs unmodified. `./dev` is skipped because it runs this test, and test/installed covers the installation commands.
+ * test/qemu/netboot-cluster.vm.test.ts runs the commands that boot machines over the network.
  */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -49,7 +50,7 @@ async function corium(argv: readonly string[]): Promise<{ status: number; all: s
 /** Returns the replies that a reader would give to a command's prompts. */
 const answersTo = (word: string | undefined): readonly string[] => (word === "enroll" ? ["yes", node.code()] : ["yes"]);
 
-/** Enrolls the node for a guide that states it starts with an enrolled node, as after docs/getting-started.md. */
+/** Enrolls the node for a guide that states it starts with an enrolled node, as after docs/guides/install-a-node.md. */
 async function enrollNode(): Promise<void> {
   const code = node.code();
   await runCctl(operator, ["pki", "init"]);
@@ -70,6 +71,7 @@ describe("the commands in the guides work", () => {
       if (text.includes("enrolled as `node1`")) await enrollNode();
       let count = 0;
       for (const block of await readGuideCodeBlocks(page)) {
+        if (block.text.includes("--netboot")) continue;
         if (block.kind === "yaml" && block.file !== undefined) save(block.file, block.text);
         for (const [program, ...argv] of block.kind === "sh" ? parseBlockCommands(block) : []) {
           if (program === "./dev" || program === "npm") continue;

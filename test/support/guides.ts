@@ -6,7 +6,7 @@ export const repositoryRoot = join(import.meta.dir, "../..");
 /** The user-facing guides. architecture.md and the generated pages have their own tests. */
 export const guidePaths = [
   "README.md",
-  "docs/getting-started.md",
+  "docs/guides/install-a-node.md",
   "docs/guides/use-cctl.md",
   "docs/guides/apply-changes.md",
   "docs/guides/access.md",

@@ -1,0 +1,101 @@
+/**
+ * Runs the stages of `cctl cluster apply`: claim, inspect, plan, confirm, change, set up. Every stage starts from what
+ * the machines report, so the same command continues after an interruption at any point.
+ */
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
+import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
+import { printJsonOrYaml } from "../client/print-response.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { changeNodesInService } from "./change-nodes.ts";
+import { findAndClaimMachines } from "./claim.ts";
+import { type PlanOptions, planCluster } from "./dry-run.ts";
+import { runFirstBoots } from "./first-boots.ts";
+import { inspectMachines } from "./inspect.ts";
+import { writeKubeconfig } from "./kubeconfig.ts";
+import { type ClusterPlan, formatMachineNames } from "./model.ts";
+import { formatClusterPlan, formatNodeWarnings, formatUnlisted, listRefusingMachines, toPlanJson } from "./output.ts";
+import type { ApplySession } from "./session.ts";
+
+export interface ApplyOptions extends PlanOptions {
+  /** The cluster file's path, as the operator typed it. */
+  readonly file: string;
+  readonly kubeconfig: string;
+  readonly confirmWithin: string;
+  readonly isDryRun: boolean;
+}
+
+type Outcome = "planned" | "refused" | "unchanged" | "applied";
+
+/** `context` is the operator's own, and receives the plan and the result. */
+export async function applyClusterFile(
+  context: CctlContext,
+  session: ApplySession,
+  options: ApplyOptions,
+  hasApplied = false,
+): Promise<Result<number, AppError>> {
+  const found = await findAndClaimMachines(session);
+  const inspected = found.ok ? await inspectMachines(session, found.value) : found;
+  const planned = inspected.ok ? await planCluster(session, inspected.value, options) : inspected;
+  if (!planned.ok) return planned;
+  const plan = planned.value;
+  const refusing = listRefusingMachines(plan);
+  const isRefused = refusing.length > 0 || plan.problems.length > 0;
+  const hasWork = plan.machines.some(({ action, pending }) => action !== "none" || pending !== undefined);
+  const print = context.output === "text" ? context.io.out : context.io.err;
+  const printJson = (status: Outcome, more: object = {}): void => {
+    if (context.output !== "text") printJsonOrYaml(context, { status, ...toPlanJson(plan), ...more });
+  };
+  if (isRefused || hasWork) print(formatClusterPlan(plan, context.paint));
+  for (const warning of formatNodeWarnings(plan)) context.io.err(`${warning}\n`);
+  if (isRefused) {
+    printJson("refused");
+    const by = refusing.length === 0 ? "" : ` by ${formatMachineNames(refusing)}`;
+    return fail("refused", `the plan was refused${by}; nothing${hasApplied ? " more" : ""} was changed on any machine`);
+  }
+  if (options.isDryRun) {
+    if (!hasWork) print(formatResult(plan, "unchanged"));
+    printJson(hasWork ? "planned" : "unchanged");
+    return ok(cctlExitCodes.done);
+  }
+  const executed = hasWork ? await confirmAndExecute(context, session, plan, options) : ok(undefined);
+  if (!executed.ok) return executed;
+  if (plan.isPartial) return applyClusterFile(context, session, options, true);
+  const written = await writeKubeconfig(session, plan, options.kubeconfig);
+  if (!written.ok) return written;
+  const outcome = hasWork || hasApplied ? "applied" : "unchanged";
+  if (context.output === "text") print(formatResult(plan, outcome) + formatNextSteps(options));
+  printJson(outcome, { kubeconfig: options.kubeconfig });
+  return ok(cctlExitCodes.done);
+}
+
+async function confirmAndExecute(
+  context: CctlContext,
+  session: ApplySession,
+  plan: ClusterPlan,
+  { confirmWithin }: ApplyOptions,
+): Promise<Result<unknown, AppError>> {
+  const disks = plan.machines.flatMap(({ answer }) => answer?.firstBoot?.disks ?? []);
+  const erased = disks.filter(({ effect }) => effect === "erased").length;
+  const loss = erased === 0 ? "" : `, and erase the data on ${erased} ${erased === 1 ? "disk" : "disks"}`;
+  context.io.err("\n");
+  const agreed = await requireUserConfirmation(context, `Apply this plan to cluster ${plan.cluster.name}${loss}`);
+  // Nodes in service change first, so that they know a new machine as a peer and agree with it on shared settings.
+  const changed = agreed.ok ? await changeNodesInService(session, plan, confirmWithin) : agreed;
+  return changed.ok ? runFirstBoots(session, plan) : changed;
+}
+
+function formatResult(plan: ClusterPlan, outcome: Outcome): string {
+  const count = plan.machines.length;
+  const machines =
+    count === 1 ? "its machine is in service and matches" : `all ${count} machines are in service and match`;
+  const summary = `cluster ${escapeControlChars(plan.cluster.name)}: ${outcome === "applied" ? "applied" : "no change"}; ${machines} the file`;
+  return `${[summary, ...formatUnlisted(plan)].join("\n")}\n`;
+}
+
+const quoteForShell = (path: string): string =>
+  /^[\w./:@+-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`;
+
+const formatNextSteps = ({ file, kubeconfig }: ApplyOptions): string =>
+  `Next:\n  cctl status -f ${quoteForShell(file)}\n  kubectl --kubeconfig ${quoteForShell(kubeconfig)} get nodes\n`;

@@ -1,0 +1,178 @@
+/**
+ * Finds, trusts and claims every machine of the file. A claim carries no document, so it starts nothing and writes no
+ * disk of a machine that runs from boot media.
+ */
+import type { ClusterMachine } from "../../config/cluster/model.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { formatNodeAddress } from "../../lib/core/node-address.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { pollUntil } from "../../lib/wait/poll.ts";
+import { obtainVerifiedFingerprint } from "../client/fingerprint.ts";
+import { enrollCommand } from "../commands/enroll.ts";
+import { sendRevocationsAfterClaim } from "../commands/revocation/revoke.ts";
+import { describeMediaTrust } from "../media/model.ts";
+import { proveBootedFromMedia } from "../media/prove.ts";
+import { type Responder, listCandidateAddresses, parseApiAddress, pinMachine, probeAddresses } from "./locate.ts";
+import type { FoundMachine } from "./model.ts";
+import { type ApplySession, POLL_INTERVAL_MS, interruptedFailure, mapConcurrently } from "./session.ts";
+
+const TRUSTED_BY_PIN = "its fingerprint is in your local node list";
+const TRUSTED_BY_CONSOLE = "you compared its fingerprint with its console";
+
+interface Sighting {
+  readonly machine: ClusterMachine;
+  /** Absent if nothing responds. */
+  readonly responder?: Responder;
+  /** Absent if the responder is not trusted yet. */
+  readonly trust?: string;
+  /** True while waiting can still change the result. */
+  readonly isExpected: boolean;
+}
+
+export async function findAndClaimMachines(session: ApplySession): Promise<Result<readonly FoundMachine[], AppError>> {
+  const waited = await waitForMachines(session);
+  if (!waited.ok) return waited;
+  const sightings = waited.value;
+  const missing = sightings.filter(({ isExpected }) => isExpected);
+  if (missing.length > 0) return notRespondingFailure(session, missing);
+  const untrusted = sightings.filter(({ trust }) => trust === undefined);
+  if (untrusted.length > 0 && session.context.io.ask === undefined) return noTerminalFailure(untrusted);
+
+  const found = new Map<string, FoundMachine>();
+  for (const sighting of sightings) {
+    const trusted = sighting.trust === undefined ? await trustByConsole(session, sighting) : ok(sighting);
+    if (!trusted.ok) return trusted;
+    const { machine, responder, trust = TRUSTED_BY_CONSOLE } = trusted.value;
+    if (responder === undefined) throw new Error(`${machine.name} is trusted but has no address`);
+    const twin = found.get(responder.fingerprint)?.machine;
+    if (twin !== undefined) {
+      return fail("same-machine", `${twin.name} and ${machine.name} are the same machine; nothing was changed`, {
+        hint: "correct their address or mac in the cluster file",
+      });
+    }
+    const pinned = await pinMachine(session, machine, responder);
+    if (!pinned.ok) return pinned;
+    const one = { machine, trust, ...pinned.value };
+    const claimed = await claimIfUnclaimed(session, one);
+    if (!claimed.ok) return claimed;
+    const isProvenByMedia = trust !== TRUSTED_BY_PIN && trust !== TRUSTED_BY_CONSOLE;
+    if (isProvenByMedia) await sendRevocationsAfterClaim(session.context, one.pin);
+    found.set(responder.fingerprint, one);
+  }
+  return ok([...found.values()]);
+}
+
+/** Polls until every machine has been seen or the time is up. A machine that has been seen is not polled again. */
+async function waitForMachines(session: ApplySession): Promise<Result<readonly Sighting[], AppError>> {
+  const { context, cluster, netboot } = session;
+  let sightings: readonly Sighting[] = cluster.machines.map((machine) => ({ machine, isExpected: true }));
+  const options = { intervalMs: POLL_INTERVAL_MS, timeoutMs: session.waitMs, signal: context.io.signal };
+  let failure: AppError | undefined;
+  await pollUntil(context.clock, options, async () => {
+    sightings = await mapConcurrently(sightings, async (last) => {
+      const next = last.isExpected ? await lookForMachine(session, last.machine) : ok(last);
+      if (!next.ok) failure ??= next.error;
+      return next.ok ? next.value : last;
+    });
+    failure ??= netboot?.failure();
+    return failure !== undefined || sightings.every(({ isExpected }) => !isExpected);
+  });
+  if (context.io.signal.aborted) return interruptedFailure();
+  return failure === undefined ? ok(sightings) : { ok: false, error: failure };
+}
+
+async function lookForMachine(session: ApplySession, machine: ClusterMachine): Promise<Result<Sighting, AppError>> {
+  const { context, netboot, report } = session;
+  const pins = await context.store.nodes();
+  if (!pins.ok) return pins;
+  const addresses = listCandidateAddresses(session, machine, pins.value);
+  const responders = await probeAddresses(session, addresses);
+  const mac = netboot === undefined ? undefined : machine.mac;
+  for (const responder of responders) {
+    const isPinned = pins.value.some(({ fingerprint }) => fingerprint === responder.fingerprint);
+    if (isPinned) return ok({ machine, responder, trust: TRUSTED_BY_PIN, isExpected: false });
+    const proof = await proveBootedFromMedia(context, responder.address, machine.mac);
+    // A machine that is still starting is not ready to give its proof.
+    if (!proof.ok && proof.error.code === "unreachable") return ok({ machine, isExpected: true });
+    if (!proof.ok || proof.value === undefined) continue;
+    report(machine.name, `booted from your media, at ${formatNodeAddress(responder.address)}`);
+    const proven = { address: responder.address, fingerprint: proof.value.fingerprint };
+    return ok({ machine, responder: proven, trust: describeMediaTrust(proof.value.origin), isExpected: false });
+  }
+  const [responder] = responders;
+  // A machine that is booting our image can give its proof only once it has claimed itself.
+  const isBooting = mac !== undefined && netboot?.addressOf(mac) !== undefined;
+  if (responder !== undefined && !isBooting) return ok({ machine, responder, isExpected: false });
+  if (mac === undefined && addresses.length === 0) return ok({ machine, isExpected: false });
+  const stage = mac === undefined ? undefined : netboot?.stageOf(mac);
+  report(machine.name, stage ?? `waiting for a response at ${addresses.map(formatNodeAddress).join(" or ")}`);
+  return ok({ machine, isExpected: true });
+}
+
+/** Has the operator read the machine's address, if it is unknown, and its fingerprint from its console. */
+async function trustByConsole(session: ApplySession, sighting: Sighting): Promise<Result<Sighting, AppError>> {
+  const { context } = session;
+  const { machine } = sighting;
+  context.io.err(`\nLook at the console of ${machine.name}${machine.mac === undefined ? "" : ` (${machine.mac})`}.\n`);
+  const typed =
+    sighting.responder === undefined
+      ? (await context.io.ask?.("Address on the console: "))?.trim()
+      : formatNodeAddress(sighting.responder.address);
+  const address = parseApiAddress(typed);
+  if (address === undefined) return fail("declined", `no valid address for ${machine.name}; nothing was changed`);
+  const proof = await proveBootedFromMedia(context, address, machine.mac);
+  if (proof.ok && proof.value !== undefined) {
+    const { fingerprint, origin } = proof.value;
+    return ok({ ...sighting, responder: { address, fingerprint }, trust: describeMediaTrust(origin) });
+  }
+  const target = await context.store.resolve(formatNodeAddress(address));
+  const fingerprint = target.ok ? await obtainVerifiedFingerprint(context, target.value, undefined) : target;
+  return fingerprint.ok ? ok({ ...sighting, responder: { address, fingerprint: fingerprint.value } }) : fingerprint;
+}
+
+/** The fingerprint is saved before the claim, so that a claim whose response is lost needs no second visit. */
+async function claimIfUnclaimed(
+  { context, report }: ApplySession,
+  { machine, pin, client }: FoundMachine,
+): Promise<Result<unknown, AppError>> {
+  const health = await client.get("/v1/health");
+  if (health.ok || health.error.code !== "claim-first") return health;
+  const { io } = context;
+  if (io.ask !== undefined) io.err(`${machine.name} is not claimed yet.\n`);
+  // `--yes` agrees to the plan, not to a node setting itself up from a document of its own before there is a plan.
+  const claimed = await enrollCommand.run(
+    { ...context, hasYesFlag: false, io: { ...io, out: () => undefined } },
+    { positionals: [pin.address], flags: new Map([["fingerprint", pin.fingerprint]]) },
+  );
+  if (claimed.ok) {
+    report(machine.name, "claimed");
+    return claimed;
+  }
+  return fail(claimed.error.code, `failed to claim ${machine.name}`, {
+    cause: { code: claimed.error.code, message: claimed.error.message },
+    hint: `run the same command again on a terminal, or claim it with \`cctl enroll ${pin.address}\``,
+  });
+}
+
+function notRespondingFailure({ netboot }: ApplySession, missing: readonly Sighting[]): Result<never, AppError> {
+  const details = missing.map(({ machine: { name, address, mac } }) => {
+    const stage = mac === undefined ? undefined : netboot?.stageOf(mac);
+    return `${name} (${address ?? mac}): ${stage ?? "no response"}`;
+  });
+  const others = netboot?.unknownMacs() ?? [];
+  const seen = `machines that tried to boot from the network, but are not in the file: ${others.join(", ")}`;
+  return fail("unreachable", "timed out waiting for these machines; nothing was changed on any machine", {
+    details: others.length === 0 ? details : [...details, seen],
+    hint: "check that each is powered on and has the address or mac in the file; --wait sets how long to wait",
+  });
+}
+
+const noTerminalFailure = (untrusted: readonly Sighting[]): Result<never, AppError> =>
+  fail("not-enrolled", "these machines must be checked against their consoles, and there is no terminal", {
+    details: untrusted.map(({ machine, responder }) =>
+      responder === undefined
+        ? `${machine.name}: its address is unknown; add it to the file`
+        : `${machine.name}: cctl enroll ${formatNodeAddress(responder.address)} --code CODE --fingerprint SHA256:…`,
+    ),
+    hint: "run these commands first (`cctl trust` for a node that is already claimed), or boot the machines with --netboot or from an ISO made by `cctl iso customize`",
+  });

@@ -1,0 +1,134 @@
+/** Declares `cctl cluster apply`, and checks its arguments before anything is sent. */
+import { dirname } from "node:path";
+import { CONFIRM_WITHIN_RANGE, parseConfirmWithin } from "../../apply/confirmation.ts";
+import type { ClusterFile } from "../../config/cluster/model.ts";
+import { parseDuration } from "../../config/duration.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { ParsedArguments } from "../../lib/core/arguments.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
+import { requireParentDirectory } from "../cli/output-file.ts";
+import { findPinnedMachine, readClusterFile } from "../client/cluster-file.ts";
+import { readSecretFlags, secretFlagSpec } from "../client/secrets.ts";
+import { DEFAULT_ROLLOUT_TIME_LIMIT } from "../cluster/rollout.ts";
+import { ensureOperatorCredentials } from "../commands/pki.ts";
+import { buildMediaOverlay } from "../media/overlay.ts";
+import type { NetbootServer } from "../netboot/model.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { readClusterRecord } from "../store/cluster-record.ts";
+import { type ApplyOptions, applyClusterFile } from "./apply-file.ts";
+import { createProgressReporter } from "./progress.ts";
+
+export const clusterApplyCommand: CctlCommand = {
+  words: ["cluster", "apply"],
+  operands: "",
+  summary: "Create, extend or change the cluster that a cluster file describes",
+  example: "cctl cluster apply -f cluster.yaml --dry-run",
+  flags: [
+    { name: "file", short: "f", value: "FILE", help: "Read the cluster from FILE" },
+    { name: "dry-run", help: "Claim the machines and show the plan, without applying it" },
+    { name: "netboot", value: "IMAGE", help: "Boot the machines over the network from this PXE directory" },
+    { name: "interface", value: "NAME", help: "Serve the network boot on this interface only" },
+    { name: "kubeconfig", value: "FILE", help: "Write the kubeconfig here (default: CLUSTER.kubeconfig)" },
+    { name: "wait", value: "DURATION", help: "Wait this long for machines (default 1m; 30m with --netboot)" },
+    { name: "confirm-within", value: "DURATION", help: "Roll a change back unless it ends in time (default 30m)" },
+    { ...secretFlagSpec, help: "Send FILE to the machines that need the secret NAME (repeatable)" },
+    { name: "own-patch", help: "Allow a k0s patch that overrides settings managed by Corium" },
+  ],
+  run,
+};
+
+async function run(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const { flags } = args;
+  const file = flags.get("file");
+  if (file === undefined)
+    return fail("usage", "cluster apply requires --file FILE", {
+      hint: "`cctl cluster init` writes one to start from",
+    });
+  if (flags.has("netboot") !== flags.has("interface"))
+    return fail("usage", "--netboot and --interface go together", { hint: "--netboot out/pxe --interface eth0" });
+  const waitMs = parseDuration(flags.get("wait") ?? (flags.has("netboot") ? "30m" : "1m"));
+  if (waitMs === undefined) return fail("usage", "invalid --wait: expected a duration such as 90s, 10m or 1h");
+  const cluster = await readClusterFile(context, file);
+  if (!cluster.ok) return cluster;
+  const options = await readOptions(context, args, cluster.value);
+  if (!options.ok) return options;
+  const credentials = await ensureOperatorCredentials(context);
+  if (!credentials.ok) return credentials;
+  const [record, pins] = [await readClusterRecord(context, cluster.value.name), await context.store.nodes()];
+  if (!record.ok) return record;
+  if (!pins.ok) return pins;
+
+  const { machines } = cluster.value;
+  const installedMacs = new Set(
+    machines.flatMap((machine) => {
+      // A colleague's store has the nodes' fingerprints, but no record of the cluster.
+      const isPinned = findPinnedMachine(pins.value, machine) !== undefined;
+      return (record.value.machines[machine.name]?.isDocumentSent ?? isPinned) ? (machine.mac ?? []) : [];
+    }),
+  );
+  const quiet: CctlContext = { ...context, output: "text", io: { ...context.io, out: () => undefined } };
+  const netboot = await startNetbootIfAsked(quiet, args, cluster.value, installedMacs);
+  if (!netboot.ok) return netboot;
+  const report = createProgressReporter(
+    context,
+    machines.map(({ name }) => name),
+  );
+  const session = { context: quiet, cluster: cluster.value, record: record.value, installedMacs, waitMs, report };
+  try {
+    return await applyClusterFile(context, { ...session, netboot: netboot.value }, options.value);
+  } finally {
+    await netboot.value?.close();
+  }
+}
+
+async function readOptions(
+  context: CctlContext,
+  args: ParsedArguments,
+  cluster: ClusterFile,
+): Promise<Result<ApplyOptions, AppError>> {
+  const { flags } = args;
+  const file = flags.get("file") ?? "";
+  const confirmWithin = flags.get("confirm-within") ?? DEFAULT_ROLLOUT_TIME_LIMIT;
+  if (parseConfirmWithin(confirmWithin) === undefined)
+    return fail("usage", `invalid --confirm-within: expected ${CONFIRM_WITHIN_RANGE.words}`);
+  const kubeconfig = flags.get("kubeconfig") ?? `${cluster.name}.kubeconfig`;
+  const writable = await requireParentDirectory(context, kubeconfig, "--kubeconfig");
+  if (!writable.ok) return writable;
+  const explicit = await readSecretFlags(context, args);
+  if (!explicit.ok) return explicit;
+  return ok({
+    file,
+    kubeconfig,
+    confirmWithin,
+    isDryRun: flags.has("dry-run"),
+    acknowledgesPatch: flags.has("own-patch"),
+    explicit: explicit.value,
+    directory: file === "-" ? undefined : dirname(file),
+  });
+}
+
+async function startNetbootIfAsked(
+  context: CctlContext,
+  { flags }: ParsedArguments,
+  cluster: ClusterFile,
+  installedMacs: ReadonlySet<string>,
+): Promise<Result<NetbootServer | undefined, AppError>> {
+  const [image, interfaceName] = [flags.get("netboot"), flags.get("interface")];
+  if (image === undefined || interfaceName === undefined) return ok(undefined);
+  const machines = cluster.machines.flatMap(({ name, mac }) => (mac === undefined ? [] : { name, mac }));
+  if (machines.length === 0) {
+    return fail("usage", "--netboot boots only machines that have a mac, and none in the file has one", {
+      hint: 'add the MAC address of each machine, such as mac: "52:54:00:00:00:11"',
+    });
+  }
+  const { startNetboot } = await import("../netboot/netboot.main.ts");
+  return startNetboot(context, {
+    image,
+    interfaceName,
+    machines,
+    overlayFor: (mac) => buildMediaOverlay(context, { kind: "netboot", mac }),
+    prefersDisk: (mac) => installedMacs.has(mac),
+    report: (line) => context.io.err(`${escapeControlChars(line)}\n`),
+  });
+}

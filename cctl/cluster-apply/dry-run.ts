@@ -1,0 +1,163 @@
+/** Builds the plan for the whole cluster from each node's own dry run. */
+import type { ApplyAnswer } from "../../api/wire.ts";
+import { changesClusterContent } from "../../apply/cluster-content.ts";
+import { JOIN_TOKEN_SECRET } from "../../config/cluster/render.ts";
+import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef, listReferencedSecretFiles } from "../../config/secret-files.ts";
+import { type AppError, formatError } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { checkAllControllersListed } from "../cluster/controllers.ts";
+import { isInstallMissing } from "../output/first-boot.ts";
+import { type ClusterRecord, writeClusterRecord } from "../store/cluster-record.ts";
+import { stripNodeNameFromError } from "../store/pins.ts";
+import { type RenderedMachine, renderDocuments } from "./documents.ts";
+import { listClusterMembers } from "./inspect.ts";
+import { type ClusterPlan, type InspectedMachine, type PlannedMachine, isController } from "./model.ts";
+import { chooseFounder, findMachineProblems, findUnlistedMembers, isBeingSetUp } from "./plan.ts";
+import { type SecretSources, generateVrrpPassword, readSuppliedSecret, readVrrpPasswordInUse } from "./secrets.ts";
+import { type ApplySession, collectResults, interruptedFailure, mapConcurrently } from "./session.ts";
+
+export interface PlanOptions extends SecretSources {
+  readonly acknowledgesPatch: boolean;
+}
+
+export async function planCluster(
+  session: ApplySession,
+  inspected: readonly InspectedMachine[],
+  options: PlanOptions,
+): Promise<Result<ClusterPlan, AppError>> {
+  const { context, cluster, record } = session;
+  const members = await listClusterMembers(inspected);
+  const unlisted = findUnlistedMembers(cluster, members);
+  const { founder, problems } = chooseFounder(inspected);
+  const rendered = await renderDocuments(session, inspected, { founder, unlisted });
+  if (!rendered.ok) return rendered;
+  const isPartial = rendered.value.some((one) => isBeingSetUp(one) && one.current?.text !== one.text);
+
+  const hasNewVipController = rendered.value.some(
+    ({ status, document }) => !status.bootstrapped && document.ha.enabled,
+  );
+  const inUse = hasNewVipController ? await readVrrpPasswordInUse(inspected) : undefined;
+  // Only a new cluster may get a new password.
+  const generated =
+    record.vrrpPassword ?? (hasNewVipController && founder !== undefined ? generateVrrpPassword(context) : undefined);
+  const readSecret: ReadSecret = async (file) => {
+    const isVrrp = file.field.startsWith("ha.");
+    if (isVrrp && inUse !== undefined) return ok(inUse);
+    const supplied = await readSuppliedSecret(context, options, file);
+    return supplied.ok && isVrrp ? ok(supplied.value ?? generated) : supplied;
+  };
+  const saved = await saveRecord(session, rendered.value, { founder, vrrpPassword: inUse ?? generated });
+  if (!saved.ok) return saved;
+
+  const planned = await mapConcurrently(rendered.value, async (one): Promise<Result<PlannedMachine, AppError>> => {
+    const refusals = findMachineProblems(one, members);
+    if (isBeingSetUp(one)) return ok({ ...one, ...one.current, action: "continue", secrets: {}, problems: refusals });
+    // The founder must come up for the others to finish, even if it has yet to get its document.
+    const isPostponed = isPartial && one.machine.name !== founder;
+    if (refusals.length > 0 || isPostponed) return ok({ ...one, action: "none", secrets: {}, problems: refusals });
+    return dryRunMachine(one, readSecret, options);
+  });
+  if (context.io.signal.aborted) return interruptedFailure();
+  const machines = collectResults(planned);
+  if (!machines.ok) return machines;
+  return ok({
+    cluster,
+    machines: machines.value,
+    founder,
+    unlisted,
+    problems: [...problems, ...checkSharedChange(machines.value)],
+    isPartial,
+    acknowledgesPatch: options.acknowledgesPatch,
+  });
+}
+
+type ReadSecret = (file: SecretFileRef) => Promise<Result<string | undefined, AppError>>;
+
+/** Returns an error only if the machine could not be asked. A refusal is a part of the plan. */
+async function dryRunMachine(
+  one: RenderedMachine,
+  readSecret: ReadSecret,
+  { acknowledgesPatch }: PlanOptions,
+): Promise<Result<PlannedMachine, AppError>> {
+  const { client, status, text, document } = one;
+  const body = {
+    document: text,
+    ...(status.bootstrapped && isController(one) ? { coordinated: true } : {}),
+    ...(acknowledgesPatch ? { acknowledge: true } : {}),
+  };
+  let response = await client.post("/v1/config?dryRun=true", body);
+  const missing = response.ok ? ((response.value.json as ApplyAnswer).missingSecrets ?? []) : [];
+  const secrets: Record<string, string> = {};
+  const problems: string[] = [];
+  // Only secrets that the document refers to are read, so a node cannot request any other file.
+  for (const file of listReferencedSecretFiles(document)) {
+    // A new machine may hold a secret of an earlier attempt, so it gets every secret that is at hand.
+    const isMissing = missing.includes(file.name);
+    if (file.name === JOIN_TOKEN_SECRET || (status.bootstrapped && !isMissing)) continue;
+    const secret = await readSecret(file);
+    if (!secret.ok) return secret;
+    if (secret.value !== undefined) secrets[file.name] = secret.value;
+    else if (isMissing) problems.push(...describeMissingSecret(file));
+  }
+  if (Object.keys(secrets).length > 0) response = await client.post("/v1/config?dryRun=true", { ...body, secrets });
+  const action = status.bootstrapped ? "change" : "set-up";
+  if (!response.ok) {
+    if (["unreachable", "interrupted", "not-authorised"].includes(response.error.code)) return response;
+    const refusal = formatError(stripNodeNameFromError(client.label, response.error)).split("\n");
+    return ok({ ...one, action, secrets, problems: [...problems, ...refusal] });
+  }
+  const answer = response.value.json as ApplyAnswer;
+  const { firstBoot } = answer;
+  if (firstBoot?.isProvisioning === true) {
+    // The machine has started since it was inspected, so its plan lists no disks.
+    if (one.current?.text === text) return ok({ ...one, action: "continue", secrets: {}, problems: [] });
+    problems.push("the machine has started to set itself up with another document", "  hint: run the command again");
+  } else if (firstBoot !== undefined && isInstallMissing(firstBoot)) {
+    problems.push("error: the machine runs from boot media, so it needs install in the cluster file");
+  }
+  return ok({ ...one, action: answer.status === "unchanged" ? "none" : action, answer, secrets, problems });
+}
+
+const describeMissingSecret = ({ name, field }: SecretFileRef): readonly string[] => [
+  `${field} needs the secret ${name}, which is not on the machine`,
+  `  hint: pass --secret ${name}=FILE, or put it in ${SECRETS_SUBDIRECTORY_NAME}/${name} next to the cluster file`,
+];
+
+/** Add-ons, manifests and k0s settings can change only on all controllers together. */
+function checkSharedChange(machines: readonly PlannedMachine[]): readonly string[] {
+  const controllers = machines.filter((one) => isController(one) && one.status.bootstrapped);
+  const isShared = controllers.some(({ answer }) => changesClusterContent(answer?.fields ?? []));
+  const hasEtcd = controllers.some(({ document }) => document.role !== "single" && document.storage.type === "etcd");
+  if (!isShared || !hasEtcd || controllers.some(({ answer }) => answer === undefined)) return [];
+  const listed = checkAllControllersListed(
+    controllers.map(({ client, status, answer }) => ({
+      label: client.label,
+      hostname: status.hostname,
+      ...(answer?.controlPlane && { controlPlane: answer.controlPlane }),
+    })),
+  );
+  return listed.ok ? [] : formatError(listed.error).split("\n");
+}
+
+/** Saves what cctl has generated or found out, before any of it is sent to a machine. */
+function saveRecord(
+  { context, cluster, record, installedMacs }: ApplySession,
+  machines: readonly RenderedMachine[],
+  generated: { readonly founder: string | undefined; readonly vrrpPassword: string | undefined },
+): Promise<Result<unknown, AppError>> {
+  const entries = machines.map((one) => {
+    const { currentDocument: _, ...facts } = one.facts;
+    const { name, mac } = one.machine;
+    const isDocumentSent = one.status.setup?.isLive !== true || isBeingSetUp(one);
+    if (mac !== undefined) installedMacs[isDocumentSent ? "add" : "delete"](mac);
+    return [name, { ...record.machines[name], ...facts, isDocumentSent }];
+  });
+  const { founder, vrrpPassword } = generated;
+  const updated: ClusterRecord = {
+    ...record,
+    ...(founder === undefined ? {} : { founder }),
+    ...(vrrpPassword === undefined ? {} : { vrrpPassword }),
+    machines: { ...record.machines, ...Object.fromEntries(entries) },
+  };
+  return writeClusterRecord(context, cluster.name, updated);
+}

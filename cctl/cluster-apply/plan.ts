@@ -1,0 +1,91 @@
+/** Decides what may happen to each machine, from the state that the machines report. */
+import type { ClusterFile } from "../../config/cluster/model.ts";
+import { type InspectedMachine, type UnlistedMember, formatMachineNames, isController } from "./model.ts";
+
+/** True if the machine's installation or first boot is under way, so that it accepts no other document. */
+export const isBeingSetUp = ({ status, current }: InspectedMachine): boolean =>
+  !status.bootstrapped &&
+  current !== undefined &&
+  (status.operation !== undefined || status.setup?.state === "running" || status.setup?.state === "done");
+
+const hasFoundingDocument = (one: InspectedMachine): boolean =>
+  isController(one) && one.current !== undefined && one.current.document.join === undefined;
+
+/**
+ * Chooses the machine that creates the cluster, or none if the cluster exists. A machine that already has such a
+ * document stays the founder, even if it failed, because it may have created the datastore.
+ */
+export function chooseFounder(machines: readonly InspectedMachine[]): {
+  readonly founder: string | undefined;
+  readonly problems: readonly string[];
+} {
+  const controllers = machines.filter(isController);
+  const founding = controllers.filter((one) => !one.status.bootstrapped && hasFoundingDocument(one));
+  const exists = controllers.some(({ status }) => status.bootstrapped);
+  const founder = exists ? undefined : (founding.find(isBeingSetUp) ?? founding[0] ?? controllers[0]);
+  const rivals = founding.filter((one) => one !== founder && isBeingSetUp(one));
+  const members = machines.filter(({ status }) => status.bootstrapped);
+  const problems = [
+    ...(rivals.length === 0
+      ? []
+      : [`a second cluster is being created on ${formatMachineNames(rivals)}, whose document has no join`]),
+    ...(rivals.length === 0 ? [] : ["  hint: wait until it has finished, then run `cctl reset` on it"]),
+    ...(exists || members.length === 0
+      ? []
+      : [
+          `no controller in the file is in service, but these workers already belong to a cluster: ${formatMachineNames(members)}`,
+          "  hint: list a running controller, restore one with `cctl restore`, or reset the workers to start a new cluster",
+        ]),
+  ];
+  return { founder: founder?.machine.name, problems };
+}
+
+/** Returns the reasons for refusing a machine that do not depend on its new document, as lines of text. */
+export function findMachineProblems(
+  one: InspectedMachine,
+  members: readonly UnlistedMember[] | undefined,
+): readonly string[] {
+  const { machine, status, current, pending, client, pin } = one;
+  if (status.bootstrapped) {
+    if (pending === undefined || isOwnChange(one)) return [];
+    return [
+      `another operator's change is awaiting confirmation (operation ${pending.id})`,
+      `  hint: keep it with \`cctl confirm ${client.name}\`, or roll it back with \`cctl cancel ${client.name}\``,
+    ];
+  }
+  if (status.phase === "degraded") return ["the node is degraded", `  hint: cctl status ${client.name}`];
+  if (status.setup === undefined) {
+    return [
+      `the machine runs Corium ${status.os.booted.version}, which cannot report the disks that it would write`,
+      "  hint: boot it from a current image",
+    ];
+  }
+  const { macAddresses } = status.setup;
+  if (machine.mac !== undefined && macAddresses.length > 0 && !macAddresses.includes(machine.mac)) {
+    return [
+      `the machine at ${pin.address} has no network interface with the MAC address ${machine.mac}; it has ${macAddresses.join(", ")}`,
+      "  hint: correct its address or mac in the cluster file",
+    ];
+  }
+  const isStaleMember = current === undefined && members?.some((each) => each.isController && isNamed(one, each));
+  if (isStaleMember !== true) return [];
+  return [
+    `the cluster still has a controller named ${machine.name}, but this machine is not that controller`,
+    "  hint: if that controller is gone for good, use `cctl cluster replace`; otherwise correct the name or the address",
+  ];
+}
+
+/** True if this operator left a change unconfirmed, as an interrupted run does. */
+export const isOwnChange = ({ pending, client }: InspectedMachine): boolean =>
+  pending?.requester.kind === "operator" && pending.requester.fingerprint === client.own;
+
+const isNamed = ({ machine }: Pick<InspectedMachine, "machine">, { name }: UnlistedMember): boolean =>
+  machine.name.toLowerCase() === name;
+
+export function findUnlistedMembers(
+  { machines }: ClusterFile,
+  members: readonly UnlistedMember[] | undefined,
+): readonly UnlistedMember[] | undefined {
+  const listed = new Set(machines.map(({ name }) => name.toLowerCase()));
+  return members?.filter(({ name }) => !listed.has(name));
+}

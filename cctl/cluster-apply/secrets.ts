@@ -1,0 +1,51 @@
+/** Supplies the secret files that the machines' documents refer to. */
+import { join } from "node:path";
+import type { HaPasswordAnswer } from "../../api/wire.ts";
+import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef } from "../../config/secret-files.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { type SecretsByName, readSecretFileToSend } from "../client/secrets.ts";
+import { type InspectedMachine, isController } from "./model.ts";
+
+/** VRRP uses at most eight characters. 64 symbols make each of them uniformly random. */
+const PASSWORD_ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._";
+const PASSWORD_LENGTH = 8;
+
+export interface SecretSources {
+  /** The secrets from `--secret`. */
+  readonly explicit: SecretsByName;
+  /** The directory of the cluster file. Absent for standard input. */
+  readonly directory: string | undefined;
+}
+
+/**
+ * Returns the VRRP password that controllers already use, which wins over any other because two passwords would mean
+ * two holders of the virtual IP.
+ */
+export async function readVrrpPasswordInUse(machines: readonly InspectedMachine[]): Promise<string | undefined> {
+  const holders = machines.filter((one) => isController(one) && one.current?.document.ha.enabled === true);
+  const inServiceFirst = holders.toSorted((a, b) => Number(b.status.bootstrapped) - Number(a.status.bootstrapped));
+  for (const { client } of inServiceFirst) {
+    const response = await client.get("/v1/ha/password");
+    if (response.ok) return (response.value.json as HaPasswordAnswer).password;
+  }
+  return undefined;
+}
+
+export const generateVrrpPassword = ({ random }: CctlContext): string =>
+  Array.from(random.bytes(PASSWORD_LENGTH), (byte) => PASSWORD_ALPHABET[byte & 63]).join("");
+
+/** Returns a secret from `--secret` or from `secrets/` next to the cluster file, or undefined if it is in neither. */
+export async function readSuppliedSecret(
+  context: CctlContext,
+  { explicit, directory }: SecretSources,
+  { name }: Pick<SecretFileRef, "name">,
+): Promise<Result<string | undefined, AppError>> {
+  if (Object.hasOwn(explicit, name)) return ok(explicit[name]);
+  if (directory === undefined) return ok(undefined);
+  const path = join(directory, SECRETS_SUBDIRECTORY_NAME, name);
+  const stats = await context.files.stat(path);
+  if (!stats.ok) return stats;
+  return stats.value === null ? ok(undefined) : readSecretFileToSend(context, name, path, path);
+}

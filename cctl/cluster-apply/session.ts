@@ -1,0 +1,47 @@
+/** What every stage of one `cctl cluster apply` shares. */
+import type { ClusterFile } from "../../config/cluster/model.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
+import type { NetbootServer } from "../netboot/model.ts";
+import type { ClusterRecord } from "../store/cluster-record.ts";
+import type { ReportProgress } from "./progress.ts";
+
+export interface ApplySession {
+  /** The output format is always text, so that a node's refusal never ends up in the command's own JSON. */
+  readonly context: CctlContext;
+  readonly cluster: ClusterFile;
+  /** The cluster's record as it was when the command started. */
+  readonly record: ClusterRecord;
+  readonly netboot: NetbootServer | undefined;
+  /** The MAC addresses of the machines that the network boot server sends to their disks. */
+  readonly installedMacs: Set<string>;
+  /** How long to wait for a machine to respond, or to finish what it is doing. */
+  readonly waitMs: number;
+  readonly report: ReportProgress;
+}
+
+export const POLL_INTERVAL_MS = 500;
+
+/** Runs `work` for every item, a bounded number at a time, and returns the results in the same order. */
+export function mapConcurrently<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<R[]> {
+  const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
+  return Promise.all(items.map((item) => limit(() => work(item))));
+}
+
+/** Returns all values, or the first error. */
+export function collectResults<T>(results: readonly Result<T, AppError>[]): Result<readonly T[], AppError> {
+  const values: T[] = [];
+  for (const result of results) {
+    if (!result.ok) return result;
+    values.push(result.value);
+  }
+  return { ok: true, value: values };
+}
+
+export const interruptedFailure = (): Result<never, AppError> =>
+  fail("interrupted", "interrupted; the machines go on with what they have already started", {
+    hint: "run the same command again to continue",
+  });
