@@ -1,6 +1,6 @@
 /** Reinterprets add-on values and `k0s.patch` the way Helm and k0s parse them (YAML 1.1). This module does no I/O. */
 import type * as z from "zod";
-import { formatDocumentPath, type DocumentFieldPath } from "./path.ts";
+import { toUniquePathKey, type DocumentFieldPath } from "./path.ts";
 import { getFieldMeta } from "./schema/meta.ts";
 import { documentSchema } from "./schema/root.ts";
 import { getChildSchema, objectFromEntriesSafely, getSchemaShape } from "./schema/walk.ts";
@@ -28,7 +28,7 @@ function reinterpretScalars(value: unknown, path: DocumentFieldPath, context: Pa
       Object.entries(value).map(([key, item]) => [key, reinterpretScalars(item, [...path, key], context)]),
     );
   }
-  const place = places.get(formatDocumentPath(path));
+  const place = places.get(toUniquePathKey(path));
   if (place?.isPlain !== true || place.source === undefined) return value;
   const read = parseYaml11Scalar(place.source);
   // An earlier release read such oversized integers as text, so a running node must keep that interpretation.

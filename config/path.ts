@@ -16,6 +16,15 @@ export function formatDocumentPath(path: DocumentFieldPath): string {
 }
 
 /**
+ * Returns a lookup key that no other path has. A formatted path serves unless it has a truncated key, which two keys
+ * can share. The result may contain a secret, so it must not be shown.
+ */
+export const toUniquePathKey = (path: DocumentFieldPath): string =>
+  path.some((part) => typeof part === "string" && truncateYamlKey(part) !== part)
+    ? `\n${JSON.stringify(path)}`
+    : formatDocumentPath(path);
+
+/**
  * Truncates a key that contains a space or is implausibly long. Such a key may contain a secret that lost its colon or
  * quotes, as in `{authPass hunter2}`.
  */

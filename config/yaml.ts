@@ -9,7 +9,7 @@ import type { ValidationProblem } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
 import { valueTypeNames } from "./messages/kinds.ts";
 import { isMisspelling, findClosestWord } from "./names.ts";
-import { formatDocumentPath, type DocumentFieldPath } from "./path.ts";
+import { formatDocumentPath, toUniquePathKey, type DocumentFieldPath } from "./path.ts";
 import { objectFromEntriesSafely } from "./schema/walk.ts";
 import { describeYamlError } from "./yaml-error.ts";
 
@@ -242,13 +242,8 @@ function readValue(
   const comment = isNullNode(node) && typeof node?.comment === "string" ? { comment: node.comment } : {};
   const block =
     at === undefined && isScalar(node) && node.type === "BLOCK_LITERAL" ? { isLiteralBlock: true as const } : {};
-  context.places.set(formatDocumentPath(path), {
-    value,
-    ...(key === undefined ? {} : { key }),
-    ...source,
-    ...comment,
-    ...block,
-  });
+  const place = { value, ...(key === undefined ? {} : { key }), ...source, ...comment, ...block };
+  context.places.set(formatDocumentPath(path), place).set(toUniquePathKey(path), place);
   if (node === null) return null;
   if ((isScalar(node) || isMap(node) || isSeq(node)) && !isCoreTag(node.tag)) {
     context.problems.push({ ...yamlErrorMessages.tag(), path });

@@ -56,3 +56,18 @@ addons:
     expect(document?.node.labels).toEqual({ a: "no" });
   });
 });
+
+test("keeps the values of keys that look the same in messages apart", () => {
+  const long = "k".repeat(90);
+  const values = `{ "a b": 1, "a c": 2, "a d": "3", ${long}1: 4, ${long}2: 5, "x y": { z: 6 }, "x z": { z: 7 } }`;
+  const text = `role: single\naddons: [{ name: a, chart: "oci://example.net/a", version: 1.0.0, values: ${values} }]\n`;
+  expect(parseDocument(text, { nowMs: 0 }).document?.addons[0]?.values).toEqual({
+    "a b": 1,
+    "a c": 2,
+    "a d": "3",
+    [`${long}1`]: 4,
+    [`${long}2`]: 5,
+    "x y": { z: 6 },
+    "x z": { z: 7 },
+  });
+});
