@@ -163,7 +163,7 @@ function notRespondingFailure({ netboot }: ApplySession, missing: readonly Sight
   const seen = `machines that tried to boot from the network, but are not in the file: ${others.join(", ")}`;
   return fail("unreachable", "timed out waiting for these machines; nothing was changed on any machine", {
     details: others.length === 0 ? details : [...details, seen],
-    hint: "check that each is powered on and has the address or mac in the file; --wait sets how long to wait",
+    hint: "check that each is powered on and has the address or mac in the file; --timeout sets how long to wait",
   });
 }
 

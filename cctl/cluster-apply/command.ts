@@ -30,7 +30,7 @@ export const clusterApplyCommand: CctlCommand = {
     { name: "netboot", value: "IMAGE", help: "Boot the machines over the network from this PXE directory" },
     { name: "interface", value: "NAME", help: "Serve the network boot on this interface only" },
     { name: "kubeconfig", value: "FILE", help: "Write the kubeconfig here (default: CLUSTER.kubeconfig)" },
-    { name: "wait", value: "DURATION", help: "Wait this long for machines (default 1m; 30m with --netboot)" },
+    { name: "timeout", value: "DURATION", help: "Wait this long for machines (default 1m; 30m with --netboot)" },
     { name: "confirm-within", value: "DURATION", help: "Roll a change back unless it ends in time (default 30m)" },
     { ...secretFlagSpec, help: "Send FILE to the machines that need the secret NAME (repeatable)" },
     { name: "own-patch", help: "Allow a k0s patch that overrides settings managed by Corium" },
@@ -47,8 +47,8 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
     });
   if (flags.has("netboot") !== flags.has("interface"))
     return fail("usage", "--netboot and --interface go together", { hint: "--netboot out/pxe --interface eth0" });
-  const waitMs = parseDuration(flags.get("wait") ?? (flags.has("netboot") ? "30m" : "1m"));
-  if (waitMs === undefined) return fail("usage", "invalid --wait: expected a duration such as 90s, 10m or 1h");
+  const waitMs = parseDuration(flags.get("timeout") ?? (flags.has("netboot") ? "30m" : "1m"));
+  if (waitMs === undefined) return fail("usage", "invalid --timeout: expected a duration such as 90s, 10m or 1h");
   const cluster = await readClusterFile(context, file);
   if (!cluster.ok) return cluster;
   const options = await readOptions(context, args, cluster.value);

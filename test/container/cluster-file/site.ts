@@ -25,7 +25,16 @@ export const SITE_MACHINES = [...SITE_CONTROLLERS, ...SITE_WORKERS];
 /** These two paths are relative to the operator's directory, in which cctl runs. */
 export const CLUSTER_FILE = "cluster.yaml";
 export const KUBECONFIG_FILE = "kubeconfig";
-export const CLUSTER_APPLY = ["cluster", "apply", "-f", CLUSTER_FILE, "--kubeconfig", KUBECONFIG_FILE, "--wait", "5m"];
+export const CLUSTER_APPLY = [
+  "cluster",
+  "apply",
+  "-f",
+  CLUSTER_FILE,
+  "--kubeconfig",
+  KUBECONFIG_FILE,
+  "--timeout",
+  "5m",
+];
 
 export interface Site {
   readonly lab: ContainerLab;
