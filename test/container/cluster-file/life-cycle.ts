@@ -49,7 +49,7 @@ export async function expectSecondRunChangesNothing(site: Site): Promise<void> {
 
 export async function expectStatusListsFile({ lab }: Site): Promise<void> {
   const output = await eventually("every node to be healthy", () => lab.operator.must(["status", "-f", CLUSTER_FILE]));
-  for (const { name } of SITE_MACHINES) expect(output).toMatch(new RegExp(`^${name}\\b`, "m"));
+  for (const { name } of SITE_MACHINES) expect(output).toMatch(new RegExp(`^node +${name}, .*in-service$`, "m"));
 }
 
 /** The last machine refuses, because a node's labels are fixed at its first boot. The other machines would accept their part. */
