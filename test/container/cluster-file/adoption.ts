@@ -8,7 +8,7 @@ export async function expectHandBuiltClusterAdopted(site: Site): Promise<void> {
   const machines = [...SITE_CONTROLLERS, ...SITE_WORKERS.slice(0, 1)];
   await bootContainerCluster(site.lab, machines, { boot: site.boot });
   // The controller that created the cluster does not have to be the first one in the file.
-  site.writeFile(machines.toReversed());
+  site.writeFile(machines.toReversed(), { all: { api: { enabled: true } } });
   await expectApplyChangesNothing(site);
   await expectOneCluster(site, machines);
 }
