@@ -28,7 +28,7 @@ export interface ApplyOptions extends PlanOptions {
 
 type Outcome = "planned" | "refused" | "unchanged" | "applied";
 
-/** `context` is the operator's own, and receives the plan and the result. */
+/** Prints the plan and the result through `context`, because the session's context discards standard output. */
 export async function applyClusterFile(
   context: CctlContext,
   session: ApplySession,

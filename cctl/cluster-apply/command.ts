@@ -46,7 +46,9 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
       hint: "`cctl cluster init` writes one to start from",
     });
   if (flags.has("netboot") !== flags.has("interface"))
-    return fail("usage", "--netboot and --interface go together", { hint: "--netboot out/pxe --interface eth0" });
+    return fail("usage", "--netboot and --interface must be used together", {
+      hint: "--netboot out/pxe --interface eth0",
+    });
   const waitMs = parseDuration(flags.get("timeout") ?? (flags.has("netboot") ? "30m" : "1m"));
   if (waitMs === undefined) return fail("usage", "invalid --timeout: expected a duration such as 90s, 10m or 1h");
   const cluster = await readClusterFile(context, file);

@@ -73,7 +73,7 @@ export async function planCluster(
 
 type ReadSecret = (file: SecretFileRef) => Promise<Result<string | undefined, AppError>>;
 
-/** Returns an error only if the machine could not be asked. A refusal is a part of the plan. */
+/** Returns an error only if the request or reading a secret fails. A node's refusal is returned in `problems`. */
 async function dryRunMachine(
   one: RenderedMachine,
   readSecret: ReadSecret,

@@ -1,4 +1,4 @@
-/** Formats the plan of `cctl cluster apply`. Much of it comes from the nodes, so it is escaped. */
+/** Formats the plan of `cctl cluster apply`. Control characters in text from the nodes are escaped. */
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { formatFirstBootPlan } from "../output/first-boot.ts";

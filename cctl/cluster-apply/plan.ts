@@ -76,7 +76,7 @@ export function findMachineProblems(
 }
 
 /** True if this operator left a change unconfirmed, as an interrupted run does. */
-export const isOwnChange = ({ pending, client }: InspectedMachine): boolean =>
+const isOwnChange = ({ pending, client }: InspectedMachine): boolean =>
   pending?.requester.kind === "operator" && pending.requester.fingerprint === client.own;
 
 const isNamed = ({ machine }: Pick<InspectedMachine, "machine">, { name }: UnlistedMember): boolean =>
