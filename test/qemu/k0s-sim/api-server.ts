@@ -1,5 +1,6 @@
 /** Simulates as much of the Kubernetes API as tests need: plain objects, without admission plugins or watches. */
 import { findAdmissionError } from "./admission.ts";
+import { findDiscoveryDocument } from "./discovery.ts";
 import { isRecord } from "./schema.ts";
 import {
   formatResourceApiVersion,
@@ -141,6 +142,8 @@ export function handleResourceRequest(
   if (identity === undefined) return UNAUTHORIZED_RESPONSE;
   const resources = store.resources();
   if (call.path === "/k0s-sim/resources") return { status: 200, json: resources };
+  const discovery = findDiscoveryDocument(resources, call.path);
+  if (discovery !== undefined) return { status: 200, json: discovery };
   const target = parsePath(resources, call.path);
   if (target === undefined) return { status: 404, text: "404 page not found\n" };
   const { resource, namespace, name, isStatus } = target;
