@@ -117,3 +117,14 @@ test("creates, replaces, renames and removes symlinks", async () => {
 test("removing a directory succeeds even if its parent does not exist", async () => {
   expect((await files.remove(join(directory, "never/made"), { recursive: true })).ok).toBe(true);
 });
+
+test("fails to create a directory in one that was deleted, instead of retrying forever", async () => {
+  const [before, deleted] = [process.cwd(), await fs.mkdtemp(join(directory, "deleted-"))];
+  process.chdir(deleted);
+  try {
+    await fs.rmdir(deleted);
+    expect(await files.mkdir("a/b", { mode: 0o700 })).toMatchObject({ error: { code: "ENOENT" } });
+  } finally {
+    process.chdir(before);
+  }
+});

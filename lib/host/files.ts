@@ -273,7 +273,7 @@ async function mirror(from: string, to: string): Promise<void> {
   if (process.geteuid?.() === 0) await fs.chown(to, stat.uid, stat.gid);
 }
 
-async function makeDirectories(path: string, mode: number): Promise<void> {
+async function makeDirectories(path: string, mode: number, hasParent = false): Promise<void> {
   try {
     await fs.mkdir(path, { mode });
   } catch (thrown) {
@@ -282,9 +282,10 @@ async function makeDirectories(path: string, mode: number): Promise<void> {
       if ((await fs.stat(path)).isDirectory()) return;
       throw thrown;
     }
-    if (code !== "ENOENT" || dirname(path) === path) throw thrown;
+    // A deleted working directory and some virtual filesystems give ENOENT although the parent exists.
+    if (code !== "ENOENT" || hasParent || dirname(path) === path) throw thrown;
     await makeDirectories(dirname(path), 0o755);
-    await makeDirectories(path, mode);
+    await makeDirectories(path, mode, true);
     return;
   }
   await fs.chmod(path, mode);
