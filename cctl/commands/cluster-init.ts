@@ -2,6 +2,7 @@
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { type CctlCommand, cctlExitCodes } from "../cli/context.ts";
+import { requireParentDirectory } from "../cli/output-file.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 
 const TEMPLATE = `# This file describes a whole cluster. Replace the example addresses, then run:
@@ -54,7 +55,6 @@ export const clusterInitCommand: CctlCommand = {
   flags: [
     {
       name: "output-file",
-
       value: "FILE",
       help: "Write to FILE (default: cluster.yaml; - for standard output)",
     },
@@ -66,6 +66,9 @@ export const clusterInitCommand: CctlCommand = {
       context.io.out(TEMPLATE);
       return ok(cctlExitCodes.done);
     }
+    if (file === "") return fail("usage", "--output-file needs a file name");
+    const parent = await requireParentDirectory(context, file, "--output-file");
+    if (!parent.ok) return parent;
     const written = await context.files.write(file, TEMPLATE, { mode: 0o644, isNew: true });
     if (!written.ok && written.error.code === "EEXIST")
       return fail("file", `${file} already exists`, { hint: "choose another name with --output-file" });

@@ -55,6 +55,32 @@ test("cluster render overwrites only its own files, unless it is forced", async 
   expect((await runCctl(host, RENDER, { stdin })).status).toBe(0);
 });
 
+test("cluster render never overwrites the cluster file, even if it is forced", async () => {
+  const host = fakeHost();
+  await host.files.write("/out/m2.yaml", stdin, { mode: 0o600 });
+  const { err } = await runCctl(host, ["cluster", "render", "-f", "/out/m2.yaml", "--out", "/out", "--force"]);
+  expect(err).toContain("refusing to overwrite the cluster file");
+  expect([await read(host, "/out/m0.yaml"), await read(host, "/out/m2.yaml")]).toEqual([undefined, stdin]);
+});
+
+test("cluster render writes nothing if a directory is in the way", async () => {
+  const host = fakeHost();
+  await host.files.mkdir("/out/m2.yaml", { mode: 0o700 });
+  expect((await runCctl(host, [...RENDER, "--force"], { stdin })).status).toBe(1);
+  expect(await read(host, "/out/m0.yaml")).toBeUndefined();
+});
+
+test("cluster render names the damaged field of a record", async () => {
+  const host = fakeHost();
+  await host.files.write(RECORD, '{"machines":{"m1":{"host":1}}}', { mode: 0o600 });
+  expect((await runCctl(host, RENDER, { stdin })).err).toContain("machines.m1.host is missing or has the wrong type");
+});
+
+test("cluster init does not create a mistyped directory", async () => {
+  const { err } = await runCctl(fakeHost(), ["cluster", "init", "--output-file", "/nowhere/c.yaml"]);
+  expect(err).toContain("directory /nowhere does not exist");
+});
+
 test.each(["render -", "apply n1 -f -", "enroll 127.0.0.1 -f -"])(
   "%s names the command that takes a cluster file",
   async (line) => {

@@ -1,5 +1,5 @@
 /** `cctl cluster render` writes the document of each machine in a cluster file, without contacting any of them. */
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { formatMachineNames } from "../../config/cluster/findings.ts";
 import { type RenderedMachine, renderMachineDocuments } from "../../config/cluster/render.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -38,40 +38,46 @@ async function writeMachineDocuments(
   if (!cluster.ok) return cluster;
   const record = await readClusterRecord(context, cluster.value.name);
   if (!record.ok) return record;
-  const facts = Object.entries(record.value.machines).map(([name, { host, meshAddress, meshPublicKey }]) => {
-    // An address in the file is newer than the place where the machine was last found.
-    const hasAddress = cluster.value.machines.some((machine) => machine.name === name && machine.address !== undefined);
-    return [name, { meshAddress, meshPublicKey, host: hasAddress ? undefined : host }] as const;
-  });
+  // An address in the file is newer than the place where the machine was last found.
+  const addressed = new Set(cluster.value.machines.flatMap(({ name, address }) => (address === undefined ? [] : name)));
+  const facts = Object.entries(record.value.machines).map(
+    ([name, { host, meshAddress, meshPublicKey }]) =>
+      [name, { meshAddress, meshPublicKey, host: addressed.has(name) ? undefined : host }] as const,
+  );
   const rendered = renderMachineDocuments(cluster.value, { founder: record.value.founder, machines: new Map(facts) });
   if (!rendered.ok) return rendered;
   const outputs = rendered.value.map((each) => ({ ...each, path: join(directory, `${each.machine.name}.yaml`) }));
-  const free = flags.has("force")
-    ? ok(undefined)
-    : await requireNoForeignFiles(
-        context,
-        outputs.map(({ path }) => path),
-      );
+  const free = await requireReplaceableFiles(
+    context,
+    outputs.map(({ path }) => path),
+    { file, isForced: flags.has("force") },
+  );
   if (!free.ok) return free;
-  const saved = await saveMeshAddresses(context, cluster.value.name, record.value, outputs);
-  if (!saved.ok) context.io.err(`cctl: warning: failed to save the mesh addresses: ${saved.error.message}\n`);
   for (const { path, text } of outputs) {
     const written = await context.files.write(path, HEADER + text, { mode: 0o600 });
     if (!written.ok) return written;
   }
+  const saved = await saveMeshAddresses(context, cluster.value.name, record.value, outputs);
+  if (!saved.ok) context.io.err(`cctl: warning: failed to save the mesh addresses: ${saved.error.message}\n`);
   printSummary(context, cluster.value.name, outputs);
   return ok(cctlExitCodes.done);
 }
 
-async function requireNoForeignFiles(
+/** Checks every path before the first is written, so that a refusal changes nothing. */
+async function requireReplaceableFiles(
   { files }: CctlContext,
   paths: readonly string[],
+  { file, isForced }: { readonly file: string; readonly isForced: boolean },
 ): Promise<Result<void, AppError>> {
   const foreign: string[] = [];
   for (const path of paths) {
+    const hint = "choose another directory with --out";
+    if (resolve(path) === resolve(file))
+      return fail("file", `refusing to overwrite the cluster file ${file}`, { hint });
     const text = await files.readText(path);
-    if (!text.ok && text.error.code !== "ENOENT") return text;
-    if (text.ok && !text.value.startsWith(HEADER.trimEnd())) foreign.push(path);
+    if (!text.ok && text.error.code !== "ENOENT")
+      return fail("file", `cannot write ${path}`, { cause: text.error, hint });
+    if (text.ok && !isForced && !text.value.startsWith(HEADER.trimEnd())) foreign.push(path);
   }
   if (foreign.length === 0) return ok(undefined);
   return fail(

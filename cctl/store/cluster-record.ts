@@ -59,7 +59,9 @@ export async function readClusterRecord(
   if (!text.ok) return text.error.code === "ENOENT" ? ok({ machines: {} }) : text;
   const record = recordSchema.safeParse(parseJson(text.value.trim()));
   if (record.success) return ok(record.data as ClusterRecord);
-  return fail("store", `${path} is not a valid cluster record`, {
+  const field = record.error.issues[0]?.path.join(".") ?? "";
+  const reason = field === "" ? "it is not a JSON object" : `${field} is missing or has the wrong type`;
+  return fail("store", `${path} is not a valid cluster record: ${reason}`, {
     hint: "repair the file or move it away; `cctl cluster apply` rebuilds it from the nodes",
   });
 }
