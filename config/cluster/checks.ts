@@ -35,13 +35,13 @@ export function checkMachineList(
     ...machines.flatMap(checkMachine),
     ...findDuplicates("name", "name", ({ name }) => name),
     ...findDuplicates("mac", "MAC address", ({ mac }) => mac),
-    ...findDuplicates("document", "mesh address", ({ fixedMeshAddress }) => fixedMeshAddress),
     ...findDuplicates("address", "address", (machine) => {
       const endpoint = getMachineEndpoint(machine);
       return endpoint && formatNodeAddress({ ...endpoint, host: normalizeIp(endpoint.host) });
     }),
     ...checkRoles(machines),
     ...checkVirtualIp(machines),
+    ...checkUnicastPeers(machines),
   ];
 }
 
@@ -102,6 +102,35 @@ function checkVirtualIp(machines: readonly MachineEntry[]): readonly DocumentPro
   });
 }
 
+/** A node refuses its own address as a peer, so one list cannot serve all controllers. */
+function checkUnicastPeers(machines: readonly MachineEntry[]): readonly DocumentProblem[] {
+  const reported = new Set<Tree | undefined>();
+  return machines.filter(isControllerMachine).flatMap((machine) => {
+    const list = getTree(machine.fields, "ha", "unicastPeers");
+    const own = normalizeIp(getMachineEndpoint(machine)?.host ?? "");
+    const peer = getTreeItems(list).find((item) => normalizeIp(String(getTreeValue(item))) === own);
+    if (peer === undefined || reported.has(list)) return [];
+    reported.add(list);
+    return at(peer.origin, clusterFileMessages.ownUnicastPeer(machine.name));
+  });
+}
+
+/** Reports a value that each machine needs for itself, once for each place in the file that repeats it. */
+function findSharedMeshValues(
+  mesh: ClusterMesh,
+  machines: readonly MachineEntry[],
+  field: string,
+  valueOf: (machine: MachineEntry) => unknown,
+): readonly DocumentProblem[] {
+  return [...Map.groupBy(machines, valueOf)].flatMap(([value, [first, ...others]]) => {
+    if (value === undefined || first === undefined) return [];
+    const places = Map.groupBy(others, ({ fields }) => getTree(findMeshInterface(fields, mesh), field));
+    return [...places].map(([written, [other]]) =>
+      at(written?.origin, clusterFileMessages.sharedMeshField(field, first.name, other?.name ?? "")),
+    );
+  });
+}
+
 /** Checks the mesh against the machines. The rules for documents compare it with the pod, service and link ranges. */
 export function checkMesh(mesh: ClusterMesh, machines: readonly MachineEntry[]): readonly DocumentProblem[] {
   const range = parseCidr(mesh.network);
@@ -122,7 +151,14 @@ export function checkMesh(mesh: ClusterMesh, machines: readonly MachineEntry[]):
     if (written === undefined || fixedMeshAddress !== undefined) return [];
     return at(written.origin, clusterFileMessages.outsideMesh(mesh.network));
   });
-  return [...problems.map((problem) => at(["mesh", "network"], problem)), ...outside];
+  return [
+    ...problems.map((problem) => at(["mesh", "network"], problem)),
+    ...outside,
+    ...findSharedMeshValues(mesh, machines, "address", ({ fixedMeshAddress }) => fixedMeshAddress),
+    ...findSharedMeshValues(mesh, machines, "privateKey", ({ fields }) =>
+      getTreeValue(findMeshInterface(fields, mesh), "privateKey"),
+    ),
+  ];
 }
 
 interface SharedSetting {

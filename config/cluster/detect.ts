@@ -4,11 +4,16 @@ import { decodeYamlDocument } from "../yaml.ts";
 
 export const CLUSTER_FILE_KEYS: readonly string[] = ["all", "controllers", "workers", "mesh", "machines"];
 
-/** Returns true if the text has the top-level key `machines` and is not a cloud-config. It need not be valid. */
+/**
+ * Returns true if the text is meant as a cluster file, valid or not: it has the top-level key `machines`, or it has
+ * another key of a cluster file and no document field. A cloud-config is never one.
+ */
 export function isClusterFile(source: string | Uint8Array): boolean {
   const text = typeof source === "string" ? source : new TextDecoder().decode(source);
-  if (!text.includes("machines")) return false;
-  const { root } = decodeYamlDocument(text, ["machines", ...Object.keys(documentSchema.shape)]);
-  if (root !== undefined) return Object.hasOwn(root, "machines");
-  return /^\ufeff?machines:/m.test(text) && !/^\ufeff?corium:/m.test(text);
+  if (!text.includes("machines") && !/^\ufeff?(?:all|controllers|workers|mesh):/m.test(text)) return false;
+  const documentKeys = Object.keys(documentSchema.shape);
+  const { root } = decodeYamlDocument(text, [...CLUSTER_FILE_KEYS, ...documentKeys]);
+  const isCloudConfig = /^\ufeff?corium:/m.test(text);
+  if (root === undefined) return !isCloudConfig && /^\ufeff?machines:/m.test(text);
+  return Object.hasOwn(root, "machines") || !(isCloudConfig || documentKeys.some((key) => Object.hasOwn(root, key)));
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { buildClusterFileText } from "../../test/support/cluster-files.ts";
+import { buildClusterFileText, fakeMeshPublicKey } from "../../test/support/cluster-files.ts";
 import { parseDocument } from "../load.ts";
 import { isClusterFile, parseClusterFile } from "./load.ts";
 
@@ -67,6 +67,49 @@ describe("findings", () => {
       `all: { cluster: { endpoint: 192.0.2.100 }, ha: { enabled: true, virtualIP: 192.0.2.100/24 }, addons: [{ name: a, chart: "oci://r.example.net/a" }] }\n${PAIR}`,
       [],
     ],
+    ["a corium key in a block", `all:\n  corium: { node: {} }\n${PAIR}`, ["2 unknown-key all.corium"]],
+    [
+      "a corium key in a document",
+      PAIR + machine("a", "worker", 2, "document: { corium: {} }"),
+      ["4 unknown-key machines[2].document.corium"],
+    ],
+    [
+      "a merge key",
+      `x-n: &n { labels: {} }\nworkers: { node: { <<: *n } }\n${PAIR}`,
+      ["2 unknown-key workers.node.<<"],
+    ],
+    [
+      "a mistake inside an anchor",
+      `x-d: &d { nod: {} }\n${PAIR}${machine("a", "worker", 2, "document: *d")}${machine("b", "worker", 3, "document: *d")}`,
+      ["1 unknown-key x-d.nod"],
+    ],
+    ...["192.0.2", "192.0.2.011", "192.0.2.300:7443", "192.0.2.1-5", "a..b"].map(
+      (address): [string, string, string[]] => [
+        `the address ${address}`,
+        `${PAIR}  - { name: b, role: worker, address: "${address}" }\n`,
+        ["4 value machines[2].address"],
+      ],
+    ),
+    [
+      "one mesh address in a shared block",
+      `mesh: { network: 10.9.0.0/24 }\nall: { wireguard: [{ name: wg0, address: 10.9.0.5/24 }] }\n${PAIR}${machine("a", "worker", 2)}`,
+      ["2 conflict all.wireguard[0].address"],
+    ],
+    [
+      "one private key in a shared block",
+      `mesh: { network: 10.9.0.0/24 }\nall: { wireguard: [{ name: wg0, privateKey: "${fakeMeshPublicKey("a")}" }] }\n${PAIR}`,
+      ["2 conflict all.wireguard[0].privateKey"],
+    ],
+    [
+      "one list of unicast peers for all controllers",
+      ha(", unicastPeers: [192.0.2.11, 192.0.2.12, 192.0.2.13]") + trio(),
+      ["2 conflict controllers.ha.unicastPeers[0]"],
+    ],
+    [
+      "a wrong value in an unused block",
+      `workers: { install: { disk: { type: nvm } } }\n${ENDPOINT}${trio()}`,
+      ["1 value workers.install.disk.type"],
+    ],
     ["a typo in an unused block", `workers: { nod: {} }\n${ENDPOINT}${trio()}`, ["1 unknown-key workers.nod"]],
     [
       "a blank override",
@@ -110,7 +153,13 @@ describe("findings", () => {
   });
 });
 
-test("only a file with a top-level machines key is a cluster file", () => {
+test("a file whose machines key is misspelt is still checked as a cluster file", () => {
+  const text = ENDPOINT + PAIR.replace("machines", "machine");
+  expect([text, "role: single\nmesh: {}", "all: 1\ncorium: {}"].map(isClusterFile)).toEqual([true, false, false]);
+  expect(parseClusterFile(text, options).findings.map(({ hint }) => hint)).toContain('did you mean "machines"?');
+});
+
+test("a file with a top-level machines key is a cluster file", () => {
   expect([PAIR, "machines: [\n", '{"machines": []}'].map(isClusterFile)).toEqual([true, true, true]);
   expect(["role: single # machines", "machines: 1\ncorium: { role: single }"].map(isClusterFile)).toEqual([
     false,

@@ -63,8 +63,7 @@ function readOutline(decoded: DecodedYaml): {
   const isOtherFile =
     decoded.root === undefined
       ? decoded.problems.some(({ code }) => code === "no-configuration")
-      : !Object.hasOwn(decoded.root, "machines") &&
-        !Object.keys(decoded.root).some((key) => CLUSTER_FILE_KEYS.includes(key));
+      : !Object.keys(decoded.root).some((key) => CLUSTER_FILE_KEYS.includes(key));
   if (isOtherFile) return { problems: [{ ...clusterFileMessages.notAClusterFile(), path: [] }] };
   if (decoded.root === undefined) return { problems: decoded.problems };
   // Keys that start with `x-` hold anchors and notes.
@@ -79,7 +78,19 @@ function readOutline(decoded: DecodedYaml): {
   const valueless = findKeysWithoutValue(clusterFileOutlineSchema, root)
     .filter(({ path }) => !refused.has(formatDocumentPath(path)))
     .map(({ path, name, is }) => ({ ...yamlErrorMessages.valueless(name, is), path }));
-  return { problems: [...decoded.problems, ...shape, ...valueless], outline: value as Outline };
+  return {
+    problems: [...decoded.problems, ...shape, ...valueless, ...findWrappedBlocks(root)],
+    outline: value as Outline,
+  };
+}
+
+/** A `corium` key would turn the machine's document into a cloud-config, and a node would ignore every other field. */
+function findWrappedBlocks(root: Readonly<Record<string, unknown>>): readonly DocumentProblem[] {
+  const machines: readonly unknown[] = Array.isArray(root["machines"]) ? root["machines"] : [];
+  return [["all"], ["controllers"], ["workers"], ...machines.map((_, index) => ["machines", index, "document"])]
+    .map((block) => [...block, "corium"])
+    .filter((path) => getValueAtPath(root, path) !== undefined)
+    .map((path) => ({ ...clusterFileMessages.wrappedBlock(), path }));
 }
 
 /** YAML reads a MAC address such as `525400000011` or `5254000000e1` as a number. */
@@ -125,7 +136,7 @@ function checkMachines(
     ...checkMachineList(entries, lineOf),
     ...(mesh === undefined ? [] : checkMesh(mesh, entries)),
     ...checkSharedSettings(machines),
-    ...(entries.some(({ role }) => role === "worker") ? [] : checkUnusedBlock(outline, "workers")),
+    ...(entries.some(({ role }) => role === "worker") ? [] : checkUnusedWorkersBlock(outline)),
   ].map((problem) => toFileFinding(decoded, problem));
   const name = machines[0]?.settings.cluster.name ?? "";
   return {
@@ -164,11 +175,11 @@ function mergeMachines(
   });
 }
 
-/** Finds misspelt keys in a block that no machine uses yet. */
-const checkUnusedBlock = (outline: Outline, block: "workers"): readonly DocumentProblem[] =>
-  validateAgainstSchema(documentSchema, outline[block] ?? {}, new Map())
-    .problems.filter(({ code }) => code === "unknown-key")
-    .map((problem) => ({ ...problem, path: [block, ...problem.path] }));
+/** Finds wrong keys and values in a block that no machine uses yet. A missing field may come from another block. */
+const checkUnusedWorkersBlock = ({ workers = {} }: Outline): readonly DocumentProblem[] =>
+  validateAgainstSchema(documentSchema, workers, new Map())
+    .problems.filter(({ code }) => code !== "missing")
+    .map((problem) => ({ ...problem, path: ["workers", ...problem.path] }));
 
 /** Sorts the findings, removes duplicates, and masks the secrets of every block in every message. */
 function finishFindings(

@@ -10,7 +10,7 @@ import { getTree, getTreeValue, isBlankTree, isNullTree, withTree } from "./tree
 import type { ListTree, MapTree, Tree } from "./tree.ts";
 
 /** The lists whose entries merge, with the fields that name an entry. Every other list is replaced as a whole. */
-export const NAMED_LISTS: ReadonlyMap<string, readonly string[]> = new Map([
+const NAMED_LISTS: ReadonlyMap<string, readonly string[]> = new Map([
   ...["addons", "manifests", "manifests[].files", "images", "backupStore.senders"].map(
     (list) => [list, ["name"]] as const,
   ),
@@ -88,7 +88,7 @@ function mergeNamedLists(
 }
 
 /** The fields of `all` that workers do not get, because a worker refuses or ignores them. */
-export const CONTROLLER_ONLY_FIELDS: readonly string[] = [
+const CONTROLLER_ONLY_FIELDS: readonly string[] = [
   "ha",
   "addons",
   "manifests",

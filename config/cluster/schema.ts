@@ -1,7 +1,7 @@
 /** The schema of a cluster file. Its blocks are parts of documents, and are validated after they have been merged. */
 import * as z from "zod";
 import { parseNodeAddress } from "../../lib/core/node-address.ts";
-import { clearCidrHostBits, isAssignableAddress, isLinkLocal, parseCidr } from "../ip.ts";
+import { clearCidrHostBits, isAssignableAddress, isLinkLocal, parseCidr, parseIp } from "../ip.ts";
 import { clusterFileMessages } from "../messages/cluster-file.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { invalidValueMessages } from "../messages/values.ts";
@@ -25,6 +25,16 @@ function findMeshNetworkProblem(value: string): ValidationProblem | undefined {
   if (cidr?.ip.family !== 4 || !isAssignableAddress(cidr.ip) || isLinkLocal(cidr.ip))
     return clusterFileMessages.meshNetwork(value);
   return cidr.hasHostBits ? invalidValueMessages.hostBits(value, clearCidrHostBits(value)) : undefined;
+}
+
+function findAddressProblem(value: string): ValidationProblem | undefined {
+  const parsed = parseNodeAddress(value, 1);
+  if (!parsed.ok) return clusterFileMessages.address(value);
+  const { host } = parsed.value;
+  // A resolver would read 192.0.2 as 192.0.0.2 and 192.0.2.011 as 192.0.2.9, which are other machines.
+  const isMistypedIp = /^[\d.]+$|^\d+\.\d+\.\d+\.[\d-]+$/.test(host) && parseIp(host) === undefined;
+  if (isMistypedIp) return clusterFileMessages.mistypedIp(host);
+  return host.includes("..") ? clusterFileMessages.address(value) : undefined;
 }
 
 const meshSchema = z.strictObject({
@@ -72,9 +82,7 @@ function buildClusterFileSchema(block: z.ZodType) {
       rule: "single is only allowed for the only machine of a file",
       examples: ["controller+worker", "worker"],
     }),
-    address: checkedStringSchema((value) =>
-      parseNodeAddress(value, 1).ok ? undefined : clusterFileMessages.address(value),
-    )
+    address: checkedStringSchema(findAddressProblem)
       .optional()
       .meta({
         description: "Where the machine's API is reached. It does not configure a network interface.",

@@ -36,7 +36,7 @@ export const EMPTY_MAP: MapTree = { kind: "map", entries: new Map(), origin: und
 
 /**
  * Reads text that decodeYamlDocument has accepted, so it has no alias bomb. An alias shares the tree of its anchor, and
- * a mistake in it is therefore reported once, at the anchor.
+ * a mistake inside it is therefore reported once, at the anchor. A wrong key in front of the alias is reported there.
  */
 export function readTree(source: string | Uint8Array): Tree {
   const text = typeof source === "string" ? source : new TextDecoder().decode(source);
@@ -49,7 +49,9 @@ export function readTree(source: string | Uint8Array): Tree {
   const anchored = new Map<unknown, Tree>();
   function read(written: unknown, origin: DocumentFieldPath): Tree {
     const node = resolve(written);
-    const tree = anchored.get(node) ?? convert(node, origin);
+    const shared = anchored.get(node);
+    if (shared !== undefined) return { ...shared, origin };
+    const tree = convert(node, origin);
     if ((isMap(node) || isSeq(node)) && node.anchor !== undefined) anchored.set(node, tree);
     return tree;
   }

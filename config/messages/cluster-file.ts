@@ -24,7 +24,31 @@ export const clusterFileMessages = {
     problem(
       "value",
       `${quoteUserText(text)} is not a valid address`,
-      "use host, host:port or [IPv6]:port, without a prefix length or https://",
+      'use host, host:port or "[IPv6]:port", with a port from 1 to 65535 and without a prefix length or https://',
+    ),
+  mistypedIp: (text: string): ValidationProblem =>
+    problem(
+      "value",
+      `${quoteUserText(text)} is not a valid IP address`,
+      "write four numbers from 0 to 255 without leading zeros, e.g. 192.0.2.11",
+    ),
+  wrappedBlock: (): ValidationProblem =>
+    problem(
+      "unknown-key",
+      "a block of a cluster file cannot have a corium key",
+      "remove the corium: line, and write its fields directly in the block",
+    ),
+  sharedMeshField: (field: string, name: string, other: string): ValidationProblem =>
+    problem(
+      "conflict",
+      `${name} and ${other} have the same ${field} in the mesh`,
+      `remove ${field} to have one generated, or set a different one in each machine's document`,
+    ),
+  ownUnicastPeer: (name: string): ValidationProblem =>
+    problem(
+      "conflict",
+      `ha.unicastPeers of ${name} contains its own address`,
+      "write unicastPeers: auto, which gives each controller the addresses of the others",
     ),
   mac: (text: string): ValidationProblem =>
     problem("value", `${quoteUserText(text)} is not a valid MAC address`, 'e.g. "52:54:00:00:00:11"'),
