@@ -4,7 +4,7 @@ import { formatMachineNames } from "../../config/cluster/findings.ts";
 import { type RenderedMachine, renderMachineDocuments } from "../../config/cluster/render.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { ok, type Result } from "../../lib/core/result.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readClusterFile } from "../client/cluster-file.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
@@ -75,8 +75,7 @@ async function requireReplaceableFiles(
     if (resolve(path) === resolve(file))
       return fail("file", `refusing to overwrite the cluster file ${file}`, { hint });
     const text = await files.readText(path);
-    if (!text.ok && text.error.code !== "ENOENT")
-      return fail("file", `cannot write ${path}`, { cause: text.error, hint });
+    if (!text.ok && text.error.code !== "ENOENT") return err({ ...text.error, hint });
     if (text.ok && !isForced && !text.value.startsWith(HEADER.trimEnd())) foreign.push(path);
   }
   if (foreign.length === 0) return ok(undefined);

@@ -110,6 +110,7 @@ describe("findings", () => {
       `workers: { install: { disk: { type: nvm } } }\n${ENDPOINT}${trio()}`,
       ["1 value workers.install.disk.type"],
     ],
+    ["an indented machines key", "all:\n  machines: []\n", ["1 missing machines", "2 unknown-key all.machines"]],
     ["a typo in an unused block", `workers: { nod: {} }\n${ENDPOINT}${trio()}`, ["1 unknown-key workers.nod"]],
     [
       "a blank override",

@@ -79,18 +79,27 @@ function readOutline(decoded: DecodedYaml): {
     .filter(({ path }) => !refused.has(formatDocumentPath(path)))
     .map(({ path, name, is }) => ({ ...yamlErrorMessages.valueless(name, is), path }));
   return {
-    problems: [...decoded.problems, ...shape, ...valueless, ...findWrappedBlocks(root)],
+    problems: [...decoded.problems, ...shape, ...valueless, ...findForeignBlockKeys(root)],
     outline: value as Outline,
   };
 }
 
-/** A `corium` key would turn the machine's document into a cloud-config, and a node would ignore every other field. */
-function findWrappedBlocks(root: Readonly<Record<string, unknown>>): readonly DocumentProblem[] {
+/**
+ * Finds top-level keys that were indented into a block. A `corium` key there would turn the machine's document into a
+ * cloud-config, and a node would ignore every other field.
+ */
+function findForeignBlockKeys(root: Readonly<Record<string, unknown>>): readonly DocumentProblem[] {
   const machines: readonly unknown[] = Array.isArray(root["machines"]) ? root["machines"] : [];
   return [["all"], ["controllers"], ["workers"], ...machines.map((_, index) => ["machines", index, "document"])]
-    .map((block) => [...block, "corium"])
+    .flatMap((block) => ["corium", ...CLUSTER_FILE_KEYS].map((key) => [...block, key]))
     .filter((path) => getValueAtPath(root, path) !== undefined)
-    .map((path) => ({ ...clusterFileMessages.wrappedBlock(), path }));
+    .map((path) => {
+      const key = String(path.at(-1));
+      return {
+        ...(key === "corium" ? clusterFileMessages.wrappedBlock() : clusterFileMessages.indentedKey(key)),
+        path,
+      };
+    });
 }
 
 /** YAML reads a MAC address such as `525400000011` or `5254000000e1` as a number. */

@@ -38,6 +38,12 @@ export const clusterFileMessages = {
       "a block of a cluster file cannot have a corium key",
       "remove the corium: line, and write its fields directly in the block",
     ),
+  indentedKey: (key: string): ValidationProblem =>
+    problem(
+      "unknown-key",
+      `${key} is not a document field`,
+      `${key} belongs at the top level of the cluster file: remove its indentation`,
+    ),
   sharedMeshField: (field: string, name: string, other: string): ValidationProblem =>
     problem(
       "conflict",

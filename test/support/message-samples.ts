@@ -352,6 +352,7 @@ const clusterFileSamples: Samples<typeof clusterFileMessages> = {
   address: [["192.0.2.11/24"]],
   mistypedIp: [["192.0.2.011"]],
   wrappedBlock: [[]],
+  indentedKey: [["mesh"]],
   sharedMeshField: [["address", "press-1", "press-2"]],
   ownUnicastPeer: [["harbour-1"]],
   mac: [["52:54:00"]],
