@@ -4,6 +4,7 @@
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
+import { shellQuote } from "../../lib/core/shell-quote.ts";
 import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
@@ -89,13 +90,12 @@ async function confirmAndExecute(
 function formatResult(plan: ClusterPlan, outcome: Outcome): string {
   const count = plan.machines.length;
   const machines =
-    count === 1 ? "its machine is in service and matches" : `all ${count} machines are in service and match`;
+    count === 1
+      ? "its machine is in service and matches"
+      : `${count === 2 ? "both" : `all ${count}`} machines are in service and match`;
   const summary = `cluster ${escapeControlChars(plan.cluster.name)}: ${outcome === "applied" ? "applied" : "no change"}; ${machines} the file`;
   return `${[summary, ...formatUnlisted(plan)].join("\n")}\n`;
 }
 
-const quoteForShell = (path: string): string =>
-  /^[\w./:@+-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`;
-
 const formatNextSteps = ({ file, kubeconfig }: ApplyOptions): string =>
-  `Next:\n  cctl status -f ${quoteForShell(file)}\n  kubectl --kubeconfig ${quoteForShell(kubeconfig)} get nodes\n`;
+  `Next:\n  cctl status -f ${shellQuote(file)}\n  kubectl --kubeconfig ${shellQuote(kubeconfig)} get nodes\n`;

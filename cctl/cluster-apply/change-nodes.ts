@@ -4,7 +4,6 @@
  * nodes unless every one of them takes it.
  */
 import type { ApplyBody } from "../../api/wire.ts";
-import { changesClusterContent } from "../../apply/cluster-content.ts";
 import { extractClusterWideBlocks } from "../../config/with-blocks.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -13,7 +12,13 @@ import { sendWriteWithProgress } from "../client/follow.ts";
 import { executeControllerRollout, planControllerRollout } from "../cluster/apply.ts";
 import { controllerRestartHooks } from "../cluster/restarts.ts";
 import { type PlannedStep, dryRunRolloutStep, executeRollout, loadRolloutNodes } from "../cluster/rollout.ts";
-import { type ClusterPlan, type PlannedMachine, isController } from "./model.ts";
+import {
+  type ClusterPlan,
+  type PlannedMachine,
+  isController,
+  listChangesInOrder,
+  listSharedChangeControllers,
+} from "./model.ts";
 import type { ApplySession } from "./session.ts";
 
 export async function changeNodesInService(
@@ -22,18 +27,17 @@ export async function changeNodesInService(
   confirmWithin: string,
 ): Promise<Result<unknown, AppError>> {
   const inService = plan.machines.filter(({ status }) => status.bootstrapped);
-  const changed = inService.filter(({ action }) => action === "change");
+  const changed = listChangesInOrder(plan.machines);
   for (const one of inService) {
     const prepared = await prepareNode(session, one);
     if (!prepared.ok) return prepared;
   }
-  const controllers = inService.filter(isController);
-  const isShared = controllers.some(({ answer }) => changesClusterContent(answer?.fields ?? []));
-  const shared = isShared ? await changeSharedSettings(session, plan, controllers) : ok(undefined);
+  const controllers = listSharedChangeControllers(plan.machines);
+  const shared = controllers.length > 0 ? await changeSharedSettings(session, plan, controllers) : ok(undefined);
   if (!shared.ok) return shared;
   const rest = await changeOneAtATime(session, plan, {
-    changed: changed.toSorted((a, b) => Number(isController(b)) - Number(isController(a))),
-    alreadyChanged: isShared ? controllers : [],
+    changed,
+    alreadyChanged: controllers,
     confirmWithin,
   });
   if (rest.ok) for (const { machine } of changed) session.report(machine.name, "changed");
@@ -119,5 +123,7 @@ async function changeOneAtATime(
   const hooks = controllerRestartHooks([...restarting]);
   const before: NonNullable<typeof hooks.before> = async (member) =>
     (hasSeveralControllers && restarting.has(member) ? await hooks.before?.(member) : undefined) ?? ok(undefined);
-  return executeRollout(context, steps, { ...hooks, before }, confirmWithin);
+  const next: NonNullable<typeof hooks.next> = async (remaining) =>
+    hooks.next?.(remaining.filter(({ node }) => node.role !== "worker"));
+  return executeRollout(context, steps, { ...hooks, before, next }, confirmWithin);
 }

@@ -2,29 +2,28 @@
  * Finds, trusts and claims every machine of the file. A claim carries no document, so it starts nothing and writes no
  * disk of a machine that runs from boot media.
  */
-import type { ClusterMachine } from "../../config/cluster/model.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { formatNodeAddress } from "../../lib/core/node-address.ts";
+import { type ClusterMachine, getMachineEndpoint } from "../../config/cluster/model.ts";
+import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
+import { type NodeApiEndpoint, formatNodeAddress } from "../../lib/core/node-address.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import { obtainVerifiedFingerprint } from "../client/fingerprint.ts";
-import { enrollCommand } from "../commands/enroll.ts";
+import { POLL_INTERVAL_MS } from "../cluster/join.ts";
+import { claimNode, readOperatorCa } from "../commands/enroll.ts";
 import { sendRevocationsAfterClaim } from "../commands/revocation/revoke.ts";
-import { describeMediaTrust } from "../media/model.ts";
 import { proveBootedFromMedia } from "../media/prove.ts";
-import { type Responder, listCandidateAddresses, parseApiAddress, pinMachine, probeAddresses } from "./locate.ts";
-import type { FoundMachine } from "./model.ts";
-import { type ApplySession, POLL_INTERVAL_MS, interruptedFailure, mapConcurrently } from "./session.ts";
-
-const TRUSTED_BY_PIN = "its fingerprint is in your local node list";
-const TRUSTED_BY_CONSOLE = "you compared its fingerprint with its console";
+import { type Responder, listCandidateAddresses, pinMachine, probeAddresses } from "./locate.ts";
+import type { FoundMachine, Trust } from "./model.ts";
+import { type ApplySession, interruptedFailure, mapConcurrently } from "./session.ts";
 
 interface Sighting {
   readonly machine: ClusterMachine;
   /** Absent if nothing responds. */
   readonly responder?: Responder;
   /** Absent if the responder is not trusted yet. */
-  readonly trust?: string;
+  readonly trust?: Trust;
+  /** True if the machine proved in this run that our media claimed it. */
+  readonly isNewlyProven?: boolean;
   /** True while waiting can still change the result. */
   readonly isExpected: boolean;
 }
@@ -42,21 +41,28 @@ export async function findAndClaimMachines(session: ApplySession): Promise<Resul
   for (const sighting of sightings) {
     const trusted = sighting.trust === undefined ? await trustByConsole(session, sighting) : ok(sighting);
     if (!trusted.ok) return trusted;
-    const { machine, responder, trust = TRUSTED_BY_CONSOLE } = trusted.value;
-    if (responder === undefined) throw new Error(`${machine.name} is trusted but has no address`);
+    const { machine, responder, trust } = trusted.value;
+    if (responder === undefined || trust === undefined)
+      throw new Error(`${machine.name} is trusted but has no address`);
     const twin = found.get(responder.fingerprint)?.machine;
     if (twin !== undefined) {
       return fail("same-machine", `${twin.name} and ${machine.name} are the same machine; nothing was changed`, {
         hint: "correct their address or mac in the cluster file",
       });
     }
-    const pinned = await pinMachine(session, machine, responder);
+    // The reason is saved before the pin, so that a later run can still say what was trusted.
+    const { fingerprint } = responder;
+    const isKnown =
+      trust.kind === "pin" || session.record.get().machines[machine.name]?.trust?.fingerprint === fingerprint;
+    const saved = isKnown
+      ? ok(undefined)
+      : await session.record.save([[machine.name, { trust: { ...trust, fingerprint } }]]);
+    const pinned = saved.ok ? await pinMachine(session, machine, responder) : saved;
     if (!pinned.ok) return pinned;
     const one = { machine, trust, ...pinned.value };
-    const claimed = await claimIfUnclaimed(session, one);
+    const claimed = await claimIfUnclaimed(session, one, responder.address);
     if (!claimed.ok) return claimed;
-    const isProvenByMedia = trust !== TRUSTED_BY_PIN && trust !== TRUSTED_BY_CONSOLE;
-    if (isProvenByMedia) await sendRevocationsAfterClaim(session.context, one.pin);
+    if (trusted.value.isNewlyProven === true) await sendRevocationsAfterClaim(session.context, one.pin);
     found.set(responder.fingerprint, one);
   }
   return ok([...found.values()]);
@@ -89,15 +95,8 @@ async function lookForMachine(session: ApplySession, machine: ClusterMachine): P
   const responders = await probeAddresses(session, addresses);
   const mac = netboot === undefined ? undefined : machine.mac;
   for (const responder of responders) {
-    const isPinned = pins.value.some(({ fingerprint }) => fingerprint === responder.fingerprint);
-    if (isPinned) return ok({ machine, responder, trust: TRUSTED_BY_PIN, isExpected: false });
-    const proof = await proveBootedFromMedia(context, responder.address, machine.mac);
-    // A machine that is still starting is not ready to give its proof.
-    if (!proof.ok && proof.error.code === "unreachable") return ok({ machine, isExpected: true });
-    if (!proof.ok || proof.value === undefined) continue;
-    report(machine.name, `booted from your media, at ${formatNodeAddress(responder.address)}`);
-    const proven = { address: responder.address, fingerprint: proof.value.fingerprint };
-    return ok({ machine, responder: proven, trust: describeMediaTrust(proof.value.origin), isExpected: false });
+    const recognized = await recognizeResponder(session, machine, responder);
+    if (!recognized.ok || recognized.value.trust !== undefined || recognized.value.isExpected) return recognized;
   }
   const [responder] = responders;
   // A machine that is booting our image can give its proof only once it has claimed itself.
@@ -109,42 +108,70 @@ async function lookForMachine(session: ApplySession, machine: ClusterMachine): P
   return ok({ machine, isExpected: true });
 }
 
+/** Trusts a responder that is pinned or proves that it booted from our media. Any other is returned without `trust`. */
+async function recognizeResponder(
+  { context, record, report }: ApplySession,
+  machine: ClusterMachine,
+  responder: Responder,
+): Promise<Result<Sighting, AppError>> {
+  const pins = await context.store.nodes();
+  if (!pins.ok) return pins;
+  const { address, fingerprint } = responder;
+  const seen = { machine, responder, isExpected: false };
+  if (pins.value.some((pin) => pin.fingerprint === fingerprint)) {
+    // The machine may have had another name in the file when it was first trusted.
+    const first = Object.values(record.get().machines).find(({ trust }) => trust?.fingerprint === fingerprint);
+    return ok({ ...seen, trust: first?.trust ?? { kind: "pin" } });
+  }
+  const proof = await proveBootedFromMedia(context, address, machine.mac);
+  if (!proof.ok) {
+    if (proof.error.code === "store") return proof;
+    // A machine that is still starting is not ready to give its proof.
+    if (proof.error.code === "unreachable") return ok({ ...seen, isExpected: true });
+    report(machine.name, `failed to check whether it booted from your media: ${formatErrorOnOneLine(proof.error)}`);
+  }
+  if (!proof.ok || proof.value === undefined) return ok(seen);
+  report(machine.name, `booted from your media, at ${formatNodeAddress(address)}`);
+  const proven = { address, fingerprint: proof.value.fingerprint };
+  return ok({ ...seen, responder: proven, trust: proof.value.origin, isNewlyProven: true });
+}
+
 /** Has the operator read the machine's address, if it is unknown, and its fingerprint from its console. */
 async function trustByConsole(session: ApplySession, sighting: Sighting): Promise<Result<Sighting, AppError>> {
   const { context } = session;
   const { machine } = sighting;
   context.io.err(`\nLook at the console of ${machine.name}${machine.mac === undefined ? "" : ` (${machine.mac})`}.\n`);
-  const typed =
-    sighting.responder === undefined
-      ? (await context.io.ask?.("Address on the console: "))?.trim()
-      : formatNodeAddress(sighting.responder.address);
-  const address = parseApiAddress(typed);
-  if (address === undefined) return fail("declined", `no valid address for ${machine.name}; nothing was changed`);
-  const proof = await proveBootedFromMedia(context, address, machine.mac);
-  if (proof.ok && proof.value !== undefined) {
-    const { fingerprint, origin } = proof.value;
-    return ok({ ...sighting, responder: { address, fingerprint }, trust: describeMediaTrust(origin) });
+  let address = sighting.responder?.address;
+  if (address === undefined) {
+    address = getMachineEndpoint({ address: (await context.io.ask?.("Address on the console: "))?.trim() ?? "" });
+    if (address === undefined) return fail("declined", `no valid address for ${machine.name}; nothing was changed`);
+    const [responder] = await probeAddresses(session, [address]);
+    const recognized = responder && (await recognizeResponder(session, machine, responder));
+    if (recognized !== undefined && (!recognized.ok || recognized.value.trust !== undefined)) return recognized;
   }
   const target = await context.store.resolve(formatNodeAddress(address));
   const fingerprint = target.ok ? await obtainVerifiedFingerprint(context, target.value, undefined) : target;
-  return fingerprint.ok ? ok({ ...sighting, responder: { address, fingerprint: fingerprint.value } }) : fingerprint;
+  if (!fingerprint.ok) return fingerprint;
+  return ok({ ...sighting, responder: { address, fingerprint: fingerprint.value }, trust: { kind: "console" } });
 }
 
 /** The fingerprint is saved before the claim, so that a claim whose response is lost needs no second visit. */
 async function claimIfUnclaimed(
   { context, report }: ApplySession,
   { machine, pin, client }: FoundMachine,
+  address: NodeApiEndpoint,
 ): Promise<Result<unknown, AppError>> {
   const health = await client.get("/v1/health");
   if (health.ok || health.error.code !== "claim-first") return health;
+  const authority = await readOperatorCa(context);
+  if (!authority.ok) return authority;
   const { io } = context;
   if (io.ask !== undefined) io.err(`${machine.name} is not claimed yet.\n`);
   // `--yes` agrees to the plan, not to a node setting itself up from a document of its own before there is a plan.
-  const claimed = await enrollCommand.run(
-    { ...context, hasYesFlag: false, io: { ...io, out: () => undefined } },
-    { positionals: [pin.address], flags: new Map([["fingerprint", pin.fingerprint]]) },
-  );
+  const claim = { address, fingerprint: pin.fingerprint, operatorCa: authority.value };
+  const claimed = await claimNode({ ...context, hasYesFlag: false }, claim);
   if (claimed.ok) {
+    await sendRevocationsAfterClaim(context, pin);
     report(machine.name, "claimed");
     return claimed;
   }

@@ -18,6 +18,7 @@ import { escapeControlChars } from "../output/printable.ts";
 import { readClusterRecord } from "../store/cluster-record.ts";
 import { type ApplyOptions, applyClusterFile } from "./apply-file.ts";
 import { createProgressReporter } from "./progress.ts";
+import { openRecord } from "./record.ts";
 
 export const clusterApplyCommand: CctlCommand = {
   words: ["cluster", "apply"],
@@ -76,7 +77,14 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
     context,
     machines.map(({ name }) => name),
   );
-  const session = { context: quiet, cluster: cluster.value, record: record.value, installedMacs, waitMs, report };
+  const session = {
+    context: quiet,
+    cluster: cluster.value,
+    record: openRecord(context, cluster.value.name, record.value),
+    installedMacs,
+    waitMs,
+    report,
+  };
   try {
     return await applyClusterFile(context, { ...session, netboot: netboot.value }, options.value);
   } finally {

@@ -1,14 +1,14 @@
 /** Collects what the file leaves out, such as mesh keys and addresses, and renders every machine's document. */
 import type { OverlayKeyAnswer } from "../../api/wire.ts";
 import { assignMeshAddresses } from "../../config/cluster/mesh.ts";
-import { type MachineFacts, renderMachineDocuments } from "../../config/cluster/render.ts";
+import { getMachineEndpoint } from "../../config/cluster/model.ts";
+import { type MachineFacts, readCurrentDocumentFacts, renderMachineDocuments } from "../../config/cluster/render.ts";
 import type { Document } from "../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { withDocumentField } from "../../config/with-field.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { parseApiAddress } from "./locate.ts";
 import type { InspectedMachine, UnlistedMember } from "./model.ts";
 import { type ApplySession, collectResults, mapConcurrently } from "./session.ts";
 
@@ -26,13 +26,13 @@ export async function renderDocuments(
     unlisted,
   }: { readonly founder: string | undefined; readonly unlisted: readonly UnlistedMember[] | undefined },
 ): Promise<Result<readonly RenderedMachine[], AppError>> {
-  const addresses = assignMeshAddresses(session.cluster, listKnownMeshAddresses(session, machines));
+  const addresses = assignMeshAddresses(session.cluster, listKnownMeshAddresses(session, machines, unlisted));
   if (!addresses.ok) return addresses;
   const keys = collectResults(await mapConcurrently(machines, (one) => readMeshPublicKey(session, one)));
   if (!keys.ok) return keys;
   const facts = new Map<string, MachineFacts>();
   for (const [index, { machine, pin, status, current }] of machines.entries()) {
-    const host = parseApiAddress(machine.address ?? pin.address)?.host;
+    const host = getMachineEndpoint({ address: machine.address ?? pin.address })?.host;
     const [meshAddress, meshPublicKey] = [addresses.value.get(machine.name), keys.value[index]];
     facts.set(machine.name, {
       ...(host === undefined ? {} : { host }),
@@ -67,31 +67,45 @@ function parseRendered({ machine }: InspectedMachine, text: string): Result<Pars
 function listKnownMeshAddresses(
   { cluster, record }: ApplySession,
   machines: readonly InspectedMachine[],
+  unlisted: readonly UnlistedMember[] | undefined,
 ): ReadonlyMap<string, string> {
   const known = new Map<string, string>();
   for (const { machine, current } of machines) {
-    const overlay = current?.document.wireguard.find(({ name }) => name === cluster.mesh?.interface);
-    const address = [overlay?.address ?? []].flat()[0]?.split("/")[0];
+    const address = current && readCurrentDocumentFacts(cluster, current.text).meshAddress;
     if (address !== undefined) known.set(machine.name, address);
   }
   const taken = new Set(known.values());
-  for (const [name, { meshAddress }] of Object.entries(record.machines)) {
+  for (const [name, { meshAddress }] of Object.entries(record.get().machines)) {
     if (meshAddress !== undefined && !known.has(name) && !taken.has(meshAddress)) known.set(name, meshAddress);
   }
+  if (unlisted?.length === 0) return known;
+  // Without a record, the address of a member that has left the file is known only from its peers.
+  const peerRanges = machines.flatMap(
+    (one) => findRunningMesh(cluster, one)?.peers.flatMap((peer) => peer.allowedIPs) ?? [],
+  );
+  for (const range of peerRanges) known.set(`peer ${range}`, range.split("/")[0] ?? "");
   return known;
 }
+
+const findRunningMesh = ({ mesh }: ApplySession["cluster"], { status, current }: InspectedMachine) =>
+  status.bootstrapped ? current?.document.wireguard.find(({ name }) => name === mesh?.interface) : undefined;
 
 /**
  * A new machine generates its key now, so that every document has all peers from the start. A node in service that has
  * no mesh has no key either, and refuses its plan.
  */
 async function readMeshPublicKey(
-  { cluster: { mesh } }: ApplySession,
-  { status, client }: InspectedMachine,
+  { cluster }: ApplySession,
+  one: InspectedMachine,
 ): Promise<Result<string | undefined, AppError>> {
+  const [{ mesh }, { status, client }] = [cluster, one];
   if (mesh === undefined || (!status.bootstrapped && status.setup === undefined)) return ok(undefined);
-  const overlay = status.overlay.find(({ name }) => name === mesh.interface);
-  if (status.bootstrapped && (overlay === undefined || overlay.publicKey !== undefined)) return ok(overlay?.publicKey);
+  if (status.bootstrapped) {
+    if (findRunningMesh(cluster, one) === undefined) return ok(undefined);
+    // The status omits an overlay that the node failed to inspect. Without the key, every peer would drop this node.
+    const reported = status.overlay.find(({ name }) => name === mesh.interface)?.publicKey;
+    if (reported !== undefined) return ok(reported);
+  }
   const response = await client.post(`/v1/overlay/${encodeURIComponent(mesh.interface)}/key`, {});
   return response.ok ? ok((response.value.json as OverlayKeyAnswer).publicKey) : response;
 }
@@ -112,15 +126,31 @@ function keepUnlistedPeers(
   const at = wireguard.findIndex(({ name }) => name === cluster.mesh?.interface);
   const wanted = wireguard[at]?.peers ?? [];
   const used = new Set(wanted.flatMap(({ publicKey, allowedIPs }) => [publicKey, ...allowedIPs]));
-  const peers = (running.wireguard.find(({ name }) => name === cluster.mesh?.interface)?.peers ?? []).filter(
+  const runningPeers = findRunningMesh(cluster, one)?.peers ?? [];
+  const peers = runningPeers.filter(
     ({ publicKey, allowedIPs }) => ![publicKey, ...allowedIPs].some((each) => used.has(each)),
   );
   const mayHaveController = unlisted?.some(({ isController }) => isController) ?? true;
   const unicast = mayHaveController ? running.ha.unicastPeers.filter((peer) => !ha.unicastPeers.includes(peer)) : [];
   let text: Result<string, AppError> = ok(rendered.text);
   if (at !== -1 && peers.length > 0)
-    text = withDocumentField(text.value, ["wireguard", at, "peers"], [...wanted, ...peers]);
+    text = withDocumentField(
+      text.value,
+      ["wireguard", at, "peers"],
+      sortLike(runningPeers, [...wanted, ...peers], ({ publicKey }) => publicKey),
+    );
   if (text.ok && unicast.length > 0)
-    text = withDocumentField(text.value, ["ha", "unicastPeers"], [...ha.unicastPeers, ...unicast]);
+    text = withDocumentField(
+      text.value,
+      ["ha", "unicastPeers"],
+      sortLike(running.ha.unicastPeers, [...ha.unicastPeers, ...unicast], String),
+    );
   return text.ok ? parseRendered(one, text.value) : text;
+}
+
+/** Sorts items into the order that the node has, with new ones last, so that keeping a peer changes no document. */
+function sortLike<T>(running: readonly T[], items: readonly T[], keyOf: (item: T) => string): readonly T[] {
+  const positions = new Map(running.map((item, at) => [keyOf(item), at]));
+  const rank = (item: T): number => positions.get(keyOf(item)) ?? running.length;
+  return items.toSorted((a, b) => rank(a) - rank(b));
 }

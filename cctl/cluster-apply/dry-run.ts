@@ -1,18 +1,25 @@
 /** Builds the plan for the whole cluster from each node's own dry run. */
 import type { ApplyAnswer } from "../../api/wire.ts";
-import { changesClusterContent } from "../../apply/cluster-content.ts";
+import { canHaveMultipleControllers } from "../../apply/cluster-content.ts";
 import { JOIN_TOKEN_SECRET } from "../../config/cluster/render.ts";
 import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef, listReferencedSecretFiles } from "../../config/secret-files.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { checkAllControllersListed } from "../cluster/controllers.ts";
 import { isInstallMissing } from "../output/first-boot.ts";
-import { type ClusterRecord, writeClusterRecord } from "../store/cluster-record.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { type RenderedMachine, renderDocuments } from "./documents.ts";
 import { listClusterMembers } from "./inspect.ts";
-import { type ClusterPlan, type InspectedMachine, type PlannedMachine, isController } from "./model.ts";
-import { chooseFounder, findMachineProblems, findUnlistedMembers, isBeingSetUp } from "./plan.ts";
+import {
+  type ClusterPlan,
+  type InspectedMachine,
+  type PlannedMachine,
+  type UnlistedMember,
+  formatMachineNames,
+  isController,
+  listSharedChangeControllers,
+} from "./model.ts";
+import { chooseFounder, findIdentityProblems, findMachineProblems, findUnlistedMembers, isBeingSetUp } from "./plan.ts";
 import { type SecretSources, generateVrrpPassword, readSuppliedSecret, readVrrpPasswordInUse } from "./secrets.ts";
 import { type ApplySession, collectResults, interruptedFailure, mapConcurrently } from "./session.ts";
 
@@ -26,6 +33,24 @@ export async function planCluster(
   options: PlanOptions,
 ): Promise<Result<ClusterPlan, AppError>> {
   const { context, cluster, record } = session;
+  // Nothing that a wrong machine reports may end up in the record or in another machine's plan.
+  const mismatches = new Map(inspected.map((one) => [one, findIdentityProblems(one)]));
+  const wrong = [...mismatches].flatMap(([one, problems]): PlannedMachine | [] =>
+    problems.length === 0
+      ? []
+      : { ...one, action: "none", text: "", document: one.machine.settings, secrets: {}, problems },
+  );
+  const { acknowledgesPatch } = options;
+  if (wrong.length > 0)
+    return ok({
+      cluster,
+      machines: wrong,
+      founder: undefined,
+      unlisted: [],
+      problems: [],
+      isPartial: false,
+      acknowledgesPatch,
+    });
   const members = await listClusterMembers(inspected);
   const unlisted = findUnlistedMembers(cluster, members);
   const { founder, problems } = chooseFounder(inspected);
@@ -37,9 +62,11 @@ export async function planCluster(
     ({ status, document }) => !status.bootstrapped && document.ha.enabled,
   );
   const inUse = hasNewVipController ? await readVrrpPasswordInUse(inspected) : undefined;
-  // Only a new cluster may get a new password.
+  // In an existing cluster the recorded password may have been rotated, and two passwords mean two holders of the VIP.
   const generated =
-    record.vrrpPassword ?? (hasNewVipController && founder !== undefined ? generateVrrpPassword(context) : undefined);
+    hasNewVipController && founder !== undefined
+      ? (record.get().vrrpPassword ?? generateVrrpPassword(context))
+      : undefined;
   const readSecret: ReadSecret = async (file) => {
     const isVrrp = file.field.startsWith("ha.");
     if (isVrrp && inUse !== undefined) return ok(inUse);
@@ -65,9 +92,9 @@ export async function planCluster(
     machines: machines.value,
     founder,
     unlisted,
-    problems: [...problems, ...checkSharedChange(machines.value)],
+    problems: [...problems, ...checkSharedChange(machines.value), ...checkNewControllers(machines.value, unlisted)],
     isPartial,
-    acknowledgesPatch: options.acknowledgesPatch,
+    acknowledgesPatch,
   });
 }
 
@@ -125,10 +152,9 @@ const describeMissingSecret = ({ name, field }: SecretFileRef): readonly string[
 
 /** Add-ons, manifests and k0s settings can change only on all controllers together. */
 function checkSharedChange(machines: readonly PlannedMachine[]): readonly string[] {
-  const controllers = machines.filter((one) => isController(one) && one.status.bootstrapped);
-  const isShared = controllers.some(({ answer }) => changesClusterContent(answer?.fields ?? []));
-  const hasEtcd = controllers.some(({ document }) => document.role !== "single" && document.storage.type === "etcd");
-  if (!isShared || !hasEtcd || controllers.some(({ answer }) => answer === undefined)) return [];
+  const controllers = listSharedChangeControllers(machines);
+  const hasEtcd = controllers.some(({ document }) => canHaveMultipleControllers(document));
+  if (!hasEtcd || controllers.some(({ answer }) => answer === undefined)) return [];
   const listed = checkAllControllersListed(
     controllers.map(({ client, status, answer }) => ({
       label: client.label,
@@ -139,25 +165,44 @@ function checkSharedChange(machines: readonly PlannedMachine[]): readonly string
   return listed.ok ? [] : formatError(listed.error).split("\n");
 }
 
-/** Saves what cctl has generated or found out, before any of it is sent to a machine. */
+/** A controller that has left the file would not learn a new one as its mesh peer or VRRP peer. */
+function checkNewControllers(
+  machines: readonly PlannedMachine[],
+  unlisted: readonly UnlistedMember[] = [],
+): readonly string[] {
+  const missing = unlisted.flatMap((member) => (member.isController ? member.name : []));
+  const joining = machines.filter((one) => {
+    const hasPeers =
+      one.document.ha.unicastPeers.length > 0 || one.document.wireguard.some(({ nodeAddress }) => nodeAddress);
+    return isController(one) && one.action === "set-up" && hasPeers;
+  });
+  if (missing.length === 0 || joining.length === 0) return [];
+  return [
+    `cannot add ${formatMachineNames(joining)}: every controller must list a new one as a peer, but the file lacks ${missing.join(", ")}`,
+    "  hint: list every controller, or remove the old one first with `cctl reset`; for a dead one, use `cctl cluster replace`",
+  ];
+}
+
+/** Saves what cctl has generated or found out, before any of it is stored on a machine. */
 function saveRecord(
-  { context, cluster, record, installedMacs }: ApplySession,
+  { record, installedMacs }: ApplySession,
   machines: readonly RenderedMachine[],
   generated: { readonly founder: string | undefined; readonly vrrpPassword: string | undefined },
 ): Promise<Result<unknown, AppError>> {
   const entries = machines.map((one) => {
-    const { currentDocument: _, ...facts } = one.facts;
+    const { host, meshAddress, meshPublicKey } = one.facts;
     const { name, mac } = one.machine;
     const isDocumentSent = one.status.setup?.isLive !== true || isBeingSetUp(one);
     if (mac !== undefined) installedMacs[isDocumentSent ? "add" : "delete"](mac);
-    return [name, { ...record.machines[name], ...facts, isDocumentSent }];
+    const facts = {
+      ...(host && { host }),
+      ...(meshAddress && { meshAddress }),
+      ...(meshPublicKey && { meshPublicKey }),
+    };
+    return [name, { ...facts, isDocumentSent }] as const;
   });
-  const { founder, vrrpPassword } = generated;
-  const updated: ClusterRecord = {
-    ...record,
-    ...(founder === undefined ? {} : { founder }),
-    ...(vrrpPassword === undefined ? {} : { vrrpPassword }),
-    machines: { ...record.machines, ...Object.fromEntries(entries) },
-  };
-  return writeClusterRecord(context, cluster.name, updated);
+  const founder =
+    generated.founder ?? machines.find((one) => isController(one) && one.document.join === undefined)?.machine.name;
+  const { vrrpPassword } = generated;
+  return record.save(entries, { ...(founder && { founder }), ...(vrrpPassword && { vrrpPassword }) });
 }

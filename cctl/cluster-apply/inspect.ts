@@ -7,9 +7,10 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import { isOperationFinished } from "../../state/model.ts";
 import { formatOperationProgress, listOperations } from "../client/follow.ts";
+import { POLL_INTERVAL_MS } from "../cluster/join.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { type FoundMachine, type InspectedMachine, type UnlistedMember, isController } from "./model.ts";
-import { type ApplySession, POLL_INTERVAL_MS, collectResults, interruptedFailure, mapConcurrently } from "./session.ts";
+import { type ApplySession, collectResults, interruptedFailure, mapConcurrently } from "./session.ts";
 
 /** An apply may wait twelve minutes for Helm, after it has restarted k0s. */
 const MIN_OPERATION_WAIT_MS = 20 * 60_000;

@@ -1,9 +1,8 @@
 /** Finds the address at which a machine of the file responds. */
-import { API_PORT } from "../../api/wire.ts";
-import type { ClusterMachine } from "../../config/cluster/model.ts";
+import { type ClusterMachine, getMachineEndpoint } from "../../config/cluster/model.ts";
 import { openNodeConnection } from "../../lib/client/connection.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
-import { type NodeApiEndpoint, formatNodeAddress, parseNodeAddress } from "../../lib/core/node-address.ts";
+import { type NodeApiEndpoint, formatNodeAddress } from "../../lib/core/node-address.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { createNodeClient } from "../client/client.ts";
 import { findPinnedMachine } from "../client/cluster-file.ts";
@@ -20,11 +19,6 @@ export interface Responder {
   readonly fingerprint: string;
 }
 
-export const parseApiAddress = (text: string | undefined): NodeApiEndpoint | undefined => {
-  const parsed = text === undefined ? undefined : parseNodeAddress(text, API_PORT);
-  return parsed?.ok === true ? parsed.value : undefined;
-};
-
 /**
  * Lists where the machine may respond, the most likely address first. A machine that boots from the network has a DHCP
  * address until its document gives it another. Remembered addresses count only if the file gives none.
@@ -35,9 +29,9 @@ export function listCandidateAddresses(
   pins: readonly PinnedNode[],
 ): readonly NodeApiEndpoint[] {
   const booted = machine.mac === undefined ? undefined : netboot?.addressOf(machine.mac);
-  const remembered = [findPinnedMachine(pins, machine)?.address, record.machines[machine.name]?.host];
+  const remembered = [findPinnedMachine(pins, machine)?.address, record.get().machines[machine.name]?.host];
   const texts = machine.address === undefined ? [booted, ...remembered] : [machine.address, booted];
-  const addresses = texts.flatMap((text) => parseApiAddress(text) ?? []);
+  const addresses = texts.flatMap((address) => (address === undefined ? [] : (getMachineEndpoint({ address }) ?? [])));
   return [...new Map(addresses.map((address) => [formatNodeAddress(address), address])).values()];
 }
 
@@ -57,7 +51,7 @@ export async function probeAddresses(
 
 /** Saves a trusted responder in the local node list under the machine's name, and returns a client for it. */
 export async function pinMachine(
-  { context }: ApplySession,
+  { context, cluster, record }: ApplySession,
   machine: ClusterMachine,
   { address, fingerprint }: Responder,
 ): Promise<Result<Pick<FoundMachine, "pin" | "client">, AppError>> {
@@ -65,7 +59,10 @@ export async function pinMachine(
   const target = await context.store.resolve(typed);
   if (!target.ok) return target;
   const { pinned } = target.value;
-  if (pinned?.fingerprint !== fingerprint || pinned.name === undefined) {
+  // The file may have given the machine another name since a dry run. `status -f` finds a machine by that name.
+  const earlier = record.get().machines[pinned?.name ?? ""];
+  const isRenamed = earlier?.isDocumentSent === false && !cluster.machines.some(({ name }) => name === pinned?.name);
+  if (pinned?.fingerprint !== fingerprint || pinned.name === undefined || isRenamed) {
     const node = { typed, target: target.value, fingerprint, chosen: undefined, suggested: machine.name };
     const saved = await pinAndNameNode(context, node);
     if (!saved.ok) return saved;
@@ -75,7 +72,10 @@ export async function pinMachine(
 }
 
 /** Looks for a machine that stopped responding at its other addresses. Its fingerprint identifies it there. */
-export async function followMovedMachine<T extends FoundMachine>(session: ApplySession, found: T): Promise<T> {
+export async function followMovedMachine<T extends FoundMachine>(
+  session: ApplySession,
+  found: T,
+): Promise<T | undefined> {
   const others = listCandidateAddresses(session, found.machine, []).filter(
     (address) => formatNodeAddress(address) !== found.pin.address,
   );
@@ -83,5 +83,5 @@ export async function followMovedMachine<T extends FoundMachine>(session: ApplyS
     ({ fingerprint }) => fingerprint === found.pin.fingerprint,
   );
   const pinned = moved === undefined ? undefined : await pinMachine(session, found.machine, moved);
-  return pinned?.ok === true ? { ...found, ...pinned.value } : found;
+  return pinned?.ok === true ? { ...found, ...pinned.value } : undefined;
 }

@@ -1,19 +1,23 @@
 /** The types that `cctl cluster apply` passes from one stage to the next. */
 import type { ApplyAnswer, NodeAnswer } from "../../api/wire.ts";
+import { changesClusterContent } from "../../apply/cluster-content.ts";
 import type { ClusterFile, ClusterMachine } from "../../config/cluster/model.ts";
 import type { Document } from "../../config/document.ts";
 import type { Operation } from "../../state/model.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { SecretsByName } from "../client/secrets.ts";
+import type { FirstTrust } from "../store/cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
+
+/** Why cctl trusts a machine. `pin` means that its fingerprint was saved by another command or another operator. */
+export type Trust = FirstTrust | { readonly kind: "pin" };
 
 /** A machine of the file that responds, and whose fingerprint cctl trusts. */
 export interface FoundMachine {
   readonly machine: ClusterMachine;
   readonly pin: PinnedNode;
   readonly client: NodeClient;
-  /** A sentence for the plan that says why cctl trusts this machine. */
-  readonly trust: string;
+  readonly trust: Trust;
 }
 
 export interface InspectedMachine extends FoundMachine {
@@ -72,3 +76,15 @@ export const needsFirstBoot = ({ action }: PlannedMachine): boolean => action ==
 
 export const formatMachineNames = (machines: readonly Pick<FoundMachine, "machine">[]): string =>
   machines.map(({ machine }) => machine.name).join(", ");
+
+/** Returns the controllers in service if add-ons, manifests or k0s settings change, because all must change together. */
+export function listSharedChangeControllers(machines: readonly PlannedMachine[]): readonly PlannedMachine[] {
+  const controllers = machines.filter((one) => isController(one) && one.status.bootstrapped);
+  return controllers.some(({ answer }) => changesClusterContent(answer?.fields ?? [])) ? controllers : [];
+}
+
+/** Returns the nodes that change, in order: the controllers with the holder of the virtual IP last, then the workers. */
+export function listChangesInOrder(machines: readonly PlannedMachine[]): readonly PlannedMachine[] {
+  const rank = (one: PlannedMachine): number => (isController(one) ? Number(one.status.ha?.holder === true) : 2);
+  return machines.filter(({ action }) => action === "change").toSorted((a, b) => rank(a) - rank(b));
+}

@@ -1,10 +1,22 @@
 /** Formats the plan of `cctl cluster apply`. Control characters in text from the nodes are escaped. */
 import type { ApplyAnswer } from "../../api/wire.ts";
+import { changesClusterContent } from "../../apply/cluster-content.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
+import { TWO_CONTROLLERS_NOTE } from "../cluster/controllers.ts";
+import { describeMediaTrust } from "../media/model.ts";
 import { formatFirstBootPlan } from "../output/first-boot.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 import { type Colorizer, escapeControlChars } from "../output/printable.ts";
-import { type ClusterPlan, type PlannedMachine, formatMachineNames, isController, needsFirstBoot } from "./model.ts";
+import {
+  type ClusterPlan,
+  type PlannedMachine,
+  type Trust,
+  formatMachineNames,
+  isController,
+  listChangesInOrder,
+  listSharedChangeControllers,
+  needsFirstBoot,
+} from "./model.ts";
 
 const indent = (lines: readonly string[]): readonly string[] => lines.map((line) => `  ${line}`);
 
@@ -36,6 +48,11 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
   return `${sections.flatMap((lines) => (lines.length === 0 ? [] : lines.join("\n"))).join("\n\n")}\n`;
 }
 
+function describeTrust(trust: Trust): string {
+  if (trust.kind === "pin") return "its fingerprint is in your local node list";
+  return trust.kind === "console" ? "you compared its fingerprint with its console" : describeMediaTrust(trust);
+}
+
 function formatMachine(
   one: PlannedMachine,
   plan: ClusterPlan,
@@ -51,7 +68,7 @@ function formatMachine(
   const secretNames = Object.keys(secrets).join(", ");
   const details = [
     ...(status.bootstrapped || hardware === "" ? [] : [`machine: ${hardware}`]),
-    ...(status.bootstrapped ? [] : [`trusted: ${one.trust}`]),
+    ...(status.bootstrapped ? [] : [`trusted: ${describeTrust(one.trust)}`]),
     ...(secretNames === "" ? [] : [`secrets: ${secretNames}`]),
     ...(status.setup?.error ?? []).map((line, at) => (at === 0 ? `last attempt: ${line}` : `  ${line}`)),
   ];
@@ -106,15 +123,28 @@ export function formatUnlisted({ unlisted }: ClusterPlan): readonly string[] {
 function formatOrder({ machines, founder, isPartial }: ClusterPlan): readonly string[] {
   const joining = machines.filter((one) => needsFirstBoot(one) && one.machine.name !== founder);
   const [controllers, workers] = [joining.filter(isController), joining.filter((one) => !isController(one))];
-  const changed = machines.filter(({ action }) => action === "change");
+  const shared = listSharedChangeControllers(machines);
+  const changed = listChangesInOrder(machines).filter(
+    (one) => !shared.includes(one) || one.answer?.fields.some((field) => !changesClusterContent([field])),
+  );
+  const inService = machines.filter((one) => isController(one) && one.status.bootstrapped);
+  const losesQuorum =
+    inService.length === 2 && inService.some(({ answer }) => answer?.restarted.includes("k0scontroller"));
   const steps = [
-    ...(changed.length === 0 ? [] : [`change ${formatMachineNames(changed)}, one at a time`]),
+    ...(shared.length === 0
+      ? []
+      : [`change add-ons, manifests and k0s settings on ${formatMachineNames(shared)} together`]),
+    ...(changed.length === 0
+      ? []
+      : [`change ${formatMachineNames(changed)}${changed.length === 1 ? "" : ", one at a time"}`]),
     ...(founder === undefined ? [] : [`create the cluster on ${founder}`]),
     ...(controllers.length === 0 ? [] : [`join the controllers, one at a time: ${formatMachineNames(controllers)}`]),
     ...(workers.length === 0 ? [] : [`join the workers: ${formatMachineNames(workers)}`]),
     ...(isPartial ? ["plan again, because the file has changed since these machines got their documents"] : []),
   ];
-  return steps.length === 0 ? [] : ["steps:", ...steps.map((step, at) => `  ${at + 1}. ${step}`)];
+  return steps.length === 0
+    ? []
+    : ["steps:", ...steps.map((step, at) => `  ${at + 1}. ${step}`), ...(losesQuorum ? [TWO_CONTROLLERS_NOTE] : [])];
 }
 
 /** The plan for `--output json`. It has neither documents nor secrets. */
@@ -125,7 +155,7 @@ export const toPlanJson = (plan: ClusterPlan) => ({
     role: machine.role,
     address: pin.address,
     fingerprint: pin.fingerprint,
-    trust,
+    trust: describeTrust(trust),
     action,
     ...(answer === undefined ? {} : { answer }),
     problems,

@@ -22,7 +22,9 @@ export function chooseFounder(machines: readonly InspectedMachine[]): {
   const controllers = machines.filter(isController);
   const founding = controllers.filter((one) => !one.status.bootstrapped && hasFoundingDocument(one));
   const exists = controllers.some(({ status }) => status.bootstrapped);
-  const founder = exists ? undefined : (founding.find(isBeingSetUp) ?? founding[0] ?? controllers[0]);
+  // A machine that is being set up keeps its document, so it can only join.
+  const free = controllers.find((one) => !one.machine.hasOwnJoin && !isBeingSetUp(one));
+  const founder = exists ? undefined : (founding.find(isBeingSetUp) ?? founding[0] ?? free);
   const rivals = founding.filter((one) => one !== founder && isBeingSetUp(one));
   const members = machines.filter(({ status }) => status.bootstrapped);
   const problems = [
@@ -30,6 +32,12 @@ export function chooseFounder(machines: readonly InspectedMachine[]): {
       ? []
       : [`a second cluster is being created on ${formatMachineNames(rivals)}, whose document has no join`]),
     ...(rivals.length === 0 ? [] : ["  hint: wait until it has finished, then run `cctl reset` on it"]),
+    ...(exists || founder !== undefined
+      ? []
+      : [
+          "no controller in the file is in service or can create the cluster, because each has a document with join",
+          "  hint: list the controller that creates or created the cluster",
+        ]),
     ...(exists || members.length === 0
       ? []
       : [
@@ -40,12 +48,38 @@ export function chooseFounder(machines: readonly InspectedMachine[]): {
   return { founder: founder?.machine.name, problems };
 }
 
+/** Returns the evidence that the machine at this address is not the one in the file, as lines of text. */
+export function findIdentityProblems(one: InspectedMachine): readonly string[] {
+  const { machine, status, current, pin } = one;
+  const hint = `  hint: correct the machine's entry in the cluster file${machine.address === undefined ? ", or give it an address there" : ""}`;
+  const macAddresses = status.setup?.macAddresses ?? [];
+  if (machine.mac !== undefined && macAddresses.length > 0 && !macAddresses.includes(machine.mac)) {
+    return [
+      `the machine at ${pin.address} has no network interface with the MAC address ${machine.mac}; it has ${macAddresses.join(", ")}`,
+      hint,
+    ];
+  }
+  // A machine that is being set up gets no dry run, so nothing else would keep it from getting a join token.
+  if (current === undefined || !(status.bootstrapped || isBeingSetUp(one))) return [];
+  const { role, node, cluster } = current.document;
+  const name = node.name ?? status.hostname;
+  // A node in service refuses another role itself, and a worker that was built by hand may not name its cluster.
+  const isOtherRole = !status.bootstrapped && role !== machine.role;
+  const isOtherCluster = cluster.name !== machine.settings.cluster.name && !(status.bootstrapped && role === "worker");
+  if (name.toLowerCase() === machine.name.toLowerCase() && !isOtherRole && !isOtherCluster) return [];
+  const state = status.bootstrapped ? "in service" : "being set up";
+  return [
+    `the machine at ${pin.address} is ${state} as ${role} ${name} of cluster ${cluster.name}`,
+    `${hint}; a node takes another name, role or cluster only after \`cctl reset\``,
+  ];
+}
+
 /** Returns the reasons for refusing a machine that do not depend on its new document, as lines of text. */
 export function findMachineProblems(
   one: InspectedMachine,
   members: readonly UnlistedMember[] | undefined,
 ): readonly string[] {
-  const { machine, status, current, pending, client, pin } = one;
+  const { machine, status, current, pending, client } = one;
   if (status.bootstrapped) {
     if (pending === undefined || isOwnChange(one)) return [];
     return [
@@ -58,13 +92,6 @@ export function findMachineProblems(
     return [
       `the machine runs Corium ${status.os.booted.version}, which cannot report the disks that it would write`,
       "  hint: boot it from a current image",
-    ];
-  }
-  const { macAddresses } = status.setup;
-  if (machine.mac !== undefined && macAddresses.length > 0 && !macAddresses.includes(machine.mac)) {
-    return [
-      `the machine at ${pin.address} has no network interface with the MAC address ${machine.mac}; it has ${macAddresses.join(", ")}`,
-      "  hint: correct its address or mac in the cluster file",
     ];
   }
   const isStaleMember = current === undefined && members?.some((each) => each.isController && isNamed(one, each));

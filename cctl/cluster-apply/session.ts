@@ -6,15 +6,14 @@ import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
 import type { NetbootServer } from "../netboot/model.ts";
-import type { ClusterRecord } from "../store/cluster-record.ts";
 import type { ReportProgress } from "./progress.ts";
+import type { OpenRecord } from "./record.ts";
 
 export interface ApplySession {
   /** The output format is always text, so that a node's refusal never ends up in the command's own JSON. */
   readonly context: CctlContext;
   readonly cluster: ClusterFile;
-  /** The cluster's record as it was when the command started. */
-  readonly record: ClusterRecord;
+  readonly record: OpenRecord;
   readonly netboot: NetbootServer | undefined;
   /** The MAC addresses of the machines that the network boot server sends to their disks. */
   readonly installedMacs: Set<string>;
@@ -22,8 +21,6 @@ export interface ApplySession {
   readonly waitMs: number;
   readonly report: ReportProgress;
 }
-
-export const POLL_INTERVAL_MS = 500;
 
 /** Runs `work` for every item, a bounded number at a time, and returns the results in the same order. */
 export function mapConcurrently<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<R[]> {

@@ -3,6 +3,9 @@ import type { ControlPlaneAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 
+export const TWO_CONTROLLERS_NOTE =
+  "with two controllers, etcd needs both for quorum: the Kubernetes API is down during each restart";
+
 export interface ControllerWithStatus {
   /** The node's display label. */
   readonly label: string;

@@ -3,8 +3,9 @@
  * and updates the VRRP peers.
  */
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
-import type { ApplyAnswer, JoinTokenAnswer, NodeAnswer, RemoveNodeAnswer } from "../../api/wire.ts";
+import type { ApplyAnswer, FirstBootPlan, NodeAnswer, RemoveNodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { formatFinding } from "../../lib/core/finding.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isSameIpAddress } from "../../provision/machine/addresses.ts";
 import { isOperationFinished } from "../../state/model.ts";
@@ -14,11 +15,13 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
-import { followOperation, listOperations, waitForNewBootstrap } from "../client/follow.ts";
+import { createProgressLine, followOperation, listOperations, waitForNewBootstrap } from "../client/follow.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readSecretFlags, secretFlagSpec, type SecretsByName } from "../client/secrets.ts";
 import { checkControllersOfOneCluster } from "./controllers.ts";
+import { type JoinRole, createJoinToken, followFirstBoot } from "./join.ts";
+import { formatFirstBootPlan } from "../output/first-boot.ts";
 import { loadClusterControllers } from "./restarts.ts";
 import { createFileFlagSpec, rollOutUnicastPeers } from "./controller-settings.ts";
 import { type ConfigRolloutNode, loadRolloutNodes, CONFIG_ROLLOUT_FLAGS } from "./rollout.ts";
@@ -43,7 +46,14 @@ export const clusterReplaceCommand: CctlCommand = {
   run: replaceNode,
 };
 
-interface Replacement {
+interface NewNodePlan {
+  readonly role: JoinRole;
+  /** False for a node of an older release, which shows its first boot only as an operation. */
+  readonly reportsSetup: boolean;
+  readonly firstBoot: FirstBootPlan | undefined;
+}
+
+interface Replacement extends NewNodePlan {
   readonly old: string;
   readonly client: NodeClient;
   readonly via: ConfigRolloutNode;
@@ -51,7 +61,7 @@ interface Replacement {
   readonly secrets: SecretsByName;
   /** The name of the secret from which the document reads its join token. */
   readonly tokenName: string;
-  readonly role: "controller" | "worker";
+  readonly issuers: readonly NodeClient[];
   readonly hasPeers: boolean;
   /** The plan's steps as text for the operator. */
   readonly steps: readonly string[];
@@ -60,9 +70,11 @@ interface Replacement {
 async function replaceNode(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const planned = await planReplacement(context, args);
   if (!planned.ok) return planned;
-  const { old, client, steps, hasPeers } = planned.value;
+  const { old, client, steps, hasPeers, firstBoot } = planned.value;
   const isDryRun = args.flags.has("dry-run");
-  const text = `plan\n${steps.map((step) => `  ${escapeControlChars(step)}\n`).join("")}`;
+  const disks =
+    firstBoot === undefined || firstBoot.disks.length === 0 ? [] : formatFirstBootPlan(firstBoot, context.paint);
+  const text = `plan\n${[...steps.map((step) => escapeControlChars(step)), ...disks].map((line) => `  ${line}\n`).join("")}`;
   if (context.output === "text") context.io.out(text);
   else if (!isDryRun && !context.hasYesFlag) context.io.err(text);
   if (!isDryRun) {
@@ -102,18 +114,16 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
   if (via === undefined) throw new Error("no controller was loaded for --via");
   const client = await createNodeClient(context, next);
   if (!client.ok) return client;
-  const role = await checkNewNode(client.value, document.value, [tokenName, ...Object.keys(secrets.value)]);
-  if (!role.ok) return role;
+  const newNode = await checkNewNode(client.value, document.value, tokenName, secrets.value);
+  if (!newNode.ok) return newNode;
+  const { role } = newNode.value;
   const removalPlan = await via.client.post("/v1/lifecycle/remove-node?dryRun=true", { node: old });
   if (!removalPlan.ok) return removalPlan;
   const { isMember, hasNode, controllers } = removalPlan.value.json as RemoveNodeAnswer;
-  if ((isMember || hasNode) && isMember !== (role.value === "controller")) {
-    return fail(
-      "other-role",
-      `${old} was a ${isMember ? "controller" : "worker"}, but ${file} describes a ${role.value}`,
-    );
+  if ((isMember || hasNode) && isMember !== (role === "controller")) {
+    return fail("other-role", `${old} was a ${isMember ? "controller" : "worker"}, but ${file} describes a ${role}`);
   }
-  const hasPeers = role.value === "controller" && via.document.ha.unicastPeers.length > 0;
+  const hasPeers = role === "controller" && via.document.ha.unicastPeers.length > 0;
   if (hasPeers && members.value.length !== controllers.length) {
     return fail(
       "not-all",
@@ -132,42 +142,46 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
     ...(hasNode ? [`delete the Kubernetes Node ${old}; its pods are recreated on other nodes`] : []),
     ...(isMember ? [`remove ${old} from etcd (cannot be undone)`] : []),
     ...(hasNode || isMember ? [] : [`${old} was not found in the cluster, so there is nothing to remove`]),
-    `send ${client.value.label} its document and a join token; it joins as a ${role.value}`,
+    `send ${client.value.label} its document and a join token; it joins as a ${role}`,
     ...(hasPeers ? ["update the unicast peers on all controllers (a separate plan follows)"] : []),
   ];
-  const common = { old, via, tokenName, hasPeers, steps };
-  return ok({ ...common, client: client.value, document: document.value, secrets: secrets.value, role: role.value });
+  const common = { old, via, issuers: members.value.map((member) => member.client), tokenName, hasPeers, steps };
+  return ok({ ...common, client: client.value, document: document.value, secrets: secrets.value, ...newNode.value });
 }
 
-/**
- * Checks that the new node is ready to join, and returns the role for its join token. `suppliedSecrets` names the
- * secrets that will be sent with the document.
- */
+/** Checks that the new node is ready to join, and that its first boot would accept the document. */
 async function checkNewNode(
   client: NodeClient,
   { text }: DocumentFile,
-  suppliedSecrets: readonly string[],
-): Promise<Result<Replacement["role"], AppError>> {
+  tokenName: string,
+  secrets: SecretsByName,
+): Promise<Result<NewNodePlan, AppError>> {
   const status = await client.get("/v1/node");
   if (!status.ok) return status;
-  const { bootstrapped, phase } = status.value.json as NodeAnswer;
+  const { bootstrapped, phase, setup } = status.value.json as NodeAnswer;
   if (bootstrapped || phase === "live") {
     return fail("not-new", `${client.label} is ${bootstrapped ? "already in service" : "not installed yet"}`, {
       hint: "the new node must be installed and claimed, and must not have joined a cluster; if only the unicast peers remain to be updated, run `cctl cluster peers`",
     });
   }
-  const planned = await client.post("/v1/config?dryRun=true", { document: text });
+  const planned = await client.post("/v1/config?dryRun=true", { document: text, ...(setup && { secrets }) });
   if (!planned.ok) return planned;
-  const { role, missingSecrets = [] } = planned.value.json as ApplyAnswer;
-  const missing = missingSecrets.filter((name) => !suppliedSecrets.includes(name));
-  if (missing.length === 0) return ok(role === "worker" ? "worker" : "controller");
+  const { role, missingSecrets = [], firstBoot } = planned.value.json as ApplyAnswer;
+  const missing = missingSecrets.filter((name) => name !== tokenName && !Object.hasOwn(secrets, name));
+  if (missing.length === 0 && firstBoot !== undefined && firstBoot.problems.length > 0) {
+    return fail("refused", `the first boot of ${client.label} would refuse the document; nothing was changed`, {
+      details: firstBoot.problems.flatMap((finding) => formatFinding(finding).split("\n")),
+    });
+  }
+  if (missing.length === 0)
+    return ok({ role: role === "worker" ? "worker" : "controller", reportsSetup: setup !== undefined, firstBoot });
   return fail("secret", `${client.label} is missing these secrets: ${missing.join(", ")}`, {
     hint: "pass each one with --secret NAME=FILE",
   });
 }
 
 async function removeOldAndJoinNew(context: CctlContext, replacement: Replacement): Promise<Result<unknown, AppError>> {
-  const { old, client, via, document, secrets, tokenName, role } = replacement;
+  const { old, client, via, document, secrets, tokenName, role, issuers, reportsSetup } = replacement;
   const removed = await via.client.post("/v1/lifecycle/remove-node", { node: old });
   if (!removed.ok) return removed;
   const partialFailure = (cause: AppError): Result<never, AppError> =>
@@ -175,21 +189,25 @@ async function removeOldAndJoinNew(context: CctlContext, replacement: Replacemen
       cause: stripNodeNameFromError(client.label, cause),
       hint: "run the same command again to resume",
     });
-  const [minted, before] = [await via.client.post("/v1/join-token", { role }), await listOperations(client)];
-  if (!minted.ok) return partialFailure(minted.error);
+  const [token, before] = [await createJoinToken(context, issuers, role), await listOperations(client)];
+  if (!token.ok) return partialFailure(token.error);
   if (!before.ok) return partialFailure(before.error);
-  const { token } = minted.value.json as JoinTokenAnswer;
   const applied = await client.post("/v1/config", {
     document: document.text,
-    secrets: { ...secrets, [tokenName]: token },
+    secrets: { ...secrets, [tokenName]: token.value },
   });
   const finishedIds = before.value.filter(({ phase }) => isOperationFinished(phase)).map(({ id }) => id);
-  const joined = applied.ok ? await followBootstrap(context, client, finishedIds) : applied;
+  if (!applied.ok) return partialFailure(applied.error);
+  const show = createProgressLine(context);
+  const joined = reportsSetup
+    ? await followFirstBoot(context, client, { report: show })
+    : await followBootstrap(context, client, finishedIds);
+  show(undefined);
   return joined.ok ? joined : partialFailure(joined.error);
 }
 
 /**
- * Waits for the new node's bootstrap to start, then follows it. `finishedIds` are the operations that had finished
+ * Follows the bootstrap operation of a node of an older release. `finishedIds` are the operations that had finished
  * before the node got its document.
  */
 async function followBootstrap(

@@ -6,7 +6,7 @@ import type { AnnounceAnswer, NodeAnswer } from "../../api/wire.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { checkAllControllersListed, checkControllersOfOneCluster } from "./controllers.ts";
+import { TWO_CONTROLLERS_NOTE, checkAllControllersListed, checkControllersOfOneCluster } from "./controllers.ts";
 import { type ConfigRolloutHooks, type ConfigRolloutNode, loadRolloutNodes, dryRunRolloutStep } from "./rollout.ts";
 
 const ANNOUNCE_EVERY_MS = 1_000;
@@ -46,10 +46,7 @@ export async function loadClusterControllers(
  */
 export function controllerRestartHooks(all: readonly ConfigRolloutNode[]): ConfigRolloutHooks {
   return {
-    notes:
-      all.length === 2
-        ? ["with two controllers, etcd needs both for quorum: the Kubernetes API is down during each restart"]
-        : [],
+    notes: all.length === 2 ? [TWO_CONTROLLERS_NOTE] : [],
     before: ({ client, node }) => client.post("/v1/upgrade/spare", { controller: node.hostname }),
     async next(remaining) {
       for (const member of remaining) {

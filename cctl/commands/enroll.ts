@@ -20,6 +20,7 @@ import { escapeControlChars } from "../output/printable.ts";
 import { sendRevocationsAfterClaim } from "./revocation/revoke.ts";
 import {
   collectEnrollmentSecrets,
+  type SecretsByName,
   secretFlagSpec,
   isSecretsUnsupportedResponse,
   secretsUnsupportedError,
@@ -57,11 +58,8 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   const target = await context.store.resolve(typed);
   if (!target.ok) return target;
   const { address } = target.value;
-  const authority = await context.store.readText("ca");
+  const authority = await readOperatorCa(context);
   if (!authority.ok) return authority;
-  if (authority.value === undefined) {
-    return fail("no-ca", `no operator CA found in ${context.store.dir}`, { hint: "run `cctl pki init` to create one" });
-  }
   if (args.flags.has("config") && args.flags.has("file"))
     return fail("usage", "--file and --config are the same option; pass only one");
   const file = args.flags.get("file") ?? args.flags.get("config");
@@ -78,43 +76,18 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (!agreed.ok) return agreed;
   const fingerprint = await obtainVerifiedFingerprint(context, target.value, expectedFingerprint);
   if (!fingerprint.ok) return fingerprint;
-  const code = await readClaimCode(context, args);
-  if (!code.ok) return code;
-
-  const names = Object.keys(secrets.value.all);
-  let body: EnrollBody = {
-    ...(code.value === undefined ? {} : { code: code.value }),
-    operatorCA: authority.value,
-    ...(document === undefined ? {} : { document: document.value.text }),
-    ...(args.flags.has("wipe-own") ? { wipeOwn: true } : {}),
-    ...(names.length === 0 ? {} : { secrets: secrets.value.all }),
-  };
-  const isPatchAcknowledged = args.flags.has("own-patch");
-  const post = (isAcknowledged: boolean) =>
-    postEnrollment(context, address, fingerprint.value, isAcknowledged ? { ...body, acknowledge: true } : body);
-  let response = await post(isPatchAcknowledged);
+  const response = await claimNode(context, {
+    address,
+    fingerprint: fingerprint.value,
+    operatorCa: authority.value,
+    code: args.flags.get("code"),
+    document: document?.value.text,
+    secrets: secrets.value,
+    wipesOwn: args.flags.has("wipe-own"),
+    isPatchAcknowledged: args.flags.has("own-patch"),
+  });
   if (!response.ok) return response;
   const formattedAddress = formatNodeAddress(address);
-  if (response.value.status === 400 && isSecretsUnsupportedResponse(parseJson(response.value.body) ?? {})) {
-    const unsupported = secretsUnsupportedError(formattedAddress);
-    if (secrets.value.isAskedFor) return { ok: false, error: unsupported };
-    context.io.err(`cctl: warning: ${unsupported.message}; claiming the node without ${names.join(", ")}\n`);
-    const { secrets: _, ...bodyWithoutSecrets } = body;
-    body = bodyWithoutSecrets;
-    response = await post(isPatchAcknowledged);
-    if (!response.ok) return response;
-  }
-  if (response.value.status === 409 && reasonOf(response.value) === "would-bootstrap" && !isPatchAcknowledged) {
-    const confirmed = await confirmBootstrap(context, response.value);
-    if (!confirmed.ok) return confirmed;
-    response = await post(true);
-    if (!response.ok) return response;
-  }
-  if (response.value.status !== 200) {
-    const json = parseJson(response.value.body);
-    printRefusalUnlessText(context, { body: response.value.body, json });
-    return { ok: false, error: errorFromResponse(formattedAddress, response.value.status, json) };
-  }
   const pin = { address: formattedAddress, fingerprint: fingerprint.value };
   const nameOptions = { chosen: args.flags.get("name"), suggested: document?.value.name };
   const pinned = await pinAndNameNode(context, {
@@ -145,15 +118,82 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   return ok(cctlExitCodes.done);
 }
 
+export async function readOperatorCa({ store }: CctlContext): Promise<Result<string, AppError>> {
+  const authority = await store.readText("ca");
+  if (!authority.ok) return authority;
+  return authority.value === undefined
+    ? fail("no-ca", `no operator CA found in ${store.dir}`, { hint: "run `cctl pki init` to create one" })
+    : ok(authority.value);
+}
+
+interface Claim {
+  readonly address: NodeApiEndpoint;
+  /** A fingerprint that the operator has verified. */
+  readonly fingerprint: string;
+  readonly operatorCa: string;
+  readonly code?: string | undefined;
+  readonly document?: string | undefined;
+  readonly secrets?: { readonly all: SecretsByName; readonly isAskedFor: boolean };
+  readonly wipesOwn?: boolean;
+  readonly isPatchAcknowledged?: boolean;
+}
+
+/** Sends the claim, and prompts for the claim code if `claim` has none. The caller pins the node. */
+export async function claimNode(context: CctlContext, claim: Claim): Promise<Result<NodeHttpResponse, AppError>> {
+  const {
+    address,
+    fingerprint,
+    document,
+    secrets = { all: {}, isAskedFor: false },
+    isPatchAcknowledged = false,
+  } = claim;
+  const code = await readClaimCode(context, claim.code);
+  if (!code.ok) return code;
+
+  const names = Object.keys(secrets.all);
+  let body: EnrollBody = {
+    ...(code.value === undefined ? {} : { code: code.value }),
+    operatorCA: claim.operatorCa,
+    ...(document === undefined ? {} : { document }),
+    ...(claim.wipesOwn === true ? { wipeOwn: true } : {}),
+    ...(names.length === 0 ? {} : { secrets: secrets.all }),
+  };
+  const post = (isAcknowledged: boolean) =>
+    postEnrollment(context, address, fingerprint, isAcknowledged ? { ...body, acknowledge: true } : body);
+  let response = await post(isPatchAcknowledged);
+  if (!response.ok) return response;
+  const formattedAddress = formatNodeAddress(address);
+  if (response.value.status === 400 && isSecretsUnsupportedResponse(parseJson(response.value.body) ?? {})) {
+    const unsupported = secretsUnsupportedError(formattedAddress);
+    if (secrets.isAskedFor) return { ok: false, error: unsupported };
+    context.io.err(`cctl: warning: ${unsupported.message}; claiming the node without ${names.join(", ")}\n`);
+    const { secrets: _, ...bodyWithoutSecrets } = body;
+    body = bodyWithoutSecrets;
+    response = await post(isPatchAcknowledged);
+    if (!response.ok) return response;
+  }
+  if (response.value.status === 409 && reasonOf(response.value) === "would-bootstrap" && !isPatchAcknowledged) {
+    const confirmed = await confirmBootstrap(context, response.value);
+    if (!confirmed.ok) return confirmed;
+    response = await post(true);
+    if (!response.ok) return response;
+  }
+  if (response.value.status !== 200) {
+    const json = parseJson(response.value.body);
+    printRefusalUnlessText(context, { body: response.value.body, json });
+    return { ok: false, error: errorFromResponse(formattedAddress, response.value.status, json) };
+  }
+  return response;
+}
+
 /**
  * Returns the claim code from `--code` or a prompt. It may be absent if the node's document sets `api.insecure`; a
  * node that needs one reports that.
  */
 async function readClaimCode(
   context: CctlContext,
-  args: ParsedArguments,
+  code: string | undefined,
 ): Promise<Result<string | undefined, AppError>> {
-  const code = args.flags.get("code");
   if (code !== undefined) return ok(code);
   if (context.io.ask === undefined) return ok(undefined);
   const answer = await context.io.ask("Claim code from the node's console: ");

@@ -15,6 +15,7 @@ import { escapeControlChars } from "../output/printable.ts";
 import { readOwnCertificateEntry } from "../store/revocation-ledger.ts";
 import { queryEachNode, resolveTargetNodes, checkAllNodesWereReached } from "../cluster/each-node.ts";
 import type { CctlStore } from "../store/store.ts";
+import { shellQuote } from "../../lib/core/shell-quote.ts";
 
 export const pkiExportCommand: CctlCommand = {
   words: ["pki", "export"],
@@ -109,8 +110,6 @@ async function fetchCertificate(
 }
 
 const sanitizeName = (text: string): string => text.replace(/^\.|[^\w.-]/g, "_");
-
-const shellQuote = (word: string): string => (/^[\w./:-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
 function curlLine(store: CctlStore, { file, address, serverName }: ExportedNode): string {
   const identity = ["--cert", store.path("certificate"), "--key", store.path("key")];

@@ -69,12 +69,16 @@ export async function ensureOperatorCredentials(context: CctlContext): Promise<R
   if (!ca.ok) return ca;
   if (!certificate.ok || certificate.value !== undefined) return certificate;
   if (!nodes.ok) return nodes;
-  const quiet = { ...context, io: { ...io, out: () => undefined } };
-  const defaults: ParsedArguments = { positionals: [], flags: new Map() };
-  if (ca.value !== undefined) return issue(quiet, defaults);
+  const request = readRequest(context, new Map());
+  if (ca.value !== undefined) {
+    const authority = await readAuthority(store);
+    if (!authority.ok) return authority;
+    return request.ok ? issueInto(context, store, authority.value, request.value) : request;
+  }
+  if (!request.ok) return request;
   // A key without a certificate, in a store that knows no node, was never used.
   const removed = nodes.value.length === 0 ? await context.files.remove(store.path("caKey")) : ok(undefined);
-  const created = removed.ok ? await init(quiet, defaults) : removed;
+  const created = removed.ok ? await createAuthority(context, request.value) : removed;
   if (created.ok) io.err(`created an operator CA in ${store.dir}\n${formatBackupAdvice(store)}\n`);
   return created;
 }
@@ -82,7 +86,11 @@ export async function ensureOperatorCredentials(context: CctlContext): Promise<R
 const formatBackupAdvice = (store: CctlContext["store"]): string =>
   `Back up ${store.path("caKey")}. Anyone with this key has full control of your nodes. If you lose it, you need console access to each node.`;
 
-async function init(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+/** Creates the CA and a first certificate. Returns the CA's fingerprint and the certificate's expiry date. */
+async function createAuthority(
+  context: CctlContext,
+  request: CertificateRequest,
+): Promise<Result<{ readonly fingerprint: string; readonly expires: string }, AppError>> {
   const { store } = context;
   const existingCa = await store.readText("ca");
   if (!existingCa.ok) return existingCa;
@@ -93,8 +101,6 @@ async function init(context: CctlContext, args: ParsedArguments): Promise<Result
       hint: "the CA is never overwritten, because nodes trust it; to create another CA, pass a different --dir",
     });
   if (existingCa.value !== undefined || key.value !== undefined) return refuse();
-  const request = readRequest(context, args);
-  if (!request.ok) return request;
   const authority = await createOperatorCa({
     commonName: "Corium operators",
     nowMs: context.clock.nowMs(),
@@ -107,11 +113,19 @@ async function init(context: CctlContext, args: ParsedArguments): Promise<Result
     () => updateCertificateLedger(context, () => ({ isWhole: true, certificates: [] })),
   ]);
   if (!written.ok) return written.error.code === "EEXIST" ? refuse() : written;
-  const issued = await issueInto(context, store, authority, request.value);
-  if (!issued.ok) return issued;
+  const issued = await issueInto(context, store, authority, request);
+  return issued.ok ? ok({ fingerprint: fingerprintOfPem(authority.certificate) ?? "", expires: issued.value }) : issued;
+}
+
+async function init(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const { store } = context;
+  const request = readRequest(context, args.flags);
+  if (!request.ok) return request;
+  const created = await createAuthority(context, request.value);
+  if (!created.ok) return created;
   context.io.out(
-    `operator CA   ${fingerprintOfPem(authority.certificate) ?? ""}\n` +
-      `certificate   ${request.value.name} (${request.value.role}), expires ${issued.value}\n` +
+    `operator CA   ${created.value.fingerprint}\n` +
+      `certificate   ${request.value.name} (${request.value.role}), expires ${created.value.expires}\n` +
       `stored in     ${store.dir}\n\n` +
       `${formatBackupAdvice(store)}\n` +
       "Next: cctl enroll ADDRESS\n",
@@ -119,8 +133,7 @@ async function init(context: CctlContext, args: ParsedArguments): Promise<Result
   return ok(cctlExitCodes.done);
 }
 
-async function issue(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const { store } = context;
+async function readAuthority(store: CctlContext["store"]): Promise<Result<CertificateAndKey, AppError>> {
   const certificate = await store.readText("ca");
   if (!certificate.ok) return certificate;
   const key = await store.readKey("caKey");
@@ -133,12 +146,19 @@ async function issue(context: CctlContext, args: ParsedArguments): Promise<Resul
           : "ask the person who created this directory to issue the certificate; they hold the CA key",
     });
   }
-  const request = readRequest(context, args);
+  return ok({ certificate: certificate.value, privateKey: key.value.reveal() });
+}
+
+async function issue(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const { store } = context;
+  const stored = await readAuthority(store);
+  if (!stored.ok) return stored;
+  const request = readRequest(context, args.flags);
   if (!request.ok) return request;
   if (args.flags.has("to") && !args.flags.has("role")) {
     return fail("usage", "--to requires --role", { hint: `pass --role ${OPERATOR_ROLES.join("|")}` });
   }
-  const authority = { certificate: certificate.value, privateKey: key.value.reveal() };
+  const authority = stored.value;
   const directory = args.flags.get("to");
   if (directory === undefined) {
     const issued = await issueInto(context, store, authority, request.value);
@@ -224,20 +244,17 @@ interface CertificateRequest {
   readonly lifetimeMs: number;
 }
 
-function readRequest(context: CctlContext, args: ParsedArguments): Result<CertificateRequest, AppError> {
-  const name = args.flags.get("name") ?? context.io.env["USER"] ?? "operator";
+function readRequest(context: CctlContext, flags: ParsedArguments["flags"]): Result<CertificateRequest, AppError> {
+  const name = flags.get("name") ?? context.io.env["USER"] ?? "operator";
   if (!/^[\w.@ -]{1,64}$/.test(name))
     return fail(
       "usage",
       `invalid certificate name '${name}': expected 1 to 64 letters, digits, spaces, '_', '.', '@' or '-'`,
     );
-  const role = OPERATOR_ROLES.find((known) => known === (args.flags.get("role") ?? "admin"));
+  const role = OPERATOR_ROLES.find((known) => known === (flags.get("role") ?? "admin"));
   if (role === undefined)
-    return fail(
-      "usage",
-      `invalid role '${args.flags.get("role") ?? ""}': expected one of ${OPERATOR_ROLES.join(", ")}`,
-    );
-  const text = args.flags.get("lifetime");
+    return fail("usage", `invalid role '${flags.get("role") ?? ""}': expected one of ${OPERATOR_ROLES.join(", ")}`);
+  const text = flags.get("lifetime");
   if (text === undefined) return ok({ name, role, lifetimeMs: CLIENT_CERTIFICATE_LIFETIME_MS });
   const lifetime = /^([1-9]\d{0,4})([dh])$/.exec(text);
   if (lifetime === null) return fail("usage", `invalid lifetime '${text}': expected days or hours, such as 90d or 12h`);

@@ -73,6 +73,6 @@ async function trust(context: CctlContext, args: ParsedArguments): Promise<Resul
 async function tryMediaProof(context: CctlContext, address: NodeApiEndpoint): Promise<string | undefined> {
   const proven = await proveBootedFromMedia(context, address, undefined);
   if (!proven.ok || proven.value === undefined) return undefined;
-  context.io.err(`${formatNodeAddress(address)} booted from your media. ${describeMediaTrust(proven.value.origin)}\n`);
+  context.io.err(`${formatNodeAddress(address)} booted from your media: ${describeMediaTrust(proven.value.origin)}\n`);
   return proven.value.fingerprint;
 }

@@ -10,6 +10,10 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlStore } from "./store.ts";
 import { readUserText } from "./user-text.ts";
 
+/** How an unknown machine came to be trusted: by its console, or by the key of the media that it booted from. */
+export type FirstTrust =
+  { readonly kind: "console" } | { readonly kind: "iso" } | { readonly kind: "netboot"; readonly mac: string };
+
 export interface MachineRecord {
   /** An IP address without a prefix length. */
   readonly meshAddress?: string;
@@ -17,6 +21,7 @@ export interface MachineRecord {
   /** Where the machine was last found, without a port. */
   readonly host?: string;
   readonly isDocumentSent?: boolean;
+  readonly trust?: FirstTrust & { readonly fingerprint: string };
 }
 
 export interface ClusterRecord {
@@ -41,6 +46,12 @@ const recordSchema = z.looseObject({
       meshPublicKey: optionalText,
       host: optionalText,
       isDocumentSent: z.boolean().optional(),
+      trust: z
+        .union([
+          z.object({ fingerprint: z.string(), kind: z.enum(["console", "iso"]) }),
+          z.object({ fingerprint: z.string(), kind: z.literal("netboot"), mac: z.string() }),
+        ])
+        .optional(),
     }),
   ),
 });

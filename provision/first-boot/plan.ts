@@ -44,6 +44,7 @@ import {
 } from "./restore-plan.ts";
 import { planStorage } from "../storage/plan.ts";
 import { type NodeConfigPart, NODE_CONFIG_PARTS, planConfigPartStep } from "../parts/table.ts";
+import { shellQuote } from "../../lib/core/shell-quote.ts";
 
 export type ProvisionStep = FirstBootNodeStep | StorageStep | WireguardStep | K0sStep | RestoreStep;
 
@@ -328,6 +329,3 @@ export function formatPlanSteps<S extends StepBase>(
     .map((line) => `${line}\n`)
     .join("");
 }
-
-const shellQuote = (word: string): string =>
-  /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;

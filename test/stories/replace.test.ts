@@ -56,6 +56,8 @@ beforeEach(async () => {
   });
   const { services, state } = await site.claim("n4");
   Object.assign(services.bootstrap, {
+    state: async () => (doesJoinFail && state.operations.list().length > 0 ? "failed" : "waiting"),
+    read: async () => (doesJoinFail ? { state: "failed", kind: "bootstrap", error: ["no route"] } : undefined),
     startUnlessRunning: async () => {
       const started = state.operations.begin({
         kind: "bootstrap",
@@ -68,7 +70,9 @@ beforeEach(async () => {
         ? ({ phase: "failed", failureReason: "no route" } as const)
         : ({ phase: "succeeded" } as const);
       state.operations.end(started.value.id, end, 2);
-      if (doesJoinFail || state.documents.latest()?.text !== NEW) return ok(undefined);
+      const text = state.documents.latest()?.text ?? "";
+      if (!doesJoinFail && text !== NEW) site.node("n4").bootstrap(text);
+      if (doesJoinFail || text !== NEW) return ok(undefined);
       site.serve("n4", NEW);
       controlPlane.members = [...controlPlane.members, "n4"];
       return ok(undefined);
@@ -104,7 +108,19 @@ test("removes the dead controller from etcd, joins the new one without printing 
   ).toContain("node-removed");
 });
 
-test("reports a failed join, and rerunning the command resumes it", async () => {
+test("removes no node if the new one's first boot would refuse its document", async () => {
+  const problems = [{ severity: "error", code: "disk-in-use", path: "raid[0]", message: "the disk holds data" }];
+  const planFirstBoot = async () => ({ isLive: false, willInstall: false, disks: [], problems, warnings: [] });
+  Object.assign(site.node("n4").services, { planFirstBoot });
+  expect((await site.cctl(REPLACE)).err).toContain("the disk holds data");
+  expect(removed).toEqual([]);
+});
+
+test.each(["this", "an older"])("reports a failed join on %s release, and resumes it", async (release) => {
+  const { status } = site.node("n4").services;
+  const read = status.node.bind(status);
+  const withoutSetup = async () => ({ ...(await read()), setup: undefined });
+  if (release !== "this") Object.assign(status, { node: withoutSetup, recent: withoutSetup });
   doesJoinFail = true;
   expect((await site.cctl(REPLACE)).err).toMatch(/n3 was removed from the cluster.*no route/s);
   doesJoinFail = false;

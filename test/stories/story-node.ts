@@ -52,6 +52,7 @@ export interface StoryNode {
   readonly k0s: FakeK0s;
   readonly state: NodeStateStore;
   readonly services: ApiServices;
+  readonly boot: { mode: "disk" | "live"; readonly slot: "A" };
   /** Simulates a bootstrap by creating its files, units, baseline and marker. */
   readonly bootstrap: (text: string, inputs?: BootstrapInputs) => void;
   /** Resolves when a reset that was started has finished. */
@@ -62,7 +63,10 @@ export interface StoryNode {
 const version = "0.1.0";
 const machineId = "0123456789abcdef0123456789abcdef";
 
-export async function startStoryNode(collectorOverrides: Partial<StatusCollectors> = {}): Promise<StoryNode> {
+export async function startStoryNode(
+  collectorOverrides: Partial<StatusCollectors> = {},
+  address = "127.0.0.1",
+): Promise<StoryNode> {
   const directory = mkdtempSync(join(tmpdir(), "corium-story-"));
   const real = { database: join(directory, "corium.db"), marker: join(directory, "bootstrapped") };
   const opened = openState(real);
@@ -117,7 +121,7 @@ export async function startStoryNode(collectorOverrides: Partial<StatusCollector
     hardware: async () => ({}),
     ...collectorOverrides,
   };
-  const boot = { mode: "disk", slot: "A" } as const;
+  const boot: StoryNode["boot"] = { mode: "disk", slot: "A" };
   const connections = createConnectionRegistry();
   const gate: ApplyDependencies = {
     lastConnection: () => connections.last,
@@ -164,7 +168,7 @@ export async function startStoryNode(collectorOverrides: Partial<StatusCollector
   const breaches: string[] = [];
   const listener = await listenOnTls({
     port: 0,
-    address: "127.0.0.1",
+    address,
     certificate: server.certificate,
     privateKey: server.privateKey,
     authenticate: createAuthenticator(state, machine.clock, () => pendingOperatorCaOf(state)),
@@ -188,13 +192,14 @@ export async function startStoryNode(collectorOverrides: Partial<StatusCollector
     },
   });
   return {
-    address: `127.0.0.1:${listener.port}`,
+    address: `${address}:${listener.port}`,
     fingerprint,
     code,
     machine,
     k0s,
     state,
     services,
+    boot,
     bootstrap: (text, inputs) => simulateBootstrap(text, { state, machine, marker: real.marker }, inputs),
     settled: async () => void (await resetting),
     async close() {

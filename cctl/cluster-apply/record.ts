@@ -1,0 +1,26 @@
+/** Keeps the cluster's record current while `cctl cluster apply` runs. */
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { type ClusterRecord, type MachineRecord, writeClusterRecord } from "../store/cluster-record.ts";
+
+export interface OpenRecord {
+  readonly get: () => ClusterRecord;
+  /** Merges the given fields into the record, and writes it. Every other field keeps its value. */
+  readonly save: (
+    machines: readonly (readonly [name: string, fields: MachineRecord])[],
+    cluster?: Omit<ClusterRecord, "machines">,
+  ) => Promise<Result<void, AppError>>;
+}
+
+export function openRecord(context: CctlContext, clusterName: string, initial: ClusterRecord): OpenRecord {
+  let record = initial;
+  return {
+    get: () => record,
+    async save(machines, cluster) {
+      const merged = machines.map(([name, fields]) => [name, { ...record.machines[name], ...fields }]);
+      record = { ...record, ...cluster, machines: { ...record.machines, ...Object.fromEntries(merged) } };
+      return writeClusterRecord(context, clusterName, record);
+    },
+  };
+}

@@ -1,0 +1,127 @@
+/** Creates join tokens and follows a new node into service, for `cctl cluster apply` and `cctl cluster replace`. */
+import type { JoinTokenAnswer, NodeAnswer } from "../../api/wire.ts";
+import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
+import { pollUntil } from "../../lib/wait/poll.ts";
+import type { CctlContext } from "../cli/context.ts";
+import type { NodeClient } from "../client/client.ts";
+
+/** A node fails once it has reported the same activity for this long. Encrypting or pulling images can be slow. */
+const NO_PROGRESS_TIMEOUT_MS = 60 * 60_000;
+const TOKEN_TIMEOUT_MS = 120_000;
+export const POLL_INTERVAL_MS = 500;
+
+export type JoinRole = "controller" | "worker";
+
+interface Polling {
+  readonly intervalMs?: number;
+  readonly signal?: AbortSignal;
+}
+
+/** Asks each controller in turn. One whose etcd members have just changed may briefly be unable to respond. */
+export async function createJoinToken(
+  { clock, io }: CctlContext,
+  issuers: readonly NodeClient[],
+  role: JoinRole,
+  { intervalMs = POLL_INTERVAL_MS, signal = io.signal }: Polling = {},
+): Promise<Result<string, AppError>> {
+  const askAll = async (): Promise<Result<string, AppError>> => {
+    let cause = appError("not-in-service", "no controller is in service");
+    for (const client of issuers) {
+      const response = await client.post("/v1/join-token", { role });
+      if (response.ok) return ok((response.value.json as JoinTokenAnswer).token);
+      cause = response.error;
+    }
+    return fail(cause.code, "failed to create a join token", { cause });
+  };
+  return pollUntil(clock, { intervalMs, timeoutMs: TOKEN_TIMEOUT_MS, signal }, askAll, (one) => one.ok);
+}
+
+/** A join token that the node gets only once it is installed and its turn has come. */
+export interface DeferredToken {
+  readonly secretName: string;
+  readonly role: JoinRole;
+  /** The controllers in service. The caller may add to the list meanwhile. */
+  readonly issuers: readonly NodeClient[];
+  /** Returns the name of the node that must be in service first, or undefined if this node may join. */
+  readonly findPredecessor: () => string | undefined;
+  /** An attempt that began with the token of an earlier run does not read the new one, so it gets a second chance. */
+  readonly mayHaveOldToken: boolean;
+}
+
+export interface FirstBootWatch extends Polling {
+  readonly report: (activity: string) => void;
+  readonly token?: DeferredToken | undefined;
+  /** Returns a client for the node's new address, if the node has moved. */
+  readonly relocate?: () => Promise<NodeClient | undefined>;
+}
+
+/** Follows a node that has its document until it is in service. Returns a client for the address that it has then. */
+export async function followFirstBoot(
+  context: CctlContext,
+  first: NodeClient,
+  { report, token, relocate, intervalMs = POLL_INTERVAL_MS, signal = context.io.signal }: FirstBootWatch,
+): Promise<Result<NodeClient, AppError>> {
+  const { clock } = context;
+  let client = first;
+  let unsent = token;
+  let canRetry = token?.mayHaveOldToken === true;
+  let last = { activity: "", atMs: clock.monotonicMs() };
+  const note = (activity: string): undefined => {
+    if (activity !== last.activity) last = { activity, atMs: clock.monotonicMs() };
+    report(activity);
+    return undefined;
+  };
+
+  const poll = async (): Promise<Result<NodeClient, AppError> | undefined> => {
+    const response = await client.get("/v1/node");
+    if (!response.ok) {
+      const moved = await relocate?.();
+      if (moved === undefined && response.error.code === "wrong-peer") return err(RESTARTED_FROM_MEDIA_ERROR);
+      client = moved ?? client;
+      return note(response.error.code === "unreachable" ? NOT_RESPONDING : response.error.message);
+    }
+    const status = response.value.json as NodeAnswer;
+    if (status.bootstrapped) return ok(client);
+    const [isInstalled, hasFailed] = [status.setup?.isLive === false, status.setup?.state === "failed"];
+    if (hasFailed && canRetry && unsent === undefined) [unsent, canRetry] = [token, false];
+    // A failure before the token has been sent may be due to the token's absence, and the token starts a new attempt.
+    if (unsent === undefined || !isInstalled)
+      return hasFailed ? err(toSetupError(client, status)) : note(describeActivity(status));
+    const predecessor = unsent.findPredecessor();
+    if (predecessor !== undefined) {
+      last = { activity: "", atMs: clock.monotonicMs() };
+      return note(`waiting for its turn to join, after ${predecessor}`);
+    }
+    const created = await createJoinToken(context, unsent.issuers, unsent.role, { intervalMs, signal });
+    if (!created.ok) return created;
+    const sent = await client.post("/v1/config", { secrets: { [unsent.secretName]: created.value } });
+    if (!sent.ok) return ["unreachable", "busy"].includes(sent.error.code) ? note(NOT_RESPONDING) : sent;
+    unsent = undefined;
+    return note("got its join token");
+  };
+  const hasStalled = (): boolean => clock.monotonicMs() - last.atMs > NO_PROGRESS_TIMEOUT_MS;
+  const result = await pollUntil(clock, { intervalMs, signal }, poll, (end) => end !== undefined || hasStalled());
+  if (result !== undefined) return result;
+  return signal.aborted
+    ? fail("interrupted", "stopped watching; the first boot continues on the node")
+    : fail("timeout", `no progress for an hour: ${last.activity}`);
+}
+
+const NOT_RESPONDING = "waiting for it to respond again";
+
+const RESTARTED_FROM_MEDIA_ERROR = appError(
+  "wrong-peer",
+  "the machine now has another fingerprint: it restarted from the boot media, or another machine has its address",
+);
+
+function describeActivity({ operation, setup }: NodeAnswer): string {
+  if (setup?.isLive === true && setup.state === "done") return "installed; rebooting from its disk";
+  const activity = operation?.message ?? operation?.step ?? setup?.message ?? "starting";
+  return setup?.isLive === true ? `installing: ${activity}` : activity;
+}
+
+function toSetupError({ name }: NodeClient, { setup }: NodeAnswer): AppError {
+  const what = setup?.isLive === true ? "the installation" : "the first boot";
+  return appError("operation", `${what} failed`, { details: setup?.error ?? [`see cctl events ${name}`] });
+}

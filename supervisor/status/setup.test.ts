@@ -1,0 +1,37 @@
+import { expect, test } from "bun:test";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { fakeHost } from "../../test/support/fake-host.ts";
+import { createBootstrapControl } from "../node/bootstrap-control.ts";
+import { readSetupStatus } from "./setup.ts";
+
+function read(files: Record<string, string>, mode = "disk") {
+  const host = fakeHost({ files });
+  return readSetupStatus({ host, bootstrap: createBootstrapControl(host, nodePaths()), boot: { mode } }, "failed");
+}
+
+test("reports the step and the error of a failed installation", async () => {
+  const status = {
+    state: "failed",
+    kind: "install",
+    step: { id: "write", title: "write slot A" },
+    error: ["no space"],
+  };
+  expect(await read({ "/run/corium/bootstrap.json": JSON.stringify(status) }, "live")).toEqual({
+    isLive: true,
+    state: "failed",
+    message: "write slot A",
+    error: ["no space"],
+    macAddresses: [],
+  });
+});
+
+test("lists the own MAC address of each bond member, and none for loopback or a tunnel", async () => {
+  const { macAddresses } = await read({
+    "/sys/class/net/lo/address": "00:00:00:00:00:00\n",
+    "/sys/class/net/wg0/address": "\n",
+    "/sys/class/net/bond0/address": "52:54:00:00:00:01\n",
+    "/sys/class/net/eth1/address": "52:54:00:00:00:01\n",
+    "/sys/class/net/eth1/bonding_slave/perm_hwaddr": "52:54:00:00:00:02\n",
+  });
+  expect(macAddresses).toEqual(["52:54:00:00:00:01", "52:54:00:00:00:02"]);
+});

@@ -1,0 +1,144 @@
+/** Story nodes for `cctl cluster apply`. The installation and the first boot are simulated, and everything else is real. */
+import type { FirstBootPlan } from "../../api/wire.ts";
+import type { Document } from "../../config/document.ts";
+import { parseDocument } from "../../config/load.ts";
+import { ok } from "../../lib/core/result.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { createFakeJoinToken } from "../support/first-boot.ts";
+import { fakeHost } from "../support/fake-host.ts";
+import { type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
+import { type StoryNode, startStoryNode } from "./story-node.ts";
+
+export const TOKEN_OF = (role: string): string =>
+  createFakeJoinToken(role === "worker" ? "kubelet-bootstrap" : "controller-bootstrap", "ca");
+export const KUBECONFIG_KEY = "a3ViZWNvbmZpZy1rZXk=";
+const KUBECONFIG = `apiVersion: v1
+kind: Config
+clusters: [{name: local, cluster: {server: "https://10.0.0.1:6443", certificate-authority-data: eA==}}]
+contexts: [{name: Default, context: {cluster: local, user: user}}]
+current-context: Default
+users: [{name: user, user: {client-key-data: ${KUBECONFIG_KEY}}}]
+`;
+
+export const parseStoryDocument = (text: string | undefined): Document | undefined =>
+  parseDocument(text ?? "", { nowMs: Date.now() }).document;
+
+export type ClusterSite = ReturnType<typeof createClusterSite>;
+
+export function createClusterSite() {
+  const operator = fakeHost({ nowMs: Date.now() });
+  const nodes = new Map<string, StoryNode>();
+  /** Entries such as `join c2`, `change w1` and `restart c1`, in order. */
+  const log: string[] = [];
+  const controlPlane = { members: [] as string[], leader: "c1" };
+  const kubernetesNodes = new Set<string>();
+  /** The first boots that stay running until the test calls them. */
+  const paused = new Map<string, () => void>();
+  const hooks = { shouldPause: (_name: string): boolean => false };
+  const cctl = (line: string, options?: CctlRunOptions) => runCctl(operator, line.split(" "), options);
+
+  function putInService(name: string, node: StoryNode, text: string, document: Document): void {
+    const { machine, k0s, services } = node;
+    const host = node.address.split(":")[0] ?? "";
+    const secretOf = (field: string) =>
+      machine.text(field.startsWith("ha.") ? "/etc/corium/secrets/vrrp" : "")?.trim() ?? "x";
+    node.bootstrap(text, { addresses: { unicastSourceIp: host }, secretOf });
+    log.push(`join ${name}`);
+    if (document.role === "worker") kubernetesNodes.add(name);
+    else controlPlane.members.push(name);
+    k0s.controlPlane = controlPlane;
+    const link = {
+      ifname: "eth0",
+      flags: ["UP", "LOWER_UP"],
+      addr_info: [{ family: "inet", local: "10.0.0.1", prefixlen: 24, scope: "global" }],
+    };
+    machine.programs.set("ip", ({ argv }) => JSON.stringify(argv.includes("addr") ? [link] : []));
+    machine.programs.set("k0s", (request, fake) => {
+      const line = request.argv.slice(1).join(" ");
+      if (line.startsWith("token create")) return TOKEN_OF(line.includes("worker") ? "worker" : "controller");
+      if (line.startsWith("kubeconfig")) return KUBECONFIG;
+      if (line.startsWith("kubectl get lease ")) return { exitCode: 1, stderr: `"${request.argv[4]}" not found` };
+      if (!line.startsWith("kubectl get nodes")) return k0s.program(request, fake);
+      const status = { conditions: [{ type: "Ready", status: "True" }] };
+      return JSON.stringify({ items: [...kubernetesNodes].map((each) => ({ metadata: { name: each }, status })) });
+    });
+    const apply = services.apply.apply.bind(services.apply);
+    services.apply.apply = (request) => {
+      if (request.isDryRun !== true) log.push(`${request.isCoordinated === true ? "stage" : "change"} ${name}`);
+      return apply(request);
+    };
+  }
+
+  /** Starts a machine at 127.0.0.`number`, with the MAC address 52:54:00:00:00:`number`. */
+  async function boot(name: string, number: number, { isLive = false, isClaimed = true } = {}): Promise<StoryNode> {
+    const node = await startStoryNode(
+      { ha: async () => ({ vip: "10.0.0.50", holder: name === "c1" }) },
+      `127.0.0.${number}`,
+    );
+    nodes.set(name, node);
+    const { machine, state, services } = node;
+    node.boot.mode = isLive ? "live" : "disk";
+    machine.put("/sys/class/net/eth0/address", `52:54:00:00:00:${number}\n`);
+    // Fake machines share one seed, which would give all of them the same WireGuard key.
+    Object.assign(machine.random, realRandom);
+    machine.programs.set("wg", () => "");
+    const stage = async () => (state.baseline.get() ? "done" : state.documents.latest() ? "running" : "idle");
+    const advance = (): void => {
+      const text = state.documents.latest()?.text;
+      const document = parseStoryDocument(text);
+      if (text === undefined || document === undefined || state.baseline.get() !== undefined) return;
+      node.boot.mode = "disk";
+      if (document.join !== undefined && machine.text("/etc/corium/secrets/join-token") === undefined) return;
+      if (hooks.shouldPause(name)) paused.set(name, advance);
+      else putInService(name, node, text, document);
+    };
+    Object.assign(services.bootstrap, { state: stage, settled: stage, startUnlessRunning: async () => ok(advance()) });
+    const planFirstBoot = async ({ install }: Document): Promise<FirstBootPlan> => {
+      const disk = { device: "/dev/vda", description: "/dev/vda", sizeBytes: 1, use: "system", content: "ext4" };
+      const willInstall = isLive && install !== undefined;
+      return {
+        isLive,
+        willInstall,
+        disks: willInstall ? [{ ...disk, effect: "erased" }] : [],
+        problems: [],
+        warnings: [],
+      };
+    };
+    Object.assign(services, { planFirstBoot });
+    await cctl("pki init");
+    if (isClaimed) await cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint}`);
+    return node;
+  }
+
+  function node(name: string): StoryNode {
+    const found = nodes.get(name);
+    if (found === undefined) throw new Error(`no node ${name}`);
+    return found;
+  }
+
+  return {
+    operator,
+    log,
+    hooks,
+    paused,
+    kubernetesNodes,
+    cctl,
+    boot,
+    node,
+    apply: (flags = "--yes", options?: CctlRunOptions) => cctl(`cluster apply -f cluster.yaml ${flags}`, options),
+    /** Writes the cluster file. A name that starts with `c` is a controller. `more` has further fields by name. */
+    write(names: readonly string[], head = "", more: Readonly<Record<string, object>> = {}): void {
+      const machines = names.map((name) => ({
+        name,
+        role: name.startsWith("c") ? "controller" : "worker",
+        address: nodes.get(name)?.address,
+        ...more[name],
+      }));
+      const all = head.includes("all:") ? "" : "all: { cluster: { name: shop, endpoint: 10.0.0.50 } }\n";
+      operator.put("cluster.yaml", `${all}${head}\nmachines: ${JSON.stringify(machines)}\n`);
+    },
+    documentOf: (name: string) =>
+      parseStoryDocument((node(name).state.baseline.get()?.document ?? node(name).state.documents.latest())?.text),
+    close: () => Promise.all([...nodes.values()].map((one) => one.close())),
+  };
+}
