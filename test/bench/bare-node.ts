@@ -1,5 +1,5 @@
 /** Creates container nodes that run k0s without Corium, and observes k0s in the same way with and without it. */
-import { cpSync, mkdirSync, readdirSync, symlinkSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { K0S_UNITS } from "../../k0s/paths.ts";
 import type { ContainerLab } from "../../sandbox/container/lab.ts";
@@ -20,7 +20,11 @@ export function createBareNode(lab: ContainerLab, name: string, number: number, 
   cpSync(keptEtc, join(node.directory, "state/etc"), { recursive: true, verbatimSymlinks: true });
   const masks = join(node.directory, "state/etc/systemd/system");
   const dropIns = K0S_UNITS.map((unit) => `${unit}.service.d`);
-  for (const directory of dropIns) mkdirSync(join(masks, directory), { recursive: true });
+  for (const directory of dropIns) {
+    mkdirSync(join(masks, directory), { recursive: true });
+    // This drop-in requires a Corium unit, which is masked below.
+    rmSync(join(masks, directory, "50-corium-address.conf"), { force: true });
+  }
   const units = [UNITS, STORAGE_UNITS].flatMap((directory) => readdirSync(directory));
   for (const path of [
     ...units.filter((unit) => /^corium-.*\.(service|timer)$/.test(unit)),
