@@ -2,7 +2,7 @@
  * Implements `cctl trust`, which pins an already claimed node that this cctl store does not know, after verifying its
  * fingerprint. A known node at a new address is recognized by its fingerprint and keeps its name.
  */
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type NodeApiEndpoint, formatNodeAddress, isFingerprint } from "../../lib/core/node-address.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
@@ -72,6 +72,8 @@ async function trust(context: CctlContext, args: ParsedArguments): Promise<Resul
 /** Returns the fingerprint of a node that booted from one of the store's ISOs. After any failure, the prompt remains. */
 async function tryMediaProof(context: CctlContext, address: NodeApiEndpoint): Promise<string | undefined> {
   const proven = await proveBootedFromMedia(context, address, undefined);
+  if (!proven.ok && proven.error.code === "store")
+    context.io.err(`cctl: warning: failed to read the media keys: ${formatError(proven.error)}\n`);
   if (!proven.ok || proven.value === undefined) return undefined;
   context.io.err(`${formatNodeAddress(address)} booted from your media: ${describeMediaTrust(proven.value.origin)}\n`);
   return proven.value.fingerprint;

@@ -1,6 +1,8 @@
 /** Runs `cctl iso customize` with the real xorriso on a small ISO. test/qemu/customized-iso.vm.test.ts boots a real one. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import {
+  chmodSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -12,6 +14,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { until } from "../../sandbox/until.ts";
 import { unpackCpio } from "../../test/support/boot-media.ts";
 import { cctl } from "../cctl.main.ts";
 
@@ -64,7 +67,7 @@ function buildSmallIso(name: string, { label = "CORIUM", grubConfig = "initrd /c
   return at(name);
 }
 
-async function run(argv: readonly string[], path = process.env["PATH"] ?? "") {
+async function run(argv: readonly string[], path = process.env["PATH"] ?? "", signal = new AbortController().signal) {
   let text = "";
   const print = (more: string): void => void (text += more);
   const status = await cctl(argv, {
@@ -74,7 +77,7 @@ async function run(argv: readonly string[], path = process.env["PATH"] ?? "") {
     env: { CORIUM_DIR: at("store"), PATH: path, USER: "ann" },
     isTerminal: false,
     columns: 80,
-    signal: new AbortController().signal,
+    signal,
   });
   return { status, text };
 }
@@ -102,6 +105,7 @@ describe("a customized ISO", () => {
     const { status, text } = await customize(released, "ca.iso", "--operator-ca");
     expect([status, text]).toEqual([0, expect.stringContaining("writes to no disk until you send it a document.")]);
     const key = readFileSync(/kept in (.*)/.exec(text)?.[1] ?? "", "utf8").trim();
+    expect(text).toMatch(/kept in .*\/media\/iso-ca-[0-9a-f]{16}\.key\n/);
     const overlay = unpackCpio(extract("ca.iso", "/corium/media.img"));
     expect(JSON.parse(overlay.get("corium-media/claim.json") ?? "")).toMatchObject({ key });
     expect([overlay.has("corium-media/wait-for-document"), modeOf("ca.iso")]).toEqual([true, 0o600]);
@@ -131,6 +135,22 @@ describe("a customized ISO", () => {
     expect(unpackCpio(extract("url.iso", "/corium/media.img")).size).toBe(1);
   });
 
+  test("takes a document and a secret that were saved on Windows", async () => {
+    const text = readFileSync(document, "utf8").replaceAll("\n", "\r\n");
+    const config = put("windows.yaml", Buffer.from(`\uFEFF${text}`, "utf16le"));
+    const token = `token=${put("windows-token", "\uFEFFvalue")}`;
+    expect((await customize(released, "windows.iso", "--config", config, "--secret", token)).status).toBe(0);
+    expect(extract("windows.iso", "/config.yaml").toString()).toBe(text);
+    expect(extract("windows.iso", "/secrets/token").toString()).toBe("value");
+  });
+
+  test("removes the secrets that a killed run left next to the same output", async () => {
+    const names = [".again.iso.cctl-0123456789abcdef", ".other.iso.cctl-0123456789abcdef", ".again.iso.cctl-notes"];
+    for (const name of names) put(`${name}/file-0`, "a secret");
+    expect((await customize(released, "again.iso", "--operator-ca")).status).toBe(0);
+    expect(names.map((name) => existsSync(at(name)))).toEqual([false, true, true]);
+  });
+
   test("replaces an existing file only with --force, and never its input", async () => {
     put("taken.iso", "old");
     expect((await customize(released, "taken.iso", "--operator-ca")).text).toContain("pass --force");
@@ -152,6 +172,7 @@ describe("a refusal leaves no file behind", () => {
     ["does not support --operator-ca", buildSmallIso("old.iso", { grubConfig: "" }), ca],
     ["not found", at("missing.iso"), ca],
     ["nothing to add", released, []],
+    ["/dev/zero is larger than", released, ["--config", "/dev/zero"]],
     ["--secret needs --config", released, ["--secret", secret]],
     ["bad.yaml is invalid", released, ["--config", put("bad.yaml", "role: boss\n")]],
     [
@@ -169,9 +190,35 @@ describe("a refusal leaves no file behind", () => {
     expect([status === 0, text, listFiles()]).toEqual([false, expect.stringContaining(message), before]);
   });
 
+  /** Returns a PATH whose xorriso runs `script` in place of writing the new ISO. */
+  function replaceIsoWriter(script: string): string {
+    const wrapper = `#!/bin/sh\ncase "$*" in *-commit) ${script} ;; esac\nexec ${Bun.which("xorriso")} "$@"\n`;
+    chmodSync(put("bin/xorriso", wrapper), 0o755);
+    return `${at("bin")}:${process.env["PATH"]}`;
+  }
+  const argv = ["iso", "customize", released, "--out", at("refused.iso"), ...ca];
+
+  test("the disk is full", async () => {
+    const line = "xorriso : FAILURE : Image size 123440s exceeds free space on media 2508s";
+    const path = replaceIsoWriter(`echo '${line}' >&2; exit 5`);
+    const before = listFiles();
+    const { text } = await run(argv, path);
+    expect([text, listFiles()]).toEqual([expect.stringContaining("not enough free space for the new ISO"), before]);
+  });
+
+  test("Ctrl-C ends xorriso", async () => {
+    const started = put("started", "");
+    const path = replaceIsoWriter(`echo yes >${started}; exec sleep 600`);
+    const [before, ctrlC] = [listFiles(), new AbortController()];
+    const running = run(argv, path, ctrlC.signal);
+    await until("xorriso to start", async () => statSync(started).size > 0);
+    ctrlC.abort();
+    expect([(await running).status, listFiles()]).toEqual([130, before]);
+  });
+
   test("xorriso is missing", async () => {
     const before = listFiles();
-    const { text } = await run(["iso", "customize", released, "--out", at("refused.iso"), ...ca], at("tree"));
+    const { text } = await run(argv, at("tree"));
     expect([text, listFiles()]).toEqual([expect.stringContaining("apt install xorriso"), before]);
   });
 });

@@ -1,5 +1,5 @@
 /** Implements `cctl iso customize`. The ISO is built in a private directory next to the output, and renamed into place. */
-import { dirname } from "node:path";
+import { basename, dirname } from "node:path";
 import { SECRETS_SUBDIRECTORY_NAME } from "../../config/secret-files.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
@@ -38,16 +38,16 @@ interface IsoJob {
 }
 
 export async function customizeIso(context: IsoContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const { files, random, io } = context;
+  const { files, io } = context;
   const [input = ""] = args.positionals;
   const output = args.flags.get("out") ?? "";
   const directory = await checkOutputPath(context, input, output, args.flags.has("force"));
   if (!directory.ok) return directory;
   const additions = await readIsoAdditions(context, args);
   if (!additions.ok) return additions;
-  const workDirectory = `${directory.value}/.cctl-iso-${random.uuid()}`;
-  const created = await files.mkdir(workDirectory, { mode: 0o700 });
-  if (!created.ok) return fail(created.error.code, `cannot write to ${directory.value}`, { cause: created.error });
+  const created = await createWorkDirectory(context, directory.value, basename(output));
+  if (!created.ok) return created;
+  const workDirectory = created.value;
   const written = await buildIso(context, { input, output, additions: additions.value, workDirectory });
   const cleaned = await files.remove(workDirectory, { recursive: true });
   if (!cleaned.ok) io.err(`cctl: warning: failed to remove ${workDirectory}, which may contain secrets\n`);
@@ -97,6 +97,23 @@ async function checkOutputPath(
   });
 }
 
+/** A killed run leaves its directory behind, with secrets in it. The next run for the same output removes it. */
+async function createWorkDirectory(
+  { files, random }: IsoContext,
+  parent: string,
+  outputName: string,
+): Promise<Result<string, AppError>> {
+  const prefix = `.${outputName}.cctl-`;
+  const names = await files.list(parent);
+  for (const name of names.ok ? names.value : []) {
+    const isLeftOver = name.startsWith(prefix) && /^[0-9a-f]{16}$/.test(name.slice(prefix.length));
+    if (isLeftOver) await files.remove(`${parent}/${name}`, { recursive: true });
+  }
+  const path = `${parent}/${prefix}${Buffer.from(random.bytes(8)).toString("hex")}`;
+  const created = await files.mkdir(path, { mode: 0o700 });
+  return created.ok ? ok(path) : fail(created.error.code, `cannot write to ${parent}`, { cause: created.error });
+}
+
 async function buildIso(context: IsoContext, job: IsoJob): Promise<Result<CustomizedIso, AppError>> {
   const { input, output, additions, workDirectory } = job;
   const source = await inspectCoriumIso(context, input, workDirectory);
@@ -106,7 +123,10 @@ async function buildIso(context: IsoContext, job: IsoJob): Promise<Result<Custom
       hint: "use a newer ISO, or set api.operatorCA in a document and pass that with --config",
     });
   }
-  const stored = additions.authority === undefined ? ok(undefined) : await obtainMediaKey(context, { kind: "iso" });
+  const stored =
+    additions.authority === undefined
+      ? ok(undefined)
+      : await obtainMediaKey(context, { kind: "iso" }, basename(output, ".iso"));
   if (!stored.ok) return stored;
   const removed = Object.keys(CUSTOMIZATIONS).filter((path) => source.value.paths.includes(path));
   const draft = `${workDirectory}/new.iso`;

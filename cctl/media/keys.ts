@@ -30,16 +30,19 @@ const randomHex = ({ random }: MediaKeyContext, count: number): string =>
 
 /**
  * Creates a key for an ISO. For a MAC address it returns the existing key if there is one, because the machine may have
- * booted with it during an interrupted run.
+ * booted with it during an interrupted run. `isoName` goes into the file's name, so that the operator can tell which key
+ * to delete.
  */
 export async function obtainMediaKey(
   context: MediaKeyContext,
   origin: MediaOrigin,
+  isoName = "unnamed",
 ): Promise<Result<StoredMediaKey, AppError>> {
   const { files } = context;
+  const label = isoName.replace(/[^\w.-]/g, "_").slice(0, 64);
   const path =
     origin.kind === "iso"
-      ? `${keyDirectory(context)}/iso-${randomHex(context, 8)}.key`
+      ? `${keyDirectory(context)}/iso-${label}-${randomHex(context, 8)}.key`
       : netbootKeyPath(context, origin.mac);
   const created = await files.mkdir(keyDirectory(context), { mode: 0o700 });
   if (!created.ok) return created;
@@ -72,7 +75,7 @@ export async function listMediaKeys(
 }
 
 /**
- * Removes a MAC address's key, once its machine is pinned. The key of an ISO stays, because other machines may still
+ * Removes a MAC address's key, once its machine is in service. The key of an ISO stays, because other machines may still
  * boot from it; the operator deletes that file to stop trusting the ISO.
  */
 export async function forgetMediaKey(context: MediaKeyContext, origin: MediaOrigin): Promise<Result<void, AppError>> {

@@ -101,14 +101,19 @@ export async function writeChangedIso(
 
 async function runXorriso({ exec, io }: IsoContext, args: readonly string[]): Promise<Result<string, AppError>> {
   const argv = ["xorriso", "-no_rc", "-report_about", "SORRY", "-abort_on", "SORRY", ...args];
-  const result = await exec({ argv, timeoutMs: XORRISO_TIMEOUT_MS });
-  if (io.signal.aborted) return fail("interrupted", "interrupted");
+  const result = await exec({ argv, timeoutMs: XORRISO_TIMEOUT_MS, signal: io.signal });
+  if (io.signal.aborted) return fail("interrupted", "interrupted; no ISO was written");
   if (result.failure === "not-found") {
     return fail("no-xorriso", "xorriso was not found, and it is needed to write an ISO", {
       hint: "install it with `apt install xorriso`, `dnf install xorriso` or `brew install xorriso`",
     });
   }
   if (result.exitCode === 0) return ok(result.stdout);
+  if (/exceeds free space on media|No space left on device|Disk quota exceeded/.test(result.stderr)) {
+    return fail("ENOSPC", "not enough free space for the new ISO; no ISO was written", {
+      hint: "the directory of --out needs as much free space as the input ISO takes, also with --force",
+    });
+  }
   const problems = result.stderr.split("\n").filter((line) => / : (?:SORRY|MISHAP|FAILURE|FATAL) : /.test(line));
   const cause = result.timedOut ? "timed out" : (result.failure ?? result.signal ?? `exit status ${result.exitCode}`);
   return fail("xorriso", `xorriso failed (${cause}); no ISO was written`, { details: problems.slice(0, 5) });

@@ -3,12 +3,15 @@ import type { Files } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { decodeUserText } from "../../lib/core/text.ts";
 
+/** Far above any valid input. It stops a wrong path, such as that of an ISO or a device, from filling the memory. */
+const MAX_USER_TEXT_BYTES = 32 * 1024 * 1024;
+
 /** Reads a text file that the user may have saved with an editor or a shell redirection, in UTF-8 or UTF-16. */
 export async function readUserText(
   files: Files,
   path: string,
   options?: { readonly maxBytes?: number },
 ): Promise<Result<string, AppError>> {
-  const bytes = await files.read(path, options);
+  const bytes = await files.read(path, { maxBytes: MAX_USER_TEXT_BYTES, ...options });
   return bytes.ok ? ok(decodeUserText(bytes.value)) : bytes;
 }

@@ -20,6 +20,8 @@ export interface ExecRequest {
   readonly env?: Readonly<Record<string, string>>;
   /** stdout and stderr are each truncated at this size. Defaults to 8 MiB. */
   readonly maxOutputBytes?: number;
+  /** Kills the process group when it is aborted. The group does not get the terminal's Ctrl-C. */
+  readonly signal?: AbortSignal;
 }
 
 /**

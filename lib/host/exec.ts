@@ -66,6 +66,11 @@ function run(request: ExecRequest, env: Readonly<Record<string, string>>, kill: 
       return;
     }
 
+    const onAbort = (): void => kill(child.pid, "SIGKILL");
+    if (request.signal?.aborted === true) onAbort();
+    request.signal?.addEventListener("abort", onAbort);
+    for (const event of ["error", "exit"]) child.on(event, () => request.signal?.removeEventListener("abort", onAbort));
+
     const abandon = (): void => {
       child.stdout?.destroy();
       child.stderr?.destroy();

@@ -176,3 +176,11 @@ test("cctl trust accepts a proof in place of the prompt, but not to replace a pi
   await trust("--fingerprint", `SHA256:${"A".repeat(43)}`);
   expect((await trust()).err).toContain("the fingerprint needs confirmation");
 });
+
+test("cctl trust explains why it cannot use a media key", async () => {
+  const laptop = await createLaptop();
+  const node = await bootNode(await laptop.build(ISO));
+  laptop.host.put("/home/ann/.corium/media/iso-copied.key", "", { mode: 0o644 });
+  const { status, err } = await runCctl(laptop.host, ["trust", node.address]);
+  expect([status, err]).toEqual([2, expect.stringContaining("chmod 600 /home/ann/.corium/media/iso-copied.key")]);
+});
