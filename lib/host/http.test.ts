@@ -59,6 +59,15 @@ test("treats any HTTP status as a successful response", async () => {
   expect(await get(`${https}/missing`)).toMatchObject({ status: 404 });
 });
 
+test("fails without an exception and without the value if a header is invalid", async () => {
+  for (const value of ["hidden\nline", "hidden €"]) {
+    expect(await get(`${https}/a`, { headers: { "x-test": value } })).toEqual({
+      code: "protocol",
+      message: `a header for ${https}/a has a character that HTTP does not allow`,
+    });
+  }
+});
+
 test("refuses an untrusted certificate unless the content is pinned", async () => {
   const { trust: _trust, ...bare } = { url: `${https}/a`, timeoutMs: 2_000, maxBytes: 10_000, trust: undefined };
   const refused = await realHttp(bare);

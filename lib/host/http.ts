@@ -70,7 +70,13 @@ async function fetchOnce(
   isSameOrigin: boolean,
   signal: AbortSignal,
 ): Promise<Result<FetchResult, AppError>> {
-  const headers = new Headers(isSameOrigin ? request.headers : {});
+  let headers: Headers;
+  try {
+    headers = new Headers(isSameOrigin ? request.headers : {});
+  } catch {
+    // The exception is not passed on, because it quotes the value, which may be a secret.
+    return err(appError("protocol", `a header for ${redactedUrl(url)} has a character that HTTP does not allow`));
+  }
   headers.set("accept-encoding", "identity");
   const { range } = request;
   if (range !== undefined) headers.set("range", `bytes=${range.offset}-${range.offset + range.length - 1}`);
