@@ -24,13 +24,44 @@ async function isFile(files: Files, path: string): Promise<boolean> {
 
 async function findScriptDirectory(files: Files, parent: string): Promise<string | undefined> {
   for (const directory of [parent, join(parent, "pxe")]) {
-    if (await isFile(files, join(directory, "boot.ipxe"))) return directory;
+    const stat = await files.stat(join(directory, "boot.ipxe"));
+    // A directory that cannot be searched may be the right one. The check of its files reports the reason.
+    if (!stat.ok || stat.value?.kind === "file") return directory;
   }
   return undefined;
 }
 
+/** Fails for a file that could not be served, because a machine would only retry the download forever. */
+async function checkPxeFile(
+  files: Files,
+  directory: string,
+  name: string,
+  isDnsmasqRoot: boolean,
+): Promise<Result<void, AppError>> {
+  const path = join(directory, name);
+  const isLoader = name.startsWith(`${LOADER_DIRECTORY}/`);
+  const accessHint = { hint: `run: sudo chmod -R a+rX ${directory}` };
+  const stat = await files.stat(path);
+  if (!stat.ok) return fail("netboot", stat.error.message, accessHint);
+  const copyHint = { hint: "copy the whole directory of PXE files" };
+  if (stat.value?.kind !== "file") {
+    const hint = "the PXE files of earlier releases have no iPXE loaders; use those of this release";
+    return fail("netboot", `${path} is missing`, isLoader ? { hint } : copyHint);
+  }
+  if (stat.value.sizeBytes === 0) return fail("netboot", `${path} is empty`, copyHint);
+  const read = await files.read(path, { maxBytes: 0 });
+  if (!read.ok && read.error.code !== "EFBIG") return fail("netboot", read.error.message, accessHint);
+  if (isLoader && isDnsmasqRoot && (stat.value.mode & 0o004) === 0)
+    return fail("netboot", `dnsmasq refuses to serve ${path}, because it is not world-readable`, accessHint);
+  return ok(undefined);
+}
+
 /** Returns the absolute path of the PXE directory, given that directory or its parent. */
-export async function findPxeDirectory(files: Files, image: string): Promise<Result<string, AppError>> {
+export async function findPxeDirectory(
+  files: Files,
+  image: string,
+  { isDnsmasqRoot }: { readonly isDnsmasqRoot: boolean },
+): Promise<Result<string, AppError>> {
   const stat = await files.stat(image);
   if (!stat.ok) return stat;
   const isDirectory = stat.value?.kind === "directory";
@@ -45,12 +76,8 @@ export async function findPxeDirectory(files: Files, image: string): Promise<Res
     });
   }
   for (const name of PXE_FILES) {
-    if (await isFile(files, join(directory, name))) continue;
-    return fail("netboot", `${join(directory, name)} is missing`, {
-      hint: name.startsWith(`${LOADER_DIRECTORY}/`)
-        ? "the PXE files of earlier releases have no iPXE loaders; use those of this release"
-        : "copy the whole directory of PXE files",
-    });
+    const checked = await checkPxeFile(files, directory, name, isDnsmasqRoot);
+    if (!checked.ok) return checked;
   }
   if (await isFile(files, join(directory, "baked.img"))) {
     return fail(

@@ -1,6 +1,6 @@
 /**
  * Boots the machines of a cluster file over the network. dnsmasq points their firmware to iPXE, and iPXE loads the rest
- * from an HTTP server in this process. Nothing is written to disk, so a killed cctl leaves nothing behind.
+ * from an HTTP server in this process. Neither writes a file, and dnsmasq ends with cctl, however that ends.
  */
 import { spawn } from "node:child_process";
 import { type Server, createServer } from "node:http";
@@ -21,6 +21,7 @@ import {
   type NetbootServer,
 } from "./model.ts";
 import { isDnsmasqReadyLine, parseDnsmasqFailure, parseInterfaceNames, parsePxeClientMac } from "./parse.ts";
+import { selectNetbootInterface } from "./select.ts";
 import { type BootingMachine, type NetbootSite, handleNetbootRequest } from "./serve.ts";
 
 export type { NetbootOptions, NetbootServer } from "./model.ts";
@@ -39,7 +40,7 @@ export async function startNetboot(
       hint: "boot the machines from an ISO instead; see `cctl iso customize --help`",
     });
   }
-  const directory = await findPxeDirectory(context.files, options.image);
+  const directory = await findPxeDirectory(context.files, options.image, { isDnsmasqRoot: process.geteuid?.() === 0 });
   if (!directory.ok) return directory;
   const network = await findInterface(context, options.interfaceName);
   if (!network.ok) return network;
@@ -101,22 +102,8 @@ function findSudoUser(): { readonly uid: number; readonly gid: number } | undefi
 }
 
 async function findInterface({ files }: NetbootContext, name: string): Promise<Result<NetbootInterface, AppError>> {
-  const usable = Object.entries(networkInterfaces()).flatMap(([each, addresses = []]) => {
-    const first = addresses.find(({ family, internal }) => family === "IPv4" && !internal);
-    return first === undefined ? [] : [{ name: each, address: first.address, netmask: first.netmask }];
-  });
-  const found = usable.find((each) => each.name === name);
-  if (found !== undefined) return ok(found);
   const table = await files.readText("/proc/net/dev");
-  const exists = table.ok && parseInterfaceNames(table.value).includes(name);
-  const choices = usable.map((each) => `${each.name} (${each.address})`).join(", ");
-  const problem = exists ? "is not connected to a network or has no IPv4 address" : "does not exist";
-  return fail("usage", `network interface ${name} ${problem}`, {
-    hint:
-      choices === ""
-        ? "connect this computer to the machines' network"
-        : `pass the interface on the machines' network to --interface: ${choices}`,
-  });
+  return selectNetbootInterface(name, networkInterfaces(), table.ok ? parseInterfaceNames(table.value) : []);
 }
 
 async function findProgram(

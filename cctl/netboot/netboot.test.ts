@@ -1,6 +1,6 @@
 /** Runs the network boot server with the real dnsmasq, on a LAN of network namespaces. */
 import { afterAll, expect, setDefaultTimeout } from "bun:test";
-import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { chmodSync, cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import {
   readChildPids,
@@ -49,6 +49,12 @@ const curl = (host: readonly string[], ...args: readonly string[]) =>
   runOnSandboxHost([...host, "curl", "--disable", "--silent", "--noproxy", "*", "--path-as-is", ...args]);
 const get = async (host: readonly string[], name: string, ...args: readonly string[]): Promise<string> =>
   (await curl(host, ...args, "--write-out", " %{http_code}", `http://${LAN_LAPTOP_ADDRESS}:7480/${name}`)).stdout;
+const simulateSudo = (rootHome: string): readonly string[] => [
+  "env",
+  `HOME=${rootHome}`,
+  "SUDO_UID=65534",
+  "SUDO_COMMAND=/usr/bin/cctl cluster apply --netboot x",
+];
 const isRunning = (pid: number | undefined): boolean => /^State:\s+[^Z]/m.test(readFileOrEmpty(`/proc/${pid}/status`));
 
 testNeeding(NEEDS, "answers only listed machines, offers no address, and lists the others", async () => {
@@ -112,12 +118,7 @@ testNeeding(NEEDS, "dnsmasq ends with a killed cctl, and the server can start ag
 
 testNeeding(NEEDS, "under sudo, cctl and dnsmasq run as the user, and dnsmasq still ends with cctl", async () => {
   const { lan, options, bundle, first } = await getSite();
-  const sudo = [
-    "env",
-    `HOME=${lan.directory}`,
-    "SUDO_UID=65534",
-    "SUDO_COMMAND=/usr/bin/cctl cluster apply --netboot x",
-  ];
+  const sudo = simulateSudo(lan.directory);
   const server = await startNetbootProcess([...lan.laptop, ...sudo], options, [process.execPath, bundle]);
   const [dnsmasq] = readChildPids(server.pid);
   expect(readFileSync(`/proc/${server.pid}/status`, "utf8")).toMatch(/^Uid:\t0\t65534\t/m);
@@ -155,4 +156,33 @@ testNeeding(NEEDS, "explains why it cannot start", async () => {
   cpSync(options.image, baked, { recursive: true });
   writeFileSync(join(baked, "baked.img"), "");
   expect(await failure({ image: baked })).toContain("has an embedded document");
+});
+
+testNeeding(NEEDS, "refuses PXE files that it could not serve, and reports one that becomes unreadable", async () => {
+  const { lan, options, bundle, first } = await getSite();
+  const image = join(lan.directory, `my "own" #2 pxe`);
+  cpSync(options.image, image, { recursive: true });
+  await runProgramOrThrow(["chmod", "-R", "a+rX", image]);
+  const start = (prefix: readonly string[]) =>
+    startNetbootProcess([...lan.laptop, ...prefix], { ...options, image }, [process.execPath, bundle]);
+  const sudo = simulateSudo(lan.directory);
+  for (const [name, prefix, message] of [
+    ["root.squashfs", sudo, "root.squashfs cannot be accessed: permission denied"],
+    ["ipxe", sudo, "undionly.kpxe cannot be accessed: permission denied"],
+    [".", sudo, "boot.ipxe cannot be accessed: permission denied"],
+    ["ipxe/snponly.efi", [], "snponly.efi, because it is not world-readable"],
+  ] as const) {
+    chmodSync(join(image, name), 0o700);
+    await expect(start(prefix)).rejects.toThrow(`${message}\n  hint: run: sudo chmod -R a+rX`);
+    chmodSync(join(image, name), 0o755);
+  }
+
+  await using server = await start(sudo);
+  expect((await curl(first, `tftp://${LAN_LAPTOP_ADDRESS}/snponly.efi`)).stdout).toBe("content of ipxe/snponly.efi");
+  chmodSync(join(image, "vmlinuz"), 0o700);
+  await get(first, "vmlinuz");
+  const report = await until("the report", async () => (await server.state()).reports[0]);
+  expect(report).toMatch(/^first cannot boot the installer: .*vmlinuz cannot be accessed/);
+  writeFileSync(join(image, "vmlinuz"), "");
+  await expect(start([])).rejects.toThrow("vmlinuz is empty");
 });

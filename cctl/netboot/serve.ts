@@ -6,6 +6,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { formatErrorOnOneLine } from "../../lib/core/app-error.ts";
+import { StreamError } from "../../lib/core/byte-stream.ts";
 import type { Files } from "../../lib/core/ports.ts";
 import { PXE_FILES } from "./image.ts";
 import {
@@ -89,8 +90,12 @@ export async function handleNetbootRequest(
   if (range !== undefined)
     response.setHeader("content-range", `bytes ${range.offset}-${range.offset + range.sizeBytes - 1}/${sizeBytes}`);
   response.writeHead(range === undefined ? 200 : 206, { "content-length": range?.sizeBytes ?? sizeBytes });
-  if (request.method === "HEAD") response.end();
-  else await pipeline(site.files.readChunks(path, range), response);
+  if (request.method === "HEAD") return void response.end();
+  await pipeline(site.files.readChunks(path, range), response).catch((thrown: unknown) => {
+    if (thrown instanceof StreamError)
+      site.reportOnce(`${machine.name} cannot boot the installer: ${formatErrorOnOneLine(thrown.error)}`);
+    throw thrown;
+  });
 }
 
 /** iPXE sends its version as the user agent, and the UEFI loader contains the same text. */
