@@ -62,6 +62,11 @@ export interface NodeClient {
   ) => Promise<Result<ApiResponse, AppError>>;
 }
 
+export interface NodeClientOptions {
+  readonly isUpgrading?: boolean;
+  readonly tcpTimeoutMs?: number | undefined;
+}
+
 /**
  * Creates a client for a node name or address, and checks the operator's certificate. No request is sent yet. With
  * `isUpgrading`, the version skew check is skipped, because the version is about to change, and a 503 response to a GET
@@ -70,7 +75,7 @@ export interface NodeClient {
 export async function createNodeClient(
   context: CctlContext,
   node: string,
-  { isUpgrading = false } = {},
+  { isUpgrading = false, tcpTimeoutMs }: NodeClientOptions = {},
 ): Promise<Result<NodeClient, AppError>> {
   const target = await context.store.resolve(node);
   if (!target.ok) return target;
@@ -99,6 +104,7 @@ export async function createNodeClient(
       fingerprint: pinned.fingerprint,
       credentials: credentials.value,
       timeoutMs: connectTimeoutMs,
+      tcpTimeoutMs,
       signal: context.io.signal,
     });
     if (!opened.ok) return { ok: false, error: withAddressChangeHint(opened.error) };

@@ -9,6 +9,8 @@ import { queryWithDeadline } from "./many-nodes.ts";
 /** This covers the time limits of k0s's unit and of corium-pods.service, after which the API stops. */
 const POWER_OFF_TIMEOUT_MS = 12 * 60_000;
 const PROBE_TIMEOUT_MS = 20_000;
+/** A machine that is off drops packets, so each probe of it takes this long. TCP resends a lost one within that time. */
+const PROBE_TCP_TIMEOUT_MS = 2_000;
 const PROBE_INTERVAL_MS = 1_000;
 /** One failed probe can be a lost packet or a restart of the API. */
 const SILENT_PROBES = 3;
@@ -24,10 +26,10 @@ export const getWithDeadline = (
   context: CctlContext,
   node: string,
   path: string,
-  withinMs = PROBE_TIMEOUT_MS,
+  { withinMs = PROBE_TIMEOUT_MS, tcpTimeoutMs }: { readonly withinMs?: number; readonly tcpTimeoutMs?: number } = {},
 ): Promise<Result<ApiResponse, AppError>> =>
   queryWithDeadline(context, { label: node, withinMs }, async (limited) => {
-    const client = await createNodeClient(limited, node);
+    const client = await createNodeClient(limited, node, { tcpTimeoutMs });
     return client.ok ? client.value.get(path) : client;
   });
 
@@ -40,7 +42,7 @@ export async function waitUntilNodeIsSilent(
   let silentProbes = 0;
   const wait = { intervalMs: PROBE_INTERVAL_MS, timeoutMs: POWER_OFF_TIMEOUT_MS, signal };
   const isSilent = await pollUntil(context.clock, wait, async () => {
-    const response = await getWithDeadline(quiet, name, "/v1/health");
+    const response = await getWithDeadline(quiet, name, "/v1/health", { tcpTimeoutMs: PROBE_TCP_TIMEOUT_MS });
     silentProbes = !response.ok && response.error.code === "unreachable" ? silentProbes + 1 : 0;
     return silentProbes >= SILENT_PROBES;
   });

@@ -1,7 +1,11 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { type Server, type TLSSocket, createServer } from "node:tls";
-import type { AddressInfo } from "node:net";
+import { type AddressInfo, createServer as createTcpServer } from "node:net";
+import { join } from "node:path";
+import { runProgramOrThrow } from "../../sandbox/container/process.ts";
+import { createTestLan, runIpCommands } from "../../test/netboot/lan.ts";
+import { testNeeding } from "../../test/runner/needs.ts";
 import { realRandom } from "../host/random.ts";
 import { Secret } from "../core/secret.ts";
 import { issueClientCertificate, createOperatorCa } from "../pki/issue.ts";
@@ -258,4 +262,31 @@ test("a header value cannot inject another header, and is sent as UTF-8 like the
   const peer = await serve((socket) => peer.received().endsWith("ü") && socket.end("HTTP/1.1 204 No Content\r\n\r\n"));
   await request(peer, { method: "POST", headers: { "If-Match": "€\r\nX: y" }, body: "ü" });
   expect(peer.received()).toEndWith("Content-Length: 2\r\nIf-Match: €X: y\r\n\r\nü");
+});
+
+describe("the limit for the TCP handshake", () => {
+  testNeeding(["network namespaces"], "ends the wait for a machine that is off", async () => {
+    const lan = await createTestLan();
+    try {
+      // The neighbor entry outlives the machine, so packets vanish without an error.
+      await runIpCommands(lan.laptop, ["neighbor add 192.0.2.77 lladdr 52:54:00:00:00:77 dev eth0"]);
+      const options = { address: { host: "192.0.2.77", port: 7443 }, timeoutMs: 3_600_000, tcpTimeoutMs: 100 };
+      const script = `const { openNodeConnection } = await import(${JSON.stringify(join(import.meta.dir, "connection.ts"))});
+        console.log((await openNodeConnection(${JSON.stringify(options)})).error.message);`;
+      expect(await runProgramOrThrow([...lan.laptop, process.execPath, "-e", script])).toContain("did not respond");
+    } finally {
+      await lan.close();
+    }
+  });
+
+  test("does not end the wait for a daemon that is slow to start TLS", async () => {
+    const tcpTimeoutMs = 2_000;
+    const stop = new AbortController();
+    const slow = createTcpServer(() => void setTimeout(() => stop.abort(), 2 * tcpTimeoutMs));
+    await new Promise<void>((resolve) => slow.listen(0, "127.0.0.1", resolve));
+    const address = { host: "127.0.0.1", port: (slow.address() as AddressInfo).port };
+    const opened = await openNodeConnection({ address, timeoutMs: 3_600_000, tcpTimeoutMs, signal: stop.signal });
+    slow.close();
+    expect(opened).toMatchObject({ error: { code: "interrupted" } });
+  });
 });

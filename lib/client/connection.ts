@@ -25,6 +25,11 @@ export interface NodeConnectOptions {
   readonly fingerprint?: string;
   readonly credentials?: { readonly certificate: string; readonly key: Secret };
   readonly timeoutMs: number;
+  /**
+   * A shorter limit for the TCP handshake alone. The node's kernel completes that even while the daemon is busy. The
+   * limit does not apply to a host name, because resolving it may take longer.
+   */
+  readonly tcpTimeoutMs?: number | undefined;
   readonly signal?: AbortSignal;
 }
 
@@ -84,6 +89,7 @@ export async function openNodeConnection(options: NodeConnectOptions): Promise<R
   });
   const give = (result: Result<NodeConnection, AppError>): void => {
     clearTimeout(timer);
+    clearTimeout(tcpTimer);
     options.signal?.removeEventListener("abort", interrupt);
     socket.off("error", onError);
     if (!result.ok) socket.destroy();
@@ -91,15 +97,16 @@ export async function openNodeConnection(options: NodeConnectOptions): Promise<R
   };
   const onError = (error: Error): void => give({ ok: false, error: describeFailure(error, where) });
   const interrupt = (): void => give(fail("interrupted", "interrupted"));
-  const timer = setTimeout(
-    () =>
-      give(
-        fail("unreachable", `${where} did not respond`, {
-          hint: "check that the node is powered on and that the address is correct",
-        }),
-      ),
-    options.timeoutMs,
-  );
+  const expire = (): void =>
+    give(
+      fail("unreachable", `${where} did not respond`, {
+        hint: "check that the node is powered on and that the address is correct",
+      }),
+    );
+  const timer = setTimeout(expire, options.timeoutMs);
+  const tcpTimeoutMs = isIP(address.host) === 0 ? undefined : options.tcpTimeoutMs;
+  const tcpTimer = tcpTimeoutMs === undefined ? undefined : setTimeout(expire, tcpTimeoutMs);
+  socket.once("connect", () => clearTimeout(tcpTimer));
   options.signal?.addEventListener("abort", interrupt);
   // A late error on an abandoned socket must not crash the program.
   socket.on("error", () => undefined);

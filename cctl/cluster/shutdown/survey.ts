@@ -52,7 +52,9 @@ async function surveyMachine(
     const reason = stripNodeNameFromError(formatNodeNameAndAddress(pinned), health.error).message;
     return ok({ name, state: "unreachable", address, reason });
   }
-  const status = health.ok ? await getWithDeadline(context, address, "/v1/node", STATUS_TIMEOUT_MS) : health;
+  const status = health.ok
+    ? await getWithDeadline(context, address, "/v1/node", { withinMs: STATUS_TIMEOUT_MS })
+    : health;
   if (status.ok) return ok({ name, state: "running", address, node: status.value.json as NodeAnswer });
   return fail(status.error.code, `failed to get the status of ${name}; nothing was shut down`, { cause: status.error });
 }
