@@ -106,8 +106,9 @@ describe("cluster shutdown", () => {
     expect([...cluster.kube.nodes.values()].some((node) => node.unschedulable)).toBe(false);
 
     const again = await cctl(SHUTDOWN);
-    expect(again.out).toStartWith("no machine of cluster shop responds; nothing to shut down\n  skipped c1:");
-    expect(again.status).toBe(0);
+    expect(again.out).toStartWith("no machine of cluster shop responds; nothing was shut down\n  skipped c1:");
+    expect(again.err).toContain("the shutdown request could not be sent to c1, c2, c3, w1, w2\n");
+    expect([again.status, (await cctl(`${SHUTDOWN} --dry-run`)).status]).toEqual([3, 0]);
   });
 
   test("changes nothing in a dry run, after a no, or without a terminal", async () => {
@@ -117,14 +118,14 @@ describe("cluster shutdown", () => {
     expect([results.map(({ status }) => status), poweredOff]).toEqual([[0, 1, 1], []]);
   });
 
-  test("skips a machine that does not respond, and warns about members that may keep running", async () => {
+  test("shuts down the others but fails if a machine does not respond, and warns about members that may keep running", async () => {
     writeClusterFile({ names: ["c1", "c2", "c3", "w1"] });
     await switchOff("w1");
     const result = await cctl(`${SHUTDOWN} --yes -o json`);
     expect(outcomesOf(result)).toEqual(["c1 stopped", "c2 stopped", "c3 stopped", "w1 unreachable"]);
     expect(result.err).toContain("w2 is a member of the cluster, but the file does not list it");
     expect(result.err).toContain("w1 does not respond, but Kubernetes reports it as Ready");
-    expect([result.status, poweredOff]).toEqual([0, ["c3", "c1", "c2"]]);
+    expect([result.status, poweredOff]).toEqual([3, ["c3", "c1", "c2"]]);
   });
 
   test("finishes when Kubernetes no longer responds", async () => {
@@ -132,7 +133,7 @@ describe("cluster shutdown", () => {
     nodes.c2.machine.programs.set("k0s", () => ({ exitCode: 1, stderr: "etcdserver: no leader" }));
     const result = await cctl(`${SHUTDOWN} --yes`);
     expect(result.err).toContain("no controller reported the cluster's state");
-    expect([result.status, poweredOff]).toEqual([0, ["c2"]]);
+    expect([result.status, poweredOff]).toEqual([3, ["c2"]]);
   });
 
   test("refuses while an operation runs", async () => {

@@ -2,7 +2,7 @@
  * Implements `cctl cluster shutdown`. It neither cordons nor drains: pods have nowhere to move to, an eviction hangs once
  * etcd has lost its quorum, and the cluster must come back when the machines are powered on.
  */
-import { type AppError, appError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
+import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
 import { createConcurrencyLimiter } from "../../../lib/wait/concurrency.ts";
@@ -81,10 +81,15 @@ async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments)
     });
   }
   if (run.outcomes.size > 0) run.print(POWER_OFF_CAVEAT);
-  if (isDryRun || notEnrolled.length === 0) return ok(cctlExitCodes.done);
-  return err(
-    appError("not-enrolled", "not every machine was shut down", { cause: notEnrolledError(notEnrolled, path) }),
-  );
+  if (isDryRun) return ok(cctlExitCodes.done);
+  if (notEnrolled.length > 0)
+    return fail("not-enrolled", "not every machine was shut down", { cause: notEnrolledError(notEnrolled, path) });
+  // From here a machine that is off looks like one behind a broken network, and a script may cut the power next.
+  const unreachable = machines.flatMap(({ name, state }) => (state === "unreachable" ? name : []));
+  if (unreachable.length === 0) return ok(cctlExitCodes.done);
+  return fail("unreachable", `the shutdown request could not be sent to ${unreachable.join(", ")}`, {
+    hint: "a machine that does not respond is either off already or cut off from this computer; check before you cut the power",
+  });
 }
 
 function createShutdownRun(context: CctlContext): ShutdownRun {

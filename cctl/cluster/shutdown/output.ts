@@ -30,7 +30,7 @@ export function formatShutdownPlan(clusterName: string, { machines, plan }: Shut
     return `  skipped ${machine.name}: ${SHUTDOWN_OUTCOME_LABELS[machine.state]}${reason}`;
   });
   if (plan.steps.length === 0)
-    return [`no machine of cluster ${clusterName} responds; nothing to shut down`, ...skipped];
+    return [`no machine of cluster ${clusterName} responds; nothing was shut down`, ...skipped];
   return [
     `plan to shut down cluster ${clusterName}`,
     ...plan.steps.map((step, at) => `  ${at + 1}. ${step.map(describe).join(", ")}`),
