@@ -2,6 +2,8 @@
  * API types for joining the cluster, cordoning and draining nodes, and managing volume keys. Import them through
  * wire.ts.
  */
+
+/** The result of removing unfinished joins from etcd. */
 export interface FreeMemberAnswer {
   /**
    * The addresses of controllers that never finished joining and have now been removed from etcd. Usually there is one;
@@ -75,4 +77,29 @@ export interface RemoveAddonAnswer {
   /** An opaque token. Send it with the next request to execute exactly this plan. */
   readonly confirmation: string;
   readonly operation?: string;
+}
+
+/** Describes what was removed from the cluster for a node. */
+export interface RemoveNodeAnswer {
+  /** True if the node was a member of etcd. */
+  readonly isMember: boolean;
+  readonly hasNode: boolean;
+  /** The etcd members that remain. */
+  readonly controllers: readonly string[];
+}
+
+export interface AnnounceAnswer {
+  /**
+   * Whether the virtual IP was announced on the network. False if the node does not hold it or it is an IPv6 address.
+   */
+  readonly announced: boolean;
+}
+
+export interface ControlPlaneAnswer {
+  /** The names of the etcd members. They are hostnames unless `k0s.patch` sets other names. */
+  readonly members: readonly string[];
+  /** The member name of this node. */
+  readonly self?: string;
+  /** The hostname of the k0s leader, whose add-ons and manifests are in effect. Absent while no leader is elected. */
+  readonly leader?: string;
 }

@@ -1,4 +1,4 @@
-/** API types for preparing a node's first boot. Import them through wire.ts. */
+/** API types for claiming a node, installing it and preparing its first boot. Import them through wire.ts. */
 import type { Finding } from "../lib/core/finding.ts";
 import type { DeviceRef } from "../config/document.ts";
 
@@ -73,4 +73,41 @@ export interface OverlayKeyAnswer {
 export interface HaPasswordAnswer {
   /** The VRRP password that all controllers of the cluster share. */
   readonly password: string;
+}
+
+export interface EnrollBody {
+  readonly code?: string;
+  readonly operatorCA: string;
+  readonly document?: string;
+  readonly acknowledge?: boolean;
+  /** Allows erasing, this one time, data that this node created itself on disks that the document marks with `wipe`. */
+  readonly wipeOwn?: boolean;
+  /** Secret values by name. For example, `vrrp` is written to `/etc/corium/secrets/vrrp`. */
+  readonly secrets?: Readonly<Record<string, string>>;
+}
+
+export interface EnrollAnswer {
+  readonly enrolled: true;
+  /** The fingerprint of the operator CA that the node now trusts. */
+  readonly operatorCA: string;
+  readonly operation?: string;
+  /** Present if the machine is live and the document has no `install`, so that nothing will be installed. */
+  readonly firstBoot?: FirstBootPlan;
+}
+
+export interface InstallOffersAnswer {
+  readonly disks: readonly InstallOffer[];
+  readonly canMirror: boolean;
+}
+
+export interface InstallBody {
+  readonly disk: DeviceRef;
+  readonly mirror?: DeviceRef;
+  readonly wipe?: boolean;
+  readonly wipeOwn?: boolean;
+}
+
+export interface InstallAnswer {
+  readonly installing: true;
+  readonly warnings: readonly Finding[];
 }

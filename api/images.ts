@@ -1,5 +1,6 @@
 /** API types for container image bundles. */
 
+/** A bundle of container images on the node. */
 export interface ImageBundleAnswer {
   readonly name: string;
   /** The hash of the file as it was supplied, before any decompression. */

@@ -1,16 +1,15 @@
 /**
- * This file is one catalogue of the REST API's request and response types, which the server and cctl share. Times are
- * ISO 8601 in UTC.
+ * Gathers the REST API's request and response types, which the server and cctl share, and defines those of errors and of
+ * single actions on a node. Times are ISO 8601 in UTC.
  */
 import type { Disk } from "../lib/core/disk.ts";
 import type { Finding } from "../lib/core/finding.ts";
-import type { DeviceRef, Role } from "../config/document.ts";
-import type { FieldClass } from "../config/schema/meta.ts";
-import type { AuditRecord, EventRecord, Operation } from "../state/model.ts";
-import type { FirstBootPlan, InstallOffer } from "./first-boot.ts";
+import type { ConfigReason, Refusal } from "./config.ts";
 
+export type * from "./activity.ts";
 export type * from "./arrays.ts";
 export type * from "./cluster.ts";
+export type * from "./config.ts";
 export type * from "./first-boot.ts";
 export type * from "./node.ts";
 
@@ -33,72 +32,10 @@ export interface ErrorBody {
   readonly operation?: string;
 }
 
-export type { FieldClass };
-
-export interface FieldChange {
-  readonly path: string;
-  readonly class: FieldClass;
-  /** The previous value, absent if the field was not set (likewise `new`). Secrets are shown as fingerprints. */
-  readonly old?: unknown;
-  readonly new?: unknown;
-  /** Explains how to make a refused change without resetting the node, if that is possible. */
-  readonly hint?: string;
-}
-
-export interface Removal {
-  /** The path of the removed entry, such as `addons[metallb]` or `manifests[site]`. */
-  readonly path: string;
-  readonly name: string;
-  /** Explains how to remove the entry properly. */
-  readonly hint: string;
-}
-
-export interface Refusal {
-  readonly fields: readonly FieldChange[];
-  readonly removed: readonly Removal[];
-}
-
-export interface EnrollBody {
-  readonly code?: string;
-  readonly operatorCA: string;
-  readonly document?: string;
-  readonly acknowledge?: boolean;
-  /** Allows erasing, this one time, data that this node created itself on disks that the document marks with `wipe`. */
-  readonly wipeOwn?: boolean;
-  /** Secret values by name. For example, `vrrp` is written to `/etc/corium/secrets/vrrp`. */
-  readonly secrets?: Readonly<Record<string, string>>;
-}
-
-export interface EnrollAnswer {
-  readonly enrolled: true;
-  /** The fingerprint of the operator CA that the node now trusts. */
-  readonly operatorCA: string;
-  readonly operation?: string;
-  /** Present if the machine is live and the document has no `install`, so that nothing will be installed. */
-  readonly firstBoot?: FirstBootPlan;
-}
-
 export interface DiskAnswer extends Disk {
   readonly usable: boolean;
   /** Explains why the disk is or is not usable. */
   readonly reason: string;
-}
-
-export interface InstallOffersAnswer {
-  readonly disks: readonly InstallOffer[];
-  readonly canMirror: boolean;
-}
-
-export interface InstallBody {
-  readonly disk: DeviceRef;
-  readonly mirror?: DeviceRef;
-  readonly wipe?: boolean;
-  readonly wipeOwn?: boolean;
-}
-
-export interface InstallAnswer {
-  readonly installing: true;
-  readonly warnings: readonly Finding[];
 }
 
 export interface ReplaceAnswer {
@@ -130,216 +67,11 @@ export interface ResetAnswer {
   readonly operation?: string;
 }
 
-export interface ConfigAnswer {
-  readonly document: string;
-  readonly sha256: string;
-  readonly at: string;
-  /**
-   * The value to send in If-Match; it is the same for every role. For If-None-Match, use the ETag response header
-   * instead.
-   */
-  readonly etag: string;
-}
-
-/** The document that was applied before the current one. */
-export interface PreviousAnswer {
-  readonly document: string;
-  readonly sha256: string;
-  readonly at: string;
-  /** A description of who submitted the document. */
-  readonly by: string;
-}
-
-/**
- * What is needed for a change to take effect. Changes of class `install-time-only` or `unsupported` cannot be applied;
- * they need a reset or a dedicated command.
- */
-export type EffectClass = "reboot-free" | "restarts-k0s" | "needs-reboot" | "install-time-only" | "unsupported";
-
-export type PendingCode =
-  | "document-edited"
-  | "secret-changed"
-  | "renderer-changed"
-  | "address-changed"
-  | "k0s-version"
-  | "handover"
-  /** A change has been applied but not confirmed, and may still be rolled back. */
-  | "awaiting-confirmation";
-
-export type DriftCode =
-  "file-changed" | "file-missing" | "unit-changed" | "array-changed" | "mount-changed" | "link-changed" | "hostname";
-
-/** One reason why the node's configuration state is pending or drifted. */
-export interface ConfigReason {
-  readonly code: PendingCode | DriftCode;
-  readonly message: string;
-  /** The affected file, unit, mount point, RAID array or network link. */
-  readonly path?: string;
-  /** What is needed for the pending change to take effect. */
-  readonly class?: EffectClass;
-  /** A unified diff from the file's recorded contents to its current contents, with secrets redacted. */
-  readonly diff?: string;
-}
-
-export interface ConfigStatusAnswer {
-  /**
-   * `pending`: the desired configuration differs from the one last applied. `drifted`: nothing is pending, but the node
-   * no longer matches the applied configuration.
-   */
-  readonly state: "unconfigured" | "in-sync" | "pending" | "drifted";
-  readonly reasons: readonly ConfigReason[];
-  readonly etag?: string;
-}
-
-export interface AdoptBaselineBody {
-  /** The document that was last applied to the node. */
-  readonly document: string;
-}
-
-export interface AdoptAnswer {
-  readonly status: "planned" | "adopted";
-  readonly warnings: readonly Finding[];
-  readonly operation?: string;
-}
-
-/** The request body for applying a configuration. Set exactly one of `document` and `blocks`. */
-export interface ApplyBody {
-  readonly document?: string;
-  /**
-   * YAML with only the blocks `addons`, `manifests`, `k0s`, `upgrades` and `backup`, to merge into the node's current
-   * document. Omitting `addons`, `manifests` or `k0s` removes that block; omitting `upgrades` or `backup` keeps it.
-   */
-  readonly blocks?: string;
-  /**
-   * Set when applying the change to all controllers together. The files are written now, and k0s restarts when the
-   * operation is confirmed.
-   */
-  readonly coordinated?: boolean;
-  /**
-   * Set when applying a shared change to one node after another. A controller then reports the other controllers and
-   * waits for them.
-   */
-  readonly inTurn?: boolean;
-  /**
-   * New secret values, keyed by field path without the `From` suffix, such as `ha.authPass` or
-   * `wireguard[wg0].privateKey`. A secret that is read from a file under `/etc/corium/secrets` is written with the
-   * change and rolled back with it. Any other source, or the document itself, must already hold the new value. `null`
-   * regenerates a key that uses `generateKey`.
-   */
-  readonly rotate?: Readonly<Record<string, string | null>>;
-  /**
-   * Changes the node's cluster address as part of this apply. The new address is `address`, or by default the one that
-   * a first boot with this document would choose. Requires `confirmWithin`.
-   */
-  readonly move?: { readonly address?: string };
-  /**
-   * A duration such as `30s` or `2m`. The node rolls the change back unless the operation is confirmed within this time
-   * after it is applied.
-   */
-  readonly confirmWithin?: string;
-  /** Acknowledges that `k0s.patch` overrides settings that Corium manages. */
-  readonly acknowledge?: boolean;
-  /**
-   * Secret values by name. For example, `vrrp` is written to `/etc/corium/secrets/vrrp`. If only secrets are sent, the
-   * document is unchanged and bootstrap continues with them.
-   */
-  readonly secrets?: Readonly<Record<string, string>>;
-}
-
-export interface ApplyAnswer {
-  /**
-   * `applied`: the node is not bootstrapped yet and will use this document. `written`: the files are written and take
-   * effect on confirmation (see `coordinated`). `awaiting-confirmation`: the change is live and rolls back unless
-   * confirmed (see `confirmWithin`).
-   */
-  readonly status: "applied" | "reconciled" | "unchanged" | "planned" | "written" | "awaiting-confirmation";
-  readonly role?: Role;
-  readonly fields: readonly FieldChange[];
-  /** The systemd units that the change restarts or has restarted. */
-  readonly restarted: readonly string[];
-  /** Unified diffs of the generated files, with secrets redacted. */
-  readonly files: readonly { readonly path: string; readonly diff: string }[];
-  /** Human-readable descriptions of the change's noticeable effects. */
-  readonly consequences: readonly string[];
-  readonly warnings: readonly Finding[];
-  readonly etag?: string;
-  readonly operation?: string;
-  /**
-   * The control plane's members, for `coordinated` and `inTurn` requests. Present only on a controller whose k0s can
-   * report them.
-   */
-  readonly controlPlane?: ControlPlaneAnswer;
-  /** For `inTurn` requests, the address under which the other controllers list this one in `ha.unicastPeers`. */
-  readonly unicastSourceIp?: string;
-  /** For `move` requests, the node's old and new cluster addresses. */
-  readonly move?: { readonly from?: string; readonly to: string };
-  /** The names of the secrets that the node stored with this request. */
-  readonly secrets?: readonly string[];
-  /** In a dry run, the names of the secrets that the document reads from files that do not exist on the node. */
-  readonly missingSecrets?: readonly string[];
-  /**
-   * In a dry run before bootstrap, what the installation and the first boot would do on this machine. Also present
-   * when a live system accepts a document without `install`.
-   */
-  readonly firstBoot?: FirstBootPlan;
-}
-
-/** Describes what was removed from the cluster for a node. */
-export interface RemoveNodeAnswer {
-  /** True if the node was a member of etcd. */
-  readonly isMember: boolean;
-  readonly hasNode: boolean;
-  /** The etcd members that remain. */
-  readonly controllers: readonly string[];
-}
-
-export interface AnnounceAnswer {
-  /**
-   * Whether the virtual IP was announced on the network. False if the node does not hold it or it is an IPv6 address.
-   */
-  readonly announced: boolean;
-}
-
-export interface HandoverAnswer {
-  /** The state of the handover. `unchanged` means that the stack had already been handed over. */
-  readonly status: "planned" | "handing-over" | "unchanged";
-  readonly stack: string;
-  /** The directory where the stack's manifest files are kept after the handover. */
-  readonly keptAt: string;
-  /** The systemd units that the handover restarts. */
-  readonly restarts: readonly string[];
-  readonly steps: readonly { readonly id: string; readonly title: string }[];
-  readonly operation?: string;
-  /** The control plane's members. Present if the cluster may have other controllers. */
-  readonly controlPlane?: ControlPlaneAnswer;
-}
-
-export interface CaNonceAnswer {
-  /** Sign this nonce with a key of the new CA, and send the signature as the proof in `POST /v1/ca/rotate`. */
-  readonly nonce: string;
-}
-
-export interface CancelAnswer {
-  /** The ID of the cancelled operation. The files that it changed have been restored. */
-  readonly cancelled: string;
-}
-
-/** The outcome of an apply that was waiting for confirmation: it either continued or was rolled back. */
-export type ResumeAnswer = ApplyAnswer | CancelAnswer;
 export type RetryAnswer = { readonly retried: string };
 
 /** The response to a reboot request. `operation` succeeds at the next boot, and is absent if a bootstrap is waiting. */
 export type RebootAnswer = { readonly rebooting: true; readonly operation?: string };
 export type ShutdownAnswer = { readonly shuttingDown: true; readonly operation?: string };
-
-export interface ControlPlaneAnswer {
-  /** The names of the etcd members. They are hostnames unless `k0s.patch` sets other names. */
-  readonly members: readonly string[];
-  /** The member name of this node. */
-  readonly self?: string;
-  /** The hostname of the k0s leader, whose add-ons and manifests are in effect. Absent while no leader is elected. */
-  readonly leader?: string;
-}
 
 export interface ServiceAnswer {
   readonly unit: string;
@@ -349,54 +81,13 @@ export interface ServiceAnswer {
   readonly isRestartable: boolean;
 }
 
-export interface LogLine {
-  readonly at: string;
-  /**
-   * The systemd unit that logged the line. For the kernel it is `kernel`, and for a process outside any unit it is the
-   * program name.
-   */
-  readonly unit: string;
-  readonly message: string;
-  /**
-   * The level stated in the message text, or else the journal priority. Absent on nodes that run the first Corium
-   * release.
-   */
-  readonly level?: "debug" | "info" | "warning" | "error";
-  /** Pass this cursor as `after` to get the lines that follow. Absent on nodes that run the first Corium release. */
-  readonly cursor?: string;
-}
-
-/**
- * A control line that appears only in streams requested with `heartbeat=true`; such a stream always begins with one.
- * `end` means that everything requested has been sent. A stream that stops without `end` was interrupted.
- */
-export interface StreamMark {
-  readonly mark: "heartbeat" | "end";
-  /** The position up to which the node has read, even if it found nothing to send. */
-  readonly after?: string;
-}
-
 /**
  * The node's clock. `synchronized` is true if an NTP server keeps it in sync. `latest` is a previously confirmed time,
  * present if it is later than `now`.
  */
 export type TimeAnswer = { readonly now: string; readonly synchronized: boolean; readonly latest?: string };
-/** An operation, with its confirmation deadline if it has one. */
-export interface OperationAnswer extends Operation {
-  /**
-   * Present while a change awaits confirmation. Gives the time left until rollback, and whether the confirmation must
-   * come from a client of the new CA.
-   */
-  readonly confirmation?: { readonly leftMs: number; readonly needsNewCa: boolean };
-}
-
-/** A page of operations. If `next` is present, pass it as `after` to get older ones. */
-export type OperationsAnswer = { readonly operations: readonly Operation[]; readonly next?: string };
 export type DisksAnswer = { readonly disks: readonly DiskAnswer[] };
 export type ServicesAnswer = { readonly services: readonly ServiceAnswer[] };
-export type EventsLine = EventRecord;
-export type AuditLine = AuditRecord;
-
 /**
  * The result of testing the node's pull credentials against a container registry. `unknown` means that the test was
  * inconclusive.

@@ -1,0 +1,212 @@
+/** API types for reading, applying and confirming a node's configuration. Import them through wire.ts. */
+import type { Role } from "../config/document.ts";
+import type { FieldClass } from "../config/schema/meta.ts";
+import type { Finding } from "../lib/core/finding.ts";
+import type { ControlPlaneAnswer } from "./cluster.ts";
+import type { FirstBootPlan } from "./first-boot.ts";
+
+export type { FieldClass };
+
+export interface FieldChange {
+  readonly path: string;
+  readonly class: FieldClass;
+  /** The previous value, absent if the field was not set (likewise `new`). Secrets are shown as fingerprints. */
+  readonly old?: unknown;
+  readonly new?: unknown;
+  /** Explains how to make a refused change without resetting the node, if that is possible. */
+  readonly hint?: string;
+}
+
+export interface Removal {
+  /** The path of the removed entry, such as `addons[metallb]` or `manifests[site]`. */
+  readonly path: string;
+  readonly name: string;
+  /** Explains how to remove the entry properly. */
+  readonly hint: string;
+}
+
+export interface Refusal {
+  readonly fields: readonly FieldChange[];
+  readonly removed: readonly Removal[];
+}
+
+export interface ConfigAnswer {
+  readonly document: string;
+  readonly sha256: string;
+  readonly at: string;
+  /**
+   * The value to send in If-Match; it is the same for every role. For If-None-Match, use the ETag response header
+   * instead.
+   */
+  readonly etag: string;
+}
+
+/** The document that was applied before the current one. */
+export interface PreviousAnswer {
+  readonly document: string;
+  readonly sha256: string;
+  readonly at: string;
+  /** A description of who submitted the document. */
+  readonly by: string;
+}
+
+/**
+ * What is needed for a change to take effect. Changes of class `install-time-only` or `unsupported` cannot be applied;
+ * they need a reset or a dedicated command.
+ */
+export type EffectClass = "reboot-free" | "restarts-k0s" | "needs-reboot" | "install-time-only" | "unsupported";
+
+export type PendingCode =
+  | "document-edited"
+  | "secret-changed"
+  | "renderer-changed"
+  | "address-changed"
+  | "k0s-version"
+  | "handover"
+  /** A change has been applied but not confirmed, and may still be rolled back. */
+  | "awaiting-confirmation";
+
+export type DriftCode =
+  "file-changed" | "file-missing" | "unit-changed" | "array-changed" | "mount-changed" | "link-changed" | "hostname";
+
+/** One reason why the node's configuration state is pending or drifted. */
+export interface ConfigReason {
+  readonly code: PendingCode | DriftCode;
+  readonly message: string;
+  /** The affected file, unit, mount point, RAID array or network link. */
+  readonly path?: string;
+  /** What is needed for the pending change to take effect. */
+  readonly class?: EffectClass;
+  /** A unified diff from the file's recorded contents to its current contents, with secrets redacted. */
+  readonly diff?: string;
+}
+
+export interface ConfigStatusAnswer {
+  /**
+   * `pending`: the desired configuration differs from the one last applied. `drifted`: nothing is pending, but the node
+   * no longer matches the applied configuration.
+   */
+  readonly state: "unconfigured" | "in-sync" | "pending" | "drifted";
+  readonly reasons: readonly ConfigReason[];
+  readonly etag?: string;
+}
+
+export interface AdoptBaselineBody {
+  /** The document that was last applied to the node. */
+  readonly document: string;
+}
+
+export interface AdoptAnswer {
+  readonly status: "planned" | "adopted";
+  readonly warnings: readonly Finding[];
+  readonly operation?: string;
+}
+
+/** The request body for applying a configuration. Set exactly one of `document` and `blocks`. */
+export interface ApplyBody {
+  readonly document?: string;
+  /**
+   * YAML with only the blocks `addons`, `manifests`, `k0s`, `upgrades` and `backup`, to merge into the node's current
+   * document. Omitting `addons`, `manifests` or `k0s` removes that block; omitting `upgrades` or `backup` keeps it.
+   */
+  readonly blocks?: string;
+  /**
+   * Set when applying the change to all controllers together. The files are written now, and k0s restarts when the
+   * operation is confirmed.
+   */
+  readonly coordinated?: boolean;
+  /**
+   * Set when applying a shared change to one node after another. A controller then reports the other controllers and
+   * waits for them.
+   */
+  readonly inTurn?: boolean;
+  /**
+   * New secret values, keyed by field path without the `From` suffix, such as `ha.authPass` or
+   * `wireguard[wg0].privateKey`. A secret that is read from a file under `/etc/corium/secrets` is written with the
+   * change and rolled back with it. Any other source, or the document itself, must already hold the new value. `null`
+   * regenerates a key that uses `generateKey`.
+   */
+  readonly rotate?: Readonly<Record<string, string | null>>;
+  /**
+   * Changes the node's cluster address as part of this apply. The new address is `address`, or by default the one that
+   * a first boot with this document would choose. Requires `confirmWithin`.
+   */
+  readonly move?: { readonly address?: string };
+  /**
+   * A duration such as `30s` or `2m`. The node rolls the change back unless the operation is confirmed within this time
+   * after it is applied.
+   */
+  readonly confirmWithin?: string;
+  /** Acknowledges that `k0s.patch` overrides settings that Corium manages. */
+  readonly acknowledge?: boolean;
+  /**
+   * Secret values by name. For example, `vrrp` is written to `/etc/corium/secrets/vrrp`. If only secrets are sent, the
+   * document is unchanged and bootstrap continues with them.
+   */
+  readonly secrets?: Readonly<Record<string, string>>;
+}
+
+export interface ApplyAnswer {
+  /**
+   * `applied`: the node is not bootstrapped yet and will use this document. `written`: the files are written and take
+   * effect on confirmation (see `coordinated`). `awaiting-confirmation`: the change is live and rolls back unless
+   * confirmed (see `confirmWithin`).
+   */
+  readonly status: "applied" | "reconciled" | "unchanged" | "planned" | "written" | "awaiting-confirmation";
+  readonly role?: Role;
+  readonly fields: readonly FieldChange[];
+  /** The systemd units that the change restarts or has restarted. */
+  readonly restarted: readonly string[];
+  /** Unified diffs of the generated files, with secrets redacted. */
+  readonly files: readonly { readonly path: string; readonly diff: string }[];
+  /** Human-readable descriptions of the change's noticeable effects. */
+  readonly consequences: readonly string[];
+  readonly warnings: readonly Finding[];
+  readonly etag?: string;
+  readonly operation?: string;
+  /**
+   * The control plane's members, for `coordinated` and `inTurn` requests. Present only on a controller whose k0s can
+   * report them.
+   */
+  readonly controlPlane?: ControlPlaneAnswer;
+  /** For `inTurn` requests, the address under which the other controllers list this one in `ha.unicastPeers`. */
+  readonly unicastSourceIp?: string;
+  /** For `move` requests, the node's old and new cluster addresses. */
+  readonly move?: { readonly from?: string; readonly to: string };
+  /** The names of the secrets that the node stored with this request. */
+  readonly secrets?: readonly string[];
+  /** In a dry run, the names of the secrets that the document reads from files that do not exist on the node. */
+  readonly missingSecrets?: readonly string[];
+  /**
+   * In a dry run before bootstrap, what the installation and the first boot would do on this machine. Also present
+   * when a live system accepts a document without `install`.
+   */
+  readonly firstBoot?: FirstBootPlan;
+}
+
+export interface HandoverAnswer {
+  /** The state of the handover. `unchanged` means that the stack had already been handed over. */
+  readonly status: "planned" | "handing-over" | "unchanged";
+  readonly stack: string;
+  /** The directory where the stack's manifest files are kept after the handover. */
+  readonly keptAt: string;
+  /** The systemd units that the handover restarts. */
+  readonly restarts: readonly string[];
+  readonly steps: readonly { readonly id: string; readonly title: string }[];
+  readonly operation?: string;
+  /** The control plane's members. Present if the cluster may have other controllers. */
+  readonly controlPlane?: ControlPlaneAnswer;
+}
+
+export interface CaNonceAnswer {
+  /** Sign this nonce with a key of the new CA, and send the signature as the proof in `POST /v1/ca/rotate`. */
+  readonly nonce: string;
+}
+
+export interface CancelAnswer {
+  /** The ID of the cancelled operation. The files that it changed have been restored. */
+  readonly cancelled: string;
+}
+
+/** The outcome of an apply that was waiting for confirmation: it either continued or was rolled back. */
+export type ResumeAnswer = ApplyAnswer | CancelAnswer;
