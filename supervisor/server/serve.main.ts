@@ -1,31 +1,17 @@
-/** The entry point of `corium serve`, the API daemon. This is the only file that knows all of the daemon's parts. */
+/** The entry point of `corium serve`, the API daemon. It recovers interrupted work, starts the daemon and stops it. */
 import { parseDocument } from "../../config/load.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
-import { redactRawDocument } from "../../config/redact.ts";
-import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
-import { fingerprintSecret } from "../../apply/fingerprint.ts";
-import { handleApplyRequest } from "../../apply/service/serve.ts";
-import { confirmOnNewCaConnection, pendingOperatorCaOf, confirmOrCancelApply } from "../../apply/waiting.ts";
-import { adoptBaseline } from "../../apply/adopt.ts";
-import type { ApplyDependencies } from "../../apply/service/model.ts";
+import { pendingOperatorCaOf } from "../../apply/waiting.ts";
 import { recordChangedK0sVersion } from "../../apply/rerender/follow-k0s.ts";
 import { rerenderIfNeeded } from "../../apply/rerender/rerender.ts";
-import { readDiskInventory } from "../../disks/read-inventory.ts";
-import { checkDiskUsability } from "../../disks/select.ts";
-import { createHardwareReader } from "../../lib/host/hardware.ts";
 import { withGcForLargeText, withGcAfterLargeOutput } from "../../lib/host/heap.ts";
-import { createUpgradeService } from "../upgrade/service.ts";
 import { createSystemdNotify } from "../../lib/host/notify.ts";
 import { createRealHost } from "../../lib/host/real.ts";
-import { openS3Bucket } from "../../lib/host/s3.ts";
-import { watchPaths } from "../../lib/host/watch.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
-import { createLastValueCache } from "../../lib/core/memoize.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { ok } from "../../lib/core/result.ts";
 import { version } from "../../lib/core/version.ts";
 import { loadX509 } from "../../lib/pki/x509.ts";
 import { runUntilStopped, withStoppableWaits } from "../../lib/wait/stoppable-host.ts";
@@ -37,48 +23,36 @@ import { finishInterruptedOperations, withOperationEndListener } from "../../sta
 import { removeStaleBackupStaging } from "../backup/staging-cleanup.ts";
 import { readDiskMoveMarker } from "../node/machine-change.ts";
 import { postponeInterruptedChangeRecovery, recoverInterruptedChanges } from "../operations/startup-recovery.ts";
-import { createBootstrapControl } from "../node/bootstrap-control.ts";
-import { createStatusCollectors } from "../status/collectors.ts";
-import { createInstallPreflight } from "../first-boot/installer.ts";
-import { createFirstBootPlanner } from "../first-boot/preview.ts";
-import { createDiskIdentityReader } from "../node/disk-identities.ts";
 import { tryReadBootFacts, readHostnameAndOsInfo } from "../node/machine.ts";
 import { claimByBootMedia } from "../node/media-claim.ts";
 import { warnAboutOtherInstallations } from "../node/other-systems.ts";
 import { findNodeDocument, readApiAccessSettings } from "../node/own-document.ts";
 import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
 import { isResetInProgress } from "../node/reset-files.ts";
-import { createResetService } from "../operations/reset-service.ts";
-import { createRestoreUploadReceiver, removeOrphanedRestoreUploads } from "../restore/upload.ts";
+import { removeOrphanedRestoreUploads } from "../restore/upload.ts";
 import { loadOrCreateServerIdentity } from "../node/server-identity.ts";
-import { createNodeStatusService } from "../status/status.ts";
-import type { ConfigStatus } from "../status/config-status.ts";
 import { withTimeoutFallback } from "../node/deadline.ts";
 import { createWriteBufferedState } from "../node/buffered-state.ts";
 import { removeStaleTemporaryFiles } from "../node/temporary-files.ts";
-import { createDaemonWatches } from "../watches/all.ts";
 import { UPGRADE_LOCK_GRANT_TIMER_UNIT } from "../upgrade/auto/grant-watch.ts";
-import { createEncryptedVolumeService, warnAboutMissingRecoveryKeys } from "../node/volumes.ts";
+import { warnAboutMissingRecoveryKeys } from "../node/volumes.ts";
 import { createApi } from "./app.ts";
 import { flushRefusalCountsUntil } from "./audit.ts";
 import { createAuthenticator } from "./caller.ts";
-import { createCaChallengeService } from "./ca-challenge.ts";
 import { createConnectionRegistry } from "./connections.ts";
 import type { ClaimCodeVerifier } from "./enrollment.ts";
 import { startListeners } from "./start-listeners.ts";
 import { loadOrCreateClaimCode } from "./enrollment.ts";
 import { findForbiddenEnvVariables, parseServeOptions, type ServeOptions } from "./serve-options.ts";
 import { watchDocumentApiSettings } from "./own-document-watch.ts";
-import type { ApiServices } from "./services.ts";
-import { stringify } from "yaml";
 import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
+import { createDaemonServices } from "./services.main.ts";
 
 const EXIT_USAGE = 2;
 /** The unit has RestartPreventExitStatus=78, so systemd does not restart a daemon that the document has disabled. */
 export const EXIT_API_DISABLED = 78;
 /** The first lookup of the node's document, which may be behind a URL, delays the start by at most this long. */
 const DOCUMENT_LOOKUP_TIMEOUT_MS = 3_000;
-const RESPONSE_GRACE_MS = 1_000;
 export const WATCHDOG_INTERVAL_MS = 5_000;
 
 export const serveCommand: CliCommandHandler = async (argv, io) => {
@@ -194,117 +168,22 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     return 1;
   }
 
-  const bootstrap = createBootstrapControl(host, paths);
-  const inventoryOf = () => readDiskInventory(host, boot ?? { mode: "disk" });
-  const volumes = createEncryptedVolumeService(host, state);
-  const identities = createDiskIdentityReader(host);
-  const watches = createDaemonWatches({
-    ...gate,
-    emit,
-    inventory: inventoryOf,
-    identities,
-    ...(boot?.isMirrored === true ? { mirrored: boot.installation ?? "" } : {}),
-    config: {
-      watchPaths: (watched, wake) =>
-        watchPaths(watched, () => {
-          status.invalidate();
-          wake();
-        }),
-      read: (): Promise<ConfigStatus> => status.config(),
-      ...(isKeptEtc ? { keptConfig: `${paths.keptEtc}/corium/config.yaml` } : {}),
-    },
-  });
-  const backups = { host, state, paths, version, openBucket: openS3Bucket };
-  const upgrades =
-    options.isNode && boot?.mode === "disk" ? createUpgradeService({ ...gate, boot, backups }) : undefined;
-  const status = createNodeStatusService({
-    upgrades,
-    host,
-    paths,
-    state,
-    version,
-    bootstrap,
+  const { services, watches, volumes, inventoryOf } = createDaemonServices({
+    gate,
+    isNode: options.isNode,
+    isKeptEtc,
+    boot,
     diskMove,
-    lost: watches.membership.lost,
-    addons: watches.addons.addons,
-    etcd: watches.etcd.health,
-    healthProblems: watches.healthProblems,
-    collectors: createStatusCollectors(host, state, {
-      hardware: createHardwareReader(),
-      volumes,
-      identities,
-      peers: watches.overlays.memory,
-      vip: watches.vip.memory,
-      ...booted,
-    }),
-    ...booted,
-    ...(stateProblem === undefined ? {} : { stateProblem }),
+    stateProblem,
+    enrollment,
+    connections,
+    findOwn,
+    emit,
+    onAdopted: isAdoptable ? () => adopted.abort() : undefined,
   });
   wakeWatches = () => {
-    status.invalidate();
+    services.status.invalidate();
     watches.wake();
-  };
-  const redacted = createLastValueCache<string>();
-  const services: ApiServices = {
-    host,
-    paths,
-    version,
-    state,
-    bootstrap,
-    ...(stateProblem === undefined ? {} : { stateProblem }),
-    ...(enrollment === undefined ? {} : { enrollment }),
-    config: {
-      parse: (text, nowMs = host.clock.nowMs()) => parse(text, nowMs),
-      findOwn,
-      redact(text) {
-        const key = ensureFingerprintKey(state.meta, host.random);
-        return redacted(`${key} ${text}`, () => withGcForLargeText(text, () => redactForReaders(text, key)));
-      },
-    },
-    status: {
-      ...status,
-      async disks() {
-        const inventory = await inventoryOf();
-        if (!inventory.ok) return inventory;
-        return ok(inventory.value.disks.map((disk) => ({ ...disk, ...checkDiskUsability(disk, inventory.value) })));
-      },
-    },
-    apply: {
-      apply: (request) => handleApplyRequest(gate, request),
-      greet: (connection) => confirmOnNewCaConnection(gate, connection),
-      resume: (operation, decision) => confirmOrCancelApply(gate, operation, decision),
-    },
-    ...(boot?.mode === "live" && options.isNode
-      ? { install: createInstallPreflight({ host, state, version, boot, readInventory: inventoryOf }) }
-      : {}),
-    ...(options.isNode && {
-      planFirstBoot: createFirstBootPlanner({ ...gate, boot: boot ?? { mode: "disk" }, readInventory: inventoryOf }),
-    }),
-    diskMove,
-    upgrades,
-    isInstalled: upgrades !== undefined,
-    ...(isKeptEtc ? { backups } : {}),
-    caChallenge: createCaChallengeService(host),
-    connections,
-    volumes,
-    disks: watches.arrays.disks,
-    ...(isKeptEtc ? { diskAdditions: watches.arrays.additions } : {}),
-    arrayStarts: watches.arrays.starts,
-    unfinishedJoins: watches.unfinishedJoins,
-    ...(isKeptEtc && stateProblem === undefined && diskMove === undefined ? { standDown: watches.standDown } : {}),
-    ...(isAdoptable ? { adopt: adoptThenRestart(gate, () => adopted.abort()) } : {}),
-    ...(boot?.mode === "live"
-      ? {}
-      : {
-          reset: createResetService({ host, paths, state, version, readInventory: inventoryOf }),
-          restore: {
-            ...gate,
-            emit,
-            readInventory: inventoryOf,
-            freeBytes: (path) => host.large.freeBytes(path),
-            upload: createRestoreUploadReceiver(host),
-          },
-        }),
   };
   const handle = createApi(services).fetch;
   const created = await host.files.mkdir(paths.runDir, { mode: 0o755 });
@@ -362,18 +241,6 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   return isDisabled ? EXIT_API_DISABLED : 0;
 }
 
-/**
- * After an adoption the state is complete. The daemon restarts once the response is sent, to start the parts that
- * needed the state.
- */
-function adoptThenRestart(gate: ApplyDependencies, restart: () => void): NonNullable<ApiServices["adopt"]> {
-  return async (request) => {
-    const outcome = await adoptBaseline(gate, request);
-    if (outcome.kind === "answer" && outcome.answer.status === "adopted") setTimeout(restart, RESPONSE_GRACE_MS);
-    return outcome;
-  };
-}
-
 async function feedWatchdogUntil(work: Promise<void>, notify: (message: string) => void): Promise<void> {
   notify("READY=1");
   const watchdog = setInterval(() => notify("WATCHDOG=1"), WATCHDOG_INTERVAL_MS);
@@ -402,15 +269,4 @@ async function openEnrollmentIfClaimable(
   }
   const enrollment = await loadOrCreateClaimCode(host, paths.enrollment, serverFingerprint);
   return enrollment.ok ? enrollment.value : enrollment.error;
-}
-
-/**
- * Replaces secrets, add-on values, patches and Secret manifests with keyed fingerprints, which reveal nothing about the
- * values.
- */
-function redactForReaders(text: string, key: string): string {
-  const { raw } = parseDocument(text, { nowMs: 0 });
-  const mark = (_path: string, value: unknown): string =>
-    fingerprintSecret(key, typeof value === "string" ? value : JSON.stringify(value));
-  return stringify(redactRawDocument(raw, { isForReadonlyRole: true, mark }));
 }

@@ -1,0 +1,193 @@
+/** Creates the real services of the API daemon and its watches. This is the only file that knows all of them. */
+import { parseDocument } from "../../config/load.ts";
+import { redactRawDocument } from "../../config/redact.ts";
+import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
+import { fingerprintSecret } from "../../apply/fingerprint.ts";
+import { handleApplyRequest } from "../../apply/service/serve.ts";
+import { confirmOnNewCaConnection, confirmOrCancelApply } from "../../apply/waiting.ts";
+import { adoptBaseline } from "../../apply/adopt.ts";
+import type { ApplyDependencies } from "../../apply/service/model.ts";
+import { readDiskInventory } from "../../disks/read-inventory.ts";
+import { checkDiskUsability } from "../../disks/select.ts";
+import { createHardwareReader } from "../../lib/host/hardware.ts";
+import { withGcForLargeText } from "../../lib/host/heap.ts";
+import { createUpgradeService } from "../upgrade/service.ts";
+import { openS3Bucket } from "../../lib/host/s3.ts";
+import { watchPaths } from "../../lib/host/watch.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { createLastValueCache } from "../../lib/core/memoize.ts";
+import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
+import { ok } from "../../lib/core/result.ts";
+import { version } from "../../lib/core/version.ts";
+import { createBootstrapControl } from "../node/bootstrap-control.ts";
+import { createStatusCollectors } from "../status/collectors.ts";
+import { createInstallPreflight } from "../first-boot/installer.ts";
+import { createFirstBootPlanner } from "../first-boot/preview.ts";
+import { createDiskIdentityReader } from "../node/disk-identities.ts";
+import { createResetService } from "../operations/reset-service.ts";
+import { createRestoreUploadReceiver } from "../restore/upload.ts";
+import { createNodeStatusService } from "../status/status.ts";
+import type { ConfigStatus } from "../status/config-status.ts";
+import { createDaemonWatches } from "../watches/all.ts";
+import { createEncryptedVolumeService } from "../node/volumes.ts";
+import { createCaChallengeService } from "./ca-challenge.ts";
+import type { ClaimCodeVerifier } from "./enrollment.ts";
+import type { ApiServices } from "./services.ts";
+import { stringify } from "yaml";
+
+const RESPONSE_GRACE_MS = 1_000;
+
+/** What the daemon has opened and found out by the time that it creates its services. */
+export interface DaemonStart {
+  readonly gate: ApplyDependencies & { readonly paths: NodePaths };
+  readonly isNode: boolean;
+  /** True if files under /etc persist, as they do on an installed node. */
+  readonly isKeptEtc: boolean;
+  readonly boot: BootFacts | undefined;
+  readonly diskMove: ApiServices["diskMove"];
+  readonly stateProblem: AppError | undefined;
+  readonly enrollment: ClaimCodeVerifier | undefined;
+  readonly connections: ApiServices["connections"];
+  readonly findOwn: ApiServices["config"]["findOwn"];
+  readonly emit: (text: string) => void;
+  /** Restarts the daemon. It is undefined unless the node has lost its baseline and may adopt one. */
+  readonly onAdopted: (() => void) | undefined;
+}
+
+export function createDaemonServices(start: DaemonStart) {
+  const { gate, isNode, isKeptEtc, boot, diskMove, stateProblem } = start;
+  const { enrollment, connections, findOwn, emit, onAdopted } = start;
+  const { host, paths, state, parse } = gate;
+  const booted = boot === undefined ? {} : { boot };
+  const bootstrap = createBootstrapControl(host, paths);
+  const inventoryOf = () => readDiskInventory(host, boot ?? { mode: "disk" });
+  const volumes = createEncryptedVolumeService(host, state);
+  const identities = createDiskIdentityReader(host);
+  const watches = createDaemonWatches({
+    ...gate,
+    emit,
+    inventory: inventoryOf,
+    identities,
+    ...(boot?.isMirrored === true ? { mirrored: boot.installation ?? "" } : {}),
+    config: {
+      watchPaths: (watched, wake) =>
+        watchPaths(watched, () => {
+          status.invalidate();
+          wake();
+        }),
+      read: (): Promise<ConfigStatus> => status.config(),
+      ...(isKeptEtc ? { keptConfig: `${paths.keptEtc}/corium/config.yaml` } : {}),
+    },
+  });
+  const backups = { host, state, paths, version, openBucket: openS3Bucket };
+  const upgrades = isNode && boot?.mode === "disk" ? createUpgradeService({ ...gate, boot, backups }) : undefined;
+  const status = createNodeStatusService({
+    upgrades,
+    host,
+    paths,
+    state,
+    version,
+    bootstrap,
+    diskMove,
+    lost: watches.membership.lost,
+    addons: watches.addons.addons,
+    etcd: watches.etcd.health,
+    healthProblems: watches.healthProblems,
+    collectors: createStatusCollectors(host, state, {
+      hardware: createHardwareReader(),
+      volumes,
+      identities,
+      peers: watches.overlays.memory,
+      vip: watches.vip.memory,
+      ...booted,
+    }),
+    ...booted,
+    ...(stateProblem === undefined ? {} : { stateProblem }),
+  });
+  const redacted = createLastValueCache<string>();
+  const services: ApiServices = {
+    host,
+    paths,
+    version,
+    state,
+    bootstrap,
+    ...(stateProblem === undefined ? {} : { stateProblem }),
+    ...(enrollment === undefined ? {} : { enrollment }),
+    config: {
+      parse: (text, nowMs = host.clock.nowMs()) => parse(text, nowMs),
+      findOwn,
+      redact(text) {
+        const key = ensureFingerprintKey(state.meta, host.random);
+        return redacted(`${key} ${text}`, () => withGcForLargeText(text, () => redactForReaders(text, key)));
+      },
+    },
+    status: {
+      ...status,
+      async disks() {
+        const inventory = await inventoryOf();
+        if (!inventory.ok) return inventory;
+        return ok(inventory.value.disks.map((disk) => ({ ...disk, ...checkDiskUsability(disk, inventory.value) })));
+      },
+    },
+    apply: {
+      apply: (request) => handleApplyRequest(gate, request),
+      greet: (connection) => confirmOnNewCaConnection(gate, connection),
+      resume: (operation, decision) => confirmOrCancelApply(gate, operation, decision),
+    },
+    ...(boot?.mode === "live" && isNode
+      ? { install: createInstallPreflight({ host, state, version, boot, readInventory: inventoryOf }) }
+      : {}),
+    ...(isNode && {
+      planFirstBoot: createFirstBootPlanner({ ...gate, boot: boot ?? { mode: "disk" }, readInventory: inventoryOf }),
+    }),
+    diskMove,
+    upgrades,
+    isInstalled: upgrades !== undefined,
+    ...(isKeptEtc ? { backups } : {}),
+    caChallenge: createCaChallengeService(host),
+    connections,
+    volumes,
+    disks: watches.arrays.disks,
+    ...(isKeptEtc ? { diskAdditions: watches.arrays.additions } : {}),
+    arrayStarts: watches.arrays.starts,
+    unfinishedJoins: watches.unfinishedJoins,
+    ...(isKeptEtc && stateProblem === undefined && diskMove === undefined ? { standDown: watches.standDown } : {}),
+    ...(onAdopted === undefined ? {} : { adopt: adoptThenRestart(gate, onAdopted) }),
+    ...(boot?.mode === "live"
+      ? {}
+      : {
+          reset: createResetService({ host, paths, state, version, readInventory: inventoryOf }),
+          restore: {
+            ...gate,
+            emit,
+            readInventory: inventoryOf,
+            freeBytes: (path) => host.large.freeBytes(path),
+            upload: createRestoreUploadReceiver(host),
+          },
+        }),
+  };
+  return { services, watches, volumes, inventoryOf };
+}
+
+/**
+ * After an adoption the state is complete. The daemon restarts once the response is sent, to start the parts that
+ * needed the state.
+ */
+function adoptThenRestart(gate: ApplyDependencies, restart: () => void): NonNullable<ApiServices["adopt"]> {
+  return async (request) => {
+    const outcome = await adoptBaseline(gate, request);
+    if (outcome.kind === "answer" && outcome.answer.status === "adopted") setTimeout(restart, RESPONSE_GRACE_MS);
+    return outcome;
+  };
+}
+
+/**
+ * Replaces secrets, add-on values, patches and Secret manifests with keyed fingerprints, which reveal nothing about the
+ * values.
+ */
+function redactForReaders(text: string, key: string): string {
+  const { raw } = parseDocument(text, { nowMs: 0 });
+  const mark = (_path: string, value: unknown): string =>
+    fingerprintSecret(key, typeof value === "string" ? value : JSON.stringify(value));
+  return stringify(redactRawDocument(raw, { isForReadonlyRole: true, mark }));
+}
