@@ -7,11 +7,13 @@ import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-er
 import { type NodeApiEndpoint, formatNodeAddress } from "../../lib/core/node-address.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
+import { findPinnedMachine } from "../client/cluster-file.ts";
 import { obtainVerifiedFingerprint } from "../client/fingerprint.ts";
 import { POLL_INTERVAL_MS } from "../cluster/join.ts";
 import { claimNode, readOperatorCa } from "../commands/enroll.ts";
 import { sendRevocationsAfterClaim } from "../commands/revocation/revoke.ts";
 import { proveBootedFromMedia } from "../media/prove.ts";
+import type { PinnedNode } from "../store/pins.ts";
 import { type Responder, listCandidateAddresses, pinMachine, probeAddresses } from "./locate.ts";
 import type { FoundMachine, Trust } from "./model.ts";
 import { type ApplySession, interruptedFailure, mapConcurrently } from "./session.ts";
@@ -131,6 +133,10 @@ async function recognizeResponder(
     report(machine.name, `failed to check whether it booted from your media: ${formatErrorOnOneLine(proof.error)}`);
   }
   if (!proof.ok || proof.value === undefined) return ok(seen);
+  // Anyone with a copy of the media can give the proof, and a new machine gets a join token.
+  const replaced = findPinnedMachine(pins.value, machine);
+  if (replaced !== undefined && record.get().machines[machine.name]?.wasInService === true)
+    return replacedNodeFailure(machine, responder, replaced);
   report(machine.name, `booted from your media, at ${formatNodeAddress(address)}`);
   const proven = { address, fingerprint: proof.value.fingerprint };
   return ok({ ...seen, responder: proven, trust: proof.value.origin, isNewlyProven: true });
@@ -193,6 +199,19 @@ function notRespondingFailure({ netboot }: ApplySession, missing: readonly Sight
     hint: "check that each is powered on and has the address or mac in the file; --timeout sets how long to wait",
   });
 }
+
+const replacedNodeFailure = (
+  { name }: ClusterMachine,
+  { address, fingerprint }: Responder,
+  replaced: PinnedNode,
+): Result<never, AppError> =>
+  fail("replaced-node", `${name} was in service, but a machine with another fingerprint responds in its place`, {
+    details: [
+      `expected: ${replaced.fingerprint}`,
+      `found at ${formatNodeAddress(address)}, booted from your media: ${fingerprint}`,
+    ],
+    hint: `nothing was changed; if you erased or replaced ${name}, run \`cctl forget ${replaced.address}\` and try again; if it booted the media by mistake, boot it from its disk`,
+  });
 
 const noTerminalFailure = (untrusted: readonly Sighting[]): Result<never, AppError> =>
   fail("not-enrolled", "these machines must be checked against their consoles, and there is no terminal", {

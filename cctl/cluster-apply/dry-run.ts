@@ -199,7 +199,7 @@ function saveRecord(
       ...(meshAddress && { meshAddress }),
       ...(meshPublicKey && { meshPublicKey }),
     };
-    return [name, { ...facts, isDocumentSent }] as const;
+    return [name, { ...facts, isDocumentSent, wasInService: one.status.bootstrapped }] as const;
   });
   const founder =
     generated.founder ?? machines.find((one) => isController(one) && one.document.join === undefined)?.machine.name;

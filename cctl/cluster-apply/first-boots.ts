@@ -110,8 +110,10 @@ async function bringIntoService(
     },
   });
   if (result.ok || !signal.aborted) report(machine.name, result.ok ? "in service" : "failed");
-  if (result.ok && machine.mac !== undefined) await forgetMediaKey(context, { kind: "netboot", mac: machine.mac });
-  return result;
+  if (!result.ok) return result;
+  if (machine.mac !== undefined) await forgetMediaKey(context, { kind: "netboot", mac: machine.mac });
+  const recorded = await session.record.save([[machine.name, { wasInService: true }]]);
+  return recorded.ok ? result : recorded;
 }
 
 function summarizeFailures(

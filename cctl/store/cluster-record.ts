@@ -21,6 +21,8 @@ export interface MachineRecord {
   /** Where the machine was last found, without a port. */
   readonly host?: string;
   readonly isDocumentSent?: boolean;
+  /** Once this is true, boot media alone cannot put another machine in this one's place. */
+  readonly wasInService?: boolean;
   readonly trust?: FirstTrust & { readonly fingerprint: string };
 }
 
@@ -46,6 +48,7 @@ const recordSchema = z.looseObject({
       meshPublicKey: optionalText,
       host: optionalText,
       isDocumentSent: z.boolean().optional(),
+      wasInService: z.boolean().optional(),
       trust: z
         .union([
           z.object({ fingerprint: z.string(), kind: z.enum(["console", "iso"]) }),

@@ -5,6 +5,7 @@ import { claimByBootMedia } from "../../supervisor/node/media-claim.ts";
 import { overlayPrivateKeyPath } from "../../wireguard/render.ts";
 import { createQuietCctlContext, loadMediaOverlay } from "../support/boot-media.ts";
 import { type ClusterSite, KUBECONFIG_KEY, TOKEN_OF, createClusterSite } from "./cluster-site.ts";
+import type { StoryNode } from "./story-node.ts";
 
 setDefaultTimeout(120_000);
 
@@ -220,6 +221,43 @@ describe("the plan says what was trusted, also after a dry run:", () => {
     site.write(["c1"]);
     expect((await site.apply("--dry-run", { answers: ["y", node.code()] })).status).toBe(0);
     expect(await apply()).toContain("trusted: you compared its fingerprint with its console");
+  });
+});
+
+describe("a machine from our media with a new fingerprint", () => {
+  /** Starts another machine at the address of c1, as a restart from the media does. */
+  async function bootFromIso(previous?: StoryNode): Promise<StoryNode> {
+    await previous?.close();
+    const node = await site.boot("c1", 11, { isLive: true, isClaimed: false });
+    const overlay = await buildMediaOverlay(createQuietCctlContext(site.operator), { kind: "iso" });
+    if (!overlay.ok) throw new Error(overlay.error.message);
+    loadMediaOverlay(node.machine, overlay.value);
+    await claimByBootMedia(node.services);
+    site.write(["c1"], INSTALL);
+    return node;
+  }
+
+  test("takes the place of one that was never in service", async () => {
+    const first = await bootFromIso();
+    await apply("--dry-run");
+    await bootFromIso(first);
+    await apply();
+    expect(site.log).toEqual(["join c1"]);
+  });
+
+  test("takes the place of a node in service only after cctl forget", async () => {
+    const first = await bootFromIso();
+    await apply();
+    const second = await bootFromIso(first);
+    const refused = await site.apply();
+    expect(refused.status).not.toBe(0);
+    expect(refused.all).toContain(`cctl forget ${first.address}`);
+    expect(second.state.documents.latest()).toBeUndefined();
+    const listed = (await site.cctl("nodes --output json")).all;
+    expect(listed).toContain(first.fingerprint);
+    expect(listed).not.toContain(second.fingerprint);
+    expect((await site.cctl(`forget ${first.address}`)).status).toBe(0);
+    expect(await apply("--dry-run")).toContain("/dev/vda");
   });
 });
 
