@@ -7,6 +7,7 @@ import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { checkAllControllersListed } from "../cluster/controllers.ts";
 import { isInstallMissing } from "../output/first-boot.ts";
+import { clusterRecordPath } from "../store/cluster-record.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { type RenderedMachine, renderDocuments } from "./documents.ts";
 import { listClusterMembers } from "./inspect.ts";
@@ -19,7 +20,14 @@ import {
   isController,
   listSharedChangeControllers,
 } from "./model.ts";
-import { chooseFounder, findIdentityProblems, findMachineProblems, findUnlistedMembers, isBeingSetUp } from "./plan.ts";
+import {
+  checkFoundingMachineListed,
+  chooseFounder,
+  findIdentityProblems,
+  findMachineProblems,
+  findUnlistedMembers,
+  isBeingSetUp,
+} from "./plan.ts";
 import { type SecretSources, generateVrrpPassword, readSuppliedSecret, readVrrpPasswordInUse } from "./secrets.ts";
 import { type ApplySession, collectResults, interruptedFailure, mapConcurrently } from "./session.ts";
 
@@ -41,19 +49,24 @@ export async function planCluster(
       : { ...one, action: "none", text: "", document: one.machine.settings, secrets: {}, problems },
   );
   const { acknowledgesPatch } = options;
-  if (wrong.length > 0)
-    return ok({
-      cluster,
-      machines: wrong,
-      founder: undefined,
-      unlisted: [],
-      problems: [],
-      isPartial: false,
-      acknowledgesPatch,
-    });
+  const emptyPlan = {
+    cluster,
+    machines: [],
+    founder: undefined,
+    unlisted: [],
+    problems: [],
+    isPartial: false,
+    acknowledgesPatch,
+  };
+  if (wrong.length > 0) return ok({ ...emptyPlan, machines: wrong });
+  const { founder, problems } = chooseFounder(inspected);
+  const secondCluster =
+    founder === undefined
+      ? []
+      : checkFoundingMachineListed(inspected, record.get().foundingMachine, clusterRecordPath(context, cluster.name));
+  if (secondCluster.length > 0) return ok({ ...emptyPlan, problems: [...problems, ...secondCluster] });
   const members = await listClusterMembers(inspected);
   const unlisted = findUnlistedMembers(cluster, members);
-  const { founder, problems } = chooseFounder(inspected);
   const rendered = await renderDocuments(session, inspected, { founder, unlisted });
   if (!rendered.ok) return rendered;
   const isPartial = rendered.value.some((one) => isBeingSetUp(one) && one.current?.text !== one.text);

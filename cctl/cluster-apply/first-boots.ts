@@ -76,7 +76,19 @@ async function sendDocuments(session: ApplySession, plan: ClusterPlan): Promise<
   };
   // The founder goes first: the other documents make sense only if it has its own.
   const founder = machines.find(({ machine }) => machine.name === plan.founder);
-  if (founder !== undefined) await send(founder);
+  if (founder !== undefined) {
+    const { name, address, mac } = founder.machine;
+    const foundingMachine = {
+      name,
+      fingerprint: founder.pin.fingerprint,
+      ...(address && { address }),
+      ...(mac && { mac }),
+    };
+    // The record is written first, because the document may arrive even if this run never sees the response.
+    const saved = await session.record.save([], { foundingMachine });
+    if (!saved.ok) return saved;
+    await send(founder);
+  }
   const others = failures.size === 0 ? machines.filter((one) => one !== founder) : [];
   await mapConcurrently(others, send);
   const received = [...(founder === undefined ? [] : [founder]), ...others].filter((one) => !failures.has(one));

@@ -1,5 +1,6 @@
 /** Decides what may happen to each machine, from the state that the machines report. */
 import type { ClusterFile } from "../../config/cluster/model.ts";
+import type { FoundingMachine } from "../store/cluster-record.ts";
 import { type InspectedMachine, type UnlistedMember, formatMachineNames, isController } from "./model.ts";
 
 /** True if the machine's installation or first boot is under way, so that it accepts no other document. */
@@ -46,6 +47,29 @@ export function chooseFounder(machines: readonly InspectedMachine[]): {
         ]),
   ];
   return { founder: founder?.machine.name, problems };
+}
+
+/**
+ * Returns the reasons for not creating a cluster while the machine that was told to create it is missing from the file.
+ * A wiped machine has a new fingerprint, so its address or MAC address identifies it too. Its name does not.
+ */
+export function checkFoundingMachineListed(
+  machines: readonly InspectedMachine[],
+  founding: FoundingMachine | undefined,
+  recordPath: string,
+): readonly string[] {
+  if (founding === undefined) return [];
+  const isListed = machines.some(
+    ({ machine, pin }) =>
+      pin.fingerprint === founding.fingerprint ||
+      (["address", "mac"] as const).some((key) => founding[key] !== undefined && founding[key] === machine[key]),
+  );
+  if (isListed) return [];
+  return [
+    `refusing to create a second cluster: an earlier run told ${founding.name} (${founding.address ?? founding.mac}) to create this cluster, and that machine is not in the file`,
+    "  hint: list it again, or list another controller that is in service",
+    `  hint: if you have wiped that cluster and want to start again, delete ${recordPath}`,
+  ];
 }
 
 /** Returns the evidence that the machine at this address is not the one in the file, as lines of text. */

@@ -26,8 +26,18 @@ export interface MachineRecord {
   readonly trust?: FirstTrust & { readonly fingerprint: string };
 }
 
+/** The machine that was sent the document that creates the cluster. `address` and `mac` are those of the file. */
+export interface FoundingMachine {
+  readonly name: string;
+  readonly fingerprint: string;
+  readonly address?: string;
+  readonly mac?: string;
+}
+
 export interface ClusterRecord {
+  /** The founder of the latest plan, which may have been a dry run. */
   readonly founder?: string;
+  readonly foundingMachine?: FoundingMachine;
   readonly vrrpPassword?: string;
   readonly machines: Readonly<Record<string, MachineRecord>>;
 }
@@ -40,6 +50,9 @@ interface StoreContext {
 const optionalText = z.string().optional();
 const recordSchema = z.looseObject({
   founder: optionalText,
+  foundingMachine: z
+    .looseObject({ name: z.string(), fingerprint: z.string(), address: optionalText, mac: optionalText })
+    .optional(),
   vrrpPassword: optionalText,
   machines: z.record(
     z.string(),

@@ -1,10 +1,13 @@
 /** Tests `cctl cluster apply` against story nodes. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { buildMediaOverlay } from "../../cctl/media/overlay.ts";
+import { K0S_CONFIG_PATH } from "../../k0s/paths.ts";
+import { realRandom } from "../../lib/host/random.ts";
+import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { claimByBootMedia } from "../../supervisor/node/media-claim.ts";
 import { overlayPrivateKeyPath } from "../../wireguard/render.ts";
 import { createQuietCctlContext, loadMediaOverlay } from "../support/boot-media.ts";
-import { type ClusterSite, KUBECONFIG_KEY, TOKEN_OF, createClusterSite } from "./cluster-site.ts";
+import { type ClusterSite, KUBECONFIG, KUBECONFIG_KEY, TOKEN_OF, createClusterSite } from "./cluster-site.ts";
 import type { StoryNode } from "./story-node.ts";
 
 setDefaultTimeout(120_000);
@@ -95,6 +98,17 @@ describe("the virtual IP", () => {
     expect(passwords).toEqual([expect.stringMatching(/^\S{8}/), passwords[0]]);
   });
 
+  test("gives a new controller no recorded password, which may have been rotated", async () => {
+    await create(["c1"], VIP);
+    await boot("c2");
+    // Without these files, c1 cannot report the password that it uses.
+    for (const path of [K0S_CONFIG_PATH, "/etc/corium/secrets/vrrp"]) await site.node("c1").machine.files.remove(path);
+    expect(site.operator.text(RECORD)).toContain("vrrpPassword");
+    site.write(["c1", "c2"], VIP);
+    expect((await site.apply()).out).toMatch(/c2 .*refused[^]*ha.authPassFrom.* needs the secret vrrp/);
+    expect(site.node("c2").machine.text("/etc/corium/secrets/vrrp")).toBeUndefined();
+  });
+
   test("gets no new controller while another is missing from the file", async () => {
     await create(["c1", "c2"], vipWithPeers(1));
     await boot("c3");
@@ -147,6 +161,23 @@ describe("after an interruption", () => {
     expect(await apply()).toContain("no change");
   });
 
+  test("no second cluster is created while the founder is missing from the file", async () => {
+    await interruptAtFounder(["c1", "w1"]);
+    await boot("c2");
+    const record = site.operator.text(RECORD);
+    site.write(["c2", "w1"]);
+    expect(await site.apply()).toMatchObject({
+      status: 1,
+      out: expect.stringMatching(/an earlier run told c1 .* to create this cluster[^]*delete \/home.*shop\.json/),
+    });
+    expect([site.documentOf("c2"), site.operator.text(RECORD)]).toEqual([undefined, record]);
+    site.write(["c2", "w1"], "", { c2: { name: "c1" } });
+    expect((await site.apply()).out).toContain("an earlier run told c1");
+    site.write(["c2", "w1", "c1"]);
+    await apply();
+    expect(site.log).toEqual(["join c1", "join c2", "join w1"]);
+  });
+
   test("a machine that was started with another role gets no join token", async () => {
     await interruptAtFounder(["c1", "w1"]);
     site.write(["c1", "w1"], "", { w1: { role: "controller" } });
@@ -155,7 +186,82 @@ describe("after an interruption", () => {
   });
 });
 
+describe("another controller creates the cluster", () => {
+  test("if the first was only part of a dry run", async () => {
+    await boot("c1", "c2");
+    site.write(["c1"]);
+    await apply("--dry-run");
+    site.write(["c2"]);
+    await apply();
+    expect(site.log).toEqual(["join c2"]);
+  });
+
+  test("if the founder is gone and the record was deleted, as the refusal suggests", async () => {
+    await create(["c1"]);
+    await boot("c2");
+    site.write(["c2"]);
+    expect((await site.apply()).status).toBe(1);
+    await site.operator.files.remove(RECORD);
+    await apply();
+    expect(site.log).toEqual(["join c1", "join c2"]);
+  });
+});
+
+describe("the kubeconfig", () => {
+  const PATH = "shop.kubeconfig";
+  async function buildKubeconfig(issuedMs: number): Promise<string> {
+    const { certificate } = await createOperatorCa({ commonName: "admin", nowMs: issuedMs, random: realRandom });
+    return KUBECONFIG.replace("client-key-data", `client-certificate-data: ${btoa(certificate)}, $&`);
+  }
+
+  test("is kept while it has credentials for the cluster, and is otherwise backed up and replaced", async () => {
+    await create(["c1"]);
+    const written = site.operator.text(PATH);
+    for (const own of [await buildKubeconfig(Date.now()), KUBECONFIG.replace(/client-key-data: [^}]*/, "token: t")]) {
+      site.operator.put(PATH, own);
+      await apply();
+      expect([site.operator.text(PATH), site.operator.text(`${PATH}.old`)]).toEqual([own, undefined]);
+    }
+    const unusable = [
+      [await buildKubeconfig(0), ".old", "had an expired certificate"],
+      [KUBECONFIG.replace(/users:.*/, ""), ".old2", "had no credentials for this cluster"],
+      ["notes: [", ".old3", "had no credentials for this cluster"],
+    ] as const;
+    for (const [own, suffix, reason] of unusable) {
+      site.operator.put(PATH, own);
+      expect(await apply()).toContain(`${PATH} ${reason}; its content is now in ${PATH}${suffix}\n`);
+      expect([site.operator.text(PATH), site.operator.text(PATH + suffix)]).toEqual([written, own]);
+    }
+  });
+
+  test("does not come from a controller whose own certificate has expired", async () => {
+    const expired = await buildKubeconfig(0);
+    site.hooks.kubeconfigOf = () => expired;
+    await boot("c1", "c2");
+    site.write(["c1", "c2"]);
+    expect(await site.apply()).toMatchObject({
+      status: 1,
+      err: expect.stringMatching(/c2 has expired[^]*cctl restart c2/),
+    });
+    expect(site.operator.text(PATH)).toBeUndefined();
+    site.hooks.kubeconfigOf = (name) => (name === "c1" ? expired : KUBECONFIG);
+    await apply();
+    expect(site.operator.text(PATH)).not.toContain("client-certificate-data");
+  });
+});
+
 describe("nothing changes anywhere", () => {
+  test("if no controller can create the cluster", async () => {
+    await boot("c1", "w1");
+    site.write(["c1", "w1"], "", {
+      c1: { document: { join: { tokenFrom: { file: "/etc/corium/secrets/join-token" } } } },
+    });
+    expect(await site.apply("--dry-run")).toMatchObject({
+      status: 1,
+      out: expect.stringContaining("no controller in the file is in service or can create the cluster"),
+    });
+  });
+
   test("if a live machine has no install", async () => {
     await boot("c1");
     await site.boot("w1", 21, { isLive: true });

@@ -12,7 +12,7 @@ import { type StoryNode, startStoryNode } from "./story-node.ts";
 export const TOKEN_OF = (role: string): string =>
   createFakeJoinToken(role === "worker" ? "kubelet-bootstrap" : "controller-bootstrap", "ca");
 export const KUBECONFIG_KEY = "a3ViZWNvbmZpZy1rZXk=";
-const KUBECONFIG = `apiVersion: v1
+export const KUBECONFIG = `apiVersion: v1
 kind: Config
 clusters: [{name: local, cluster: {server: "https://10.0.0.1:6443", certificate-authority-data: eA==}}]
 contexts: [{name: Default, context: {cluster: local, user: user}}]
@@ -34,7 +34,7 @@ export function createClusterSite() {
   const kubernetesNodes = new Set<string>();
   /** The first boots that stay running until the test calls them. */
   const paused = new Map<string, () => void>();
-  const hooks = { shouldPause: (_name: string): boolean => false };
+  const hooks = { shouldPause: (_name: string): boolean => false, kubeconfigOf: (_name: string): string => KUBECONFIG };
   const cctl = (line: string, options?: CctlRunOptions) => runCctl(operator, line.split(" "), options);
 
   function putInService(name: string, node: StoryNode, text: string, document: Document): void {
@@ -56,7 +56,7 @@ export function createClusterSite() {
     machine.programs.set("k0s", (request, fake) => {
       const line = request.argv.slice(1).join(" ");
       if (line.startsWith("token create")) return TOKEN_OF(line.includes("worker") ? "worker" : "controller");
-      if (line.startsWith("kubeconfig")) return KUBECONFIG;
+      if (line.startsWith("kubeconfig")) return hooks.kubeconfigOf(name);
       if (line.startsWith("kubectl get lease ")) return { exitCode: 1, stderr: `"${request.argv[4]}" not found` };
       if (!line.startsWith("kubectl get nodes")) return k0s.program(request, fake);
       const status = { conditions: [{ type: "Ready", status: "True" }] };

@@ -1,0 +1,16 @@
+import { expect, test } from "bun:test";
+import type { InspectedMachine } from "./model.ts";
+import { checkFoundingMachineListed } from "./plan.ts";
+
+const [address, mac] = ["192.0.2.11", "52:54:00:00:00:11"];
+
+test.each([
+  ["was renamed and moved", { address }, { name: "c9", address: "192.0.2.19" }, "old", true],
+  ["was wiped and has its address", { address }, { address }, "new", true],
+  ["was wiped and has its MAC address", { mac }, { mac }, "new", true],
+  ["shares only its name with a machine", { address }, { name: "c1", address: "192.0.2.19" }, "new", false],
+])("a founder that %s", (_, recorded, machine, fingerprint, isListed) => {
+  const machines = [{ machine, pin: { fingerprint } } as InspectedMachine];
+  const problems = checkFoundingMachineListed(machines, { name: "c1", fingerprint: "old", ...recorded }, "shop.json");
+  expect(problems.length === 0).toBe(isListed);
+});
