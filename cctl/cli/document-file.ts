@@ -1,13 +1,11 @@
 /** Reads a document file and validates it with the same code that a node uses, before cctl sends anything. */
 import { dirname } from "node:path";
-import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { type SecretFileRef, listReferencedSecretFiles } from "../../config/secret-files.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { checkDocumentOffline } from "../../supervisor/offline/check-document.ts";
+import { readCheckedFile } from "./checked-file.ts";
 import type { CctlContext } from "./context.ts";
-import { readUserText } from "../store/user-text.ts";
 
 export interface DocumentFile {
   readonly text: string;
@@ -30,20 +28,19 @@ export async function readValidatedDocument(
   file: string,
   target: "new node" | "node in service",
 ): Promise<Result<DocumentFile, AppError>> {
-  const read = file === "-" ? ok(await context.io.readStdin()) : await readUserText(context.files, file);
-  if (!read.ok) return fail("document", `failed to read ${file}`, { cause: read.error });
-  const displayName = file === "-" ? "standard input" : file;
-  const nowMs = target === "new node" ? context.clock.nowMs() : NOW_MS_FOR_APPLIED_DOCUMENT;
-  const { findings, document } = checkDocumentOffline(read.value, { file: displayName, nowMs });
-  if (document === undefined || hasErrors(findings)) {
-    return fail("document", `${displayName} is invalid; nothing was sent`, {
-      details: findings.flatMap((finding) => formatFinding(finding).split("\n")),
-    });
-  }
-  for (const warning of findings) context.io.err(`${formatFinding(warning)}\n`);
+  const read = await readCheckedFile(context, file, {
+    checksExpiry: target === "new node",
+    consequence: "nothing was sent",
+    check(text, options) {
+      const { findings, document } = checkDocumentOffline(text, options);
+      return { findings, value: document };
+    },
+  });
+  if (!read.ok) return read;
+  const { text, value: document } = read.value;
   const { name } = document.node;
   return ok({
-    text: read.value,
+    text,
     secretFiles: listReferencedSecretFiles(document),
     ...(file === "-" ? {} : { directory: dirname(file) }),
     ...(name === undefined ? {} : { name }),

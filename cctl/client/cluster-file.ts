@@ -1,14 +1,12 @@
 /** Reads a cluster file for a command, and finds its machines in the local node list. */
 import { type ClusterFile, getMachineEndpoint, type MachineEntry } from "../../config/cluster/model.ts";
-import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { formatFinding } from "../../lib/core/finding.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { checkClusterFileOffline } from "../../supervisor/offline/check-cluster-file.ts";
+import { readCheckedFile } from "../cli/checked-file.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { PinnedNode } from "../store/pins.ts";
-import { readUserText } from "../store/user-text.ts";
 
 /**
  * Reads and validates a cluster file (`-` for standard input) and prints its warnings. For "nodes in service", an expired
@@ -19,18 +17,15 @@ export async function readClusterFile(
   path: string,
   target: "new nodes" | "nodes in service" = "new nodes",
 ): Promise<Result<ClusterFile, AppError>> {
-  const read = path === "-" ? ok(await context.io.readStdin()) : await readUserText(context.files, path);
-  if (!read.ok) return fail("document", `failed to read ${path}`, { cause: read.error });
-  const file = path === "-" ? "standard input" : path;
-  const nowMs = target === "new nodes" ? context.clock.nowMs() : NOW_MS_FOR_APPLIED_DOCUMENT;
-  const { findings, cluster } = checkClusterFileOffline(read.value, { file, nowMs });
-  if (cluster === undefined) {
-    return fail("document", `${file} is invalid; nothing was changed`, {
-      details: findings.flatMap((finding) => formatFinding(finding).split("\n")),
-    });
-  }
-  for (const warning of findings) context.io.err(`${formatFinding(warning)}\n`);
-  return ok(cluster);
+  const read = await readCheckedFile(context, path, {
+    checksExpiry: target === "new nodes",
+    consequence: "nothing was changed",
+    check(text, options) {
+      const { findings, cluster } = checkClusterFileOffline(text, options);
+      return { findings, value: cluster };
+    },
+  });
+  return read.ok ? ok(read.value.value) : read;
 }
 
 /** Returns the pin at the machine's address, or else the only pin that has the machine's name. */
