@@ -84,6 +84,10 @@ export const cidrKey = (cidr: Cidr): string => `${cidr.ip.family}:${cidr.first}/
 export const isLinkLocal = ({ family, value }: IpAddress): boolean =>
   family === 4 ? value >> 16n === 0xa9_fen : value >> 118n === 0x3fan;
 
+/** Returns true for addresses in 127.0.0.0/8 and for ::1. */
+export const isLoopback = ({ family, value }: IpAddress): boolean =>
+  family === 4 ? value >> 24n === 127n : value === 1n;
+
 /** Returns true unless the address is unspecified, loopback, multicast or in the reserved range above multicast. */
 export function isUnicastAddress({ family, value }: IpAddress): boolean {
   if (family === 6) return value > 1n && value >> 120n !== 0xffn;

@@ -88,3 +88,21 @@ test("limits the arguments and module options to 1024 characters together", () =
     { path: "node.kernelArgs", message: expect.stringContaining("1030 characters together, but the limit is 1024") },
   ]);
 });
+
+test.each<[string, readonly string[]]>([
+  ["kernelArgs: [isolcpus=2,4-7]", ["node.kernelArgs[0]"]],
+  [
+    "kernelArgs: [quiet, console=ttyS1,115200n8, pci=noaer,realloc=on,nomsi]",
+    ["node.kernelArgs[1]", "node.kernelArgs[3]"],
+  ],
+  ["modules: [{ name: nbd, options: [ids=a1,b2] }]", ["node.modules[0].options[0]"]],
+  ['kernelArgs: ["isolcpus=2,4-7","iommu=pt",quiet,splash, iommu=pt, nomodeset]', []],
+  ["kernelArgs:\n  - isolcpus=2,4-7\n  - quiet", []],
+])("warns about each unquoted argument that YAML splits at a comma in %j", (fields, paths) => {
+  // cctl parses the document for a node in service without a time.
+  for (const nowMs of [0, Number.NaN]) {
+    expect(parseDocument(`role: single\nnode:\n  ${fields}\n`, { nowMs }).findings).toMatchObject(
+      paths.map((path) => ({ severity: "warning", path, hint: expect.stringContaining("quote") })),
+    );
+  }
+});

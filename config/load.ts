@@ -13,6 +13,7 @@ import type { ValidationRuleContext } from "./rules/rule.ts";
 import { documentSchema, type PartiallyValidDocument, type DocumentBeforeDefaults } from "./schema/root.ts";
 import { findKeysWithoutValue } from "./schema/empty-keys.ts";
 import { validateAgainstSchema } from "./shape.ts";
+import { findSplitKernelArgs } from "./split-kernel-args.ts";
 import { maskSecretKeysInPath } from "./displayed-keys.ts";
 import { decodeYamlDocument, type DecodedYaml, type DocumentProblem, type TextPosition } from "./yaml.ts";
 
@@ -73,7 +74,12 @@ export function parseDocument(text: string | Uint8Array, options: ParseDocumentO
     .filter(({ code }) => code === "template")
     .map(({ path }) => formatDocumentPath(path));
   const shape = checked.problems.filter(({ path }) => !templates.includes(formatDocumentPath(path)));
-  const problems = [...decoded.problems, ...findEmptyKeyProblems(decoded, options), ...shape];
+  const problems = [
+    ...decoded.problems,
+    ...findEmptyKeyProblems(decoded, options),
+    ...findSplitKernelArgs(decoded),
+    ...shape,
+  ];
   const found = checkRules(decoded, problems, checked.value, {
     ...options,
     hasCommentBelow: (path) => hasCommentBelow(text, positionOf(formatDocumentPath(path))),

@@ -14,11 +14,23 @@ export function describeYamlError(document: YamlDocument, error: YAMLError, text
   const [offset] = error.pos;
   const quoteAt = findOpenQuote(document, text, offset);
   if (quoteAt !== undefined) return { problem: yamlErrorMessages.syntax("OPEN_QUOTE"), offset: quoteAt };
-  const line = text.slice(offset === 0 ? 0 : text.lastIndexOf("\n", offset - 1) + 1);
+  const lineStart = offset === 0 ? 0 : text.lastIndexOf("\n", offset - 1) + 1;
+  const line = text.slice(lineStart);
   if (code === "TAB_AS_INDENT" || /^ *\t/.test(line)) return { problem: yamlErrorMessages.tab(), offset };
+  const addressAt = findUnquotedIpv6(line, offset - lineStart);
+  if (addressAt !== undefined)
+    return { problem: yamlErrorMessages.syntax("UNQUOTED_IPV6"), offset: lineStart + addressAt };
   // The library uses BAD_INDENT for both open brackets and misaligned keys. Only its message tells them apart.
   const isOpenBracket = code === "BAD_INDENT" && message.startsWith("Flow ");
   return { problem: yamlErrorMessages.syntax(isOpenBracket ? "OPEN_BRACKET" : code), offset };
+}
+
+/** Returns the column of an unquoted `[IPv6]:port` in the first line of `text`, if the error is inside it. */
+function findUnquotedIpv6(text: string, errorAt: number): number | undefined {
+  const [line = ""] = text.split("\n", 1);
+  return [...line.matchAll(/(?<=[ ,[])\[[\da-f]{0,4}:[\da-f:.]{1,44}\]:\d+/gi)].find(
+    ({ index, 0: address }) => index <= errorAt && errorAt <= index + address.length,
+  )?.index;
 }
 
 /**

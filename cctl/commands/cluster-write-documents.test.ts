@@ -104,3 +104,16 @@ test("the JSON Schema covers cluster files", async () => {
   expect(validate(parse(stdin.replace("install", "instal")))).toBe(false);
   expect(validate(parse(stdin.replace("role: worker, ", "")))).toBe(false);
 });
+
+test("cluster render points at the controller whose address automatic unicast peers need", async () => {
+  const text = `all: { cluster: { endpoint: 192.0.2.100 } }
+controllers: { ha: { enabled: true, virtualIP: 192.0.2.100/24, unicastPeers: auto } }
+machines:
+  - { name: a, role: controller, address: 192.0.2.11 }
+  - { name: b, role: controller, mac: "52:54:00:00:00:12" }
+  - { name: c, role: controller, address: 192.0.2.13 }
+`;
+  const { status, err } = await runCctl(fakeHost(), RENDER, { stdin: text });
+  expect(status).toBe(1);
+  expect(err).toMatch(/standard input:5:5: error: machines\[1\].address: .* address of b.*\n.*hint: /);
+});

@@ -42,6 +42,7 @@ export function checkMachineList(
     ...checkRoles(machines),
     ...checkVirtualIp(machines),
     ...checkUnicastPeers(machines),
+    ...checkLinkAddresses(machines),
   ];
 }
 
@@ -58,7 +59,29 @@ function checkMachine(machine: MachineEntry): readonly DocumentProblem[] {
     return agrees ? [] : at(written.origin, clusterFileMessages.contradicts(field, own));
   });
   const isUnreachable = address === undefined && mac === undefined;
-  return [...contradictions, ...(isUnreachable ? [at(pathOf(machine), clusterFileMessages.unreachable(name))] : [])];
+  const api = getTree(fields, "api", "enabled");
+  return [
+    ...contradictions,
+    ...(isUnreachable ? [at(pathOf(machine), clusterFileMessages.unreachable(name))] : []),
+    ...(getTreeValue(api) === false ? [at(api?.origin, clusterFileMessages.apiDisabled())] : []),
+  ];
+}
+
+/**
+ * Reports a static address that several machines get from one place in the file. Machines may still repeat an address
+ * in their own documents, because each may use it on a separate network.
+ */
+function checkLinkAddresses(machines: readonly MachineEntry[]): readonly DocumentProblem[] {
+  const uses = machines.flatMap(({ name, fields }) =>
+    getTreeItems(getTree(fields, "links"))
+      .flatMap((link) => getTreeItems(getTree(link, "addresses")))
+      .map((address) => ({ name, address })),
+  );
+  return [...Map.groupBy(uses, ({ address }) => address)].flatMap(([address, users]) => {
+    const [first, other] = new Set(users.map(({ name }) => name));
+    if (first === undefined || other === undefined) return [];
+    return at(address.origin, clusterFileMessages.sharedLinkAddress(first, other));
+  });
 }
 
 function checkRoles(machines: readonly MachineEntry[]): readonly DocumentProblem[] {
@@ -222,8 +245,32 @@ export function checkSharedSettings(machines: readonly ClusterMachine[]): readon
     return at(
       cause[0] ?? pathOf(other),
       isWarning === true
-        ? clusterFileMessages.usuallySame(field, first.name, other.name)
+        ? clusterFileMessages.usuallySame(field, first.name, other.name, "controllers")
         : clusterFileMessages.differs(field, first.name, other.name, isForWorkersToo === true ? "all" : "controllers"),
+    );
+  });
+}
+
+/**
+ * A worker needs the pod and service ranges for its proxy exceptions, to choose its address family, and to check its
+ * networks for overlaps. A range that is set for the worker is only a warning, because a running node cannot change it.
+ */
+export function checkWorkerRanges(machines: readonly ClusterMachine[]): readonly DocumentProblem[] {
+  const controller = machines.find(isControllerMachine);
+  if (controller === undefined) return [];
+  return (["podCIDR", "serviceCIDR"] as const).flatMap((key) => {
+    const field = `network.${key}`;
+    const differing = machines.filter(
+      (machine) => !isControllerMachine(machine) && machine.settings.network[key] !== controller.settings.network[key],
+    );
+    const places = Map.groupBy(differing, ({ fields }) => getTree(fields, "network", key));
+    return [...places].map(([written, [worker]]) =>
+      written === undefined
+        ? at(
+            getTree(controller.fields, "network", key)?.origin,
+            clusterFileMessages.rangeNotOnWorker(field, controller.name, worker?.name ?? ""),
+          )
+        : at(written.origin, clusterFileMessages.usuallySame(field, controller.name, worker?.name ?? "", "all")),
     );
   });
 }

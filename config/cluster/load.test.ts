@@ -13,6 +13,8 @@ const ENDPOINT = "all: { cluster: { endpoint: 192.0.2.100 } }\n";
 const ha = (more = ""): string =>
   `${ENDPOINT}controllers: { ha: { enabled: true, virtualIP: 192.0.2.100/24${more} } }\n`;
 
+const STATIC = "{ links: [{ match: eno1, dhcp4: true, addresses: [198.51.100.5/24] }] }";
+
 const summarize = (text: string): readonly string[] =>
   parseClusterFile(text, options).findings.map(({ line, code, path }) => `${line} ${code} ${path}`);
 
@@ -83,13 +85,53 @@ describe("findings", () => {
       `x-d: &d { nod: {} }\n${PAIR}${machine("a", "worker", 2, "document: *d")}${machine("b", "worker", 3, "document: *d")}`,
       ["1 unknown-key x-d.nod"],
     ],
-    ...["192.0.2", "192.0.2.011", "192.0.2.300:7443", "192.0.2.1-5", "a..b"].map(
-      (address): [string, string, string[]] => [
-        `the address ${address}`,
-        `${PAIR}  - { name: b, role: worker, address: "${address}" }\n`,
-        ["4 value machines[2].address"],
+    ...[
+      "192.0.2",
+      "192.0.2.011",
+      "192.0.2.300:7443",
+      "192.0.2.1-5",
+      "a..b",
+      "0.0.0.0",
+      "[::]:7443",
+      "224.0.0.1",
+      "255.255.255.255",
+    ].map((address): [string, string, string[]] => [
+      `the address ${address}`,
+      `${PAIR}  - { name: b, role: worker, address: "${address}" }\n`,
+      ["4 value machines[2].address"],
+    ]),
+    ["loopback addresses", PAIR.replace("192.0.2.11", "127.0.0.1").replace("192.0.2.21", '"::1"'), []],
+    ...["00:00:00:00:00:00", "000000000000", "FF-FF-FF-FF-FF-FF", "01:00:5e:00:00:01", "3333.0000.00fb"].map(
+      (mac): [string, string, string[]] => [
+        `the MAC address ${mac}`,
+        PAIR + machine("a", "worker", 2, `mac: ${mac}`),
+        ["4 value machines[2].mac"],
       ],
     ),
+    ["a static address in a shared block", `all: ${STATIC}\n${PAIR}`, ["1 conflict all.links[0].addresses[0]"]],
+    ["a static address in a block of one machine", `workers: ${STATIC}\n${PAIR}`, []],
+    [
+      "a static address that each machine sets for a network of its own",
+      PAIR + machine("a", "worker", 2, `document: ${STATIC}`) + machine("b", "worker", 3, `document: ${STATIC}`),
+      [],
+    ],
+    ["a disabled API", `all: { api: { enabled: false } }\n${PAIR}`, ["1 value all.api.enabled"]],
+    [
+      "ranges that the workers do not get",
+      `controllers: { network: { podCIDR: 10.200.0.0/16, serviceCIDR: 10.201.0.0/16 } }\n${PAIR}`,
+      ["1 conflict controllers.network.podCIDR", "1 conflict controllers.network.serviceCIDR"],
+    ],
+    ["a range for all machines", `all: { network: { podCIDR: 10.200.0.0/16 } }\n${PAIR}`, []],
+    [
+      "workers that were built with another range",
+      `all: { network: { podCIDR: 10.200.0.0/16 } }\nworkers: { network: { podCIDR: 10.244.0.0/16 } }\n${PAIR}`,
+      ["2 controllers-differ workers.network.podCIDR"],
+    ],
+    [
+      "a kernel argument that is split at its comma",
+      `all: { node: { kernelArgs: [isolcpus=2,4-7] } }\n${PAIR}`,
+      ["1 split-value all.node.kernelArgs[0]"],
+    ],
     [
       "one mesh address in a shared block",
       `mesh: { network: 10.9.0.0/24 }\nall: { wireguard: [{ name: wg0, address: 10.9.0.5/24 }] }\n${PAIR}${machine("a", "worker", 2)}`,
@@ -130,6 +172,21 @@ describe("findings", () => {
       { path: "all.install.disk.type", line: 3, column: 28, message: 'expected nvme, ssd or hdd, got "nvm"' },
     ]);
   });
+
+  test.each([
+    [`${PAIR}  - { name: b, role: worker, address: [2001:db8::11]:7443 }\n`, 4, 39],
+    [`${PAIR}  - name: b\n    address: [::1]:7443\n    role: worker\n`, 5, 14],
+    [`${PAIR}  - { name: b, role: worker, address: [2001:db8::11] }\n`, 4, 39],
+  ])("the hint for an IPv6 address in brackets says to quote it: %j", (text, line, column) =>
+    expect(parseClusterFile(text, options).findings).toMatchObject([
+      { line, column, hint: expect.stringContaining('"[2001:db8::1]:7443"') },
+    ]),
+  );
+
+  test("the hint about a second YAML document speaks of a cluster", () =>
+    expect(parseClusterFile(`${PAIR}---\nrole: worker\n`, options).findings).toMatchObject([
+      { line: 5, hint: expect.stringContaining("one cluster") },
+    ]));
 
   test("a finding names the machines if it concerns only some", () => {
     const text = `all: { node: { labels: { a: "!" } } }\ncontrollers: { node: { labels: { a: b } } }\n${PAIR}`;

@@ -7,14 +7,15 @@ import { locateProblem, parseDocument, type ParseDocumentOptions, type ParsedDoc
 import { clusterFileHints, clusterFileMessages } from "../messages/cluster-file.ts";
 import { isMacAddress, normalizeInterfaceMatch } from "../names.ts";
 import { addPasteArtifactHints } from "../paste-artifacts.ts";
-import { formatDocumentPath, getValueAtPath } from "../path.ts";
+import { type DocumentFieldPath, formatDocumentPath, getValueAtPath } from "../path.ts";
 import { findKeysWithoutValue } from "../schema/empty-keys.ts";
 import { type DeepReadonlyDefined, documentSchema } from "../schema/root.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
 import { objectFromEntriesSafely } from "../schema/walk.ts";
 import { validateAgainstSchema } from "../shape.ts";
+import { findSplitKernelArgs } from "../split-kernel-args.ts";
 import { type DecodedYaml, decodeYamlDocument, type DocumentProblem } from "../yaml.ts";
-import { checkMachineList, checkMesh, checkSharedSettings } from "./checks.ts";
+import { checkMachineList, checkMesh, checkSharedSettings, checkWorkerRanges } from "./checks.ts";
 import { CLUSTER_FILE_KEYS } from "./detect.ts";
 import { groupMachineFindings, identifyFinding, type MachineFinding, toFileFinding, traceFinding } from "./findings.ts";
 import { completeDocument } from "./generate.ts";
@@ -53,7 +54,9 @@ export function parseClusterFile(
     outline && !hasErrors(findings) ? checkMachines(decoded, outline, readTree(text), checkDocument) : undefined;
   const all = finishFindings([...findings, ...(checked?.findings ?? [])], decoded, options.file);
   const limited = limitFindings(addPasteArtifactHints(all, text));
-  return checked === undefined || hasErrors(all) ? limited : { ...limited, cluster: checked.cluster };
+  return checked === undefined || hasErrors(all)
+    ? limited
+    : { ...limited, cluster: { ...checked.cluster, ...(options.file && { file: options.file }) } };
 }
 
 function readOutline(decoded: DecodedYaml): {
@@ -73,15 +76,32 @@ function readOutline(decoded: DecodedYaml): {
     root["machines"] = machines.map((machine: unknown, index) => withMacAsWritten(decoded, machine, index));
   const { problems, value } = validateAgainstSchema(clusterFileOutlineSchema, root, decoded.places);
   const templates = new Set(decoded.problems.map(({ path }) => formatDocumentPath(path)));
-  const shape = problems.filter(({ path }) => !templates.has(formatDocumentPath(path))).map(withMisplacedFieldHint);
+  const shape = problems.filter(({ path }) => !templates.has(formatDocumentPath(path))).map(withOutlineHint);
   const refused = new Set(shape.map(({ path }) => formatDocumentPath(path)));
   const valueless = findKeysWithoutValue(clusterFileOutlineSchema, root)
     .filter(({ path }) => !refused.has(formatDocumentPath(path)))
     .map(({ path, name, is }) => ({ ...yamlErrorMessages.valueless(name, is), path }));
   return {
-    problems: [...decoded.problems, ...shape, ...valueless, ...findForeignBlockKeys(root)],
+    problems: [
+      ...decoded.problems.map(withClusterFileWording),
+      ...shape,
+      ...valueless,
+      ...findForeignBlockKeys(root),
+      // A machine's document is written with one entry on each line, which no longer shows how the list was typed.
+      ...listBlockPaths(root).flatMap((block) => findSplitKernelArgs(decoded, block)),
+    ],
     outline: value as Outline,
   };
+}
+
+const withClusterFileWording = (problem: DocumentProblem): DocumentProblem =>
+  problem.hint === yamlErrorMessages.secondDocument().hint
+    ? { ...problem, ...clusterFileMessages.secondDocument() }
+    : problem;
+
+function listBlockPaths(root: Readonly<Record<string, unknown>>): readonly DocumentFieldPath[] {
+  const machines: readonly unknown[] = Array.isArray(root["machines"]) ? root["machines"] : [];
+  return [["all"], ["controllers"], ["workers"], ...machines.map((_, index) => ["machines", index, "document"])];
 }
 
 /**
@@ -89,8 +109,7 @@ function readOutline(decoded: DecodedYaml): {
  * cloud-config, and a node would ignore every other field.
  */
 function findForeignBlockKeys(root: Readonly<Record<string, unknown>>): readonly DocumentProblem[] {
-  const machines: readonly unknown[] = Array.isArray(root["machines"]) ? root["machines"] : [];
-  return [["all"], ["controllers"], ["workers"], ...machines.map((_, index) => ["machines", index, "document"])]
+  return listBlockPaths(root)
     .flatMap((block) => ["corium", ...CLUSTER_FILE_KEYS].map((key) => [...block, key]))
     .filter((path) => getValueAtPath(root, path) !== undefined)
     .map((path) => {
@@ -110,9 +129,11 @@ function withMacAsWritten({ places }: DecodedYaml, machine: unknown, index: numb
     : machine;
 }
 
-function withMisplacedFieldHint(problem: DocumentProblem): DocumentProblem {
+function withOutlineHint(problem: DocumentProblem): DocumentProblem {
   const { code, path } = problem;
   const key = String(path.at(-1));
+  // YAML reads an unquoted [2001:db8::11] as a list.
+  if (code === "type" && key === "address") return { hint: clusterFileHints.oneAddress, ...problem };
   if (code !== "unknown-key" || path[0] === "mesh" || !Object.hasOwn(documentSchema.shape, key)) return problem;
   return { ...problem, hint: path.length === 1 ? clusterFileHints.belowAll(key) : clusterFileHints.belowDocument(key) };
 }
@@ -128,6 +149,7 @@ function checkMachines(
   const entries = mergeMachines(outline, file, mesh, (problem) => problems.push(problem));
   const founder = chooseDefaultFounder(entries);
   const found: MachineFinding[] = [];
+  const positionOf = (path: DocumentFieldPath) => decoded.positionOf(locateProblem(decoded, { path, code: "" }));
   const machines = entries.flatMap((machine): readonly ClusterMachine[] => {
     // The range stands in for the machine's address, so that an overlap gives the same message for every machine.
     const meshValues = mesh && { settings: mesh, address: mesh.network, peers: [] };
@@ -136,15 +158,15 @@ function checkMachines(
     );
     const { findings, document } = checkDocument(formatWrittenDocument(written));
     for (const finding of findings) found.push({ machine, finding: traceFinding(decoded, written, finding) });
-    return document === undefined ? [] : [{ ...machine, settings: document }];
+    const position = positionOf(["machines", machine.index]);
+    return document === undefined ? [] : [{ ...machine, settings: document, position }];
   });
-  const lineOf = (path: DocumentProblem["path"]): number =>
-    decoded.positionOf(locateProblem(decoded, { path, code: "" })).line;
   const findings = [
     ...problems,
-    ...checkMachineList(entries, lineOf),
+    ...checkMachineList(entries, (path) => positionOf(path).line),
     ...(mesh === undefined ? [] : checkMesh(mesh, entries)),
     ...checkSharedSettings(machines),
+    ...checkWorkerRanges(machines),
     ...(entries.some(({ role }) => role === "worker") ? [] : checkUnusedWorkersBlock(outline)),
   ].map((problem) => toFileFinding(decoded, problem));
   const name = machines[0]?.settings.cluster.name ?? "";

@@ -1,6 +1,7 @@
 /** The types of a validated cluster file. docs/reference/cluster-file.md describes the format. */
 import { type NodeApiEndpoint, parseNodeAddress } from "../../lib/core/node-address.ts";
 import type { Document, Role } from "../document.ts";
+import type { TextPosition } from "../yaml.ts";
 import type { MapTree } from "./tree.ts";
 
 export const MAX_CLUSTER_MACHINES = 1000;
@@ -28,6 +29,8 @@ export interface ClusterMachine extends MachineEntry {
    * mesh's address and peers, and automatic unicast peers. Only renderMachineDocuments gives their real values.
    */
   readonly settings: Document;
+  /** Where the machine's entry starts in the file. */
+  readonly position: TextPosition;
 }
 
 export interface ClusterMesh {
@@ -40,6 +43,8 @@ export interface ClusterMesh {
 }
 
 export interface ClusterFile {
+  /** The file's name in messages. */
+  readonly file?: string;
   readonly name: string;
   readonly mesh?: ClusterMesh;
   readonly machines: readonly ClusterMachine[];

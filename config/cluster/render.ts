@@ -1,5 +1,6 @@
 /** Renders the document of each machine in a cluster file. The same file and facts always give the same text. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { formatFinding } from "../../lib/core/finding.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { cidrContains, parseCidr, parseIp } from "../ip.ts";
@@ -75,7 +76,7 @@ export function renderMachineDocuments(
   const founder = facts.founder ?? (isNewCluster ? chooseDefaultFounder(machines) : undefined);
   const rendered: RenderedMachine[] = [];
   for (const machine of machines) {
-    const unicastPeers = listUnicastPeers(machine, controllers, hostOf);
+    const unicastPeers = listUnicastPeers(machine, controllers, hostOf, cluster.file);
     if (!unicastPeers.ok) return unicastPeers;
     const others = peers.filter(({ name }) => name !== machine.name);
     const meshAddress = addresses.value.get(machine.name);
@@ -145,12 +146,19 @@ function buildMeshPeer(
 
 function listUnicastPeers(
   machine: MachineEntry,
-  controllers: readonly MachineEntry[],
+  controllers: readonly ClusterMachine[],
   hostOf: (machine: MachineEntry) => string | undefined,
+  file: string | undefined,
 ): Result<readonly string[], AppError> {
   const others = hasAutoUnicastPeers(machine) ? controllers.filter((other) => other !== machine) : [];
   const unknown = others.find((other) => parseIp(hostOf(other) ?? "") === undefined);
   if (unknown === undefined) return ok(others.flatMap((other) => hostOf(other) ?? []));
-  const { message, hint = "" } = clusterFileMessages.autoPeersNeedIp(unknown.name);
-  return fail("unicast-peers", message, { hint });
+  const finding = formatFinding({
+    ...clusterFileMessages.autoPeersNeedIp(unknown.name),
+    severity: "error",
+    path: `machines[${unknown.index}].address`,
+    ...(file && { file }),
+    ...unknown.position,
+  });
+  return fail("unicast-peers", `failed to render the document of ${machine.name}`, { details: finding.split("\n") });
 }

@@ -1,11 +1,19 @@
 /** The schema of a cluster file. Its blocks are parts of documents, and are validated after they have been merged. */
 import * as z from "zod";
 import { parseNodeAddress } from "../../lib/core/node-address.ts";
-import { clearCidrHostBits, isAssignableAddress, isLinkLocal, parseCidr, parseIp } from "../ip.ts";
+import {
+  clearCidrHostBits,
+  isAssignableAddress,
+  isLinkLocal,
+  isLoopback,
+  isUnicastAddress,
+  parseCidr,
+  parseIp,
+} from "../ip.ts";
 import { clusterFileMessages } from "../messages/cluster-file.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { invalidValueMessages } from "../messages/values.ts";
-import { isMacAddress } from "../names.ts";
+import { isMacAddress, normalizeInterfaceMatch } from "../names.ts";
 import { roleSchema } from "../schema/cluster.ts";
 import {
   boundedListSchema,
@@ -31,10 +39,21 @@ function findAddressProblem(value: string): ValidationProblem | undefined {
   const parsed = parseNodeAddress(value, 1);
   if (!parsed.ok) return clusterFileMessages.address(value);
   const { host } = parsed.value;
+  const ip = parseIp(host);
+  // A loopback address can be the local end of a tunnel or of a forwarded port.
+  if (ip !== undefined && !isUnicastAddress(ip) && !isLoopback(ip)) return clusterFileMessages.notAHostAddress(host);
   // A resolver would read 192.0.2 as 192.0.0.2 and 192.0.2.011 as 192.0.2.9, which are other machines.
-  const isMistypedIp = /^[\d.]+$|^\d+\.\d+\.\d+\.[\d-]+$/.test(host) && parseIp(host) === undefined;
+  const isMistypedIp = /^[\d.]+$|^\d+\.\d+\.\d+\.[\d-]+$/.test(host) && ip === undefined;
   if (isMistypedIp) return clusterFileMessages.mistypedIp(host);
   return host.includes("..") ? clusterFileMessages.address(value) : undefined;
+}
+
+function findMacProblem(value: string): ValidationProblem | undefined {
+  if (!isMacAddress(value)) return clusterFileMessages.mac(value);
+  const mac = normalizeInterfaceMatch(value);
+  // The lowest bit of the first byte marks a multicast or broadcast address.
+  const isGroup = (Number.parseInt(mac.slice(0, 2), 16) & 1) === 1;
+  return isGroup || mac === "00:00:00:00:00:00" ? clusterFileMessages.groupMac(value) : undefined;
 }
 
 const meshSchema = z.strictObject({
@@ -89,7 +108,7 @@ function buildClusterFileSchema(block: z.ZodType) {
         rule: "host, host:port or [IPv6]:port; must be unique; set address, mac or both",
         examples: ["192.0.2.11", "harbour-1.example.net:7443"],
       }),
-    mac: checkedStringSchema((value) => (isMacAddress(value) ? undefined : clusterFileMessages.mac(value)))
+    mac: checkedStringSchema(findMacProblem)
       .optional()
       .meta({
         description: "MAC address of the interface that the machine boots from over the network.",

@@ -58,6 +58,42 @@ export const clusterFileMessages = {
     ),
   mac: (text: string): ValidationProblem =>
     problem("value", `${quoteUserText(text)} is not a valid MAC address`, 'e.g. "52:54:00:00:00:11"'),
+  groupMac: (text: string): ValidationProblem =>
+    problem(
+      "value",
+      `${quoteUserText(text)} is an all-zero, broadcast or multicast MAC address, which no interface has`,
+      "use the MAC address of the interface that the machine boots from, or remove mac and set address",
+    ),
+  notAHostAddress: (text: string): ValidationProblem =>
+    problem(
+      "value",
+      `${quoteUserText(text)} is an unspecified, multicast or reserved address, which no machine has`,
+      "use the address at which cctl reaches the machine; if it is not known yet, remove address and set mac",
+    ),
+  sharedLinkAddress: (name: string, other: string): ValidationProblem =>
+    problem(
+      "conflict",
+      `${name} and ${other} would both get this static address`,
+      "move addresses to the link in each machine's document, or use dhcp4: true",
+    ),
+  apiDisabled: (): ValidationProblem =>
+    problem(
+      "value",
+      "cctl cannot set up or manage a machine whose API is disabled",
+      "remove enabled: false, or take the machine out of this file and give it a document of its own",
+    ),
+  rangeNotOnWorker: (field: string, controller: string, worker: string): ValidationProblem =>
+    problem(
+      "conflict",
+      `${field} is set for ${controller}, but ${worker} would use the default, for example to bypass the proxy`,
+      "move it under all; for workers that already run with another range, set that range under workers",
+    ),
+  secondDocument: (): ValidationProblem =>
+    problem(
+      "not-yaml",
+      "the file contains more than one YAML document",
+      "a cluster file describes one cluster: remove the ---, and list every machine under machines",
+    ),
   unreachable: (name: string): ValidationProblem =>
     problem("missing", `${name} has neither an address nor a MAC address`, "set address, mac or both"),
   duplicate: (what: string, text: string, firstLine: number): ValidationProblem =>
@@ -98,11 +134,11 @@ export const clusterFileMessages = {
       `${field} differs between ${name} and ${other}, but applies to the whole cluster`,
       `set it once, under ${block}`,
     ),
-  usuallySame: (field: string, name: string, other: string): ValidationProblem =>
+  usuallySame: (field: string, name: string, other: string, block: string): ValidationProblem =>
     problem(
       "controllers-differ",
       `${field} differs between ${name} and ${other}`,
-      "unless that is intended, set it once, under controllers",
+      `unless that is intended, set it once, under ${block}`,
     ),
   addressIsVip: (address: string): ValidationProblem =>
     problem(
@@ -134,8 +170,9 @@ export const clusterFileMessages = {
     ),
 };
 
-/** Hints for a document field that was written outside a block. */
+/** Hints that a cluster file adds to the findings of the schema. */
 export const clusterFileHints = {
+  oneAddress: 'write one address, and quote it if it has brackets, as in "[2001:db8::1]:7443"',
   belowAll: (key: string): string => `${key} is a document field: put it under all, controllers or workers`,
   belowDocument: (key: string): string => `${key} is a document field: put it under the machine's document key`,
 };

@@ -31,6 +31,10 @@ export const DOCUMENT_FINDING_CODES = {
     severity: "warning",
     meaning: "other programs may interpret this string as a boolean or a number",
   },
+  "split-value": {
+    severity: "warning",
+    meaning: "a comma splits what seems to be one value into several list entries",
+  },
   "host-bits": { severity: "warning", meaning: "an IP range has host bits set, which are ignored" },
   repeated: { severity: "warning", meaning: "a list contains the same entry twice" },
   "unstable-device": { severity: "warning", meaning: "the device name may refer to a different disk after a reboot" },
@@ -85,7 +89,7 @@ export const DOCUMENT_FINDING_CODES = {
   },
   "controllers-differ": {
     severity: "warning",
-    meaning: "a setting that is usually the same on all controllers differs between them",
+    meaning: "a setting that is usually the same on all controllers, or on all machines, differs between them",
   },
   overruled: { severity: "warning", meaning: "a field has no effect, because another field overrides it" },
 } as const satisfies Readonly<Record<string, { readonly severity: "error" | "warning"; readonly meaning: string }>>;

@@ -171,6 +171,10 @@ const SYNTAX: Readonly<Record<string, readonly [message: string, hint?: string]>
     "the quote that starts here is not closed",
     "add the closing quote; if the string has several lines, indent them more than its key",
   ],
+  UNQUOTED_IPV6: [
+    "YAML reads the brackets of this IPv6 address as a list",
+    'quote the address with its port, as in "[2001:db8::1]:7443"',
+  ],
   IMPOSSIBLE: ["invalid YAML syntax"],
   KEY_OVER_1024_CHARS: ["a key is longer than 1024 characters"],
   MISSING_CHAR: [

@@ -58,6 +58,12 @@ export const hostValidationMessages = {
       `the option starts with the module's name ${quoteUserText(name)}, which Corium adds itself`,
       "remove the name and the dot, e.g. max_part=8 instead of nbd.max_part=8",
     ),
+  splitKernelArg: (): ValidationProblem =>
+    problem(
+      "split-value",
+      "YAML ends this argument at the comma, and reads the rest as another argument",
+      'quote an argument that contains a comma, as in ["isolcpus=2,4-7"]; put a space after a comma between arguments',
+    ),
   kernelArgsTooLong: (length: number, limit: number): ValidationProblem =>
     problem(
       "value",

@@ -114,7 +114,10 @@ export async function loadAndCheckDocument(
   // UTF-8 and oversized files stay bytes, so that the parser reports invalid bytes and the size.
   if (typeof content === "string" || content.length > MAX_FILE_BYTES || detectTextEncoding(content) === "utf-8")
     return check(content, options);
-  const checked = await check(decodeUserText(content), options);
+  const text = decodeUserText(content);
+  const checked = await check(text, options);
+  // Only cctl reads a cluster file, so its encoding does not matter.
+  if (isClusterFile(text)) return checked;
   const warning: Finding = { severity: "warning", path: "", ...yamlErrorMessages.utf16(), file: name };
   return { ...checked, findings: [warning, ...checked.findings] };
 }

@@ -49,6 +49,12 @@ describe("corium validate", () => {
     expect([status, out]).toEqual([0, expect.stringContaining("warning: the file is UTF-16")]);
   });
 
+  test("reads a UTF-16 cluster file without a warning, because no node reads it", async () => {
+    const text = "\ufeffmachines: [{ name: a, role: single, address: 192.0.2.11 }]\r\n";
+    const { status, out } = await run(validateCommand, [file("cluster.yaml", Buffer.from(text, "utf16le"))]);
+    expect([status, out]).toEqual([0, expect.not.stringContaining("warning")]);
+  });
+
   test("exits 1 and prints file:line:column, the path and a hint when a file is invalid", async () => {
     const { status, out } = await run(validateCommand, [good, bad]);
     expect(status).toBe(1);
