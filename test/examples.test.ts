@@ -12,7 +12,14 @@ import { renderCommand } from "../supervisor/offline/render.main.ts";
 import { UNSUPPORTED_STORAGE_SECTIONS } from "../provision/storage/plan.ts";
 import { createOperatorCa } from "../lib/pki/issue.ts";
 import { fakeApi, readFakeClaimCode } from "./support/fake-api.ts";
-import { examplesDirectory, readExampleDocuments } from "./support/examples.ts";
+import {
+  examplesDirectory,
+  readExampleClusterFiles,
+  readExampleDocuments,
+  readExampleFiles,
+} from "./support/examples.ts";
+import { fakeHost } from "./support/fake-host.ts";
+import { runCctl } from "./support/run-cctl.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -128,8 +135,26 @@ describe("docs/examples", () => {
     expect(status).toBe(0);
   });
 
-  test.each(examples.map(({ name, text }) => [name, text] as const))("%s fits a screen of 120 columns", (_, text) => {
-    expect(text.split("\n").filter((line) => Bun.stringWidth(line) > 120 || /\s$|\t/.test(line))).toEqual([]);
+  test.each(readExampleFiles().map(({ name, text }) => [name, text] as const))(
+    "%s fits a screen of 120 columns",
+    (_, text) => {
+      expect(text.split("\n").filter((line) => Bun.stringWidth(line) > 120 || /\s$|\t/.test(line))).toEqual([]);
+    },
+  );
+
+  test("each cluster file is valid without a warning, and so is every document rendered from it", async () => {
+    const clusterFiles = readExampleClusterFiles();
+    expect(clusterFiles).not.toEqual([]);
+    for (const { text } of clusterFiles) {
+      const host = fakeHost();
+      const argv = ["cluster", "render", "-f", "-", "--out", "/out", "--output", "json"];
+      const { status, out, err } = await runCctl(host, argv, { stdin: text });
+      expect([status, err]).toEqual([0, ""]);
+      for (const { file } of (JSON.parse(out) as { machines: { file: string }[] }).machines) {
+        const validated = await runCctl(host, ["validate", "-"], { stdin: host.text(file) ?? "" });
+        expect(validated).toMatchObject({ status: 0, all: expect.not.stringContaining("warning") });
+      }
+    }
   });
 
   test("the controllers of one cluster have the same cluster-wide settings", () => {

@@ -17,7 +17,7 @@ import { DOCUMENT_FINDING_CODES } from "../config/messages/codes.ts";
 import { PLANNING_FINDING_CODES } from "../provision/machine/finding-codes.ts";
 import { UNSUPPORTED_STORAGE_SECTIONS } from "../provision/storage/plan.ts";
 import { FIELD_CHANGE_EFFECT_DESCRIPTIONS, formatFieldType } from "../supervisor/offline/explain-text.ts";
-import { buildExampleTableRows } from "./support/examples.ts";
+import { buildExampleTableRows, readExampleClusterFiles } from "./support/examples.ts";
 import { sampleProblems } from "./support/message-samples.ts";
 
 const referenceDirectory = join(import.meta.dir, "../docs/reference");
@@ -147,6 +147,14 @@ ${markdownTable(["document", "situation", "role", "blocks", "lines"], buildExamp
 
 A node refuses a block that its release does not implement with the [finding](../reference/findings.md) \`not-in-release\`,
 before it changes anything. In this release that applies to ${UNSUPPORTED_STORAGE_SECTIONS.map((kind) => `\`${kind}\``).join(", ")}.
+
+## Cluster files
+
+A [cluster file](../reference/cluster-file.md) describes all machines of a cluster. Check it with \`cctl validate FILE\`.
+
+${readExampleClusterFiles()
+  .map(({ name, situation }) => `- [${name}](${name}): ${situation}`)
+  .join("\n")}
 `;
 }
 

@@ -1,6 +1,7 @@
 /** Reads the annotated documents in docs/examples and builds the rows of their index page. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { isClusterFile } from "../../config/cluster/detect.ts";
 import { parseDocument, type ParsedDocument } from "../../config/load.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
 
@@ -18,14 +19,24 @@ export interface ExampleDocument {
 export const examplesNowMs = Date.UTC(2027, 0, 1);
 
 /** Reads every example in the directory, so that all tests cover new ones automatically. */
-export function readExampleDocuments(): readonly ExampleDocument[] {
+export function readExampleFiles(): readonly Omit<ExampleDocument, "parsed">[] {
   const names = readdirSync(examplesDirectory).filter((name) => name.endsWith(".yaml"));
   return names.toSorted().map((name) => {
     const text = readFileSync(join(examplesDirectory, name), "utf8");
-    const parsed = parseDocument(text, { file: name, nowMs: examplesNowMs, k0sVersions: listedK0sVersions });
-    return { name, text, situation: situationOf(text), parsed };
+    return { name, text, situation: situationOf(text) };
   });
 }
+
+export const readExampleClusterFiles = (): ReturnType<typeof readExampleFiles> =>
+  readExampleFiles().filter(({ text }) => isClusterFile(text));
+
+export const readExampleDocuments = (): readonly ExampleDocument[] =>
+  readExampleFiles()
+    .filter(({ text }) => !isClusterFile(text))
+    .map((example) => ({
+      ...example,
+      parsed: parseDocument(example.text, { file: example.name, nowMs: examplesNowMs, k0sVersions: listedK0sVersions }),
+    }));
 
 function situationOf(text: string): string {
   const comment = /^(?:#cloud-config\n)?((?:#.*\n)+)/.exec(text)?.[1] ?? "";
