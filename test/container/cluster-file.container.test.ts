@@ -34,6 +34,8 @@ describeSite("a cluster from one file", {
   "the cluster shuts down, and comes back when the machines are powered on": life.expectShutdownAndRestart,
   "a colleague with only the file and a certificate sees no change": life.expectColleagueSeesNoChange,
   "the colleague adds a controller, which gets the cluster's VRRP password": life.expectColleagueAddsController,
+  "cluster replace puts a spare machine with a rendered document in a dead worker's place":
+    life.expectDeadWorkerReplaced,
 });
 
 describeSite("when cctl is killed, the same command", {

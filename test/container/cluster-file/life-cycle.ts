@@ -12,6 +12,7 @@ import { type PromptReply, runCctlOnTerminal, runCctlOrThrow, startCctl } from "
 import { CLUSTER_APPLY, CLUSTER_FILE, KUBECONFIG_FILE, type Site, SITE_MACHINES, type SiteMachine } from "./site.ts";
 
 const AS_COLLEAGUE = ["--dir", "colleague"];
+const ADDED_CONTROLLER: SiteMachine = { name: "c4", number: 14, role: "controller" };
 const SAFE_FIELDS = { node: { sysctls: { "net.ipv4.tcp_fin_timeout": "45" } } };
 const REFUSED_FIELDS = { node: { labels: { line: "3" } } };
 
@@ -99,7 +100,7 @@ export async function expectColleagueSeesNoChange(site: Site): Promise<void> {
 
 /** The new machine is a controller, so the colleague's cctl has to recover the VRRP password from the cluster. */
 export async function expectColleagueAddsController(site: Site): Promise<void> {
-  const added: SiteMachine = { name: "c4", number: 14, role: "controller" };
+  const added = ADDED_CONTROLLER;
   const before = await snapshotNodes(site);
   const names = [...site.nodes.keys()];
   const node = await site.boot(added.name, added.number);
@@ -112,4 +113,19 @@ export async function expectColleagueAddsController(site: Site): Promise<void> {
   const readPassword = ({ shell }: ContainerNode): Promise<string> => shell.must("grep authPass /etc/k0s/k0s.yaml");
   expect(await readPassword(node)).toBe(await readPassword(site.node("c1")));
   expect(await snapshotNodes(site, names)).toEqual(before);
+}
+
+export async function expectDeadWorkerReplaced(site: Site): Promise<void> {
+  const { operator } = site.lab;
+  const spare: SiteMachine = { name: "w3", number: 23, role: "worker" };
+  const machines = [...SITE_MACHINES.filter(({ name }) => name !== "w2"), ADDED_CONTROLLER, spare];
+  await site.node("w2").cut();
+  await site.bootAndClaim([spare]);
+  site.writeFile(machines);
+  await operator.must(["cluster", "render", "-f", CLUSTER_FILE, "--out", "documents"]);
+  const replace = ["cluster", "replace", "w2", site.node("w3").address, "-f", "documents/w3.yaml"];
+  const viaC1 = ["--via", site.node("c1").address];
+  await eventually("the removal of w2 to be allowed", () => operator.must([...replace, ...viaC1, "--dry-run"]));
+  await runCctlOrThrow(operator, [...replace, ...viaC1, "--yes"]);
+  await expectOneCluster(site, machines);
 }
