@@ -37,3 +37,9 @@ test("keeps all findings when there are exactly 100", () => {
   expect(limitFindings(findings)).toEqual({ findings, omitted: 0 });
   expect(findings.length).toBe(MAX_REPORTED_FINDINGS);
 });
+
+test("names the file in the summary of omitted findings", () => {
+  const text = `role: single\n${lines(200, (index) => `k${index}: 1\n`)}`;
+  const { findings } = parseDocument(text, { nowMs: 0, file: "node.yaml" });
+  expect(findings.at(-1)).toMatchObject({ code: "more-problems", file: "node.yaml" });
+});

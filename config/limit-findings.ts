@@ -1,7 +1,7 @@
-/** The maximum number of findings to report. A user who fixes the first hundred will validate again anyway. */
 import type { Finding } from "../lib/core/finding.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
 
+/** The maximum number of findings to report. A user who fixes the first hundred will validate again anyway. */
 export const MAX_REPORTED_FINDINGS = 100;
 
 export interface LimitedFindings {
@@ -26,13 +26,14 @@ export function limitFindings(all: readonly Finding[]): LimitedFindings {
   const { code, message, hint } = yamlErrorMessages.moreProblems(omitted);
   const severity = errors.length > MAX_REPORTED_FINDINGS ? "error" : "warning";
   // The summary points at the first omitted finding, so that the user knows where to continue.
-  const { line, column } = all.find((finding) => !shown.has(finding)) ?? {};
+  const { file, line, column } = all.find((finding) => !shown.has(finding)) ?? {};
   const last: Finding = {
     severity,
     code,
     path: "",
     message,
     ...(hint === undefined ? {} : { hint }),
+    ...(file === undefined ? {} : { file }),
     ...(line === undefined ? {} : { line }),
     ...(column === undefined ? {} : { column }),
   };
