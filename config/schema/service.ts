@@ -74,7 +74,8 @@ export const haSchema = z
       .meta({
         class: "safe",
         isSet: true,
-        description: "Addresses of the other controllers, for networks where multicast does not work.",
+        description:
+          "Addresses of the other controllers, for networks where multicast does not work. In a cluster file, `auto` fills them in.",
         rule: "IP addresses; can be changed only if the node was bootstrapped with unicast peers; a change restarts k0s",
         examples: [["192.0.2.12", "192.0.2.13"]],
       }),

@@ -22,7 +22,7 @@ export const FIELD_CHANGE_EFFECT_DESCRIPTIONS: Readonly<Record<FieldClass, strin
   "own-verb": "changes are refused; use the dedicated command instead",
 };
 
-export function formatFieldExplanation(field: FieldDocumentation): string {
+export function formatFieldExplanation(field: FieldDocumentation, program = "corium"): string {
   const rows: (readonly [string, string])[] = [
     ["type", `${formatFieldType(field)}${field.isRequired ? ", required" : ""}`],
   ];
@@ -34,7 +34,7 @@ export function formatFieldExplanation(field: FieldDocumentation): string {
   rows.push(["since", field.since]);
   const lines = [field.pattern, ...wrap(field.description, 2), "", ...formatTable(rows)];
   lines.push("", ...formatExamples(field));
-  if (field.fields.length > 0) lines.push("", ...formatChildFields(field));
+  if (field.fields.length > 0) lines.push("", ...formatChildFields(field, program));
   return `${lines.join("\n")}\n`;
 }
 
@@ -46,9 +46,9 @@ function formatExamples({ pattern, examples: values }: FieldDocumentation): read
 
 const indent = (line: string): string => `    ${line}`;
 
-function formatChildFields({ pattern, fields }: FieldDocumentation): readonly string[] {
+function formatChildFields({ pattern, fields }: FieldDocumentation, program: string): readonly string[] {
   const isMarked = fields.some(({ isRequired }) => isRequired);
-  const head = `  fields (for details, run corium explain ${pattern.replaceAll("[]", "")}.FIELD)${isMarked ? "; * marks required fields" : ""}`;
+  const head = `  fields (for details, run ${program} explain ${pattern.replaceAll("[]", "")}.FIELD)${isMarked ? "; * marks required fields" : ""}`;
   const rows = fields.map(
     ({ name, isRequired, description }) => [isRequired ? `${name}*` : name, description] as const,
   );

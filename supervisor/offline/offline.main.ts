@@ -80,7 +80,7 @@ export const explainCommand: CliCommandHandler = async (argv, io) => {
     if (found.near.length === 0) io.err(`  run \`${program} schema\` to list all fields\n`);
     return 1;
   }
-  io.out(args.output === "text" ? formatFieldExplanation(found) : formatAsJsonOrYaml(found, args.output));
+  io.out(args.output === "text" ? formatFieldExplanation(found, io.program) : formatAsJsonOrYaml(found, args.output));
   return 0;
 };
 

@@ -132,6 +132,11 @@ describe("corium explain and schema", () => {
     expect((await run(explainCommand, ["corium.ha.authPass"])).out).toContain("  secret      never shown");
   });
 
+  test("names the program that was run in its hint", async () => {
+    const asCctl: CliCommandHandler = (argv, io) => explainCommand(argv, { ...io, program: "cctl" });
+    expect((await run(asCctl, ["ha"])).out).toContain("run cctl explain ha.FIELD");
+  });
+
   test("suggests the closest match for an unknown field", async () => {
     const { status, err } = await run(explainCommand, ["network.podCidr"]);
     expect(status).toBe(1);
