@@ -68,7 +68,7 @@ export const clusterFileMessages = {
     problem(
       "value",
       `${quoteUserText(text)} is an unspecified, multicast or reserved address, which no machine has`,
-      "use the address at which cctl reaches the machine; if it is not known yet, remove address and set mac",
+      "use the machine's own address; if it is not known yet, remove address and set mac",
     ),
   sharedLinkAddress: (name: string, other: string): ValidationProblem =>
     problem(
@@ -79,7 +79,7 @@ export const clusterFileMessages = {
   apiDisabled: (): ValidationProblem =>
     problem(
       "value",
-      "cctl cannot set up or manage a machine whose API is disabled",
+      "a machine whose API is disabled cannot be set up or managed from a cluster file",
       "remove enabled: false, or take the machine out of this file and give it a document of its own",
     ),
   rangeNotOnWorker: (field: string, controller: string, worker: string): ValidationProblem =>

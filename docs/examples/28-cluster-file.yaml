@@ -1,5 +1,5 @@
 # This cluster file describes three controllers with a virtual IP and two workers, for `cctl cluster apply`.
-# It has no join tokens and no VRRP password, because cctl creates them.
+# It has no join tokens and no VRRP password, because that command creates them.
 
 all:
   cluster: { name: harbour, endpoint: 192.0.2.100 }
@@ -18,7 +18,7 @@ workers:
   node:
     labels: { pool: general }
 
-# An address tells cctl where to reach the machine, and configures nothing. Reserve these in your DHCP server.
+# An address says where the API is reached, and configures nothing. Reserve these in your DHCP server.
 machines:
   - { name: harbour-1, role: controller+worker, address: 192.0.2.11 } # The first controller creates the cluster.
   - { name: harbour-2, role: controller+worker, address: 192.0.2.12 }

@@ -339,7 +339,8 @@ describe("a machine from our media with a new fingerprint", () => {
     if (!overlay.ok) throw new Error(overlay.error.message);
     loadMediaOverlay(node.machine, overlay.value);
     await claimByBootMedia(node.services);
-    site.write(["c1"], INSTALL);
+    // A story node gets a new port each time, so only its MAC address shows that it is the same machine.
+    site.write(["c1"], INSTALL, { c1: { mac: "52:54:00:00:00:11" } });
     return node;
   }
 
