@@ -27,6 +27,8 @@ export interface ApplyOptions extends PlanOptions {
   readonly isDryRun: boolean;
 }
 
+const MAX_PLAN_ATTEMPTS = 5;
+
 type Outcome = "planned" | "refused" | "unchanged" | "applied";
 
 /** Prints the plan and the result through `context`, because the session's context discards standard output. */
@@ -36,9 +38,7 @@ export async function applyClusterFile(
   options: ApplyOptions,
   hasApplied = false,
 ): Promise<Result<number, AppError>> {
-  const found = await findAndClaimMachines(session);
-  const inspected = found.ok ? await inspectMachines(session, found.value) : found;
-  const planned = inspected.ok ? await planCluster(session, inspected.value, options) : inspected;
+  const planned = await findMachinesAndPlan(session, options);
   if (!planned.ok) return planned;
   const plan = planned.value;
   const refusing = listRefusingMachines(plan);
@@ -69,6 +69,26 @@ export async function applyClusterFile(
   if (context.output === "text") print(formatResult(plan, outcome) + formatNextSteps(options));
   printJson(outcome, { kubeconfig: options.kubeconfig });
   return ok(cctlExitCodes.done);
+}
+
+/**
+ * Starts over if a machine responds and then disappears, as one does when it reboots after its installation. Nothing
+ * has been changed at that point.
+ */
+async function findMachinesAndPlan(
+  session: ApplySession,
+  options: PlanOptions,
+): Promise<Result<ClusterPlan, AppError>> {
+  const { clock, io } = session.context;
+  const deadlineMs = clock.monotonicMs() + session.waitMs;
+  for (let attempt = 1; ; attempt += 1) {
+    const found = await findAndClaimMachines(session);
+    const inspected = found.ok ? await inspectMachines(session, found.value) : found;
+    const planned = inspected.ok ? await planCluster(session, inspected.value, options) : inspected;
+    const canRetry = attempt < MAX_PLAN_ATTEMPTS && clock.monotonicMs() < deadlineMs && !io.signal.aborted;
+    if (planned.ok || planned.error.code !== "unreachable" || !canRetry) return planned;
+    io.err(`cctl: note: ${escapeControlChars(planned.error.message)}; looking for the machines again\n`);
+  }
 }
 
 async function confirmAndExecute(

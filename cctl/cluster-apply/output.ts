@@ -140,7 +140,9 @@ function formatOrder({ machines, founder, isPartial }: ClusterPlan): readonly st
     ...(founder === undefined ? [] : [`create the cluster on ${founder}`]),
     ...(controllers.length === 0 ? [] : [`join the controllers, one at a time: ${formatMachineNames(controllers)}`]),
     ...(workers.length === 0 ? [] : [`join the workers: ${formatMachineNames(workers)}`]),
-    ...(isPartial ? ["plan again, because the file has changed since these machines got their documents"] : []),
+    ...(isPartial
+      ? ["plan again, because the file or another machine has changed since these machines got their documents"]
+      : []),
   ];
   return steps.length === 0
     ? []

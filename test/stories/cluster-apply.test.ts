@@ -1,5 +1,6 @@
 /** Tests `cctl cluster apply` against story nodes. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { type AddressInfo, connect, createServer } from "node:net";
 import { buildMediaOverlay } from "../../cctl/media/overlay.ts";
 import { K0S_CONFIG_PATH } from "../../k0s/paths.ts";
 import { realRandom } from "../../lib/host/random.ts";
@@ -156,7 +157,7 @@ describe("after an interruption", () => {
     await interruptAtFounder(["c1", "w1"]);
     await boot("w2");
     site.write(["w2", "w1", "c1"], allWith(registryWith("one")));
-    expect(await apply()).toContain("plan again, because the file has changed");
+    expect(await apply()).toContain("plan again, because the file or another machine has changed");
     expect(site.log).toEqual(["join c1", "join w1", "change c1", "change w1", "join w2"]);
     expect(await apply()).toContain("no change");
   });
@@ -409,4 +410,25 @@ test("a failed first boot is reported with the cause from the node's setup statu
   });
   site.write(["c1"]);
   expect((await site.apply()).err).toMatch(/failed to set up c1[^]*the first boot failed[^]*mkfs failed/);
+});
+
+test("waits for a machine that responds once and then reboots", async () => {
+  await boot("c1");
+  const [host, port] = site.node("c1").address.split(":");
+  let connections = 0;
+  const proxy = createServer((socket) => {
+    connections += 1;
+    if (connections > 1 && connections < 5) return void socket.destroy();
+    const upstream = connect(Number(port), host).on("error", () => socket.destroy());
+    socket.on("error", () => upstream.destroy());
+    socket.pipe(upstream).pipe(socket);
+  });
+  await new Promise<void>((resolve) => proxy.listen(0, host, resolve));
+  try {
+    site.write(["c1"], "", { c1: { address: `${host}:${(proxy.address() as AddressInfo).port}` } });
+    expect(await apply()).toContain("looking for the machines again");
+    expect(site.log).toEqual(["join c1"]);
+  } finally {
+    proxy.close();
+  }
 });
