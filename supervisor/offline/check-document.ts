@@ -16,7 +16,8 @@ export function checkDocumentOffline(
   const parsed = parseDocument(text, { ...options, k0sVersions: listedK0sVersions });
   const { document, positionOf } = parsed;
   if (document === undefined && isClusterFile(text)) {
-    const finding: Finding = { severity: "error", path: "", ...clusterFileMessages.notADocument(), file: options.file };
+    const place = { path: "", file: options.file, line: 1, column: 1 };
+    const finding: Finding = { severity: "error", ...clusterFileMessages.notADocument(), ...place };
     return { findings: [finding], omitted: 0, positionOf };
   }
   if (document === undefined) return parsed;
