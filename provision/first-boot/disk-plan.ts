@@ -8,7 +8,7 @@ import { resolveDiskRef } from "../../disks/select.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import { isSameDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
-import { getDiskInstallState } from "../install/ownership.ts";
+import { type DiskInstallState, getDiskInstallState } from "../install/ownership.ts";
 import type { BootstrapPlan } from "./plan.ts";
 
 export interface InstallTarget {
@@ -79,6 +79,11 @@ const isFieldRefused = (field: string, findings: readonly Finding[]): boolean =>
       severity === "error" && (field === path || field.startsWith(`${path}.`) || field.startsWith(`${path}[`)),
   );
 
+const INSTALLATION_CONTENT: Partial<Record<DiskInstallState, string>> = {
+  installed: "a Corium installation",
+  "half-made": "an unfinished Corium installation",
+};
+
 function toFirstBootDisk(
   disk: Disk,
   use: string,
@@ -94,7 +99,7 @@ function toFirstBootDisk(
     sizeBytes: disk.sizeBytes,
     use,
     effect: isRefused ? "refused" : isReused ? "reused" : overwritten,
-    content: getDiskInstallState(disk) === "installed" ? "a Corium installation" : describeDiskContent(disk),
+    content: INSTALLATION_CONTENT[getDiskInstallState(disk)] ?? describeDiskContent(disk),
   };
 }
 

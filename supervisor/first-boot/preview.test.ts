@@ -7,6 +7,8 @@ import { ok } from "../../lib/core/result.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
+import { derivePartitionUuids } from "../../boot/uuids.ts";
+import { UNFINISHED_STATE_PARTITION_NAME } from "../../provision/install/table.ts";
 import { beginOperation } from "../../state/runner.ts";
 import { fakeApi, readFakeClaimCode } from "../../test/support/fake-api.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
@@ -156,6 +158,21 @@ luks:
       ["A: system: erased"],
       [],
     ]);
+  });
+
+  test("names an unfinished installation, which is erased without wipe", async () => {
+    const uuids = derivePartitionUuids("0123456789abcdef0123456789abcdef");
+    const partitions = SYSTEM_PARTITIONS.map(({ number, name, role }) => ({
+      path: `/dev/vda${number}`,
+      number,
+      sizeBytes: GIB,
+      label: role === "state" ? UNFINISHED_STATE_PARTITION_NAME : name,
+      partUuid: uuids[role],
+    }));
+    const { plan } = await machineWith("live", [disk("A", { partitions })]);
+    const { disks, problems } = await plan("role: single\ninstall: {disk: {serial: A}}\n");
+    expect(disks).toMatchObject([{ effect: "erased", content: "an unfinished Corium installation" }]);
+    expect(problems).toEqual([]);
   });
 
   test("warns about a Corium installation that stays on another disk", async () => {
