@@ -40,7 +40,9 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
         ? []
         : `${machine.name}: your unconfirmed change (operation ${escapeControlChars(pending.id)}) is rolled back first`,
     ),
-    unchanged.length === 0 ? [] : [`${plan.isPartial ? "not yet" : "no change"}: ${formatMachineNames(unchanged)}`],
+    unchanged.length === 0
+      ? []
+      : [`${plan.isPartial ? "left for the next plan" : "no change"}: ${formatMachineNames(unchanged)}`],
     formatUnlisted(plan),
     plan.problems.map((line) => paint(escapeControlChars(line), "red")),
     refusing.size > 0 || plan.problems.length > 0 ? [] : formatOrder(plan),

@@ -8,6 +8,7 @@ import { printJsonOrYaml } from "../client/print-response.ts";
 const TEMPLATE = `# This file describes a whole cluster. Replace the example addresses, then run:
 #   cctl validate cluster.yaml
 #   cctl cluster apply -f cluster.yaml
+# To boot blank machines from the network, give each a mac, and add: --netboot DIR --interface NAME
 # To read about a field, run for example: cctl explain all.install.disk
 
 # Any fields of a node document, for every machine.
