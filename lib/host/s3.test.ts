@@ -40,10 +40,12 @@ test("reports the store's error code, and times out if the store never responds"
   expect(await bucketOf("other").list("", 60_000)).toMatchObject({
     error: { message: expect.stringContaining("NoSuchBucket") },
   });
-  s3.fault = "hangs";
-  expect(await bucketOf("shop").list("", 50)).toMatchObject({
-    error: { message: expect.stringContaining("timed out") },
-  });
+  // The abandoned request may arrive late, and must not use up a refusal of the next test.
+  const hanging = startFakeS3Server();
+  hanging.fault = "hangs";
+  const listed = await bucketOf("shop", { endpoint: hanging.endpoint }).list("", 50);
+  await hanging.close();
+  expect(listed).toMatchObject({ error: { message: expect.stringContaining("timed out") } });
 });
 
 const SMALL = payloadFromBytes(Buffer.from("backup"));
