@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
+import { isClusterFile } from "../../config/cluster/detect.ts";
 import type { Document } from "../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { findDocumentFieldPatterns } from "../../config/schema/table.ts";
@@ -11,11 +12,17 @@ import { PERSISTENT_ETC_PATHS, findConfigPartForPath, NODE_CONFIG_PARTS } from "
 
 const docs = join(import.meta.dir, "../../docs");
 const addresses = { apiAddress: "192.0.2.2" };
-const examples = await Array.fromAsync(new Bun.Glob("examples/*.yaml").scan(docs), async (name) => {
-  const { document } = parseDocument(await Bun.file(join(docs, name)).text(), { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
-  if (document === undefined) throw new Error(`${name} is not valid`);
-  return document;
-});
+const files = await Array.fromAsync(new Bun.Glob("examples/*.yaml").scan(docs), async (name) => ({
+  name,
+  text: await Bun.file(join(docs, name)).text(),
+}));
+const examples = files
+  .filter(({ text }) => !isClusterFile(text))
+  .map(({ name, text }) => {
+    const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
+    if (document === undefined) throw new Error(`${name} is not valid`);
+    return document;
+  });
 
 test("every file rendered from the examples maps back to its part and survives a reboot", () => {
   const seen = new Set<string>();
