@@ -26,6 +26,8 @@ export interface BootstrapControl {
   startUnlessRunning(): Promise<Result<void, AppError>>;
 }
 
+const isUnfinished = ({ state }: BootstrapStatus): boolean => state === "running" || state === "waiting";
+
 export function createBootstrapControl(host: Host, paths: NodePaths): BootstrapControl {
   const read = async (): Promise<BootstrapStatus | undefined> => {
     const text = await host.files.readText(bootstrapStatusPath(paths.runDir), { maxBytes: 65_536 });
@@ -70,11 +72,14 @@ export function createBootstrapControl(host: Host, paths: NodePaths): BootstrapC
     }
   };
   const state: BootstrapControl["state"] = async () => {
-    const [status, isRunning] = await Promise.all([read(), isActivating()]);
+    const [status, unit] = await Promise.all([read(), host.systemd.status(BOOTSTRAP_UNIT)]);
+    const isRunning = unit.ok && unit.value.activeState === "activating";
     // A bootstrap that has started but not yet written a status counts as running and must not be interrupted.
     if (status === undefined) return isRunning ? "running" : "idle";
-    const isStale = !isRunning && (status.state === "running" || status.state === "waiting");
-    return isStale ? "failed" : status.state;
+    if (isRunning || !unit.ok || !isUnfinished(status)) return status.state;
+    // Bootstrap may have written its result and exited while systemd was being queried.
+    const last = await read();
+    return last === undefined ? "idle" : isUnfinished(last) ? "failed" : last.state;
   };
   return {
     read,
