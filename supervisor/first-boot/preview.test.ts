@@ -10,6 +10,7 @@ import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import { derivePartitionUuids } from "../../boot/uuids.ts";
 import { UNFINISHED_STATE_PARTITION_NAME } from "../../provision/install/table.ts";
 import { beginOperation } from "../../state/runner.ts";
+import { blankDisk } from "../../test/support/disks.ts";
 import { fakeApi, readFakeClaimCode } from "../../test/support/fake-api.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
 import { recordWipeOwnConsent } from "../node/wipe-own-consent.ts";
@@ -20,24 +21,12 @@ const GIB = 1024 ** 3;
 const IMAGE = "/run/corium/medium/corium";
 const LIVE = { mode: "live", rootHash: "a".repeat(64), image: { directory: IMAGE, hashOffsetBytes: 4096 } } as const;
 
-const disk = (serial: string, more: Partial<Disk> = {}): Disk => ({
-  path: `/dev/vd${serial.toLowerCase()}`,
-  links: [],
-  identity: { serial, model: "QEMU", sizeBytes: more.sizeBytes ?? 16 * GIB },
-  sizeBytes: 16 * GIB,
-  logicalSectorBytes: 512,
-  physicalSectorBytes: 512,
-  bus: "virtio",
-  type: "ssd",
-  isRemovable: false,
-  isReadOnly: false,
-  partitions: [],
-  signatures: [],
-  users: [],
-  isBootMedium: false,
-  isSystemDisk: false,
-  ...more,
-});
+const disk = (serial: string, more: Partial<Disk> = {}): Disk =>
+  blankDisk(
+    `/dev/vd${serial.toLowerCase()}`,
+    { serial, model: "QEMU", sizeBytes: more.sizeBytes ?? 16 * GIB },
+    { type: "ssd", ...more },
+  );
 const withExt4 = (serial: string, label = "old"): Disk =>
   disk(serial, {
     signatures: [{ type: "ext4", device: disk(serial).path, where: "the whole disk", uuid: `uuid-${serial}`, label }],
