@@ -1,7 +1,7 @@
 /**
  * Changes the nodes that are in service, with the same rollouts as `cctl apply` and `cctl cluster peers`. Settings that
- * the controllers share go first, to all of them together. The rest follows one node at a time, and rolls back on all
- * nodes unless every one of them takes it.
+ * the controllers share go first, to all of them together. Other changes are applied to one node at a time, and are
+ * rolled back on all nodes if any node fails.
  */
 import type { ApplyBody } from "../../api/wire.ts";
 import { extractClusterWideBlocks } from "../../config/with-blocks.ts";

@@ -97,7 +97,7 @@ async function sendDocuments(session: ApplySession, plan: ClusterPlan): Promise<
   return failures.size === 0 ? recorded : summarizeFailures(machines, failures, new Set());
 }
 
-/** Follows one machine until it is in service, and gives it a token when its turn has come. */
+/** Waits until one machine is in service, and sends its join token once the machine before it has joined. */
 async function bringIntoService(
   { session, intervalMs, signal }: FirstBoots,
   planned: PlannedMachine,

@@ -39,7 +39,7 @@ export interface PlannedMachine extends InspectedMachine {
   readonly action: MachineAction;
   readonly text: string;
   readonly document: Document;
-  /** The node's own plan. Absent for a machine that continues. */
+  /** The node's response to the dry run. Absent if its installation or first boot is already under way. */
   readonly answer?: ApplyAnswer;
   /** The secrets that the machine lacks, except for the join token. */
   readonly secrets: SecretsByName;

@@ -57,7 +57,7 @@ function formatBringUp({ k0sStarted, returned, ready }: BringUp): string {
   return `k0s starts after ${starts} s; returns after ${returned.toFixed(1)} s; all Ready after ${ready.toFixed(1)} s`;
 }
 
-/** Each run has a lab of its own, so that cctl starts with an empty store. */
+/** Each run creates new containers and a new cctl directory, so that cctl knows no node at the start. */
 async function timeClusterApply(keptEtcOf?: (name: string) => string): Promise<BringUp> {
   const site = createSite(await createContainerTestLab());
   const { lab } = site;
