@@ -5,6 +5,7 @@ import { JOIN_TOKEN_SECRET } from "../../config/cluster/render.ts";
 import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef, listReferencedSecretFiles } from "../../config/secret-files.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
+import type { NodeClient } from "../client/client.ts";
 import { checkAllControllersListed } from "../cluster/controllers.ts";
 import { isInstallMissing } from "../output/first-boot.ts";
 import { clusterRecordPath } from "../store/cluster-record.ts";
@@ -125,21 +126,24 @@ async function dryRunMachine(
     ...(status.bootstrapped && isController(one) ? { coordinated: true } : {}),
     ...(acknowledgesPatch ? { acknowledge: true } : {}),
   };
-  let response = await client.post("/v1/config?dryRun=true", body);
-  const missing = response.ok ? ((response.value.json as ApplyAnswer).missingSecrets ?? []) : [];
-  const secrets: Record<string, string> = {};
-  const problems: string[] = [];
   // Only secrets that the document refers to are read, so a node cannot request any other file.
-  for (const file of listReferencedSecretFiles(document)) {
-    // A new machine may hold a secret of an earlier attempt, so it gets every secret that is at hand.
-    const isMissing = missing.includes(file.name);
-    if (file.name === JOIN_TOKEN_SECRET || (status.bootstrapped && !isMissing)) continue;
+  const files = listReferencedSecretFiles(document).filter(({ name }) => name !== JOIN_TOKEN_SECRET);
+  // A node in service gets only the secrets that it lacks. A new machine may hold a secret of an earlier attempt, so it
+  // gets every secret that is at hand, and needs only one dry run, which probes the network for several seconds.
+  const first = status.bootstrapped ? await client.post("/v1/config?dryRun=true", body) : undefined;
+  const secrets: Record<string, string> = {};
+  for (const file of first === undefined ? files : filterMissingSecrets(files, first)) {
     const secret = await readSecret(file);
     if (!secret.ok) return secret;
     if (secret.value !== undefined) secrets[file.name] = secret.value;
-    else if (isMissing) problems.push(...describeMissingSecret(file));
   }
-  if (Object.keys(secrets).length > 0) response = await client.post("/v1/config?dryRun=true", { ...body, secrets });
+  const response =
+    first !== undefined && Object.keys(secrets).length === 0
+      ? first
+      : await client.post("/v1/config?dryRun=true", { ...body, secrets });
+  const problems = filterMissingSecrets(files, first ?? response)
+    .filter(({ name }) => !Object.hasOwn(secrets, name))
+    .flatMap(describeMissingSecret);
   const action = status.bootstrapped ? "change" : "set-up";
   if (!response.ok) {
     if (["unreachable", "interrupted", "not-authorised"].includes(response.error.code)) return response;
@@ -156,6 +160,14 @@ async function dryRunMachine(
     problems.push("error: the machine runs from boot media, so it needs install in the cluster file");
   }
   return ok({ ...one, action: answer.status === "unchanged" ? "none" : action, answer, secrets, problems });
+}
+
+function filterMissingSecrets(
+  files: readonly SecretFileRef[],
+  dryRun: Awaited<ReturnType<NodeClient["post"]>>,
+): readonly SecretFileRef[] {
+  const missing = dryRun.ok ? ((dryRun.value.json as ApplyAnswer).missingSecrets ?? []) : [];
+  return files.filter(({ name }) => missing.includes(name));
 }
 
 const describeMissingSecret = ({ name, field }: SecretFileRef): readonly string[] => [

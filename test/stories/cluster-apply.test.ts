@@ -1,5 +1,5 @@
 /** Tests `cctl cluster apply` against story nodes. */
-import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { buildMediaOverlay } from "../../cctl/media/overlay.ts";
 import { K0S_CONFIG_PATH } from "../../k0s/paths.ts";
@@ -97,6 +97,14 @@ describe("the virtual IP", () => {
     expect(site.log.slice(2)).toEqual(["change c2", "change c1", "join c3"]);
     const passwords = ["c1", "c3"].map((name) => site.node(name).machine.text("/etc/corium/secrets/vrrp"));
     expect(passwords).toEqual([expect.stringMatching(/^\S{8}/), passwords[0]]);
+  });
+
+  test("is probed by only one dry run on a new controller", async () => {
+    await boot("c1");
+    site.write(["c1"], VIP);
+    const planFirstBoot = spyOn(site.node("c1").services, "planFirstBoot");
+    await apply("--dry-run");
+    expect(planFirstBoot.mock.calls.map(([, secrets]) => Object.keys(secrets))).toEqual([["vrrp"]]);
   });
 
   test("gives a new controller no recorded password, which may have been rotated", async () => {
