@@ -3,6 +3,7 @@ import type { JoinTokenAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
+import { type Operation, isOperationFinished } from "../../state/model.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
 
@@ -10,6 +11,10 @@ import type { NodeClient } from "../client/client.ts";
 const NO_PROGRESS_TIMEOUT_MS = 60 * 60_000;
 const TOKEN_TIMEOUT_MS = 120_000;
 export const POLL_INTERVAL_MS = 500;
+/** A full status runs several programs on a node that is busy starting k0s, so it is requested only this often. */
+const STATUS_INTERVAL_MS = 5_000;
+/** Checking whether a node's turn has come sends no request. */
+const TURN_POLL_MS = 50;
 
 export type JoinRole = "controller" | "worker";
 
@@ -73,6 +78,18 @@ export async function followFirstBoot(
     return undefined;
   };
 
+  /** Follows the node's operation for a while, which is cheap. Returns true if that operation put it into service. */
+  const followBriefly = async (id: string): Promise<boolean> => {
+    const read = async (): Promise<Operation | undefined> => {
+      const response = await client.get(`/v1/operations/${encodeURIComponent(id)}`);
+      return response.ok ? (response.value.json as Operation) : undefined;
+    };
+    const onWait = (operation: Operation | undefined): void => void (operation?.message && note(operation.message));
+    const polling = { intervalMs: intervalMs / 2, timeoutMs: STATUS_INTERVAL_MS, signal, onWait };
+    const latest = await pollUntil(clock, polling, read, (one) => one === undefined || isOperationFinished(one.phase));
+    return latest?.phase === "succeeded";
+  };
+
   const poll = async (): Promise<Result<NodeClient, AppError> | undefined> => {
     const response = await client.get("/v1/node");
     if (!response.ok) {
@@ -86,12 +103,19 @@ export async function followFirstBoot(
     const [isInstalled, hasFailed] = [status.setup?.isLive === false, status.setup?.state === "failed"];
     if (hasFailed && canRetry && unsent === undefined) [unsent, canRetry] = [token, false];
     // A failure before the token has been sent may be due to the token's absence, and the token starts a new attempt.
-    if (unsent === undefined || !isInstalled)
-      return hasFailed ? err(toSetupError(client, status)) : note(describeActivity(status));
-    const predecessor = unsent.findPredecessor();
+    if (unsent === undefined || !isInstalled) {
+      if (hasFailed) return err(toSetupError(client, status));
+      note(describeActivity(status));
+      const { operation } = status;
+      return operation?.kind === "bootstrap" && (await followBriefly(operation.id)) ? ok(client) : undefined;
+    }
+    const { findPredecessor } = unsent;
+    const predecessor = findPredecessor();
     if (predecessor !== undefined) {
       last = { activity: "", atMs: clock.monotonicMs() };
-      return note(`waiting for its turn to join, after ${predecessor}`);
+      note(`waiting for its turn to join, after ${predecessor}`);
+      const polling = { intervalMs: TURN_POLL_MS, timeoutMs: STATUS_INTERVAL_MS, signal };
+      if (!(await pollUntil(clock, polling, async () => findPredecessor() === undefined))) return undefined;
     }
     const created = await createJoinToken(context, unsent.issuers, unsent.role, { intervalMs, signal });
     if (!created.ok) return created;

@@ -1,0 +1,53 @@
+import { expect, test } from "bun:test";
+import { ok } from "../../lib/core/result.ts";
+import { createQuietCctlContext } from "../../test/support/boot-media.ts";
+import { fakeHost } from "../../test/support/fake-host.ts";
+import type { NodeClient } from "../client/client.ts";
+import { followFirstBoot } from "./join.ts";
+
+/** A node whose first boot ends at `endMs` on the fake clock. `requests` has the time and path of each request. */
+function createBootingNode(endMs: number, outcome: "succeeded" | "failed") {
+  const host = fakeHost();
+  const startMs = host.clock.monotonicMs();
+  const elapsedMs = () => host.clock.monotonicMs() - startMs;
+  const requests: string[] = [];
+  const respond = (path: string): object => {
+    const isRunning = elapsedMs() < endMs;
+    if (path === "/v1/join-token") return { token: "token" };
+    if (path !== "/v1/node") return { phase: isRunning ? "running" : outcome, message: "starting k0s" };
+    if (isRunning) return { setup: { isLive: false, state: "running" }, operation: { id: "1", kind: "bootstrap" } };
+    return { bootstrapped: outcome === "succeeded", setup: { isLive: false, state: "failed", error: ["no disk"] } };
+  };
+  const send = async (path: string) => {
+    requests.push(`${elapsedMs()} ${path}`);
+    return ok({ json: respond(path) });
+  };
+  const client = { name: "c2", get: send, post: send } as unknown as NodeClient;
+  return { context: createQuietCctlContext(host), client, requests, elapsedMs };
+}
+
+test("follows a first boot through its operation, and rarely requests the full status", async () => {
+  const { context, client, requests } = createBootingNode(7_000, "succeeded");
+  const activities = new Set<string>();
+  const result = await followFirstBoot(context, client, { report: (activity) => activities.add(activity) });
+  expect(result.ok).toBe(true);
+  expect(requests.filter((one) => one.endsWith("/v1/node"))).toEqual(["0 /v1/node", "5500 /v1/node"]);
+  expect(requests.at(-1)).toBe("7000 /v1/operations/1");
+  expect([...activities]).toContain("starting k0s");
+});
+
+test("reports the node's error when the operation fails", async () => {
+  const { context, client } = createBootingNode(1_000, "failed");
+  const result = await followFirstBoot(context, client, { report: () => undefined });
+  expect(result).toMatchObject({ ok: false, error: { message: "the first boot failed", details: ["no disk"] } });
+});
+
+test("sends the join token when the predecessor has finished, and not before", async () => {
+  const { context, client, requests, elapsedMs } = createBootingNode(9_000, "succeeded");
+  const findPredecessor = () => (elapsedMs() < 7_000 ? "c1" : undefined);
+  await followFirstBoot(context, client, {
+    report: () => undefined,
+    token: { secretName: "join-token", role: "controller", issuers: [client], findPredecessor, mayHaveOldToken: false },
+  });
+  expect(requests.slice(0, 4)).toEqual(["0 /v1/node", "5500 /v1/node", "7000 /v1/join-token", "7000 /v1/config"]);
+});
