@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
+import { ok } from "../../lib/core/result.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { describeK0sFailure, explainK0sNotReady } from "./control.ts";
+import { describeK0sFailure, explainK0sNotReady, waitForCondition } from "./control.ts";
 
 const failed = (...lines: readonly string[]): string =>
   describeK0sFailure({
@@ -55,4 +56,22 @@ test("names only the failing checks of an API server that is not ready", async (
   expect(await explainK0sNotReady(fakeHost({ programs: { k0s } }))).toBe(
     "the API server is not ready: failing checks: etcd, rbac/bootstrap-roles",
   );
+});
+
+test("a wait probes again as soon as its quick check passes, and no more often until then", async () => {
+  const host = fakeHost();
+  const startMs = host.clock.monotonicMs();
+  const elapsedMs = () => host.clock.monotonicMs() - startMs;
+  const probedAtMs: number[] = [];
+  const waited = await waitForCondition(
+    { host, report: () => undefined },
+    {
+      what: "the API server",
+      timeoutMs: 60_000,
+      quickCheck: async () => elapsedMs() >= 4_500,
+      probe: async () => ok(probedAtMs.push(elapsedMs()) && elapsedMs() >= 4_500 ? undefined : "not ready"),
+    },
+  );
+  expect(waited.ok).toBe(true);
+  expect(probedAtMs).toEqual([0, 2_000, 4_000, 4_500]);
 });

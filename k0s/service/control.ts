@@ -6,10 +6,12 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ExecResult, Host, UnitStatus } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { StepContext } from "../../lib/core/step.ts";
+import { pollUntil } from "../../lib/wait/poll.ts";
 import type { K0sStatus } from "../model.ts";
 import { parseK0sStatus, parseK0sVersion } from "../parse.ts";
 import { runK0sCommand } from "../call.ts";
-import type { K0sUnitName } from "../paths.ts";
+import { requestWithKubeconfig } from "../membership/query.ts";
+import { ADMIN_KUBECONFIG_PATH, type K0sUnitName } from "../paths.ts";
 import {
   updateK0sExitHistory,
   isAwaitingAutoRestart,
@@ -21,6 +23,7 @@ import { explainJoinError, findJoinProblem } from "../join-problem.ts";
 
 export const K0S_PROBE_TIMEOUT_MS = 10_000;
 const POLL_MS = 2_000;
+const QUICK_POLL_MS = 250;
 /** k0s may have to pull images and join etcd before it responds. */
 const READY_TIMEOUT_MS = 15 * 60_000;
 const JOURNAL_LINES = 20;
@@ -101,6 +104,8 @@ export interface K0sWaitCondition {
    * Returns undefined once the condition holds, or otherwise the reason why it does not yet. An error ends the wait.
    */
   readonly probe: () => Promise<Result<string | undefined, AppError>>;
+  /** A check that is cheap enough to repeat often. Once it passes, the next probe runs without the usual pause. */
+  readonly quickCheck?: (() => Promise<boolean>) | undefined;
 }
 
 /** Polls a condition until it holds or times out, reporting after each poll what is still missing. */
@@ -120,8 +125,18 @@ export async function waitForCondition(
       const message = `timed out after ${minutes} min waiting for ${wait.what}: ${state.value}`;
       return fail("timeout", message, wait.unit === undefined ? {} : { hint: logsHint(wait.unit) });
     }
-    await clock.sleep(POLL_MS);
+    if (wait.quickCheck === undefined) await clock.sleep(POLL_MS);
+    else {
+      await clock.sleep(QUICK_POLL_MS);
+      await pollUntil(clock, { intervalMs: QUICK_POLL_MS, timeoutMs: POLL_MS - QUICK_POLL_MS }, wait.quickCheck);
+    }
   }
+}
+
+/** Queries the local API server without starting a program. */
+async function isLocalApiServerReady(host: Host): Promise<boolean> {
+  const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, "/readyz", { timeoutMs: POLL_MS });
+  return response?.ok === true && response.value.status === 200;
 }
 
 /** Runs `k0s status` with a timeout. An error may only mean that k0s is not up yet. */
@@ -173,6 +188,7 @@ export async function waitUntilK0sReady(
     what: "k0s to respond",
     unit,
     timeoutMs: options.timeoutMs ?? READY_TIMEOUT_MS,
+    quickCheck: unit === "k0scontroller" ? () => isLocalApiServerReady(host) : undefined,
     probe: async () => {
       const now = await host.systemd.status(k0sServiceName(unit));
       if (!now.ok) return now;

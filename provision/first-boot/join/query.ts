@@ -14,6 +14,7 @@ import type { Result } from "../../../lib/core/result.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { Secret } from "../../../lib/core/secret.ts";
 import { issueTemporaryAdminCert, createKubeletCsr } from "../../../lib/pki/issue-joining.ts";
+import { pollUntil } from "../../../lib/wait/poll.ts";
 import {
   type JoiningNodeIdentity,
   checkEtcdMemberConflict,
@@ -29,7 +30,7 @@ const MAX_WAIT_MS = 30 * 60_000;
 const POLL_MS = 5_000;
 const REQUEST_TIMEOUT_MS = 10_000;
 /** The cluster normally approves a kubelet's certificate request within a second or two. */
-const SIGNING_POLLS = 15;
+const SIGNING_POLLING = { intervalMs: 200, timeoutMs: 30_000 };
 const API_SERVER_PORT = 6443;
 
 /** A temporary failure: the cluster is unreachable or cannot respond yet. */
@@ -148,14 +149,13 @@ async function waitForCertificate(
   host: Host,
   send: () => Promise<ClusterResponse | CheckOutcome>,
 ): Promise<string | CheckOutcome> {
-  for (let poll = 0; poll < SIGNING_POLLS; poll += 1) {
+  const signed = await pollUntil(host.clock, SIGNING_POLLING, async () => {
     const response = await send();
-    if (isOutcome(response) && response.kind !== "later") return response;
-    const certificate = isOutcome(response) ? undefined : getJsonString(response.text, "status", "certificate");
-    if (certificate !== undefined) return Buffer.from(certificate, "base64").toString("utf8");
-    await host.clock.sleep(2_000);
-  }
-  return { kind: "unknown", why: "the cluster did not sign the kubelet certificate request" };
+    if (isOutcome(response)) return response.kind === "later" ? undefined : response;
+    const certificate = getJsonString(response.text, "status", "certificate");
+    return certificate === undefined ? undefined : Buffer.from(certificate, "base64").toString("utf8");
+  });
+  return signed ?? { kind: "unknown", why: "the cluster did not sign the kubelet certificate request" };
 }
 
 /**
