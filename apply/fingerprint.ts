@@ -62,8 +62,8 @@ export function maskSecretsForDisplay(value: unknown, name: string, key: string)
   });
 }
 
-/** Matches a `key: value` line in rendered YAML, such as `password: …`. */
-const SECRET_LINE = /^([ \t]*(?:- )*"?([\w.-]+)"?: )(\S.*)$/gm;
+/** Matches a `key: value` line in rendered YAML, such as `password: …`, even if it is commented out. */
+const SECRET_LINE = /^([ \t#]*(?:- )*"?([\w.-]+)"?: )(\S.*)$/gm;
 
 /** Replaces secrets in rendered text with fingerprints, so that the text can be shown in a diff. */
 export function maskSecretsInText(text: string, key: string): string {

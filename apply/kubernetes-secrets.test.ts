@@ -9,6 +9,7 @@ const SECRET = `${HEAD}kind: Secret\n`;
 const ITEM = "apiVersion: v1, metadata: {name: s, namespace: shop}, data: {a: VALUE}";
 const NAMESPACE = "apiVersion: v1\nkind: Namespace\nmetadata: {name: shop}\n";
 const PATH = "/var/lib/k0s/manifests/site/a.yaml";
+const commentOut = (text: string): string => text.replaceAll(/^(?=.)/gm, "# ");
 
 function documentOf(fields: object) {
   const { document, findings } = parseDocument(JSON.stringify({ role: "single", ...fields }), { nowMs: 0 });
@@ -35,6 +36,12 @@ test.each([
     "comments",
     `${SECRET}data: # VALUE\n  # VALUE\n\n  # VALUE\n  a: VALUE # VALUE\n  # VALUE\n  b: x # VALUE\n  # VALUE\ntype: Opaque\n`,
   ],
+  ["a document that is commented out", `${NAMESPACE}---\n${commentOut(`${SECRET}stringData:\n  a: VALUE\n`)}`],
+  ["comments before a document", `${commentOut(`data:\n  a: |\n    VALUE\n`)}\n${commentOut(SECRET)}---\n${NAMESPACE}`],
+  ["a List item that is commented out", `${NAMESPACE}items:\n  # - {kind: Secret, ${ITEM}}\n`],
+  ["stringData that is commented out", `${SECRET}${commentOut("stringData:\n  a: VALUE\n")}type: Opaque\n`],
+  ["an entry that is commented out at the margin", `${SECRET}data: {}\n#  a: VALUE\ntype: Opaque\n`],
+  ["a comment in embedded YAML", `${NAMESPACE}x: |\n  a: b\n  # kind: Secret\n  # data: {a: VALUE}\n`],
   [
     "kubectl's last-applied annotation",
     `apiVersion: v1\nkind: Secret\ndata: {a: VALUE}\nmetadata:\n  name: s\n  namespace: shop\n  annotations:\n    last: |\n      {"data":{"a":"VALUE"},"kind":"Secret"}\n`,
@@ -57,9 +64,9 @@ test.each([
   }
 });
 
-test("keeps everything but the values as it was written", () => {
+test("keeps everything but a Secret's values and comments as it was written", () => {
   const text = (value: string): string =>
-    `# Site\n${HEAD}kind: ConfigMap\ndata:   {a: 0400}\n---\n${SECRET}data:\n    a: ${value}\ntype: Opaque # usual\n`;
+    `# Site\n${HEAD}kind: ConfigMap\ndata:   {a: 0400} # usual\n---\n${SECRET}data:\n    a: ${value}\ntype: "a # b"\n---\n# End\n`;
   const [change] = diffDocuments(withFiles(text("x")), withFiles(text("y")), { fingerprintKey: "key" }).fields;
   expect(String(change?.new).replace(/hmac-sha256:\w+/, "…")).toBe(text("…"));
 });
@@ -74,6 +81,11 @@ test("masks Secrets in an add-on's values, in the field and in k0s.yaml", () => 
   expect(formatMaskedDiff("/etc/k0s/k0s.yaml", undefined, config, "key")).toMatch(
     /\n\+ {10}a: hmac-sha256:\w+\n\+ {2}b: c\n/,
   );
+});
+
+test("masks a password that is commented out in any object", () => {
+  const shown = formatMaskedDiff(PATH, undefined, `${NAMESPACE}# x:\n#   - password: hunter2\n`, "key");
+  expect(shown).toMatch(/\n\+# x:\n\+# {3}- password: hmac-sha256:\w+\n/);
 });
 
 test("masks all of a Secret that is not valid YAML", () => {

@@ -2,8 +2,8 @@
  * Masks the values of Kubernetes Secrets in YAML text. The values are replaced where they stand, so that a diff of two
  * masked texts shows the lines as they were written.
  */
-import { type Alias, isAlias, isMap, isScalar, isSeq, LineCounter, type Node, type Scalar, visit } from "yaml";
-import type { Document as YamlDocument } from "yaml";
+import { CST, isAlias, isMap, isScalar, isSeq, Lexer, LineCounter, visit } from "yaml";
+import type { Alias, Document as YamlDocument, Node, Scalar } from "yaml";
 import { parseYamlStream, resolveAliases } from "./compose.ts";
 
 export const SECRET_DATA_FIELDS: readonly string[] = ["data", "stringData"];
@@ -27,11 +27,16 @@ const DECLARES_SECRET = /\bkind["']?\s*:\s*["']?Secret(?:List)?\b/;
 export function maskManifestSecrets(text: string, mask: Mask): string {
   if (!MAY_HOLD_SECRET.test(text)) return text;
   const parsed = parseYamlStream(text, new LineCounter(), (document) =>
-    document.errors.length > 0 ? undefined : listReplacements(document, text, mask),
+    document.errors.length > 0 ? undefined : inspectDocument(document, text, mask),
   );
   if (parsed.kind !== "composed" || parsed.documents.includes(undefined)) return `${mask(text)}\n`;
+  const secretOffsets = parsed.documents.flatMap((document) => document?.secretOffset ?? []);
+  const replacements = [
+    ...parsed.documents.flatMap((document) => document?.replacements ?? []),
+    ...listCommentReplacements(text, secretOffsets, mask),
+  ];
   let [masked, at] = ["", 0];
-  for (const replacement of parsed.documents.flatMap((list) => list ?? []).toSorted((a, b) => a.start - b.start)) {
+  for (const replacement of replacements.toSorted((a, b) => a.start - b.start)) {
     if (replacement.start < at) continue;
     masked += text.slice(at, replacement.start) + replacement.text;
     at = replacement.end;
@@ -46,11 +51,17 @@ export function maskManifestSecrets(text: string, mask: Mask): string {
 export const maskEmbeddedSecrets = (text: string, mask: Mask): string =>
   DECLARES_SECRET.test(text) ? maskManifestSecrets(text, mask) : text;
 
-function listReplacements(document: YamlDocument.Parsed, text: string, mask: Mask): readonly Replacement[] {
+interface InspectedDocument {
+  readonly replacements: readonly Replacement[];
+  /** The position of the document's first Secret, if it has one. */
+  readonly secretOffset: number | undefined;
+}
+
+function inspectDocument(document: YamlDocument.Parsed, text: string, mask: Mask): InspectedDocument {
   const aliases = resolveAliases(document);
-  const data = findSecretData(document, aliases);
+  const { data, secretOffset } = findSecretData(document, aliases);
   const values = findScalarValues(data, aliases);
-  const replacements = data.flatMap((node) => listCommentRemovals(node, text));
+  const replacements: Replacement[] = [];
   visit(document, {
     Scalar: (key, node) => {
       const [start = 0, end = 0] = node.range ?? [];
@@ -63,7 +74,7 @@ function listReplacements(document: YamlDocument.Parsed, text: string, mask: Mas
       return masked === node.value ? undefined : replace(formatScalarLike(source, masked));
     },
   });
-  return replacements;
+  return { replacements, secretOffset };
 }
 
 /** Formats a value as a literal block with the same indentation if `source` is one, and otherwise in quotes. */
@@ -73,7 +84,10 @@ function formatScalarLike(source: string, value: string): string {
 }
 
 /** Finds the `data` and `stringData` of all Secrets. For an alias, it returns the node that has the anchor. */
-function findSecretData(document: YamlDocument.Parsed, aliases: ReadonlyMap<Alias, Node>): readonly Node[] {
+function findSecretData(
+  document: YamlDocument.Parsed,
+  aliases: ReadonlyMap<Alias, Node>,
+): { readonly data: readonly Node[]; readonly secretOffset: number | undefined } {
   const resolve = (node: unknown): unknown => (isAlias(node) ? aliases.get(node) : node);
   /** Returns all values of the named fields, including duplicates and those that a merge key (`<<`) brings in. */
   function getFields(object: unknown, names: readonly string[], seen = new Set<unknown>()): readonly unknown[] {
@@ -88,6 +102,7 @@ function findSecretData(document: YamlDocument.Parsed, aliases: ReadonlyMap<Alia
     });
   }
   const found = new Set<unknown>();
+  let secretOffset: number | undefined;
   visit(document, {
     Map: (_, map) => {
       const kinds = getFields(map, ["kind"])
@@ -95,10 +110,11 @@ function findSecretData(document: YamlDocument.Parsed, aliases: ReadonlyMap<Alia
         .map(({ value }) => value);
       // The items of a SecretList need no kind of their own.
       const secrets = kinds.includes("Secret") ? [map] : kinds.includes("SecretList") ? getFields(map, ["items"]) : [];
+      if (secrets.length > 0) secretOffset ??= map.range?.[0];
       for (const node of secrets.flatMap((secret) => getFields(secret, SECRET_DATA_FIELDS))) found.add(node);
     },
   });
-  return [...found].filter((node) => isMap(node) || isSeq(node) || isScalar(node));
+  return { data: [...found].filter((node) => isMap(node) || isSeq(node) || isScalar(node)), secretOffset };
 }
 
 /** Collects the scalars below these nodes, without keys. It follows aliases, so that a value is masked at its anchor. */
@@ -113,24 +129,36 @@ function findScalarValues(roots: readonly Node[], aliases: ReadonlyMap<Alias, No
   return new Set([...nodes].filter(isScalar));
 }
 
-/** Removes the comments among a Secret's values, where people note the decoded or the previous value. */
-function listCommentRemovals(data: Node, text: string): readonly Replacement[] {
-  const [start = 0, , end = 0] = data.range ?? [];
-  // Comments above the first key are outside the node's range.
-  let at = start;
-  for (let lines = data.commentBefore?.split("\n").length ?? 0; lines > 0; lines--) at = text.lastIndexOf("\n", at - 1);
-  if (at < start) at = text.lastIndexOf("\n", at - 1) + 1;
-  const removals: Replacement[] = [];
-  const removeUpTo = (limit: number): void => {
-    for (const { index, 0: comment } of text.slice(at, limit).matchAll(/(?<!\S)#.*/g))
-      removals.push({ start: at + index, end: at + index + comment.length, text: "#" });
-  };
-  visit(data, {
-    Scalar: (_, { range }) => {
-      removeUpTo(range?.[0] ?? at);
-      at = range?.[1] ?? at;
-    },
-  });
-  removeUpTo(end);
-  return removals;
+/**
+ * Masks all comments of each YAML document that has a Secret, or that has one commented out. People comment out values
+ * and whole Secrets, and note decoded values in comments. `secretOffsets` are the positions of the Secrets.
+ */
+function listCommentReplacements(text: string, secretOffsets: readonly number[], mask: Mask): readonly Replacement[] {
+  if (!text.includes("#")) return [];
+  return listCommentsByDocument(text)
+    .filter(
+      ({ start, end, comments }) =>
+        comments.some((comment) => DECLARES_SECRET.test(comment.text)) ||
+        (comments.length > 0 && secretOffsets.some((offset) => offset >= start && offset < end)),
+    )
+    .flatMap(({ comments }) => comments)
+    .map((comment) => ({ ...comment, text: `# ${mask(comment.text)}` }));
+}
+
+/** Uses the lexer, because the parsed nodes do not say where their comments are. */
+function listCommentsByDocument(text: string) {
+  let current = { start: 0, end: 0, comments: [] as Replacement[] };
+  const documents = [current];
+  let isScalarText = false;
+  for (const lexeme of new Lexer().lex(text)) {
+    const type: string | null = isScalarText ? null : CST.tokenType(lexeme);
+    isScalarText = type === "scalar";
+    // These three lexemes are markers that are not part of the text.
+    if (type === "scalar" || type === "doc-mode" || type === "flow-error-end") continue;
+    const start = current.end;
+    if (type === "doc-start") documents.push((current = { start, end: start, comments: [] }));
+    current.end += lexeme.length;
+    if (type === "comment") current.comments.push({ start, end: current.end, text: lexeme });
+  }
+  return documents;
 }

@@ -58,6 +58,13 @@ addons: [{name: shop, chart: "oci://example.net/shop", version: 1.0.0, values: {
     expect(out).not.toContain("hunter22");
   });
 
+  test("prints no value of a Kubernetes Secret that is commented out", async () => {
+    const content = "{apiVersion: v1, kind: Namespace, metadata: {name: a}}\n# kind: Secret\n# data: {pw: hunter22}\n";
+    const document = { role: "single", manifests: [{ name: "shop", files: [{ name: "db.yaml", content }] }] };
+    const { out } = await run(renderCommand, ["-"], JSON.stringify(document));
+    expect(out).toContain("{name: a}}\n# <secret>\n# <secret>\n");
+  });
+
   test("reads standard input, and derives a default hostname from the machine ID", async () => {
     const { exit, out } = await run(
       renderCommand,
