@@ -11,6 +11,7 @@ import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { buildDnsmasqArgv, buildSetprivArgv } from "./argv.ts";
+import { NETBOOT_CONNECTION_LIMITS, limitConnections } from "./connections.ts";
 import { findPxeDirectory } from "./image.ts";
 import {
   LOADER_DIRECTORY,
@@ -127,6 +128,8 @@ function startHttpServer(site: NetbootSite): Promise<Result<Server, AppError>> {
     // A machine that is reset during a download closes the connection, which is not an error of ours.
     handleNetbootRequest(site, request, response).catch(() => response.destroy());
   });
+  limitConnections(server, NETBOOT_CONNECTION_LIMITS);
+  server.on("drop", () => site.reportOnce(`refused a connection, because ${server.maxConnections} are already open`));
   const { address } = site.network;
   return new Promise((settle) => {
     server.on("error", ({ code }: NodeJS.ErrnoException) =>

@@ -4,10 +4,10 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { join } from "node:path";
-import { pipeline } from "node:stream/promises";
 import { formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { StreamError } from "../../lib/core/byte-stream.ts";
 import type { Files } from "../../lib/core/ports.ts";
+import { NETBOOT_CONNECTION_LIMITS, sendChunks } from "./connections.ts";
 import { PXE_FILES } from "./image.ts";
 import {
   LOADER_DIRECTORY,
@@ -91,7 +91,8 @@ export async function handleNetbootRequest(
     response.setHeader("content-range", `bytes ${range.offset}-${range.offset + range.sizeBytes - 1}/${sizeBytes}`);
   response.writeHead(range === undefined ? 200 : 206, { "content-length": range?.sizeBytes ?? sizeBytes });
   if (request.method === "HEAD") return void response.end();
-  await pipeline(site.files.readChunks(path, range), response).catch((thrown: unknown) => {
+  const { idleTimeoutMs } = NETBOOT_CONNECTION_LIMITS;
+  await sendChunks(response, site.files.readChunks(path, range), idleTimeoutMs).catch((thrown: unknown) => {
     if (thrown instanceof StreamError)
       site.reportOnce(`${machine.name} cannot boot the installer: ${formatErrorOnOneLine(thrown.error)}`);
     throw thrown;
