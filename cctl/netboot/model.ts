@@ -59,6 +59,7 @@ export interface NetbootInterface {
 
 export const NETBOOT_STAGES = {
   waiting: "waiting for it to boot from the network",
+  waitingForDisk: "waiting for it to boot from its disk",
   offered: "loading iPXE",
   disk: "booting from its disk",
   kernel: "loading the kernel",

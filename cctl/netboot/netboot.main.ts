@@ -50,9 +50,7 @@ export async function startNetboot(
   const setprivProgram = await findProgram(context, "setpriv", "util-linux");
   if (!setprivProgram.ok) return setprivProgram;
 
-  const machines = new Map<string, BootingMachine>(
-    options.machines.map(({ name, mac }) => [mac, { name, mac, stage: NETBOOT_STAGES.waiting }]),
-  );
+  const machines = new Map<string, BootingMachine>(options.machines.map(({ name, mac }) => [mac, { name, mac }]));
   const unknownMacs = new Set<string>();
   const reported = new Set<string>();
   const reportOnce = (line: string): void => {
@@ -89,7 +87,8 @@ export async function startNetboot(
   }
   return ok({
     addressOf: (mac) => machines.get(mac)?.address,
-    stageOf: (mac) => machines.get(mac)?.stage ?? NETBOOT_STAGES.waiting,
+    stageOf: (mac) =>
+      machines.get(mac)?.stage ?? (options.prefersDisk(mac) ? NETBOOT_STAGES.waitingForDisk : NETBOOT_STAGES.waiting),
     unknownMacs: () => [...unknownMacs],
     failure: dnsmasq.value.failure,
     close: async () => void (await Promise.all([dnsmasq.value.stop(), closeHttpServer(http.value)])),

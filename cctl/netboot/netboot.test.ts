@@ -77,6 +77,19 @@ testNeeding(NEEDS, "answers only listed machines, offers no address, and lists t
   ]);
 });
 
+testNeeding(
+  NEEDS,
+  "waits for an installed machine to boot from its disk, and for others from the network",
+  async () => {
+    const { lan, options } = await getSite();
+    await using server = await startNetbootProcess(lan.laptop, options);
+    expect((await server.state()).machines).toEqual({
+      first: { stage: "waiting for it to boot from the network" },
+      second: { stage: "waiting for it to boot from its disk" },
+    });
+  },
+);
+
 for (const [runtime, needs, program] of [
   ["Bun", NEEDS, process.execPath],
   ["Node", [...NEEDS, "Node 20 in out/node"], join(nodeJsBinDirectory, "node")],

@@ -25,7 +25,8 @@ import { renderStartScript } from "./render.ts";
 
 /** A listed machine and how far it has come. */
 export interface BootingMachine extends NetbootMachine {
-  stage: string;
+  /** Absent until the machine sends a request, which one that boots straight from its disk never does. */
+  stage?: string;
   address?: string;
 }
 
