@@ -1,27 +1,14 @@
 import { expect, test } from "bun:test";
 import { createInitialBootEnv, encodeBootEnv } from "../../boot/bootenv.ts";
 import { derivePartitionUuids } from "../../boot/uuids.ts";
-import type { ExecRequest } from "../../lib/core/ports.ts";
 import type { StepContext } from "../../lib/core/step.ts";
 import { fakeMirror, MIRROR_INSTALLATION_ID as installation } from "../../test/support/fake-mirror.ts";
 import type { MakeBootableStep } from "./model.ts";
-import { STATE_PARTITION_NAME, STATE_PARTITION_NUMBER } from "./table.ts";
 import { makeBootableExecutor } from "./write-table.ts";
 
 test("the last step of an installation is done only once both disks have the active flag", async () => {
   const { host, disks } = fakeMirror(new TextDecoder().decode(encodeBootEnv(createInitialBootEnv(installation))));
-  const partitions = Array.from({ length: STATE_PARTITION_NUMBER }, (_, index) => ({
-    node: `/dev/vda${index + 1}`,
-    start: 0,
-    size: 0,
-    type: "",
-    uuid: "",
-    name: STATE_PARTITION_NAME,
-  }));
-  const stdout = JSON.stringify({ partitiontable: { label: "gpt", id: "", sectorsize: 512, partitions } });
-  const exec = async (request: ExecRequest) =>
-    request.argv[0] === "sfdisk" ? { ...(await host.exec({ argv: ["sync"] })), stdout } : host.exec(request);
-  const context: StepContext = { host: { ...host, exec }, secrets: new Map(), report: () => undefined };
+  const context: StepContext = { host, secrets: new Map(), report: () => undefined };
   const step: MakeBootableStep = {
     kind: "install:boot",
     id: "install:boot",

@@ -91,8 +91,7 @@ const withoutKernelReread = ([program = "", ...rest]: readonly string[]): readon
 
 async function checkBootable(step: MakeBootableStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
   for (const { device, espPartUuid } of step.disks) {
-    const dump = await host.exec({ argv: ["sfdisk", "--json", device.path], timeoutMs: ONE_MINUTE_MS });
-    if (dump.exitCode !== 0 || !isComplete(dump)) return ok("todo");
+    if (!(await isDiskMarkedComplete(host, device.path))) return ok("todo");
     if (!(await hasActiveFlag(host, device.path))) return ok("todo");
     const state = await checkInstallStepByMounting(
       host,
@@ -116,6 +115,12 @@ async function checkBootable(step: MakeBootableStep, { host }: StepContext): Pro
  */
 const isComplete = (dump: ExecResult): boolean =>
   stateLabelFromSfdiskJson(dump.stdout) === STATE_PARTITION_NAME && !/GPT table is corrupt/.test(dump.stderr);
+
+/** Returns true if the disk's state partition has its final name. */
+export async function isDiskMarkedComplete(host: Host, diskPath: string): Promise<boolean> {
+  const dump = await host.exec({ argv: ["sfdisk", "--json", diskPath], timeoutMs: ONE_MINUTE_MS });
+  return dump.exitCode === 0 && isComplete(dump);
+}
 
 /**
  * Writes the boot environment, from which point the boot media's GRUB prefers this disk, and then renames the state

@@ -12,6 +12,7 @@ import {
   derivePartitionUuids,
   deriveSecondDiskId,
 } from "../../boot/uuids.ts";
+import { STATE_PARTITION_NAME } from "../../provision/install/table.ts";
 import type { FakeHost } from "./fake-host.ts";
 import { fakeHost } from "./fake-host.ts";
 
@@ -32,6 +33,8 @@ export interface FakeMirrorDisk {
   code: string;
   core: string;
   hasActiveFlag: boolean;
+  /** The name of the state partition in the partition table. */
+  stateLabel: string;
   isFat: boolean;
   /** Content by path below the ESP. */
   readonly esp: Map<string, string>;
@@ -61,6 +64,7 @@ export function fakeMirror(env: string): FakeMirror {
     code: "boot code",
     core: "core",
     hasActiveFlag: false,
+    stateLabel: STATE_PARTITION_NAME,
     isFat: true,
     esp: new Map([
       ["EFI/BOOT/BOOTX64.EFI", "shim"],
@@ -108,6 +112,15 @@ export function fakeMirror(env: string): FakeMirror {
         })),
       })),
     });
+
+  const sfdisk = (argv: readonly string[]): string | { exitCode: number } => {
+    const found = diskOf(argv.find((word) => word.startsWith("/dev/")) ?? "");
+    if (found === undefined) return { exitCode: 1 };
+    if (argv.includes("--part-label")) found.stateLabel = argv.at(-1) ?? "";
+    const names = SYSTEM_PARTITIONS.map(({ role, name }) => (role === "state" ? found.stateLabel : name));
+    const partitions = names.map((name) => ({ start: 0, size: 0, type: "", uuid: "", name }));
+    return JSON.stringify({ partitiontable: { label: "gpt", id: "", partitions } });
+  };
 
   const mdadm = (argv: readonly string[]): string | { exitCode: number; stdout?: string; stderr?: string } => {
     const path = argv.at(-1) ?? "";
@@ -185,7 +198,8 @@ export function fakeMirror(env: string): FakeMirror {
   const host = fakeHost({
     keptEtc: null,
     programs: {
-      lsblk,
+      lsblk: ({ argv }) => (argv.includes("PKNAME") ? (diskOf(argv.at(-1) ?? "")?.name ?? "") : lsblk()),
+      sfdisk: ({ argv }) => sfdisk(argv),
       mdadm: ({ argv }) => mdadm(argv),
       mount: ({ argv }, fake) => mount(argv, fake),
       umount: ({ argv }, fake) => umount(argv.at(-1) ?? "", fake),

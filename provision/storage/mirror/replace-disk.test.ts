@@ -8,6 +8,7 @@ import {
 } from "../../../boot/uuids.ts";
 import type { StepContext } from "../../../lib/core/step.ts";
 import { fakeMirror, MIRROR_INSTALLATION_ID } from "../../../test/support/fake-mirror.ts";
+import { STATE_PARTITION_NAME, UNFINISHED_STATE_PARTITION_NAME } from "../../install/table.ts";
 import { systemDiskReplacementExecutors } from "./replace-disk.ts";
 import type { MirrorJoinStep, MirrorRebuildStep } from "./model.ts";
 
@@ -40,6 +41,7 @@ function createMachine() {
     name: "vdc",
     installation: NEW_DISK_ID,
     isBlank: true,
+    stateLabel: UNFINISHED_STATE_PARTITION_NAME,
     isFat: false,
     state: "out",
     code: "",
@@ -80,6 +82,16 @@ test("adds a blank disk to every array and makes it bootable after the rebuild",
   expect(await waiting).toEqual({ ok: true, value: undefined });
   expect([second.code, second.core]).toEqual(["boot code", "core"]);
   expect(await rebuild.check(rebuildStep, context)).toEqual({ ok: true, value: "done" });
+});
+
+test("renames the state partition on resume if power was lost after the disk joined the last array", async () => {
+  const { host, context, second } = createMachine();
+  Object.assign(second, { state: "spare", isBlank: false });
+  expect(await join.check(joinStep, context)).toEqual({ ok: true, value: "todo" });
+  expect(await join.run(joinStep, context)).toEqual({ ok: true, value: undefined });
+  expect(second.stateLabel).toBe(STATE_PARTITION_NAME);
+  expect(await join.check(joinStep, context)).toEqual({ ok: true, value: "done" });
+  expect(host.calls.filter((call) => /--add|--zero-superblock/.test(call))).toEqual([]);
 });
 
 test("stops waiting with an error if the new disk is ejected during the rebuild", async () => {

@@ -15,7 +15,11 @@ import { arrayDevicePath } from "../../../raid/argv.ts";
 import { parseMdadmDetailExport, parseMemberArrayUuid } from "../../../raid/parse.ts";
 import { hasActiveFlag, writeActiveFlag } from "../../install/active-flag.ts";
 import { partitionPathByUuid } from "../../install/block-tools.ts";
-import { finishInterruptedInstall, writePartitionTableExecutor } from "../../install/write-table.ts";
+import {
+  finishInterruptedInstall,
+  isDiskMarkedComplete,
+  writePartitionTableExecutor,
+} from "../../install/write-table.ts";
 import type { MirrorJoinStep, MirrorRebuildStep, SystemDiskReplacementStep } from "./model.ts";
 
 const POLL_MS = 5_000;
@@ -52,9 +56,13 @@ async function isMember(host: Host, arrayUuid: string, partUuid: string): Promis
   );
 }
 
-async function checkJoined({ members }: MirrorJoinStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
+async function checkJoined(
+  { device, members }: MirrorJoinStep,
+  { host }: StepContext,
+): Promise<Result<StepState, AppError>> {
   for (const { arrayUuid, partUuid } of members) if (!(await isMember(host, arrayUuid, partUuid))) return ok("todo");
-  return ok("done");
+  // Power may have been lost before the rename, and an installer erases a disk with the old name as unfinished.
+  return ok((await isDiskMarkedComplete(host, device.path)) ? "done" : "todo");
 }
 
 async function joinArrays({ members }: MirrorJoinStep, { host }: StepContext): Promise<Result<void, AppError>> {
