@@ -55,6 +55,18 @@ test("cluster render overwrites only its own files, unless it is forced", async 
   expect((await runCctl(host, RENDER, { stdin })).status).toBe(0);
 });
 
+test("cluster render warns about its files of machines that left the cluster file, and deletes nothing", async () => {
+  const host = fakeHost();
+  await host.files.write("/out/notes.yaml", "mine", { mode: 0o600 });
+  await host.files.mkdir("/out/old.yaml", { mode: 0o700 });
+  expect((await runCctl(host, RENDER, { stdin })).err).not.toContain("stale");
+  const { status, err } = await runCctl(host, [...RENDER, "-o", "json"], { stdin: buildClusterFileText(3) });
+  expect(status).toBe(0);
+  expect(err.match(/\/out\/\S+/g)).toEqual(["/out/m3.yaml"]);
+  expect(err).toMatch(/warning: .*stale.*\n.*m3.yaml\n.*hint: .*delete/);
+  expect(await read(host, "/out/m3.yaml")).toContain("name: m3");
+});
+
 test("cluster render never overwrites the cluster file, even if it is forced", async () => {
   const host = fakeHost();
   await host.files.write("/out/m2.yaml", stdin, { mode: 0o600 });

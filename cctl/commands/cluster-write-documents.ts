@@ -8,10 +8,13 @@ import { err, ok, type Result } from "../../lib/core/result.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readClusterFile } from "../client/cluster-file.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
+import { escapeControlChars } from "../output/printable.ts";
 import { type ClusterRecord, readClusterRecord, writeClusterRecord } from "../store/cluster-record.ts";
 
 /** Marks the files that this command may overwrite. */
 const HEADER = "# Written by cctl cluster render. Edit the cluster file instead of this one.\n";
+
+const isRenderedDocument = (text: string): boolean => text.startsWith(HEADER.trimEnd());
 
 export const clusterRenderCommand: CctlCommand = {
   words: ["cluster", "render"],
@@ -47,11 +50,8 @@ async function writeMachineDocuments(
   const rendered = renderMachineDocuments(cluster.value, { founder: record.value.founder, machines: new Map(facts) });
   if (!rendered.ok) return rendered;
   const outputs = rendered.value.map((each) => ({ ...each, path: join(directory, `${each.machine.name}.yaml`) }));
-  const free = await requireReplaceableFiles(
-    context,
-    outputs.map(({ path }) => path),
-    { file, isForced: flags.has("force") },
-  );
+  const paths = outputs.map(({ path }) => path);
+  const free = await requireReplaceableFiles(context, paths, { file, isForced: flags.has("force") });
   if (!free.ok) return free;
   for (const { path, text } of outputs) {
     const written = await context.files.write(path, HEADER + text, { mode: 0o600 });
@@ -60,7 +60,29 @@ async function writeMachineDocuments(
   const saved = await saveMeshAddresses(context, cluster.value.name, record.value, outputs);
   if (!saved.ok) context.io.err(`cctl: warning: failed to save the mesh addresses: ${saved.error.message}\n`);
   printSummary(context, cluster.value.name, outputs);
+  await warnAboutStaleDocuments(context, directory, new Set(paths));
   return ok(cctlExitCodes.done);
+}
+
+/** The files are not deleted, because the header does not prove that they are unedited or belong to this cluster. */
+async function warnAboutStaleDocuments(
+  { files, io }: CctlContext,
+  directory: string,
+  writtenPaths: ReadonlySet<string>,
+): Promise<void> {
+  const names = await files.list(directory);
+  const stale: string[] = [];
+  for (const path of (names.ok ? names.value : []).map((name) => join(directory, name))) {
+    if (!path.endsWith(".yaml") || writtenPaths.has(path)) continue;
+    const text = await files.readText(path);
+    if (text.ok && isRenderedDocument(text.value)) stale.push(path);
+  }
+  if (stale.length === 0) return;
+  io.err(
+    "cctl: warning: these documents are stale, because their machines are not in the cluster file:\n" +
+      stale.map((path) => `  ${escapeControlChars(path)}\n`).join("") +
+      "  hint: an earlier `cctl cluster render` wrote them; delete them so that nobody applies them\n",
+  );
 }
 
 /** Checks every path before the first is written, so that a refusal changes nothing. */
@@ -76,7 +98,7 @@ async function requireReplaceableFiles(
       return fail("file", `refusing to overwrite the cluster file ${file}`, { hint });
     const text = await files.readText(path);
     if (!text.ok && text.error.code !== "ENOENT") return err({ ...text.error, hint });
-    if (text.ok && !isForced && !text.value.startsWith(HEADER.trimEnd())) foreign.push(path);
+    if (text.ok && !isForced && !isRenderedDocument(text.value)) foreign.push(path);
   }
   if (foreign.length === 0) return ok(undefined);
   return fail(
