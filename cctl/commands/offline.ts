@@ -17,7 +17,7 @@ export const offlineCommandUsages: readonly CommandUsage[] = [
     words: ["validate"],
     operands: "FILE…",
     summary: "Validate documents and cluster files offline",
-    flags: [],
+    flags: [{ name: "file", short: "f", value: "FILE", help: "Same as giving FILE as an argument" }],
   },
   {
     words: ["render"],

@@ -13,6 +13,8 @@ export interface OfflineCommandSpec {
   readonly example: string;
   /** The command's options in addition to `--output`. */
   readonly options?: readonly OfflineCommandOption[];
+  /** True if each operand may also be given as `-f FILE`. */
+  readonly hasFileFlag?: true;
   /** The minimum and maximum number of positional arguments. */
   readonly count: readonly [number, number];
 }
@@ -52,12 +54,13 @@ export function parseOfflineArguments(
   };
   const commandOptions = spec.options ?? [];
   try {
-    const { values, positionals } = parseArgs({
+    const { values, positionals: operands } = parseArgs({
       args: argv.map((word) => word.replace(/^-o=/, "--output=")),
       allowPositionals: true,
       options: {
         output: { type: "string", short: "o", default: "text" },
         help: { type: "boolean", short: "h" },
+        ...(spec.hasFileFlag && { file: { type: "string", short: "f", multiple: true } }),
         // These cctl options have no effect here, but are accepted because a shell alias may include them.
         ...(program === "cctl" ? { dir: { type: "string" }, yes: { type: "boolean", short: "y" } } : {}),
         ...Object.fromEntries(
@@ -67,7 +70,7 @@ export function parseOfflineArguments(
     });
     if (values["help"] === true) {
       const example = `Example:\n  ${program} ${spec.name} ${spec.example}\n`;
-      io.out(`${formatUsage(spec, program)}\n${spec.summary}\n\n${formatOptionHelp(commandOptions)}\n${example}`);
+      io.out(`${formatUsage(spec, program)}\n${spec.summary}\n\n${formatOptionHelp(spec)}\n${example}`);
       return 0;
     }
     const { output } = values;
@@ -78,6 +81,7 @@ export function parseOfflineArguments(
       const found = typeof value === "string" ? problem?.(value) : undefined;
       if (found !== undefined) return usageError(`--${name}: ${JSON.stringify(value)} ${found}`);
     }
+    const positionals = [...[values["file"] ?? []].flat().map(String), ...operands];
     const [min, max] = spec.count;
     if (positionals.length < min) return usageError(`${spec.name} requires ${spec.operands}`);
     if (positionals.length > max)
@@ -109,8 +113,9 @@ const formatUsage = ({ name, operands, options = [] }: OfflineCommandSpec, progr
 const formatOption = ({ name, value }: OfflineCommandOption): string =>
   value === undefined ? name : `${name} ${value}`;
 
-function formatOptionHelp(commandOptions: readonly OfflineCommandOption[]): string {
-  const all = [...commandOptions, { name: "output", value: "text|json|yaml", help: "Set the output format" }];
+function formatOptionHelp({ options = [], hasFileFlag }: OfflineCommandSpec): string {
+  const all = [...options, { name: "output", value: "text|json|yaml", help: "Set the output format" }];
   const rows = all.map((each) => [`--${formatOption(each)}`, each.help] as const);
-  return formatColumns(rows, { indent: "  " });
+  const fileRows = hasFileFlag ? [["-f, --file FILE", "Same as giving FILE as an argument"] as const] : [];
+  return formatColumns([...fileRows, ...rows], { indent: "  " });
 }

@@ -17,6 +17,7 @@ const VALIDATE_SPEC: OfflineCommandSpec = {
   example: "node.yaml",
   operands: "FILE… | -",
   summary: "Validate documents and cluster files. Exit status: 0 all valid, 1 invalid or unreadable, 2 usage error.",
+  hasFileFlag: true,
   count: [1, Number.POSITIVE_INFINITY],
 };
 

@@ -42,6 +42,22 @@ describe("corium validate", () => {
     expect(out).toContain("valid: single of cluster harbour");
   });
 
+  test("takes files with -f and --file too, and validates every one of them", async () => {
+    for (const [argv, operands] of [
+      [["-f", good], [good]],
+      [["-f", "-"], ["-"]],
+      [
+        ["--file", bad, "-f", good, bad],
+        [bad, good, bad],
+      ],
+    ] as const)
+      expect(await run(validateCommand, argv, "role: single")).toEqual(
+        await run(validateCommand, operands, "role: single"),
+      );
+    expect((await run(validateCommand, ["-f", "-", "-"])).err).toContain("standard input can be read only once");
+    expect((await run(validateCommand, ["--help"])).out).toContain("-f, --file FILE");
+  });
+
   test("reads a UTF-16 file, and warns that a node cannot read it from seed media", async () => {
     const { status, out } = await run(validateCommand, [
       file("utf16.yaml", Buffer.from("\ufeffrole: single\r\n", "utf16le")),
