@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { Document } from "../document.ts";
-import { cidrContains, normalizeIp, parseCidr, parseIp } from "../ip.ts";
+import { cidrContains, isLoopback, normalizeIp, parseCidr, parseIp } from "../ip.ts";
 import { clusterFileMessages } from "../messages/cluster-file.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { type DocumentFieldPath, getValueAtPath } from "../path.ts";
@@ -41,6 +41,7 @@ export function checkMachineList(
     }),
     ...checkRoles(machines),
     ...checkVirtualIp(machines),
+    ...checkVirtualIpSubnet(machines.filter(isControllerMachine)),
     ...checkUnicastPeers(machines),
     ...checkLinkAddresses(machines),
   ];
@@ -67,15 +68,16 @@ function checkMachine(machine: MachineEntry): readonly DocumentProblem[] {
   ];
 }
 
+const listLinkAddresses = ({ fields }: MachineEntry): readonly Tree[] =>
+  getTreeItems(getTree(fields, "links")).flatMap((link) => getTreeItems(getTree(link, "addresses")));
+
 /**
  * Reports a static address that several machines get from one place in the file. Machines may still repeat an address
  * in their own documents, because each may use it on a separate network.
  */
 function checkLinkAddresses(machines: readonly MachineEntry[]): readonly DocumentProblem[] {
-  const uses = machines.flatMap(({ name, fields }) =>
-    getTreeItems(getTree(fields, "links"))
-      .flatMap((link) => getTreeItems(getTree(link, "addresses")))
-      .map((address) => ({ name, address })),
+  const uses = machines.flatMap((machine) =>
+    listLinkAddresses(machine).map((address) => ({ name: machine.name, address })),
   );
   return [...Map.groupBy(uses, ({ address }) => address)].flatMap(([address, users]) => {
     const [first, other] = new Set(users.map(({ name }) => name));
@@ -123,6 +125,31 @@ function checkVirtualIp(machines: readonly MachineEntry[]): readonly DocumentPro
     const isBadPeer = arePeersAutomatic && isControllerMachine(machine) && ip?.family !== virtualIp.family;
     return isBadPeer ? at(pathOf(machine, "address"), clusterFileMessages.autoPeersNeedIp(machine.name)) : [];
   });
+}
+
+/**
+ * Warns if the file gives the controllers' addresses and none is in the virtual IP's subnet. A MAC address, a DNS name
+ * and a forwarded loopback port say nothing about a controller's network. Mesh addresses do not count, because the
+ * virtual IP may not be in the mesh.
+ */
+function checkVirtualIpSubnet(controllers: readonly MachineEntry[]): readonly DocumentProblem[] {
+  const written = controllers.map(({ fields }) => getTree(fields, "ha", "virtualIP")).find(Boolean);
+  const virtualIp = String(getTreeValue(written));
+  const subnet = parseCidr(virtualIp);
+  // A /32 or /128 names no subnet, and a chosen interface may get its address from DHCP on another network.
+  if (subnet === undefined || subnet.first === subnet.last) return [];
+  if (controllers.some(({ fields }) => getTree(fields, "ha", "interface") !== undefined)) return [];
+  const known = controllers.flatMap((machine) => {
+    const host = getMachineEndpoint(machine)?.host ?? "";
+    const ip = parseIp(host);
+    return ip?.family === subnet.ip.family && !isLoopback(ip) ? { name: machine.name, host, ip } : [];
+  });
+  const staticAddresses = controllers
+    .flatMap(listLinkAddresses)
+    .flatMap((each) => parseCidr(String(getTreeValue(each))) ?? []);
+  const [first] = known;
+  if (first === undefined || [...known, ...staticAddresses].some(({ ip }) => cidrContains(subnet, ip))) return [];
+  return [at(written?.origin, clusterFileMessages.vipOffSubnet(virtualIp, first.name, first.host))];
 }
 
 /** A node refuses its own address as a peer, so one list cannot serve all controllers. */

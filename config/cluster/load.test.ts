@@ -115,6 +115,29 @@ describe("findings", () => {
       PAIR + machine("a", "worker", 2, `document: ${STATIC}`) + machine("b", "worker", 3, `document: ${STATIC}`),
       [],
     ],
+    ...(
+      [
+        ["no controller's address", ["address: 192.0.3.11"], true],
+        [
+          "only a worker's address",
+          ['address: "192.0.3.11:7000" }\n  - { name: w, role: worker, address: 192.0.2.21'],
+          true,
+        ],
+        ["none of the known addresses", ["address: 192.0.3.11", "mac: 525400000001", "mac: 525400000002"], true],
+        ["one controller's address", ["address: 192.0.3.11", "address: 192.0.3.12", "address: 192.0.2.13"], false],
+        ["a static address", [`address: 192.0.3.11, document: ${STATIC.replace("198.51.100", "192.0.2")}`], false],
+        ["a controller with only a MAC", ["mac: 525400000001"], false],
+        ["a controller with a DNS name", ["address: c.example.net"], false],
+        ["a controller with an IPv6 address", ['address: "2001:db8::11"'], false],
+        ["a controller behind a forwarded port", ['address: "127.0.0.1:7001"'], false],
+        ["a chosen interface", ["address: 192.0.3.11, document: { ha: { interface: eno2 } }"], false],
+        ["a host prefix", ["address: 192.0.3.11, document: { ha: { virtualIP: 192.0.2.100/32 } }"], false],
+      ] as const
+    ).map(([what, controllers, isReported]): [string, string, string[]] => [
+      `a virtual IP's subnet with ${what}`,
+      `${ha()}mesh: { network: 10.9.0.0/24 }\nmachines:\n${controllers.map((fields, at) => `  - { name: c${at}, role: controller, ${fields} }\n`).join("")}`,
+      isReported ? ["2 off-subnet controllers.ha.virtualIP"] : [],
+    ]),
     ["a disabled API", `all: { api: { enabled: false } }\n${PAIR}`, ["1 value all.api.enabled"]],
     [
       "ranges that the workers do not get",

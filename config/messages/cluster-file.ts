@@ -146,6 +146,12 @@ export const clusterFileMessages = {
       `${address} is the virtual IP, which moves between the controllers`,
       "use the machine's own address here, and an unused address as ha.virtualIP",
     ),
+  vipOffSubnet: (virtualIp: string, name: string, address: string): ValidationProblem =>
+    problem(
+      "off-subnet",
+      `no controller's address is in the subnet of the virtual IP ${virtualIp}; ${name} has ${address}`,
+      "use an unused address in the controllers' subnet; if the virtual IP is on another network of theirs, set ha.interface",
+    ),
   meshNetwork: (text: string): ValidationProblem =>
     problem("value", `${quoteUserText(text)} is not an IPv4 range for a mesh`, "use a private range, e.g. 10.9.0.0/24"),
   meshTooSmall: (network: string, size: number, count: number): ValidationProblem =>

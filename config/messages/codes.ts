@@ -74,7 +74,10 @@ export const DOCUMENT_FINDING_CODES = {
   },
   "bucket-in-endpoint": { severity: "warning", meaning: "the S3 endpoint seems to include the name of the bucket" },
   "no-dns": { severity: "warning", meaning: "all links have static addresses, and no DNS server is set" },
-  "off-subnet": { severity: "warning", meaning: "a router is outside the subnets of its link, which may be a typo" },
+  "off-subnet": {
+    severity: "warning",
+    meaning: "a router or the virtual IP is outside the subnets of its link, which may be a typo",
+  },
   "link-local": {
     severity: "warning",
     meaning: "a server has an IPv6 link-local address, which the node cannot reach",

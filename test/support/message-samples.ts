@@ -374,6 +374,7 @@ const clusterFileSamples: Samples<typeof clusterFileMessages> = {
   differs: [["addons", "harbour-1", "harbour-2", "controllers"]],
   usuallySame: [["kubernetes.version", "harbour-1", "harbour-2", "controllers"]],
   addressIsVip: [["192.0.2.100"]],
+  vipOffSubnet: [["192.0.3.100/24", "harbour-1", "192.0.2.11"]],
   meshNetwork: [["fd09::/64"]],
   meshTooSmall: [["10.9.0.0/30", 2, 5]],
   meshContains: [["192.0.2.0/24", "the address of press-1"]],
