@@ -8,6 +8,7 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { requireParentDirectory } from "../cli/output-file.ts";
+import { requireClusterFilePath, requiredClusterFileFlag } from "../cli/required-cluster-file.ts";
 import { findPinnedMachine, readClusterFile } from "../client/cluster-file.ts";
 import { readSecretFlags, secretFlagSpec } from "../client/secrets.ts";
 import { DEFAULT_ROLLOUT_TIME_LIMIT } from "../cluster/rollout.ts";
@@ -26,7 +27,7 @@ export const clusterApplyCommand: CctlCommand = {
   summary: "Create, extend or change the cluster that a cluster file describes",
   example: "cctl cluster apply -f cluster.yaml --dry-run",
   flags: [
-    { name: "file", short: "f", value: "FILE", help: "Read the cluster from FILE" },
+    requiredClusterFileFlag,
     { name: "dry-run", help: "Claim the machines and show the plan, without applying it" },
     { name: "netboot", value: "IMAGE", help: "Boot the machines over the network from this PXE directory" },
     { name: "interface", value: "NAME", help: "Serve the network boot on this interface only" },
@@ -41,18 +42,15 @@ export const clusterApplyCommand: CctlCommand = {
 
 async function run(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const { flags } = args;
-  const file = flags.get("file");
-  if (file === undefined)
-    return fail("usage", "cluster apply requires --file FILE", {
-      hint: "`cctl cluster init` writes one to start from",
-    });
+  const file = requireClusterFilePath(clusterApplyCommand, flags);
+  if (!file.ok) return file;
   if (flags.has("netboot") !== flags.has("interface"))
     return fail("usage", "--netboot and --interface must be used together", {
       hint: "--netboot out/pxe --interface eth0",
     });
   const waitMs = parseDuration(flags.get("timeout") ?? (flags.has("netboot") ? "30m" : "1m"));
   if (waitMs === undefined) return fail("usage", "invalid --timeout: expected a duration such as 90s, 10m or 1h");
-  const cluster = await readClusterFile(context, file);
+  const cluster = await readClusterFile(context, file.value);
   if (!cluster.ok) return cluster;
   const options = await readOptions(context, args, cluster.value);
   if (!options.ok) return options;

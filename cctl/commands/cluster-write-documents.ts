@@ -6,6 +6,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
+import { requireClusterFilePath, requiredClusterFileFlag } from "../cli/required-cluster-file.ts";
 import { readClusterFile } from "../client/cluster-file.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -22,7 +23,7 @@ export const clusterRenderCommand: CctlCommand = {
   summary: "Write the document of each machine in a cluster file, offline",
   example: "cctl cluster render -f cluster.yaml --out documents",
   flags: [
-    { name: "file", short: "f", value: "FILE", help: "Read the cluster file FILE (- for standard input)" },
+    requiredClusterFileFlag,
     { name: "out", value: "FOLDER", help: "Write NAME.yaml for each machine to this directory" },
     { name: "force", help: "Also overwrite files that this command did not write" },
   ],
@@ -34,10 +35,12 @@ async function writeMachineDocuments(
   context: CctlContext,
   { flags }: ParsedArguments,
 ): Promise<Result<number, AppError>> {
-  const [file = "", directory = ""] = [flags.get("file"), flags.get("out")];
-  if (file === "" || directory === "")
-    return fail("usage", "both --file and --out are required", { hint: `e.g. ${clusterRenderCommand.example}` });
-  const cluster = await readClusterFile(context, file);
+  const file = requireClusterFilePath(clusterRenderCommand, flags);
+  if (!file.ok) return file;
+  const directory = flags.get("out") ?? "";
+  if (directory === "")
+    return fail("usage", "cluster render requires --out", { hint: `e.g. ${clusterRenderCommand.example}` });
+  const cluster = await readClusterFile(context, file.value);
   if (!cluster.ok) return cluster;
   const record = await readClusterRecord(context, cluster.value.name);
   if (!record.ok) return record;
@@ -51,7 +54,7 @@ async function writeMachineDocuments(
   if (!rendered.ok) return rendered;
   const outputs = rendered.value.map((each) => ({ ...each, path: join(directory, `${each.machine.name}.yaml`) }));
   const paths = outputs.map(({ path }) => path);
-  const free = await requireReplaceableFiles(context, paths, { file, isForced: flags.has("force") });
+  const free = await requireReplaceableFiles(context, paths, { file: file.value, isForced: flags.has("force") });
   if (!free.ok) return free;
   for (const { path, text } of outputs) {
     const written = await context.files.write(path, HEADER + text, { mode: 0o600 });

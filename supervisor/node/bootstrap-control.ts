@@ -1,7 +1,7 @@
 /** Lets the daemon read the state of the bootstrap process and restart it when that is safe. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
-import type { Host } from "../../lib/core/ports.ts";
+import type { Host, UnitStatus } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
@@ -28,15 +28,16 @@ export interface BootstrapControl {
 
 const isUnfinished = ({ state }: BootstrapStatus): boolean => state === "running" || state === "waiting";
 
+/** The unit is a oneshot service, so it is `activating` for as long as its process runs. */
+const isProcessRunning = (unit: Result<UnitStatus, AppError>): boolean =>
+  unit.ok && unit.value.activeState === "activating";
+
 export function createBootstrapControl(host: Host, paths: NodePaths): BootstrapControl {
   const read = async (): Promise<BootstrapStatus | undefined> => {
     const text = await host.files.readText(bootstrapStatusPath(paths.runDir), { maxBytes: 65_536 });
     return text.ok ? parseBootstrapStatus(text.value) : undefined;
   };
-  const isActivating = async (): Promise<boolean> => {
-    const status = await host.systemd.status(BOOTSTRAP_UNIT);
-    return status.ok && status.value.activeState === "activating";
-  };
+  const isActivating = async (): Promise<boolean> => isProcessRunning(await host.systemd.status(BOOTSTRAP_UNIT));
   const restart = async (): Promise<Result<void, AppError>> => {
     // Stop the unit first. It uses RemainAfterExit, so starting it while it is active would do nothing.
     const stopped = await host.systemd.stop(BOOTSTRAP_UNIT);
@@ -73,7 +74,7 @@ export function createBootstrapControl(host: Host, paths: NodePaths): BootstrapC
   };
   const state: BootstrapControl["state"] = async () => {
     const [status, unit] = await Promise.all([read(), host.systemd.status(BOOTSTRAP_UNIT)]);
-    const isRunning = unit.ok && unit.value.activeState === "activating";
+    const isRunning = isProcessRunning(unit);
     // A bootstrap that has started but not yet written a status counts as running and must not be interrupted.
     if (status === undefined) return isRunning ? "running" : "idle";
     if (isRunning || !unit.ok || !isUnfinished(status)) return status.state;

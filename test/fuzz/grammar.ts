@@ -1,6 +1,20 @@
 /** Generates valid documents from the schema's fields, with secrets wherever one is allowed. */
 import { FINGERPRINT_EXAMPLE } from "../../config/schema/fields.ts";
 import {
+  chance,
+  freeFormMap,
+  type GeneratorState,
+  list,
+  maybe,
+  type PlainMap,
+  recordSecret,
+  secretOrSource,
+  seldom,
+  source,
+  unique,
+} from "./generator.ts";
+import { storage } from "./grammar-storage.ts";
+import {
   TEST_CA_PEM,
   TEST_CONTROLLER_JOIN_TOKEN,
   generateWireguardKey,
@@ -11,158 +25,13 @@ import {
   type DrawRandomInt,
 } from "./secrets.ts";
 
-export type PlainMap = Record<string, unknown>;
-
 export interface GeneratedDocument {
   readonly tree: PlainMap;
   readonly secrets: readonly string[];
 }
 
-interface GeneratorState {
-  readonly draw: DrawRandomInt;
-  readonly secrets: string[];
-  /** A counter that keeps names, disks, ranges and mount points unique. */
-  next: number;
-}
-
-const DISKS = ["ext4", "xfs"] as const;
 const ROLES = ["single", "controller", "controller+worker", "worker", undefined] as const;
 const SCHEDULES = ["daily", "Sun 04:00", "*-*-* 01:30:00", "Mon..Fri 22:30", "hourly", "*-*-1 03:00 UTC"];
-
-const chance = ({ draw }: GeneratorState): boolean => draw(1) === 1;
-/** Includes the field with a probability of one half. */
-const maybe = (generator: GeneratorState, field: string, make: () => unknown): PlainMap =>
-  chance(generator) ? { [field]: make() } : {};
-/** Includes a whole block with a probability of one third, because smaller documents allow more runs. */
-const seldom = (generator: GeneratorState, field: string, make: () => unknown): PlainMap =>
-  generator.draw(2) === 0 ? { [field]: make() } : {};
-const list = <T>(generator: GeneratorState, most: number, make: () => T): T[] =>
-  Array.from({ length: generator.draw(most) }, make);
-const unique = (generator: GeneratorState, prefix: string): string => `${prefix}${generator.next++}`;
-
-function recordSecret(generator: GeneratorState, secret: string): string {
-  generator.secrets.push(secret);
-  return secret;
-}
-
-function source(generator: GeneratorState): PlainMap {
-  const place = chance(generator)
-    ? {
-        url: "https://seed.example.net/a?b=c",
-        ...maybe(generator, "authFile", () => "/etc/corium/secrets/bearer"),
-      }
-    : { file: "/run/secrets/a b" };
-  return { ...place, ...maybe(generator, "waitFor", () => pickRandom(generator.draw, ["90s", "15m", "1m30s", "1h"])) };
-}
-
-const secretOrSource = (generator: GeneratorState, field: string, make: (draw: DrawRandomInt) => string): PlainMap =>
-  chance(generator)
-    ? { [field]: recordSecret(generator, make(generator.draw)) }
-    : { [`${field}From`]: source(generator) };
-
-function device(generator: GeneratorState): unknown {
-  if (chance(generator)) return unique(generator, "/dev/disk/by-id/ata-");
-  return {
-    serial: unique(generator, "S6PN"),
-    ...maybe(generator, "wwn", () => "0x5000c500a0b1c2d3"),
-    ...maybe(generator, "model", () => pickRandom(generator.draw, ["Samsung*", "*", "WDC W?4003*", "*a*a*a*a*a*a*b"])),
-    ...pickRandom<PlainMap>(generator.draw, [
-      {},
-      { type: "nvme" },
-      { type: "nvme", bus: "nvme" },
-      ...["sata", "sas", "usb", "virtio", "mmc"].map((bus) => ({
-        bus,
-        type: pickRandom(generator.draw, ["ssd", "hdd"]),
-      })),
-      { bus: pickRandom(generator.draw, ["nvme", "sata", "sas", "usb", "virtio", "mmc"]) },
-    ]),
-    ...maybe(generator, "minSize", () => "500GB"),
-    ...maybe(generator, "maxSize", () => pickRandom(generator.draw, ["1.8TiB", "500GB", "888888888.888888TiB"])),
-  };
-}
-
-const mounted = (generator: GeneratorState): PlainMap => ({
-  filesystem: pickRandom(generator.draw, DISKS),
-  mountPoint: unique(generator, pickRandom(generator.draw, ["/srv/m", "/var/lib/k0s/m", "/mnt/a%b ", "/opt/é"])),
-  ...maybe(generator, "wipe", () => chance(generator)),
-});
-
-function storage(generator: GeneratorState): PlainMap {
-  const name = (): string => unique(generator, "store");
-  const arrays = (): PlainMap[] =>
-    list(generator, 2, () => {
-      const [level, minimum] = pickRandom(generator.draw, [
-        [0, 2],
-        [1, 2],
-        [5, 3],
-        [6, 4],
-        [10, 4],
-      ]) as [number, number];
-      const spares = level === 0 ? [] : list(generator, 2, () => device(generator));
-      return {
-        name: name(),
-        level,
-        devices: Array.from({ length: minimum }, () => device(generator)),
-        spares,
-        ...mounted(generator),
-      };
-    });
-  const raid = (seldom(generator, "raid", arrays)["raid"] ?? []) as PlainMap[];
-  const bare = seldom(generator, "bare", () => [
-    { name: "bare", level: 1, devices: [device(generator), device(generator)], filesystem: "none" },
-  ])["bare"] as PlainMap[] | undefined;
-  const volume = (): PlainMap => {
-    const unlock = chance(generator)
-      ? { unlock: "passphrase", ...secretOrSource(generator, "passphrase", generatePassphrase) }
-      : {};
-    return { name: name(), device: device(generator), ...unlock, ...mounted(generator) };
-  };
-  const onArray = bare === undefined ? [] : [{ name: name(), device: "/dev/md/bare", ...mounted(generator) }];
-  const pool = (): PlainMap => {
-    const [type, minimum] = pickRandom(generator.draw, [
-      ["stripe", 1],
-      ["mirror", 2],
-      ["raidz", 2],
-      ["raidz2", 3],
-    ]) as [string, number];
-    return {
-      name: name(),
-      vdevs: [{ type, devices: Array.from({ length: minimum }, () => device(generator)) }],
-      mountPoint: unique(generator, "/srv/z"),
-      ...maybe(generator, "options", () => ({ ashift: 12 })),
-      ...maybe(generator, "filesystemOptions", () => freeFormMap(generator, 2)),
-      ...maybe(generator, "datasets", () => [{ name: "a" }]),
-      ...maybe(generator, "wipe", () => false),
-    };
-  };
-  return {
-    ...seldom(generator, "disks", () =>
-      list(generator, 2, () => ({ name: name(), device: device(generator), ...mounted(generator) })),
-    ),
-    ...(raid.length === 0 && bare === undefined ? {} : { raid: [...raid, ...(bare ?? [])] }),
-    ...seldom(generator, "luks", () => [...list(generator, 2, volume), ...onArray]),
-    ...seldom(generator, "zfs", () => list(generator, 2, pool)),
-    ...seldom(generator, "install", () => ({
-      disk: device(generator),
-      ...maybe(generator, "mirror", () => device(generator)),
-      ...maybe(generator, "wipe", () => true),
-    })),
-  };
-}
-
-/** Generates content for a free-form map: any YAML values, nested and unusual. */
-function freeFormMap(generator: GeneratorState, depth: number): PlainMap {
-  const keys = ["spec", "a", "enabled", "x-y", "no", "__proto__", "constructor", "1", "a b", "é", "", "network", "api"];
-  const scalars = [true, false, null, 0, -0, 1.5, 1e-7, 9007199254740991, "", "no", "1:30", "012", "a\nb\n", " x", "é😀", "\u0085", "# x"]; // prettier-ignore
-  const value = (left: number): unknown => {
-    const kind = generator.draw(left <= 0 ? 1 : 4);
-    if (kind < 2) return pickRandom(generator.draw, scalars);
-    return kind === 2 ? list(generator, 3, () => value(left - 1)) : map(left - 1);
-  };
-  const map = (left: number): PlainMap =>
-    Object.fromEntries(list(generator, 4, () => [pickRandom(generator.draw, keys), value(left)] as const));
-  return map(depth);
-}
 
 function overlay(generator: GeneratorState, isNodeAddress: boolean): PlainMap {
   const at = generator.next++;

@@ -4,7 +4,8 @@
  */
 import { stringify } from "yaml";
 import { objectFromEntriesSafely } from "../../config/schema/walk.ts";
-import { generateValidDocument, type GeneratedDocument, type PlainMap } from "./grammar.ts";
+import type { PlainMap } from "./generator.ts";
+import { generateValidDocument, type GeneratedDocument } from "./grammar.ts";
 import { pickRandom, type DrawRandomInt } from "./secrets.ts";
 
 export interface FuzzDocument {

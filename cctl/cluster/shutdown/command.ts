@@ -7,6 +7,7 @@ import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
 import { createConcurrencyLimiter } from "../../../lib/wait/concurrency.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
+import { requireClusterFilePath, requiredClusterFileFlag } from "../../cli/required-cluster-file.ts";
 import { createNodeClient } from "../../client/client.ts";
 import { type ClusterFileNodes, notEnrolledError, readClusterFileNodes } from "../../client/cluster-nodes.ts";
 import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
@@ -25,10 +26,7 @@ export const clusterShutdownCommand: CctlCommand = {
   operands: "",
   summary: "Power off all machines of a cluster file, workers first",
   example: "cctl cluster shutdown -f cluster.yaml --dry-run",
-  flags: [
-    { name: "file", short: "f", value: "FILE", help: "Read the machines from this cluster file" },
-    { name: "dry-run", help: "Show the plan without executing it" },
-  ],
+  flags: [requiredClusterFileFlag, { name: "dry-run", help: "Show the plan without executing it" }],
   run: shutDownCluster,
 };
 
@@ -41,13 +39,12 @@ interface ShutdownRun {
 }
 
 async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments): Promise<Result<number, AppError>> {
-  const path = flags.get("file");
-  if (path === undefined)
-    return fail("usage", "cluster shutdown requires --file", { hint: "cctl cluster shutdown -f FILE" });
-  const file = await readClusterFileNodes(context, path);
+  const path = requireClusterFilePath(clusterShutdownCommand, flags);
+  if (!path.ok) return path;
+  const file = await readClusterFileNodes(context, path.value);
   if (!file.ok) return file;
   const notEnrolled = file.value.machines.flatMap(({ machine, pinned }) => (pinned === undefined ? machine.name : []));
-  if (notEnrolled.length === file.value.machines.length) return err(notEnrolledError(notEnrolled, path));
+  if (notEnrolled.length === file.value.machines.length) return err(notEnrolledError(notEnrolled, path.value));
 
   const run = createShutdownRun(context);
   const survey = await surveyAndPlanShutdown(run.context, file.value);
@@ -83,7 +80,9 @@ async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments)
   if (run.outcomes.size > 0) run.print(POWER_OFF_CAVEAT);
   if (isDryRun) return ok(cctlExitCodes.done);
   if (notEnrolled.length > 0)
-    return fail("not-enrolled", "not every machine was shut down", { cause: notEnrolledError(notEnrolled, path) });
+    return fail("not-enrolled", "not every machine was shut down", {
+      cause: notEnrolledError(notEnrolled, path.value),
+    });
   // From here a machine that is off looks like one behind a broken network, and a script may cut the power next.
   const unreachable = machines.flatMap(({ name, state }) => (state === "unreachable" ? name : []));
   if (unreachable.length === 0) return ok(cctlExitCodes.done);
