@@ -67,7 +67,14 @@ export type PendingCode =
   | "awaiting-confirmation";
 
 export type DriftCode =
-  "file-changed" | "file-missing" | "unit-changed" | "array-changed" | "mount-changed" | "link-changed" | "hostname";
+  | "file-changed"
+  | "file-missing"
+  | "unit-changed"
+  | "array-changed"
+  | "mount-changed"
+  | "link-changed"
+  | "firewall-changed"
+  | "hostname";
 
 /** One reason why the node's configuration state is pending or drifted. */
 export interface ConfigReason {

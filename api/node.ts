@@ -70,6 +70,8 @@ export interface NodeAnswer {
     readonly volumes?: readonly VolumeReport[];
   };
   readonly overlay: readonly OverlayAnswer[];
+  /** The node's nftables rules. Absent if it has neither a `firewall` block nor an overlay. */
+  readonly firewall?: FirewallAnswer;
   readonly ha?: {
     readonly vip: string;
     /** True if this node currently holds the virtual IP. */
@@ -151,4 +153,14 @@ interface ArrayAnswer extends Omit<RaidArrayStatus, "members"> {
 interface OverlayAnswer extends Omit<OverlayReport, "peers"> {
   /** The WireGuard peers. Nodes that run an older release omit each peer's state and byte counters. */
   readonly peers: readonly (Pick<WireguardPeerReport, "publicKey"> & Partial<WireguardPeerReport>)[];
+}
+
+/** The state of Corium's nftables table. */
+export interface FirewallAnswer {
+  /** True if the node has a `firewall` block. Otherwise the rules only protect its overlay addresses. */
+  readonly enabled: boolean;
+  /** `changed`: the kernel's rules differ from those that Corium loaded. `unknown`: they could not be listed. */
+  readonly state: "loaded" | "not-loaded" | "changed" | "unknown";
+  /** True while the API port is open to all addresses, so that a locked-out owner can get back in. */
+  readonly isApiOpen?: boolean;
 }

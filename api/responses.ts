@@ -30,6 +30,7 @@ export interface ResponsesByOperation {
   getMetrics: { text: string };
   getTime: { 200: requestContext.TimeAnswer };
   setTime: { 200: requestContext.TimeAnswer };
+  openApiPort: { 200: requestContext.OpenApiPortAnswer };
 
   getConfig: { 200: requestContext.ConfigAnswer };
   getPreviousConfig: { 200: requestContext.PreviousAnswer };

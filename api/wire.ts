@@ -86,6 +86,9 @@ export interface ServiceAnswer {
  * present if it is later than `now`.
  */
 export type TimeAnswer = { readonly now: string; readonly synchronized: boolean; readonly latest?: string };
+
+/** How long the firewall accepts connections to the API from all addresses. Loading the rules again ends it sooner. */
+export type OpenApiPortAnswer = { readonly openForSeconds: number };
 export type DisksAnswer = { readonly disks: readonly DiskAnswer[] };
 export type ServicesAnswer = { readonly services: readonly ServiceAnswer[] };
 /**

@@ -1,6 +1,7 @@
 /** Rules for changes that the node applies and then rolls back by itself unless an operator confirms them in time. */
 import { type AppError, appError } from "../lib/core/app-error.ts";
 import { parseDuration } from "../config/duration.ts";
+import { FIREWALL_RULES_FILE } from "../provision/firewall/model.ts";
 import { API_ACCESS_FILE } from "../provision/parts/host-files.ts";
 import type { ApplyDecisionSender } from "./hold.ts";
 import type { UnconfirmedChange, UndoRecord } from "./undo/model.ts";
@@ -69,15 +70,24 @@ export function parseAwaitingConfirmation(
 }
 
 /**
- * Returns an error if the change sets new API access limits and the confirmation did not pass through them. The local
- * socket and other exempt clients do not prove that the new limits work.
+ * Returns an error if the change sets new API access limits or firewall rules, and the confirmation did not pass through
+ * them. The local socket and other exempt clients do not prove that the new limits work.
  */
 export function checkConfirmerNetworkAccess(
-  { isAddressAllowed }: ApplyDecisionSender,
+  { isAddressAllowed, isLocal }: ApplyDecisionSender,
   { files }: Pick<UndoRecord, "files">,
 ): AppError | undefined {
-  if (isAddressAllowed === true || !files.some(({ path, after }) => path === API_ACCESS_FILE && after !== undefined))
-    return undefined;
+  const isWritten = (file: string): boolean => files.some(({ path, after }) => path === file && after !== undefined);
+  if (isLocal === true && isWritten(FIREWALL_RULES_FILE)) {
+    return appError(
+      "not-in-reach",
+      "a change to the firewall must be confirmed over the network, from another machine",
+      {
+        hint: "run `cctl confirm` from an address in firewall.operators, or wait for the change to roll back",
+      },
+    );
+  }
+  if (isAddressAllowed === true || !isWritten(API_ACCESS_FILE)) return undefined;
   return appError(
     "not-in-reach",
     "this change must be confirmed over the network, to an address in the new api.listen and from an address in the new api.allowFrom",

@@ -43,16 +43,17 @@ function describePeers(running: Document, proposal: Document): readonly string[]
 
 /**
  * Lists the changed parts that could cut the node off. If no overlay field has changed, an overlay's file differs only
- * in the order of its peers and ranges, and rewriting it changes no peer.
+ * in the order of its peers and ranges, and rewriting it changes no peer. If no firewall field has changed, the rules
+ * only follow a port that k0s.patch moves, and the API stays reachable.
  */
 export function listLockoutParts(
   files: readonly { readonly path: string }[],
   { fields }: Pick<DocumentDiff, "fields">,
 ): readonly NodeConfigPart[] {
-  const isOverlayChanged = fields.some(({ path }) => path.startsWith("wireguard["));
-  return listConfigPartsForFiles(files).filter(
-    ({ name, canDisconnectNode }) => canDisconnectNode && (name !== "overlay" || isOverlayChanged),
-  );
+  const isChanged = (prefix: string): boolean => fields.some(({ path }) => path.startsWith(prefix));
+  const isHarmless = (name: string): boolean =>
+    (name === "overlay" && !isChanged("wireguard[")) || (name === "firewall" && !isChanged("firewall."));
+  return listConfigPartsForFiles(files).filter(({ name, canDisconnectNode }) => canDisconnectNode && !isHarmless(name));
 }
 
 export const describeLockoutRisks = (parts: readonly NodeConfigPart[]): readonly string[] =>
@@ -147,6 +148,12 @@ function describeHost(running: Document, { node, access, logs }: Document): read
   return lines;
 }
 
+function describeFirewall(running: Document, { firewall }: Document): readonly string[] {
+  if (isSameFieldValue("firewall", running.firewall, firewall)) return [];
+  if (firewall === undefined) return ["the firewall is turned off: every port that the node listens on is reachable"];
+  return ["the firewall filters new connections; connections that are already open continue"];
+}
+
 /** Lists, in sentences, the effects that an operator would notice from an accepted change. */
 export function describeApplyEffects(running: Document, proposal: Document, diff: DocumentDiff): readonly string[] {
   const lines: string[] = [];
@@ -176,7 +183,7 @@ export function describeApplyEffects(running: Document, proposal: Document, diff
   lines.push(...describeBackups(running, proposal), ...describeBackupStore(running, proposal));
   lines.push(...describeRegistries(running, proposal, diff));
   lines.push(...describeImages(running, proposal));
-  lines.push(...describeHost(running, proposal));
+  lines.push(...describeHost(running, proposal), ...describeFirewall(running, proposal));
   for (const override of diff.overrides) {
     lines.push(`k0s.patch now overrides ${override}; you are responsible for the effect on the running cluster`);
   }

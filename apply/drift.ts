@@ -1,5 +1,5 @@
 /** Reports drift: the ways in which a node differs from its recorded state. Drift is only reported, never corrected. */
-import type { ConfigReason } from "../api/wire.ts";
+import type { ConfigReason, FirewallAnswer } from "../api/wire.ts";
 import type { UnitStatus } from "../lib/core/ports.ts";
 import { formatRaidMemberCount } from "../raid/report.ts";
 
@@ -31,6 +31,18 @@ export interface ObservedNodeConfig {
   }[];
   readonly mounts: readonly { readonly path: string; readonly mounted: boolean }[];
   readonly links: readonly { readonly name: string; readonly up: boolean }[];
+  readonly firewall?: FirewallAnswer | undefined;
+}
+
+const FIREWALL_PROBLEMS = {
+  "not-loaded": "rules are not loaded",
+  changed: "rules were modified after they were loaded",
+} as const;
+
+/** Describes how the kernel's firewall rules are known to differ from the node's, or returns undefined. */
+export function describeFirewallDrift(firewall: FirewallAnswer | undefined): string | undefined {
+  if (firewall?.state !== "not-loaded" && firewall?.state !== "changed") return undefined;
+  return `${FIREWALL_PROBLEMS[firewall.state]}; load them with \`cctl restart NODE corium-firewall\``;
 }
 
 export function findDriftReasons(
@@ -52,6 +64,8 @@ export function findDriftReasons(
     const message = `overlay ${name} is down, or its addresses differ from the configured ones`;
     if (!up) reasons.push({ code: "link-changed", message, path: name });
   }
+  const firewall = describeFirewallDrift(found.firewall);
+  if (firewall !== undefined) reasons.push({ code: "firewall-changed", message: `firewall ${firewall}` });
   if (found.hostname !== undefined && found.hostname !== "" && found.hostname !== recorded.hostname) {
     const message = `the hostname is ${found.hostname}, expected ${recorded.hostname}`;
     reasons.push({ code: "hostname", message });

@@ -20,6 +20,8 @@ export interface ApplyDecisionSender {
   readonly isFromNewCa: boolean;
   /** True if the request arrived at an `api.listen` address and came from an `api.allowFrom` address. */
   readonly isAddressAllowed?: boolean;
+  /** True if the request came from the local socket or a loopback address, which the firewall does not filter. */
+  readonly isLocal?: boolean;
   /** True in a coordinated apply if every other controller already runs the document. */
   readonly isLast?: boolean;
 }

@@ -92,6 +92,11 @@ const documents = ({ authPass, privateKey, presharedKey, passphrase, token }: Se
         ],
       },
     ],
+    firewall: {
+      operators: ["198.51.100.0/24"],
+      members: ["192.0.2.0/24"],
+      allow: [{ port: 443, protocol: "tcp", from: ["members", "2001:db8::/32"] }],
+    },
     k0s: { patch: { spec: { konnectivity: { agentPort: 8232 } } } },
   }),
   makeDocument({ role: "worker", join: { token } }),
@@ -159,6 +164,7 @@ test("the inputs cover every module that renders files", () => {
     ".psk",
     "corium-upgrade.timer",
     "/etc/hosts",
+    "firewall.nft",
   ]) {
     expect(paths).toContain(part);
   }

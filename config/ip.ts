@@ -57,6 +57,16 @@ export const cidrsOverlap = (a: Cidr, b: Cidr): boolean =>
 export const cidrContains = (range: Cidr, ip: IpAddress): boolean =>
   range.ip.family === ip.family && range.first <= ip.value && ip.value <= range.last;
 
+/** Returns true if one of the ranges or single addresses contains the address, whose IPv6 zone is ignored. */
+export function isInAnyRange(ranges: readonly string[], address: string): boolean {
+  const ip = parseIp(address.replace(/%.*/, ""));
+  if (ip === undefined) return false;
+  return ranges.some((range) => {
+    const cidr = parseCidr(range.includes("/") ? range : `${range}/${ip.family === 4 ? 32 : 128}`);
+    return cidr !== undefined && cidrContains(cidr, ip);
+  });
+}
+
 /** Turns `10.9.0.7/24` into `10.9.0.0/24`. Text that is not a CIDR is returned unchanged. */
 export function clearCidrHostBits(text: string): string {
   const cidr = parseCidr(text);

@@ -39,6 +39,8 @@ export const MASKED_UNITS = [
   "hibernate.target",
   "hybrid-sleep.target",
   "mdmonitor.service",
+  // Debian's unit flushes the whole ruleset, including the tables of Corium, kube-proxy and the CNI.
+  "nftables.service",
   "keepalived.service",
   "smartmontools.service",
   "smartd.service",

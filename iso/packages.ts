@@ -35,6 +35,7 @@ export const IMAGE_PACKAGES = [
   // The installer creates the UEFI boot entry with it.
   "efibootmgr",
   "wireguard-tools",
+  // nft loads the firewall and the rules that protect overlay addresses.
   "nftables",
   "iproute2",
   "iputils-arping",

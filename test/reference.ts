@@ -1,6 +1,6 @@
 /**
- * `bun test/reference.ts [--check]` generates docs/reference from the schema, the catalog of findings and the route
- * table.
+ * `bun test/reference.ts [--check]` generates docs/reference from the schema, the catalog of findings, and the tables
+ * of routes and ports.
  */
 import { join } from "node:path";
 import { stringify } from "yaml";
@@ -17,6 +17,7 @@ import { DOCUMENT_FINDING_CODES } from "../config/messages/codes.ts";
 import { PLANNING_FINDING_CODES } from "../provision/machine/finding-codes.ts";
 import { UNSUPPORTED_STORAGE_SECTIONS } from "../provision/storage/plan.ts";
 import { FIELD_CHANGE_EFFECT_DESCRIPTIONS, formatFieldType } from "../supervisor/offline/explain-text.ts";
+import { renderPortsPage } from "./reference-ports.ts";
 import { buildExampleTableRows, readExampleClusterFiles } from "./support/examples.ts";
 import { sampleProblems } from "./support/message-samples.ts";
 
@@ -27,6 +28,7 @@ export function renderReferencePages(): Readonly<Record<string, string>> {
   return {
     "document.md": documentPage(),
     "findings.md": findingsPage(),
+    "ports.md": renderPortsPage(markdownTable, GENERATED_NOTICE),
     "cctl.md": cctlPage(),
     "api.md": apiPage(),
     "../examples/README.md": examplesPage(),

@@ -24,7 +24,9 @@ export async function checkUnitRestartable(client: NodeClient, unit: string): Pr
   const hint = restartHint(client, unit, services.value);
   return found === undefined
     ? fail("unknown-unit", `${client.label} has no service named ${unit}`, { hint })
-    : fail("not-authorised", `cannot restart ${unit} on ${client.label}; only k0s can be restarted`, { hint });
+    : fail("not-authorised", `cannot restart ${unit} on ${client.label}; only k0s and the firewall can be restarted`, {
+        hint,
+      });
 }
 
 function restartHint({ name }: NodeClient, unit: string, services: readonly ServiceAnswer[]): string {

@@ -111,8 +111,8 @@ async function readMeshPublicKey(
 }
 
 /**
- * Keeps the mesh peers and VRRP peers that a node has beyond those of the file. Dropping them would cut off a member
- * that has left the file but not the cluster. They go at the first apply after that member has been removed.
+ * Keeps the mesh peers, VRRP peers and firewall members that a node has beyond those of the file. Dropping them would
+ * cut off a member that has left the file but not the cluster. They go at the first apply after it has been removed.
  */
 function keepUnlistedPeers(
   { cluster }: ApplySession,
@@ -122,7 +122,7 @@ function keepUnlistedPeers(
 ): Result<ParsedText, AppError> {
   const running = one.status.bootstrapped ? one.current?.document : undefined;
   if (running === undefined) return ok(rendered);
-  const { wireguard, ha } = rendered.document;
+  const { wireguard, ha, firewall } = rendered.document;
   const at = wireguard.findIndex(({ name }) => name === cluster.mesh?.interface);
   const wanted = wireguard[at]?.peers ?? [];
   const used = new Set(wanted.flatMap(({ publicKey, allowedIPs }) => [publicKey, ...allowedIPs]));
@@ -145,8 +145,16 @@ function keepUnlistedPeers(
       ["ha", "unicastPeers"],
       sortLike(running.ha.unicastPeers, [...ha.unicastPeers, ...unicast], String),
     );
+  const members = firewall?.members ?? [];
+  const formerMembers = listOtherMembers(running, members);
+  if (text.ok && firewall !== undefined && formerMembers.length > 0)
+    text = withDocumentField(text.value, ["firewall", "members"], [...members, ...formerMembers]);
   return text.ok ? parseRendered(one, text.value) : text;
 }
+
+/** Lists the firewall members of a running document that `members` does not have. */
+const listOtherMembers = ({ firewall }: Document, members: readonly string[]): readonly string[] =>
+  (firewall?.members ?? []).filter((range) => !members.includes(range));
 
 /** Sorts items into the order that the node has, with new ones last, so that keeping a peer changes no document. */
 function sortLike<T>(running: readonly T[], items: readonly T[], keyOf: (item: T) => string): readonly T[] {

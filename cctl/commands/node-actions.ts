@@ -23,7 +23,7 @@ export const nodeActionCommands: readonly CctlCommand[] = [
   {
     words: ["restart"],
     operands: "ADDR [UNIT]",
-    summary: "Restart k0scontroller or k0sworker",
+    summary: "Restart k0scontroller, k0sworker or corium-firewall",
     example: "cctl restart node1 k0scontroller",
     flags: [{ name: "unit", short: "u", value: "UNIT", help: "Restart this unit (same as the UNIT argument)" }],
     values: () => ({ UNIT: K0S_UNITS }),

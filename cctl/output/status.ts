@@ -199,6 +199,15 @@ export function buildStatusRows(
       }
     }
   }
+  if (node.firewall !== undefined) {
+    const { enabled, state, isApiOpen } = node.firewall;
+    add(
+      "firewall",
+      enabled ? "enabled" : "protects only the overlay addresses",
+      state === "loaded" ? "rules loaded" : paint(`rules ${state.replace("-", " ")}`, "red"),
+      isApiOpen === true && paint("API port temporarily open to all addresses", "yellow"),
+    );
+  }
   if (node.ha !== undefined) {
     add("virtual IP", `${escapeControlChars(node.ha.vip)}`, formatVipHolder(node.ha, paint));
   }
@@ -216,7 +225,9 @@ export function buildStatusRows(
  * drift, but is reported only once.
  */
 export function driftReasonsNotInHealthChecks({ config, health }: NodeAnswer): readonly string[] {
-  const failedChecks = health.checks.filter(({ ok, name }) => !ok && /^(array|mount|overlay) /.test(name));
+  const failedChecks = health.checks.filter(
+    ({ ok, name }) => !ok && /^(?:(?:array|mount|overlay) |firewall$)/.test(name),
+  );
   return config.reasons.filter(
     (reason) => !failedChecks.some(({ name }) => reason.startsWith(`${name.replace(/^mount /, "")} `)),
   );

@@ -3,6 +3,7 @@
  * document that the node already has, then the default.
  */
 import { secretFilePath } from "../secret-files.ts";
+import { withFirewallMembers } from "./firewall.ts";
 import { findMeshAddress, findMeshInterface } from "./mesh.ts";
 import type { ClusterMesh, MachineEntry } from "./model.ts";
 import { EMPTY_MAP, getTree, getTreeItems, getTreeValue, toTree, withTree, type MapTree, type Tree } from "./tree.ts";
@@ -22,6 +23,8 @@ export interface GeneratedValues {
   readonly current?: MapTree | undefined;
   /** The value of `ha.unicastPeers: auto`. */
   readonly unicastPeers: readonly string[];
+  /** The addresses of all machines, for `firewall.members`. */
+  readonly memberAddresses: readonly string[];
   readonly mesh?: MeshValues | undefined;
 }
 
@@ -52,6 +55,7 @@ export function completeDocument(machine: MachineEntry, values: GeneratedValues)
     const { origin } = getTree(fields, "ha", "unicastPeers") ?? {};
     document = withTree(document, ["ha", "unicastPeers"], toTree(values.unicastPeers, origin));
   }
+  document = withFirewallMembers(document, values.memberAddresses);
   return values.mesh === undefined ? document : withMesh(document, values.mesh, values.current);
 }
 

@@ -34,6 +34,9 @@ export interface ParsedClusterFile extends LimitedFindings {
   readonly cluster?: ClusterFile;
 }
 
+/** Stands in for the machines' addresses, some of which may be unknown until the machines are found. */
+const PLACEHOLDER_MEMBER = "192.0.2.1";
+
 type DocumentCheck = (text: string) => Pick<ParsedDocument, "findings" | "document">;
 
 type Outline = DeepReadonlyDefined<z.input<typeof clusterFileOutlineSchema>>;
@@ -154,7 +157,12 @@ function checkMachines(
     // The range stands in for the machine's address, so that an overlap gives the same message for every machine.
     const meshValues = mesh && { settings: mesh, address: mesh.network, peers: [] };
     const written = writeTree(
-      completeDocument(machine, { isFounder: machine.name === founder, unicastPeers: [], mesh: meshValues }),
+      completeDocument(machine, {
+        isFounder: machine.name === founder,
+        unicastPeers: [],
+        memberAddresses: [PLACEHOLDER_MEMBER],
+        mesh: meshValues,
+      }),
     );
     const { findings, document } = checkDocument(formatWrittenDocument(written));
     for (const finding of findings) found.push({ machine, finding: traceFinding(decoded, written, finding) });

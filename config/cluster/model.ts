@@ -26,7 +26,8 @@ export interface MachineEntry {
 export interface ClusterMachine extends MachineEntry {
   /**
    * The machine's parsed document, for reading what the file sets. The generated fields are placeholders: `join`, the
-   * mesh's address and peers, and automatic unicast peers. Only renderMachineDocuments gives their real values.
+   * mesh's address and peers, automatic unicast peers and the firewall's members. Only renderMachineDocuments gives
+   * their real values.
    */
   readonly settings: Document;
   /** Where the machine's entry starts in the file. */

@@ -5,8 +5,10 @@ import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { cidrContains, parseCidr, parseIp } from "../ip.ts";
 import { clusterFileMessages } from "../messages/cluster-file.ts";
+import type { ValidationProblem } from "../messages/codes.ts";
 import { documentSchema } from "../schema/root.ts";
 import { decodeYamlDocument } from "../yaml.ts";
+import { hasFirewall, hasOwnFirewallMembers, listMachineSourceAddresses } from "./firewall.ts";
 import { completeDocument, hasAutoUnicastPeers } from "./generate.ts";
 import { assignMeshAddresses, findMeshAddress, findMeshInterface } from "./mesh.ts";
 import { getMachineEndpoint, isControllerMachine } from "./model.ts";
@@ -74,8 +76,15 @@ export function renderMachineDocuments(
   // If any node has a document, the cluster exists, and no new machine may create a second one.
   const isNewCluster = [...current.values()].every((document) => document === undefined);
   const founder = facts.founder ?? (isNewCluster ? chooseDefaultFounder(machines) : undefined);
+  const sources = new Map(byName.map((machine) => [machine, listMachineSourceAddresses(machine, hostOf(machine))]));
+  const memberAddresses = [...sources.values()].flat();
+  const unaddressed = byName.find((machine) => sources.get(machine)?.length === 0);
   const rendered: RenderedMachine[] = [];
   for (const machine of machines) {
+    if (unaddressed !== undefined && machines.length > 1 && hasFirewall(machine) && !hasOwnFirewallMembers(machine)) {
+      const problem = clusterFileMessages.membersNeedIp(unaddressed.name);
+      return failAtAddress("firewall-members", { machine, other: unaddressed, problem, file: cluster.file });
+    }
     const unicastPeers = listUnicastPeers(machine, controllers, hostOf, cluster.file);
     if (!unicastPeers.ok) return unicastPeers;
     const others = peers.filter(({ name }) => name !== machine.name);
@@ -84,6 +93,7 @@ export function renderMachineDocuments(
       isFounder: machine.name === founder && isControllerMachine(machine),
       current: current.get(machine.name),
       unicastPeers: unicastPeers.value,
+      memberAddresses,
       mesh: mesh && {
         settings: mesh,
         address: `${meshAddress}/${mesh.network.split("/")[1]}`,
@@ -153,12 +163,26 @@ function listUnicastPeers(
   const others = hasAutoUnicastPeers(machine) ? controllers.filter((other) => other !== machine) : [];
   const unknown = others.find((other) => parseIp(hostOf(other) ?? "") === undefined);
   if (unknown === undefined) return ok(others.flatMap((other) => hostOf(other) ?? []));
+  const problem = clusterFileMessages.autoPeersNeedIp(unknown.name);
+  return failAtAddress("unicast-peers", { machine, other: unknown, problem, file });
+}
+
+interface AddressProblem {
+  /** The machine whose document cannot be rendered. */
+  readonly machine: MachineEntry;
+  /** The machine whose address is the cause. */
+  readonly other: ClusterMachine;
+  readonly problem: ValidationProblem;
+  readonly file: string | undefined;
+}
+
+function failAtAddress(code: string, { machine, other, problem, file }: AddressProblem): Result<never, AppError> {
   const finding = formatFinding({
-    ...clusterFileMessages.autoPeersNeedIp(unknown.name),
+    ...problem,
     severity: "error",
-    path: `machines[${unknown.index}].address`,
+    path: `machines[${other.index}].address`,
     ...(file && { file }),
-    ...unknown.position,
+    ...other.position,
   });
-  return fail("unicast-peers", `failed to render the document of ${machine.name}`, { details: finding.split("\n") });
+  return fail(code, `failed to render the document of ${machine.name}`, { details: finding.split("\n") });
 }

@@ -168,6 +168,12 @@ export const clusterFileMessages = {
       `the mesh interface has no address in the mesh range ${network}`,
       "use a host address in that range, or remove the field to have one assigned",
     ),
+  membersNeedIp: (name: string): ValidationProblem =>
+    problem(
+      "value",
+      `the firewall needs the IP address of ${name}, to let it in as a member`,
+      "use that IP address as the machine's address, or set firewall.members under all to a range that contains it",
+    ),
   autoPeersNeedIp: (name: string): ValidationProblem =>
     problem(
       "value",

@@ -2,6 +2,7 @@ import { validateAddonsConfig, validateHelmRepositories } from "./addons.ts";
 import { validateApiConfig } from "./api.ts";
 import { validateBackupConfig, validateBackupStoreConfig } from "./backup.ts";
 import { validateNoDiskUsedTwice } from "./claims.ts";
+import { validateFirewallConfig } from "./firewall.ts";
 import { validateHaConfig } from "./ha.ts";
 import { validateHandoverConfig } from "./handover.ts";
 import { validateImageBundlesConfig } from "./images.ts";
@@ -64,4 +65,5 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   checkLinkLocalServers,
   validateWireguardConfig,
   validateWireguardAllowedIps,
+  validateFirewallConfig,
 ];

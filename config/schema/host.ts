@@ -9,6 +9,7 @@ import {
   parseIp,
   normalizeIp,
 } from "../ip.ts";
+import type { ValidationProblem } from "../messages/codes.ts";
 import { hostValidationMessages } from "../messages/host.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import { BYTES_PER_MIB, formatMebibytes, parseMebibytes, parseSize } from "../size.ts";
@@ -169,8 +170,16 @@ export const sshAccessSchema = z
   .optional()
   .meta({ description: "Ways to access the node other than the API.", examples: [{ ssh: [] }] });
 
-const normalizeRange = (written: string): string =>
+export const normalizeSourceRange = (written: string): string =>
   normalizeIp(written.includes("/") ? written : `${written}/${written.includes(":") ? 128 : 32}`);
+
+/** Checks an IP address or range from which connections are accepted. */
+export function findSourceRangeProblem(value: string): ValidationProblem | undefined {
+  const cidr = parseCidr(value);
+  if (cidr?.hasHostBits === true) return invalidValueMessages.hostBits(value, clearCidrHostBits(value));
+  const ip = cidr?.ip ?? parseIp(value);
+  return ip === undefined || isIpv4Mapped(ip) ? hostValidationMessages.caller(value) : undefined;
+}
 
 export const apiListenSchema = boundedListSchema(
   MAX_DOCUMENT_LIST_ENTRIES,
@@ -194,18 +203,13 @@ export const apiListenSchema = boundedListSchema(
 
 export const apiAllowFromSchema = boundedListSchema(
   MAX_DOCUMENT_LIST_ENTRIES,
-  checkedStringSchema((value) => {
-    const cidr = parseCidr(value);
-    if (cidr?.hasHostBits === true) return invalidValueMessages.hostBits(value, clearCidrHostBits(value));
-    const ip = cidr?.ip ?? parseIp(value);
-    return ip === undefined || isIpv4Mapped(ip) ? hostValidationMessages.caller(value) : undefined;
-  }),
+  checkedStringSchema(findSourceRangeProblem),
 )
   .optional()
   .meta({
     class: "guarded",
     valueless: "refused",
-    normal: createUnorderedListNormalizer(normalizeRange),
+    normal: createUnorderedListNormalizer(normalizeSourceRange),
     description:
       "Source addresses from which operators may connect to the API. Default: any. Requests between nodes need no entry.",
     rule: `1 to ${MAX_DOCUMENT_LIST_ENTRIES} IP addresses or ranges`,

@@ -3,6 +3,7 @@ import { backupSchema } from "./backup.ts";
 import { backupStoreSchema } from "./backup-store.ts";
 import { clusterSchema, joinSchema, podNetworkSchema, roleSchema, datastoreSchema } from "./cluster.ts";
 import { dnsSchema, networkLinksSchema, timeSyncSchema } from "./links.ts";
+import { firewallSchema } from "./firewall.ts";
 import { imageBundlesSchema } from "./images.ts";
 import { sshAccessSchema, logsSchema } from "./host.ts";
 import { nodeBlockSchema } from "./node.ts";
@@ -40,6 +41,7 @@ export const documentSchema = z.strictObject({
   dns: dnsSchema,
   time: timeSyncSchema,
   wireguard: wireguardSchema,
+  firewall: firewallSchema,
   trust: caTrustSchema,
   proxy: proxySchema,
   registries: registriesSchema,

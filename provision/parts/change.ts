@@ -9,6 +9,7 @@ import type { ChangedFile, FileChangeHooks, FileChangeContext } from "../../lib/
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor } from "../../lib/core/step.ts";
+import { firewallChangeHooks } from "../firewall/load.ts";
 import { imageBundleChangeHooks } from "../images/fetch.ts";
 import type { ConfigPartStep } from "./model.ts";
 import { dnsConfigChangeHooks, networkLinkChangeHooks, ntpConfigChangeHooks } from "../network/hooks.ts";
@@ -33,6 +34,7 @@ const HOOKS: Readonly<Record<NodeConfigPart["notice"], FileChangeHooks | undefin
   links: networkLinkChangeHooks,
   dns: dnsConfigChangeHooks,
   time: ntpConfigChangeHooks,
+  firewall: firewallChangeHooks,
   holds: addressWaitChangeHooks,
   hostname: hostnameChangeHooks,
   images: imageBundleChangeHooks,

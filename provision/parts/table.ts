@@ -17,6 +17,8 @@ import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { CRYPTTAB_PATH } from "../../luks/render.ts";
 import { renderWireguard } from "../../wireguard/render.ts";
 import { renderBackupTimer } from "./backup-timer.ts";
+import { FIREWALL_RULES_FILE } from "../firewall/model.ts";
+import { renderFirewall } from "../firewall/render.ts";
 import { IMAGE_BUNDLE_LIST_PATH, renderImageBundleListFile } from "../images/render.ts";
 import {
   JOURNALD_CONFIG_FILE,
@@ -74,6 +76,7 @@ export interface NodeConfigPart {
     | "links"
     | "dns"
     | "time"
+    | "firewall"
     | "holds"
     | "hostname"
     | "images"
@@ -118,6 +121,15 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
     render: ({ document }) => renderNtpFiles(document),
     places: ["/etc/systemd/timesyncd.conf.d/*-corium.conf", waitForTimeSyncDropInPath("k0s*")],
     notice: "time",
+  },
+  {
+    ...PART_DEFAULTS,
+    name: "firewall",
+    shown: () => ({ title: "load the firewall rules", argv: [["nft", "-f", FIREWALL_RULES_FILE]] }),
+    render: ({ document }) => renderFirewall(document),
+    places: [FIREWALL_RULES_FILE],
+    notice: "firewall",
+    canDisconnectNode: true,
   },
   {
     ...PART_DEFAULTS,

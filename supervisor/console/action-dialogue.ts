@@ -1,8 +1,9 @@
 /**
- * Pure state machine for two console dialogues: `t` retries a failed installation or bootstrap, and `p` reboots or
- * shuts down the machine.
+ * Pure state machine for three console dialogues: `t` retries a failed installation or bootstrap, `p` reboots or shuts
+ * down the machine, and `f` opens the API port in the firewall.
  */
-import type { OperationsAnswer } from "../../api/wire.ts";
+import { API_PORT, type OperationsAnswer } from "../../api/wire.ts";
+import { RECOVERY_MINUTES } from "../../provision/firewall/model.ts";
 import type { DialogueInput, DialogueStep } from "./dialogue.ts";
 import {
   formatConfirmationPrompt,
@@ -37,6 +38,15 @@ export const startBootstrapRetryDialogue = (name: string): PowerOrRetryDialogueS
   lines: ["checking for a failed installation or bootstrap"],
   request: { method: "GET", path: "/v1/operations" },
 });
+
+export const startOpenApiPortDialogue = (name: string): PowerOrRetryDialogueStep =>
+  promptForConfirmation(
+    name,
+    name,
+    `open port ${API_PORT} in the firewall to all addresses for ${RECOVERY_MINUTES} minutes`,
+    "/v1/firewall/open-api-port",
+    "the API port is open; apply a document with the right firewall.operators",
+  );
 
 export function advancePowerOrRetryDialogue(
   state: PowerOrRetryDialogueState,

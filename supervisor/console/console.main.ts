@@ -6,7 +6,12 @@ import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
 import { createRealHost } from "../../lib/host/real.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
-import { startPowerDialogue, startBootstrapRetryDialogue, advancePowerOrRetryDialogue } from "./action-dialogue.ts";
+import {
+  startOpenApiPortDialogue,
+  startPowerDialogue,
+  startBootstrapRetryDialogue,
+  advancePowerOrRetryDialogue,
+} from "./action-dialogue.ts";
 import { startRaidStartDialogue, advanceArrayDialogue } from "./array-dialogue.ts";
 import { startMovedOrCloneDialogue, advanceMovedOrCloneDialogue } from "./moved-or-clone-dialogue.ts";
 import { createMovedOrCloneDecisionHandler } from "./moved-or-clone-request.ts";
@@ -146,6 +151,13 @@ async function runDialogueForKey(
       await runDialogue(terminal, startMovedOrCloneDialogue(displayedNodeName(view)), {
         step: advanceMovedOrCloneDialogue,
         perform: createMovedOrCloneDecisionHandler(host, paths, call),
+        signal,
+      });
+      return true;
+    case "f":
+      await runDialogue(terminal, startOpenApiPortDialogue(displayedNodeName(view)), {
+        step: advancePowerOrRetryDialogue,
+        perform: call,
         signal,
       });
       return true;

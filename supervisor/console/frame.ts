@@ -55,6 +55,7 @@ export function renderStatusLines(view: ConsoleView): readonly string[] {
     ...(isProvisioned(view.node)
       ? [...renderVolumes(view.node), ...renderMounts(view.node), ...renderNetwork(view.node)]
       : []),
+    ...renderFirewall(view.node),
     ...(view.boot?.problems ?? []).map((problem) => `problem: ${problem}`),
     ...renderCheck(view.node, "address"),
     ...view.events.slice(-4).map((event) => `event: ${formatTimeOfDay(event.atMs)} ${event.message}`),
@@ -98,6 +99,13 @@ export function displayedNodePhase(view: ConsoleView): string {
   if (state === undefined) return "starting";
   if (state === "done") return "in-service";
   return state === "running" || state === "failed" ? "provisioning" : "maintenance";
+}
+
+function renderFirewall(node: NodeAnswer | undefined): readonly string[] {
+  const { enabled = false, state = "loaded", isApiOpen = false } = node?.firewall ?? {};
+  if (state !== "loaded") return [`firewall: rules ${state.replace("-", " ")}`];
+  if (isApiOpen) return ["firewall: the API port is temporarily open to all addresses"];
+  return enabled ? ["firewall: enabled; if it locks you out, press f"] : [];
 }
 
 function renderIdentity(view: ConsoleView): string[] {

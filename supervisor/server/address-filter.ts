@@ -4,7 +4,7 @@
  * cannot fail.
  */
 import type { Document } from "../../config/document.ts";
-import { cidrContains, parseCidr, parseIp } from "../../config/ip.ts";
+import { isInAnyRange, isLoopback, parseIp } from "../../config/ip.ts";
 import { createLastValueCache } from "../../lib/core/memoize.ts";
 import { isSameIpAddress } from "../../provision/machine/addresses.ts";
 import { listNonCommentLines, API_ACCESS_FILE } from "../../provision/parts/host-files.ts";
@@ -18,13 +18,13 @@ import { toFetchResponse } from "./response.ts";
 const LOOPBACK = "127.0.0.1";
 
 /** An empty list of ranges allows every address. */
-function isAllowed(ranges: readonly string[], address: string): boolean {
-  const ip = parseIp(address.replace(/%.*/, ""));
-  const has = (range: string): boolean => {
-    const cidr = parseCidr(range);
-    return ip !== undefined && cidr !== undefined && cidrContains(cidr, ip);
-  };
-  return ranges.length === 0 || ranges.some(has);
+const isAllowed = (ranges: readonly string[], address: string): boolean =>
+  ranges.length === 0 || isInAnyRange(ranges, address);
+
+/** Returns true for a request on the local socket or from a loopback address. */
+export function isLocalRequest({ address }: Pick<RequestContext, "address">): boolean {
+  const ip = parseIp(address);
+  return address === "" || (ip !== undefined && isLoopback(ip));
 }
 
 const addressRefused = (message: string): Response =>
@@ -88,10 +88,25 @@ export function withClientIpAllowlist(
 /** A first boot cannot be rolled back, so its document must allow the address that it is sent from. */
 export function refuseIfCallerLockedOut(
   document: Document | undefined,
-  { address }: RequestContext,
+  context: RequestContext,
   hint = "add it",
 ): ErrorResponse | undefined {
-  if (address === "" || address === LOOPBACK || isAllowed(document?.api?.allowFrom ?? [], address)) return undefined;
-  const error = `api.allowFrom does not include your address ${address}, so the node would lock you out; ${hint}, and remove it with an apply once the node is in service`;
+  const { address } = context;
+  if (address === "" || address === LOOPBACK || isAllowed(document?.api?.allowFrom ?? [], address))
+    return refuseIfFirewallBlocksCaller(document, context, hint);
+  return lockOutProblem("api.allowFrom", address, hint);
+}
+
+export function refuseIfFirewallBlocksCaller(
+  document: Document | undefined,
+  context: RequestContext,
+  hint: string,
+): ErrorResponse | undefined {
+  if (isLocalRequest(context) || isAllowed(document?.firewall?.operators ?? [], context.address)) return undefined;
+  return lockOutProblem("firewall.operators", context.address, hint);
+}
+
+function lockOutProblem(field: string, address: string, hint: string): ErrorResponse {
+  const error = `${field} does not include your address ${address}, so the node would lock you out; ${hint}, and remove it with an apply once the node is in service`;
   return problem(409, error, { reason: "not-in-reach" });
 }

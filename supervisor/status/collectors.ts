@@ -5,6 +5,8 @@ import { combineSystemArrayReports, listExpectedSystemArrays } from "../../boot/
 import type { VipWatchState } from "../../k0s/vip/watch.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
+import { readFirewallStatus } from "../../provision/firewall/load.ts";
+import { FIREWALL_RULES_FILE } from "../../provision/firewall/model.ts";
 import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
 import { readArrayReports } from "../../raid/run-steps.ts";
 import { readOverlayReports } from "../../wireguard/run-steps.ts";
@@ -70,6 +72,13 @@ export function createStatusCollectors(
     care: () => readDiskHealthReport(state, identities),
     mounts: (document) => readMountReports(host, document === undefined ? [] : listDocumentMountPoints(document)),
     overlay: (document) => readOverlayReports(host, document?.wireguard ?? [], peers()),
+    firewall(document) {
+      // An apply that turns the firewall off removes the file before it is confirmed and recorded.
+      const isExpected =
+        state.baseline.get()?.rendered[FIREWALL_RULES_FILE] !== undefined &&
+        state.operations.running()?.kind !== "apply";
+      return readFirewallStatus(host, isExpected ? { enabled: document?.firewall !== undefined } : undefined);
+    },
     ha: (document) => readVipStatus(host, document, vip()),
     async addresses() {
       const result = await host.exec({ argv: ["ip", "-j", "-d", "addr"], timeoutMs: 5_000 });

@@ -41,7 +41,7 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 export type ConfigStatus = Pick<ConfigStatusAnswer, "state" | "reasons">;
 
 /** Facts about the machine that other collectors have already read. */
-export interface ObservedNodeFacts extends Pick<ObservedNodeConfig, "arrays" | "mounts" | "links"> {
+export interface ObservedNodeFacts extends Pick<ObservedNodeConfig, "arrays" | "mounts" | "links" | "firewall"> {
   readonly hostname: string;
   /** The node's addresses without prefix length, or undefined if they cannot be read. */
   readonly addresses?: readonly string[] | undefined;

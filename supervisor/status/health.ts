@@ -1,5 +1,6 @@
 /** Derives a health check for each part of the node, and an overall verdict, from facts that are already collected. */
 import type { NodeAnswer } from "../../api/wire.ts";
+import { describeFirewallDrift } from "../../apply/drift.ts";
 import { formatArrayStartHint } from "../../raid/start.ts";
 import {
   formatMovedDiskBlockReason,
@@ -25,6 +26,7 @@ export interface NodeHealthInputs {
   readonly mounts: NodeAnswer["storage"]["mounts"];
   readonly volumes: NonNullable<NodeAnswer["storage"]["volumes"]>;
   readonly overlay: NodeAnswer["overlay"];
+  readonly firewall?: NodeAnswer["firewall"];
   readonly ha: NodeAnswer["ha"];
   readonly addons: NonNullable<NodeAnswer["addons"]>;
   /** Addresses that the node was bootstrapped with but no longer has. */
@@ -129,6 +131,10 @@ export function evaluateNodeHealthChecks(inputs: NodeHealthInputs): readonly Che
   }
   for (const { name, up } of inputs.overlay) {
     checks.push({ name: `overlay ${name}`, ok: up, ...(up ? {} : { message: "down" }) });
+  }
+  if (inputs.firewall !== undefined) {
+    const problem = inputs.firewall.state === "unknown" ? "could not be read" : describeFirewallDrift(inputs.firewall);
+    checks.push({ name: "firewall", ok: problem === undefined, ...(problem && { message: problem }) });
   }
   for (const { name, problem } of inputs.addons) {
     checks.push({ name: `add-on ${name}`, ok: problem === undefined, ...(problem && { message: problem }) });

@@ -50,6 +50,7 @@ export interface StatusCollectors {
   volumes(document: Document | undefined): Promise<Volumes>;
   care(): Promise<NodeAnswer["storage"]["care"]>;
   overlay(document: Document | undefined): Promise<NodeAnswer["overlay"]>;
+  firewall(document: Document | undefined): Promise<NodeAnswer["firewall"]>;
   ha(document: Document | undefined): Promise<NodeAnswer["ha"]>;
   /** Returns the machine's current addresses without prefix length, or undefined if they cannot be read. */
   addresses(): Promise<readonly string[] | undefined>;
@@ -150,6 +151,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const overlays = readPendingDocument().then((awaited) => collectors.overlay(awaited ?? document));
     const pendingUsage = awaitStatusPart(readUsage(), undefined);
     const pendingDiskHealth = awaitStatusPart(collectors.care(), null);
+    const pendingFirewall = awaitStatusPart(collectors.firewall(document), null);
     const pendingBackup = awaitStatusPart(readBackups(document), null);
     const [
       digest,
@@ -184,7 +186,16 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     if (care === null) unread.push("disk health");
     const backup = await pendingBackup;
     if (backup === null) unread.push("backup");
-    const config = await configStatus({ hostname: machine.hostname, arrays, mounts, links: overlay, addresses });
+    if ((await pendingFirewall) === null) unread.push("firewall");
+    const firewall = (await pendingFirewall) ?? undefined;
+    const config = await configStatus({
+      hostname: machine.hostname,
+      arrays,
+      mounts,
+      links: overlay,
+      firewall,
+      addresses,
+    });
     const nowMs = host.clock.nowMs();
     const phase = phaseOf(bootstrap);
     const addons = input.addons?.() ?? [];
@@ -202,6 +213,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       mounts,
       volumes,
       overlay,
+      firewall,
       ha,
       addons,
       lost: formatMembershipLoss(input.lost?.() ?? {}),
@@ -246,6 +258,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       },
       storage: { arrays, mounts, ...(volumes.length === 0 ? {} : { volumes }), ...(care && { care }) },
       overlay,
+      ...(firewall && { firewall }),
       ...(ha === undefined ? {} : { ha }),
       ...(handover === undefined ? {} : { handover }),
       ...(addons.length === 0 ? {} : { addons }),
@@ -296,14 +309,15 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     },
     async config() {
       const document = readKnown()?.document;
-      const [{ hostname }, arrays, mounts, links, addresses] = await Promise.all([
+      const [{ hostname }, arrays, mounts, links, firewall, addresses] = await Promise.all([
         readHostnameAndOsInfo(host),
         awaitStatusPart(collectors.arrays(document), []),
         awaitStatusPart(collectors.mounts(document), []),
         awaitStatusPart(collectors.overlay(document), []),
+        awaitStatusPart(collectors.firewall(document), undefined),
         awaitStatusPart(collectors.addresses(), undefined),
       ]);
-      return configStatus({ hostname, arrays, mounts, links, addresses });
+      return configStatus({ hostname, arrays, mounts, links, firewall, addresses });
     },
     node,
     recent: snapshots.recent,

@@ -115,6 +115,7 @@ export async function startStoryNode(
     volumes: async () => [],
     care: async () => undefined,
     overlay: async () => [],
+    firewall: async () => undefined,
     ha: async () => undefined,
     addresses: async () => [],
     readiness: async () => ({ isReady: true }),

@@ -6,6 +6,7 @@ import { onCalendarErrorMessages } from "../../config/messages/calendar.ts";
 import { clusterFileMessages } from "../../config/messages/cluster-file.ts";
 import type { ValidationProblem } from "../../config/messages/codes.ts";
 import { yamlErrorMessages } from "../../config/messages/decode.ts";
+import { firewallMessages } from "../../config/messages/firewall.ts";
 import { hostValidationMessages } from "../../config/messages/host.ts";
 import { valueTypeHints, valueTypeNames } from "../../config/messages/kinds.ts";
 import { networkValidationMessages } from "../../config/messages/links.ts";
@@ -347,6 +348,14 @@ const hostSamples: Samples<typeof hostValidationMessages> = {
   sysctlNumbers: [["10 bananas"]],
 };
 
+const firewallSamples: Samples<typeof firewallMessages> = {
+  port: [["53/udp"]],
+  source: [["everyone"]],
+  noOperators: [[]],
+  noSources: [[]],
+  noMembers: [[]],
+};
+
 const clusterFileSamples: Samples<typeof clusterFileMessages> = {
   notADocument: [[]],
   notAClusterFile: [[]],
@@ -379,6 +388,7 @@ const clusterFileSamples: Samples<typeof clusterFileMessages> = {
   meshTooSmall: [["10.9.0.0/30", 2, 5]],
   meshContains: [["192.0.2.0/24", "the address of press-1"]],
   outsideMesh: [["10.9.0.0/24"]],
+  membersNeedIp: [["press-1"]],
   autoPeersNeedIp: [["harbour-2"]],
 };
 
@@ -396,5 +406,6 @@ export const sampleProblems: readonly ValidationProblem[] = [
   ...callAll(proxyRegistryTrustMessages, outboundSamples),
   ...callAll(s3ValidationMessages, s3Samples),
   ...callAll(hostValidationMessages, hostSamples),
+  ...callAll(firewallMessages, firewallSamples),
   ...callAll(clusterFileMessages, clusterFileSamples),
 ];

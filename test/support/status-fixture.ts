@@ -59,6 +59,7 @@ export const emptyStatusCollectors: StatusCollectors = {
   volumes: async () => [],
   care: async () => undefined,
   overlay: async () => [],
+  firewall: async () => undefined,
   ha: async () => undefined,
   addresses: async () => [],
   readiness: async () => ({ isReady: true }),

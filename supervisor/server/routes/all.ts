@@ -12,6 +12,7 @@ import { CORDON_ROUTES } from "./cordon.ts";
 import { DISK_ROUTES } from "./disks.ts";
 import { EVENT_ROUTES } from "./events.ts";
 import { UNFENCE_CONTROLLER_ROUTES } from "./fencing.ts";
+import { FIREWALL_ROUTES } from "./firewall.ts";
 import { CNI_HANDOVER_ROUTES } from "./handover.ts";
 import { HA_PASSWORD_ROUTES } from "./ha-password.ts";
 import { IMAGE_BUNDLE_ROUTES } from "./images.ts";
@@ -55,6 +56,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...IMAGE_BUNDLE_ROUTES,
   ...REGISTRY_LOGIN_ROUTES,
   ...TIME_ROUTES,
+  ...FIREWALL_ROUTES,
   ...CORDON_ROUTES,
   ...ETCD_JOIN_CLEANUP_ROUTES,
   ...REMOVE_NODE_ROUTES,

@@ -24,7 +24,7 @@ import { explainMissingInstall } from "../first-boot-plan.ts";
 import type { RequestContext } from "../http-server.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
-import { refuseIfCallerLockedOut } from "../address-filter.ts";
+import { refuseIfCallerLockedOut, refuseIfFirewallBlocksCaller } from "../address-filter.ts";
 import { refuseInvalidSecrets, requestSecretsSchema } from "../secrets.ts";
 import type { RouteResult } from "../reply.ts";
 import { MAX_DOCUMENT_BODY_BYTES } from "../route.ts";
@@ -188,7 +188,7 @@ async function claimNode(
   }
   const refusedSecrets = refuseInvalidSecrets(body.secrets);
   if (refusedSecrets !== undefined) return refusedSecrets;
-  const ownDocumentRefusal = isReclaimed ? undefined : await checkOwnDocument(services, body);
+  const ownDocumentRefusal = isReclaimed ? undefined : await checkOwnDocument(services, body, requestContext);
   if (ownDocumentRefusal !== undefined) return ownDocumentRefusal;
   const sentDocument = checkSentDocument(services, body, authority.value);
   if (!sentDocument.ok) return sentDocument.error;
@@ -247,13 +247,25 @@ async function claimNode(
   return jsonResponse(200, response);
 }
 
-/** Requires acknowledgement if the node would bootstrap from its own document as soon as it is claimed. */
-async function checkOwnDocument(services: ApiServices, body: EnrollRequest): Promise<ErrorResponse | undefined> {
-  if (body.document !== undefined || body.acknowledge === true) return undefined;
+/**
+ * Requires acknowledgement if the node would bootstrap from its own document as soon as it is claimed, and refuses if
+ * that document's firewall would block the caller.
+ */
+async function checkOwnDocument(
+  services: ApiServices,
+  body: EnrollRequest,
+  requestContext: RequestContext,
+): Promise<ErrorResponse | undefined> {
+  if (body.document !== undefined) return undefined;
   const own = await services.config.findOwn();
   if (own.kind !== "found") return undefined;
   const { document } = services.config.parse(own.text);
   if (document?.role === undefined || document.api?.awaitConfig === true) return undefined;
+  const hint = `send a document that includes it in place of ${own.origin}`;
+  const lockOut = refuseIfFirewallBlocksCaller(document, requestContext, hint);
+  // A node that is being provisioned accepts no other document, and refusing the claim would leave it without an owner.
+  if (lockOut !== undefined && !(await isProvisioning(services))) return lockOut;
+  if (body.acknowledge === true) return undefined;
   const name = document.node.name === undefined ? "" : ` named ${document.node.name}`;
   return problem(
     409,

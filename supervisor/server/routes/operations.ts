@@ -9,6 +9,7 @@ import { recordWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import type { CancelAnswer, OperationsAnswer } from "../../../api/wire.ts";
 import { HEARTBEAT_QUERY_PARAMETER, ndjsonResponse } from "../ndjson.ts";
 import { isQueryFlagSet, readCountParameter } from "../paging.ts";
+import { isLocalRequest } from "../address-filter.ts";
 import { jsonResponse, problem, type ErrorResponse, refusalToResponse, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -154,6 +155,7 @@ async function handleConfirmOrCancel(
     connection: requestContext.connection,
     isFromNewCa,
     isAddressAllowed: requestContext.isAddressAllowed === true,
+    isLocal: isLocalRequest(requestContext),
     isLast,
   };
   const outcome = await services.apply.resume(operation.id, { word, decidedBy });

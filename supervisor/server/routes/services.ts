@@ -1,5 +1,6 @@
 import { formatOperationBusyMessage } from "../../../state/model.ts";
 import type { ServiceAnswer, ServicesAnswer } from "../../../api/wire.ts";
+import { FIREWALL_UNIT } from "../../../provision/firewall/model.ts";
 import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
@@ -18,6 +19,7 @@ interface KnownUnit {
 export const EXPOSED_SYSTEMD_UNITS: readonly KnownUnit[] = [
   { unit: "k0scontroller.service", isRestartable: true, isAlwaysListed: false },
   { unit: "k0sworker.service", isRestartable: true, isAlwaysListed: false },
+  { unit: FIREWALL_UNIT, isRestartable: true, isAlwaysListed: false },
   { unit: "corium-apid.service", isRestartable: false, isAlwaysListed: true },
   { unit: "corium-bootstrap.service", isRestartable: false, isAlwaysListed: true },
   { unit: "systemd-networkd.service", isRestartable: false, isAlwaysListed: false },
@@ -47,7 +49,7 @@ export const SERVICE_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/services/:unit/restart",
     role: "operator",
-    summary: "Restart a k0s service",
+    summary: "Restart a k0s service, or load the firewall rules again",
     refuses: { 404: "unit not found" },
     run: handleRestartService,
   },
@@ -69,7 +71,7 @@ async function handleRestartService({ services, params }: RouteContext): Promise
   if (known === undefined)
     return problem(404, `${name} is not one of this node's services`, { reason: "unknown-unit" });
   if (!known.isRestartable) {
-    return problem(403, `${known.unit} cannot be restarted through the API; only k0s can`, {
+    return problem(403, `${known.unit} cannot be restarted through the API; only k0s and the firewall can`, {
       reason: "not-restartable",
     });
   }

@@ -1,0 +1,37 @@
+/** Works out `firewall.members` for the machines of a cluster file. */
+import { isInAnyRange, isLoopback, normalizeIp, parseIp } from "../ip.ts";
+import type { MachineEntry } from "./model.ts";
+import { getTree, getTreeItems, getTreeValue, type MapTree, toTree, withTree } from "./tree.ts";
+
+const MEMBERS = ["firewall", "members"];
+
+export const hasFirewall = ({ fields }: MachineEntry): boolean => getTree(fields, "firewall") !== undefined;
+
+export const hasOwnFirewallMembers = ({ fields }: MachineEntry): boolean =>
+  getTreeItems(getTree(fields, ...MEMBERS)).length > 0;
+
+/**
+ * Lists the addresses that a machine may connect from: the one at which cctl reaches it, and the static addresses of its
+ * links. A loopback address is the local end of a tunnel, and not an address of the machine.
+ */
+export function listMachineSourceAddresses({ fields }: MachineEntry, host: string | undefined): readonly string[] {
+  const staticAddresses = getTreeItems(getTree(fields, "links"))
+    .flatMap((link) => getTreeItems(getTree(link, "addresses")))
+    .map((address) => String(getTreeValue(address)).split("/")[0] ?? "");
+  return [host ?? "", ...staticAddresses].flatMap((text) => {
+    const ip = parseIp(text);
+    return ip === undefined || isLoopback(ip) ? [] : normalizeIp(text);
+  });
+}
+
+/** Adds the addresses that the file's own `members` do not cover. An invalid block is left for validation to report. */
+export function withFirewallMembers(document: MapTree, addresses: readonly string[]): MapTree {
+  const [block, written] = [getTree(document, "firewall"), getTree(document, ...MEMBERS)];
+  if (block?.kind !== "map" || (written !== undefined && written.kind !== "list")) return document;
+  const ranges = getTreeItems(written).map((item) => String(getTreeValue(item)));
+  const added = [...new Set(addresses)].filter((address) => !isInAnyRange(ranges, address));
+  if (added.length === 0) return document;
+  const origin = written?.origin ?? block.origin;
+  const items = [...getTreeItems(written), ...added.map((address) => toTree(address, origin))];
+  return withTree(document, MEMBERS, { kind: "list", items, origin });
+}

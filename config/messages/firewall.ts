@@ -1,0 +1,31 @@
+import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
+
+/** Messages about an invalid `firewall` block. */
+export const firewallMessages = {
+  port: (text: string): ValidationProblem =>
+    problem(
+      "value",
+      `${quoteUserText(text)} is not a valid port or port range`,
+      "use a number from 1 to 65535, or a range such as 8000-8099; for UDP, add protocol: udp",
+    ),
+  source: (text: string): ValidationProblem =>
+    problem(
+      "value",
+      `${quoteUserText(text)} is not a valid source`,
+      "use members, operators, an IP address or a range; omit from to allow anyone",
+    ),
+  noOperators: (): ValidationProblem =>
+    problem(
+      "value",
+      "an empty list of operators would lock you out",
+      "add the address or range that you run cctl from, e.g. 198.51.100.0/24",
+    ),
+  noSources: (): ValidationProblem =>
+    problem("value", "an empty list allows nobody", "add at least one source, or omit from to allow anyone"),
+  noMembers: (): ValidationProblem =>
+    problem(
+      "missing",
+      "this node joins a cluster, but its firewall would block the other nodes",
+      "list their addresses or their subnet in firewall.members, e.g. [192.0.2.0/24]",
+    ),
+};

@@ -1,0 +1,54 @@
+/** Generates the rows of docs/reference/ports.md from the table that the firewall's rules come from. */
+import { INCOMING_TRAFFIC, type IncomingTraffic } from "../provision/firewall/ports.ts";
+
+function formatPort(traffic: IncomingTraffic): string {
+  if (traffic.protocol === "any") return "everything";
+  if (traffic.protocol === "ip") return `IP protocol ${traffic.numbers.join(", ")}`;
+  const protocol = traffic.protocol.toUpperCase();
+  if (traffic.port === "listenPort") return `${protocol}, your \`listenPort\``;
+  return `${protocol} ${traffic.port}${traffic.k0sField === undefined ? "" : " †"}`;
+}
+
+type TableFormatter = (head: readonly string[], body: readonly (readonly string[])[]) => string;
+
+export function renderPortsPage(table: TableFormatter, notice: string): string {
+  const incoming = INCOMING_TRAFFIC.map((traffic) => [
+    formatPort(traffic),
+    traffic.on,
+    traffic.from.join(", "),
+    traffic.purpose,
+  ]);
+  const netboot = [
+    ["UDP 67, 4011", "proxyDHCP, which names the boot file and hands out no addresses"],
+    ["UDP 69", "TFTP for the iPXE loaders; each transfer continues on a random port"],
+    ["TCP 7480", "HTTP for the [PXE files](../guides/netboot.md), only to the listed machines"],
+  ];
+  return `# Ports
+
+A node's [firewall](../guides/firewall.md) opens the incoming ports below by itself. If another firewall sits between your machines,
+allow the same traffic there. ${notice}
+
+## Incoming
+
+_Members_ are the nodes of the cluster. _Operators_ are the machines that run cctl, kubectl, SSH or Prometheus.
+
+${table(["port", "on", "from", "purpose"], incoming)}
+
+† \`k0s.patch\` can move this port. The firewall follows the patch in the node's own document.
+
+With \`ha\`, the node-local load balancer listens on 127.0.0.1, ports 7450 and 7132. See also
+[what the firewall does not filter](firewall.md#what-is-not-filtered).
+
+## Outgoing
+
+A node connects to DHCP, DNS and NTP servers, to the registries and chart repositories of its images and add-ons, and to whatever its
+document names: the URLs of secrets and image bundles, a release source, an S3 bucket or a log collector. See
+[proxy and registries](../guides/proxy-and-registries.md) and [offline images](../guides/offline-images.md).
+
+## Network boot
+
+While \`cctl cluster apply --netboot\` runs, your computer listens on these ports, on the interface that you name.
+
+${table(["port", "purpose"], netboot)}
+`;
+}
