@@ -11,7 +11,7 @@ import { canonicalJson } from "./canonical.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
-const PINNED = { renderVersion: 4, fingerprint: "847ddae552129267" };
+const PINNED = { renderVersion: 5, fingerprint: "9643244b29dab051" };
 
 interface Secrets {
   readonly authPass: string;

@@ -7,8 +7,10 @@ import { EXIT_API_DISABLED, WATCHDOG_INTERVAL_MS } from "../supervisor/server/se
 import { DAEMON_GC_ENVIRONMENT } from "../lib/core/heap-environment.ts";
 import { ADMIN_KUBECONFIG_PATH } from "../k0s/paths.ts";
 import { nodePaths } from "../lib/core/paths.ts";
+import { FIREWALL_RULES_FILE, FIREWALL_UNIT } from "../provision/firewall/model.ts";
 import { UPGRADE_LOCK_GRANT_TIMER_UNIT, UPGRADE_GRANT_UNIT } from "../supervisor/upgrade/auto/grant-watch.ts";
 import { renderInstalledGrubConfig, renderMediaGrubConfig } from "./grub.ts";
+import { MASKED_UNITS } from "./masks.ts";
 import { IMAGE_PACKAGES, PRUNED_IMAGE_PATHS } from "./packages.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -192,6 +194,16 @@ test("the CNI's configuration is on the data partition before any service starts
     "/etc/cni",
     "bind",
   ]);
+});
+
+test("the firewall loads before the network and the API, and nothing in the image flushes it", () => {
+  const firewall = unit(FIREWALL_UNIT);
+  expect(readFileSync(join(lib, "system-preset/00-corium.preset"), "utf8")).toContain(`enable ${FIREWALL_UNIT}`);
+  expect(readUnitValues(firewall, "ConditionPathExists")).toEqual([FIREWALL_RULES_FILE]);
+  expect(readUnitValues(firewall, "Before")).toContainValues(["systemd-networkd.service", "corium-apid.service"]);
+  expect(firewall).not.toMatch(/^(?:ExecStop|RequiredBy)/m);
+  expect(IMAGE_PACKAGES).toContain("nftables");
+  expect(MASKED_UNITS).toContain("nftables.service");
 });
 
 describe("the API", () => {

@@ -35,7 +35,7 @@ function restartHint({ name }: NodeClient, unit: string, services: readonly Serv
     .map((each) => withoutServiceSuffix(each.unit));
   const near = findClosestWord(withoutServiceSuffix(unit), restartable);
   if (near !== undefined) return `did you mean ${near}?`;
-  const [own] = restartable;
+  const own = restartable.find((each) => each.startsWith("k0s"));
   return own === undefined
     ? `run \`cctl services ${name}\` to see which services can be restarted`
     : `to restart k0s on this node: cctl restart ${name} ${own}`;

@@ -6,7 +6,7 @@ import { type RenderedMachine, renderDocuments } from "./documents.ts";
 import type { InspectedMachine, UnlistedMember } from "./model.ts";
 import type { ApplySession } from "./session.ts";
 
-const HEAD = `all: { cluster: { name: shop, endpoint: 192.0.2.100 } }
+const HEAD = `all: { cluster: { name: shop, endpoint: 192.0.2.100 }, firewall: { operators: [198.51.100.0/24] } }
 controllers: { ha: { enabled: true, virtualIP: 192.0.2.100/24, unicastPeers: auto } }
 mesh: { network: 10.9.0.0/24 }`;
 
@@ -70,4 +70,13 @@ test("automatic unicast peers gain a new controller, and lose one only when it h
 test("a node whose status omits the overlay stays a peer of the others", async () => {
   const before = await render([1, 2, 3]);
   expect((await render([1, 2, 3], before)).map(({ text }) => text)).toEqual(before.map(({ text }) => text));
+});
+
+test("the firewall lets in a new machine, and drops one only when it has left the cluster", async () => {
+  const membersOf = (machines: readonly RenderedMachine[]) =>
+    new Set(machines.map(({ document }) => document.firewall?.members?.join(" ").replaceAll(/192\.0\.2\.|\/32/g, "")));
+  const three = await render([1, 2, 3], await render([1, 2]));
+  expect(membersOf(three)).toEqual(new Set(["1 2 3"]));
+  expect(membersOf(await render([1, 2], three, [{ name: "c3", isController: true }]))).toEqual(new Set(["1 2 3"]));
+  expect(membersOf(await render([1, 2], three))).toEqual(new Set(["1 2"]));
 });

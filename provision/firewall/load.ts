@@ -10,8 +10,6 @@ import { DELETE_FIREWALL_TABLE, filtersIncomingTraffic } from "./render.ts";
 const TIMEOUT_MS = 60_000;
 const NO_SUCH_OBJECT_CODE = "no-firewall";
 
-export const LIST_FIREWALL_ARGUMENTS = ["list", "table", ...FIREWALL_TABLE.split(" ")];
-
 /** Runs nft. `script` is executed as one transaction, which takes effect completely or not at all. */
 async function runNft(
   host: Host,
@@ -28,7 +26,7 @@ async function runNft(
 }
 
 const listTable = (host: Host): Promise<Result<string, AppError>> =>
-  runNft(host, "list the firewall rules", LIST_FIREWALL_ARGUMENTS);
+  runNft(host, "list the firewall rules", ["list", "table", ...FIREWALL_TABLE.split(" ")]);
 
 async function loadRules(host: Host, rules: string): Promise<Result<void, AppError>> {
   const loaded = await runNft(host, "load the firewall rules", ["-f", "-"], rules);

@@ -129,6 +129,9 @@ function renderFilter(
   /** `what` is empty or starts with a space. */
   const acceptFrom = (sources: readonly string[], what: string): readonly string[] =>
     accept(sources.includes("anyone") ? [what.trim()] : matchSources(sources).map((match) => `${match}${what}`));
+  const allowed = allow.flatMap(({ port, protocol, from = ["anyone"] }) =>
+    acceptFrom(from, ` ${protocol} dport ${port}`),
+  );
   return {
     sets: [
       ...declareGroup("operators", operators),
@@ -152,9 +155,7 @@ function renderFilter(
         matchTraffic(traffic, document, spec).flatMap((what) => acceptFrom(traffic.from, what)),
       ),
       // The order of the entries has no meaning, so it must not change the file.
-      ...allow
-        .flatMap(({ port, protocol, from = ["anyone"] }) => acceptFrom(from, ` ${protocol} dport ${port}`))
-        .toSorted(),
+      ...new Set(allowed.toSorted()),
     ]),
   };
 }

@@ -85,3 +85,11 @@ test("refuses a first document that would lock out its sender", () => {
     409,
   ]);
 });
+
+test("refuses a first document whose firewall does not list its sender as an operator", () => {
+  const text = "firewall: {operators: [192.0.2.7, '2001:db8::/64'], members: [198.51.100.0/24]}";
+  const { document } = parseDocument(text, { nowMs: 0 });
+  const isRefused = (address: string) => refuseIfCallerLockedOut(document, { address } as RequestContext) !== undefined;
+  const addresses = ["192.0.2.7", "2001:db8::7", "", "::1", "192.0.2.8", "198.51.100.7"];
+  expect(addresses.filter(isRefused)).toEqual(["192.0.2.8", "198.51.100.7"]);
+});

@@ -199,6 +199,27 @@ test(
 );
 
 test(
+  "a neighbor that adds a route does not reach a node's overlay address, which stays reachable through the tunnel",
+  async () => {
+    // n14 sends from its LAN address over the LAN, as a machine that is not a peer would.
+    const route = `10.9.0.12/32 via ${far.network}.12 table 99`;
+    const rule = `from ${far.network}.14 to 10.9.0.12 table 99`;
+    const ping = (from: string): Promise<string> =>
+      runOn(14, `ping -c 2 -W 5 -I ${from} 10.9.0.12 >/dev/null && echo through || echo closed`);
+    await runOn(14, `ip route add ${route} && ip rule add ${rule}`);
+    expect([await ping(`${far.network}.14`), await ping("10.9.0.14")]).toEqual(["closed", "through"]);
+    // The same packet arrives without the rules, so it is the rules that stop it.
+    await runOn(12, "nft delete table inet corium");
+    expect(await ping(`${far.network}.14`)).toBe("through");
+    await operator.must(["restart", "n12", "corium-firewall", "--yes"], SLOW_MS);
+    expect(await ping(`${far.network}.14`)).toBe("closed");
+    expect((await operator.status("n12"))?.firewall).toEqual({ enabled: false, state: "loaded" });
+    await runOn(14, `ip rule del ${rule} && ip route del ${route}`);
+  },
+  LONG_MS,
+);
+
+test(
   "pod traffic crosses between the sites inside the overlay, and the CNI is configured to encapsulate it",
   async () => {
     expect(await runOn(11, "cat /etc/k0s/k0s.yaml")).toContain("overlay-type");

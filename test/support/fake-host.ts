@@ -15,6 +15,7 @@ import { createHostCallTracker, MachineDied } from "./fake-call.ts";
 import { fakeFiles } from "./fake-files.ts";
 import type { FakeHost, FakeHostOptions, FakeProgram } from "./fake-host-model.ts";
 import { fakeLargeFiles } from "./fake-large-files.ts";
+import { fakeNft } from "./fake-nft.ts";
 import { fakeSystemd } from "./fake-systemd.ts";
 
 export { MachineDied };
@@ -36,7 +37,9 @@ export function fakeHost(options: FakeHostOptions = {}): FakeHost {
   let seed = 1;
   let http: HttpClient =
     options.http ?? (async (request) => err(appError("dns", `failed to resolve ${new URL(request.url).hostname}`)));
-  const programs = new Map<string, FakeProgram>(Object.entries({ ...healthyDiskPrograms, ...options.programs }));
+  const programs = new Map<string, FakeProgram>(
+    Object.entries({ ...healthyDiskPrograms, nft: fakeNft, ...options.programs }),
+  );
   const disk = fakeFiles({
     call,
     image: options.files ?? {},

@@ -207,6 +207,18 @@ test("requires acknowledgement to claim a node that would bootstrap immediately"
   expect((await enroll(api, { code, operatorCA, acknowledge: true })).status).toBe(200);
 });
 
+test("refuses a claim if the firewall of the sent or of the node's own document would block the caller", async () => {
+  const api = await fakeApi();
+  const code = readFakeClaimCode(api.fake);
+  const allowing = (operator: string): string => `role: single\nfirewall: {operators: [${operator}]}\n`;
+  api.own = { kind: "found", text: allowing("203.0.113.7"), origin: "config.yaml" };
+  for (const more of [{ document: allowing("203.0.113.7") }, { acknowledge: true }]) {
+    expect(await statusAndReason(enroll(api, { code, operatorCA, ...more }))).toEqual([409, "not-in-reach"]);
+    expectUnclaimed(api);
+  }
+  expect((await enroll(api, { code, operatorCA, document: allowing("192.0.2.1") })).status).toBe(200);
+});
+
 test("refuses to claim a cluster member over the network", async () => {
   const api = await fakeApi();
   const code = readFakeClaimCode(api.fake);
