@@ -76,9 +76,10 @@ export function renderMachineDocuments(
   // If any node has a document, the cluster exists, and no new machine may create a second one.
   const isNewCluster = [...current.values()].every((document) => document === undefined);
   const founder = facts.founder ?? (isNewCluster ? chooseDefaultFounder(machines) : undefined);
-  const sources = new Map(byName.map((machine) => [machine, listMachineSourceAddresses(machine, hostOf(machine))]));
+  const members = machines.some(hasFirewall) ? byName : [];
+  const sources = new Map(members.map((machine) => [machine, listMachineSourceAddresses(machine, hostOf(machine))]));
   const memberAddresses = [...sources.values()].flat();
-  const unaddressed = byName.find((machine) => sources.get(machine)?.length === 0);
+  const unaddressed = members.find((machine) => sources.get(machine)?.length === 0);
   const rendered: RenderedMachine[] = [];
   for (const machine of machines) {
     if (unaddressed !== undefined && machines.length > 1 && hasFirewall(machine) && !hasOwnFirewallMembers(machine)) {
