@@ -118,7 +118,8 @@ function allowNulls(schema: Record<string, unknown>, { shape }: z.ZodObject): vo
     readonly required?: readonly string[];
   };
   for (const [name, field] of Object.entries(properties)) {
-    const isRefused = shape[name] !== undefined && getFieldMeta(shape[name]).valueless === "refused";
+    const meta = shape[name] === undefined ? undefined : getFieldMeta(shape[name]);
+    const isRefused = meta?.valueless === "refused" && meta.acceptsNull !== true;
     if (!required.includes(name) && !isRefused) allowNull(field);
     // In a map of strings, such as labels, individual values may be null too.
     const values = field["additionalProperties"] as Record<string, unknown> | undefined;

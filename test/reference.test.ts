@@ -36,6 +36,7 @@ links: [{name: bond0, bond: {members: [eno1]}, routes: [{to: 192.0.2.0/24}]}]
 dns: {search: [example.net]}
 time: {servers: [ntp.example.net]}
 wireguard: [{name: wg0, address: 10.9.0.1/24, generateKey: true}]
+firewall: {operators: [192.0.2.7], allow: [{port: 443}]}
 install: {disk: /dev/disk/by-id/f}
 `;
 

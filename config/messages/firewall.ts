@@ -18,7 +18,7 @@ export const firewallMessages = {
     problem(
       "value",
       "an empty list of operators would lock you out",
-      "add the address or range that you run cctl from, e.g. 198.51.100.0/24",
+      "add the address or range of your own computer, e.g. 198.51.100.0/24",
     ),
   noSources: (): ValidationProblem =>
     problem("value", "an empty list allows nobody", "add at least one source, or omit from to allow anyone"),

@@ -6,7 +6,7 @@ cluster:
 install:
   disk: { type: nvme }
 firewall:
-  operators: [198.51.100.0/24] # cctl, kubectl and SSH work only from here, so include the machine that enrolls the node.
+  operators: [198.51.100.0/24] # Only these addresses can use cctl, kubectl and SSH, so include your own.
   members: [192.0.2.0/24] # With the whole subnet, a new node can join without a change to this one.
   allow:
     - { port: 443 } # An ingress controller with hostNetwork needs an entry. A NodePort or a hostPort does not.

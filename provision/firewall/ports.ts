@@ -29,7 +29,7 @@ export type IncomingTraffic = {
       readonly protocol: "tcp" | "udp";
       readonly port: number | "listenPort";
       /** The field below `spec` with which `k0s.patch` can move the port. */
-      readonly k0sField?: string;
+      readonly k0sField?: readonly string[];
     }
   | { readonly protocol: "ip"; readonly numbers: readonly number[] }
   | { readonly protocol: "any" }
@@ -53,11 +53,18 @@ export const INCOMING_TRAFFIC: readonly IncomingTraffic[] = [
     from: OPERATORS,
     purpose: "SSH, which runs only while the document lists a key",
   },
-  { protocol: "tcp", port: 6443, k0sField: "api.port", on: "controllers", from: BOTH, purpose: "the Kubernetes API" },
+  {
+    protocol: "tcp",
+    port: 6443,
+    k0sField: ["api", "port"],
+    on: "controllers",
+    from: BOTH,
+    purpose: "the Kubernetes API",
+  },
   {
     protocol: "tcp",
     port: 6444,
-    k0sField: "network.controlPlaneLoadBalancing.keepalived.userSpaceProxyBindPort",
+    k0sField: ["network", "controlPlaneLoadBalancing", "keepalived", "userSpaceProxyBindPort"],
     on: "controllers with `ha`",
     from: BOTH,
     purpose: "k0s's proxy, to which a controller redirects the Kubernetes API of the virtual IP",
@@ -65,7 +72,7 @@ export const INCOMING_TRAFFIC: readonly IncomingTraffic[] = [
   {
     protocol: "tcp",
     port: 9443,
-    k0sField: "api.k0sApiPort",
+    k0sField: ["api", "k0sApiPort"],
     on: "controllers",
     from: MEMBERS,
     purpose: "k0s's join API",
@@ -73,7 +80,7 @@ export const INCOMING_TRAFFIC: readonly IncomingTraffic[] = [
   {
     protocol: "tcp",
     port: 8132,
-    k0sField: "konnectivity.agentPort",
+    k0sField: ["konnectivity", "agentPort"],
     on: "controllers",
     from: MEMBERS,
     purpose: "konnectivity",
@@ -91,7 +98,7 @@ export const INCOMING_TRAFFIC: readonly IncomingTraffic[] = [
   {
     protocol: "udp",
     port: 4789,
-    k0sField: "network.calico.vxlanPort",
+    k0sField: ["network", "calico", "vxlanPort"],
     on: "workers, and nodes with pods and Calico",
     from: MEMBERS,
     purpose: "VXLAN of Calico",
@@ -141,6 +148,6 @@ export function resolvePorts(
   spec: unknown,
 ): readonly number[] {
   if (port === "listenPort") return wireguard.flatMap(({ listenPort }) => listenPort ?? []);
-  const patched = k0sField === undefined ? undefined : valueAt(spec, k0sField.split("."));
+  const patched = k0sField === undefined ? undefined : valueAt(spec, k0sField);
   return [typeof patched === "number" && Number.isInteger(patched) && patched > 0 && patched < 65536 ? patched : port];
 }
