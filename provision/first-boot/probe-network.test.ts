@@ -123,3 +123,27 @@ test("resolves the names of the endpoint and of overlay peers, once each", async
     overlayEndpoints: [{ name: "hub.example.net", addresses: ["10.0.0.50"] }],
   });
 });
+
+describe("a second probe", () => {
+  const countCaptures = (host: ReturnType<typeof hostWithResponders>): number =>
+    host.calls.filter((call) => call.includes("link vrrp")).length;
+
+  test("reuses a silent result for ten seconds, and only for the same virtual IP", async () => {
+    const host = hostWithResponders([]);
+    const first = await probeNetwork(host, haDocument(), network, true);
+    await host.clock.sleep(9_000);
+    expect(await probeNetwork(host, haDocument(), network, true)).toEqual(first);
+    expect(countCaptures(host)).toBe(1);
+    await host.clock.sleep(1_000);
+    await probeNetwork(host, haDocument(), network, true);
+    await probeNetwork(host, haDocument({ virtualIP: "10.0.0.51/24" }), network, true);
+    expect(countCaptures(host)).toBe(3);
+  });
+
+  test("runs again if the first found a conflict", async () => {
+    const host = hostWithResponders(["10.0.0.50:6443"]);
+    await probeNetwork(host, haDocument(), network, true);
+    expect((await probeNetwork(host, haDocument(), network, true)).responding).toEqual(["10.0.0.50:6443"]);
+    expect(countCaptures(host)).toBe(2);
+  });
+});

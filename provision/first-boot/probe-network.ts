@@ -1,6 +1,6 @@
 /**
  * Probes the network before planning, to find out whether the document's cluster or addresses are already in use.
- * Nothing is changed.
+ * Nothing persistent is changed.
  */
 import type { Document } from "../../config/document.ts";
 import { listSecretFields } from "../../config/secrets.ts";
@@ -39,19 +39,38 @@ export async function probeNetwork(
     [6443, 9443].map((port) => (address.includes(":") ? `[${address}]:${port}` : `${address}:${port}`)),
   );
   const link = findVrrpLink(document, network);
+  const query = link && neighbourQuery(link.name, vip, findOwnAddressOnLink(link, vip));
+  return { ...(await probeVirtualIp(host, targets, query)), ...resolved };
+}
+
+/** Records when and with which arguments a probe last found the network silent. */
+const SILENT_PROBE_FILE = "/run/corium/silent-probe";
+/**
+ * A first boot that directly follows its dry run does not repeat the probe. The time is short compared with the time
+ * that a first boot may take from the probe to the start of k0s.
+ */
+const SILENT_PROBE_VALID_MS = 10_000;
+
+async function probeVirtualIp(
+  host: Host,
+  targets: readonly string[],
+  query: ReturnType<typeof neighbourQuery> | undefined,
+): Promise<Pick<NetworkConflictProbeResults, "responding" | "holders" | "heard">> {
+  const key = JSON.stringify([targets, query]);
+  const last = await host.files.readText(SILENT_PROBE_FILE);
+  const [lastKey, lastAtMs] = last.ok ? last.value.split("\n") : [];
+  if (lastKey === key && host.clock.monotonicMs() - Number(lastAtMs) < SILENT_PROBE_VALID_MS)
+    return { responding: [], holders: [], heard: [] };
   const [isResponding, holders, heard] = await Promise.all([
     Promise.all(targets.map((target) => isEndpointResponding(host, target))),
-    link === undefined
-      ? undefined
-      : probeAddressOwners(host, neighbourQuery(link.name, vip, findOwnAddressOnLink(link, vip))),
-    link === undefined ? undefined : captureVrrpAdvertisements(host, link.name),
+    query && probeAddressOwners(host, query),
+    query && captureVrrpAdvertisements(host, query.device),
   ]);
-  return {
-    responding: targets.filter((_, index) => isResponding[index] === true),
-    ...(holders === undefined ? {} : { holders }),
-    ...(heard === undefined ? {} : { heard }),
-    ...resolved,
-  };
+  const responding = targets.filter((_, index) => isResponding[index] === true);
+  // If the write fails, the next probe simply runs in full.
+  if (responding.length === 0 && holders?.length === 0 && heard?.length === 0)
+    await host.files.write(SILENT_PROBE_FILE, `${key}\n${host.clock.monotonicMs()}\n`, { mode: 0o600 });
+  return { responding, ...(holders && { holders }), ...(heard && { heard }) };
 }
 
 const neighbourQuery = (device: string, address: string, own: string | undefined) => ({
