@@ -10,6 +10,7 @@ export type * from "./activity.ts";
 export type * from "./arrays.ts";
 export type * from "./cluster.ts";
 export type * from "./config.ts";
+export type * from "./encryption.ts";
 export type * from "./first-boot.ts";
 export type * from "./node.ts";
 

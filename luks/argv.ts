@@ -29,10 +29,12 @@ export const luksPassphrasePath = (name: string): string => `${LUKS_KEY_DIRECTOR
  */
 export const luksBootstrapKeyPath = (name: string): string => `${LUKS_KEY_DIRECTORY}/${name}.bootstrap`;
 
+/** A long random key cannot be guessed, so it gets the cheapest key derivation. */
+export const RANDOM_KEY_DERIVATION_OPTIONS = ["--pbkdf", "pbkdf2", "--pbkdf-force-iterations", "1000"] as const;
+
 /**
  * A passphrase chosen by a person gets an expensive key derivation. The cost is fixed, because a benchmark takes ten
- * seconds on a slow machine and picks a different cost on each. The 64 random bytes of a TPM volume's key need no such
- * protection.
+ * seconds on a slow machine and picks a different cost on each.
  */
 const KEY_DERIVATION_OPTIONS = {
   passphrase: [
@@ -45,7 +47,7 @@ const KEY_DERIVATION_OPTIONS = {
     "--pbkdf-force-iterations",
     "4",
   ],
-  tpm2: ["--pbkdf", "pbkdf2", "--pbkdf-force-iterations", "1000"],
+  tpm2: RANDOM_KEY_DERIVATION_OPTIONS,
 } as const;
 
 /** Formats without a label. As with filesystems, the label is set later to mark the format as complete. */

@@ -327,6 +327,16 @@ export const installBlockSchema = z
     mirror: device
       .optional()
       .meta({ valueless: "told", ...disk("A second disk that mirrors the system disk.", "0002") }),
+    encrypt: z
+      .enum(["tpm2"])
+      .optional()
+      .meta({
+        valueless: "refused",
+        class: "immutable",
+        description:
+          "Encrypt the state and data partitions. The TPM unlocks them at boot, and a recovery key when the TPM refuses.",
+        examples: ["tpm2"],
+      }),
     wipe,
   })
   .meta({

@@ -108,6 +108,13 @@ export interface BootFacts {
   };
   /** True if the system is on RAID arrays across two disks. `partUuids` then describes the disk that GRUB read. */
   readonly isMirrored?: boolean;
+  /** Present if the state and data partitions are encrypted. */
+  readonly encryption?: {
+    /** The devices that hold the two LUKS headers. */
+    readonly devices: { readonly state: string; readonly data: string };
+    /** Absent while the node is locked. */
+    readonly unlockedBy?: "tpm" | "console" | "network";
+  };
   /**
    * On a live system, the directory with the `vmlinuz`, `initrd` and `root.img` that an installation copies.
    * `hashOffsetBytes` is the size of the squashfs in root.img, after which the verity tree starts.
@@ -123,6 +130,9 @@ export interface BootFacts {
    */
   readonly problems?: readonly string[];
 }
+
+/** On a locked node, this file holds one line that says why the TPM did not unlock the partitions. */
+export const LOCKED_REASON_PATH = "/run/corium/locked/reason";
 
 /** The directory on the data partition that holds an upgrade bundle while it is being received. */
 export const UPGRADE_BUNDLE_DIRECTORY = "/var/corium/upgrade";
