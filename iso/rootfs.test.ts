@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { EXIT_API_DISABLED, WATCHDOG_INTERVAL_MS } from "../supervisor/server/serve.main.ts";
 import { DAEMON_GC_ENVIRONMENT } from "../lib/core/heap-environment.ts";
 import { ADMIN_KUBECONFIG_PATH } from "../k0s/paths.ts";
-import { nodePaths } from "../lib/core/paths.ts";
+import { LOCKED_REASON_PATH, nodePaths } from "../lib/core/paths.ts";
 import { FIREWALL_RULES_FILE, FIREWALL_UNIT } from "../provision/firewall/model.ts";
 import { UPGRADE_LOCK_GRANT_TIMER_UNIT, UPGRADE_GRANT_UNIT } from "../supervisor/upgrade/auto/grant-watch.ts";
 import { renderInstalledGrubConfig, renderMediaGrubConfig } from "./grub.ts";
@@ -26,6 +26,7 @@ function generateConsoles(
   cmdline: string,
   target = "multi-user",
   portTypes: Readonly<Record<string, number>> = {},
+  isLocked = false,
 ): readonly string[] {
   const directory = mkdtempSync(join(tmpdir(), "consoles-"));
   try {
@@ -35,13 +36,13 @@ function generateConsoles(
     expect(script).toContain("/proc/cmdline");
     writeFileSync(
       join(directory, "generator"),
-      script.replaceAll("/proc/cmdline", cmdlineFile).replaceAll("/sys/class/tty", directory),
+      script.replaceAll("/proc/cmdline", cmdlineFile).replaceAll("/sys/class/tty", directory).replace(LOCKED_REASON_PATH, isLocked ? cmdlineFile : "/absent"),
     );
     for (const [port, type] of Object.entries(portTypes)) {
       mkdirSync(join(directory, port));
       writeFileSync(join(directory, port, "type"), `${type}\n`);
     }
-    const result = Bun.spawnSync(["sh", join(directory, "generator"), join(directory, "out")]);
+    const result = Bun.spawnSync(["sh", join(directory, "generator"), join(directory, "out"), directory]);
     expect([result.exitCode, result.stderr.toString()]).toEqual([0, ""]);
     const wants = join(directory, `out/${target}.target.wants`);
     return existsSync(wants)
@@ -53,6 +54,13 @@ function generateConsoles(
     rmSync(directory, { recursive: true, force: true });
   }
 }
+
+test("a locked node gets the recovery key prompt on its terminals, and neither the console nor the rescue menu", () => {
+  const terminals = (target: string, isLocked: boolean) => generateConsoles("console=ttyS2", target, {}, isLocked);
+  expect(terminals("corium-locked", true)).toEqual(["tty1", "ttyS2"]);
+  expect([terminals("multi-user", true), terminals("corium-rescue", true)]).toEqual([[], []]);
+  expect(terminals("corium-locked", false)).toEqual([]);
+});
 
 test("the device timeout is long enough for an array that a slow machine starts late", () => {
   const manager = readFileSync(join(lib, "system.conf.d/50-corium.conf"), "utf8");

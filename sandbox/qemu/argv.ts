@@ -180,6 +180,9 @@ export function buildQemuArgv(options: VmOptions, resources: QemuHostPathsAndAcc
     argv.push(...(hasConsole ? ["-serial", "chardev:tty1"] : ["-device", "isa-serial,index=1,chardev=tty1"]));
   }
   if (options.canWatchdogReset === true) argv.push("-global", "ICH9-LPC.noreboot=off");
+  // OVMF keeps the Secure Boot variables in System Management Mode.
+  if (options.hasSecureBoot === true)
+    argv.push("-machine", "smm=on", "-global", "driver=cfi.pflash01,property=secure,value=on");
   if (options.isRebootExit === true) argv.push("-no-reboot");
   if (resources.firmwareCode !== undefined && resources.firmwareVars !== undefined)
     argv.push(

@@ -45,6 +45,8 @@ export interface VmOptions {
   readonly name: string;
   /** Default bios. */
   readonly firmware?: "bios" | "ovmf";
+  /** Runs OVMF with Secure Boot. A new variable file then starts with Microsoft's keys enrolled. */
+  readonly hasSecureBoot?: boolean;
   /** The file for OVMF's variables (boot entries), which persists between starts of a VM. It is created if missing. */
   readonly firmwareVars?: string;
   readonly memoryMiB?: number;

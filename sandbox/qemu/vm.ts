@@ -216,8 +216,9 @@ function prepareOvmf(
 ): { readonly firmwareCode: string; readonly firmwareVars: string } {
   const share = "/usr/share/OVMF";
   const firmwareVars = options.firmwareVars ?? join(directory, "vars.fd");
-  if (!existsSync(firmwareVars)) copyFileSync(`${share}/OVMF_VARS_4M.fd`, firmwareVars);
-  return { firmwareCode: `${share}/OVMF_CODE_4M.fd`, firmwareVars };
+  const variant = options.hasSecureBoot === true ? ".ms" : "";
+  if (!existsSync(firmwareVars)) copyFileSync(`${share}/OVMF_VARS_4M${variant}.fd`, firmwareVars);
+  return { firmwareCode: `${share}/OVMF_CODE_4M${variant}.fd`, firmwareVars };
 }
 
 /** Returns a TCP port that is free now. The port is not reserved, so another process could take it before QEMU does. */

@@ -18,13 +18,22 @@ export interface UnlockOptions {
   readonly bindToTpm: boolean;
 }
 
+/**
+ * Leaves out a data volume whose header cannot be read. The node then boots without it and reports that, as it does
+ * with a damaged data partition that is not encrypted.
+ */
+export async function listUnlockableVolumes(host: Host, devices: SystemVolumeDevices): Promise<readonly SystemVolume[]> {
+  const hasData = (await readSystemVolumeHeader(host, devices.data)).ok;
+  return listSystemVolumes(devices).filter(({ role }) => hasData || role === "state");
+}
+
 /** Opens both volumes. A wrong key changes nothing and gives the error code `wrong-key`. */
 export async function unlockSystem(
   host: Host,
   devices: SystemVolumeDevices,
   { key, via, bindToTpm }: UnlockOptions,
 ): Promise<Result<UnlockSystemAnswer, AppError>> {
-  const volumes = listSystemVolumes(devices);
+  const volumes = await listUnlockableVolumes(host, devices);
   for (const volume of volumes) {
     const opened = await openSystemVolume(host, volume, key);
     if (!opened.ok) return opened;

@@ -1,0 +1,137 @@
+// budget: 5400 s
+/** The life of a node with an encrypted system disk, with Secure Boot and a software TPM. */
+import { afterAll, expect } from "bun:test";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
+import { createTestSequence } from "../support/sequence.ts";
+import { createQcow2Image } from "./harness/disk.ts";
+import { BOOT_TIMEOUT_MS, LOCKED_MENU_PATTERN, createEncryptedVmNode } from "./harness/encrypted-node.ts";
+import { getTestImage } from "./harness/image.ts";
+import { buildTestRelease } from "./harness/releases.ts";
+import { createConsoleTypist } from "./harness/typist.ts";
+
+const planted = (place: string): string => `planted-in-${place}-7f3a91c2`;
+const DOCUMENT = `# ${planted("the-document")}
+role: single
+cluster: { name: shop }
+node: { name: node1 }
+api: { enabled: true }
+install: { disk: { serial: system }, encrypt: tpm2 }
+`;
+
+const image = await getTestImage();
+const node = await createEncryptedVmNode("encrypted-system");
+const { operator } = node;
+const systemPath = join(operator.directory, "system.qcow2");
+await createQcow2Image(systemPath, { sizeMiB: 6144 });
+const disks: VmDiskOptions[] = [{ serial: "system", path: systemPath, format: "qcow2", bootIndex: 0 }];
+afterAll(() => node.close());
+
+const step = createTestSequence(2 * BOOT_TIMEOUT_MS);
+const UNLOCKED_BY_TPM = { unlockedBy: "tpm", isBoundToTpm: true, recoveryKey: "present" };
+const readKey = (): string => node.readSavedKeys()[0] ?? "";
+const readData = (): Promise<string> => node.run("cat /srv/file /var/lib/k0s/file");
+const DATA = `${planted("srv")}\n${planted("k0s")}`;
+
+step("cctl saves a recovery key and installs, and the TPM unlocks the first boot", async () => {
+  const vm = await node.boot({ disks, media: [{ path: image.iso, bootIndex: 1 }] });
+  await operator.enroll(vm, "node1", BOOT_TIMEOUT_MS, DOCUMENT);
+  await vm.console.expect(/reboot: Restarting system/, BOOT_TIMEOUT_MS, { unless: /^error: .*\n|Kernel panic.*/m });
+  const { encryption, health } = await node.waitInService();
+  expect(encryption).toEqual({ ...UNLOCKED_BY_TPM, isSecureBoot: true });
+  expect(health.checks.filter(({ ok }) => !ok)).toEqual([]);
+  expect(await node.run("findmnt -no SOURCE /var; findmnt -no SOURCE /var/lib/corium")).toBe(
+    "/dev/mapper/corium-data\n/dev/mapper/corium-state",
+  );
+  expect(node.readSavedKeys()).toHaveLength(1);
+  expect(await node.testKey(readKey())).toEqual([0, 0]);
+  expect(await operator.must(["status", "node1"])).toContain("leaves the machine");
+
+  const type = createConsoleTypist(vm, BOOT_TIMEOUT_MS);
+  await type("s", /this action needs its recovery key/);
+  await type("q", /nothing/);
+  expect(await node.run(`grep -rlF ${readKey()} /var/lib/corium /var/log /run/corium /run/log; true`)).toBe("");
+});
+
+step("the disk image contains none of the planted secrets", async () => {
+  await node.run(`echo ${planted("srv")} >/srv/file; echo ${planted("k0s")} >/var/lib/k0s/file`);
+  await node.run(`k0s kubectl create configmap shop --from-literal=key=${planted("kubernetes")}; sync`);
+  const privateKeyLine = await node.run("sed -n 3p /var/lib/corium/api/server.pem");
+  const places = ["the-document", "srv", "k0s", "kubernetes"];
+  const secrets = [...places.map(planted), privateKeyLine, readKey()];
+  await node.cut();
+  const disk = readFileSync(systemPath);
+  expect(disk.includes("corium-unlock")).toBe(true);
+  expect(secrets.filter((secret) => disk.includes(secret))).toEqual([]);
+});
+
+step("with another TPM the node stays locked, and says so on its console and to cctl", async () => {
+  const vm = await node.boot({ disks, tpm: "other-tpm" });
+  const [, reason] = await vm.console.expect(LOCKED_MENU_PATTERN, BOOT_TIMEOUT_MS);
+  expect(reason).toContain("the TPM did not release the key");
+  expect(await node.run("dmsetup ls | cut -f1")).toBe("corium-root");
+  await node.waitListening();
+  const status = await operator.cctl(["status", "node1"]);
+  expect([status.exitCode === 0, status.stderr]).toEqual([false, expect.stringContaining("cctl unlock node1")]);
+});
+
+step("after a change of PCR 7 the console unlocks the node, and the next boot needs nobody", async () => {
+  const vm = await node.boot({ disks, hasSecureBoot: false });
+  await vm.console.expect(LOCKED_MENU_PATTERN, BOOT_TIMEOUT_MS);
+  const type = createConsoleTypist(vm, BOOT_TIMEOUT_MS);
+  await type("u", /input is hidden.*:/);
+  await type(readKey().toUpperCase(), /type bind or skip.*:/);
+  await type("bind", /the next boot needs no key[^]*the node is starting/);
+  expect((await node.waitInService()).encryption).toMatchObject({ ...UNLOCKED_BY_TPM, unlockedBy: "console" });
+  expect(await readData()).toBe(DATA);
+  expect(await node.run("systemctl --failed --no-legend")).toBe("");
+  expect(vm.console.text().toLowerCase()).not.toContain(readKey());
+
+  await node.boot({ disks, hasSecureBoot: false });
+  expect((await node.waitInService()).encryption).toEqual({ ...UNLOCKED_BY_TPM, isSecureBoot: false });
+});
+
+step("after another change, cctl unlock unlocks the node and replaces the key", async () => {
+  const oldKey = readKey();
+  const vm = await node.boot({ disks });
+  await vm.console.expect(LOCKED_MENU_PATTERN, BOOT_TIMEOUT_MS);
+  await node.waitListening();
+  const unlocked = await operator.cctl(["unlock", "node1", "--yes", "--bind-tpm"], BOOT_TIMEOUT_MS);
+  expect([unlocked.exitCode, unlocked.stderr]).toEqual([0, expect.stringContaining("cannot verify what")]);
+  expect((await node.waitInService()).encryption).toMatchObject({ ...UNLOCKED_BY_TPM, unlockedBy: "network" });
+  expect([await node.testKey(oldKey), await node.testKey(readKey())]).toEqual([
+    [2, 2],
+    [0, 0],
+  ]);
+});
+
+step("an upgrade with Secure Boot on unlocks the new slot unattended", async () => {
+  const next = await buildTestRelease(operator.directory, "0.2.0-dev", {});
+  await operator.must(["upgrade", "node1", next.path, "--yes"], BOOT_TIMEOUT_MS);
+  expect((await node.waitInService()).encryption).toEqual({ ...UNLOCKED_BY_TPM, isSecureBoot: true });
+  expect(JSON.parse(await node.run("corium bootstate show"))).toMatchObject({ good: "B", booted: "B" });
+  expect(await readData()).toBe(DATA);
+});
+
+step("a reset replaces both volumes, and the next owner gets a new recovery key", async () => {
+  const vm = await node.boot({ disks });
+  const { machineID } = await node.waitInService();
+  const readVolumeKeyDigests = async (): Promise<string[]> => {
+    const dumps = await node.run("for n in 7 8; do cryptsetup luksDump --dump-json-metadata /dev/vda$n; done");
+    return [...dumps.matchAll(/"digest":\s*"([^"]+)"/g)].map(([, digest]) => digest ?? "");
+  };
+  const [oldKey, oldDigests] = [readKey(), await readVolumeKeyDigests()];
+  vm.console.skip();
+  await operator.must(["reset", "node1", "--destroy-cluster", "--confirm", "node1"], BOOT_TIMEOUT_MS);
+  await operator.enroll(vm, "node1", BOOT_TIMEOUT_MS);
+  expect(await operator.status("node1")).toMatchObject({ machineID, encryption: { recoveryKey: "missing" } });
+  expect(new Set([...oldDigests, ...(await readVolumeKeyDigests())]).size).toBe(4);
+  expect(await node.testKey(oldKey)).toEqual([2, 2]);
+  expect(await node.run("ls -A /srv")).toBe("");
+
+  writeFileSync(join(operator.directory, "again.yaml"), DOCUMENT);
+  await operator.must(["apply", "node1", "--file", "again.yaml", "--yes"], BOOT_TIMEOUT_MS);
+  expect((await node.waitInService()).encryption).toMatchObject(UNLOCKED_BY_TPM);
+  expect(await node.testKey(node.readSavedKeys().find((key) => key !== oldKey) ?? "")).toEqual([0, 0]);
+});

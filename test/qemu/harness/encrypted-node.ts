@@ -1,0 +1,88 @@
+/** A UEFI machine with a TPM, which tests of `install.encrypt` start again with other disks, firmware or TPM. */
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { NodeAnswer } from "../../../api/wire.ts";
+import { createTestCctlUser, type TestCctlUser } from "../../../sandbox/qemu/node.ts";
+import type { VmOptions } from "../../../sandbox/qemu/options.ts";
+import { findFreePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
+import { until } from "../../../sandbox/until.ts";
+import { markClockSynchronized } from "./inside.ts";
+
+export const BOOT_TIMEOUT_MS = 1_200_000;
+export const LOCKED_MENU_PATTERN = /this node is locked[^]*reason: ([^]*?)address: [^]*type a letter, then press Enter:/;
+
+export interface BootOptions extends Pick<VmOptions, "disks" | "media" | "isRebootExit"> {
+  /** Each name is a separate TPM. */
+  readonly tpm?: string;
+  /** Defaults to true. Switching Secure Boot changes PCR 7. */
+  readonly hasSecureBoot?: boolean;
+}
+
+export interface EncryptedVmNode {
+  readonly operator: TestCctlUser;
+  /** Cuts the power if the machine is running, and starts it. */
+  boot(options: BootOptions): Promise<Vm>;
+  cut(): Promise<void>;
+  /** Waits until the node listens on the API port and has an address, whether it is locked or not. */
+  waitListening(): Promise<unknown>;
+  /** Waits until the node is in service as `node1`. */
+  waitInService(): Promise<NodeAnswer>;
+  /** Runs a script as root. */
+  run(script: string): Promise<string>;
+  /** Returns the recovery keys that cctl has saved and considers valid. */
+  readSavedKeys(): readonly string[];
+  /** Returns the exit status of testing a key against each volume: 0 if it opens it, and 2 if not. */
+  testKey(key: string): Promise<readonly number[]>;
+  close(): Promise<void>;
+}
+
+export async function createEncryptedVmNode(name: string): Promise<EncryptedVmNode> {
+  const operator = await createTestCctlUser();
+  const hostPorts = { 7443: await findFreePort() };
+  let running: Vm | undefined;
+  const readyShell = async (): Promise<Vm["shell"]> => {
+    if (running === undefined) throw new Error(`${name} is switched off`);
+    await running.shell.waitReady(BOOT_TIMEOUT_MS);
+    return running.shell;
+  };
+  const run: EncryptedVmNode["run"] = async (script) => (await readyShell()).must(script, BOOT_TIMEOUT_MS);
+  const cut = async (): Promise<void> => {
+    await running?.kill();
+    await running?.stop();
+    running = undefined;
+  };
+  return {
+    operator,
+    run,
+    cut,
+    async boot({ tpm = "tpm", hasSecureBoot = true, ...options }) {
+      await cut();
+      const firmwareVars = join(operator.directory, hasSecureBoot ? "secure.fd" : "plain.fd");
+      const firmware = { firmware: "ovmf", hasSecureBoot, firmwareVars, tpm: join(operator.directory, tpm) } as const;
+      running = await startVm({ name, memoryMiB: 1536, forwards: [7443], hostPorts, ...firmware, ...options });
+      return running;
+    },
+    waitListening: () => run("until ss -Hltn | grep -q :7443; do sleep 1; done; systemctl start network-online.target"),
+    async waitInService() {
+      // The firmware and GRUB would read what is sent to the shell's port, so the shell is used only once the API is up.
+      const isUp = async (): Promise<boolean> => (await operator.status("node1"))?.encryption !== undefined;
+      await until("the API of the installed system", isUp, { limitMs: BOOT_TIMEOUT_MS, everyMs: 2_000 });
+      await markClockSynchronized(await readyShell());
+      return operator.waitInService("node1", BOOT_TIMEOUT_MS);
+    },
+    readSavedKeys() {
+      const directory = join(operator.directory, "store/recovery-keys");
+      const files = readdirSync(directory).filter((file) => file.endsWith(".key"));
+      return files.map((file) => readFileSync(join(directory, file), "utf8"));
+    },
+    async testKey(key) {
+      const test = `printf %s ${key} | cryptsetup open --test-passphrase --disable-external-tokens --key-file - $device`;
+      const device = "$(cryptsetup status corium-$role | sed -n 's/^ *device: *//p')";
+      return (await run(`for role in state data; do device=${device}; ${test}; echo $?; done`)).split("\n").map(Number);
+    },
+    async close() {
+      await running?.stop();
+      operator.dispose();
+    },
+  };
+}
