@@ -15,6 +15,7 @@ import type { OverlayReport, WireguardPeerReport } from "../wireguard/report.ts"
 import type { AutomaticAnswer } from "./auto-upgrade.ts";
 import type { BackupStanding } from "./backup.ts";
 import type { CareAnswer } from "./disk-health.ts";
+import type { SystemEncryptionStatus } from "./encryption.ts";
 import type { EtcdAnswer } from "./etcd.ts";
 import type { UpgradeAnswer } from "./upgrade.ts";
 import type { UsageAnswer } from "./usage.ts";
@@ -69,6 +70,8 @@ export interface NodeAnswer {
     /** The encrypted volumes. Absent if the node has none. */
     readonly volumes?: readonly VolumeReport[];
   };
+  /** Absent unless the state and data partitions are encrypted. */
+  readonly encryption?: SystemEncryptionStatus;
   readonly overlay: readonly OverlayAnswer[];
   /** The node's nftables rules. Absent if it has neither a `firewall` block nor an overlay. */
   readonly firewall?: FirewallAnswer;
