@@ -20,6 +20,8 @@ import { createNodeClient } from "./client/client.ts";
 import { clusterInitCommand } from "./commands/cluster-init.ts";
 import { clusterRenderCommand } from "./commands/cluster-write-documents.ts";
 import { diskAddCommand } from "./commands/disk-add.ts";
+import { recoveryKeyCommand } from "./commands/encryption/recovery-key.ts";
+import { unlockCommand } from "./commands/encryption/unlock.ts";
 import { enrollCommand } from "./commands/enroll.ts";
 import { pkiExportCommand } from "./commands/export-node.ts";
 import { knownNodeCommands } from "./commands/nodes.ts";
@@ -138,6 +140,8 @@ export const cctlCommands: readonly CctlCommand[] = [
   resetCommand,
   restoreCommand,
   unfenceCommand,
+  unlockCommand,
+  recoveryKeyCommand,
   diskAddCommand,
   arrayStartCommand,
   ...luksCommands,

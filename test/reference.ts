@@ -231,6 +231,22 @@ the meantime), 413, 414, 415, 429, 431 or 503 (the state database or systemd is 
 
 ${markdownTable(["route", "role", "description", "query parameters"], rows)}
 
+## A locked node
+
+An encrypted node whose TPM did not unlock its partitions serves only two routes, which \`/v1/openapi.json\` does not list.
+Every other request gets 503 with the reason \`locked\`. Both routes need the admin role. The node ignores the certificate's
+dates, because its clock may be wrong, and it cannot read its list of revoked certificates.
+
+- \`GET /v1/unlock\` returns \`{hostname, reason, nodeCertificate, signature, encryptedKey?}\`. \`encryptedKey\` is the recovery
+  key as an age file in base64, for the document's \`backup.recipients\`.
+- \`POST /v1/unlock\` takes \`{recoveryKey, bindToTpm}\` and returns \`{isBoundToTpm, problem?}\`. The node then continues to
+  boot. It refuses with 400 (\`invalid-key\` or \`wrong-key\`), 409 (\`busy\`) or 503 (a partition failed to open).
+
+A locked node presents a separate certificate, named \`locked.corium.invalid\`. Before you send the key, check that
+\`nodeCertificate\` is the one that you pinned, and that \`signature\` is its key's signature (ECDSA with SHA-256, in base64) of
+the text \`corium unlock identity FINGERPRINT\`, with the \`SHA256:…\` fingerprint of the presented certificate. Anyone who had
+the disk can pass this check, so replace the key afterward with \`PUT /v1/encryption/recovery-key\`.
+
 ## Limits
 
 ${markdownTable(["what", "limit"], bounds)}

@@ -22,6 +22,7 @@ const groups: readonly (readonly [string, string])[] = [
   ["Cluster", "kubeconfig worker-config join-token cluster peer addon handover"],
   ["Storage", "disk array luks"],
   ["Recovery", "backup restore confirm-move unfence remove-unfinished-member"],
+  ["Encryption", "unlock recovery-key"],
   ["Access", "pki ca access"],
 ];
 

@@ -13,14 +13,14 @@ import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { ErrorBody } from "../../api/wire.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { formatTooLarge } from "../../lib/core/size.ts";
-import { type NodeHttpRequest, openNodeConnection } from "../../lib/client/connection.ts";
+import { type NodeHttpRequest, lockedNodeError, openNodeConnection } from "../../lib/client/connection.ts";
 import { streamHttpResponseBody } from "../../lib/client/stream-response.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { createRevocationSyncHook } from "./send-revocations.ts";
 import { fillNodeNameInResponse, fillNodeNameInJsonLine } from "./insert-node-name.ts";
 import { printRefusalUnlessText } from "./print-response.ts";
-import { formatNodeNameAndAddress, unknownNodeError, nodeNameOrAddress } from "../store/pins.ts";
+import { type PinnedNode, formatNodeNameAndAddress, unknownNodeError, nodeNameOrAddress } from "../store/pins.ts";
 
 export const connectTimeoutMs = 10_000;
 /** This timeout is long because an apply responds only after k0s is back up or the old files are restored. */
@@ -42,6 +42,7 @@ export interface NodeClient {
   readonly label: string;
   /** The argument that selects this node on the command line: its name, or else its address. */
   readonly name: string;
+  readonly pin: PinnedNode;
   /** The fingerprint of the operator's client certificate, which the node records as the requester of an operation. */
   readonly own: string | undefined;
   readonly get: (path: string) => Promise<Result<ApiResponse, AppError>>;
@@ -50,6 +51,7 @@ export interface NodeClient {
     body: unknown,
     headers?: Readonly<Record<string, string>>,
   ) => Promise<Result<ApiResponse, AppError>>;
+  readonly putJson: (path: string, body: unknown) => Promise<Result<ApiResponse, AppError>>;
   /** Uploads raw bytes. Send a few MiB at a time, because sending data does not reset the idle timeout. */
   readonly put: (path: string, bytes: Uint8Array) => Promise<Result<ApiResponse, AppError>>;
   /** Downloads a file as a stream. */
@@ -107,7 +109,8 @@ export async function createNodeClient(
       tcpTimeoutMs,
       signal: context.io.signal,
     });
-    if (!opened.ok) return { ok: false, error: withAddressChangeHint(opened.error) };
+    if (!opened.ok)
+      return err(opened.error.code === "locked" ? lockedNodeError(label, name) : withAddressChangeHint(opened.error));
     const response = await opened.value.call(request);
     if (!response.ok) return { ok: false, error: explainInterruptedWrite(response.error, request, name) };
     const parsed = parseResponse(context, name, response.value);
@@ -118,6 +121,7 @@ export async function createNodeClient(
   return ok({
     label,
     name,
+    pin: pinned,
     own: fingerprintOfPem(credentials.value.certificate),
     get,
     put: (path, body) =>
@@ -128,6 +132,8 @@ export async function createNodeClient(
         body,
         idleTimeoutMs: responseTimeoutMs,
       }),
+    putJson: (path, body) =>
+      call({ method: "PUT", path, body: JSON.stringify(body), idleTimeoutMs: responseTimeoutMs }),
     download(path, limitBytes) {
       // The long timeout allows for the node having to fetch the file first.
       const body = streamHttpResponseBody((onStream) =>
@@ -160,9 +166,11 @@ export async function createNodeClient(
 }
 
 /** Adds a hint to connection errors that the node may have a new address, where its fingerprint still identifies it. */
-function withAddressChangeHint(error: AppError): AppError {
+export function withAddressChangeHint(
+  error: AppError,
+  moved = "if the node's address has changed, run cctl trust NEW-ADDRESS (the node keeps its name)",
+): AppError {
   if (error.code !== "unreachable" && error.code !== "wrong-peer") return error;
-  const moved = "if the node's address has changed, run cctl trust NEW-ADDRESS (the node keeps its name)";
   return { ...error, hint: error.hint === undefined ? moved : `${error.hint}\n  ${moved}` };
 }
 

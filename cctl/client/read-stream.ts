@@ -45,7 +45,15 @@ interface ReaderContext {
 const FIRST_RELEASE_QUERY_PARAMS = ["unit", "lines", "since"];
 
 /** Errors that retrying cannot fix. Other errors are retried, because a booting node refuses requests for a while. */
-const PERMANENT_ERROR_CODES = ["not-authorised", "wrong-peer", "protocol", "invalid-query", "unknown-unit", "no-boot"];
+const PERMANENT_ERROR_CODES = [
+  "not-authorised",
+  "wrong-peer",
+  "locked",
+  "protocol",
+  "invalid-query",
+  "unknown-unit",
+  "no-boot",
+];
 
 /**
  * Reads a log, event or audit stream, and reconnects where it left off. Fails at once if the first connection fails;

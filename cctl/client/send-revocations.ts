@@ -45,7 +45,7 @@ export async function sendRevocations(
 }
 
 /** The request that follows will hit these errors too and report them itself. */
-const ERRORS_REPORTED_BY_NEXT_REQUEST = ["not-authorised", "wrong-peer"];
+const ERRORS_REPORTED_BY_NEXT_REQUEST = ["not-authorised", "wrong-peer", "locked"];
 
 /**
  * Returns a hook that the client calls before each request, and that sends missed revocations once. If the node is

@@ -3,9 +3,10 @@
  * disk of a machine that runs from boot media.
  */
 import { type ClusterMachine, getMachineEndpoint } from "../../config/cluster/model.ts";
+import { lockedNodeError } from "../../lib/client/connection.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { type NodeApiEndpoint, formatNodeAddress } from "../../lib/core/node-address.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import { findPinnedMachine } from "../client/cluster-file.ts";
 import { obtainVerifiedFingerprint } from "../client/fingerprint.ts";
@@ -119,6 +120,8 @@ async function recognizeResponder(
   const pins = await context.store.nodes();
   if (!pins.ok) return pins;
   const { address, fingerprint } = responder;
+  const where = formatNodeAddress(address);
+  if (responder.isLocked === true) return err(lockedNodeError(`${machine.name} (${where})`, where));
   const seen = { machine, responder, isExpected: false };
   if (pins.value.some((pin) => pin.fingerprint === fingerprint)) {
     // The machine may have had another name in the file when it was first trusted.
@@ -137,7 +140,7 @@ async function recognizeResponder(
   const replaced = findPinnedMachine(pins.value, machine);
   if (replaced !== undefined && record.get().machines[machine.name]?.wasInService === true)
     return replacedNodeFailure(machine, responder, replaced);
-  report(machine.name, `booted from your media, at ${formatNodeAddress(address)}`);
+  report(machine.name, `booted from your media, at ${where}`);
   const proven = { address, fingerprint: proof.value.fingerprint };
   return ok({ ...seen, responder: proven, trust: proof.value.origin, isNewlyProven: true });
 }

@@ -17,6 +17,8 @@ export interface Responder {
   readonly address: NodeApiEndpoint;
   /** The fingerprint that the responder presented, which is not trusted yet. */
   readonly fingerprint: string;
+  /** True if the responder claims to be a locked node. Its fingerprint must then never be trusted. */
+  readonly isLocked?: boolean;
 }
 
 /**
@@ -35,18 +37,19 @@ export function listCandidateAddresses(
   return [...new Map(addresses.map((address) => [formatNodeAddress(address), address])).values()];
 }
 
-/** Connects to each address without sending anything, and returns those that respond. */
+/** Connects to each address without sending anything, and returns those that respond, locked nodes last. */
 export async function probeAddresses(
   { context }: ApplySession,
   addresses: readonly NodeApiEndpoint[],
 ): Promise<readonly Responder[]> {
   const probes = addresses.map(async (address) => {
-    const opened = await openNodeConnection({ address, timeoutMs: PROBE_TIMEOUT_MS, signal: context.io.signal });
+    const options = { address, timeoutMs: PROBE_TIMEOUT_MS, signal: context.io.signal };
+    const opened = await openNodeConnection({ ...options, acceptsLockedNode: true });
     if (!opened.ok) return [];
     opened.value.close();
-    return [{ address, fingerprint: opened.value.fingerprint }];
+    return [{ address, fingerprint: opened.value.fingerprint, isLocked: opened.value.isLocked }];
   });
-  return (await Promise.all(probes)).flat();
+  return (await Promise.all(probes)).flat().toSorted((a, b) => Number(a.isLocked) - Number(b.isLocked));
 }
 
 /** Saves a trusted responder in the local node list under the machine's name, and returns a client for it. */

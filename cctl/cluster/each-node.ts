@@ -57,7 +57,7 @@ async function tryEachNodeAddress<T>(
   work: (address: string) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
   const isAddressFailure = (result: Result<T, AppError>): boolean =>
-    !result.ok && ["unreachable", "wrong-peer"].includes(result.error.code);
+    !result.ok && ["unreachable", "wrong-peer", "locked"].includes(result.error.code);
   const result = await work(first);
   for (const address of isAddressFailure(result) ? others : []) {
     const retried = await work(address);

@@ -16,6 +16,7 @@ import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
 import { createProgressLine, followOperation, listOperations, waitForNewBootstrap } from "../client/follow.ts";
+import { sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readSecretFlags, secretFlagSpec, type SecretsByName } from "../client/secrets.ts";
@@ -182,6 +183,8 @@ async function checkNewNode(
 
 async function removeOldAndJoinNew(context: CctlContext, replacement: Replacement): Promise<Result<unknown, AppError>> {
   const { old, client, via, document, secrets, tokenName, role, issuers, reportsSetup } = replacement;
+  const keySent = await sendRecoveryKeyIfNeeded(context, client, document.text);
+  if (!keySent.ok) return keySent;
   const removed = await via.client.post("/v1/lifecycle/remove-node", { node: old });
   if (!removed.ok) return removed;
   const partialFailure = (cause: AppError): Result<never, AppError> =>

@@ -13,6 +13,7 @@ import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/contex
 import { readValidatedDocument } from "../cli/document-file.ts";
 import { promptToKeepChange, refuseIfChangePending, waitForApplyPendingOrDone } from "../client/confirm.ts";
 import { followOperation, sendWriteWithProgress } from "../client/follow.ts";
+import { sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
 import {
   explainIfSecretsUnsupported,
   readSecretFlags,
@@ -140,6 +141,8 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   const secretsNote = names.length === 0 ? "" : `, with the secrets ${names.join(", ")},`;
   const agreed = await requireUserConfirmation(context, `Apply this plan${secretsNote} to ${label}`);
   if (!agreed.ok) return agreed;
+  const keySent = plan.firstBoot && (await sendRecoveryKeyIfNeeded(context, client.value, text.value));
+  if (keySent?.ok === false) return keySent;
   const etag = quoteEtag(args.flags.get("if-match")) ?? planned.value.headers.get("etag") ?? plan.etag;
   const headers: Readonly<Record<string, string>> = etag === undefined ? {} : { "If-Match": etag };
   const write = () => client.value.post("/v1/config", withSecrets(secrets), headers);

@@ -4,17 +4,25 @@
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { EnrollAnswer, EnrollBody } from "../../api/wire.ts";
+import type { ApplyAnswer, ApplyBody, EnrollAnswer, EnrollBody } from "../../api/wire.ts";
 import { type NodeApiEndpoint, formatNodeAddress, isFingerprint } from "../../lib/core/node-address.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type ApiResponse, responseTimeoutMs, connectTimeoutMs, errorFromResponse } from "../client/client.ts";
+import {
+  type ApiResponse,
+  type NodeClient,
+  responseTimeoutMs,
+  connectTimeoutMs,
+  createNodeClient,
+  errorFromResponse,
+} from "../client/client.ts";
 import { type NodeHttpResponse, openNodeConnection } from "../../lib/client/connection.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
 import { printRefusalUnlessText, printResponse } from "../client/print-response.ts";
 import { isYesReply, obtainVerifiedFingerprint } from "../client/fingerprint.ts";
 import { pinAndNameNode } from "../client/naming.ts";
-import { nodeNameOrAddress } from "../store/pins.ts";
+import { requestsEncryption, sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
+import { type PinnedNode, formatNodeNameAndAddress, nodeNameOrAddress, stripNodeNameFromError } from "../store/pins.ts";
 import { formatMissingInstallWarning, isInstallMissing } from "../output/first-boot.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { sendRevocationsAfterClaim } from "./revocation/revoke.ts";
@@ -76,7 +84,7 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (!agreed.ok) return agreed;
   const fingerprint = await obtainVerifiedFingerprint(context, target.value, expectedFingerprint);
   if (!fingerprint.ok) return fingerprint;
-  const response = await claimNode(context, {
+  const response = await claimWithOrBeforeDocument(context, {
     address,
     fingerprint: fingerprint.value,
     operatorCa: authority.value,
@@ -99,7 +107,14 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (!pinned.ok) return pinned;
   const claimed = { ...pin, ...(pinned.value !== undefined && { name: pinned.value }) };
   await sendRevocationsAfterClaim(context, claimed);
-  const result: ApiResponse = { ...response.value, json: parseJson(response.value.body) };
+  const { answer, unsent } = response.value;
+  const applied = unsent && (await sendDocumentAfterClaim(context, claimed, unsent, file ?? "FILE"));
+  if (applied?.ok === false) return applied;
+  const body =
+    applied === undefined
+      ? answer.body
+      : JSON.stringify({ ...(parseJson(answer.body) as object), firstBoot: applied.value.firstBoot });
+  const result: ApiResponse = { ...answer, body, json: parseJson(body) };
   const { firstBoot } = (result.json ?? {}) as Partial<EnrollAnswer>;
   context.io.err(formatMissingInstallWarning(firstBoot, context.paint));
   printResponse<EnrollAnswer>(context, result, ({ operation }) => {
@@ -133,9 +148,66 @@ interface Claim {
   readonly operatorCa: string;
   readonly code?: string | undefined;
   readonly document?: string | undefined;
-  readonly secrets?: { readonly all: SecretsByName; readonly isAskedFor: boolean };
+  readonly secrets?: { readonly all: SecretsByName; readonly isAskedFor: boolean } | undefined;
   readonly wipesOwn?: boolean;
   readonly isPatchAcknowledged?: boolean;
+}
+
+/**
+ * Claims a node, with its document unless the node needs a recovery key first. Only a claimed node accepts that key, so
+ * the document and its secrets are then returned as `unsent`.
+ */
+async function claimWithOrBeforeDocument(
+  context: CctlContext,
+  claim: Claim,
+): Promise<Result<{ readonly answer: NodeHttpResponse; readonly unsent?: ApplyBody }, AppError>> {
+  const { document, secrets, isPatchAcknowledged } = claim;
+  if (document === undefined) {
+    const claimed = await claimNode(context, claim);
+    return claimed.ok ? ok({ answer: claimed.value }) : claimed;
+  }
+  const code = await readClaimCode(context, claim.code);
+  if (!code.ok) return code;
+  const whole = { ...claim, code: code.value };
+  const bare = { ...whole, document: undefined, secrets: undefined, isPatchAcknowledged: false };
+  const unsent: ApplyBody = {
+    document,
+    ...(isPatchAcknowledged === true && { acknowledge: true }),
+    ...(secrets !== undefined && Object.keys(secrets.all).length > 0 && { secrets: secrets.all }),
+  };
+  let refusal = "";
+  // Nothing may agree to a document that the node found by itself, because the operator has given another one.
+  const io = { ...context.io, ask: undefined, out: (text: string) => void (refusal = text) };
+  const send = async (isDeferred: boolean) => {
+    const claimed = await claimNode({ ...context, io, hasYesFlag: false }, isDeferred ? bare : whole);
+    return claimed.ok ? ok({ answer: claimed.value, ...(isDeferred && { unsent }) }) : claimed;
+  };
+  const isEncrypted = requestsEncryption(document);
+  const first = await send(isEncrypted);
+  // A node with a document of its own starts on it when it is claimed, unless the claim replaces that document.
+  const retryCode = isEncrypted ? "would-bootstrap" : "recovery-key-missing";
+  const result = !first.ok && first.error.code === retryCode ? await send(!isEncrypted) : first;
+  if (!result.ok && refusal !== "") context.io.out(refusal);
+  return result;
+}
+
+async function sendDocumentAfterClaim(
+  context: CctlContext,
+  node: PinnedNode,
+  body: ApplyBody,
+  file: string,
+): Promise<Result<ApplyAnswer, AppError>> {
+  const send = async (client: NodeClient): Promise<Result<ApiResponse, AppError>> => {
+    const keySent = await sendRecoveryKeyIfNeeded(context, client, body.document);
+    return keySent.ok ? client.post("/v1/config", body) : keySent;
+  };
+  const client = await createNodeClient(context, node.address);
+  const applied = client.ok ? await send(client.value) : client;
+  if (applied.ok) return ok(applied.value.json as ApplyAnswer);
+  return fail(applied.error.code, `claimed ${node.address}, but failed to send its document`, {
+    cause: stripNodeNameFromError(formatNodeNameAndAddress(node), applied.error),
+    hint: `fix the cause, then run: cctl apply ${nodeNameOrAddress(node)} -f ${file}`,
+  });
 }
 
 /** Sends the claim, and prompts for the claim code if `claim` has none. The caller pins the node. */

@@ -77,6 +77,7 @@ const HEALTH_LABEL_BY_ERROR: ReadonlyMap<string, string> = new Map([
   ["unreachable", "unreachable"],
   ["not-authorised", "not-authorised"],
   ["wrong-peer", "other-fingerprint"],
+  ["locked", "locked"],
 ]);
 
 function rowOf({ pinned, status }: NodeStatusResult): readonly string[] {

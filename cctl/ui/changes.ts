@@ -17,6 +17,7 @@ import {
 } from "../client/confirm.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { followOperation, sendWriteWithProgress } from "../client/follow.ts";
+import { formatRecoveryKeyNotice, sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
 import { ansiColorizer } from "../output/printable.ts";
 import { formatApplyResult, listLockoutRiskFields, formatApplyPlan } from "../output/plan.ts";
 import type { UiApplyResult, UiRpcMethods, UiApplyPlan } from "./model.ts";
@@ -83,7 +84,13 @@ export function createUiChangeHandlers(): ChangeHandlers {
       const confirmed = checkTypedNodeName(visit, typed);
       if (!confirmed.ok) return confirmed;
       shown.delete(visit.seen.address);
-      return applyShownPlan(visit, plan);
+      const { context, client } = visit;
+      const keyFile = plan.answer.firstBoot && (await sendRecoveryKeyIfNeeded(context, client, plan.body.document));
+      if (keyFile?.ok === false) return keyFile;
+      const applied = await applyShownPlan(visit, plan);
+      if (!applied.ok || keyFile?.value === undefined) return applied;
+      const notice = formatRecoveryKeyNotice(client.name, keyFile.value).trimEnd();
+      return ok({ ...applied.value, message: `${applied.value.message}\n${notice}` });
     },
     async keep(visit, { operation: id, typed }) {
       const confirmed = checkTypedNodeName(visit, typed);

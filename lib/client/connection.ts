@@ -3,6 +3,7 @@
  * data is written, and the request uses that same socket. Hostnames, dates and certificate chains are not checked,
  * because the fingerprint is the node's identity (docs/guides/use-cctl.md).
  */
+import { X509Certificate } from "node:crypto";
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
 import { isIP } from "node:net";
 import { type TLSSocket, connect } from "node:tls";
@@ -11,6 +12,7 @@ import { type ByteStream, type SizedStream, StreamError } from "../core/byte-str
 import { type Result, err, ok } from "../core/result.ts";
 import type { Secret } from "../core/secret.ts";
 import { fingerprintOfDer } from "../pki/fingerprint.ts";
+import { LOCKED_NODE_CERTIFICATE_NAME } from "../pki/unlock-identity.ts";
 import { type NodeApiEndpoint, formatNodeAddress } from "../core/node-address.ts";
 import { formatSize } from "../core/size.ts";
 
@@ -23,6 +25,8 @@ export interface NodeConnectOptions {
    * anything is sent.
    */
   readonly fingerprint?: string;
+  /** Without this, a locked node is refused, so that its temporary identity is never offered for pinning. */
+  readonly acceptsLockedNode?: true;
   readonly credentials?: { readonly certificate: string; readonly key: Secret };
   readonly timeoutMs: number;
   /**
@@ -58,6 +62,8 @@ export interface NodeConnection {
   readonly fingerprint: string;
   /** The peer's certificate in DER. */
   readonly certificate: Uint8Array;
+  /** True if an unpinned peer claims to be a locked node. Anyone can make that claim. */
+  readonly isLocked: boolean;
   /** Sends one request and then closes the connection. */
   readonly call: (call: NodeHttpRequest) => Promise<Result<NodeHttpResponse, AppError>>;
   readonly close: () => void;
@@ -69,8 +75,8 @@ const maxBodyBytes = 64 * 1024 * 1024;
 const maxLineLength = 4 * 1024 * 1024;
 
 /**
- * Connects to a node and verifies its fingerprint. Error codes are `unreachable`, `wrong-peer`, `not-authorised`,
- * `protocol` and `interrupted`.
+ * Connects to a node and verifies its fingerprint. Error codes are `unreachable`, `wrong-peer`, `locked`,
+ * `not-authorised`, `protocol` and `interrupted`.
  */
 export async function openNodeConnection(options: NodeConnectOptions): Promise<Result<NodeConnection, AppError>> {
   const { address, credentials } = options;
@@ -118,6 +124,11 @@ export async function openNodeConnection(options: NodeConnectOptions): Promise<R
       return;
     }
     const fingerprint = fingerprintOfDer(peerCertificate);
+    const isLocked = fingerprint !== options.fingerprint && isLockedNodeCertificate(peerCertificate);
+    if (isLocked && (options.acceptsLockedNode !== true || options.fingerprint !== undefined)) {
+      give(err(lockedNodeError(where, formatNodeAddress(address))));
+      return;
+    }
     if (options.fingerprint !== undefined && fingerprint !== options.fingerprint) {
       give(
         fail(
@@ -137,12 +148,29 @@ export async function openNodeConnection(options: NodeConnectOptions): Promise<R
       ok({
         fingerprint,
         certificate: peerCertificate,
+        isLocked,
         call: (call) => runCall(socket, peer, call, options.signal),
         close,
       }),
     );
   });
   return opened.promise;
+}
+
+/** `node` is the argument that selects the node on the command line. */
+export const lockedNodeError = (label: string, node: string): AppError =>
+  appError("locked", `${label} appears to be locked: its TPM did not unlock the encrypted system disk`, {
+    hint: `run cctl unlock ${node}, or enter the recovery key at the node's console`,
+  });
+
+function isLockedNodeCertificate(der: Uint8Array): boolean {
+  try {
+    const { subject, subjectAltName } = new X509Certificate(der);
+    const names = [...(subject?.split("\n") ?? []), ...(subjectAltName?.split(", ") ?? [])];
+    return ["CN=", "DNS:"].some((prefix) => names.includes(`${prefix}${LOCKED_NODE_CERTIFICATE_NAME}`));
+  } catch {
+    return false;
+  }
 }
 
 function runCall(

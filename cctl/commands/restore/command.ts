@@ -20,6 +20,7 @@ import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/con
 import { readValidatedDocument } from "../../cli/document-file.ts";
 import { followOperation, listOperations, waitForNewBootstrap } from "../../client/follow.ts";
 import { printResponse, printResponseUnlessText } from "../../client/print-response.ts";
+import { sendRecoveryKeyIfNeeded } from "../../client/recovery-key.ts";
 import { formatShortDuration } from "../../output/printable.ts";
 import { formatRejoinInstructions, formatRestorePlan } from "./output.ts";
 import { waitForRestoredWorkload } from "./wait.ts";
@@ -84,6 +85,8 @@ async function restore(
   );
   if (!agreed.ok) return agreed;
 
+  const keySent = await sendRecoveryKeyIfNeeded(context, client.value, body.document);
+  if (!keySent.ok) return keySent;
   const before = await listOperations(client.value);
   if (!before.ok) return before;
   const started = await client.value.post("/v1/restore", body);

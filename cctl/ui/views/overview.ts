@@ -82,6 +82,7 @@ function evaluateNode(seen: CachedNodeStatus, isAdmin: boolean): EvaluatedNode {
 const STATE_BY_ERROR = new Map([
   ["unreachable", "unreachable"],
   ["wrong-peer", "identity mismatch"],
+  ["locked", "locked"],
   ["not-authorised", "not authorized"],
 ]);
 

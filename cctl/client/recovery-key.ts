@@ -1,0 +1,86 @@
+/** Gives an encrypted node its recovery key. The key is always saved in the store first, and is never printed. */
+import type { SetRecoveryKeyAnswer, SetRecoveryKeyRequest } from "../../api/encryption.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
+import { type AppError, formatError } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import type { Secret } from "../../lib/core/secret.ts";
+import { generateRecoveryKey } from "../../luks/system/recovery-key.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import type { PinnedNode } from "../store/pins.ts";
+import { type StoredRecoveryKey, listRecoveryKeys, saveRecoveryKey } from "../store/recovery-keys.ts";
+import type { NodeClient } from "./client.ts";
+
+export const requestsEncryption = (documentText: string): boolean =>
+  parseDocument(documentText, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT }).document?.install?.encrypt !== undefined;
+
+export const formatRecoveryKeyNotice = (nodeName: string, path: string): string =>
+  `${escapeControlChars(`saved the recovery key of ${nodeName}: ${path}`)}\n` +
+  "KEEP A COPY OF THIS FILE AWAY FROM THIS MACHINE. Without it, nobody can unlock the node if its TPM refuses.\n";
+
+/**
+ * Sends a recovery key to a node that is about to get its first document, if the node needs one. Returns the path of
+ * the key's file, or undefined if the node needs no key.
+ */
+export async function sendRecoveryKeyIfNeeded(
+  context: CctlContext,
+  client: NodeClient,
+  documentText: string | undefined,
+): Promise<Result<string | undefined, AppError>> {
+  // The status is read again, because a machine that was live when the plan was made may be installed by now.
+  const status = await client.get("/v1/node");
+  if (!status.ok) return status;
+  const node = status.value.json as NodeAnswer;
+  const willEncrypt = isLiveSystem(node) && documentText !== undefined && requestsEncryption(documentText);
+  return willEncrypt || node.encryption?.recoveryKey === "missing"
+    ? sendFirstRecoveryKey(context, client)
+    : ok(undefined);
+}
+
+export const isLiveSystem = ({ setup, phase }: NodeAnswer): boolean => setup?.isLive ?? phase === "live";
+
+/**
+ * Sends a key to a node that has none, and returns the path of its file. A retry sends the same key again, so that the
+ * installation has that key whichever attempt it started with.
+ */
+export async function sendFirstRecoveryKey(
+  context: CctlContext,
+  client: NodeClient,
+): Promise<Result<string, AppError>> {
+  const [earlier] = await readStoredRecoveryKeys(context, client.pin);
+  const stored =
+    earlier === undefined
+      ? await saveRecoveryKey(context, client.pin, generateRecoveryKey(context.random))
+      : ok(earlier);
+  if (!stored.ok) return stored;
+  context.io.err(formatRecoveryKeyNotice(client.name, stored.value.path));
+  const sent = await putRecoveryKey(client, stored.value);
+  return sent.ok ? ok(stored.value.path) : sent;
+}
+
+export async function putRecoveryKey(
+  client: NodeClient,
+  { key }: StoredRecoveryKey,
+  currentKey?: Secret,
+): Promise<Result<SetRecoveryKeyAnswer, AppError>> {
+  const body: SetRecoveryKeyRequest = {
+    recoveryKey: key.reveal(),
+    ...(currentKey !== undefined && { currentKey: currentKey.reveal() }),
+  };
+  const response = await client.putJson("/v1/encryption/recovery-key", body);
+  return response.ok ? ok(response.value.json as SetRecoveryKeyAnswer) : response;
+}
+
+/** Returns the node's keys that may be valid, newest first, and warns about files that cannot be used. */
+export async function readStoredRecoveryKeys(
+  context: CctlContext,
+  node: PinnedNode,
+): Promise<readonly StoredRecoveryKey[]> {
+  const { keys, problems } = await listRecoveryKeys(context, node);
+  for (const problem of problems) warnAboutError(context, problem);
+  return keys;
+}
+
+export const warnAboutError = ({ io }: CctlContext, error: AppError): void =>
+  io.err(`cctl: warning: ${escapeControlChars(formatError(error), "line-feeds")}\n`);

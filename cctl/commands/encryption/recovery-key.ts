@@ -1,0 +1,106 @@
+/** Implements `cctl recovery-key`, which replaces the recovery key of an encrypted node. */
+import type { SystemEncryptionStatus } from "../../../api/encryption.ts";
+import type { NodeAnswer } from "../../../api/wire.ts";
+import { type AppError, fail } from "../../../lib/core/app-error.ts";
+import type { ParsedArguments } from "../../../lib/core/arguments.ts";
+import { type Result, ok } from "../../../lib/core/result.ts";
+import type { Secret } from "../../../lib/core/secret.ts";
+import { generateRecoveryKey } from "../../../luks/system/recovery-key.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
+import { type NodeClient, createNodeClient } from "../../client/client.ts";
+import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
+import { printJsonOrYaml } from "../../client/print-response.ts";
+import {
+  formatRecoveryKeyNotice,
+  isLiveSystem,
+  putRecoveryKey,
+  readStoredRecoveryKeys,
+  sendFirstRecoveryKey,
+  warnAboutError,
+} from "../../client/recovery-key.ts";
+import { escapeControlChars } from "../../output/printable.ts";
+import { type StoredRecoveryKey, retireRecoveryKeys, saveRecoveryKey } from "../../store/recovery-keys.ts";
+import { keyFileFlag, readKeyFileFlag, tryRecoveryKeys } from "./key-sources.ts";
+
+export const recoveryKeyCommand: CctlCommand = {
+  words: ["recovery-key"],
+  operands: "ADDR",
+  summary: "Replace the recovery key of an encrypted node, and save the new key",
+  example: "cctl recovery-key node1",
+  flags: [keyFileFlag],
+  run: runRecoveryKeyCommand,
+};
+
+async function runRecoveryKeyCommand(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const given = await readKeyFileFlag(context, args);
+  if (!given.ok) return given;
+  // With JSON output, the client would print the refusal of each outdated key that is tried.
+  const client = await createNodeClient({ ...context, output: "text" }, args.positionals[0] ?? "");
+  if (!client.ok) return client;
+  const { label, name } = client.value;
+  const status = await client.value.get("/v1/node");
+  if (!status.ok) return status;
+  const node = status.value.json as NodeAnswer;
+  const report = (path: Result<string, AppError>, text: string): Result<number, AppError> => {
+    if (!path.ok) return path;
+    if (context.output === "text") context.io.out(text);
+    else printJsonOrYaml(context, { recoveryKeyFile: path.value });
+    return ok(cctlExitCodes.done);
+  };
+  if (isLiveSystem(node)) {
+    const held = `${name} keeps the key in memory for an installation with install.encrypt\nNext: cctl status ${name}\n`;
+    return report(await sendFirstRecoveryKey(context, client.value), held);
+  }
+  const { encryption } = node;
+  if (encryption === undefined) {
+    return fail("not-encrypted", `${label} does not report an encrypted system disk, so no key was created`, {
+      hint: "install.encrypt encrypts it during installation; for a data volume, use `cctl luks recovery`",
+    });
+  }
+  if (encryption.recoveryKey === "present") {
+    const question = `Replace the recovery key of ${label} (every copy of the current key stops working)`;
+    const agreed = await requireUserConfirmation(context, question);
+    if (!agreed.ok) return agreed;
+  }
+  return report(await replaceRecoveryKey(context, client.value, encryption, given.value), formatKeyReplaced(name));
+}
+
+export const formatKeyReplaced = (nodeName: string): string =>
+  `${escapeControlChars(nodeName)} has a new recovery key; earlier keys no longer unlock it\n`;
+
+/**
+ * Generates, saves and enrolls a new key, and returns the path of its file. Without `given`, a node that is not bound
+ * to the TPM gets its current key from the store or a prompt.
+ */
+export async function replaceRecoveryKey(
+  context: CctlContext,
+  client: NodeClient,
+  { isBoundToTpm }: SystemEncryptionStatus,
+  given: Secret | undefined,
+): Promise<Result<string, AppError>> {
+  const { pin, name: nodeName } = client;
+  const stored = await readStoredRecoveryKeys(context, pin);
+  // The new key is saved only once there is a request to send it with.
+  let saved: Result<StoredRecoveryKey, AppError> | undefined;
+  const enroll = async (currentKey?: Secret): Promise<Result<StoredRecoveryKey, AppError>> => {
+    saved ??= await saveRecoveryKey(context, pin, generateRecoveryKey(context.random));
+    if (!saved.ok) return saved;
+    const sent = await putRecoveryKey(client, saved.value, currentKey);
+    return sent.ok ? saved : sent;
+  };
+  const byTpm = isBoundToTpm ? await enroll() : undefined;
+  // The TPM may have stopped unlocking the partitions since the node booted.
+  const needsCurrentKey = byTpm === undefined || (!byTpm.ok && byTpm.error.code === "locked");
+  const enrolled = needsCurrentKey ? await tryRecoveryKeys(context, { nodeName, given, stored }, enroll) : byTpm;
+  if (!enrolled.ok) {
+    if (saved?.ok !== true || ["wrong-key", "no-key"].includes(enrolled.error.code)) return enrolled;
+    return fail(enrolled.error.code, `${nodeName} did not confirm its new recovery key`, {
+      cause: enrolled.error,
+      hint: `keep both the old key and ${saved.value.path}, because either may be valid; then run: cctl recovery-key ${nodeName}`,
+    });
+  }
+  const retired = await retireRecoveryKeys(context, stored);
+  if (!retired.ok) warnAboutError(context, retired.error);
+  context.io.err(formatRecoveryKeyNotice(nodeName, enrolled.value.path));
+  return ok(enrolled.value.path);
+}
