@@ -8,6 +8,7 @@ import { resolveDiskRef } from "../../disks/select.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import { isSameDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
+import { systemMappingName } from "../../luks/system/model.ts";
 import { type DiskInstallState, getDiskInstallState } from "../install/ownership.ts";
 import type { BootstrapPlan } from "./plan.ts";
 
@@ -32,14 +33,16 @@ export function findInstallTargets({ install }: Pick<Document, "install">, inven
 export function predictInventoryAfterInstall(
   inventory: DiskInventory,
   targets: readonly InstallTarget[],
+  { isEncrypted = false }: { readonly isEncrypted?: boolean } = {},
 ): DiskInventory {
+  const users = isEncrypted ? [{ kind: "dm" as const, name: systemMappingName("state"), isBusy: true }] : [];
   const erasedPaths = targets.flatMap(({ disk }) => [disk, ...disk.partitions].map(({ path }) => path));
   const predictDisk = (disk: Disk): Disk => {
     if (disk.isBootMedium) return { ...disk, isBootMedium: false, isSystemDisk: false, users: [] };
     if (!targets.some((target) => target.disk === disk)) return disk;
     const signatures =
       targets.length > 1 ? [{ type: "linux_raid_member", device: disk.path, where: "partitions" }] : [];
-    return { ...disk, isSystemDisk: true, partitions: [], users: [], signatures };
+    return { ...disk, isSystemDisk: true, partitions: [], users, signatures };
   };
   return {
     ...inventory,

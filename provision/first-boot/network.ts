@@ -39,18 +39,18 @@ export interface FirstBootNetworkDependencies {
 type AsyncResult = Promise<Result<void, AppError>>;
 
 /** This marker file exists from just before the link files are written until they have been verified. */
-const unverifiedMarkerPath = ({ paths }: FirstBootNetworkDependencies): string =>
-  `${paths.stateDir}/state/links-on-trial`;
+export const unverifiedLinksMarkerPath = ({ stateDir }: Pick<NodePaths, "stateDir">): string =>
+  `${stateDir}/state/links-on-trial`;
 
 /**
  * Removes link files that a power loss left unverified, because the document itself may be reachable only over the
  * network that the machine booted with.
  */
 export async function removeUnverifiedNetworkFiles(ports: FirstBootNetworkDependencies): AsyncResult {
-  const marker = await ports.host.files.stat(unverifiedMarkerPath(ports));
+  const marker = await ports.host.files.stat(unverifiedLinksMarkerPath(ports.paths));
   if (!marker.ok || marker.value === null) return marker.ok ? ok(undefined) : marker;
   const dropped = await replaceLinkFiles(ports, []);
-  return dropped.ok ? ports.host.files.remove(unverifiedMarkerPath(ports)) : dropped;
+  return dropped.ok ? ports.host.files.remove(unverifiedLinksMarkerPath(ports.paths)) : dropped;
 }
 
 /**
@@ -107,10 +107,10 @@ async function applyDocumentLinks(
       hint: "fix the document or the machine, then run 'cctl retry'",
     });
   }
-  const marked = await host.files.write(unverifiedMarkerPath(ports), "", { mode: 0o600 });
+  const marked = await host.files.write(unverifiedLinksMarkerPath(ports.paths), "", { mode: 0o600 });
   if (!marked.ok) return marked;
   const verdict = await applyLinksOrRevert(ports, files);
-  const unmarked = verdict.ok ? await host.files.remove(unverifiedMarkerPath(ports)) : verdict;
+  const unmarked = verdict.ok ? await host.files.remove(unverifiedLinksMarkerPath(ports.paths)) : verdict;
   if (!unmarked.ok) return unmarked;
   return verdict.ok ? verdict.value : verdict;
 }

@@ -33,6 +33,12 @@ export async function containsBytesAt(host: Host, path: string, offset: number, 
   return (await host.exec({ argv, stdin: bytes })).exitCode === 0;
 }
 
+/** Returns blkid's `KEY=value` lines for what a device contains, and none if it is blank. */
+export async function probeSignature(host: Host, path: string): Promise<readonly string[]> {
+  const probe = await host.exec({ argv: ["blkid", "-p", "-o", "export", path], timeoutMs: ONE_MINUTE_MS });
+  return probe.stdout.split("\n");
+}
+
 /** Mounts a filesystem read-only to check whether a step is done. If it cannot be mounted, the step is not done. */
 export async function checkInstallStepByMounting(
   host: Host,

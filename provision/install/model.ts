@@ -7,6 +7,7 @@ import type { DiskLayout } from "../../boot/layout.ts";
 import type { DiskIdentity } from "../../lib/core/disk.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type { DiskWipeStep, StepTargetDevice } from "../../disks/model.ts";
+import type { SystemVolumeDevices } from "../../luks/system/model.ts";
 import type { ImageBundle } from "../images/model.ts";
 
 /** The location and properties of the OS image that the live system installs. */
@@ -63,6 +64,17 @@ export interface InstallBootloaderStep extends StepBase {
   readonly installation: string;
 }
 
+/** The recovery key is not part of this step, because steps are stored. */
+export interface InstallerEncryptStep extends StepBase {
+  readonly kind: "install:encrypt";
+  readonly devices: SystemVolumeDevices;
+}
+
+export interface InstallerCloseVolumesStep extends StepBase {
+  readonly kind: "install:close";
+  readonly devices: SystemVolumeDevices;
+}
+
 export interface SystemFilesystem {
   readonly path: string;
   readonly uuid: string;
@@ -83,6 +95,8 @@ export interface InstallerCopyImagesStep extends StepBase {
 export interface InstallerWriteDocumentStep extends StepBase {
   readonly kind: "install:document";
   readonly statePath: string;
+  /** On an encrypted system, the device whose LUKS header gets the unlock record. */
+  readonly stateHeaderPath?: string;
   readonly installation: string;
   /** The hash of the document to copy, used to check whether the disk already has it. */
   readonly documentSha256: string;
@@ -100,7 +114,9 @@ export type InstallStep =
   | InstallerCreateArraysStep
   | InstallerWriteSlotStep
   | InstallBootloaderStep
+  | InstallerEncryptStep
   | InstallerFilesystemsStep
   | InstallerCopyImagesStep
   | InstallerWriteDocumentStep
+  | InstallerCloseVolumesStep
   | MakeBootableStep;

@@ -7,7 +7,8 @@
  * the document's consent.
  *
  * With `install.mirror`, two disks get the same layout, and each pair of partitions that the firmware does not read
- * directly becomes a RAID 1 array. All later steps write to the arrays.
+ * directly becomes a RAID 1 array. All later steps write to the arrays. With `install.encrypt`, the state and data
+ * filesystems are inside LUKS volumes on those partitions or arrays.
  */
 import type { DeviceRef, Document } from "../../config/document.ts";
 import type { KernelSettings } from "../../config/kernel-args.ts";
@@ -42,6 +43,9 @@ import {
 } from "../../boot/uuids.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import { err, ok } from "../../lib/core/result.ts";
+import { lintSystemTpmBinding } from "../../luks/lint.ts";
+import type { TpmFacts } from "../../luks/model.ts";
+import { type SystemVolumeDevices, systemMappingPath } from "../../luks/system/model.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
 import { listImageBundlesToImport } from "../images/model.ts";
 import { hasPartialGpt } from "./marker.ts";
@@ -78,7 +82,11 @@ export interface InstallInput {
   readonly marks?: ReadonlyMap<string, string>;
   /** The firmware that booted this machine, if known. */
   readonly firmware?: FirmwareType;
+  /** Only `install.encrypt` needs this. Without it, the machine counts as having no TPM. */
+  readonly tpm?: TpmFacts;
 }
+
+const NO_TPM: TpmFacts = { isEfi: false, isSecureBoot: false, isAcknowledged: false };
 
 export type FirmwareType = "bios" | "uefi";
 
@@ -118,6 +126,7 @@ export function planInstall(input: InstallInput): InstallPlan {
     ...lintKernelArgsLength(input),
     ...lintDroppedKernelArgs(input),
     ...lintFirmware(targets, input.firmware),
+    ...(install.encrypt === undefined ? [] : lintSystemTpmBinding(input.tpm ?? NO_TPM)),
     ...lintSystemDiskNotUsedForData(input.document, listTargets(targets), input.inventory),
   ];
   const installation = stripUuidDashes(
@@ -272,6 +281,11 @@ function installSteps(
   const pathOf = (role: MirroredPartitionRole): string =>
     isMirror ? arrayDevicePath(deriveSystemArrayUuid(installation, role)) : `/dev/disk/by-partuuid/${uuidOf(role)}`;
   const slotEnv = encodeSlotEnv({ version, args, rootHash: image.rootHash, hashOffsetBytes: image.hashOffsetBytes });
+  const isEncrypted = input.document.install?.encrypt !== undefined;
+  const devices = { state: pathOf("state"), data: pathOf("data") };
+  const { state, data } = isEncrypted
+    ? { state: systemMappingPath("state"), data: systemMappingPath("data") }
+    : devices;
   return [
     ...layouts.map((target, index): InstallerPartitionStep => ({
       kind: "install:partition",
@@ -294,24 +308,27 @@ function installSteps(
       slotEnv: new TextDecoder().decode(slotEnv),
     },
     ...layouts.map((target, index) => loaderStep(target, index, isMirror, installation)),
+    ...(isEncrypted ? [encryptStep(devices)] : []),
     {
       kind: "install:state",
       id: "install:state",
       title: "create the filesystems for state and data",
       filesystems: [
-        { path: pathOf("state"), uuid: uuidOf("state"), label: "corium-state" },
-        { path: pathOf("data"), uuid: uuidOf("data"), label: "corium-data" },
+        { path: state, uuid: uuidOf("state"), label: "corium-state" },
+        { path: data, uuid: uuidOf("data"), label: "corium-data" },
       ],
     },
-    ...imagesSteps(input, pathOf("data")),
+    ...imagesSteps(input, data),
     {
       kind: "install:document",
       id: "install:document",
       title: "copy the document, claim and node identity to the disk",
-      statePath: pathOf("state"),
+      statePath: state,
+      ...(isEncrypted && { stateHeaderPath: devices.state }),
       installation,
       documentSha256: input.documentSha256,
     },
+    ...(isEncrypted ? [closeStep(devices)] : []),
     {
       kind: "install:boot",
       id: "install:boot",
@@ -324,6 +341,20 @@ function installSteps(
     },
   ];
 }
+
+const encryptStep = (devices: SystemVolumeDevices): InstallStep => ({
+  kind: "install:encrypt",
+  id: "install:encrypt",
+  title: "encrypt the state and data partitions",
+  devices,
+});
+
+const closeStep = (devices: SystemVolumeDevices): InstallStep => ({
+  kind: "install:close",
+  id: "install:close",
+  title: "close the encrypted partitions",
+  devices,
+});
 
 function imagesSteps({ document }: InstallInput, dataPath: string): readonly InstallStep[] {
   const bundles = listImageBundlesToImport(document).flatMap(({ name, sha256, seed }) =>

@@ -10,8 +10,10 @@ import type { DiskWipeStep } from "../../disks/model.ts";
 import type { InstallerWriteDocumentStep, InstallStep } from "./model.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
+import type { NewRecoveryKey } from "../../luks/system/volumes.ts";
 import { createCopyImageBundlesExecutor } from "./copy-images.ts";
 import { systemArraysExecutor } from "./create-arrays.ts";
+import { closeVolumesExecutor, createEncryptVolumesExecutor } from "./encrypt-volumes.ts";
 import { createBootloaderInstallExecutor } from "./write-loader.ts";
 import { writeSlotExecutor } from "./write-slot.ts";
 import { systemFilesystemsExecutor } from "./create-filesystems.ts";
@@ -32,12 +34,14 @@ export function createInstallExecutors(
   stateCopier: InstallStateCopier,
   bootFiles = bootloaderFilesDirectory,
   boot?: BootFacts,
+  recoveryKey?: NewRecoveryKey,
 ): StepExecutorsByKind<NonWipeStep> {
   return {
     "install:partition": writePartitionTableExecutor,
     "install:arrays": systemArraysExecutor,
     "install:slot": writeSlotExecutor,
     "install:loader": createBootloaderInstallExecutor(bootFiles),
+    "install:encrypt": createEncryptVolumesExecutor(recoveryKey),
     "install:state": systemFilesystemsExecutor,
     "install:images": createCopyImageBundlesExecutor(boot),
     "install:document": {
@@ -50,6 +54,7 @@ export function createInstallExecutors(
       run: async (step, { host }) =>
         withTemporaryMount(host, step.statePath, "ext4", "rw", (root) => stateCopier.copy(root, step)),
     },
+    "install:close": closeVolumesExecutor,
     "install:boot": makeBootableExecutor,
   };
 }

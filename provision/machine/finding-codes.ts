@@ -176,9 +176,17 @@ export const PLANNING_FINDING_CODES = {
     meaning: "this image does not include a feature that the document uses",
     hint: "remove that section from the document, or install a release that includes the feature",
   },
+  "no-recovery-key": {
+    meaning: "install.encrypt is set, but nobody would receive the recovery key",
+    hint: "run `cctl recovery-key NODE`, install at the console, or set backup.recipients",
+  },
+  "not-encrypted": {
+    meaning: "install.encrypt is set, but the node was installed without encryption",
+    hint: "boot the live system to reinstall with encryption, or remove install.encrypt",
+  },
   "no-tpm2": {
-    meaning: "a volume is set to unlock with a TPM 2.0, but this machine has none",
-    hint: "enable the TPM in the firmware setup, or use unlock: passphrase",
+    meaning: "a volume or the system is set to unlock with a TPM 2.0, but this machine has none",
+    hint: "enable the TPM in the firmware setup; otherwise use unlock: passphrase for a volume, or remove install.encrypt",
   },
   "pcr7-unmeasured": {
     meaning:

@@ -7,6 +7,7 @@ import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
 import { getSystemArrayName, MIRRORED_PARTITION_ROLES } from "../../boot/uuids.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
+import { systemMappingName } from "../../luks/system/model.ts";
 
 /**
  * A different system disk only causes a warning, because the live system chooses the disks and it is too late to change
@@ -16,7 +17,10 @@ export function lintAgainstInstalledSystem(
   { install, raid }: Pick<Document, "install" | "raid">,
   inventory: DiskInventory,
 ): readonly Finding[] {
-  const onDisks = install === undefined ? [] : [...lintDisk(install, inventory), ...lintMirror(install, inventory)];
+  const onDisks =
+    install === undefined
+      ? []
+      : [...lintDisk(install, inventory), ...lintMirror(install, inventory), ...lintEncryption(install, inventory)];
   return [...onDisks, ...lintReservedArrayNames(raid, inventory)];
 }
 
@@ -64,6 +68,22 @@ function lintMirror({ mirror }: Install, inventory: DiskInventory): readonly Fin
       path: "install.mirror",
       message: `install.mirror is ${formatDeviceRef(mirror)}, but this node is installed only on ${running.map(describeDisk).join(", ")}`,
       hint: "a mirror cannot be added after installation; boot the live system to reinstall onto both disks, or remove install.mirror",
+    },
+  ];
+}
+
+/** This is an error, because a document that says `encrypt` would make its readers believe that the node is encrypted. */
+function lintEncryption({ encrypt }: Install, inventory: DiskInventory): readonly Finding[] {
+  const running = systemDisks(inventory);
+  const isEncrypted = running.some(({ users }) => users.some(({ name }) => name === systemMappingName("state")));
+  if (encrypt === undefined || isEncrypted || running.length === 0) return [];
+  return [
+    {
+      severity: "error",
+      code: "not-encrypted",
+      path: "install.encrypt",
+      message: `install.encrypt is ${encrypt}, but this node was installed without encryption`,
+      hint: "encryption cannot be added after installation; boot the live system to reinstall, or remove install.encrypt",
     },
   ];
 }

@@ -9,6 +9,7 @@ import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind } from "../../lib/core/step.ts";
+import type { NewRecoveryKey } from "../../luks/system/volumes.ts";
 import type { InstallStateCopier } from "../../provision/install/run-steps.ts";
 import type { InstallStep } from "../../provision/install/model.ts";
 import type { ProvisionStep } from "../../provision/first-boot/plan.ts";
@@ -36,6 +37,9 @@ export interface BootstrapServices {
    */
   readonly readDiskUse?: () => Promise<Result<DisksInUseInventory, AppError>>;
   readonly executors: (ports: NodeStepDependencies) => StepExecutorsByKind<Exclude<ProvisionStep, RestoreStep>>;
-  readonly installExecutors: (carryOver: InstallStateCopier) => StepExecutorsByKind<InstallStep>;
+  readonly installExecutors: (
+    carryOver: InstallStateCopier,
+    recoveryKey?: NewRecoveryKey,
+  ) => StepExecutorsByKind<InstallStep>;
   readonly signal?: AbortSignal;
 }

@@ -74,8 +74,8 @@ export const bootstrapCommand: CliCommandHandler = async (argv, io) => {
       ...wireguardExecutors,
       ...k0sStepExecutors,
     }),
-    installExecutors: (handover) => ({
-      ...createInstallExecutors(handover, bootloaderFilesDirectory, boot),
+    installExecutors: (handover, recoveryKey) => ({
+      ...createInstallExecutors(handover, bootloaderFilesDirectory, boot, recoveryKey),
       ...diskStepExecutors,
     }),
     signal: io.signal,

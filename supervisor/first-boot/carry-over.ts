@@ -27,6 +27,8 @@ export interface InstallStateCopyOptions {
   readonly documentText: string;
   /** The ID of the install operation, which is marked as succeeded in the copied database. */
   readonly operation: string;
+  /** Writes the unlock record of an encrypted system to `headerPath`, for the state that was copied to `root`. */
+  readonly writeUnlockRecord?: (root: string, headerPath: string) => Promise<Result<void, AppError>>;
 }
 
 export function createLiveStateCopier({
@@ -35,6 +37,7 @@ export function createLiveStateCopier({
   snapshotTo,
   documentText,
   operation,
+  writeUnlockRecord,
 }: InstallStateCopyOptions): InstallStateCopier {
   const { files } = host;
 
@@ -126,6 +129,10 @@ export function createLiveStateCopier({
       if (!document.ok) return document;
       const database = await copyDatabase(root, step.installation);
       if (!database.ok) return database;
+      if (step.stateHeaderPath !== undefined) {
+        const recorded = await writeUnlockRecord?.(root, step.stateHeaderPath);
+        if (recorded?.ok === false) return recorded;
+      }
       const synced = await host.exec({ argv: ["sync", "-f", root], timeoutMs: 600_000 });
       if (synced.exitCode !== 0) return fail("carry-over", `sync failed: ${synced.stderr.trim()}`);
       return files.write(`${root}/installation`, `${step.installation}\n`, { mode: 0o644 });

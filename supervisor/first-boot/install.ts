@@ -13,13 +13,20 @@ import type { ValidatedBootstrapDocument } from "./load-document.ts";
 import { isUefiBoot, registerUefiBootEntries } from "../../boot/uefi/register.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
 import { readConfigCaFromCmdline } from "../../config/find-document.ts";
-import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
-import { SITE_CA_PATH } from "../../lib/core/paths.ts";
-import { ok } from "../../lib/core/result.ts";
+import { errorFinding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
+import { SITE_CA_PATH, nodePaths } from "../../lib/core/paths.ts";
+import { err, ok } from "../../lib/core/result.ts";
 import { describeDroppedKernelArgs, selectPersistentKernelArguments } from "../../boot/slot-args.ts";
 import { type FirmwareType, planInstall } from "../../provision/install/plan.ts";
 import { verifySeedImageBundles } from "../../provision/install/copy-images.ts";
 import { readInstallMarkers, unmountInstallLeftovers } from "../../provision/install/interrupted-install.ts";
+import { closeLeftoverSystemVolumes } from "../../provision/install/encrypt-volumes.ts";
+import { renderNetworkdFiles } from "../../provision/network/render.ts";
+import { writeUnlockRecord } from "../../luks/system/header.ts";
+import type { NewRecoveryKey } from "../../luks/system/volumes.ts";
+import { readTpmFacts } from "../../luks/volumes.ts";
+import { buildUnlockRecord } from "../encryption/record.ts";
+import { chooseInstallRecoveryKey } from "../encryption/recovery-key.ts";
 import type { BootMediaRelease } from "../../provision/renew/model.ts";
 import { createK0sVersionReader } from "../node/machine.ts";
 import { createLiveStateCopier } from "./carry-over.ts";
@@ -93,6 +100,8 @@ async function install(
   const { host, state, reporter, paths } = services;
   reporter.emit({ state: "running", message: "inspecting the machine" });
   await unmountInstallLeftovers(host);
+  const closed = await closeLeftoverSystemVolumes(host);
+  if (!closed.ok) return closed;
   const kept = await persistSiteCa(services);
   if (!kept.ok) return kept;
   const planned = await inspectAndPlanInstall(services, obtained);
@@ -100,6 +109,8 @@ async function install(
   const plan = planned.value;
   for (const finding of plan.findings) if (finding.severity === "warning") reporter.warn(formatFinding(finding));
   if (hasErrors(plan.findings)) return { ok: false, error: planFindingsToError(plan.findings) };
+  const recoveryKey = await findRecoveryKey(services, obtained.document);
+  if (!recoveryKey.ok) return recoveryKey;
   const images = plan.steps.find((step) => step.kind === "install:images");
   if (images !== undefined) {
     reporter.emit({ state: "running", message: "checking the image bundles" });
@@ -114,11 +125,12 @@ async function install(
     snapshotTo: (path) => state.snapshotTo(path),
     documentText: obtained.found.text,
     operation: run.id,
+    writeUnlockRecord: (root, headerPath) => writeFirstUnlockRecord(services, obtained.document, root, headerPath),
   });
   const executed = await runBootstrapSteps(services, {
     run,
     steps: plan.steps,
-    executors: services.installExecutors(carryOver),
+    executors: services.installExecutors(carryOver, recoveryKey.value),
     secrets: new Map(),
     isSuperseded: (intent) => isStepIntentSuperseded(intent, storedAtMs),
     onStep: (step, stepState) => {
@@ -130,6 +142,34 @@ async function install(
     },
   });
   return executed.ok ? planned : executed;
+}
+
+/** The planner does not check for the key, because cctl sends it only after a dry run. */
+async function findRecoveryKey(
+  services: BootstrapServices,
+  document: Document,
+): Promise<Result<NewRecoveryKey | undefined, AppError>> {
+  if (document.install?.encrypt === undefined) return ok(undefined);
+  const key = await chooseInstallRecoveryKey(services, document);
+  if (key.ok || key.error.code !== "no-recovery-key") return key;
+  const { message, hint = "" } = key.error;
+  return err(planFindingsToError([errorFinding("no-recovery-key", "install.encrypt", message, hint)]));
+}
+
+/** A live system does not apply the document's links, so the record gets the files that the first boot will write. */
+async function writeFirstUnlockRecord(
+  { host, state }: BootstrapServices,
+  document: Document,
+  stateRoot: string,
+  headerPath: string,
+): Promise<Result<void, AppError>> {
+  const record = await buildUnlockRecord(host, {
+    paths: nodePaths(stateRoot),
+    document,
+    operatorCA: state.claim.get()?.operatorCA,
+    linkFiles: renderNetworkdFiles(document),
+  });
+  return record.ok ? writeUnlockRecord(host, headerPath, record.value) : record;
 }
 
 /**
@@ -167,6 +207,7 @@ export async function inspectAndPlanInstall(
     mayGiveUp: createWipeConsentPredicate(state),
     marks: await readInstallMarkers(host, inventory.value),
     firmware: await detectFirmwareType(host),
+    ...(document.install?.encrypt !== undefined && { tpm: await readTpmFacts(host) }),
   });
   return ok(plan);
 }

@@ -13,6 +13,7 @@ import { ok } from "../../lib/core/result.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
 import { getRequiredWipeConsent, listInstallOffers } from "../../provision/install/offer.ts";
 import { describeDroppedKernelArgs, selectPersistentKernelArguments } from "../../boot/slot-args.ts";
+import { readTpmFacts } from "../../luks/volumes.ts";
 import { planInstall } from "../../provision/install/plan.ts";
 import { readInstallMarkers } from "../../provision/install/interrupted-install.ts";
 import { detectFirmwareType, readLiveImage } from "./install.ts";
@@ -48,6 +49,7 @@ export function createInstallPreflight(
       intents: state.journal.intents(),
       marks: await readInstallMarkers(host, inventory.value),
       firmware: await detectFirmwareType(host),
+      tpm: await readTpmFacts(host),
     });
   };
   return {

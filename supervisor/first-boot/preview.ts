@@ -82,7 +82,8 @@ async function previewInstall(
   );
   if (!install.ok) return install;
   const targets = findInstallTargets(document, inventory.value);
-  const readInventory = async () => ok(predictInventoryAfterInstall(inventory.value, targets));
+  const isEncrypted = document.install?.encrypt !== undefined;
+  const readInventory = async () => ok(predictInventoryAfterInstall(inventory.value, targets, { isEncrypted }));
   const bootstrap = await previewBootstrap({ ...services, readInventory }, document, secrets);
   if (!bootstrap.ok) return bootstrap;
   const { findings } = install.value;
