@@ -84,6 +84,7 @@ export interface ResponsesByOperation {
   listStoppedArrays: { 200: requestContext.StoppedArraysAnswer };
   startArray: { 200: requestContext.ArrayStartAnswer };
   createRecoveryKey: { 200: requestContext.RecoveryAnswer };
+  setRecoveryKey: { 200: requestContext.SetRecoveryKeyAnswer };
   unlockVolume: { 200: requestContext.UnlockAnswer };
 
   getUpgrade: { 200: UpgradeAnswer };

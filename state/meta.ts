@@ -24,6 +24,8 @@ export type StateMetadataKey =
   | "join-token"
   /** The boot in which the node last warned that volumes have no recovery key. */
   | "reminded-of-recovery"
+  /** The boot in which the node last warned about the encryption of its system partitions. */
+  | "reminded-of-encryption"
   /** The boot in which the node last warned about other installed systems in the machine. */
   | "said-other-systems"
   /** The operation and renderer version of the last automatic re-render (apply/rerender). */

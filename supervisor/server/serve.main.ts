@@ -212,6 +212,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
   setTimeout(loadX509, 0);
   if (stateProblem === undefined) {
     warnAboutMissingRecoveryKeys(host, state, volumes).catch((thrown: unknown) => emit(String(thrown)));
+    services.encryption?.warnAboutProblems().catch((thrown: unknown) => emit(String(thrown)));
   }
   // Callers that passed port 0 read the port from this line.
   emit(`listening on port ${remote.port}, fingerprint ${identity.value.fingerprint}`);

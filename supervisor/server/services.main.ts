@@ -21,6 +21,7 @@ import { ok } from "../../lib/core/result.ts";
 import { version } from "../../lib/core/version.ts";
 import { createBootstrapControl } from "../node/bootstrap-control.ts";
 import { createStatusCollectors } from "../status/collectors.ts";
+import { createSystemEncryptionService } from "../encryption/service.ts";
 import { createInstallPreflight } from "../first-boot/installer.ts";
 import { createFirstBootPlanner } from "../first-boot/preview.ts";
 import { createDiskIdentityReader } from "../node/disk-identities.ts";
@@ -62,6 +63,8 @@ export function createDaemonServices(start: DaemonStart) {
   const bootstrap = createBootstrapControl(host, paths);
   const inventoryOf = () => readDiskInventory(host, boot ?? { mode: "disk" });
   const volumes = createEncryptedVolumeService(host, state);
+  const encrypted = isNode ? boot?.encryption : undefined;
+  const encryption = encrypted && createSystemEncryptionService(gate, encrypted);
   const identities = createDiskIdentityReader(host);
   const watches = createDaemonWatches({
     ...gate,
@@ -69,6 +72,7 @@ export function createDaemonServices(start: DaemonStart) {
     inventory: inventoryOf,
     identities,
     ...(boot?.isMirrored === true ? { mirrored: boot.installation ?? "" } : {}),
+    encryptedDevices: encrypted?.devices,
     config: {
       watchPaths: (watched, wake) =>
         watchPaths(watched, () => {
@@ -83,6 +87,7 @@ export function createDaemonServices(start: DaemonStart) {
   const upgrades = isNode && boot?.mode === "disk" ? createUpgradeService({ ...gate, boot, backups }) : undefined;
   const status = createNodeStatusService({
     upgrades,
+    encryption,
     host,
     paths,
     state,
@@ -123,6 +128,11 @@ export function createDaemonServices(start: DaemonStart) {
     },
     status: {
       ...status,
+      invalidate() {
+        status.invalidate();
+        // A request may have changed the operator CA without starting an operation.
+        watches.unlockRecord?.wake();
+      },
       async disks() {
         const inventory = await inventoryOf();
         if (!inventory.ok) return inventory;
@@ -147,6 +157,7 @@ export function createDaemonServices(start: DaemonStart) {
     caChallenge: createCaChallengeService(host),
     connections,
     volumes,
+    encryption,
     disks: watches.arrays.disks,
     ...(isKeptEtc ? { diskAdditions: watches.arrays.additions } : {}),
     arrayStarts: watches.arrays.starts,

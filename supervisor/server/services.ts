@@ -12,6 +12,7 @@ import type { Secret } from "../../lib/core/secret.ts";
 import type { RecordedLuksVolume } from "../../luks/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { BackupDependencies } from "../backup/model.ts";
+import type { SystemEncryptionService } from "../encryption/service.ts";
 import type { InstallPreflight } from "../first-boot/installer.ts";
 import type { FirstBootPlanner } from "../first-boot/preview.ts";
 import type { RaidArrayService } from "../watches/array-service.ts";
@@ -55,6 +56,8 @@ export interface ApiServices {
   readonly caChallenge: CaChallengeNonceIssuer;
   readonly connections: Pick<ConnectionRegistry, "certified">;
   readonly volumes: LuksVolumeService;
+  /** Present only on a node that was installed with `install.encrypt`. */
+  readonly encryption?: SystemEncryptionService | undefined;
   /** Replaces a disk of an array. */
   readonly disks: RaidArrayService["disks"];
   /** Present only on a node. Elsewhere the disks belong to the host. */

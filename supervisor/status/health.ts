@@ -2,6 +2,7 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import { describeFirewallDrift } from "../../apply/drift.ts";
 import { formatArrayStartHint } from "../../raid/start.ts";
+import { describeEncryptionProblems } from "../encryption/problems.ts";
 import {
   formatMovedDiskBlockReason,
   type DiskMoveBetweenMachines,
@@ -25,6 +26,7 @@ export interface NodeHealthInputs {
   readonly arrays: NodeAnswer["storage"]["arrays"];
   readonly mounts: NodeAnswer["storage"]["mounts"];
   readonly volumes: NonNullable<NodeAnswer["storage"]["volumes"]>;
+  readonly encryption?: NodeAnswer["encryption"];
   readonly overlay: NodeAnswer["overlay"];
   readonly firewall?: NodeAnswer["firewall"];
   readonly ha: NodeAnswer["ha"];
@@ -109,6 +111,10 @@ export function evaluateNodeHealthChecks(inputs: NodeHealthInputs): readonly Che
     const advice = array.awaitsStart === undefined ? "" : `; ${formatArrayStartHint(array.name, array.awaitsStart)}`;
     const message = `${array.state}, ${formatRaidMemberCount(array)}${advice}`;
     checks.push({ name: `array ${array.name}`, ok: isFine, ...(isFine ? {} : { message }) });
+  }
+  if (inputs.encryption !== undefined) {
+    const message = describeEncryptionProblems(inputs.encryption).join("; ");
+    checks.push({ name: "encryption", ok: message === "", ...(message !== "" && { message }) });
   }
   if (!isServing) return checks;
   if (inputs.gone.length > 0) {

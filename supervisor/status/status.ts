@@ -20,6 +20,7 @@ import { createPendingDocumentReader } from "./pending-document.ts";
 import { readClusterSettingsDigest } from "./cluster-digest.ts";
 import { type ObservedNodeFacts, type ConfigStatus, createConfigStatusReader } from "./config-status.ts";
 import { createBackupStatusReader } from "../backup/status.ts";
+import type { SystemEncryptionService } from "../encryption/service.ts";
 import { findFailingDisks } from "../disk-health/report.ts";
 import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
 import { detectClockSetBack, describeFailedChecks, evaluateNodeHealthChecks, overallHealthVerdict } from "./health.ts";
@@ -71,6 +72,7 @@ export interface NodeStatusDependencies {
   readonly bootstrap: BootstrapControl;
   readonly collectors: StatusCollectors;
   readonly upgrades?: Pick<UpgradeService, "status"> | undefined;
+  readonly encryption?: Pick<SystemEncryptionService, "status"> | undefined;
   /** Returns the loss of cluster membership that the membership watch has detected, if any. */
   readonly lost?: () => ClusterMembershipLoss;
   /** Returns the state of the cluster's add-ons from the add-on watch. */
@@ -152,6 +154,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const pendingUsage = awaitStatusPart(readUsage(), undefined);
     const pendingDiskHealth = awaitStatusPart(collectors.care(), null);
     const pendingFirewall = awaitStatusPart(collectors.firewall(document), null);
+    const pendingEncryption = input.encryption && awaitStatusPart(input.encryption.status(), null);
     const pendingBackup = awaitStatusPart(readBackups(document), null);
     const [
       digest,
@@ -188,6 +191,9 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     if (backup === null) unread.push("backup");
     if ((await pendingFirewall) === null) unread.push("firewall");
     const firewall = (await pendingFirewall) ?? undefined;
+    const encryptionResult = await pendingEncryption;
+    const encryption = encryptionResult?.ok === true ? encryptionResult.value : undefined;
+    if (input.encryption !== undefined && encryption === undefined) unread.push("encryption");
     const config = await configStatus({
       hostname: machine.hostname,
       arrays,
@@ -212,6 +218,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       arrays,
       mounts,
       volumes,
+      encryption,
       overlay,
       firewall,
       ha,
@@ -257,6 +264,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
         ...(claim?.by === "insecure" ? { unauthenticated: true } : {}),
       },
       storage: { arrays, mounts, ...(volumes.length === 0 ? {} : { volumes }), ...(care && { care }) },
+      ...(encryption && { encryption }),
       overlay,
       ...(firewall && { firewall }),
       ...(ha === undefined ? {} : { ha }),

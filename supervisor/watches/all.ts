@@ -2,6 +2,8 @@
 import { canHaveMultipleControllers } from "../../apply/cluster-content.ts";
 import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
+import type { SystemVolumeDevices } from "../../luks/system/model.ts";
+import { createUnlockRecordWatcher } from "../encryption/record-watch.ts";
 import { readCertificateExpiries } from "../node/certificates.ts";
 import { findKubeletIdentity } from "../node/first-start.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
@@ -37,6 +39,8 @@ type DaemonDependencies = CniHandoverWatchDependencies &
   DiskAddDependencies &
   DiskReplaceDependencies & {
     readonly paths: NodePaths;
+    /** Present only on a node that was installed with `install.encrypt`. */
+    readonly encryptedDevices?: SystemVolumeDevices | undefined;
     readonly config: Pick<ConfigWatchDependencies, "read" | "watchPaths" | "keptConfig">;
   };
 
@@ -44,7 +48,7 @@ type DaemonDependencies = CniHandoverWatchDependencies &
 const CONFIG_POLL_MS = 300_000;
 
 export function createDaemonWatches(daemon: DaemonDependencies) {
-  const { host, state, paths, emit, mirrored } = daemon;
+  const { host, state, paths, emit, mirrored, encryptedDevices: devices } = daemon;
   const ports = (file: string) => ({ host, state, emit, memoryPath: `${paths.runDir}/${file}` });
   const readKnown = createCurrentDocumentReader(state);
   const document = () => readKnown()?.document;
@@ -69,6 +73,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     pollMs: CONFIG_POLL_MS,
   });
   const arrays = createRaidArrayService({ ...daemon, ...ports("arrays.json") });
+  const unlockRecord = devices && createUnlockRecordWatcher({ host, state, paths, emit, devices });
   const balancerReach = createBalancerReachabilityWatcher({ ...ports("balancer-reach.json"), node });
   const ownMachineWatches = {
     overlays: createOverlayWatcher({ ...ports("overlays.json"), overlays: () => document()?.wireguard ?? [] }),
@@ -112,12 +117,13 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
   return {
     ...ownMachineWatches,
     arrays,
+    unlockRecord,
     healthProblems: () =>
       Object.values(ownMachineWatches).flatMap((each) => ("healthProblems" in each ? each.healthProblems() : [])),
     /** Wakes the watches that an operation may have affected. Call it when an operation ends. */
     wake: (): void =>
-      [config, ownMachineWatches.addons, ownMachineWatches.etcd, ownMachineWatches.restore].forEach((each) =>
-        each.wake(),
+      [config, ownMachineWatches.addons, ownMachineWatches.etcd, ownMachineWatches.restore, unlockRecord].forEach(
+        (each) => each?.wake(),
       ),
     /** Runs the watches that apply to this machine until the signal aborts. */
     async watch(
@@ -129,7 +135,9 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       // On a machine that is not a Corium node, arrays and overlays belong to someone else. A clone must not run the
       // cluster watches, because it would act under the original's identity.
       const onNode = where.isNode ? [arrays, ...(where.isOwnBoard ? Object.values(ownMachineWatches) : [])] : [];
-      await Promise.all([...onNode, config, createDatabasePruneWatcher(daemon)].map((each) => each.watch(signal)));
+      await Promise.all(
+        [...onNode, config, unlockRecord, createDatabasePruneWatcher(daemon)].map(async (each) => each?.watch(signal)),
+      );
     },
   };
 }

@@ -10,6 +10,7 @@ import { CA_ROTATION_ROUTES } from "./ca.ts";
 import { CONFIG_ROUTES } from "./config.ts";
 import { CORDON_ROUTES } from "./cordon.ts";
 import { DISK_ROUTES } from "./disks.ts";
+import { SYSTEM_ENCRYPTION_ROUTES } from "./encryption.ts";
 import { EVENT_ROUTES } from "./events.ts";
 import { UNFENCE_CONTROLLER_ROUTES } from "./fencing.ts";
 import { FIREWALL_ROUTES } from "./firewall.ts";
@@ -75,6 +76,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...INSTALL_ROUTES,
   ...MEDIA_ROUTES,
   ...ENCRYPTED_VOLUME_ROUTES,
+  ...SYSTEM_ENCRYPTION_ROUTES,
   ...DISK_ROUTES,
   ...ARRAY_START_ROUTES,
   ...METRICS_ROUTES,

@@ -14,6 +14,7 @@ import { describeFirstBootConsequence, explainMissingInstall, previewFirstBoot }
 import { matchesIfNoneMatch, parseEntityTags } from "../etag.ts";
 import { jsonResponse, problem, ErrorResponse, refusalToResponse, formatErrorForResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut } from "../address-filter.ts";
+import { refuseIfRecoveryKeyMissing } from "../require-recovery-key.ts";
 import type { RouteResult } from "../reply.ts";
 import type { RouteContext } from "../route.ts";
 import {
@@ -84,6 +85,8 @@ export async function handleApplyConfig(
   const { secrets = {} } = body;
   const refusedSecrets = refuseInvalidSecrets(secrets);
   if (refusedSecrets !== undefined) return refusedSecrets;
+  const noRecoveryKey = isDryRun ? undefined : await refuseIfRecoveryKeyMissing(services);
+  if (noRecoveryKey !== undefined) return noRecoveryKey;
   if (!isDryRun && Object.keys(secrets).length > 0) context.note(`secrets: ${Object.keys(secrets).join(", ")}`);
   if (isOnlySecrets(body)) {
     const result = await runApiChangeExclusively(services, () =>

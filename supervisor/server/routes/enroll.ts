@@ -25,6 +25,7 @@ import type { RequestContext } from "../http-server.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut, refuseIfFirewallBlocksCaller } from "../address-filter.ts";
+import { refuseIfRecoveryKeyMissing } from "../require-recovery-key.ts";
 import { refuseInvalidSecrets, requestSecretsSchema } from "../secrets.ts";
 import type { RouteResult } from "../reply.ts";
 import { MAX_DOCUMENT_BODY_BYTES } from "../route.ts";
@@ -188,6 +189,11 @@ async function claimNode(
   }
   const refusedSecrets = refuseInvalidSecrets(body.secrets);
   if (refusedSecrets !== undefined) return refusedSecrets;
+  if (body.document !== undefined || Object.keys(body.secrets ?? {}).length > 0) {
+    const hint = "claim it without them, run `cctl recovery-key NODE`, then send them with `cctl apply`";
+    const noRecoveryKey = await refuseIfRecoveryKeyMissing(services, hint);
+    if (noRecoveryKey !== undefined) return noRecoveryKey;
+  }
   const ownDocumentRefusal = isReclaimed ? undefined : await checkOwnDocument(services, body, requestContext);
   if (ownDocumentRefusal !== undefined) return ownDocumentRefusal;
   const sentDocument = checkSentDocument(services, body, authority.value);

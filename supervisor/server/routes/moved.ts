@@ -22,7 +22,8 @@ export const RECORD_MACHINE_MOVE_ROUTES: readonly Route[] = [
  * Matches the changes that affect neither the cluster nor the overlay. While the disk runs in a different machine, any
  * other changing route is refused, including new ones.
  */
-const LOCAL_CHANGES = /^\/v1\/(lifecycle\/(moved|reset|reboot|shutdown)$|time$|ca\/revoke$|luks\/|disks\/|arrays\/)/;
+const LOCAL_CHANGES =
+  /^\/v1\/(lifecycle\/(moved|reset|reboot|shutdown)$|time$|ca\/revoke$|luks\/|encryption\/|disks\/|arrays\/)/;
 
 /** Returns true if a route may be used while the node is held back because its disk last ran in a different machine. */
 export const isRouteAllowedAfterDiskMove = ({ method, path }: Pick<Route, "method" | "path">): boolean =>

@@ -19,6 +19,7 @@ import { bodyErrorResponse } from "../body.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { jsonResponse, problem, type ErrorResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut } from "../address-filter.ts";
+import { refuseIfRecoveryKeyMissing } from "../require-recovery-key.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
@@ -131,8 +132,8 @@ async function handleRestore({
 
   const staleControllerCheck = refuseIfStaleControllersReachable(planned.value.responding);
   if (!staleControllerCheck.ok) return toProblemResponse(staleControllerCheck.error);
-  const busy = await refuseBusy(services);
-  if (busy !== undefined) return busy;
+  const refusal = (await refuseBusy(services)) ?? (await refuseIfRecoveryKeyMissing(services));
+  if (refusal !== undefined) return refusal;
   const accepted = await uploaded.value.accept();
   if (!accepted.ok) return toProblemResponse(accepted.error);
   note(`the backup of ${description.backup.hostname} from ${description.backup.at}`);

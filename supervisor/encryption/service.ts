@@ -1,0 +1,122 @@
+/** Reports the encryption of a running node, and replaces its recovery key. */
+import type { SystemEncryptionStatus } from "../../api/encryption.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { BootFacts } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import type { Secret } from "../../lib/core/secret.ts";
+import { luksDumpArgv } from "../../luks/argv.ts";
+import { hasLuksKeySlot, parseLuksHeader } from "../../luks/parse.ts";
+import { runLuksTool } from "../../luks/system/header.ts";
+import { type SystemVolume, listSystemVolumes } from "../../luks/system/model.ts";
+import { parseSystemVolumeHeader } from "../../luks/system/parse.ts";
+import { type SystemCredential, replaceSystemRecoveryKey, testSystemCredential } from "../../luks/system/volumes.ts";
+import { readTpmFacts } from "../../luks/volumes.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { createCurrentDocumentReader } from "../node/current-document.ts";
+import { recordWatcherEvents } from "../node/watch-loop.ts";
+import { describeEncryptionProblems } from "./problems.ts";
+import { withEncryptedCopy } from "./recovery-key.ts";
+
+type RecoveryKeyState = SystemEncryptionStatus["recoveryKey"];
+
+export interface SystemEncryptionService {
+  status(): Promise<Result<SystemEncryptionStatus, AppError>>;
+  /** Reads only the headers, and never waits for the TPM. */
+  recoveryKeyState(): Promise<Result<RecoveryKeyState, AppError>>;
+  /** Calls must not overlap. The error code is `locked` or `wrong-key` if nothing authorizes the change. */
+  replaceRecoveryKey(key: Secret, currentKey: Secret | undefined): Promise<Result<void, AppError>>;
+  /** Emits an event for each problem, once per boot. */
+  warnAboutProblems(): Promise<void>;
+}
+
+export function createSystemEncryptionService(
+  { host, state }: { readonly host: Host; readonly state: NodeStateStore },
+  { devices, unlockedBy = "console" }: NonNullable<BootFacts["encryption"]>,
+): SystemEncryptionService {
+  const volumes = listSystemVolumes(devices);
+  const readDocument = createCurrentDocumentReader(state);
+  // Only this service changes the keys of a running node, so both results stay valid until it does.
+  let keyState: Promise<Result<RecoveryKeyState, AppError>> | undefined;
+  let isBound = unlockedBy === "tpm" ? Promise.resolve(true) : undefined;
+
+  async function recoveryKeyState(): Promise<Result<RecoveryKeyState, AppError>> {
+    const result = await (keyState ??= readRecoveryKeyState(host, volumes));
+    if (!result.ok) keyState = undefined;
+    return result;
+  }
+
+  async function status(): Promise<Result<SystemEncryptionStatus, AppError>> {
+    const recoveryKey = await recoveryKeyState();
+    if (!recoveryKey.ok) return recoveryKey;
+    const isBoundToTpm = await (isBound ??= unlocksAll(host, volumes, "tpm2"));
+    const { isSecureBoot } = await readTpmFacts(host);
+    return ok({ unlockedBy, isBoundToTpm, recoveryKey: recoveryKey.value, isSecureBoot });
+  }
+
+  return {
+    status,
+    recoveryKeyState,
+    async replaceRecoveryKey(key, currentKey) {
+      const newKey = await withEncryptedCopy(key, readDocument()?.document);
+      if (!newKey.ok) return newKey;
+      const credential = await findCredential(host, volumes, key, currentKey);
+      if (!credential.ok) return credential;
+      const replaced = await replaceSystemRecoveryKey(host, volumes, newKey.value, credential.value);
+      keyState = undefined;
+      if (!replaced.ok) return replaced;
+      const message = "the system partitions have a new recovery key, and no earlier key unlocks them";
+      recordWatcherEvents({ host, state }, { kind: "recovery-key", severity: "info", message });
+      return replaced;
+    },
+    async warnAboutProblems() {
+      const current = await status();
+      if (!current.ok || state.meta.get("reminded-of-encryption") === state.bootId) return;
+      state.meta.set("reminded-of-encryption", state.bootId);
+      for (const message of describeEncryptionProblems(current.value))
+        recordWatcherEvents({ host, state }, { kind: "encryption", severity: "warning", message });
+    },
+  };
+}
+
+async function readRecoveryKeyState(
+  host: Host,
+  volumes: readonly SystemVolume[],
+): Promise<Result<RecoveryKeyState, AppError>> {
+  let isExposed = false;
+  for (const { path } of volumes) {
+    const dump = await runLuksTool(host, `failed to read the LUKS header of ${path}`, { argv: luksDumpArgv(path) });
+    if (!dump.ok) return dump;
+    const [header, slots] = [parseSystemVolumeHeader(dump.value), parseLuksHeader(dump.value)];
+    if (!header.ok) return header;
+    if (!slots.ok) return slots;
+    if (header.value.recoveryKey === undefined) return ok("missing");
+    // An interrupted replacement leaves the old key in a password slot, and has already cleared its mark.
+    isExposed ||= header.value.recoveryKey.isExposed || hasLuksKeySlot(slots.value, "password");
+  }
+  return ok(isExposed ? "exposed" : "present");
+}
+
+async function unlocksAll(
+  host: Host,
+  volumes: readonly SystemVolume[],
+  credential: SystemCredential,
+): Promise<boolean> {
+  for (const volume of volumes) if (!(await testSystemCredential(host, volume, credential)).ok) return false;
+  return true;
+}
+
+/** The new key is tried last, because it is the only one left if an earlier replacement was interrupted near its end. */
+async function findCredential(
+  host: Host,
+  volumes: readonly SystemVolume[],
+  newKey: Secret,
+  currentKey: Secret | undefined,
+): Promise<Result<SystemCredential, AppError>> {
+  for (const credential of ["tpm2", currentKey, newKey] as const)
+    if (credential !== undefined && (await unlocksAll(host, volumes, credential))) return ok(credential);
+  const hint = "send the recovery key that unlocked this node as the current key";
+  return currentKey === undefined
+    ? fail("locked", "the TPM does not unlock the system partitions, so the current recovery key is needed", { hint })
+    : fail("wrong-key", "neither the TPM nor the given current key unlocks the system partitions", { hint });
+}
