@@ -187,6 +187,11 @@ async function claimWithOrBeforeDocument(
   // A node with a document of its own starts on it when it is claimed, unless the claim replaces that document.
   const retryCode = isEncrypted ? "would-bootstrap" : "recovery-key-missing";
   const result = !first.ok && first.error.code === retryCode ? await send(!isEncrypted) : first;
+  if (result.ok && isEncrypted && result !== first) {
+    context.io.err(
+      `cctl: warning: no recovery key was sent, because the claim had to replace a document that the node already had\n  hint: run cctl recovery-key ${formatNodeAddress(claim.address)}\n`,
+    );
+  }
   if (!result.ok && refusal !== "") context.io.out(refusal);
   return result;
 }

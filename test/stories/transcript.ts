@@ -52,6 +52,7 @@ function normalizeOutput(text: string, node: StoryNode): string {
       .replaceAll(node.fingerprint, "FINGERPRINT")
       .replace(/SHA256:[A-Za-z0-9+/]{43}/g, "SHA256:…")
       .replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, "TIME")
+      .replace(/_\d{8}T\d{6}Z-\w+\.key/g, "_TIME_ID.key")
       .replace(/^\d+ {2}TIME/gm, "SEQ  TIME")
       .replace(/, up \S+$/gm, ", up UPTIME")
       .replace(/expires \d{4}-\d\d-\d\d/g, "expires DAY")
