@@ -6,27 +6,10 @@ import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
 import { createRealHost } from "../../lib/host/real.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
-import {
-  startOpenApiPortDialogue,
-  startPowerDialogue,
-  startBootstrapRetryDialogue,
-  advancePowerOrRetryDialogue,
-} from "./action-dialogue.ts";
-import { startRaidStartDialogue, advanceArrayDialogue } from "./array-dialogue.ts";
-import { startMovedOrCloneDialogue, advanceMovedOrCloneDialogue } from "./moved-or-clone-dialogue.ts";
+import { runConsoleAction } from "./actions.ts";
 import { createMovedOrCloneDecisionHandler } from "./moved-or-clone-request.ts";
-import { runDialogue } from "./run-dialogue.ts";
-import {
-  fillInLastNodeStatus,
-  hasLockedVolume,
-  isNodeInService,
-  renderKeyHelpLine,
-  displayedNodeName,
-  renderStatusLines,
-  renderStatusScreen,
-} from "./frame.ts";
+import { fillInLastNodeStatus, renderKeyHelpLine, renderStatusLines, renderStatusScreen } from "./frame.ts";
 import { isNodeIdle, waitForConsoleRefresh, readDatabaseChangeStamp } from "./idle.ts";
-import { startInstallDialogue, advanceInstallDialogue } from "./install-dialogue.ts";
 import type { ConsoleView } from "./model.ts";
 import {
   createNodeAddressReader,
@@ -35,13 +18,9 @@ import {
   createSocketApiCaller,
   createLocalApiGetter,
 } from "./gather.ts";
-import { startPreviousDocumentDialogue, advancePreviousDocumentDialogue } from "./previous-dialogue.ts";
-import { type LineBufferedTerminal, createLineBufferedTerminal } from "./terminal.ts";
+import { createLineBufferedTerminal } from "./terminal.ts";
 import { runWithTty, type Tty } from "./tty.ts";
 import { parseTypedLine } from "./typed-line.ts";
-import { startSetTimeDialogue, advanceSetTimeDialogue } from "./time-dialogue.ts";
-import { startUnlockDialogue, advanceUnlockDialogue } from "./unlock-dialogue.ts";
-import { loadConsoleDetailView } from "./views.ts";
 import { renderSerialOutput, renderSerialChanges, renderFullRepaint, renderChangedRows } from "./writer.ts";
 
 const usage = "usage: corium console TTY | corium console --once\n";
@@ -74,6 +53,7 @@ const host = createRealHost();
 const paths = nodePaths();
 const get = createLocalApiGetter(paths.socket);
 const call = createSocketApiCaller(paths.socket, (ms) => host.clock.sleep(ms));
+const decideMovedOrClone = createMovedOrCloneDecisionHandler(host, paths, call);
 const addresses = createNodeAddressReader(host);
 const events = createRecentEventReader(get);
 const collectView = () => collectConsoleView({ host, paths, get, addresses, events, version });
@@ -83,14 +63,14 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
   let lastNode: ConsoleView["node"];
   let misses = 0;
   const terminal = createLineBufferedTerminal(tty, host, io.signal);
+  const ports = { host, terminal, signal: io.signal, get, call, decideMovedOrClone, collectView };
   let view: ConsoleView | undefined;
   while (!io.signal.aborted) {
     const line = await terminal.nextLine(0);
     if (line !== undefined) {
       const input = parseTypedLine(line);
       const key = input.kind === "text" ? input.text.toLowerCase() : "";
-      const isDone = view !== undefined && (await runDialogueForKey(key, view, terminal, io.signal));
-      if (!isDone) await showDetailView(key);
+      const isDone = view !== undefined && (await runConsoleAction(key, view, ports));
       // A serial console only gets the changed lines, unless the operator presses Enter to see everything again.
       displayedLines = tty.isScreen || isDone || input.kind === "empty" ? undefined : displayedLines;
     }
@@ -115,90 +95,5 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
     if (isNodeIdle(view.node)) await waitForConsoleRefresh(terminal, host, isUnchanged);
     else if (!terminal.hasLine())
       await terminal.pause(Math.max(pollMs, Math.min(pauseToPollDurationRatio * tookMs, maxPauseMs)));
-  }
-
-  async function showDetailView(key: string): Promise<void> {
-    const lines = key === "" ? undefined : await loadConsoleDetailView(key, get);
-    if (lines === undefined) return;
-    await tty.write(
-      tty.isScreen
-        ? renderFullRepaint([...lines.slice(0, 22), "", "press Enter to go back"])
-        : renderSerialOutput(lines),
-    );
-    // On a screen, the detail view stays until the next line is typed. A serial console keeps scrolling.
-    if (tty.isScreen) await waitForLine();
-  }
-  /** Waits for a line, but consumes it only if it is empty, because it may be the key for the next view. */
-  async function waitForLine(): Promise<void> {
-    while (!terminal.hasLine() && !io.signal.aborted) await terminal.pause(pollMs);
-    if (terminal.isEmptyNext()) await terminal.nextLine(0);
-  }
-}
-
-/** Runs the dialogue that belongs to `key`. Returns false if the key starts no dialogue. */
-async function runDialogueForKey(
-  key: string,
-  view: ConsoleView,
-  terminal: LineBufferedTerminal,
-  signal: AbortSignal,
-): Promise<boolean> {
-  switch (key) {
-    case "a":
-      await runDialogue(terminal, startRaidStartDialogue(), { step: advanceArrayDialogue, perform: call, signal });
-      return true;
-    case "b":
-      if (view.diskMove === undefined) return false;
-      await runDialogue(terminal, startMovedOrCloneDialogue(displayedNodeName(view)), {
-        step: advanceMovedOrCloneDialogue,
-        perform: createMovedOrCloneDecisionHandler(host, paths, call),
-        signal,
-      });
-      return true;
-    case "f":
-      await runDialogue(terminal, startOpenApiPortDialogue(displayedNodeName(view)), {
-        step: advancePowerOrRetryDialogue,
-        perform: call,
-        signal,
-      });
-      return true;
-    case "i":
-      if (view.boot?.mode !== "live") return false;
-      await runDialogue(terminal, startInstallDialogue(), { step: advanceInstallDialogue, perform: call, signal });
-      return true;
-    case "r":
-      if (!isNodeInService(view)) return false;
-      await runDialogue(terminal, startPreviousDocumentDialogue(displayedNodeName(view)), {
-        step: advancePreviousDocumentDialogue,
-        perform: call,
-        signal,
-      });
-      return true;
-    case "s":
-      await runDialogue(terminal, startSetTimeDialogue(displayedNodeName(view)), {
-        step: advanceSetTimeDialogue,
-        perform: call,
-        signal,
-      });
-      return true;
-    case "t":
-      await runDialogue(terminal, startBootstrapRetryDialogue(displayedNodeName(view)), {
-        step: advancePowerOrRetryDialogue,
-        perform: call,
-        signal,
-      });
-      return true;
-    case "u":
-      if (!hasLockedVolume(view)) return false;
-      await runDialogue(terminal, startUnlockDialogue(), { step: advanceUnlockDialogue, perform: call, signal });
-      return true;
-    case "p":
-      await runDialogue(terminal, startPowerDialogue(displayedNodeName(view)), {
-        step: advancePowerOrRetryDialogue,
-        perform: call,
-        signal,
-      });
-      return true;
-    default:
-      return false;
   }
 }

@@ -2,6 +2,8 @@
  * A console dialogue is a pure state machine: a state and an input give the next state and the lines to display. Every
  * change is a request, which is sent only after the operator has typed a name shown on the screen.
  */
+import { type AppError, formatError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
 import { toPrintableAscii, wrapConsoleLine, TERMINAL_COLUMNS } from "./frame.ts";
 import type { TypedLine } from "./typed-line.ts";
 
@@ -12,6 +14,9 @@ export type DialogueRequestResult =
    * or started, or may have been because the response was lost.
    */
   | { readonly ok: false; readonly lines: readonly string[]; readonly isOperationStarted?: true };
+
+export const toDialogueResponse = (result: Result<unknown, AppError>): DialogueRequestResult =>
+  result.ok ? { ok: true, json: result.value } : { ok: false, lines: formatError(result.error).split("\n") };
 
 export type DialogueInput =
   TypedLine | { readonly kind: "answer"; readonly answer: DialogueRequestResult } | { readonly kind: "timeout" };
@@ -27,6 +32,8 @@ export interface DialogueStep<S, R> {
   readonly request?: R;
   /** Set when the next input is a secret and must not be echoed. */
   readonly isHidden?: true;
+  /** How long to wait for the next line, if not `DIALOGUE_INPUT_TIMEOUT_MS`. */
+  readonly timeoutMs?: number;
 }
 
 /** After this long without input, the dialogue ends and the console shows the node's status again. */

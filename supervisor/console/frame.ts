@@ -16,6 +16,7 @@ export const TERMINAL_ROWS = 24;
 
 /** Renders the list of available keys. Each key is followed by Enter, and Enter alone redraws everything. */
 export function renderKeyHelpLine(view: ConsoleView): string {
+  if (view.isKeyRequired === true) return "keys: p power, Enter; with the recovery key: v details, l, d, n, c, r, t";
   if (view.diskMove !== undefined) return "keys: b moved or clone, l log, d disks, n network, p power, Enter";
   const more = view.boot?.mode === "live" ? " i install," : isNodeInService(view) ? " r previous," : "";
   // Only one of these keys is listed, so that the line fits in 80 columns.
@@ -36,13 +37,41 @@ export const isNodeInService = ({ node }: Pick<ConsoleView, "node">): boolean =>
 export const displayedNodeName = ({ node, hostname }: Pick<ConsoleView, "node" | "hostname">): string =>
   toPrintableAscii(node?.hostname ?? hostname);
 
-/** Renders the status with the most important lines first, because a screen cuts off the rest. */
-export function renderStatusLines(view: ConsoleView): readonly string[] {
+/** Renders the status that anyone at the machine may see. */
+export const renderStatusLines = (view: ConsoleView): readonly string[] =>
+  view.isKeyRequired === true ? renderPublicStatusLines(view) : renderFullStatusLines(view);
+
+/**
+ * Renders what identifies an encrypted node and shows its health. Messages, events and step titles are left out,
+ * because they can quote the document, URLs and the addresses of peers.
+ */
+function renderPublicStatusLines(view: ConsoleView): readonly string[] {
+  const { node, bootstrap, enrollment } = view;
+  const addresses = view.addresses.filter(({ link }) => node?.overlay.some(({ name }) => name === link) !== true);
+  const failedChecks = (node?.health.checks ?? []).filter(({ ok }) => !ok).map(({ name }) => name);
+  const failing = failedChecks.length === 0 ? "" : ` (${failedChecks.join(", ")})`;
+  const isUnclaimed = enrollment !== undefined && node?.management.claimedBy === undefined;
   return [
-    ...renderIdentity(view),
-    ...(view.diskMove === undefined
-      ? []
-      : [`board: ${formatMovedDiskBlockReason(view.diskMove)}`, `go on: ${MOVED_OR_CLONED_DISK_HINT}`]),
+    ...renderIdentity({ ...view, addresses }, []),
+    ...renderDiskMove(view),
+    ...(node === undefined ? [] : [`health: ${node.health.verdict}${failing}`]),
+    ...(bootstrap === undefined || bootstrap.state === "done" ? [] : [`first boot: ${bootstrap.state}`]),
+    ...(isClockWrong(view) ? ["clock: wrong; press s to set it"] : []),
+    ...(node?.operation === undefined ? [] : [`operation: ${node.operation.kind}`]),
+    ...(isUnclaimed ? ["unclaimed: press v and enter the recovery key to see the claim code"] : []),
+    ...renderKubernetes(node).slice(0, 1),
+    ...renderArrays(node),
+    ...(isProvisioned(node) ? renderVolumes(node) : []),
+    ...renderFirewall(node),
+    ...(view.boot?.problems ?? []).map((problem) => `problem: ${problem}`),
+  ].map(toPrintableAscii);
+}
+
+/** Renders the whole status with the most important lines first, because a screen cuts off the rest. */
+export function renderFullStatusLines(view: ConsoleView): readonly string[] {
+  return [
+    ...renderIdentity(view, renderRole(view.node)),
+    ...renderDiskMove(view),
     ...renderCheck(view.node, "stood down"),
     ...renderWork(view),
     ...renderClaim(view),
@@ -108,12 +137,18 @@ function renderFirewall(node: NodeAnswer | undefined): readonly string[] {
   return enabled ? ["firewall: enabled; if it locks you out, press f"] : [];
 }
 
-function renderIdentity(view: ConsoleView): string[] {
+const renderDiskMove = ({ diskMove }: ConsoleView): string[] =>
+  diskMove === undefined
+    ? []
+    : [`board: ${formatMovedDiskBlockReason(diskMove)}`, `go on: ${MOVED_OR_CLONED_DISK_HINT}`];
+
+const renderRole = (node: NodeAnswer | undefined): string[] =>
+  node?.role === undefined
+    ? []
+    : [`role: ${node.role}${node.cluster === undefined ? "" : ` of cluster ${node.cluster}`}`];
+
+function renderIdentity(view: ConsoleView, role: readonly string[]): string[] {
   const { node } = view;
-  const role =
-    node?.role === undefined
-      ? []
-      : [`role: ${node.role}${node.cluster === undefined ? "" : ` of cluster ${node.cluster}`}`];
   const addressList = view.addresses.map(({ link, address }) => `${link} ${address}`).join(", ");
   return [
     `Corium ${node?.os.booted.version ?? view.version}`,

@@ -8,6 +8,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { EventRecord } from "../../state/model.ts";
 import type { DialogueRequestResult } from "./dialogue.ts";
 import type { ConsoleView, ClaimCodeAndFingerprint } from "./model.ts";
+import { isRecoveryKeyRequired } from "./recovery-key-gate.ts";
 import type { ConsoleApiRequest } from "./request.ts";
 import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
 import { readDiskMoveMarker } from "../node/machine-change.ts";
@@ -172,6 +173,7 @@ export async function collectConsoleView({
       ? parseObjectWithKeys<NodeAnswer>(response.text, "phase", "os", "health", "management", "storage", "overlay")
       : undefined;
   const status = bootstrap.ok ? parseBootstrapStatus(bootstrap.value) : undefined;
+  const isKeyRequired = await isRecoveryKeyRequired({ host, paths, boot, isBlank: async () => isNodeBlank(node) });
   return {
     version,
     hostname: hostname.ok ? hostname.value.trim() : "",
@@ -182,9 +184,17 @@ export async function collectConsoleView({
     ...(status === undefined ? {} : { bootstrap: status }),
     ...(boot === undefined ? {} : { boot }),
     ...(diskMove === undefined ? {} : { diskMove }),
+    ...(isKeyRequired && { isKeyRequired }),
     events,
   };
 }
+
+const isNodeBlank = (node: NodeAnswer | undefined): boolean =>
+  node !== undefined &&
+  !node.bootstrapped &&
+  node.management.claimedBy === undefined &&
+  node.config.state === "unconfigured" &&
+  (node.role ?? node.config.givenRole) === undefined;
 
 async function readJson<T>(host: Host, path: string, ...keys: readonly string[]): Promise<T | undefined> {
   const text = await host.files.readText(path, { maxBytes: 65_536 });

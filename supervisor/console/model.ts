@@ -17,6 +17,8 @@ export interface ConsoleView {
   readonly bootstrap?: BootstrapStatus;
   readonly boot?: BootFacts;
   readonly diskMove?: DiskMoveBetweenMachines;
+  /** Set on an encrypted node whose details and actions need the recovery key. */
+  readonly isKeyRequired?: true;
   /** Recent events, oldest first. */
   readonly events: readonly EventRecord[];
 }

@@ -146,6 +146,7 @@ function showMenu(inspection: RescueInspection, before: readonly string[]): Resc
         `  s  start the ${isLive ? "live system" : "node"}`,
         "  r  reboot the machine",
         "  o  power off the machine",
+        ...(inspection.isEncrypted === true ? ["this node is encrypted: k, n, f and u need its recovery key"] : []),
         "type a letter, then press Enter:",
       ]),
     ],
@@ -210,6 +211,11 @@ function chooseSystem(
   };
 }
 
+const DATA_DISKS_NEED_KEY_LINES = [
+  "keeping them needs the recovery key, because the TPM would unlock them for",
+  "whoever claims the node next; without the key, the reset also wipes them",
+];
+
 function chooseDisks(inspection: RescueInspection, system: RescueTargetSystem): RescueMenuStep {
   const { name, problem } = system;
   if (problem !== undefined)
@@ -220,6 +226,7 @@ function chooseDisks(inspection: RescueInspection, system: RescueTargetSystem): 
       `reset ${name}: keep or wipe its data disks?`,
       "  1  keep them and their data",
       "  2  wipe them",
+      ...(inspection.isEncrypted === true ? DATA_DISKS_NEED_KEY_LINES : []),
       "type a number, or q to go back:",
     ]),
   };
@@ -293,7 +300,7 @@ function confirmRepair(inspection: RescueInspection, found: RescueFilesystem): R
   const blocker = repairBlocker(found);
   if (blocker !== undefined)
     return startRescueMenu(formatForTerminal([`${found.device}: ${blocker}`, NOTHING_CHANGED_MESSAGE]));
-  const words = found.device.replace(/^\/dev\//, "");
+  const words = found.device.replace(/^\/dev\/(mapper\/)?/, "");
   const lines = [`this will check and repair ${found.device}; damaged data may be lost`];
   return promptForConfirmation(
     inspection,

@@ -1,7 +1,7 @@
 /** `corium rescue TTY` shows the rescue menu, for a node that cannot start or that the operator chose not to start. */
 import { waitForAbort } from "../node/aborted.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
-import { fail, formatError } from "../../lib/core/app-error.ts";
+import { fail } from "../../lib/core/app-error.ts";
 import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
 import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
@@ -26,7 +26,9 @@ import type { RescueService } from "../operations/rescue.ts";
 import { createRescueService } from "../operations/rescue.ts";
 import { createEncryptedVolumeService } from "../node/volumes.ts";
 import { runDialogue } from "./run-dialogue.ts";
-import { type DialogueRequestResult, formatForTerminal } from "./dialogue.ts";
+import { type DialogueRequestResult, formatForTerminal, toDialogueResponse } from "./dialogue.ts";
+import { isRecoveryKeyRequired, promptForRecoveryKey } from "./recovery-key-gate.ts";
+import { guardRescueRequests } from "./rescue-guard.ts";
 import { startOsRenewalDialogue, type RenewDialogueRequest, advanceOsRenewalDialogue } from "./renew-dialogue.ts";
 import type { RescueMenuRequest } from "./rescue-dialogue.ts";
 import { startRescueMenu, advanceRescueMenu } from "./rescue-dialogue.ts";
@@ -64,7 +66,7 @@ async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
   const terminal = createLineBufferedTerminal(tty, host, io.signal);
   const report = (line: string): void => void terminal.write(`\r\n${formatForTerminal([line]).join("\r\n")}`);
   const live = { host, paths, boot, readInventory: readDisks, report };
-  const perform = async (request: RescueMenuRequest): Promise<DialogueRequestResult> => {
+  const execute = async (request: RescueMenuRequest): Promise<DialogueRequestResult> => {
     if (request.do !== "ask-about-renewal") return toDialogueResponse(await executeRescueRequest(rescue, request));
     const performRenewal = async (renewRequest: RenewDialogueRequest): Promise<DialogueRequestResult> =>
       toDialogueResponse(await executeRenewRequest(live, renewRequest));
@@ -75,6 +77,10 @@ async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
     });
     return { ok: true, json: undefined };
   };
+  const perform = guardRescueRequests(execute, {
+    isKeyRequired: () => isRecoveryKeyRequired({ host, paths, boot, isBlank: rescue.isBlank }),
+    promptForKey: () => promptForRecoveryKey({ host, terminal, signal: io.signal }, boot),
+  });
   while (!io.signal.aborted)
     await runDialogue(terminal, startRescueMenu(), { step: advanceRescueMenu, perform, signal: io.signal });
 }
@@ -92,9 +98,6 @@ async function openState(
     );
   }
 }
-
-const toDialogueResponse = (result: Result<unknown, AppError>): DialogueRequestResult =>
-  result.ok ? { ok: true, json: result.value } : { ok: false, lines: formatError(result.error).split("\n") };
 
 async function executeRenewRequest(
   live: Pick<SystemRenewalDependencies, "host" | "readInventory" | "report"> & {

@@ -30,16 +30,19 @@ export async function runDialogue<S, R>(
 ): Promise<void> {
   let current = first;
   while (signal?.aborted !== true) {
-    const isOver = current.state === undefined;
+    const hasFinalMessage = current.state === undefined && current.lines.length > 0;
     // On a screen, the final message would be overwritten immediately, so the dialogue waits for Enter.
-    const lines = isOver && terminal.isScreen ? [...current.lines, "", "press Enter to go back"] : current.lines;
+    const lines =
+      hasFinalMessage && terminal.isScreen ? [...current.lines, "", "press Enter to go back"] : current.lines;
+    // Echo goes off before the prompt appears, so that a secret that is pasted at once is not shown.
+    const canPrompt = current.isHidden !== true || (await terminal.setEcho(false));
     if (lines.length > 0) {
       await terminal.write(terminal.isScreen ? renderFullRepaint(lines.slice(-ROWS)) : renderSerialOutput(lines));
     }
     const { state, request } = current;
     if (state === undefined) {
       terminal.forget();
-      if (terminal.isScreen) await terminal.nextLine(DIALOGUE_INPUT_TIMEOUT_MS);
+      if (hasFinalMessage && terminal.isScreen) await terminal.nextLine(DIALOGUE_INPUT_TIMEOUT_MS);
       return;
     }
     if (request !== undefined) {
@@ -48,8 +51,7 @@ export async function runDialogue<S, R>(
     }
     // Input that was typed or pasted before the prompt appeared must not count as the reply.
     terminal.forget();
-    const canPrompt = current.isHidden !== true || (await terminal.setEcho(false));
-    const line = canPrompt ? await terminal.nextLine(DIALOGUE_INPUT_TIMEOUT_MS) : undefined;
+    const line = canPrompt ? await terminal.nextLine(current.timeoutMs ?? DIALOGUE_INPUT_TIMEOUT_MS) : undefined;
     if (current.isHidden === true) await terminal.setEcho(true);
     current = step(state, line === undefined ? { kind: "timeout" } : parseTypedLine(line));
   }

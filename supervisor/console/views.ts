@@ -50,6 +50,8 @@ const views: Readonly<Record<string, DetailView>> = {
   },
 };
 
+export const DETAIL_VIEW_KEYS: readonly string[] = Object.keys(views);
+
 /** Fetches and renders the detail view for a console key. Returns undefined if the key has no view. */
 export async function loadConsoleDetailView(key: string, get: LocalApiGetter): Promise<readonly string[] | undefined> {
   const view = Object.hasOwn(views, key) ? views[key] : undefined;

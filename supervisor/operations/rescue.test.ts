@@ -229,3 +229,39 @@ describe("when booted from live media", () => {
     expect([...fixture.ran("mount"), ...fixture.ran("e2fsck")]).toEqual([]);
   });
 });
+
+describe("on an encrypted system", () => {
+  const encryption = { devices: { state: "/dev/vda7", data: "/dev/vda8" }, unlockedBy: "tpm" } as const;
+  const disks = [installed("/dev/vda", "crypto_LUKS"), installed("/dev/vdb", "crypto_LUKS")];
+  const mappings = { "/dev/mapper/corium-state": "", "/dev/mapper/corium-data": "" };
+
+  test.each([false, true])("repairs the unlocked volume, never the partition (mirrored: %p)", async (isMirrored) => {
+    const { rescue, ran } = setUpRescue({ ...fromDisk, encryption, isMirrored }, disks.slice(0, isMirrored ? 2 : 1), {
+      mounts: "/dev/mapper/corium-data /var ext4 rw 0 0\n",
+      files: mappings,
+    });
+    for (const device of ["/dev/vda7", "/dev/mapper/corium-data"]) expect((await rescue.repair(device)).ok).toBe(false);
+    expect((await rescue.repair("/dev/mapper/corium-state")).ok).toBe(true);
+    expect(ran("e2fsck")).toEqual(["exec e2fsck -f -y /dev/mapper/corium-state"]);
+  });
+
+  test("from boot media, points to the disk's own rescue entry and leaves the partitions alone", async () => {
+    const { rescue, ran } = setUpRescue({ mode: "live" }, disks.slice(0, 1));
+    const message = "encrypted; boot from this disk and select the rescue entry in its boot menu";
+    expect(await rescue.repair("/dev/vda8")).toMatchObject({ error: { message } });
+    expect(await rescue.reKey("/dev/vda7")).toMatchObject({ error: { message } });
+    expect([...ran("e2fsck"), ...ran("mount")]).toEqual([]);
+  });
+
+  test("a node is blank only if its database exists and records neither a claim nor a re-key", async () => {
+    const { rescue, state, host } = setUpRescue({ ...fromDisk, encryption }, disks);
+    state.claim.forget();
+    expect(await rescue.isBlank()).toBe(false);
+    host.put("/var/lib/corium/corium.db", "db");
+    expect(await rescue.isBlank()).toBe(true);
+    state.claim.record({ operatorCA: "pem", fingerprint: "SHA256:old", atMs: 1, by: "enroll" });
+    expect(await rescue.isBlank()).toBe(false);
+    unpinOperatorCa(state, 2);
+    expect(await rescue.isBlank()).toBe(false);
+  });
+});

@@ -14,11 +14,13 @@ import { describeDisk } from "../../disks/describe.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import { formatEtcdLeaveCommand } from "../../k0s/cluster/members.ts";
 import type { Secret } from "../../lib/core/secret.ts";
+import { systemMappingPath } from "../../luks/system/model.ts";
 import type { unlockLuksVolumeAndRebindTpm } from "../../luks/volumes.ts";
 import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
 import { getDiskInstallState } from "../../provision/install/ownership.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { readDiskMoveMarker } from "../node/machine-change.ts";
+import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
 import { markResetErasing, writeResetIntent } from "../node/reset-files.ts";
 import type { EncryptedVolumeService } from "../node/volumes.ts";
 
@@ -43,6 +45,8 @@ export interface RescueFilesystem {
 
 export interface RescueInspection {
   readonly isLive: boolean;
+  /** Set if the booted system's state and data partitions are encrypted. */
+  readonly isEncrypted?: true;
   readonly hostname: string;
   readonly systems: readonly RescueTargetSystem[];
   readonly filesystems: readonly RescueFilesystem[];
@@ -52,6 +56,8 @@ export interface RescueInspection {
 
 export interface RescueService {
   look(): Promise<Result<RescueInspection, AppError>>;
+  /** Returns true only if the booted node's database shows that it has no owner, document or cluster. */
+  readonly isBlank: () => Promise<boolean>;
   /** Removes the node's claim and returns the fingerprint of the operator CA that lost access. */
   reKey(device: string): Promise<Result<string, AppError>>;
   /** Records a reset, which the system executes at its next boot. */
@@ -101,7 +107,9 @@ export function createRescueService(input: RescueDependencies): RescueService {
       readAddresses(),
     ]);
     const found = listFilesystems(inventory.value, boot, mounts.ok ? mounts.value : "");
-    const filesystems = isLive ? found : await replaceWithArrays(found, mounts.ok ? mounts.value : "");
+    const isEncrypted = boot.encryption !== undefined;
+    const replaceDevices = isEncrypted ? replaceWithMappings : replaceWithArrays;
+    const filesystems = isLive ? found : await replaceDevices(found, mounts.ok ? mounts.value : "");
     const name = hostname.ok ? hostname.value.trim() : "";
     const systems: RescueTargetSystem[] = [];
     for (const { device, disk, problem } of filesystems.filter(({ what }) => what === "state")) {
@@ -115,7 +123,33 @@ export function createRescueService(input: RescueDependencies): RescueService {
         ...(problemText === undefined ? {} : { problem: problemText }),
       });
     }
-    return ok({ isLive, hostname: name, systems, filesystems, addresses, problems: boot.problems ?? [] });
+    const problems = boot.problems ?? [];
+    return ok({
+      isLive,
+      ...(isEncrypted && { isEncrypted }),
+      hostname: name,
+      systems,
+      filesystems,
+      addresses,
+      problems,
+    });
+  }
+
+  /** Replaces encrypted partitions, or the members of encrypted arrays, with the devices that hold their filesystems. */
+  async function replaceWithMappings(
+    own: readonly RescueFilesystem[],
+    mounts: string,
+  ): Promise<readonly RescueFilesystem[]> {
+    const resolved: RescueFilesystem[] = [];
+    for (const { what, disk } of own) {
+      if (resolved.some((other) => other.what === what)) continue;
+      const device = systemMappingPath(what);
+      const node = await host.files.realpath(device);
+      const isMounted = isMountedIn(mounts, device) || (node.ok && isMountedIn(mounts, node.value));
+      const problem = `the ${what} partition is locked; reboot and enter the recovery key`;
+      resolved.push({ device, what, disk, isMounted, ...(!node.ok && !isMounted && { problem }) });
+    }
+    return resolved;
   }
 
   /**
@@ -249,6 +283,15 @@ export function createRescueService(input: RescueDependencies): RescueService {
 
   return {
     look: inspect,
+    async isBlank() {
+      const isBlank = await withState(paths, (state) =>
+        ok(
+          !isAwaitingClaimAfterReKey(state) &&
+            (state.claim.get() ?? state.baseline.get() ?? state.documents.latest()) === undefined,
+        ),
+      );
+      return isBlank.ok && isBlank.value;
+    },
     reKey: (device) => withStatePartition(device, reKeyIn),
     reset: (device, isWipingDisks) =>
       withStatePartition(device, (statePaths) => requestReset(statePaths, isWipingDisks)),
@@ -354,11 +397,14 @@ const isMountedIn = (mounts: string, device: string): boolean =>
 function describeFilesystem(disk: Disk, { path }: Partition, what: "state" | "data", mounts: string): RescueFilesystem {
   const types = disk.signatures.filter(({ device }) => device === path).map(({ type }) => type);
   const isMounted = isMountedIn(mounts, path);
+  const found = { device: path, what, disk: describeDisk(disk), isMounted };
+  if (types.includes("crypto_LUKS"))
+    return { ...found, problem: "encrypted; boot from this disk and select the rescue entry in its boot menu" };
   // Writing to a single member of a mirror would make it diverge from the other member.
   const problem = types.some((type) => type !== "ext4")
     ? `the partition holds ${types.join(", ")}; expected only ext4`
     : types.length === 0 && !isMounted
       ? "no filesystem found on the partition"
       : undefined;
-  return { device: path, what, disk: describeDisk(disk), isMounted, ...(problem === undefined ? {} : { problem }) };
+  return { ...found, ...(problem === undefined ? {} : { problem }) };
 }

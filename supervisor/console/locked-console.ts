@@ -1,0 +1,101 @@
+/** Runs the menu of a locked node on one terminal. Neither the daemon nor the database is available. */
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { LOCKED_REASON_PATH } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { readSystemVolumeHeader, writeResetMarker } from "../../luks/system/header.ts";
+import type { SystemVolumeDevices } from "../../luks/system/model.ts";
+import { readTpmFacts } from "../../luks/volumes.ts";
+import { resumeBoot, unlockSystem } from "../encryption/unlock.ts";
+import { toDialogueResponse } from "./dialogue.ts";
+import { createNodeAddressReader } from "./gather.ts";
+import {
+  type LockedNodeView,
+  type LockedRequest,
+  advanceLockedDialogue,
+  renderLockedMenu,
+  startLockedDialogue,
+} from "./locked-dialogue.ts";
+import { type DialogueTerminal, runDialogue } from "./run-dialogue.ts";
+import { parseTypedLine } from "./typed-line.ts";
+import { renderFullRepaint, renderSerialChanges, renderSerialOutput } from "./writer.ts";
+
+/** The menu usually appears before DHCP has assigned an address. */
+const ADDRESS_POLL_MS = 5_000;
+
+export async function runLockedConsole(
+  host: Host,
+  devices: SystemVolumeDevices,
+  terminal: DialogueTerminal,
+  signal: AbortSignal,
+): Promise<void> {
+  const facts = await readLockedNodeFacts(host, devices);
+  const readAddresses = createNodeAddressReader(host);
+  const perform = async (request: LockedRequest) => toDialogueResponse(await execute(host, devices, request));
+  let displayed: readonly string[] | undefined;
+  while (!signal.aborted) {
+    const view = { ...facts, addresses: (await readAddresses()).map(({ link, address }) => `${link} ${address}`) };
+    const lines = renderLockedMenu(view);
+    if (lines.join("\n") !== displayed?.join("\n")) await terminal.write(renderMenu(terminal, displayed, lines));
+    displayed = lines;
+    const line = await terminal.nextLine(ADDRESS_POLL_MS);
+    const input = line === undefined ? undefined : parseTypedLine(line);
+    if (input === undefined || input.kind === "junk") continue;
+    const first = startLockedDialogue(input.kind === "text" ? input.text.toLowerCase() : "", view);
+    if (first !== undefined) await runDialogue(terminal, first, { step: advanceLockedDialogue, perform, signal });
+    // Unknown text does not repeat the menu on a serial line, because a device that echoes would then never stop.
+    if (first !== undefined || input.kind === "empty" || terminal.isScreen) displayed = undefined;
+  }
+}
+
+function renderMenu(
+  { isScreen }: DialogueTerminal,
+  displayed: readonly string[] | undefined,
+  lines: readonly string[],
+): string {
+  if (isScreen) return renderFullRepaint(lines);
+  return displayed === undefined ? renderSerialOutput(lines) : renderSerialChanges(displayed, lines);
+}
+
+async function readLockedNodeFacts(
+  host: Host,
+  devices: SystemVolumeDevices,
+): Promise<Omit<LockedNodeView, "addresses">> {
+  const [header, reason, tpm] = await Promise.all([
+    readSystemVolumeHeader(host, devices.state),
+    host.files.readText(LOCKED_REASON_PATH, { maxBytes: 65_536 }),
+    readTpmFacts(host),
+  ]);
+  const record = header.ok ? header.value.unlockRecord : undefined;
+  return {
+    name: record?.hostname ?? "corium",
+    reason: (reason.ok && reason.value.trim()) || "the TPM did not unlock the system partitions",
+    hasUnlockApi: record?.api !== undefined,
+    hasTpm2: tpm.versionMajor === 2,
+  };
+}
+
+async function execute(
+  host: Host,
+  devices: SystemVolumeDevices,
+  request: LockedRequest,
+): Promise<Result<unknown, AppError>> {
+  switch (request.do) {
+    case "unlock":
+      return unlockSystem(host, devices, { key: request.key, via: "console", bindToTpm: request.bindToTpm });
+    case "resume":
+      return resumeBoot(host);
+    case "erase": {
+      const marked = await writeResetMarker(host, devices.state);
+      return marked.ok ? shutDown(host, "reboot") : marked;
+    }
+    case "reboot":
+    case "poweroff":
+      return shutDown(host, request.do);
+  }
+}
+
+async function shutDown(host: Host, verb: "reboot" | "poweroff"): Promise<Result<void, AppError>> {
+  const { exitCode, stderr } = await host.exec({ argv: ["systemctl", "--no-block", verb], timeoutMs: 30_000 });
+  return exitCode === 0 ? ok(undefined) : fail("systemd", `systemctl ${verb} failed: ${stderr.trim()}`);
+}
