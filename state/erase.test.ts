@@ -1,7 +1,8 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { blankResetPath } from "./blank-reset.ts";
 import { openDatabaseForReset } from "./erase.ts";
 import { openState } from "./open.ts";
 import { openDatabase } from "./sqlite.ts";
@@ -105,5 +106,36 @@ describe("the erased database", () => {
       rmSync(statePaths().marker);
       expect(openState(statePaths()).ok).toBe(true);
     }
+  });
+});
+
+describe("the database on a formatted state partition", () => {
+  test("is exported only once it is erased, and opens as that of a reset node", () => {
+    fill();
+    const records = openDatabaseForReset(statePaths());
+    expect(records.exportErased().ok).toBe(false);
+    records.erase(erasure);
+    const exported = records.exportErased();
+    records.close();
+    if (!exported.ok) throw new Error(exported.error.message);
+    expect(Buffer.from(exported.value).includes("TOPSECRET")).toBe(false);
+    rmSync(directory, { recursive: true });
+    mkdirSync(directory);
+    writeFileSync(statePaths().database, exported.value);
+    const opened = openState(statePaths());
+    if (!opened.ok) throw new Error(opened.error.message);
+    expect([opened.value.meta.get("held"), opened.value.owned.list().length]).toEqual(["9", 2]);
+    opened.value.close();
+  });
+
+  test("is created as that of a reset node if nothing was kept", () => {
+    mkdirSync(join(directory, "state"));
+    writeFileSync(blankResetPath(directory), "0123abcd");
+    const opened = openState(statePaths());
+    if (!opened.ok) throw new Error(opened.error.message);
+    expect(opened.value.meta.get("held")).toBeDefined();
+    expect(opened.value.meta.get("installation")).toBe("0123abcd");
+    expect(existsSync(blankResetPath(directory))).toBe(false);
+    opened.value.close();
   });
 });

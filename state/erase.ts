@@ -36,6 +36,8 @@ export interface ErasableStateDatabase {
   readonly isErased: () => boolean;
   /** Erases the database durably, so that the old content cannot be recovered from the file. */
   readonly erase: (options: DatabaseEraseOptions) => Result<void, AppError>;
+  /** Returns the erased database as the contents of one file. It fails if the database is not erased. */
+  readonly exportErased: () => Result<Uint8Array, AppError>;
   readonly close: () => void;
 }
 
@@ -76,6 +78,17 @@ function createErasableState(found: Database | undefined, recreate: () => Databa
           "state-unreadable",
           `failed to erase the node's database: ${thrown instanceof Error ? thrown.message : "?"}`,
         );
+      }
+    },
+    exportErased() {
+      try {
+        if (database === undefined || !isErased(database))
+          return fail("not-erased", "the node's database is not erased");
+        // A power loss may have interrupted the erase before its vacuum, which leaves old content in free pages.
+        database.exec("VACUUM");
+        return ok(database.serialize());
+      } catch (thrown) {
+        return fail("state-unreadable", `failed to copy the node's erased database: ${String(thrown)}`);
       }
     },
     close: () => void database?.close(),

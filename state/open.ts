@@ -1,4 +1,5 @@
 import { existsSync, statSync } from "node:fs";
+import { dirname } from "node:path";
 
 import type { AppError } from "../lib/core/app-error.ts";
 import { appError, fail } from "../lib/core/app-error.ts";
@@ -9,6 +10,7 @@ import type { AuditRepository } from "./audit.ts";
 import { createAuditRepository } from "./audit.ts";
 import type { ConfigBaselineRepository } from "./baseline.ts";
 import { createConfigBaselineRepository } from "./baseline.ts";
+import { recordBlankReset } from "./blank-reset.ts";
 import type { NodeClaimRepository } from "./claim.ts";
 import { createNodeClaimRepository } from "./claim.ts";
 import type { DocumentRepository } from "./documents.ts";
@@ -107,6 +109,7 @@ export function openState(paths: Pick<NodePaths, "database" | "marker">): Result
     }
     migrateDatabase(database);
     const state = createStateStore(database);
+    if (!isMarked) recordBlankReset(dirname(paths.database), state.meta);
     const consistent = checkMarker(paths, state, isMarked);
     if (consistent.ok) return ok(state);
     state.close();

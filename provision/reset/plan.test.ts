@@ -175,3 +175,17 @@ describe("choosing what to unmount", () => {
     expect(parseMountUnit("k0s.service", "Where=/srv/data\n")).toBeUndefined();
   });
 });
+
+describe("the plan for an encrypted node", () => {
+  test("lists the keys and the users' files as erased", () => {
+    const { erased, left } = planReset(input({ encryption: { isUnlockedByTpm: true } }));
+    expect(erased.join("\n")).toMatch(/encryption keys and the recovery key.*\n.*\/srv, \/mnt, \/opt and \/var/);
+    expect(erased.join("\n")).not.toContain("records of kept data disks");
+    expect(left).toEqual([]);
+  });
+
+  test("warns that the disk records may be lost if the TPM did not unlock this boot", () => {
+    const { erased } = planReset(input({ encryption: { isUnlockedByTpm: false } }));
+    expect(erased.join("\n")).toContain("records of kept data disks");
+  });
+});

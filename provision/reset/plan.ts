@@ -29,6 +29,8 @@ export interface ResetInput {
   readonly hasLinks?: boolean;
   /** The names of the volumes whose passphrase is stored in a file. */
   readonly passphraseVolumes: readonly string[];
+  /** Present if the system partitions are encrypted, in which case the next boot formats them. */
+  readonly encryption?: { readonly isUnlockedByTpm: boolean };
 }
 
 export interface ResetPlan {
@@ -44,8 +46,10 @@ export interface ResetPlan {
   readonly mayWipe: Result<void, AppError>;
 }
 
+const USER_FILES = "files that users or pods stored under /srv, /mnt, /opt and /var on the system disk";
+
 export function planReset(input: ResetInput): ResetPlan {
-  const { hostname, isWipingDisks } = input;
+  const { hostname, isWipingDisks, encryption } = input;
   const isClone = input.standing.kind === "clone";
   const { here, absent } = findOwnedDisks(input);
   const wipes = isWipingDisks ? here.map((disk) => planDiskWipeStep(`reset:wipe:${diskId(disk.identity)}`, disk)) : [];
@@ -64,6 +68,7 @@ export function planReset(input: ResetInput): ResetPlan {
       `the configuration of node ${hostname}${input.cluster === undefined ? "" : ` in cluster ${input.cluster}`}: its document, rendered files, units, timers, overlay keys and stored secrets`,
       "k0s and its data on the system disk: certificates, the etcd or SQLite datastore, images, pods and their volumes",
       "the claim and its operator CA, the API key pair (the node gets a new fingerprint), events, the audit log and operations",
+      ...describeFormatting(input),
       ...(isClone
         ? ["the machine-id, copied from the original machine (a new one is generated at the next boot)"]
         : []),
@@ -82,7 +87,7 @@ export function planReset(input: ResetInput): ResetPlan {
       ...(isWipingDisks ? [] : describeKeptStorage(input)),
     ],
     left: [
-      "files that users or pods stored under /srv, /mnt, /opt and /var on the system disk",
+      ...(encryption === undefined ? [USER_FILES] : []),
       ...absent.map(
         (disk) =>
           `data disk ${describeDiskIdentity(disk)}, which is not connected and is not erased: ${describeDiskUses(disk, input)}`,
@@ -92,6 +97,19 @@ export function planReset(input: ResetInput): ResetPlan {
     skipped: describeSkipped(input),
     mayWipe: checkDisksWipeable(isWipingDisks ? here : [], input.inventory),
   };
+}
+
+function describeFormatting({ encryption }: ResetInput): readonly string[] {
+  if (encryption === undefined) return [];
+  return [
+    "the encryption keys and the recovery key of the system disk (the node needs a new recovery key before it accepts a document)",
+    `all ${USER_FILES}`,
+    ...(encryption.isUnlockedByTpm
+      ? []
+      : [
+          "the machine-id, the network links and the records of kept data disks, unless the node has been bound to its TPM again (this boot needed the recovery key)",
+        ]),
+  ];
 }
 
 /** Volumes are scrubbed before arrays, because a volume may be on an array. */

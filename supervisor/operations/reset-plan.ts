@@ -2,6 +2,7 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
+import type { BootFacts } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -20,6 +21,8 @@ export interface ResetInspectionDependencies {
   readonly state?: NodeStateStore;
   /** If true, the node is a clone and the cluster is not queried. */
   readonly isClone?: boolean;
+  /** It affects only the descriptions in the plan. */
+  readonly encryption?: BootFacts["encryption"];
   readonly readInventory: () => Promise<Result<DiskInventory, AppError>>;
 }
 
@@ -53,7 +56,7 @@ export async function inspectAndPlanReset(
   standing: ClusterMembership,
   isWipingDisks: boolean,
 ): Promise<Result<PlannedReset, AppError>> {
-  const { host, state } = ports;
+  const { host, state, encryption } = ports;
   const [machine, inventory, mounts] = [
     await readHostnameAndOsInfo(host),
     await ports.readInventory(),
@@ -71,6 +74,7 @@ export async function inspectAndPlanReset(
     mounts: mounts.value,
     hasLinks: (document?.links ?? []).length > 0,
     passphraseVolumes: (document?.luks ?? []).filter(({ unlock }) => unlock === "passphrase").map(({ name }) => name),
+    ...(encryption !== undefined && { encryption: { isUnlockedByTpm: encryption.unlockedBy === "tpm" } }),
     ...(document === undefined ? {} : { cluster: document.cluster.name }),
     ...(document?.role === undefined ? {} : { role: document.role }),
   });

@@ -4,6 +4,7 @@ import { fail } from "../../lib/core/app-error.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
+import { readTpmFacts } from "../../luks/volumes.ts";
 import { checkMayLeaveCluster } from "../../provision/reset/check-leave.ts";
 import { formatOperationBusyMessage, type Requester } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
@@ -11,6 +12,7 @@ import { describeRequester } from "../../state/requester.ts";
 import { beginOperation, listInterruptedOperations, getOperationHandle } from "../../state/runner.ts";
 import { movedOrClonedDiskError, DISK_NOT_MOVED_ERROR } from "../node/machine-change-hold.ts";
 import { readDiskMoveMarker } from "../node/machine-change.ts";
+import { tryReadBootFacts } from "../node/machine.ts";
 import { isResetErasing, removeResetMarkerFiles, RESET_UNIT, writeResetIntent } from "../node/reset-files.ts";
 import type { PlannedReset, ResetInspectionDependencies } from "./reset-plan.ts";
 import { readClusterMembershipForReset, inspectAndPlanReset } from "./reset-plan.ts";
@@ -28,7 +30,7 @@ export interface ResetRequest {
 export interface ResetService {
   /**
    * Plans the reset. Fails with the same codes as the reset would: `last-controller`, `quorum`, `unreadable`,
-   * `other-board` or `same-board`.
+   * `other-board`, `same-board` or `no-tpm2`.
    */
   plan(request: ResetRequest): Promise<Result<PlannedReset, AppError>>;
   /** Starts the reset. The request is on disk when this returns. A `busy` error names the operation that blocks it. */
@@ -53,6 +55,11 @@ export function createResetService(input: ResetServiceInput): ResetService {
       const machineChange = await readDiskMoveMarker(host, paths);
       if (machineChange !== undefined && !isClone) return err(movedOrClonedDiskError(machineChange));
       if (machineChange === undefined && isClone) return err(DISK_NOT_MOVED_ERROR);
+      const encryption = (await tryReadBootFacts(host, paths))?.encryption;
+      if (encryption !== undefined && (await readTpmFacts(host)).versionMajor !== 2)
+        return fail("no-tpm2", "a reset of an encrypted node needs a TPM 2 for the new keys, but none was found", {
+          hint: "enable the TPM in the firmware setup, or install the node again without encryption",
+        });
       const erasing = await isResetErasing(host, paths);
       if (!erasing.ok) return erasing;
       // A half-erased node is no longer a member of any cluster, so the only option is to continue.
@@ -63,7 +70,7 @@ export function createResetService(input: ResetServiceInput): ResetService {
       if (!membership.ok) return membership;
       const leaveCheck = checkMayLeaveCluster(membership.value, request.mayDestroyCluster);
       if (!leaveCheck.ok) return leaveCheck;
-      const planned = await inspectAndPlanReset(input, membership.value, request.isWipingDisks);
+      const planned = await inspectAndPlanReset({ ...input, encryption }, membership.value, request.isWipingDisks);
       return planned.ok && !planned.value.plan.mayWipe.ok ? planned.value.plan.mayWipe : planned;
     },
     async begin(request, { plan }, requester) {

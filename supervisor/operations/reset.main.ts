@@ -31,6 +31,7 @@ export const resetCommand: CliCommandHandler = async (argv, io) => {
     version,
     readInventory: () => readDiskInventory(host, boot),
     openErasable: () => openDatabaseForReset(paths),
+    ...(boot.encryption !== undefined && { systemVolumes: boot.encryption.devices }),
     emit: (line) => io.err(`corium reset: ${line}\n`),
     signal: io.signal,
   });

@@ -3,6 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { appError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { err, ok } from "../../lib/core/result.ts";
+import { readKeptFilesArchive } from "../../provision/reset/kept-files.ts";
 import type { ResetIntent } from "../../provision/reset/model.ts";
 import { createInMemoryErasableDatabase } from "../../state/erase.ts";
 import { recordUnfenceTime } from "../../state/restored.ts";
@@ -30,6 +31,8 @@ interface Node {
   readonly isCordoned?: true;
   readonly k0s?: (argv: string) => ReturnType<FakeProgram> | undefined;
   readonly umount?: FakeProgram;
+  /** With this program, the node is encrypted. */
+  readonly cryptsetup?: FakeProgram;
   /** Read errors that the inventory reports for the data disks. */
   readonly unknown?: readonly string[];
 }
@@ -61,6 +64,7 @@ async function setUpReset(node: Node = {}, intentOverrides: Partial<ResetIntent>
       systemctl: () => "",
       networkctl: () => "",
       sync: () => "",
+      ...(node.cryptsetup !== undefined && { cryptsetup: node.cryptsetup }),
     },
     http: async () => err(appError("tls", "who are you")),
     units: {
@@ -99,6 +103,7 @@ async function setUpReset(node: Node = {}, intentOverrides: Partial<ResetIntent>
       version: "1",
       readInventory: async () => ok({ ...getRecordedInventory("blank-pair"), unknown: node.unknown ?? [] }),
       openErasable: () => ({ ...records, close: () => undefined }),
+      ...(node.cryptsetup !== undefined && { systemVolumes: { state: "/dev/vda7", data: "/dev/vda8" } }),
       emit: (line) => void said.push(line),
     });
   const programs = (): readonly string[] =>
@@ -418,3 +423,35 @@ function leavingCluster(): (argv: string) => ReturnType<FakeProgram> | undefined
       : undefined;
   };
 }
+
+describe("a reset of an encrypted node", () => {
+  test.each([
+    [false, ["corium.db", "etc/machine-id", "etc/systemd/network/40-corium-eno1.network"]],
+    [true, ["corium.db"]],
+  ])("archives what it keeps, marks the header and stays unclaimable (clone: %p)", async (isClone, names) => {
+    const { run, host, programs } = await setUpReset({ cryptsetup: () => "" }, isClone ? { isClone } : {});
+    for (const name of ["machine-id", "systemd/network/40-corium-eno1.network", "systemd/network/50-corium-wg0.netdev"])
+      host.put(`${paths.keptEtc}/${name}`, "content");
+    expect(await run()).toBe(0);
+    expect(programs().at(-2)).toMatch(/^cryptsetup token import --token-id 31 .* \/dev\/vda7$/);
+    expect(isRebooted(programs())).toBe(true);
+    const files = await readKeptFilesArchive(host, paths.stateDir);
+    expect(Object.keys(files ?? {})).toEqual(names);
+    expect(atob(files?.["corium.db"] ?? "")).toContain("this node was reset by operator alice");
+    expect(atob(files?.["corium.db"] ?? "")).not.toContain("name: shop");
+    expect(await isResetInProgress(host, paths)).toBe(true);
+  });
+
+  test("that boots without having been formatted marks the header again", async () => {
+    const { run, programs } = await setUpReset({ cryptsetup: () => "" });
+    expect([await run(), await run()]).toEqual([0, 0]);
+    expect(programs().filter((argv) => argv.startsWith("cryptsetup token import"))).toHaveLength(2);
+  });
+
+  test("fails and stays unclaimable if the header cannot be written", async () => {
+    const { run, host, said } = await setUpReset({ cryptsetup: () => ({ exitCode: 1 }) });
+    expect([await run(), await run()]).toEqual([0, 1]);
+    expect(said.at(-1)).toContain("failed to update the LUKS header");
+    expect(await isResetInProgress(host, paths)).toBe(true);
+  });
+});

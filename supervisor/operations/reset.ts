@@ -11,9 +11,12 @@ import { ok } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind, StepBase } from "../../lib/core/step.ts";
 import { setNodeCordon } from "../../k0s/nodes/drain.ts";
 import { isUnitActiveOrStarting, k0sServiceName } from "../../k0s/service/control.ts";
+import { writeResetMarker } from "../../luks/system/header.ts";
+import type { SystemVolumeDevices } from "../../luks/system/model.ts";
 import type { IntentJournal } from "../../provision/machine/execute.ts";
 import { executeSteps } from "../../provision/machine/execute.ts";
 import { createResetEraseExecutors } from "../../provision/reset/run-steps.ts";
+import { collectKeptFiles, writeKeptFilesArchive } from "../../provision/reset/kept-files.ts";
 import { createLeaveClusterExecutors } from "../../provision/reset/leave.ts";
 import type { ResetIntent, ResetStepDependencies, ClusterMembership } from "../../provision/reset/model.ts";
 import { checkMayLeaveCluster } from "../../provision/reset/check-leave.ts";
@@ -35,6 +38,8 @@ export interface ResetExecutionDependencies extends Pick<ResetInspectionDependen
   readonly paths: NodePaths;
   readonly version: string;
   readonly openErasable: () => ErasableStateDatabase;
+  /** Present if the system partitions are encrypted. */
+  readonly systemVolumes?: SystemVolumeDevices;
   /** Writes a line to the journal and the console. */
   readonly emit: (line: string) => void;
   readonly signal?: AbortSignal;
@@ -86,7 +91,7 @@ class Reset {
   }
 
   async carryOut(): Promise<number> {
-    const { host, paths, emit } = this.#with;
+    const { host, paths, emit, systemVolumes } = this.#with;
     const erasing = await isResetErasing(host, paths);
     if (!erasing.ok) return this.#fail(erasing.error);
     if (!erasing.value) {
@@ -97,10 +102,29 @@ class Reset {
     }
     const erased = await this.#erase();
     if (!erased.ok) return this.#tryAfterRestart(erased.error);
-    const removed = await removeResetMarkerFiles(host, paths);
-    if (!removed.ok) return this.#tryAfterRestart(removed.error);
-    emit("reset complete; the node reboots unclaimed and then waits to be claimed with a document");
+    const finished =
+      systemVolumes === undefined
+        ? await removeResetMarkerFiles(host, paths)
+        : await this.#requestFormat(systemVolumes);
+    if (!finished.ok) return this.#tryAfterRestart(finished.error);
+    emit(
+      systemVolumes === undefined
+        ? "reset complete; the node reboots unclaimed and then waits to be claimed with a document"
+        : "the node reboots, replaces its encryption keys and then waits to be claimed with a document",
+    );
     return this.#reboot();
+  }
+
+  /**
+   * Has the next boot format the encrypted partitions. The reset's own files stay until that destroys them, so the node
+   * cannot be claimed while it has its old keys, even if the marker is removed from the header.
+   */
+  async #requestFormat(devices: SystemVolumeDevices): Promise<Result<void, AppError>> {
+    const { host, paths } = this.#with;
+    const database = this.#records.exportErased();
+    const files = database.ok ? await collectKeptFiles(host, paths, database.value) : database;
+    const written = files.ok ? await writeKeptFilesArchive(host, paths.stateDir, files.value) : files;
+    return written.ok ? writeResetMarker(host, devices.state) : written;
   }
 
   async #leave(): Promise<Result<void, AppError>> {

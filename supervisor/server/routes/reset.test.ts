@@ -42,6 +42,15 @@ const readResetIntent = (host: { text(path: string): string | undefined }) =>
   parseResetIntent(host.text(paths.resetIntent) ?? "", paths.resetIntent);
 
 describe("POST /v1/lifecycle/reset", () => {
+  test("an encrypted node is reset only if it has a TPM 2, and its plan lists the keys", async () => {
+    const { api, host } = await createNode();
+    const plan = () => api.call("POST", `${route}?dryRun=true`, { json: { destroyCluster: true } });
+    host.put(paths.bootFacts, JSON.stringify({ mode: "disk", encryption: { devices: {}, unlockedBy: "console" } }));
+    expect(await plan()).toMatchObject({ status: 409, json: { reason: "no-tpm2" } });
+    host.put("/sys/class/tpm/tpm0/tpm_version_major", "2\n");
+    expect((await plan()).json["erased"]).toContainEqual(expect.stringContaining("the recovery key"));
+  });
+
   test("a dry run lists what is erased, kept and left, and writes nothing", async () => {
     const { api, changes, state } = await createNode();
     const response = await api.call("POST", `${route}?dryRun=true`, { json: { destroyCluster: true } });
