@@ -36,7 +36,7 @@ afterAll(() => node.close());
 
 const step = createTestSequence(2 * BOOT_TIMEOUT_MS);
 const media = [{ path: image.iso, bootIndex: 2 }];
-const UNLOCKED_BY_TPM = { unlockedBy: "tpm", isBoundToTpm: true, recoveryKey: "present", isSecureBoot: true };
+const UNLOCKED_BY_TPM = { unlockedBy: "tpm", isBoundToTpm: true, recoveryKey: "present", isSecureBoot: true } as const;
 
 step("the installation resumes after a power cut between the two volumes", async () => {
   const first = await node.boot({ disks, media });
