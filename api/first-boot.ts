@@ -98,11 +98,16 @@ export interface EnrollAnswer {
 export interface InstallOffersAnswer {
   readonly disks: readonly InstallOffer[];
   readonly canMirror: boolean;
+  /** Present if this machine's TPM and firmware allow `install.encrypt`. */
+  readonly canEncrypt?: true;
+  /** Present if the live system's document sets `install.encrypt`. The installation is then always encrypted. */
+  readonly mustEncrypt?: true;
 }
 
 export interface InstallBody {
   readonly disk: DeviceRef;
   readonly mirror?: DeviceRef;
+  readonly encrypt?: "tpm2";
   readonly wipe?: boolean;
   readonly wipeOwn?: boolean;
 }

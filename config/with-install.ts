@@ -10,15 +10,17 @@ import { parseEditableYaml, toEditableYamlValue } from "./editable-yaml.ts";
 export interface InstallBlock {
   readonly disk: DeviceRef;
   readonly mirror?: DeviceRef;
+  readonly encrypt?: "tpm2";
   readonly wipe: boolean;
 }
 
 /** Returns the validated document `text` with a new `install` block. Comments and all other blocks are preserved. */
 export function withInstallBlock(text: string, install: InstallBlock): Result<string, AppError> {
-  const { disk, mirror, wipe } = install;
+  const { disk, mirror, encrypt, wipe } = install;
   const block = {
     disk,
     ...(mirror === undefined ? {} : { mirror }),
+    ...(encrypt === undefined ? {} : { encrypt }),
     // Write `wipe` only if it is needed, so that no unnecessary permission to erase stays in the document.
     ...(wipe ? { wipe: true } : {}),
   };

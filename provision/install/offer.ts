@@ -6,6 +6,8 @@ import type { DeviceRef } from "../../config/document.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import { describeDiskContent, describeDisk, diskHoldsData } from "../../disks/describe.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
+import { hasErrors } from "../../lib/core/finding.ts";
+import { lintSystemTpmBinding } from "../../luks/lint.ts";
 import type { InstallInput } from "./plan.ts";
 import { planInstall } from "./plan.ts";
 import { getDiskInstallState } from "./ownership.ts";
@@ -13,7 +15,7 @@ import type { InstallOffer, InstallOffersAnswer } from "../../api/wire.ts";
 
 export type InstallOfferInput = Pick<
   InstallInput,
-  "inventory" | "image" | "version" | "args" | "intents" | "marks" | "firmware"
+  "inventory" | "image" | "version" | "args" | "intents" | "marks" | "firmware" | "tpm"
 >;
 
 /** Evaluates each disk by running the real install planner on it, with every consent given. */
@@ -21,7 +23,8 @@ export function listInstallOffers(input: InstallOfferInput): InstallOffersAnswer
   const { inventory } = input;
   const disks = inventory.disks.map((disk) => evaluateDisk(disk, input));
   const canMirror = disks.filter(({ ref, isAccepted }) => isAccepted && ref !== undefined).length > 1;
-  return { disks, canMirror };
+  const canEncrypt = input.tpm !== undefined && !hasErrors(lintSystemTpmBinding(input.tpm));
+  return { disks, canMirror, ...(canEncrypt && { canEncrypt }) };
 }
 
 function evaluateDisk(disk: Disk, input: InstallOfferInput): InstallOffer {

@@ -1,4 +1,5 @@
 /** The keys of the status screen. On an encrypted node, each one needs the recovery key unless it is in `FREE_KEYS`. */
+import { generateRecoveryKey } from "../../luks/system/recovery-key.ts";
 import {
   advancePowerOrRetryDialogue,
   startBootstrapRetryDialogue,
@@ -81,7 +82,11 @@ const ACTIONS: ReadonlyMap<string, ConsoleAction> = new Map(
     f: { run: apiDialogue(startOpenApiPortDialogue, advancePowerOrRetryDialogue) },
     i: {
       isAvailable: ({ boot }) => boot?.mode === "live",
-      run: apiDialogue(startInstallDialogue, advanceInstallDialogue),
+      run: (view, ports) =>
+        apiDialogue(() => startInstallDialogue(generateRecoveryKey(ports.host.random)), advanceInstallDialogue)(
+          view,
+          ports,
+        ),
     },
     p: { run: apiDialogue(startPowerDialogue, advancePowerOrRetryDialogue) },
     r: {

@@ -32,6 +32,8 @@ export interface DialogueStep<S, R> {
   readonly request?: R;
   /** Set when the next input is a secret and must not be echoed. */
   readonly isHidden?: true;
+  /** Set if the lines hold a secret. The terminal is cleared as soon as the operator replies or the prompt times out. */
+  readonly showsSecret?: true;
   /** How long to wait for the next line, if not `DIALOGUE_INPUT_TIMEOUT_MS`. */
   readonly timeoutMs?: number;
 }

@@ -1,12 +1,16 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import type { InstallOffer, InstallOffersAnswer } from "../../api/wire.ts";
+import { Secret } from "../../lib/core/secret.ts";
+import { RECOVERY_KEY, WRONG_RECOVERY_KEY, scriptedTerminal } from "../../test/support/fake-encrypted-console.ts";
 import type { DialogueInput } from "./dialogue.ts";
 import { TERMINAL_COLUMNS } from "./frame.ts";
 import type { InstallDialogueStep } from "./install-dialogue.ts";
 import { startInstallDialogue, advanceInstallDialogue } from "./install-dialogue.ts";
 import type { ConsoleApiRequest } from "./request.ts";
+import { runDialogue } from "./run-dialogue.ts";
 import { parseTypedLine } from "./typed-line.ts";
+import { CLEAR_SCREEN_AND_SCROLLBACK } from "./writer.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -23,6 +27,7 @@ const offer = (serial: string, more: Partial<InstallOffer> = {}): InstallOffer =
   reason: "",
   ...more,
 });
+const newKey = new Secret("recovery key", RECOVERY_KEY);
 const blank = offer("BLANK1");
 const full = offer("FULL2", { consent: "wipe", content: 'ext4 "photos" on the whole disk at 0x438' });
 const small = offer("SMALL3", {
@@ -45,7 +50,7 @@ function playDialogue(lines: readonly (string | DialogueInput)[], first: Dialogu
     if (turn.request !== undefined) requests.push(turn.request);
     return turn;
   };
-  let turn = record(startInstallDialogue());
+  let turn = record(startInstallDialogue(newKey));
   for (const each of [first, ...lines]) {
     if (turn.state === undefined) throw new Error(`it was over before ${JSON.stringify(each)}`);
     turn = record(advanceInstallDialogue(turn.state, typeof each === "string" ? parseTypedLine(each) : each));
@@ -188,7 +193,7 @@ describe("installing from the console", () => {
     );
     fc.assert(
       fc.property(fc.array(noise, { maxLength: 30 }), (lines) => {
-        let turn: InstallDialogueStep = advanceInstallDialogue({ at: "looking" }, offersResponse());
+        let turn: InstallDialogueStep = advanceInstallDialogue({ at: "looking", newKey }, offersResponse());
         for (const line of lines) {
           if (turn.state === undefined) break;
           turn = advanceInstallDialogue(turn.state, parseTypedLine(line));
@@ -197,5 +202,51 @@ describe("installing from the console", () => {
         }
       }),
     );
+  });
+});
+
+describe("installing an encrypted system", () => {
+  const withTpm = offersResponse({ ...offers, canEncrypt: true });
+  const accepted: DialogueInput = { kind: "answer", answer: { ok: true, json: {} } };
+
+  test("shows the key once, and sends it before the installation request", () => {
+    const { requests, frames } = playDialogue(["1", "encrypt", RECOVERY_KEY, "BLANK1", accepted], withTpm);
+    expect(requests.slice(1)).toEqual([
+      { method: "PUT", path: "/v1/encryption/recovery-key", body: { recoveryKey: RECOVERY_KEY } },
+      { method: "POST", path: "/v1/install", body: { disk: { serial: "BLANK1" }, encrypt: "tpm2" } },
+    ]);
+    expect(frames.flat().filter((line) => line.includes(RECOVERY_KEY))).toEqual([`  ${RECOVERY_KEY}`]);
+  });
+
+  test("does not continue until the key has been typed back", () => {
+    const { requests, state } = playDialogue(["1", "encrypt", "", WRONG_RECOVERY_KEY, "BLANK1"], withTpm);
+    expect([requests.length, state?.at]).toEqual([1, "key"]);
+  });
+
+  test("does not install if the node refuses the key", () => {
+    const refused: DialogueInput = { kind: "answer", answer: { ok: false, lines: ["refused: busy"] } };
+    const { requests, last } = playDialogue(["1", "encrypt", RECOVERY_KEY, "BLANK1", refused], withTpm);
+    expect([postRequests(requests), last]).toEqual([[], ["refused: busy", "nothing was changed"]]);
+  });
+
+  test("installs without a key if the operator types plain", () => {
+    expect(playDialogue(["1", "plain", "BLANK1"], withTpm).requests.slice(1)).toEqual([
+      { method: "POST", path: "/v1/install", body: { disk: { serial: "BLANK1" } } },
+    ]);
+  });
+
+  test("does not ask whether to encrypt if the document says so", () => {
+    const required = offersResponse({ ...offers, canEncrypt: true, mustEncrypt: true });
+    expect(playDialogue(["1"], required).state?.at).toBe("key");
+  });
+
+  test.each([[[RECOVERY_KEY]], [["q"]], [[]]])("clears the key from a serial terminal after %p", async (typed) => {
+    const { terminal, output } = scriptedTerminal(["1", "encrypt", ...typed]);
+    await runDialogue(terminal, startInstallDialogue(newKey), {
+      step: advanceInstallDialogue,
+      perform: async () => ({ ok: true, json: { ...offers, canEncrypt: true } }),
+    });
+    const parts = output().split(CLEAR_SCREEN_AND_SCROLLBACK);
+    expect(parts.map((part) => part.includes(RECOVERY_KEY))).toEqual([true, false]);
   });
 });

@@ -1,8 +1,9 @@
 /**
  * Pure state machine for the console key `i` on a live system. The operator picks a disk and, if the release supports
- * it, a mirror disk, sees what will be lost, and types a confirmation phrase.
+ * it, a mirror disk and encryption, sees what will be lost, and types a confirmation phrase.
  */
 import type { InstallBody, InstallOffer, InstallOffersAnswer } from "../../api/wire.ts";
+import type { Secret } from "../../lib/core/secret.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { TERMINAL_COLUMNS, toPrintableAscii, wrapConsoleLine } from "./frame.ts";
 import type { DialogueInput, DialogueStep } from "./dialogue.ts";
@@ -15,13 +16,28 @@ import {
   endDialogueAfterFailure,
   formatForTerminal,
 } from "./dialogue.ts";
+import { parseTypedRecoveryKey, promptForHiddenKey } from "./recovery-key-dialogue.ts";
 import type { ConsoleApiRequest } from "./request.ts";
 
+interface ChosenDisks {
+  readonly disk: InstallOffer;
+  readonly mirror?: InstallOffer;
+}
+
+interface DiskList {
+  readonly offers: InstallOffersAnswer;
+  readonly page: number;
+  readonly newKey: Secret;
+}
+
+/** `newKey` becomes the recovery key if the system is encrypted. `savedKey` is that key once it has been typed back. */
 export type InstallDialogueState =
-  | { readonly at: "looking" }
-  | { readonly at: "disk"; readonly offers: InstallOffersAnswer; readonly page: number }
-  | { readonly at: "mirror"; readonly offers: InstallOffersAnswer; readonly page: number; readonly disk: InstallOffer }
-  | { readonly at: "confirm"; readonly disk: InstallOffer; readonly mirror?: InstallOffer }
+  | { readonly at: "looking"; readonly newKey: Secret }
+  | ({ readonly at: "disk" } & DiskList)
+  | ({ readonly at: "mirror"; readonly disk: InstallOffer } & DiskList)
+  | { readonly at: "encrypt" | "key"; readonly disks: ChosenDisks; readonly newKey: Secret }
+  | ({ readonly at: "confirm"; readonly savedKey?: Secret } & ChosenDisks)
+  | { readonly at: "key-sent"; readonly body: InstallBody }
   | { readonly at: "sent" };
 
 export type InstallDialogueStep = DialogueStep<InstallDialogueState, ConsoleApiRequest>;
@@ -31,8 +47,8 @@ const DISKS_PER_PAGE = 6;
 
 const HOW_TO_CHECK = "check on the status screen whether the installation has started";
 
-export const startInstallDialogue = (): InstallDialogueStep => ({
-  state: { at: "looking" },
+export const startInstallDialogue = (newKey: Secret): InstallDialogueStep => ({
+  state: { at: "looking", newKey },
   lines: ["scanning the disks"],
   request: { method: "GET", path: "/v1/install" },
 });
@@ -42,22 +58,73 @@ export function advanceInstallDialogue(state: InstallDialogueState, input: Dialo
   if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   switch (state.at) {
     case "looking":
+    case "key-sent":
     case "sent":
       return { state, lines: [] };
     case "disk":
     case "mirror":
       return handleDiskChoice(state, input);
+    case "encrypt":
+      if (matchesTypedPhrase(input, "encrypt")) return showRecoveryKey(state.disks, state.newKey);
+      return matchesTypedPhrase(input, "plain")
+        ? promptForConfirmation({ at: "confirm", ...state.disks })
+        : promptForEncryption(state.disks, state.newKey);
+    case "key":
+      return checkTypedKey(state.disks, state.newKey, input);
     case "confirm": {
       const words = installConfirmationPhrase(state);
       if (!matchesTypedPhrase(input, words))
         return endDialogue(`the input does not match "${words}"`, NOTHING_CHANGED_MESSAGE);
+      const body = buildInstallBody(state);
+      if (state.savedKey === undefined) return sendInstallRequest(body);
       return {
-        state: { at: "sent" },
-        lines: ["sending the request"],
-        request: { method: "POST", path: "/v1/install", body: buildInstallBody(state) },
+        state: { at: "key-sent", body },
+        lines: ["setting the recovery key"],
+        request: { method: "PUT", path: "/v1/encryption/recovery-key", body: { recoveryKey: state.savedKey.reveal() } },
       };
     }
   }
+}
+
+const sendInstallRequest = (body: InstallBody): InstallDialogueStep => ({
+  state: { at: "sent" },
+  lines: ["sending the request"],
+  request: { method: "POST", path: "/v1/install", body },
+});
+
+/** If the document needs encryption that the machine cannot provide, the API refuses the installation and says why. */
+function continueWithDisks({ offers, newKey }: DiskList, disks: ChosenDisks): InstallDialogueStep {
+  if (offers.canEncrypt !== true) return promptForConfirmation({ at: "confirm", ...disks });
+  return offers.mustEncrypt === true ? showRecoveryKey(disks, newKey) : promptForEncryption(disks, newKey);
+}
+
+const promptForEncryption = (disks: ChosenDisks, newKey: Secret): InstallDialogueStep => ({
+  state: { at: "encrypt", disks, newKey },
+  lines: [
+    "encrypt the system's state and data? this cannot be changed later",
+    "  encrypt  the TPM unlocks them at boot; you must keep a recovery key",
+    "  plain    anyone who has the disk can read them",
+    "type encrypt or plain, or q to go back:",
+  ],
+});
+
+const showRecoveryKey = (disks: ChosenDisks, newKey: Secret, problem: readonly string[] = []): InstallDialogueStep => ({
+  ...promptForHiddenKey({ at: "key", disks, newKey } as const, [
+    "this is the node's recovery key; it cannot be shown again later:",
+    `  ${newKey.reveal()}`,
+    "you need it when the TPM refuses to unlock the node, and to use this console",
+    "store it away from the machine, then type it back from your copy",
+    ...problem,
+  ]),
+  showsSecret: true,
+});
+
+function checkTypedKey(disks: ChosenDisks, newKey: Secret, input: DialogueInput): InstallDialogueStep {
+  const typed = parseTypedRecoveryKey(input);
+  if (!typed.ok) return showRecoveryKey(disks, newKey, typed.error);
+  return typed.value.reveal() === newKey.reveal()
+    ? promptForConfirmation({ at: "confirm", ...disks, savedKey: newKey })
+    : showRecoveryKey(disks, newKey, ["the input does not match the recovery key; check your copy"]);
 }
 
 function handleResponse(
@@ -67,10 +134,11 @@ function handleResponse(
   const { answer } = input;
   if (!answer.ok) return endDialogueAfterFailure(answer, state.at === "sent" ? HOW_TO_CHECK : undefined);
   if (state.at === "sent") return endDialogue("installation started; progress is shown on this console");
+  if (state.at === "key-sent") return sendInstallRequest(state.body);
   if (state.at !== "looking") return { state, lines: [] };
   const offers = answer.json as InstallOffersAnswer;
   if (offers.disks.length === 0) return endDialogue("no disks found", NOTHING_CHANGED_MESSAGE);
-  return listDisks({ at: "disk", offers, page: 0 });
+  return listDisks({ at: "disk", offers, page: 0, newKey: state.newKey });
 }
 
 type DiskChoiceState = InstallDialogueState & { readonly at: "disk" | "mirror" };
@@ -81,18 +149,18 @@ function handleDiskChoice(state: DiskChoiceState, input: DialogueInput): Install
   if (text === "m" && disks.length > DISKS_PER_PAGE) {
     return listDisks({ ...state, page: (state.page + 1) * DISKS_PER_PAGE < disks.length ? state.page + 1 : 0 });
   }
-  if (text === "-" && state.at === "mirror") return promptForConfirmation({ at: "confirm", disk: state.disk });
+  if (text === "-" && state.at === "mirror") return continueWithDisks(state, { disk: state.disk });
   const offer = /^[1-9]\d{0,3}$/.test(text) ? disks[Number(text) - 1] : undefined;
   if (offer === undefined) return listDisks(state, "invalid choice; type a number from the list");
   if (!offer.isAccepted || offer.ref === undefined)
     return listDisks(state, `disk ${text} cannot be used: ${offer.reason}`);
   if (state.at === "disk") {
-    if (state.offers.canMirror) return listDisks({ at: "mirror", offers: state.offers, page: 0, disk: offer });
-    return promptForConfirmation({ at: "confirm", disk: offer });
+    if (state.offers.canMirror) return listDisks({ ...state, at: "mirror", page: 0, disk: offer });
+    return continueWithDisks(state, { disk: offer });
   }
   if (offer.path === state.disk.path)
     return listDisks(state, "that is the first disk; choose a different one, or - for no mirror");
-  return promptForConfirmation({ at: "confirm", disk: state.disk, mirror: offer });
+  return continueWithDisks(state, { disk: state.disk, mirror: offer });
 }
 
 function listDisks(state: DiskChoiceState, errorLine?: string): InstallDialogueStep {
@@ -160,6 +228,7 @@ function promptForConfirmation(state: InstallDialogueState & { readonly at: "con
       ...disks.map((disk) => `  ${describeInstallDisk(disk)}`),
       ...(lost.length === 0 ? ["no data will be lost"] : ["all of this data will be lost:"]),
       ...lost.map((disk) => `  ${disk.path}: ${describeDiskContents(disk)}`),
+      ...(state.savedKey === undefined ? [] : ["the system's state and data will be encrypted"]),
       "the machine then reboots into the installed system",
       formatConfirmationPrompt(installConfirmationPhrase(state)),
       "(or q to go back)",
@@ -171,13 +240,7 @@ function promptForConfirmation(state: InstallDialogueState & { readonly at: "con
  * Returns the phrase that confirms an installation: the document's own word for the data loss (`wipe` or `wipe-own`),
  * then the serial or WWN printed on each disk.
  */
-export function installConfirmationPhrase({
-  disk,
-  mirror,
-}: {
-  readonly disk: InstallOffer;
-  readonly mirror?: InstallOffer;
-}): string {
+export function installConfirmationPhrase({ disk, mirror }: ChosenDisks): string {
   const disks = [disk, ...(mirror === undefined ? [] : [mirror])];
   const names = disks.map(({ serial, wwn, path }) => serial ?? wwn ?? path.replace(/^\/dev\//, ""));
   const verb = disks.some(({ consent }) => consent === "wipe-own")
@@ -188,13 +251,14 @@ export function installConfirmationPhrase({
   return [...verb, ...names].join(" ").replace(/\s+/g, " ");
 }
 
-function buildInstallBody({ disk, mirror }: InstallDialogueState & { readonly at: "confirm" }): InstallBody {
+function buildInstallBody({ disk, mirror, savedKey }: InstallDialogueState & { readonly at: "confirm" }): InstallBody {
   const consents = [disk.consent, mirror?.consent];
   const isWipe = consents.some((consent) => consent === "wipe" || consent === "wipe-own");
   return {
     // Only a disk with a `ref` can be chosen, so the fallback is never used.
     disk: disk.ref ?? disk.path,
     ...(mirror === undefined ? {} : { mirror: mirror.ref ?? mirror.path }),
+    ...(savedKey === undefined ? {} : { encrypt: "tpm2" }),
     ...(isWipe ? { wipe: true } : {}),
     ...(consents.includes("wipe-own") ? { wipeOwn: true } : {}),
   };

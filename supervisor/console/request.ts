@@ -1,6 +1,6 @@
 /** A request that the console sends to the node's own API over the Unix socket. */
 export interface ConsoleApiRequest {
-  readonly method: "GET" | "POST";
+  readonly method: "GET" | "POST" | "PUT";
   readonly path: string;
   readonly body?: unknown;
   readonly ifMatch?: string;

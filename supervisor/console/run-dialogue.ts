@@ -2,7 +2,7 @@
 import type { DialogueRequestResult, DialogueInput, DialogueStep } from "./dialogue.ts";
 import { DIALOGUE_INPUT_TIMEOUT_MS } from "./dialogue.ts";
 import { parseTypedLine } from "./typed-line.ts";
-import { renderSerialOutput, renderFullRepaint } from "./writer.ts";
+import { CLEAR_SCREEN_AND_SCROLLBACK, renderSerialOutput, renderFullRepaint } from "./writer.ts";
 
 export interface DialogueHandlers<S, R> {
   readonly step: (state: S, input: DialogueInput) => DialogueStep<S, R>;
@@ -53,6 +53,7 @@ export async function runDialogue<S, R>(
     terminal.forget();
     const line = canPrompt ? await terminal.nextLine(current.timeoutMs ?? DIALOGUE_INPUT_TIMEOUT_MS) : undefined;
     if (current.isHidden === true) await terminal.setEcho(true);
+    if (current.showsSecret === true) await terminal.write(CLEAR_SCREEN_AND_SCROLLBACK);
     current = step(state, line === undefined ? { kind: "timeout" } : parseTypedLine(line));
   }
 }

@@ -20,6 +20,9 @@ export const renderSerialOutput = (lines: readonly string[]): string =>
  */
 export const renderFullRepaint = (lines: readonly string[]): string => `\x1b[2J\x1b[H${lines.join("\r\n")}`;
 
+/** This is the only escape sequence that a serial line gets, because a secret must not stay in a terminal emulator. */
+export const CLEAR_SCREEN_AND_SCROLLBACK = "\x1b[2J\x1b[3J\x1b[H";
+
 /** Overwrites the rows that differ and clears each to its end (ECMA-48 CUP and EL, as on a VT100). */
 export function renderChangedRows(before: readonly string[], after: readonly string[]): string {
   if (before.length !== after.length) return renderFullRepaint(after);

@@ -49,10 +49,10 @@ function disks(): DiskInventory {
   };
 }
 
-async function liveSystemApi() {
+async function liveSystemApi(files: Readonly<Record<string, string>> = {}) {
   const state = createInMemoryState();
   const host = fakeHost({
-    files: { [`${image}/root.img`]: "x".repeat(8192), [`${image}/vmlinuz`]: "k", [`${image}/initrd`]: "i" },
+    files: { [`${image}/root.img`]: "x".repeat(8192), [`${image}/vmlinuz`]: "k", [`${image}/initrd`]: "i", ...files },
   });
   const boot = { mode: "live", rootHash: "a".repeat(64), image: { directory: image, hashOffsetBytes: 4096 } } as const;
   const install = createInstallPreflight({
@@ -161,5 +161,30 @@ describe("installing without a document", () => {
     api.bootstrap = "idle";
     const as = operatorCaller("admin");
     expect((await api.call("POST", "/v1/install", { json: { disk: { serial: "A" } }, as })).status).toBe(200);
+  });
+});
+
+describe("installing an encrypted system", () => {
+  const tpm = { "/sys/class/tpm/tpm0/tpm_version_major": "2\n" };
+  const acceptedTpm = { ...tpm, "/proc/cmdline": "corium.luks-pcr7=acknowledged" };
+  const encrypted = "install:\n  disk:\n    serial: A\n  encrypt: tpm2\n";
+
+  test.each([
+    ["no TPM", {}, false],
+    ["a TPM that measures nothing", tpm, false],
+    ["an accepted TPM", acceptedTpm, true],
+  ])("offers encryption only if it would install: %s", async (_name, files, isAccepted) => {
+    const { call, fake } = await liveSystemApi(files);
+    expect("canEncrypt" in (await call("GET", "/v1/install")).json).toBe(isAccepted);
+    await call("POST", "/v1/install", post({ disk: { serial: "A" }, encrypt: "tpm2" }));
+    expect(fake.text("/etc/corium/config.yaml")).toBe(isAccepted ? encrypted : undefined);
+  });
+
+  test("keeps install.encrypt of the existing document", async () => {
+    const api = await liveSystemApi(acceptedTpm);
+    api.own = { kind: "found", text: encrypted.replace("A", "GONE"), origin: "seed" };
+    expect((await api.call("GET", "/v1/install")).json["mustEncrypt"]).toBe(true);
+    await api.call("POST", "/v1/install", post({ disk: { serial: "A" } }));
+    expect(api.fake.text("/etc/corium/config.yaml")).toBe(encrypted);
   });
 });

@@ -30,6 +30,10 @@ const diskRefSchema = z.union([
 const installSchema = z.strictObject({
   disk: diskRefSchema,
   mirror: diskRefSchema.optional(),
+  encrypt: z.literal("tpm2").optional().meta({
+    description:
+      "encrypt the system partitions; send the recovery key first. The default is the document's install.encrypt",
+  }),
   wipe: z.boolean().optional(),
   wipeOwn: z.boolean().optional(),
 });
@@ -64,7 +68,9 @@ async function handleListInstallOffers({ services }: RouteContext): Promise<Rout
   if (services.install === undefined) return notLive();
   const offers = await services.install.offers();
   if (!offers.ok) return problem(503, formatErrorForResponse(offers.error), { reason: offers.error.code });
-  return jsonResponse(200, offers.value satisfies InstallOffersAnswer);
+  const existing = await readExistingDocument(services);
+  const mustEncrypt = existing.ok && existing.value.encrypt !== undefined;
+  return jsonResponse(200, { ...offers.value, ...(mustEncrypt && { mustEncrypt }) } satisfies InstallOffersAnswer);
 }
 
 async function handleInstall({
@@ -75,7 +81,10 @@ async function handleInstall({
   const { install: installer, state, host } = services;
   if (installer === undefined) return notLive();
   const { disk, mirror, wipe = false, wipeOwn = false } = body;
-  const block = { disk, ...(mirror === undefined ? {} : { mirror }), wipe };
+  const existing = await readExistingDocument(services);
+  // Choosing a disk must not turn off the encryption that the document asks for.
+  const encrypt = body.encrypt ?? (existing.ok ? existing.value.encrypt : undefined);
+  const block = { disk, ...(mirror === undefined ? {} : { mirror }), ...(encrypt && { encrypt }), wipe };
   const checked = await installer.validate(block, wipeOwn);
   if (!checked.ok) return problem(503, formatErrorForResponse(checked.error), { reason: checked.error.code });
   const { findings, installedDisksToErase } = checked.value;
@@ -85,9 +94,8 @@ async function handleInstall({
       problems: findings,
     });
   }
-  const existing = await readExistingDocument(services);
   if (!existing.ok) return existing.error;
-  const text = withInstallBlock(existing.value, block);
+  const text = withInstallBlock(existing.value.text, block);
   if (!text.ok) return problem(409, formatErrorForResponse(text.error), { reason: text.error.code });
   const composed = services.config.parse(text.value);
   if (composed.document === undefined) {
@@ -108,14 +116,19 @@ async function handleInstall({
   return refused ?? jsonResponse(200, { installing: true, warnings: findings } satisfies InstallAnswer);
 }
 
+interface ExistingDocument {
+  readonly text: string;
+  readonly encrypt?: "tpm2" | undefined;
+}
+
 /** Fails if a document exists but is unreadable or invalid, so that it is not silently replaced. */
-async function readExistingDocument({ config }: ApiServices): Promise<Result<string, ErrorResponse>> {
+async function readExistingDocument({ config }: ApiServices): Promise<Result<ExistingDocument, ErrorResponse>> {
   const existing = await config.findOwn();
-  if (existing.kind === "none") return ok("");
+  if (existing.kind === "none") return ok({ text: "" });
   if (existing.kind === "failed")
     return err(problem(409, formatErrorForResponse(existing.error), { reason: existing.error.code }));
   const { document, findings } = config.parse(existing.text);
-  if (document !== undefined) return ok(existing.text);
+  if (document !== undefined) return ok({ text: existing.text, encrypt: document.install?.encrypt });
   return err(
     problem(409, `the document from ${existing.origin} is invalid; fix or remove it, then install again`, {
       reason: "invalid-document",
