@@ -50,7 +50,7 @@ step("cctl saves a recovery key and installs, and the TPM unlocks the first boot
 
   const type = createConsoleTypist(vm, BOOT_TIMEOUT_MS);
   await type("s", /this action needs its recovery key/);
-  await type("q", /nothing/);
+  await type("q", /keys: p power/);
   expect(await node.run(`grep -rlF ${readKey()} /var/lib/corium /var/log /run/corium /run/log; true`)).toBe("");
 });
 
