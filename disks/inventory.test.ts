@@ -490,3 +490,20 @@ test("treats a dropped member of the system mirror as a system disk, although no
     ["/dev/vdc", false],
   ]);
 });
+
+test("finds the system disk and its mapping below an encrypted array", async () => {
+  const mapping = { kname: "dm-1", type: "crypt", mountpoints: ["/var/lib/corium"] };
+  const array = blockNode("/dev/md127", { type: "raid1", children: [blockNode("/dev/mapper/corium-state", mapping)] });
+  const disk = blockNode("/dev/vda", { children: [blockNode("/dev/vda7", { type: "part", children: [array] })] });
+  const host = fakeHost({
+    files: {
+      "/sys/class/block/vda7/holders/md127": "",
+      "/sys/class/block/md127/holders/dm-1": "",
+      "/sys/class/block/dm-1/dm/name": "corium-state\n",
+    },
+    programs: { udevadm: () => "", lsblk: () => JSON.stringify({ blockdevices: [disk] }) },
+  });
+  const [found] = unwrap(await readDisksInUse(host, { mode: "disk" })).disks;
+  expect(found?.isSystemDisk).toBe(true);
+  expect(found?.users).toContainEqual({ kind: "dm", name: "corium-state", isBusy: true });
+});

@@ -5,20 +5,21 @@ import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { readSystemVolumeHeader, writeUnlockRecord } from "../../luks/system/header.ts";
-import type { SystemVolumeDevices, UnlockRecord } from "../../luks/system/model.ts";
+import type { UnlockRecord } from "../../luks/system/model.ts";
 import { unverifiedLinksMarkerPath } from "../../provision/first-boot/network.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { isResetInProgress } from "../node/reset-files.ts";
 import { type Watcher, createWatcher, recordWatcherEvents } from "../node/watch-loop.ts";
 import { buildUnlockRecord, readLinkFiles } from "./record.ts";
+import type { SystemEncryptionService } from "./service.ts";
 
 export interface UnlockRecordWatchDependencies {
   readonly host: Host;
   readonly state: NodeStateStore;
   readonly paths: NodePaths;
   readonly emit: (line: string) => void;
-  readonly devices: SystemVolumeDevices;
+  readonly encryption: Pick<SystemEncryptionService, "devices" | "withHeaderLock">;
 }
 
 /** Bootstrap claims the node and sets up its network in another process, which cannot wake this watch. */
@@ -26,7 +27,8 @@ const SETUP_POLL_MS = 5_000;
 const POLL_MS = 300_000;
 
 export function createUnlockRecordWatcher(watch: UnlockRecordWatchDependencies): Watcher {
-  const { host, state, paths, devices } = watch;
+  const { host, state, paths } = watch;
+  const { devices, withHeaderLock } = watch.encryption;
   const readDocument = createCurrentDocumentReader(state);
   const failure = "failed to update the settings for unlocking this node over the network";
   let inHeader: UnlockRecord | undefined;
@@ -57,7 +59,7 @@ export function createUnlockRecordWatcher(watch: UnlockRecordWatchDependencies):
     if (!header.ok) return header;
     if (!isDeepStrictEqual(record.value, header.value.unlockRecord)) {
       inHeader = undefined;
-      const written = await writeUnlockRecord(host, devices.state, record.value);
+      const written = await withHeaderLock(() => writeUnlockRecord(host, devices.state, record.value));
       if (!written.ok) return written;
     }
     inHeader = record.value;

@@ -5,10 +5,11 @@ import type { BootFacts } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
+import { type ConcurrencyLimiter, createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 import { luksDumpArgv } from "../../luks/argv.ts";
 import { hasLuksKeySlot, parseLuksHeader } from "../../luks/parse.ts";
 import { runLuksTool } from "../../luks/system/header.ts";
-import { type SystemVolume, listSystemVolumes } from "../../luks/system/model.ts";
+import { type SystemVolume, type SystemVolumeDevices, listSystemVolumes } from "../../luks/system/model.ts";
 import { parseSystemVolumeHeader } from "../../luks/system/parse.ts";
 import { type SystemCredential, replaceSystemRecoveryKey, testSystemCredential } from "../../luks/system/volumes.ts";
 import { readTpmFacts } from "../../luks/volumes.ts";
@@ -21,10 +22,13 @@ import { withEncryptedCopy } from "./recovery-key.ts";
 type RecoveryKeyState = SystemEncryptionStatus["recoveryKey"];
 
 export interface SystemEncryptionService {
+  readonly devices: SystemVolumeDevices;
+  /** Runs header updates one at a time, because cryptsetup aborts if the header changes after it has read it. */
+  readonly withHeaderLock: ConcurrencyLimiter;
   status(): Promise<Result<SystemEncryptionStatus, AppError>>;
   /** Reads only the headers, and never waits for the TPM. */
   recoveryKeyState(): Promise<Result<RecoveryKeyState, AppError>>;
-  /** Calls must not overlap. The error code is `locked` or `wrong-key` if nothing authorizes the change. */
+  /** The error code is `locked` or `wrong-key` if nothing authorizes the change. */
   replaceRecoveryKey(key: Secret, currentKey: Secret | undefined): Promise<Result<void, AppError>>;
   /** Emits an event for each problem, once per boot. */
   warnAboutProblems(): Promise<void>;
@@ -35,6 +39,7 @@ export function createSystemEncryptionService(
   { devices, unlockedBy = "console" }: NonNullable<BootFacts["encryption"]>,
 ): SystemEncryptionService {
   const volumes = listSystemVolumes(devices);
+  const withHeaderLock = createConcurrencyLimiter(1);
   const readDocument = createCurrentDocumentReader(state);
   // Only this service changes the keys of a running node, so both results stay valid until it does.
   let keyState: Promise<Result<RecoveryKeyState, AppError>> | undefined;
@@ -55,6 +60,8 @@ export function createSystemEncryptionService(
   }
 
   return {
+    devices,
+    withHeaderLock,
     status,
     recoveryKeyState,
     async replaceRecoveryKey(key, currentKey) {
@@ -62,7 +69,9 @@ export function createSystemEncryptionService(
       if (!newKey.ok) return newKey;
       const credential = await findCredential(host, volumes, key, currentKey);
       if (!credential.ok) return credential;
-      const replaced = await replaceSystemRecoveryKey(host, volumes, newKey.value, credential.value);
+      const replaced = await withHeaderLock(() =>
+        replaceSystemRecoveryKey(host, volumes, newKey.value, credential.value),
+      );
       keyState = undefined;
       if (!replaced.ok) return replaced;
       const message = "the system partitions have a new recovery key, and no earlier key unlocks them";

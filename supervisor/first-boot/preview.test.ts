@@ -12,6 +12,7 @@ import { UNFINISHED_STATE_PARTITION_NAME } from "../../provision/install/table.t
 import { beginOperation } from "../../state/runner.ts";
 import { blankDisk } from "../../test/support/disks.ts";
 import { fakeApi, readFakeClaimCode } from "../../test/support/fake-api.ts";
+import { SECURE_BOOT_TPM_FILES } from "../../test/support/fake-system-luks.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
 import { recordWipeOwnConsent } from "../node/wipe-own-consent.ts";
 import { createInstallPreflight } from "./installer.ts";
@@ -69,6 +70,24 @@ async function machineWith(mode: "live" | "disk", disks: readonly Disk[] | "unre
 const disksOf = ({ disks }: FirstBootPlan) => disks.map(({ serial, use, effect }) => `${serial}: ${use}: ${effect}`);
 const problemsOf = ({ problems }: FirstBootPlan) => problems.map(({ code, path }) => `${code} ${path}`);
 const INSTALL_ON_A = "role: single\ninstall: {disk: {serial: A}}\n";
+
+describe("a dry run with install.encrypt", () => {
+  const document = "role: single\ninstall: {disk: {serial: A}, encrypt: tpm2}\n";
+
+  test("needs a TPM on a live system, but no recovery key yet", async () => {
+    const { machine, plan } = await machineWith("live", [disk("A")]);
+    expect(problemsOf(await plan(document))).toEqual(["no-tpm2 install.encrypt"]);
+    for (const [path, content] of Object.entries(SECURE_BOOT_TPM_FILES)) machine.host.put(path, content);
+    expect(problemsOf(await plan(document))).toEqual([]);
+  });
+
+  test("is refused on a node that was installed without encryption", async () => {
+    const planOn = async (users: Disk["users"]) =>
+      (await machineWith("disk", [disk("A", { isSystemDisk: true, users })])).plan(document);
+    expect(problemsOf(await planOn([]))).toEqual(["not-encrypted install.encrypt"]);
+    expect(problemsOf(await planOn([{ kind: "dm", name: "corium-state", isBusy: true }]))).toEqual([]);
+  });
+});
 
 describe("a dry run on a live system", () => {
   test("lists every disk of the installation and of the first boot, and writes nothing", async () => {

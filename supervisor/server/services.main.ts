@@ -72,7 +72,7 @@ export function createDaemonServices(start: DaemonStart) {
     inventory: inventoryOf,
     identities,
     ...(boot?.isMirrored === true ? { mirrored: boot.installation ?? "" } : {}),
-    encryptedDevices: encrypted?.devices,
+    encryption,
     config: {
       watchPaths: (watched, wake) =>
         watchPaths(watched, () => {

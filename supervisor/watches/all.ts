@@ -2,8 +2,7 @@
 import { canHaveMultipleControllers } from "../../apply/cluster-content.ts";
 import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
-import type { SystemVolumeDevices } from "../../luks/system/model.ts";
-import { createUnlockRecordWatcher } from "../encryption/record-watch.ts";
+import { type UnlockRecordWatchDependencies, createUnlockRecordWatcher } from "../encryption/record-watch.ts";
 import { readCertificateExpiries } from "../node/certificates.ts";
 import { findKubeletIdentity } from "../node/first-start.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
@@ -40,7 +39,7 @@ type DaemonDependencies = CniHandoverWatchDependencies &
   DiskReplaceDependencies & {
     readonly paths: NodePaths;
     /** Present only on a node that was installed with `install.encrypt`. */
-    readonly encryptedDevices?: SystemVolumeDevices | undefined;
+    readonly encryption?: UnlockRecordWatchDependencies["encryption"] | undefined;
     readonly config: Pick<ConfigWatchDependencies, "read" | "watchPaths" | "keptConfig">;
   };
 
@@ -48,7 +47,7 @@ type DaemonDependencies = CniHandoverWatchDependencies &
 const CONFIG_POLL_MS = 300_000;
 
 export function createDaemonWatches(daemon: DaemonDependencies) {
-  const { host, state, paths, emit, mirrored, encryptedDevices: devices } = daemon;
+  const { host, state, paths, emit, mirrored, encryption } = daemon;
   const ports = (file: string) => ({ host, state, emit, memoryPath: `${paths.runDir}/${file}` });
   const readKnown = createCurrentDocumentReader(state);
   const document = () => readKnown()?.document;
@@ -73,7 +72,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     pollMs: CONFIG_POLL_MS,
   });
   const arrays = createRaidArrayService({ ...daemon, ...ports("arrays.json") });
-  const unlockRecord = devices && createUnlockRecordWatcher({ host, state, paths, emit, devices });
+  const unlockRecord = encryption && createUnlockRecordWatcher({ host, state, paths, emit, encryption });
   const balancerReach = createBalancerReachabilityWatcher({ ...ports("balancer-reach.json"), node });
   const ownMachineWatches = {
     overlays: createOverlayWatcher({ ...ports("overlays.json"), overlays: () => document()?.wireguard ?? [] }),

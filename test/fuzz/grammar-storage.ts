@@ -99,6 +99,7 @@ export function storage(generator: GeneratorState): PlainMap {
     ...seldom(generator, "install", () => ({
       disk: device(generator),
       ...maybe(generator, "mirror", () => device(generator)),
+      ...maybe(generator, "encrypt", () => "tpm2"),
       ...maybe(generator, "wipe", () => true),
     })),
   };

@@ -110,6 +110,13 @@ describe("installing without a document", () => {
     expect(parseDocument(text, { nowMs: 0 }).document?.install).toEqual({ disk: { serial: "A" }, wipe: false });
   });
 
+  test("keeps install.encrypt of an existing document", async () => {
+    const api = await liveSystemApi();
+    api.own = { kind: "found", text: "install: {disk: {serial: GONE}, encrypt: tpm2}\n", origin: "seed" };
+    await api.call("POST", "/v1/install", post({ disk: { serial: "A" } }));
+    expect(api.fake.text("/etc/corium/config.yaml")).toContain("encrypt: tpm2");
+  });
+
   test("does not replace an unreadable or invalid document", async () => {
     const api = await liveSystemApi();
     for (const own of [
