@@ -58,6 +58,8 @@ export interface InstalledNodeRecord {
   readonly goodSlot?: BootSlot;
   /** The slot arguments that most recently failed their trial boot. */
   readonly failedKernelArgs?: string;
+  /** Present if the partition is encrypted. If the TPM did not unlock it, only the node's name is known. */
+  readonly encryption?: "unlocked" | "locked";
 }
 
 export interface InspectedDisk extends DiskWithRaidMembers {

@@ -16,6 +16,7 @@ import {
 } from "../../boot/uuids.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import { getRecordedInventory } from "../../test/machines/machines.ts";
+import { checkOsRenewalRelease } from "./check-release.ts";
 import type {
   DiskWithRaidMembers,
   BootMediaRelease,
@@ -227,5 +228,36 @@ describe("planning a renewal", () => {
   test("checks a mirrored slot's size by its array, which is smaller than its partition", () => {
     const larger = { ...medium, image: { ...medium.image, rootBytes: 1001 } };
     expect(plan([inspectedDisk(first, true, {})], {}, larger).refusal).toBe("slot-too-small");
+  });
+});
+
+describe("planning the renewal of an encrypted node", () => {
+  const disks = [inspectedDisk(first, true, {})];
+  const node = { name: "n", encryption: "locked" } as const;
+  const sameBuild = { ...slot(medium.version), rootHash: medium.image.rootHash };
+
+  test.each<[string, InstallationInspection["slots"], string | undefined]>([
+    ["accepts the build in the good slot", { A: sameBuild, B: slot("0.1.0") }, undefined],
+    ["accepts the build in the only readable slot", { B: sameBuild }, undefined],
+    ["refuses a newer release", { A: slot("0.2.0"), B: sameBuild }, "state-locked"],
+    ["refuses another build of the same release", { A: slot(medium.version) }, "state-locked"],
+    ["refuses any release if no slot is readable", {}, "state-locked"],
+  ])("whose state stays locked %s", (_, slots, refusal) => {
+    const planned = plan(disks, { node, slots });
+    expect(planned.refusal).toBe(refusal);
+    if (refusal === undefined) expect(planned.summary.at(-1)).toContain("may need the recovery key");
+  });
+
+  test("accepts a newer release once the TPM has unlocked its state", () => {
+    expect(plan(disks, { node: { ...node, encryption: "unlocked" } }).refusal).toBeUndefined();
+  });
+
+  test("does not quote its document if that is invalid", () => {
+    const runs = { k0sVersion: medium.k0sVersion, document: "role: private-value\n" };
+    const check = (more: object) =>
+      JSON.stringify(checkOsRenewalRelease(medium, "0.2.0", { name: "n", runs, ...more }));
+    expect(check({})).toContain("private-value");
+    expect(check({ encryption: "unlocked" })).toContain("is not valid");
+    expect(check({ encryption: "unlocked" })).not.toContain("private-value");
   });
 });

@@ -27,7 +27,7 @@ import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
 import type { InstallImageSource, InstallBootloaderStep, InstallerWriteSlotStep } from "../install/model.ts";
-import { checkOsRenewalRelease } from "./check-release.ts";
+import { checkLockedNodeRelease, checkOsRenewalRelease } from "./check-release.ts";
 import type {
   WriteBootEnvStep,
   BootMediaRelease,
@@ -48,6 +48,8 @@ export function planOsRenewal(
   const before = currentBootEnv(inspection, nowMs);
   const [kept, other] = [before.good, otherSlot(before.good)];
   const installedVersion = slots[kept]?.version ?? node.version;
+  const lockedCheck = checkLockedNodeRelease(medium, slots[kept] ?? slots[other], node);
+  if (!lockedCheck.ok) return lockedCheck;
   const releaseCheck = checkOsRenewalRelease(medium, installedVersion, node);
   if (!releaseCheck.ok) return releaseCheck;
   const carried = (slots[kept] ?? slots[other])?.args;
@@ -106,10 +108,13 @@ export function planOsRenewal(
       ? "to: the same release, which is intact; only the boot loader and boot environment are repaired"
       : `to: ${describeRelease(medium.version, medium.k0sVersion)} in slot ${other}`,
     `kernel arguments${carried === undefined ? " (from this boot; the node's own are unreadable)" : ""}: ${listSlotArgs(args).join(" ") || "none"}`,
+    ...(node.encryption === "locked" ? [LOCKED_WARNING] : []),
     ...(medium.argWarnings ?? []).map((warning) => `warning: ${warning}`),
   ];
   return ok({ installation: id, node: node.name, summary, steps });
 }
+
+const LOCKED_WARNING = "warning: the TPM did not unlock the node's state; its next boot may need the recovery key";
 
 const currentDisksOf = ({ disks }: InstallationInspection): readonly Disk[] =>
   disks.flatMap(({ disk, isCurrent }) => (isCurrent ? [disk] : []));

@@ -1,6 +1,7 @@
 /**
  * Reads the state partition of an installed node that is not running. It works on a copy in memory, so the journal is
- * replayed and the database is opened as at the next boot without changing the partition.
+ * replayed and the database is opened as at the next boot without changing the partition. An encrypted partition is
+ * unlocked with the TPM.
  */
 import { isOlderVersion } from "../../lib/bundle/upgrade-rules.ts";
 import { type InstalledRelease, k0sMinorDistance } from "../../lib/bundle/model.ts";
@@ -13,6 +14,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
+import { isEncryptedPartition, readEncryptedState } from "../../provision/renew/read-encrypted-state.ts";
 import type { InstalledNodeRecord } from "../../provision/renew/model.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
@@ -29,12 +31,24 @@ export async function readOfflineNodeState(
   ports: InstalledStateReadDependencies,
   device: string,
 ): Promise<Result<InstalledNodeRecord, AppError>> {
+  const { host } = ports;
+  const read = (source: string): Promise<Result<InstalledNodeRecord, AppError>> =>
+    readFilesystem(ports, device, source);
+  return (await isEncryptedPartition(host, device)) ? readEncryptedState(host, device, read) : read(device);
+}
+
+/** `source` holds the filesystem of the partition `device`. It is the partition itself, or its unlocked mapping. */
+async function readFilesystem(
+  ports: InstalledStateReadDependencies,
+  device: string,
+  source: string,
+): Promise<Result<InstalledNodeRecord, AppError>> {
   const { host, paths } = ports;
   const directory = `${paths.tmpDir}/node-${host.random.uuid()}`;
   const created = await host.files.mkdir(directory, { mode: 0o700 });
   if (!created.ok) return created;
   try {
-    const copied = await extractStateFiles(host, device, directory);
+    const copied = await extractStateFiles(host, source, directory);
     const node = copied.ok ? await readCopy(ports, directory) : copied;
     if (node.ok) return node;
     const { code, message } = node.error;
