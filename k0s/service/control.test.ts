@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { ok } from "../../lib/core/result.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { describeK0sFailure, explainK0sNotReady, waitForCondition } from "./control.ts";
+import { describeK0sFailure, explainK0sNotReady, waitForCondition, waitUntilK0sReady } from "./control.ts";
 
 const failed = (...lines: readonly string[]): string =>
   describeK0sFailure({
@@ -74,4 +74,16 @@ test("a wait probes again as soon as its quick check passes, and no more often u
   );
   expect(waited.ok).toBe(true);
   expect(probedAtMs).toEqual([0, 2_000, 4_000, 4_500]);
+});
+
+test("runs a k0s command only every ten seconds while the API server is not ready", async () => {
+  const ranAtMs: number[] = [];
+  const k0s = () => {
+    ranAtMs.push(host.clock.monotonicMs());
+    return { exitCode: 1, stderr: "Error: not running" };
+  };
+  const host = fakeHost({ programs: { k0s }, units: { "k0scontroller.service": { activeState: "active" } } });
+  const waited = await waitUntilK0sReady({ host, report: () => undefined }, { unit: "k0scontroller", timeoutMs: 25_000 });
+  expect(waited).toMatchObject({ error: { code: "timeout", message: expect.stringContaining("not running") } });
+  expect(ranAtMs.map((atMs) => atMs - (ranAtMs[0] ?? 0))).toEqual([0, 10_000, 20_000]);
 });

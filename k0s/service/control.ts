@@ -11,7 +11,7 @@ import type { K0sStatus } from "../model.ts";
 import { parseK0sStatus, parseK0sVersion } from "../parse.ts";
 import { runK0sCommand } from "../call.ts";
 import { requestWithKubeconfig } from "../membership/query.ts";
-import { ADMIN_KUBECONFIG_PATH, type K0sUnitName } from "../paths.ts";
+import { ADMIN_KUBECONFIG_PATH, KUBELET_KUBECONFIG_PATH, type K0sUnitName } from "../paths.ts";
 import {
   updateK0sExitHistory,
   isAwaitingAutoRestart,
@@ -24,6 +24,8 @@ import { explainJoinError, findJoinProblem } from "../join-problem.ts";
 export const K0S_PROBE_TIMEOUT_MS = 10_000;
 const POLL_MS = 2_000;
 const QUICK_POLL_MS = 250;
+/** Each `k0s` command takes CPU time from the starting node, so they run only this often until the API is ready. */
+const K0S_COMMAND_POLL_MS = 10_000;
 /** k0s may have to pull images and join etcd before it responds. */
 const READY_TIMEOUT_MS = 15 * 60_000;
 const JOURNAL_LINES = 20;
@@ -133,9 +135,10 @@ export async function waitForCondition(
   }
 }
 
-/** Queries the local API server without starting a program. */
-async function isLocalApiServerReady(host: Host): Promise<boolean> {
-  const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG_PATH, "/readyz", { timeoutMs: POLL_MS });
+/** Queries the API server that this node uses, without starting a program. */
+async function isApiServerReady(host: Host, unit: K0sUnitName): Promise<boolean> {
+  const kubeconfig = unit === "k0scontroller" ? ADMIN_KUBECONFIG_PATH : KUBELET_KUBECONFIG_PATH;
+  const response = await requestWithKubeconfig(host, kubeconfig, "/readyz", { timeoutMs: POLL_MS });
   return response?.ok === true && response.value.status === 200;
 }
 
@@ -184,11 +187,14 @@ export async function waitUntilK0sReady(
   let exits = createK0sExitHistory(first.value, host.clock.monotonicMs());
   /** The exit reason is read between two runs, before the next run fills the journal. */
   let reason: string | undefined;
+  let missing: string | undefined;
+  let nextCommandAtMs = 0;
+  const quickCheck = (): Promise<boolean> => isApiServerReady(host, unit);
   return waitForCondition(context, {
     what: "k0s to respond",
     unit,
     timeoutMs: options.timeoutMs ?? READY_TIMEOUT_MS,
-    quickCheck: unit === "k0scontroller" ? () => isLocalApiServerReady(host) : undefined,
+    quickCheck,
     probe: async () => {
       const now = await host.systemd.status(k0sServiceName(unit));
       if (!now.ok) return now;
@@ -214,7 +220,10 @@ export async function waitUntilK0sReady(
       if (isBetween)
         return ok(`k0s exited and is being restarted${reason === undefined ? "" : ` (${explain(reason)})`}`);
       if (!isUnitActiveOrStarting(now.value)) return ok(`${unit} is ${now.value.activeState}`);
-      const missing = await explainK0sNotReady(host);
+      if (atMs >= nextCommandAtMs || (await quickCheck())) {
+        nextCommandAtMs = atMs + K0S_COMMAND_POLL_MS;
+        missing = await explainK0sNotReady(host);
+      }
       if (missing === undefined) return ok(undefined);
       const before = exits.count === 0 || reason === undefined ? "" : `; k0s exited earlier (${explain(reason)})`;
       return ok(refusal?.value ?? `${missing}${before}`);

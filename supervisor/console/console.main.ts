@@ -9,7 +9,7 @@ import { version } from "../../lib/core/version.ts";
 import { runConsoleAction } from "./actions.ts";
 import { createMovedOrCloneDecisionHandler } from "./moved-or-clone-request.ts";
 import { fillInLastNodeStatus, renderKeyHelpLine, renderStatusLines, renderStatusScreen } from "./frame.ts";
-import { isNodeIdle, waitForConsoleRefresh, readDatabaseChangeStamp } from "./idle.ts";
+import { createThrottledGetter, isNodeIdle, waitForConsoleRefresh, readDatabaseChangeStamp } from "./idle.ts";
 import type { ConsoleView } from "./model.ts";
 import {
   createNodeAddressReader,
@@ -56,7 +56,9 @@ const call = createSocketApiCaller(paths.socket, (ms) => host.clock.sleep(ms));
 const decideMovedOrClone = createMovedOrCloneDecisionHandler(host, paths, call);
 const addresses = createNodeAddressReader(host);
 const events = createRecentEventReader(get);
-const collectView = () => collectConsoleView({ host, paths, get, addresses, events, version });
+const viewSources = { host, paths, get, addresses, events, version };
+const collectView = () => collectConsoleView(viewSources);
+const firstBootSources = { ...viewSources, get: createThrottledGetter(get, host) };
 
 async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
   let displayedLines: readonly string[] | undefined;
@@ -76,7 +78,8 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
     }
     const stamp = await readDatabaseChangeStamp(host, paths);
     const startedMs = host.clock.monotonicMs();
-    const fresh = await collectView();
+    const isFirstBoot = line === undefined && view?.bootstrap?.state === "running";
+    const fresh = await collectConsoleView(isFirstBoot ? firstBootSources : viewSources);
     const tookMs = host.clock.monotonicMs() - startedMs;
     view = fillInLastNodeStatus(fresh, lastNode, misses);
     misses = fresh.node === undefined ? misses + 1 : 0;
