@@ -36,7 +36,10 @@ function generateConsoles(
     expect(script).toContain("/proc/cmdline");
     writeFileSync(
       join(directory, "generator"),
-      script.replaceAll("/proc/cmdline", cmdlineFile).replaceAll("/sys/class/tty", directory).replace(LOCKED_REASON_PATH, isLocked ? cmdlineFile : "/absent"),
+      script
+        .replaceAll("/proc/cmdline", cmdlineFile)
+        .replaceAll("/sys/class/tty", directory)
+        .replace(LOCKED_REASON_PATH, isLocked ? cmdlineFile : "/absent"),
     );
     for (const [port, type] of Object.entries(portTypes)) {
       mkdirSync(join(directory, port));

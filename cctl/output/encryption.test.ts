@@ -4,7 +4,12 @@ import type { NodeAnswer } from "../../api/wire.ts";
 import { formatEncryptionRows } from "./encryption.ts";
 import { plainColorizer } from "./printable.ts";
 
-const HEALTHY: SystemEncryptionStatus = { unlockedBy: "tpm", isBoundToTpm: true, recoveryKey: "present", isSecureBoot: true };
+const HEALTHY: SystemEncryptionStatus = {
+  unlockedBy: "tpm",
+  isBoundToTpm: true,
+  recoveryKey: "present",
+  isSecureBoot: true,
+};
 const LIMIT = "protects only a disk that leaves the machine, not a stolen machine";
 
 function format(fields: object): readonly string[] {
@@ -13,7 +18,10 @@ function format(fields: object): readonly string[] {
 }
 
 test("an encrypted node shows what unlocked it and what encryption does not protect", () => {
-  expect(format({ encryption: HEALTHY })).toEqual(["system disk encrypted, unlocked by the TPM, Secure Boot on", LIMIT]);
+  expect(format({ encryption: HEALTHY })).toEqual([
+    "system disk encrypted, unlocked by the TPM, Secure Boot on",
+    LIMIT,
+  ]);
 });
 
 test("each problem names its next command", () => {

@@ -10,7 +10,7 @@ import { K0S_DEFAULT_VRRP_ROUTER_ID } from "../schema/service.ts";
 import type { DocumentProblem } from "../yaml.ts";
 import { hasAutoUnicastPeers } from "./generate.ts";
 import { countMeshAddresses, findMeshInterface } from "./mesh.ts";
-import { getMachineEndpoint, isControllerMachine } from "./model.ts";
+import { getMachineEndpoint, isControllerMachine, listLinkAddresses } from "./model.ts";
 import type { ClusterMachine, ClusterMesh, MachineEntry } from "./model.ts";
 import { getTree, getTreeItems, getTreeValue, type Tree } from "./tree.ts";
 
@@ -67,9 +67,6 @@ function checkMachine(machine: MachineEntry): readonly DocumentProblem[] {
     ...(getTreeValue(api) === false ? [at(api?.origin, clusterFileMessages.apiDisabled())] : []),
   ];
 }
-
-const listLinkAddresses = ({ fields }: MachineEntry): readonly Tree[] =>
-  getTreeItems(getTree(fields, "links")).flatMap((link) => getTreeItems(getTree(link, "addresses")));
 
 /**
  * Reports a static address that several machines get from one place in the file. Machines may still repeat an address

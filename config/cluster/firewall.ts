@@ -1,6 +1,6 @@
 /** Works out `firewall.members` for the machines of a cluster file. */
 import { isInAnyRange, isLoopback, normalizeIp, parseIp } from "../ip.ts";
-import type { MachineEntry } from "./model.ts";
+import { type MachineEntry, listLinkAddresses } from "./model.ts";
 import { getTree, getTreeItems, getTreeValue, type MapTree, toTree, withTree } from "./tree.ts";
 
 const MEMBERS = ["firewall", "members"];
@@ -14,10 +14,10 @@ export const hasOwnFirewallMembers = ({ fields }: MachineEntry): boolean =>
  * Lists the addresses that a machine may connect from: the one at which cctl reaches it, and the static addresses of its
  * links. A loopback address is the local end of a tunnel, and not an address of the machine.
  */
-export function listMachineSourceAddresses({ fields }: MachineEntry, host: string | undefined): readonly string[] {
-  const staticAddresses = getTreeItems(getTree(fields, "links"))
-    .flatMap((link) => getTreeItems(getTree(link, "addresses")))
-    .map((address) => String(getTreeValue(address)).split("/")[0] ?? "");
+export function listMachineSourceAddresses(machine: MachineEntry, host: string | undefined): readonly string[] {
+  const staticAddresses = listLinkAddresses(machine).map(
+    (address) => String(getTreeValue(address)).split("/")[0] ?? "",
+  );
   return [host ?? "", ...staticAddresses].flatMap((text) => {
     const ip = parseIp(text);
     return ip === undefined || isLoopback(ip) ? [] : normalizeIp(text);

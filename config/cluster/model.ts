@@ -2,7 +2,7 @@
 import { type NodeApiEndpoint, parseNodeAddress } from "../../lib/core/node-address.ts";
 import type { Document, Role } from "../document.ts";
 import type { TextPosition } from "../yaml.ts";
-import type { MapTree } from "./tree.ts";
+import { type MapTree, type Tree, getTree, getTreeItems } from "./tree.ts";
 
 export const MAX_CLUSTER_MACHINES = 1000;
 
@@ -62,3 +62,6 @@ export function getMachineEndpoint({ address }: Pick<MachineEntry, "address">): 
   const parsed = address === undefined ? undefined : parseNodeAddress(address, DEFAULT_API_PORT);
   return parsed?.ok === true ? parsed.value : undefined;
 }
+
+export const listLinkAddresses = ({ fields }: MachineEntry): readonly Tree[] =>
+  getTreeItems(getTree(fields, "links")).flatMap((link) => getTreeItems(getTree(link, "addresses")));

@@ -83,7 +83,10 @@ test("runs a k0s command only every ten seconds while the API server is not read
     return { exitCode: 1, stderr: "Error: not running" };
   };
   const host = fakeHost({ programs: { k0s }, units: { "k0scontroller.service": { activeState: "active" } } });
-  const waited = await waitUntilK0sReady({ host, report: () => undefined }, { unit: "k0scontroller", timeoutMs: 25_000 });
+  const waited = await waitUntilK0sReady(
+    { host, report: () => undefined },
+    { unit: "k0scontroller", timeoutMs: 25_000 },
+  );
   expect(waited).toMatchObject({ error: { code: "timeout", message: expect.stringContaining("not running") } });
   expect(ranAtMs.map((atMs) => atMs - (ranAtMs[0] ?? 0))).toEqual([0, 10_000, 20_000]);
 });

@@ -46,8 +46,8 @@ export async function probeNetwork(
 /** Records when and with which arguments a probe last found the network silent. */
 const SILENT_PROBE_FILE = "/run/corium/silent-probe";
 /**
- * A first boot that directly follows its dry run does not repeat the probe. The time is short compared with the time
- * that a first boot may take from the probe to the start of k0s.
+ * A first boot does not repeat a probe that its dry run made this recently. The extra risk is small, because another
+ * machine could also take the address in the minutes that may pass between a new probe and the start of k0s.
  */
 const SILENT_PROBE_VALID_MS = 10_000;
 

@@ -5,49 +5,26 @@
  * named `corium-installing` until the last step, and all its UUIDs are derived from the installation id, which is the
  * UUID of the first partition and of the table. The installation resumes on such a disk; any other disk with data needs
  * the document's consent.
- *
- * With `install.mirror`, two disks get the same layout, and each pair of partitions that the firmware does not read
- * directly becomes a RAID 1 array. All later steps write to the arrays. With `install.encrypt`, the state and data
- * filesystems are inside LUKS volumes on those partitions or arrays.
  */
 import type { DeviceRef, Document } from "../../config/document.ts";
 import type { KernelSettings } from "../../config/kernel-args.ts";
-import type { DiskLayout, PartitionRole } from "../../boot/layout.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { StepIntent } from "../../state/model.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type {
-  InstallerCreateArraysStep,
-  InstallImageSource,
-  InstallStep,
-  InstallBootloaderStep,
-  InstallerPartitionStep,
-} from "./model.ts";
+import type { InstallImageSource, InstallStep } from "./model.ts";
 import { describeDisk, describeDiskUser, diskHoldsData } from "../../disks/describe.ts";
 import { lintDisksClaimedByDocument } from "../../disks/lint.ts";
-import { diskToStepTargetDevice, planDiskWipeStep } from "../../disks/plan.ts";
+import { planDiskWipeStep } from "../../disks/plan.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
-import { encodeSlotEnv } from "../../boot/bootenv.ts";
-import { getPartitionByRole, planDiskLayout } from "../../boot/layout.ts";
+import { planDiskLayout } from "../../boot/layout.ts";
 import { MAX_SLOT_ARGS_LENGTH, withDocumentKernelArgs } from "../../boot/slot-args.ts";
-import type { MirroredPartitionRole } from "../../boot/uuids.ts";
-import {
-  getSystemArrayName,
-  deriveSystemArrayUuid,
-  stripUuidDashes,
-  formatHexAsGuid,
-  MIRRORED_PARTITION_ROLES,
-  derivePartitionUuids,
-  deriveSecondDiskId,
-} from "../../boot/uuids.ts";
+import { stripUuidDashes, formatHexAsGuid, derivePartitionUuids, deriveSecondDiskId } from "../../boot/uuids.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { lintSystemTpmBinding } from "../../luks/lint.ts";
 import type { TpmFacts } from "../../luks/model.ts";
-import { type SystemVolumeDevices, systemMappingPath } from "../../luks/system/model.ts";
-import { arrayDevicePath } from "../../raid/argv.ts";
-import { listImageBundlesToImport } from "../images/model.ts";
+import { type TargetWithLayout, planInstallSteps } from "./plan-steps.ts";
 import { hasPartialGpt } from "./marker.ts";
 import type { DataStorageSections } from "./data-disk-lint.ts";
 import { lintSystemDiskNotUsedForData } from "./data-disk-lint.ts";
@@ -136,7 +113,8 @@ export function planInstall(input: InstallInput): InstallPlan {
   if (!planned.ok) findings.push(planned.error);
   const summary = { findings, disk: first.disk };
   if (!planned.ok || hasErrors(findings)) return { steps: [], ...summary };
-  return { steps: [...wipeSteps(targets), ...installSteps(planned.value, installation, input)], ...summary };
+  const steps = planInstallSteps(planned.value, installation, { ...input, args: composeSlotArgs(input) });
+  return { steps: [...wipeSteps(targets), ...steps], ...summary };
 }
 
 /** A disk to install to, with the document field that selects it. */
@@ -150,11 +128,6 @@ interface Target {
 
 /** The single target disk, or the two disks of a mirrored system. */
 type Targets = readonly [Target, Target?];
-
-interface TargetWithLayout {
-  readonly disk: Disk;
-  readonly layout: DiskLayout;
-}
 
 function resolveTarget(
   field: Target["field"],
@@ -266,139 +239,6 @@ const wipeSteps = (targets: Targets): readonly InstallStep[] =>
       ? [planDiskWipeStep(field === "install.disk" ? "install:wipe" : "install:wipe:mirror", disk)]
       : [],
   );
-
-function installSteps(
-  layouts: readonly TargetWithLayout[],
-  installation: string,
-  input: InstallInput,
-): readonly InstallStep[] {
-  const { image, version } = input;
-  const args = composeSlotArgs(input);
-  const [first] = layouts;
-  if (first === undefined) return [];
-  const isMirror = layouts.length > 1;
-  const uuidOf = (role: PartitionRole): string => getPartitionByRole(first.layout, role).partUuid;
-  const pathOf = (role: MirroredPartitionRole): string =>
-    isMirror ? arrayDevicePath(deriveSystemArrayUuid(installation, role)) : `/dev/disk/by-partuuid/${uuidOf(role)}`;
-  const slotEnv = encodeSlotEnv({ version, args, rootHash: image.rootHash, hashOffsetBytes: image.hashOffsetBytes });
-  const isEncrypted = input.document.install?.encrypt !== undefined;
-  const devices = { state: pathOf("state"), data: pathOf("data") };
-  const { state, data } = isEncrypted
-    ? { state: systemMappingPath("state"), data: systemMappingPath("data") }
-    : devices;
-  return [
-    ...layouts.map((target, index): InstallerPartitionStep => ({
-      kind: "install:partition",
-      id: `install:partition${suffixOf(index)}`,
-      title: `partition ${describeDisk(target.disk)}`,
-      device: diskToStepTargetDevice(target.disk),
-      layout: target.layout,
-      destroys: [target.disk.identity],
-    })),
-    ...(isMirror ? [arraysStep(layouts, installation)] : []),
-    {
-      kind: "install:slot",
-      id: "install:slot",
-      title: `write Corium ${version} to slot A`,
-      slot: "A",
-      image,
-      rootPath: pathOf("rootA"),
-      bootPath: pathOf("bootA"),
-      bootUuid: uuidOf("bootA"),
-      slotEnv: new TextDecoder().decode(slotEnv),
-    },
-    ...layouts.map((target, index) => loaderStep(target, index, isMirror, installation)),
-    ...(isEncrypted ? [encryptStep(devices)] : []),
-    {
-      kind: "install:state",
-      id: "install:state",
-      title: "create the filesystems for state and data",
-      filesystems: [
-        { path: state, uuid: uuidOf("state"), label: "corium-state" },
-        { path: data, uuid: uuidOf("data"), label: "corium-data" },
-      ],
-    },
-    ...imagesSteps(input, data),
-    {
-      kind: "install:document",
-      id: "install:document",
-      title: "copy the document, claim and node identity to the disk",
-      statePath: state,
-      ...(isEncrypted && { stateHeaderPath: devices.state }),
-      installation,
-      documentSha256: input.documentSha256,
-    },
-    ...(isEncrypted ? [closeStep(devices)] : []),
-    {
-      kind: "install:boot",
-      id: "install:boot",
-      title: isMirror ? "make both disks bootable" : "make the disk bootable",
-      disks: layouts.map(({ disk, layout }) => ({
-        device: diskToStepTargetDevice(disk),
-        espPartUuid: getPartitionByRole(layout, "esp").partUuid,
-      })),
-      installation,
-    },
-  ];
-}
-
-const encryptStep = (devices: SystemVolumeDevices): InstallStep => ({
-  kind: "install:encrypt",
-  id: "install:encrypt",
-  title: "encrypt the state and data partitions",
-  devices,
-});
-
-const closeStep = (devices: SystemVolumeDevices): InstallStep => ({
-  kind: "install:close",
-  id: "install:close",
-  title: "close the encrypted partitions",
-  devices,
-});
-
-function imagesSteps({ document }: InstallInput, dataPath: string): readonly InstallStep[] {
-  const bundles = listImageBundlesToImport(document).flatMap(({ name, sha256, seed }) =>
-    seed === undefined ? [] : [{ name, sha256, seed }],
-  );
-  if (bundles.length === 0) return [];
-  return [
-    { kind: "install:images", id: "install:images", title: "copy the image bundles to the disk", dataPath, bundles },
-  ];
-}
-
-const suffixOf = (index: number): string => (index === 0 ? "" : ":mirror");
-
-const arraysStep = (layouts: readonly TargetWithLayout[], installation: string): InstallerCreateArraysStep => ({
-  kind: "install:arrays",
-  id: "install:arrays",
-  title: "create the RAID 1 arrays on both disks",
-  arrays: MIRRORED_PARTITION_ROLES.map((role) => ({
-    name: getSystemArrayName(role),
-    uuid: deriveSystemArrayUuid(installation, role),
-    members: layouts.map(({ layout }) => getPartitionByRole(layout, role).partUuid),
-  })),
-});
-
-function loaderStep(
-  { disk, layout }: TargetWithLayout,
-  index: number,
-  isMirror: boolean,
-  installation: string,
-): InstallBootloaderStep {
-  const bios = getPartitionByRole(layout, "bios");
-  return {
-    kind: "install:loader",
-    id: `install:loader${suffixOf(index)}`,
-    title: `write the boot loader for BIOS and UEFI${isMirror ? ` to ${describeDisk(disk)}` : ""}`,
-    device: diskToStepTargetDevice(disk),
-    biosPartUuid: bios.partUuid,
-    biosStartBytes: bios.startBytes,
-    biosSizeBytes: bios.sizeBytes,
-    espPartUuid: getPartitionByRole(layout, "esp").partUuid,
-    sectorBytes: layout.sectorBytes,
-    installation,
-  };
-}
 
 /** GRUB silently drops the arguments that do not fit. Without any from the document, that is only a warning. */
 function lintKernelArgsLength(input: InstallInput): Finding[] {

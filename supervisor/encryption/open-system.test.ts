@@ -59,7 +59,10 @@ test.each([true, false])("the boot after an unlock needs no key only with consen
   const luks = await createNode();
   luks.tpm = "changed";
   const unlocked = await unlockSystem(luks.host, devices, { key, via: "console", bindToTpm });
-  expect([unlocked, listOpenVolumes(luks)]).toEqual([{ ok: true, value: { isBoundToTpm: bindToTpm } }, ["state", "data"]]);
+  expect([unlocked, listOpenVolumes(luks)]).toEqual([
+    { ok: true, value: { isBoundToTpm: bindToTpm } },
+    ["state", "data"],
+  ]);
   luks.powerOff();
   luks.host.put("/dev/tpmrm0", "");
   expect(await boot(luks)).toBe(bindToTpm);

@@ -63,6 +63,7 @@ async function writeLockedEtc({ files }: Host, { hostname, machineId, networkFil
     ["machine-id", `${machineId}\n`],
     ...Object.entries(networkFiles).map(([name, text]) => [`systemd/network/${name}`, text] as const),
   ] as const;
-  for (const directory of ["", "/systemd", "/systemd/network"]) await files.mkdir(LOCKED_ETC + directory, { mode: 0o755 });
+  for (const directory of ["", "/systemd", "/systemd/network"])
+    await files.mkdir(LOCKED_ETC + directory, { mode: 0o755 });
   for (const [path, text] of contents) await files.write(`${LOCKED_ETC}/${path}`, text, { mode: 0o644 });
 }

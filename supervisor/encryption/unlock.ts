@@ -22,7 +22,10 @@ export interface UnlockOptions {
  * Leaves out a data volume whose header cannot be read. The node then boots without it and reports that, as it does
  * with a damaged data partition that is not encrypted.
  */
-export async function listUnlockableVolumes(host: Host, devices: SystemVolumeDevices): Promise<readonly SystemVolume[]> {
+export async function listUnlockableVolumes(
+  host: Host,
+  devices: SystemVolumeDevices,
+): Promise<readonly SystemVolume[]> {
   const hasData = (await readSystemVolumeHeader(host, devices.data)).ok;
   return listSystemVolumes(devices).filter(({ role }) => hasData || role === "state");
 }

@@ -23,14 +23,12 @@ api: { enabled: true, operatorCA: ${JSON.stringify(await Bun.file(join(operator.
 backup: { recipients: ${JSON.stringify(recipients.ok && recipients.value)} }
 install: { disk: { serial: first }, mirror: { serial: second }, encrypt: tpm2 }
 `);
-const disks = ["first", "second"].map(
-  (serial, bootIndex): VmDiskOptions & { readonly path: string } => ({
-    serial,
-    bootIndex,
-    path: join(operator.directory, `${serial}.qcow2`),
-    format: "qcow2",
-  }),
-);
+const disks = ["first", "second"].map((serial, bootIndex): VmDiskOptions & { readonly path: string } => ({
+  serial,
+  bootIndex,
+  path: join(operator.directory, `${serial}.qcow2`),
+  format: "qcow2",
+}));
 for (const { path } of disks) await createQcow2Image(path, { sizeMiB: 6144 });
 afterAll(() => node.close());
 

@@ -32,7 +32,10 @@ function unwrap<T>(result: Result<T, AppError>): T {
   return result.value;
 }
 
-function installFakeLuks(machine: FakeHost, hooks: { beforeCommand: (line: string) => unknown }): readonly FakeVolume[] {
+function installFakeLuks(
+  machine: FakeHost,
+  hooks: { beforeCommand: (line: string) => unknown },
+): readonly FakeVolume[] {
   const create = (): FakeVolume => ({
     keys: new Map(),
     tokens: { 0: { type: "systemd-tpm2", keyslots: [String(TPM_SLOT)] } },
@@ -45,13 +48,17 @@ function installFakeLuks(machine: FakeHost, hooks: { beforeCommand: (line: strin
     const { keys, tokens, opensByTpm } = volumeOf(argv);
     const valueOf = (flag: string): string => argv[argv.indexOf(flag) + 1] ?? "";
     if (argv[1] === "luksDump")
-      return JSON.stringify({ keyslots: Object.fromEntries([TPM_SLOT, ...keys.keys()].map((slot) => [slot, {}])), tokens });
+      return JSON.stringify({
+        keyslots: Object.fromEntries([TPM_SLOT, ...keys.keys()].map((slot) => [slot, {}])),
+        tokens,
+      });
     if (argv[1] === "token") {
       tokens[valueOf("--token-id")] = JSON.parse(stdinText);
       return "";
     }
     if (!(argv.includes("--token-only") ? opensByTpm : [...keys.values()].includes(stdinText))) return { exitCode: 2 };
-    if (argv.includes("luksAddKey")) keys.set(Number(valueOf("--new-key-slot")), machine.text(valueOf("--new-keyfile")) ?? "");
+    if (argv.includes("luksAddKey"))
+      keys.set(Number(valueOf("--new-key-slot")), machine.text(valueOf("--new-keyfile")) ?? "");
     return "";
   });
   machine.programs.set("systemd-cryptenroll", async ({ argv }) => {
@@ -104,7 +111,9 @@ export async function startEncryptedNode() {
   /** Reboots into the locked state. `editRecord` changes the unlock record, as anyone who has the disk can. */
   async function lock(editRecord = (api: UnlockApiSettings): UnlockApiSettings | undefined => api): Promise<void> {
     const operatorCA = state.claim.get()?.operatorCA;
-    const { api: own, ...record } = unwrap(await buildUnlockRecord(host, { paths, document: undefined, operatorCA, linkFiles: [] }));
+    const { api: own, ...record } = unwrap(
+      await buildUnlockRecord(host, { paths, document: undefined, operatorCA, linkFiles: [] }),
+    );
     const api = own && editRecord(own);
     unwrap(await writeUnlockRecord(host, DEVICES.state, { ...record, ...(api && { api }) }));
     for (const volume of volumes) volume.opensByTpm = false;
@@ -116,7 +125,9 @@ export async function startEncryptedNode() {
       return ok(undefined);
     };
     host.unitTable.set("corium-resume-boot.service", { ...activeFakeUnit, activeState: "inactive", onStart });
-    const listener = unwrap(await startLockedApi(host, { paths, port: 0, address: "127.0.0.1" }, (text) => journal.push(text)));
+    const listener = unwrap(
+      await startLockedApi(host, { paths, port: 0, address: "127.0.0.1" }, (text) => journal.push(text)),
+    );
     if (listener !== undefined) listeners.push(listener);
     port = listener?.port ?? 0;
   }
@@ -133,7 +144,9 @@ export async function startEncryptedNode() {
     isListening: (): boolean => port !== 0,
     /** Returns the keys that open both volumes. */
     validKeys: (): readonly string[] =>
-      [...(volumes[0]?.keys.values() ?? [])].filter((key) => volumes.every(({ keys }) => [...keys.values()].includes(key))),
+      [...(volumes[0]?.keys.values() ?? [])].filter((key) =>
+        volumes.every(({ keys }) => [...keys.values()].includes(key)),
+      ),
     async close(): Promise<void> {
       for (const server of forwarders) server.close();
       await Promise.all([...listeners.map((listener) => listener.close()), node.close()]);

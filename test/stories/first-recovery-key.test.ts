@@ -19,7 +19,8 @@ beforeEach(() => {
 });
 afterEach(() => site.close());
 
-const storedKeys = () => site.operator.paths("/home/ann/.corium/recovery-keys/").map((path) => site.operator.text(path));
+const storedKeys = () =>
+  site.operator.paths("/home/ann/.corium/recovery-keys/").map((path) => site.operator.text(path));
 const enroll = (node: StoryNode, flags: string) =>
   site.cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} ${flags}`);
 
@@ -81,7 +82,8 @@ describe("a live system", () => {
     expect(storedKeys()).toEqual([]);
     const { files } = node.machine;
     const write = files.write.bind(files);
-    files.write = async (path, ...rest) => (path.endsWith("config.yaml") ? fail("EIO", "I/O error") : write(path, ...rest));
+    files.write = async (path, ...rest) =>
+      path.endsWith("config.yaml") ? fail("EIO", "I/O error") : write(path, ...rest);
     expect((await site.apply()).status).toBe(1);
     files.write = write;
     expect(await site.apply()).toMatchObject({ status: 0, err: expect.stringMatching(NOTICE) });

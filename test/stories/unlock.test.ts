@@ -111,7 +111,9 @@ describe("cctl unlock", () => {
   test("decrypts the node's copy of the key with a recipient's age key", async () => {
     const ageKey = await generateAgeIdentity();
     const recipients = await deriveAgeRecipients(ageKey);
-    node.bootstrap(`role: single\nbackup: { enabled: true, recipients: ${JSON.stringify(recipients.ok && recipients.value)} }\n`);
+    node.bootstrap(
+      `role: single\nbackup: { enabled: true, recipients: ${JSON.stringify(recipients.ok && recipients.value)} }\n`,
+    );
     await cctl("recovery-key shop --yes");
     loseStoredKeys();
     await node.lock();
@@ -136,7 +138,10 @@ describe("cctl unlock", () => {
     const forgeries: readonly (readonly [(pinned: string) => string, string])[] = [
       [(pinned) => pinned, "shop did not sign its certificate"],
       [() => forger.certificate, "is not the expected node"],
-      [(pinned) => forger.certificate.replaceAll("CERTIFICATE", "X509 CERTIFICATE") + pinned, "is not the expected node"],
+      [
+        (pinned) => forger.certificate.replaceAll("CERTIFICATE", "X509 CERTIFICATE") + pinned,
+        "is not the expected node",
+      ],
     ];
     for (const [chooseCertificate, message] of forgeries) {
       await node.lock((api) => ({
@@ -187,7 +192,9 @@ describe("cctl recovery-key", () => {
     const write = operator.files.write.bind(operator.files);
     operator.files.write = async (path, ...rest) =>
       path.startsWith(KEYS) ? { ok: false, error: { code: "ENOSPC", message: "no space left" } } : write(path, ...rest);
-    expect((await cctl("recovery-key shop --yes")).err).toContain("failed to save the recovery key, so it was not sent");
+    expect((await cctl("recovery-key shop --yes")).err).toContain(
+      "failed to save the recovery key, so it was not sent",
+    );
     expect([node.validKeys(), storedKeys()]).toEqual([[firstKey], [firstKey]]);
   });
 });
@@ -196,7 +203,14 @@ test("other commands report a locked node, and never offer its fingerprint", asy
   await node.lock();
   const other = await node.addAddress();
   operator.put("cluster.yaml", `machines: [{ name: shop, role: single, address: "${node.address}" }]\n`);
-  for (const line of ["reboot shop", "logs shop -f", "trust shop", `trust ${other}`, `enroll ${other}`, "cluster apply -f cluster.yaml"]) {
+  for (const line of [
+    "reboot shop",
+    "logs shop -f",
+    "trust shop",
+    `trust ${other}`,
+    `enroll ${other}`,
+    "cluster apply -f cluster.yaml",
+  ]) {
     const { status, all } = await cctl(line, { answers: ["y", "y"] });
     expect([line, status, all]).toEqual([line, 1, expect.stringMatching(/appears to be locked[^]*run cctl unlock /)]);
     expect(all).not.toMatch(/SHA256:|cctl trust/);
@@ -214,7 +228,12 @@ describe("the locked API", () => {
   });
 
   /** Returns the status and the reason, such as `503 locked`. */
-  async function call(client: CertificateAndKey | undefined, method: NodeHttpRequest["method"], path: string, json?: object) {
+  async function call(
+    client: CertificateAndKey | undefined,
+    method: NodeHttpRequest["method"],
+    path: string,
+    json?: object,
+  ) {
     const opened = await openNodeConnection({
       address: { host: "127.0.0.1", port: Number(node.address.split(":")[1]) },
       ...(client && { credentials: { certificate: client.certificate, key: new Secret("key", client.privateKey) } }),
@@ -231,7 +250,9 @@ describe("the locked API", () => {
   test("accepts only admins of the operator CA, even with an expired certificate", async () => {
     await node.lock();
     const body = { recoveryKey: firstKey, bindToTpm: false };
-    const stranger = await issue(await createOperatorCa({ commonName: "other", nowMs: Date.now(), random: realRandom }));
+    const stranger = await issue(
+      await createOperatorCa({ commonName: "other", nowMs: Date.now(), random: realRandom }),
+    );
     expect(await call(undefined, "GET", "/v1/unlock")).toBe("401 no-certificate");
     expect(await call(stranger, "POST", "/v1/unlock", body)).toBe("401 wrong-ca");
     const expired = await issue(readCa(), Date.UTC(2001, 0, 1));

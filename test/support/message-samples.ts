@@ -1,6 +1,6 @@
 /**
  * Sample arguments for every message in the catalog, used by the reference docs and the wording tests. A message
- * without a sample does not compile.
+ * without a sample does not compile. The file is long because it is one table, with a line for each message.
  */
 import { onCalendarErrorMessages } from "../../config/messages/calendar.ts";
 import { clusterFileMessages } from "../../config/messages/cluster-file.ts";

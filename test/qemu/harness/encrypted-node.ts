@@ -9,7 +9,8 @@ import { until } from "../../../sandbox/until.ts";
 import { markClockSynchronized } from "./inside.ts";
 
 export const BOOT_TIMEOUT_MS = 1_200_000;
-export const LOCKED_MENU_PATTERN = /this node is locked[^]*reason: ([^]*?)address: [^]*type a letter, then press Enter:/;
+export const LOCKED_MENU_PATTERN =
+  /this node is locked[^]*reason: ([^]*?)address: [^]*type a letter, then press Enter:/;
 
 export interface BootOptions extends Pick<VmOptions, "disks" | "media" | "isRebootExit"> {
   /** Each name is a separate TPM. */
