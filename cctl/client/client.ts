@@ -61,6 +61,7 @@ export interface NodeClient {
     path: string,
     onLine: (line: string) => void,
     idleTimeoutMs?: number,
+    signal?: AbortSignal,
   ) => Promise<Result<ApiResponse, AppError>>;
 }
 
@@ -97,7 +98,7 @@ export async function createNodeClient(
   const catchUp = createRevocationSyncHook(context, pinned, (quiet) =>
     createNodeClient(quiet, node, { isUpgrading: true }),
   );
-  const call = async (request: NodeHttpRequest): Promise<Result<ApiResponse, AppError>> => {
+  const call = async (request: NodeHttpRequest, signal = context.io.signal): Promise<Result<ApiResponse, AppError>> => {
     const caughtUp = await catchUp(request.path);
     if (!caughtUp.ok) return caughtUp;
     const opened = await openNodeConnection({
@@ -107,7 +108,7 @@ export async function createNodeClient(
       credentials: credentials.value,
       timeoutMs: connectTimeoutMs,
       tcpTimeoutMs,
-      signal: context.io.signal,
+      signal,
     });
     if (!opened.ok)
       return err(opened.error.code === "locked" ? lockedNodeError(label, name) : withAddressChangeHint(opened.error));
@@ -145,11 +146,11 @@ export async function createNodeClient(
         appError("protocol", formatTooLarge(`the file from ${label}`, undefined, limitBytes)),
       );
     },
-    stream(path, onLine, idleTimeoutMs = responseTimeoutMs) {
+    stream(path, onLine, idleTimeoutMs = responseTimeoutMs, signal = context.io.signal) {
       // The node's local name is inserted only into text output, and never into journal lines.
       const isVerbatim = context.output !== "text" || path.startsWith("/v1/logs");
       const named = (line: string): void => onLine(fillNodeNameInJsonLine(line, name));
-      return call({ method: "GET", path, onLine: isVerbatim ? onLine : named, idleTimeoutMs });
+      return call({ method: "GET", path, onLine: isVerbatim ? onLine : named, idleTimeoutMs }, signal);
     },
     async post(path, body, headers = {}) {
       if (!isUpgrading) {

@@ -14,25 +14,36 @@ function createBootingNode(endMs: number, outcome: "succeeded" | "failed") {
   const respond = (path: string): object => {
     const isRunning = elapsedMs() < endMs;
     if (path === "/v1/join-token") return { token: "token" };
-    if (path !== "/v1/node") return { phase: isRunning ? "running" : outcome, message: "starting k0s" };
-    if (isRunning) return { setup: { isLive: false, state: "running" }, operation: { id: "1", kind: "bootstrap" } };
+    if (isRunning)
+      return {
+        setup: { isLive: false, state: "running" },
+        operation: { id: "1", kind: "bootstrap", message: "starting k0s" },
+      };
     return { bootstrapped: outcome === "succeeded", setup: { isLive: false, state: "failed", error: ["no disk"] } };
   };
   const send = async (path: string) => {
     requests.push(`${elapsedMs()} ${path}`);
     return ok({ json: respond(path) });
   };
-  const client = { name: "c2", get: send, post: send } as unknown as NodeClient;
+  const stream: NodeClient["stream"] = async (path, onLine, _idleTimeoutMs, signal) => {
+    requests.push(`${elapsedMs()} ${path}`);
+    while (elapsedMs() < endMs && signal?.aborted !== true) {
+      onLine(JSON.stringify({ phase: "running", message: "starting k0s" }));
+      await host.clock.sleep(1_000);
+    }
+    if (signal?.aborted !== true) onLine(JSON.stringify({ phase: outcome }));
+    return ok({ status: 200, headers: new Map(), body: "", json: undefined });
+  };
+  const client = { name: "c2", get: send, post: send, stream } as unknown as NodeClient;
   return { context: createQuietCctlContext(host), client, requests, elapsedMs };
 }
 
-test("follows a first boot through its operation, and rarely requests the full status", async () => {
+test("follows a first boot through its operation, and requests the full status once", async () => {
   const { context, client, requests } = createBootingNode(7_000, "succeeded");
   const activities = new Set<string>();
   const result = await followFirstBoot(context, client, { report: (activity) => activities.add(activity) });
   expect(result.ok).toBe(true);
-  expect(requests.filter((one) => one.endsWith("/v1/node"))).toEqual(["0 /v1/node", "5500 /v1/node"]);
-  expect(requests.at(-1)).toBe("7000 /v1/operations/1");
+  expect(requests).toEqual(["0 /v1/node", "0 /v1/operations/1?follow=true&heartbeat=true"]);
   expect([...activities]).toContain("starting k0s");
 });
 
@@ -49,5 +60,11 @@ test("sends the join token when the predecessor has finished, and not before", a
     report: () => undefined,
     token: { secretName: "join-token", role: "controller", issuers: [client], findPredecessor, mayHaveOldToken: false },
   });
-  expect(requests.slice(0, 4)).toEqual(["0 /v1/node", "5500 /v1/node", "7000 /v1/join-token", "7000 /v1/config"]);
+  expect(requests.slice(0, 3)).toEqual(["0 /v1/node", "7000 /v1/join-token", "7000 /v1/config"]);
+});
+
+test("gives up on an operation that reports the same activity for an hour", async () => {
+  const { context, client } = createBootingNode(Infinity, "succeeded");
+  const result = await followFirstBoot(context, client, { report: () => undefined });
+  expect(result).toMatchObject({ error: { message: "no progress for an hour: starting k0s" } });
 });

@@ -3,16 +3,17 @@ import type { JoinTokenAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
-import { type Operation, isOperationFinished } from "../../state/model.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
+import { parseOperation } from "../client/follow.ts";
+import { streamIdleTimeoutMs } from "../client/read-stream.ts";
 
 /** A node fails once it has reported the same activity for this long. Encrypting or pulling images can be slow. */
 const NO_PROGRESS_TIMEOUT_MS = 60 * 60_000;
 const TOKEN_TIMEOUT_MS = 120_000;
 export const POLL_INTERVAL_MS = 500;
-/** A full status runs several programs on a node that is busy starting k0s, so it is requested only this often. */
-const STATUS_INTERVAL_MS = 5_000;
+/** A full status runs several programs, so a node that is starting k0s or waiting for its turn is asked only this often. */
+const STATUS_INTERVAL_MS = 30_000;
 /** Checking whether a node's turn has come sends no request. */
 const TURN_POLL_MS = 50;
 
@@ -78,16 +79,20 @@ export async function followFirstBoot(
     return undefined;
   };
 
-  /** Follows the node's operation for a while, which is cheap. Returns true if that operation put it into service. */
+  /** Streams the operation until the next status is due. Returns true if that operation put the node into service. */
   const followBriefly = async (id: string): Promise<boolean> => {
-    const read = async (): Promise<Operation | undefined> => {
-      const response = await client.get(`/v1/operations/${encodeURIComponent(id)}`);
-      return response.ok ? (response.value.json as Operation) : undefined;
+    const untilMs = clock.monotonicMs() + STATUS_INTERVAL_MS;
+    const stop = new AbortController();
+    let hasSucceeded = false;
+    const onLine = (line: string): void => {
+      const operation = parseOperation(line);
+      if (operation?.message !== undefined) note(operation.message);
+      hasSucceeded ||= operation?.phase === "succeeded";
+      if (clock.monotonicMs() >= untilMs) stop.abort();
     };
-    const onWait = (operation: Operation | undefined): void => void (operation?.message && note(operation.message));
-    const polling = { intervalMs: intervalMs / 2, timeoutMs: STATUS_INTERVAL_MS, signal, onWait };
-    const latest = await pollUntil(clock, polling, read, (one) => one === undefined || isOperationFinished(one.phase));
-    return latest?.phase === "succeeded";
+    const path = `/v1/operations/${encodeURIComponent(id)}?follow=true&heartbeat=true`;
+    await client.stream(path, onLine, streamIdleTimeoutMs, AbortSignal.any([signal, stop.signal]));
+    return hasSucceeded;
   };
 
   const poll = async (): Promise<Result<NodeClient, AppError> | undefined> => {

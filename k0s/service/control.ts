@@ -163,6 +163,7 @@ export async function explainK0sNotReady(host: Host): Promise<string | undefined
     if (status.value.isConnected === true) return undefined;
     return `the kubelet has not reached an API server (${status.value.connectionMessage ?? "no reason given"})`;
   }
+  if (await isApiServerReady(host, "k0scontroller")) return undefined;
   const api = await runK0sCommand(host, ["kubectl", "get", "--raw", "/readyz"], { timeoutMs: K0S_PROBE_TIMEOUT_MS });
   if (api.exitCode === 0) return undefined;
   // The API server lists all of its thirty or so checks, each as `[+]NAME ok` or `[-]NAME failed: …`.

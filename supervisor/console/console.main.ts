@@ -2,6 +2,7 @@
  * `corium console TTY` shows the node's status screen on one terminal. The screen holds only what anyone at the machine
  * may see. Changes go through the API, after the operator has typed a name to confirm.
  */
+import { isDeepStrictEqual } from "node:util";
 import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
 import { createRealHost } from "../../lib/host/real.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
@@ -9,7 +10,7 @@ import { version } from "../../lib/core/version.ts";
 import { runConsoleAction } from "./actions.ts";
 import { createMovedOrCloneDecisionHandler } from "./moved-or-clone-request.ts";
 import { fillInLastNodeStatus, renderKeyHelpLine, renderStatusLines, renderStatusScreen } from "./frame.ts";
-import { createThrottledGetter, isNodeIdle, waitForConsoleRefresh, readDatabaseChangeStamp } from "./idle.ts";
+import { isNodeIdle, waitForConsoleRefresh, waitForFirstBootProgress, readDatabaseChangeStamp } from "./idle.ts";
 import type { ConsoleView } from "./model.ts";
 import {
   createNodeAddressReader,
@@ -17,6 +18,7 @@ import {
   collectConsoleView,
   createSocketApiCaller,
   createLocalApiGetter,
+  readBootstrapStatus,
 } from "./gather.ts";
 import { createLineBufferedTerminal } from "./terminal.ts";
 import { runWithTty, type Tty } from "./tty.ts";
@@ -56,9 +58,7 @@ const call = createSocketApiCaller(paths.socket, (ms) => host.clock.sleep(ms));
 const decideMovedOrClone = createMovedOrCloneDecisionHandler(host, paths, call);
 const addresses = createNodeAddressReader(host);
 const events = createRecentEventReader(get);
-const viewSources = { host, paths, get, addresses, events, version };
-const collectView = () => collectConsoleView(viewSources);
-const firstBootSources = { ...viewSources, get: createThrottledGetter(get, host) };
+const collectView = () => collectConsoleView({ host, paths, get, addresses, events, version });
 
 async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
   let displayedLines: readonly string[] | undefined;
@@ -78,8 +78,7 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
     }
     const stamp = await readDatabaseChangeStamp(host, paths);
     const startedMs = host.clock.monotonicMs();
-    const isFirstBoot = line === undefined && view?.bootstrap?.state === "running";
-    const fresh = await collectConsoleView(isFirstBoot ? firstBootSources : viewSources);
+    const fresh = await collectView();
     const tookMs = host.clock.monotonicMs() - startedMs;
     view = fillInLastNodeStatus(fresh, lastNode, misses);
     misses = fresh.node === undefined ? misses + 1 : 0;
@@ -98,5 +97,9 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
     if (isNodeIdle(view.node)) await waitForConsoleRefresh(terminal, host, isUnchanged);
     else if (!terminal.hasLine())
       await terminal.pause(Math.max(pollMs, Math.min(pauseToPollDurationRatio * tookMs, maxPauseMs)));
+    const hasProgress = async (): Promise<boolean> =>
+      io.signal.aborted || !isDeepStrictEqual(await readBootstrapStatus(host, paths), fresh.bootstrap);
+    if (fresh.node !== undefined && fresh.bootstrap?.state === "running")
+      await waitForFirstBootProgress(terminal, host, hasProgress);
   }
 }

@@ -12,7 +12,7 @@ import { isRecoveryKeyRequired } from "./recovery-key-gate.ts";
 import type { ConsoleApiRequest } from "./request.ts";
 import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
 import { readDiskMoveMarker } from "../node/machine-change.ts";
-import { bootstrapStatusPath, parseBootstrapStatus } from "../node/bootstrap-status.ts";
+import { type BootstrapStatus, bootstrapStatusPath, parseBootstrapStatus } from "../node/bootstrap-status.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
 /**
@@ -163,7 +163,7 @@ export async function collectConsoleView({
     readEvents(),
     readAddresses(),
     readJson<ClaimCodeAndFingerprint>(host, paths.enrollment),
-    host.files.readText(bootstrapStatusPath(paths.runDir), { maxBytes: 65_536 }),
+    readBootstrapStatus(host, paths),
     readJson<BootFacts>(host, paths.bootFacts, "mode"),
     host.files.readText("/proc/sys/kernel/hostname"),
     readDiskMoveMarker(host, paths),
@@ -172,7 +172,6 @@ export async function collectConsoleView({
     "text" in response
       ? parseObjectWithKeys<NodeAnswer>(response.text, "phase", "os", "health", "management", "storage", "overlay")
       : undefined;
-  const status = bootstrap.ok ? parseBootstrapStatus(bootstrap.value) : undefined;
   const isKeyRequired = await isRecoveryKeyRequired({ host, paths, boot, isBlank: async () => isNodeBlank(node) });
   return {
     version,
@@ -181,12 +180,17 @@ export async function collectConsoleView({
     ...(node === undefined ? {} : { node }),
     ...("problem" in response ? { apiProblem: response.problem } : {}),
     ...(enrollment === undefined ? {} : { enrollment }),
-    ...(status === undefined ? {} : { bootstrap: status }),
+    ...(bootstrap === undefined ? {} : { bootstrap }),
     ...(boot === undefined ? {} : { boot }),
     ...(diskMove === undefined ? {} : { diskMove }),
     ...(isKeyRequired && { isKeyRequired }),
     events,
   };
+}
+
+export async function readBootstrapStatus(host: Host, paths: NodePaths): Promise<BootstrapStatus | undefined> {
+  const text = await host.files.readText(bootstrapStatusPath(paths.runDir), { maxBytes: 65_536 });
+  return text.ok ? parseBootstrapStatus(text.value) : undefined;
 }
 
 const isNodeBlank = (node: NodeAnswer | undefined): boolean =>

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { createThrottledGetter, waitForConsoleRefresh, readDatabaseChangeStamp } from "./idle.ts";
+import { waitForConsoleRefresh, waitForFirstBootProgress, readDatabaseChangeStamp } from "./idle.ts";
 
 /** Returns the second since the boot at which a pause that begins at `fromSecond` ends. */
 async function wakeSecond(fromSecond: number, { changesAt = Infinity, typesAt = Infinity } = {}): Promise<number> {
@@ -35,16 +35,16 @@ test("changes the stamp when the database's write-ahead log is written", async (
   expect(await readDatabaseChangeStamp(host, paths)).not.toBe(before);
 });
 
-test("reuses a status for up to 15 seconds, but never a failed request", async () => {
-  const host = fakeHost();
-  await host.clock.sleep(15_000 - (host.clock.monotonicMs() % 15_000));
-  const responses = [{ problem: "not responding yet" }, { text: "first" }, { text: "second" }];
-  const remaining = [...responses];
-  const get = createThrottledGetter(async () => remaining.shift() ?? { text: "too many" }, host);
-  const seen = [];
-  for (const pauseMs of [0, 2_000, 12_000, 1_000]) {
-    await host.clock.sleep(pauseMs);
-    seen.push(responses.indexOf(await get("/v1/node")));
-  }
-  expect(seen).toEqual([0, 1, 1, 2]);
+test.each([
+  ["at once after progress", { progressAtMs: 0 }, 0],
+  ["within two seconds of later progress", { progressAtMs: 5_000 }, 6_000],
+  ["on input", { inputAtMs: 4_000 }, 4_000],
+  ["after a quarter of a minute without either", {}, 16_000],
+])("refreshes during a first boot %s", async (_name, events: { progressAtMs?: number; inputAtMs?: number }, wakeMs) => {
+  const { clock } = fakeHost();
+  const startMs = clock.monotonicMs();
+  const isPast = (atMs = Infinity): boolean => clock.monotonicMs() - startMs >= atMs;
+  const terminal = { hasLine: () => isPast(events.inputAtMs), pause: (ms: number) => clock.sleep(ms) };
+  await waitForFirstBootProgress(terminal, { clock }, async () => isPast(events.progressAtMs));
+  expect(clock.monotonicMs() - startMs).toBe(wakeMs);
 });

@@ -5,27 +5,14 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { LocalApiGetter } from "./gather.ts";
 import type { LineBufferedTerminal } from "./terminal.ts";
 
 const CHECK_MS = 15_000;
 const REFRESH_MS = 60_000;
+const FIRST_BOOT_CHECK_MS = 2_000;
 
 export const isNodeIdle = (node: NodeAnswer | undefined): boolean =>
   node?.phase === "in-service" && node.operation === undefined;
-
-/**
- * Returns a getter that reuses its last response for a quarter of a minute. The console uses it during the first boot,
- * when k0s needs the CPU and the progress on the screen comes from bootstrap's own file.
- */
-export function createThrottledGetter(get: LocalApiGetter, { clock }: Pick<Host, "clock">): LocalApiGetter {
-  let last: { readonly key: string; readonly response: Awaited<ReturnType<LocalApiGetter>> } | undefined;
-  return async (path) => {
-    const key = `${Math.floor(clock.monotonicMs() / CHECK_MS)} ${path}`;
-    if (last?.key !== key || "problem" in last.response) last = { key, response: await get(path) };
-    return last.response;
-  };
-}
 
 /** Returns a value that changes with each write to the database, and so with each event and each step of an operation. */
 export async function readDatabaseChangeStamp(
@@ -50,4 +37,18 @@ export async function waitForConsoleRefresh(
     wakeAtMs += CHECK_MS;
     if (!terminal.hasLine()) await terminal.pause(Math.max(0, wakeAtMs - clock.monotonicMs()));
   } while (wakeAtMs % REFRESH_MS !== 0 && !terminal.hasLine() && (await isUnchanged()));
+}
+
+/**
+ * Pauses while a first boot reports no progress, for at most a quarter of a minute, which leaves the CPU to k0s. A typed
+ * line ends the pause.
+ */
+export async function waitForFirstBootProgress(
+  terminal: Pick<LineBufferedTerminal, "pause" | "hasLine">,
+  { clock }: Pick<Host, "clock">,
+  hasProgress: () => Promise<boolean>,
+): Promise<void> {
+  const untilMs = clock.monotonicMs() + CHECK_MS;
+  while (!terminal.hasLine() && clock.monotonicMs() < untilMs && !(await hasProgress()))
+    await terminal.pause(FIRST_BOOT_CHECK_MS);
 }
