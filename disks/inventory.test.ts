@@ -504,6 +504,6 @@ test("finds the system disk and its mapping below an encrypted array", async () 
     programs: { udevadm: () => "", lsblk: () => JSON.stringify({ blockdevices: [disk] }) },
   });
   const [found] = unwrap(await readDisksInUse(host, { mode: "disk" })).disks;
-  expect(found?.isSystemDisk).toBe(true);
+  expect(found).toMatchObject({ isSystemDisk: true });
   expect(found?.users).toContainEqual({ kind: "dm", name: "corium-state", isBusy: true });
 });

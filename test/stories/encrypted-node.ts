@@ -10,6 +10,7 @@ import { writeUnlockRecord } from "../../luks/system/header.ts";
 import type { UnlockApiSettings } from "../../luks/system/model.ts";
 import { SYSTEM_TOKENS } from "../../luks/system/parse.ts";
 import { buildUnlockRecord } from "../../supervisor/encryption/record.ts";
+import { createBootstrapControl } from "../../supervisor/node/bootstrap-control.ts";
 import { createSystemEncryptionService } from "../../supervisor/encryption/service.ts";
 import type { ApiListener } from "../../supervisor/server/listener.ts";
 import { startLockedApi } from "../../supervisor/server/locked/start.ts";
@@ -79,7 +80,8 @@ export type EncryptedNode = Awaited<ReturnType<typeof startEncryptedNode>>;
 export async function startEncryptedNode() {
   const node = await startStoryNode();
   const { machine: host, services, state } = node;
-  const { paths, version, bootstrap } = services;
+  const { paths, version } = services;
+  const bootstrap = createBootstrapControl(host, paths);
   /** If `beforeCommand` returns "fail", the LUKS command fails. */
   const hooks = { beforeCommand: (_line: string): unknown => undefined, onResume: (): void => undefined };
   const volumes = installFakeLuks(host, hooks);

@@ -54,7 +54,8 @@ describe("a live system", () => {
   });
 
   test("never starts on a document of its own in place of the given one", async () => {
-    node.services.config.findOwn = async () => ({ kind: "found", text: "role: single\n", origin: "a seed" });
+    const findOwn = async () => ({ kind: "found", text: "role: single\n", origin: "a seed" });
+    Object.assign(node.services.config, { findOwn });
     const result = await enroll(node, "-f encrypted.yaml --yes --own-patch");
     expect(result).toMatchObject({ status: 0, err: expect.stringContaining("no recovery key was sent") });
     expect(site.documentOf("c1")?.install?.encrypt).toBe("tpm2");
@@ -102,7 +103,7 @@ describe("an encrypted node after a reset", () => {
   test("gets a key from enroll, even if the document has no install section", async () => {
     const { status, out, err } = await enroll(node, "-f plain.yaml -o json");
     expect([status, JSON.parse(out).enrolled, err]).toEqual([0, true, expect.stringMatching(NOTICE)]);
-    expect(storedKeys()).toEqual(node.validKeys());
+    expect(storedKeys()).toEqual([...node.validKeys()]);
     expect(node.state.documents.latest()?.text).toBe(PLAIN);
   });
 
