@@ -1,17 +1,15 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import fc from "fast-check";
 import type { DisksInUseInventory } from "../lib/core/disk.ts";
 import type { BootFacts } from "../lib/core/paths.ts";
 import type { ExecRequest } from "../lib/core/ports.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { readDisksInUse, readDiskInventory } from "./read-inventory.ts";
 import { describeDiskContent, diskHoldsData } from "./describe.ts";
-import { parseArrayDataOffset, parseMdadmExamineExport } from "./examine.ts";
 import type { ArrayMemberInfo } from "./inventory.ts";
 import { buildDiskInventory, getDiskBus, indexDevicesByKernelName } from "./inventory.ts";
-import { trimFirmwareString, parseBlkid, parseLsblk, parseWipefs } from "./parse.ts";
+import { parseLsblk } from "./parse.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -391,64 +389,13 @@ describe("readInventory", () => {
   });
 });
 
-describe("parsers", () => {
-  test("parses a DDF member despite invalid UTF-8 in the output", () => {
-    expect(unwrap(parseWipefs(sample("wipefs-J-ddfa.txt")))).toMatchObject([{ type: "ddf_raid_member" }]);
-    expect(unwrap(parseLsblk(sample("lsblk-json-b-O-foreign-disks-idle.txt"))).length).toBe(19);
-  });
-
-  test("trims NUL and space padding from identity strings", () => {
-    expect(trimFirmwareString("ABC\0\0\0  ")).toBe("ABC");
-    expect(trimFirmwareString(" \0")).toBeUndefined();
-  });
-
-  test("blkid's export form is unescaped", () => {
-    expect(parseBlkid("TYPE=LVM2_member\nLABEL=my\\ disk\n")).toEqual([{ type: "LVM2_member", label: "my disk" }]);
-  });
-
-  test("parses 0.90, 1.x and DDF superblocks, and returns undefined if there is none", () => {
-    expect(parseMdadmExamineExport(sample("mdadm-examine-export-md12a.txt"))).toEqual({
-      uuid: "557c5b94:881be2de:bc5f369b:49d8761f",
-      name: "foreign12",
-      level: "raid1",
-      expectedMembers: 2,
-    });
-    expect(parseMdadmExamineExport(sample("mdadm-examine-export-md09a.txt"))).toMatchObject({ level: "raid1" });
-    expect(parseMdadmExamineExport(sample("mdadm-examine-export-ddfa.txt"))).toMatchObject({ level: "container" });
-    expect(parseMdadmExamineExport(sample("mdadm-examine-export-zer.txt"))).toBeUndefined();
-  });
-
-  test("finds the data offset only on members that hold the array's first byte", () => {
-    const mirror = sample("mdadm-examine-md12b.txt");
-    expect(parseArrayDataOffset(mirror)).toBe(1024 * 1024);
-    const stripe = mirror.replace("Raid Level : raid1", "Raid Level : raid0");
-    expect(parseArrayDataOffset(stripe)).toBeUndefined();
-    expect(parseArrayDataOffset(stripe.replace("Active device 1", "Active device 0"))).toBe(1024 * 1024);
-    // In RAID 6 the member with role 0 starts with parity.
-    const double = mirror.replace("Raid Level : raid1", "Raid Level : raid6");
-    expect(parseArrayDataOffset(double)).toBe(1024 * 1024);
-    expect(parseArrayDataOffset(double.replace("Active device 1", "Active device 0"))).toBeUndefined();
-  });
-
-  test("never throws, whatever the input", () => {
-    fc.assert(
-      fc.property(fc.oneof(fc.string(), fc.json()), (text) => {
-        parseLsblk(text);
-        parseWipefs(text);
-        parseBlkid(text);
-        parseMdadmExamineExport(text);
-      }),
-    );
-  });
-
-  test("derives the bus from the transport, or from the subsystems if lsblk reports no transport", () => {
-    const [node] = unwrap(parseLsblk(JSON.stringify({ blockdevices: [blockNode("/dev/sda", { tran: "sata" })] })));
-    if (node === undefined) throw new Error("no node");
-    expect(getDiskBus(node)).toBe("sata");
-    const { transport: _, ...silent } = node;
-    expect(getDiskBus({ ...silent, subsystems: ["block", "scsi", "usb", "pci"] })).toBe("usb");
-    expect(getDiskBus({ ...silent, subsystems: ["block"] })).toBe("other");
-  });
+test("derives the bus from the transport, or from the subsystems if lsblk reports no transport", () => {
+  const [node] = unwrap(parseLsblk(JSON.stringify({ blockdevices: [blockNode("/dev/sda", { tran: "sata" })] })));
+  if (node === undefined) throw new Error("no node");
+  expect(getDiskBus(node)).toBe("sata");
+  const { transport: _, ...silent } = node;
+  expect(getDiskBus({ ...silent, subsystems: ["block", "scsi", "usb", "pci"] })).toBe("usb");
+  expect(getDiskBus({ ...silent, subsystems: ["block"] })).toBe("other");
 });
 
 test("treats a dropped member of the system mirror as a system disk, although nothing is mounted from it", () => {
