@@ -92,7 +92,7 @@ export function parseCommandLine<C extends CommandUsage>(
   if (isAsked) return ok({ help: formatCommandHelp(command, command.words.length === 1 ? family : []), isAsked });
   const operands = positionals.slice(command.words.length);
   const given = { positionals: operands, flags, ...(repeated === undefined ? {} : { repeated }) };
-  const output = checkUsage(command, given, family);
+  const output = checkUsage(command, given, family, all);
   return output.ok ? ok({ command, given, output: output.value }) : output;
 }
 
@@ -199,6 +199,7 @@ function checkUsage(
   command: CommandUsage,
   given: ParsedArguments,
   family: readonly CommandUsage[],
+  all: readonly CommandUsage[],
 ): Result<OutputFormat, AppError> {
   const name = nameOf(command);
   const { min, max } = operandCountRange(command.operands);
@@ -216,8 +217,11 @@ function checkUsage(
     return fail("usage", `missing argument: ${name} requires ${command.operands}`, { hint: helpCommandFor(command) });
   if (count > max) {
     const verb = command.words.length === 1 ? suggestSubcommand(given.positionals[0], family) : undefined;
+    const namesakes = all.filter(
+      ({ words, operands }) => words[1] === name && count <= operandCountRange(operands).max,
+    );
     return fail("usage", `too many arguments: ${name} takes ${command.operands || "none"}`, {
-      hint: verb ?? helpCommandFor(command),
+      hint: verb ?? (namesakes.length > 0 ? didYouMean(namesakes.map(nameOf)) : helpCommandFor(command)),
     });
   }
   const known = [...globalFlagSpecs, ...command.flags].map((flag) => flag.name);

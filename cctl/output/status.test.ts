@@ -48,6 +48,7 @@ health       healthy, up 2h1m
 kubernetes   v1.36.4+k0s.1, k0scontroller active, node ready
 endpoint     k8s.example
 system       Debian GNU/Linux 13, kernel 6.12.1, 0.1.0, slot A
+encryption   system disk not encrypted
 managed by   SHA256:abc
 config       in-sync
 array        data raid1 clean, 2 of 2 members

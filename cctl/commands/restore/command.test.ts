@@ -48,6 +48,7 @@ async function setUpRestore(
   const respond = ({ method, path }: ReceivedRequest): ScriptedResponse => {
     if (!("onto" in plan)) return path.includes("dryRun") ? plan : {};
     if (path.includes("dryRun")) return { body: plan };
+    if (path === "/v1/node") return { body: { phase: plan.onto === "in-service" ? "in-service" : "provisioning" } };
     if (path === "/v1/restore" && method === "GET")
       return { body: progress.length > 1 ? progress.shift() : progress[0] };
     if (path === "/v1/restore") return { body: { ...plan, ...(plan.onto === "in-service" && { operation: "op1" }) } };
