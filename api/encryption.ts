@@ -27,6 +27,9 @@ export interface SetRecoveryKeyAnswer {
   readonly result: "enrolled" | "held";
 }
 
+/** The only route of a locked node. */
+export const UNLOCK_PATH = "/v1/unlock";
+
 /** The response of a locked node to `GET /v1/unlock`. */
 export interface LockedNodeAnswer {
   readonly hostname: string;

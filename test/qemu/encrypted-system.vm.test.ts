@@ -98,7 +98,7 @@ step("after another change, cctl unlock unlocks the node and replaces the key", 
   await vm.console.expect(LOCKED_MENU_PATTERN, BOOT_TIMEOUT_MS);
   await node.waitListening();
   const unlocked = await operator.cctl(["unlock", "node1", "--yes", "--bind-tpm"], BOOT_TIMEOUT_MS);
-  expect([unlocked.exitCode, unlocked.stderr]).toEqual([0, expect.stringContaining("cannot verify what")]);
+  expect([unlocked.exitCode, unlocked.stderr]).toEqual([0, expect.stringContaining("no way to verify what")]);
   expect((await node.waitInService()).encryption).toMatchObject({ ...UNLOCKED_BY_TPM, unlockedBy: "network" });
   expect([await node.testKey(oldKey), await node.testKey(readKey())]).toEqual([
     [2, 2],

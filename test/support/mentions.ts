@@ -1,4 +1,5 @@
 /** Finds the commands, document fields and pages that the program's messages and the docs mention. */
+import { UNLOCK_PATH } from "../../api/encryption.ts";
 import { AUTHENTICATED_ROUTES } from "../../supervisor/server/routes/all.ts";
 import { ENROLL_URL_PATH } from "../../supervisor/server/routes/enroll.ts";
 import { RESTORE_PEER_CHECK_ROUTE } from "../../supervisor/restore/peer-message.ts";
@@ -63,14 +64,14 @@ export function findUnknownCctlCommands(text: string): readonly string[] {
 }
 
 /**
- * The entry points of the node's program, as its usage lists them. `ca` is allowed because the text that a new CA signs
- * starts with it.
+ * The entry points of the node's program, as its usage lists them. `ca` and `unlock` are allowed because the texts that a new
+ * CA and a node's key sign start with them.
  */
 const entryPoints = [
   ...(await Bun.file(`${import.meta.dir}/../../main.ts`).text()).matchAll(/^ {2}"?([\w-]+)"?: async/gm),
 ]
   .map(([, name]) => name ?? "")
-  .concat("version", "help", "ca", "COMMAND");
+  .concat("version", "help", "ca", "unlock", "COMMAND");
 
 /** Reports each unknown `corium …` command. Pass only code, where the word is not the product name. */
 export const findUnknownCoriumCommands = (code: string): readonly string[] =>
@@ -94,9 +95,12 @@ export const findUnknownDocumentFields = (text: string): readonly string[] =>
     .map((path) => path.replace(/X$/, ""))
     .filter((path) => !notAField.test(path) && "near" in explainField(path));
 
-const routes = [...AUTHENTICATED_ROUTES.map(({ path }) => path), ENROLL_URL_PATH, RESTORE_PEER_CHECK_ROUTE].map(
-  (path) => path.split("/"),
-);
+const routes = [
+  ...AUTHENTICATED_ROUTES.map(({ path }) => path),
+  ENROLL_URL_PATH,
+  UNLOCK_PATH,
+  RESTORE_PEER_CHECK_ROUTE,
+].map((path) => path.split("/"));
 /** Matches a path parameter: `:id`, `{id}`, `ID` or a template expression. */
 const isPathParameter = (part: string): boolean => /^(?::\w+|\{\w+\}|[A-Z]+)$/.test(part);
 

@@ -65,7 +65,7 @@ export async function tryRecoveryKeys<T>(
     warnAboutError(context, result.error);
   }
   if (context.io.signal.aborted) return fail("interrupted", "interrupted");
-  const hint = `pass the key with --key-file FILE; the keys that this cctl has saved are in ${recoveryKeyDirectory(context)}`;
+  const hint = `pass the key with --key-file FILE; your saved keys are in ${recoveryKeyDirectory(context)}`;
   return refusedCount === 0
     ? fail("no-key", `no recovery key was found for ${nodeName}`, { hint })
     : fail("wrong-key", `${nodeName} accepted none of the recovery keys that were tried`, { hint });

@@ -2,7 +2,12 @@
  * Talks to a locked node. Such a node presents its unlock identity and not its pinned certificate, so it is recognized
  * by the signature of the pinned certificate's key over that identity.
  */
-import type { LockedNodeAnswer, UnlockSystemAnswer, UnlockSystemRequest } from "../../../api/encryption.ts";
+import {
+  type LockedNodeAnswer,
+  UNLOCK_PATH,
+  type UnlockSystemAnswer,
+  type UnlockSystemRequest,
+} from "../../../api/encryption.ts";
 import { type NodeConnection, type NodeHttpRequest, openNodeConnection } from "../../../lib/client/connection.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { parseJson } from "../../../lib/core/json.ts";
@@ -52,7 +57,7 @@ export async function identifyNode(
     const pin = candidates.find((candidate) => candidate.fingerprint === fingerprint);
     return pin === undefined ? unexpectedNodeFailure(where, fingerprint) : ok({ isLocked, pin });
   }
-  const request = { method: "GET", path: "/v1/unlock", idleTimeoutMs: DESCRIPTION_TIMEOUT_MS } as const;
+  const request = { method: "GET", path: UNLOCK_PATH, idleTimeoutMs: DESCRIPTION_TIMEOUT_MS } as const;
   const response = await callForJson(opened.value, where, request);
   if (!response.ok) return response;
   const description = response.value;
@@ -80,7 +85,7 @@ export async function identifyNode(
         : pinned;
     }
     const body = JSON.stringify({ recoveryKey: key.reveal(), bindToTpm } satisfies UnlockSystemRequest);
-    const post = { method: "POST", path: "/v1/unlock", body, idleTimeoutMs: responseTimeoutMs } as const;
+    const post = { method: "POST", path: UNLOCK_PATH, body, idleTimeoutMs: responseTimeoutMs } as const;
     const answer = await callForJson(pinned.value, name, post);
     if (answer.ok) return ok((answer.value ?? {}) as UnlockSystemAnswer);
     if (!["unreachable", "interrupted"].includes(answer.error.code)) return answer;

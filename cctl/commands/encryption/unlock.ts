@@ -119,7 +119,7 @@ function reportNotLocked(context: CctlContext, pin: PinnedNode, address: NodeApi
 const formatLockedWarning = ({ pin, description }: LockedNodeClient, address: NodeApiEndpoint): string =>
   [
     `${nodeNameOrAddress(pin)} at ${formatNodeAddress(address)} is locked: ${escapeControlChars(description.reason)}`,
-    "cctl: warning: cctl cannot verify what this machine booted, and anyone who had its disk can pose as this node",
+    "cctl: warning: there is no way to verify what this machine booted, and anyone who had its disk can pose as this node",
     "  Continue only if you know why it is locked, for example after a firmware update or a new motherboard.",
     "  The recovery key is replaced once the node has booted.",
     "",

@@ -2,7 +2,7 @@
 import { Hono, type HonoRequest } from "hono";
 import { z } from "zod";
 
-import type { LockedNodeAnswer, UnlockSystemRequest } from "../../../api/encryption.ts";
+import { type LockedNodeAnswer, UNLOCK_PATH, type UnlockSystemRequest } from "../../../api/encryption.ts";
 import { formatError, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import type { Host } from "../../../lib/core/ports.ts";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
@@ -23,8 +23,6 @@ export interface LockedNode {
   readonly description: LockedNodeAnswer;
   readonly emit: (text: string) => void;
 }
-
-const UNLOCK_PATH = "/v1/unlock";
 
 const unlockRequestSchema = z.strictObject({ recoveryKey: z.string(), bindToTpm: z.boolean() });
 

@@ -110,11 +110,12 @@ describe("installing without a document", () => {
     expect(parseDocument(text, { nowMs: 0 }).document?.install).toEqual({ disk: { serial: "A" }, wipe: false });
   });
 
-  test("keeps install.encrypt of an existing document", async () => {
+  test("does not install without encryption if the document asks for it and there is no TPM", async () => {
     const api = await liveSystemApi();
     api.own = { kind: "found", text: "install: {disk: {serial: GONE}, encrypt: tpm2}\n", origin: "seed" };
-    await api.call("POST", "/v1/install", post({ disk: { serial: "A" } }));
-    expect(api.fake.text("/etc/corium/config.yaml")).toContain("encrypt: tpm2");
+    const { json } = await api.call("POST", "/v1/install", post({ disk: { serial: "A" } }));
+    expect(json).toMatchObject({ problems: [{ path: "install.encrypt" }] });
+    expect(api.fake.text("/etc/corium/config.yaml")).toBeUndefined();
   });
 
   test("does not replace an unreadable or invalid document", async () => {
