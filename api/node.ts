@@ -70,6 +70,11 @@ export interface NodeAnswer {
     /** The encrypted volumes. Absent if the node has none. */
     readonly volumes?: readonly VolumeReport[];
   };
+  /**
+   * What Secure Boot verified at this boot: with `debian-keys`, the boot loader and the kernel; with `owner-keys`, also
+   * the initramfs, the root image and the kernel arguments. Absent on a machine that booted through BIOS.
+   */
+  readonly secureBoot?: "off" | "debian-keys" | "owner-keys";
   /** Absent unless the state and data partitions are encrypted. */
   readonly encryption?: SystemEncryptionStatus;
   readonly overlay: readonly OverlayAnswer[];

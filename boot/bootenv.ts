@@ -136,6 +136,9 @@ export function findNewestBootEnv(envs: readonly BootEnv[]): BootEnv | undefined
   );
 }
 
+export const encodeInstallationIdEnv = (installation: string): string =>
+  `${SIGNATURE}id=${installation}\n`.padEnd(BOOT_ENV_BYTES, "#");
+
 /** The contents of `slot.env`, which GRUB reads from the directory that holds a slot's kernel and initrd. */
 export interface SlotEnv {
   readonly version: string;

@@ -19,6 +19,12 @@ export const MAX_SLOT_ARGS_LENGTH = 1280;
 /** The default consoles, used unless the user's arguments include `console=`. */
 export const DEFAULT_CONSOLES = "console=tty0 console=ttyS0,115200";
 
+export const SIGNED_KERNEL_ARGS_PROBLEM = {
+  message:
+    "the kernel arguments of this image are signed with the owner's Secure Boot keys, so a document cannot change them",
+  hint: "remove node.kernelArgs and the options of node.modules, and build an image with `./dev image --secure-boot-keys DIR --args ARGUMENTS`",
+} as const;
+
 /** GRUB puts a slot's arguments after this one. */
 const LAST_GRUB_ARGUMENT = "corium.part.data=";
 

@@ -8,6 +8,7 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { valid } from "semver";
 import { RENDER_VERSION } from "../apply/render-version.ts";
+import { describeDroppedKernelArgs, selectPersistentKernelArguments } from "../boot/slot-args.ts";
 import { raucCompatibleOf, type ImageRelease } from "../lib/bundle/model.ts";
 import { MIGRATIONS } from "../state/migrations/list.ts";
 import { buildUpgradeBundle, renderManifestAndRaucFiles } from "./build/bundle.ts";
@@ -21,6 +22,8 @@ import { exportBootloaderFiles, buildIso, buildPxeFiles } from "./build/media.ts
 import { checkPackageLock, updatePackageLock } from "./build/lock-file.ts";
 import { buildRootfs } from "./build/rootfs.ts";
 import { BuildError, hashDirectoryTrees, runBuildTool, logBuildProgress } from "./build/run.ts";
+import { readSecureBootKeys } from "./build/secure-boot-keys.ts";
+import { buildVerifiedRootFiles, signBootFiles } from "./build/verified-boot.ts";
 import { checkOsImageSizes } from "./image-content.ts";
 import { parsePackageLock } from "./package-lock.ts";
 import { compileBinary, readBuildVersion } from "./compile.ts";
@@ -38,6 +41,8 @@ const USAGE = `usage: bun iso/build.ts [OPTION…]
   --signing-key FILE            with --signing-cert FILE: sign the upgrade bundle and make the image trust the key; by default,
                                 a key is generated in out/signing, but a release gets no key and no bundle
   --keyring FILE                also trust upgrade bundles signed with these certificates
+  --secure-boot-keys DIR        sign the boot chain with your keys from \`./dev secure-boot-keys DIR\`; --args then sets the
+                                kernel arguments of installed nodes too, and no PXE files are built
   --add DIR                     copy this directory over the root filesystem; development images only
   --update-lock                 fetch the current Debian packages and update iso/packages.lock (--k0s sim covers all of them)
   --binary FILE                 use this program instead of compiling main.ts
@@ -93,6 +98,7 @@ async function build(): Promise<void> {
       "signing-key": { type: "string" },
       "signing-cert": { type: "string" },
       keyring: { type: "string" },
+      "secure-boot-keys": { type: "string" },
       add: { type: "string" },
       binary: { type: "string" },
       "root-only": { type: "boolean", default: false },
@@ -139,6 +145,10 @@ async function build(): Promise<void> {
     isRelease,
     directory: join(repository, "out/signing"),
   });
+  const keys =
+    values["secure-boot-keys"] === undefined ? undefined : readSecureBootKeys(resolve(values["secure-boot-keys"]));
+  const slotArgs = selectPersistentKernelArguments(values.args ?? "");
+  if (keys !== undefined) for (const warning of describeDroppedKernelArgs(values.args ?? "")) logBuildProgress(warning);
   mkdirSync(out, { recursive: true });
 
   const k0s = prepareK0sArtifact({
@@ -176,11 +186,13 @@ async function build(): Promise<void> {
     version,
     minFrom: MIN_FROM,
     architecture: "amd64",
-    compatible: raucCompatibleOf("amd64", isRelease),
+    compatible: raucCompatibleOf("amd64", isRelease, keys?.id),
     k0sVersion: getK0sArtifactVersion(k0s, values["k0s-version"]),
     renderVersion: RENDER_VERSION,
     stateSchema: MIGRATIONS.length,
+    ...(keys !== undefined && { signedKernelArgs: slotArgs }),
   };
+  const verifiedBoot = keys && { keys, boot, cache, work };
   const contents: RootImageOptions = {
     cache,
     work,
@@ -190,6 +202,7 @@ async function build(): Promise<void> {
     k0s: k0s.tree,
     k0sName: k0s.name,
     releaseFiles: renderManifestAndRaucFiles(release, keyring),
+    ...(verifiedBoot && { verifiedBoot: buildVerifiedRootFiles(verifiedBoot) }),
     ...(values.add !== undefined && { added: resolve(values.add) }),
     hasDevShell: values["dev-shell"],
     zstdLevel: isRelease ? 19 : 3,
@@ -200,25 +213,34 @@ async function build(): Promise<void> {
     return logBuildProgress(join(out, "root"));
   }
   const image = buildRootImage(rootfs, contents);
+  const baked = values.config === undefined ? undefined : readFileSync(values.config, "utf8");
+  const verified =
+    verifiedBoot &&
+    signBootFiles(verifiedBoot, { ...image, version, args: slotArgs }, { args: values.args ?? "", baked });
   const media = {
     repository,
     cache,
     work,
     version,
     epoch,
-    ...(values.config !== undefined && { baked: readFileSync(values.config, "utf8") }),
+    ...(baked !== undefined && { baked }),
+    ...(verified && { verified }),
     ...(values.args !== undefined && { args: values.args }),
   };
   const iso = join(out, `corium-${version}-amd64.iso`);
   const bundle = iso.replace(/iso$/, "raucb");
   // The bundle comes first, so that no boot media are written for an image that would refuse its own upgrades.
-  if (signer !== undefined) buildUpgradeBundle(boot, image, bundle, { cache, work, epoch, release, signer, rootfs });
+  const signatures = verified?.signatures ?? [];
+  if (signer !== undefined)
+    buildUpgradeBundle(boot, image, bundle, { cache, work, epoch, release, signer, rootfs, signatures });
   buildIso(boot, image, iso, media);
   if (k0s.name === "sim" || k0s.name === "none") {
     const problems = checkOsImageSizes({ rootBytes: Bun.file(image.file).size, isoBytes: Bun.file(iso).size });
     if (problems.length > 0) throw new BuildError(problems.join("\n"));
   }
-  buildPxeFiles({ boot, image, ipxe }, join(out, "pxe"), media);
+  // iPXE verifies no signatures, and the files of an earlier build must not pass for this one's.
+  if (verified === undefined) buildPxeFiles({ boot, image, ipxe }, join(out, "pxe"), media);
+  else rmSync(join(out, "pxe"), { recursive: true, force: true });
   const { file, rootHash, hashOffsetBytes, sha256 } = image;
   const imageInfo = {
     version,
@@ -234,7 +256,9 @@ async function build(): Promise<void> {
   logBuildProgress(
     `root image ${mebibytes(image.file)}, initramfs ${mebibytes(join(boot.directory, "initrd"))}, ISO ${mebibytes(iso)}`,
   );
-  logBuildProgress(`${iso}, ${join(out, "pxe")}/`);
+  logBuildProgress(
+    verified === undefined ? `${iso}, ${join(out, "pxe")}/` : `${iso}, signed with your Secure Boot keys`,
+  );
   logBuildProgress(signer === undefined ? "no upgrade bundle was built; pass --signing-key to build one" : bundle);
   if (keyring === "")
     logBuildProgress(

@@ -1,7 +1,8 @@
 /** Checks what boot/slot-args.ts assumes about the command lines that the boot loaders build. */
 import { expect, test } from "bun:test";
 import { describeDroppedKernelArgs, MAX_SLOT_ARGS_LENGTH, selectPersistentKernelArguments } from "../boot/slot-args.ts";
-import { renderInstalledGrubConfig, renderIpxeScript, renderMediaGrubConfig } from "./grub.ts";
+import { renderInstalledGrubConfig, renderMediaGrubConfig } from "./grub.ts";
+import { renderIpxeScript } from "./ipxe.ts";
 
 const CONSOLES = "console=tty0 console=ttyS0,115200";
 const image = { version: "1.0.0", rootHash: "a".repeat(64), hashOffsetBytes: 4096 };

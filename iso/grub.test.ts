@@ -5,10 +5,10 @@ import { join } from "node:path";
 import {
   GRUB_BIOS_MODULES,
   renderInstalledGrubConfig,
-  renderIpxeScript,
   renderMediaEarlyGrubConfig,
   renderMediaGrubConfig,
 } from "./grub.ts";
+import { renderIpxeScript } from "./ipxe.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);

@@ -69,10 +69,44 @@ export const GRUB_BIOS_MODULES = [
 ];
 
 /**
+ * The modules of the GRUB that is signed with the owner's key. `pgp` verifies files, and `peimage` starts a kernel that
+ * the firmware does not trust.
+ */
+export const GRUB_VERIFIED_MODULES = [
+  ...GRUB_BIOS_MODULES.filter((name) => name !== "biosdisk"),
+  "memdisk",
+  "tar",
+  "efi_gop",
+  "peimage",
+  "pgp",
+  "gcry_rsa",
+  "gcry_sha256",
+];
+
+/** Only a GRUB that verifies signatures passes this argument, which the initramfs reads. */
+const VERIFIED_ARGUMENT = "corium.verified=1";
+
+const formatArgsBeforeConsoles = (isVerified: boolean): string =>
+  isVerified ? `${formatFixedKernelArgs()} ${VERIFIED_ARGUMENT}` : formatFixedKernelArgs();
+
+const READ_INSTALLATION_ID = `if [ -f ($own,gpt2)/corium/id.cfg ]; then
+  source ($own,gpt2)/corium/id.cfg
+fi`;
+
+/** `id.cfg` is a script, so a verified boot reads the ID from a data file and accepts only hex digits. */
+const READ_UNTRUSTED_INSTALLATION_ID = `set id=""
+if load_env --skip-sig -f ($own,gpt2)/corium/id.env id; then
+  regexp --set=1:installation '^([0-9a-f]+)$' "$id"
+fi`;
+
+/**
  * Renders `/EFI/debian/grub.cfg` for the ESP of an installed disk. It is identical for every installation, and reads
  * `/corium/env` (bootenv.ts) and `/corium/id.cfg` (`set installation=ID`) from the same partition.
+ *
+ * With `isVerified`, the script is built into a signed GRUB. Anyone can write the files that it loads with `--skip-sig`,
+ * so their contents must never reach the kernel command line unchecked.
  */
-export function renderInstalledGrubConfig(): string {
+export function renderInstalledGrubConfig({ isVerified } = { isVerified: false }): string {
   return `# Corium: boot loader configuration of an installed disk. The installer writes the same file to every disk.
 ${PROLOGUE}# The menu is hidden until Escape is pressed. Otherwise noise on a serial line could open the editor, which
 # waits forever for a password.
@@ -84,9 +118,7 @@ set default=0
 set own=""
 regexp --set=1:own '^(hd[0-9]+)' "$root"
 set installation=""
-if [ -f ($own,gpt2)/corium/id.cfg ]; then
-  source ($own,gpt2)/corium/id.cfg
-fi
+${isVerified ? READ_UNTRUSTED_INSTALLATION_ID : READ_INSTALLATION_ID}
 
 # Use the newest boot environment of this installation only. On a tie, prefer the one without a trial boot.
 set best=0
@@ -99,7 +131,7 @@ for file in (hd*,gpt2)/corium/env; do
   set candidate=""
   if regexp --set=1:candidate '^\\((hd[0-9]+),gpt2\\)' "$file"; then
     set id="" ; set gen=0 ; set good="" ; set try="" ; set tried="" ; set stA="" ; set stB=""
-    if load_env -f "$file" id gen good try tried stA stB; then
+    if load_env --skip-sig -f "$file" id gen good try tried stA stB; then
       if [ "$id" = "$installation" ]; then
         set better=""
         if [ "$gen" -gt "$best" ]; then set better=1; fi
@@ -123,7 +155,7 @@ if [ -n "$trial" ]; then
   set try="-" ; set tried="$trial" ; set slot="$trial"
   for file in (hd*,gpt2)/corium/env; do
     set id=""
-    if load_env -f "$file" id; then
+    if load_env --skip-sig -f "$file" id; then
       if [ "$id" = "$installation" ]; then
         if save_env -f "$file" try tried; then true; else
           echo "corium: cannot write the boot environment, skipping the trial boot of slot $trial"
@@ -153,7 +185,7 @@ function load_slot {
     probe --set=part_state --part-uuid ($disk,gpt7)
     probe --set=part_data --part-uuid ($disk,gpt8)
     if regexp 'console=' "$args"; then set consoles=""; fi
-    if linux ($disk,gpt$boot_number)/vmlinuz ${formatFixedKernelArgs()} $consoles corium.mode=disk corium.slot=$1 corium.installation=$installation corium.roothash=$roothash corium.hashoffset=$hashoffset corium.part.esp=$part_esp corium.part.boot=$part_boot corium.part.root=$part_root corium.part.state=$part_state corium.part.data=$part_data $args $rescue; then
+    if linux ($disk,gpt$boot_number)/vmlinuz ${formatArgsBeforeConsoles(isVerified)} $consoles corium.mode=disk corium.slot=$1 corium.installation=$installation corium.roothash=$roothash corium.hashoffset=$hashoffset corium.part.esp=$part_esp corium.part.boot=$part_boot corium.part.root=$part_root corium.part.state=$part_state corium.part.data=$part_data $args $rescue; then
       initrd ($disk,gpt$boot_number)/initrd
     else
       false
@@ -183,7 +215,7 @@ function start {
 if [ "$slot" = "B" ]; then
   set other="A" ; set state_other="$state_A"
 else
-  set other="B" ; set state_other="$state_B"
+  set slot="A" ; set other="B" ; set state_other="$state_B"
 fi
 
 menuentry "Corium (slot $slot)" --unrestricted {
@@ -214,7 +246,7 @@ set installed=""
 for file in (hd*,gpt2)/corium/env; do
   if [ -f "$file" -a -z "$installed" ]; then
     set id=""
-    if load_env -f "$file" id; then
+    if load_env --skip-sig -f "$file" id; then
       if [ -n "$id" ]; then
         if regexp --set=1:installed '^\\((hd[0-9]+,gpt2)\\)' "$file"; then set default=installed; fi
       fi
@@ -223,19 +255,48 @@ for file in (hd*,gpt2)/corium/env; do
 done
 `;
 
-/** Renders `/boot/grub/grub.cfg` for the ISO. */
-export function renderMediaGrubConfig(image: BootMediaImage): string {
-  return `# Corium ${image.version}: boot loader configuration of the boot media.
-${PROLOGUE}set timeout=3
-set default=live
-set medium="$root"
-
-# You can add two files to the boot media: the document as /corium/config.yaml, and /corium/args with a line such as
+const READ_MEDIA_ARGS = `# You can add two files to the boot media: the document as /corium/config.yaml, and /corium/args with a line such as
 #   args="hostname=n1 console=ttyS1,115200"
 set args=""
 if [ -f ($medium)/corium/args ]; then
   source ($medium)/corium/args
-fi
+fi`;
+
+const LOAD_MEDIA_INITRDS = `if [ -f ($medium)/corium/media.img ]; then
+    initrd /corium/initrd ($medium)/corium/media.img
+  elif [ -f ($medium)/corium/baked.img ]; then
+    initrd /corium/initrd ($medium)/corium/baked.img
+  else
+    initrd /corium/initrd
+  fi`;
+
+const LOAD_SIGNED_MEDIA_INITRDS = `if [ -f /corium/baked.img ]; then initrd /corium/initrd /corium/baked.img; else initrd /corium/initrd; fi`;
+
+/**
+ * Renders `/boot/grub/grub.cfg` for the ISO or, with `verified`, the script that is built into its signed GRUB. That
+ * script has the owner's kernel arguments, and reads none from the media.
+ */
+export function renderMediaGrubConfig(image: BootMediaImage, verified?: { readonly args: string }): string {
+  const { findMedia, readArgs, loadInitrds, installedConfig } =
+    verified === undefined
+      ? {
+          findMedia: "",
+          readArgs: READ_MEDIA_ARGS,
+          loadInitrds: LOAD_MEDIA_INITRDS,
+          installedConfig: "($installed)/EFI/debian/grub.cfg",
+        }
+      : {
+          findMedia: formatVerifiedMediaSearch(image.rootHash),
+          readArgs: `set args="${verified.args}"`,
+          loadInitrds: LOAD_SIGNED_MEDIA_INITRDS,
+          installedConfig: "(memdisk)/installed.cfg",
+        };
+  return `# Corium ${image.version}: boot loader configuration of the boot media.
+${PROLOGUE}set timeout=3
+set default=live
+${findMedia}set medium="$root"
+
+${readArgs}
 if [ -f ($medium)/corium/config.yaml ]; then
   if regexp 'corium\\.config=' "$args"; then true; else
     set args="$args corium.config=medium:/corium/config.yaml"
@@ -249,14 +310,8 @@ if regexp 'corium\\.renew' "$args"; then set default=live; fi
 # Ventoy reads this file to find the initramfs that it must add its hook to, and ignores paths that contain a variable.
 function start_live {
   set root="$medium"
-  linux ($medium)/corium/vmlinuz ${formatFixedKernelArgs()} $consoles corium.mode=live corium.roothash=${image.rootHash} corium.hashoffset=${image.hashOffsetBytes} $args $rescue
-  if [ -f ($medium)/corium/media.img ]; then
-    initrd /corium/initrd ($medium)/corium/media.img
-  elif [ -f ($medium)/corium/baked.img ]; then
-    initrd /corium/initrd ($medium)/corium/baked.img
-  else
-    initrd /corium/initrd
-  fi
+  linux ($medium)/corium/vmlinuz ${formatArgsBeforeConsoles(verified !== undefined)} $consoles corium.mode=live corium.roothash=${image.rootHash} corium.hashoffset=${image.hashOffsetBytes} $args $rescue
+  ${loadInitrds}
   boot
 }
 
@@ -267,7 +322,7 @@ menuentry "Corium ${image.version} live system: install, look" --id live --unres
 if [ -n "$installed" ]; then
   menuentry "Corium on disk ($installed)" --id installed --unrestricted {
     set root="$installed"
-    configfile ($installed)/EFI/debian/grub.cfg
+    configfile ${installedConfig}
   }
 fi
 menuentry "Corium ${image.version} rescue menu: renew or repair what is installed" --id rescue --unrestricted {
@@ -283,9 +338,32 @@ menuentry "Corium ${image.version} rescue menu: renew or repair what is installe
  */
 export const installedGrubPrefix = "(,gpt2)/EFI/debian";
 
+/**
+ * The commands that a signed GRUB runs first. Left to itself, Debian's GRUB looks for a `grub.cfg` beside its own file,
+ * which anyone could put there. The command line is locked before any script can fail.
+ */
+export const VERIFIED_BUILT_IN_COMMANDS = `set superusers=corium
+export superusers
+normal (memdisk)/grub.cfg
+reboot
+`;
+
+/** The first script of a signed GRUB on an installed disk. `$fw_path` names the partition that it was loaded from. */
+export const VERIFIED_EARLY_GRUB_CONFIG = `regexp --set=1:root '^\\(([^)]*)\\)' "$fw_path"
+configfile (memdisk)/installed.cfg
+`;
+
+const mediaIdPath = (rootHash: string): string => `/corium/id/${rootHash.slice(0, 32)}`;
+
+/** `search` opens the file that it looks for, and would need a signature for it. */
+const formatVerifiedMediaSearch = (rootHash: string): string => `for device in (*); do
+  if [ -f $device${mediaIdPath(rootHash)} ]; then regexp --set=1:root '^\\((.*)\\)$' "$device"; fi
+done
+`;
+
 /** Renders the first commands that GRUB runs on boot media. They locate the media and load its main configuration. */
 export function renderMediaEarlyGrubConfig(rootHash: string): string {
-  return `search --no-floppy --set=root --file /corium/id/${rootHash.slice(0, 32)}
+  return `search --no-floppy --set=root --file ${mediaIdPath(rootHash)}
 set prefix=($root)/boot/grub
 configfile ($root)/boot/grub/grub.cfg
 `;
@@ -301,34 +379,5 @@ export function renderDiskFinderGrubConfig(): string {
   configfile ($installed)/EFI/debian/grub.cfg
 fi
 exit
-`;
-}
-
-/** Renders `boot.ipxe`. It fetches files relative to its own URL, reports each failure and retries forever. */
-export function renderIpxeScript(
-  image: BootMediaImage & { readonly sha256: string; readonly isBaked: boolean; readonly args: string },
-): string {
-  const initrds = image.isBaked ? "initrd=initrd-net initrd=baked.img" : "initrd=initrd-net";
-  return `#!ipxe
-# Corium ${image.version}. Needs: vmlinuz, initrd-net, initrd and root.squashfs beside this file; root.squashfs is checked by its hash.
-# Before chaining you can set \`args\`, more kernel arguments (set args corium.config=https://… hostname=n1),
-# \`base\`, the URL of the directory that contains root.squashfs, with a trailing slash, and \`overlay\`, the URL of an extra initrd.
-isset \${netX/ip} || dhcp
-isset \${overlay} && set overlay-arg initrd=overlay.img ||
-isset \${base} || set base \${cwduri}
-${image.args === "" ? "" : `isset \${args} || set args ${image.args}\n`}:again
-imgfree
-echo Corium ${image.version}: loading from \${cwduri}
-kernel vmlinuz ${initrds} ${formatFixedKernelArgs()} ${DEFAULT_CONSOLES} corium.mode=live corium.roothash=${image.rootHash} corium.hashoffset=${image.hashOffsetBytes} corium.root=\${base}root.squashfs corium.sha256=${image.sha256} BOOTIF=01-\${netX/mac:hexhyp} \${overlay-arg} \${args} || goto failed
-initrd initrd-net || goto failed
-${image.isBaked ? "initrd baked.img || goto failed\n" : ""}isset \${overlay} || goto start
-initrd --name overlay.img \${overlay} || goto failed
-:start
-boot || goto failed
-:failed
-echo Failed to load Corium from \${cwduri}: \${errno}; retrying in 5 seconds
-echo (2d0c613b with https:// means that this iPXE does not trust the server certificate: use http://, the files are checked by hash)
-sleep 5
-goto again
 `;
 }

@@ -138,12 +138,14 @@ export const luksOpenWithTpmArgv = (path: string, mapping: string, extraOptions:
 
 export const luksCloseArgv = (mapping: string): string[] => ["cryptsetup", "close", mapping];
 
-const TPM_OPTIONS = ["--tpm2-device=auto", "--tpm2-pcrs=7"] as const;
+/** PCR 15 is zero until the initramfs of a verified boot extends it, so this policy holds only in the initramfs. */
+export const INITRAMFS_ONLY_PCRS = `7:sha256+15:sha256=${"0".repeat(64)}`;
 
-export const luksEnrollTpmArgv = (path: string, keyFile: string): string[] => [
+export const luksEnrollTpmArgv = (path: string, keyFile: string, pcrs = "7"): string[] => [
   "systemd-cryptenroll",
   `--unlock-key-file=${keyFile}`,
-  ...TPM_OPTIONS,
+  "--tpm2-device=auto",
+  `--tpm2-pcrs=${pcrs}`,
   path,
 ];
 

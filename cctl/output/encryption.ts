@@ -1,4 +1,4 @@
-/** Formats the `encryption` rows of `cctl status`. */
+/** Formats the `secure boot` and `encryption` rows of `cctl status`. */
 import type { SystemEncryptionStatus } from "../../api/encryption.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { LabeledRow } from "../../lib/core/columns.ts";
@@ -10,8 +10,17 @@ const UNLOCKED_BY: Readonly<Record<string, string>> = {
   network: "over the network",
 } satisfies Record<SystemEncryptionStatus["unlockedBy"], string>;
 
+const SECURE_BOOT: Readonly<Record<string, string>> = {
+  off: "off",
+  "debian-keys": "on, with Debian's keys: the initramfs, root hash and kernel arguments are not verified",
+  "owner-keys": "on, with your keys: the kernel, its arguments, the initramfs and the root image are verified",
+} satisfies Record<NonNullable<NodeAnswer["secureBoot"]>, string>;
+
+export const formatSecureBootRows = ({ secureBoot }: NodeAnswer): readonly LabeledRow[] =>
+  secureBoot === undefined ? [] : [["secure boot", SECURE_BOOT[secureBoot] ?? escapeControlChars(secureBoot)]];
+
 export function formatEncryptionRows(
-  { encryption, health, os }: NodeAnswer,
+  { encryption, health, os, secureBoot }: NodeAnswer,
   paint: Colorizer,
   localName: string,
 ): readonly LabeledRow[] {
@@ -32,6 +41,11 @@ export function formatEncryptionRows(
   return [
     ["encryption", `${state}, Secure Boot ${isSecureBoot ? "on" : "off"}`],
     ...problems.map((problem): LabeledRow => ["", paint(problem, "yellow")]),
-    ["", "protects only a disk that leaves the machine, not a stolen machine"],
+    [
+      "",
+      secureBoot === "owner-keys"
+        ? "protects a stolen disk or machine, except against attacks on its memory or TPM bus"
+        : "protects only a disk that leaves the machine, not a stolen machine",
+    ],
   ];
 }

@@ -13,7 +13,7 @@ import {
 import { formatAutoUpgradeRows } from "./auto-upgrade.ts";
 import { formatBackupStatus } from "./backup.ts";
 import { formatDiskHealthRows } from "./disk-health.ts";
-import { formatEncryptionRows } from "./encryption.ts";
+import { formatEncryptionRows, formatSecureBootRows } from "./encryption.ts";
 import { formatResourceUsageRows } from "./usage.ts";
 import { formatRaidMemberCount } from "../../raid/report.ts";
 import { describeEtcdQuorum } from "../../supervisor/status/etcd-health.ts";
@@ -104,7 +104,7 @@ export function buildStatusRows(
   for (const [label, text] of node.upgrade?.kernelArgs?.pending ? formatKernelArgsLines(node.upgrade) : [])
     add(label, paint(escapeControlChars(text), "yellow"));
   rows.push(...formatAutoUpgradeRows(node.automatic, paint));
-  rows.push(...formatEncryptionRows(node, paint, localName));
+  rows.push(...formatSecureBootRows(node), ...formatEncryptionRows(node, paint, localName));
   rows.push(...formatResourceUsageRows(node.usage, paint));
   const { claimedBy, unauthenticated } = node.management;
   add(

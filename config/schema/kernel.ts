@@ -36,7 +36,7 @@ const moduleWithOptions = z.strictObject({
     .optional()
     .meta({
       description:
-        "Parameters of the module. They are passed as kernel arguments, so a change takes effect with `cctl upgrade --kernel-args`.",
+        "Parameters of the module. They are passed as kernel arguments, so a change takes effect with `cctl upgrade --kernel-args`. An image with your own Secure Boot keys accepts none: its arguments are fixed when it is built.",
       rule: "NAME or NAME=VALUE; the rules of node.kernelArgs apply",
       examples: [["max_part=8"]],
     }),

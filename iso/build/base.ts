@@ -133,3 +133,15 @@ export function runInChroot(root: string, argv: readonly string[], env: Readonly
   if (!existsSync(join(root, "dev/null"))) writeFileSync(join(root, "dev/null"), "");
   return runBuildTool(["chroot", root, ...argv], { env: { PATH: "/usr/sbin:/usr/bin:/sbin:/bin", ...env } });
 }
+
+export const GRUB_TOOLS_DIRECTORY = "grub-tools";
+
+/** Copies grub-mkimage, its libraries and the UEFI modules, so that they run later without the whole Debian tree. */
+export function copyGrubTools(root: string, bootDirectory: string): void {
+  const libraries = runInChroot(root, ["ldd", "/usr/bin/grub-mkimage"]).match(/\/\S+/g) ?? [];
+  for (const path of ["/usr/bin/grub-mkimage", "/usr/lib/grub/x86_64-efi", ...libraries]) {
+    // An absolute symlink must be resolved inside the tree, not on this machine.
+    const source = join(root, runInChroot(root, ["realpath", path]).trim());
+    cpSync(source, join(bootDirectory, GRUB_TOOLS_DIRECTORY, path), { recursive: true });
+  }
+}

@@ -1,6 +1,6 @@
 /** Builds the upgrade bundle, and the files that an image needs to install one. */
 import { mkdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { raucSlotLinkPath } from "../../boot/slot-links.ts";
 import {
   BUNDLE_KEYRING_FILE,
@@ -72,6 +72,8 @@ interface BundleOptions {
   readonly release: ImageRelease;
   readonly signer: BundleSigningKeyPair;
   readonly rootfs: RootfsArtifact;
+  /** The signature files of an image with the owner's Secure Boot keys. */
+  readonly signatures: readonly string[];
 }
 
 /**
@@ -90,11 +92,12 @@ export function prepareSigningArguments({ key, certificate }: BundleSigningKeyPa
 }
 
 /** Builds a filesystem image just large enough for the kernel, the initramfs and `slot.env`. */
-function buildBootImage(boot: BootFilesArtifact, path: string, { work, epoch }: BundleOptions): void {
+function buildBootImage(boot: BootFilesArtifact, path: string, { work, epoch, signatures }: BundleOptions): void {
   const tree = join(work, "boot-tree");
   mkdirSync(tree);
   const names = ["vmlinuz", "initrd"];
   for (const name of names) hardLinkOrCopy(join(boot.directory, name), join(tree, name));
+  for (const file of signatures) hardLinkOrCopy(file, join(tree, basename(file)));
   const bytes = names.reduce((sum, name) => sum + statSync(join(tree, name)).size, 0);
   writeFileSync(path, "");
   truncateSync(path, (Math.ceil(bytes / MIB) + 2) * MIB);

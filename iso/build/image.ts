@@ -42,6 +42,8 @@ export interface RootImageOptions {
   readonly k0sName: K0sArtifact["name"];
   /** The files that identify the release and the keys it trusts, by path. */
   readonly releaseFiles: Readonly<Record<string, string>>;
+  /** A directory with the boot loader and keys of an image with the owner's Secure Boot keys. */
+  readonly verifiedBoot?: string;
   /** An extra directory that is copied over the root last. */
   readonly added?: string;
   readonly hasDevShell: boolean;
@@ -85,6 +87,7 @@ export function assembleRootTree(rootfs: RootfsArtifact, options: RootImageOptio
   const copyOverRoot = (tree: string) =>
     runBuildTool(["cp", "-a", "--no-preserve=ownership", "--remove-destination", `${tree}/.`, root]);
   copyOverRoot(options.k0s);
+  if (options.verifiedBoot !== undefined) copyOverRoot(options.verifiedBoot);
   copyFileSync(options.binary, join(root, "usr/bin/corium"));
   chmodSync(join(root, "usr/bin/corium"), 0o755);
   symlinkSync("corium", join(root, "usr/bin/cctl"));
@@ -110,6 +113,7 @@ export function buildRootImage(rootfs: RootfsArtifact, options: RootImageOptions
     k0sName: options.k0sName,
     version: options.version,
     releaseFiles: options.releaseFiles,
+    verifiedBoot: options.verifiedBoot && hashDirectoryTrees([options.verifiedBoot]),
     added: options.added && hashDirectoryTrees([options.added]),
     epoch: options.epoch,
     shell: options.hasDevShell && DEV_SHELL_FILES,

@@ -12,6 +12,7 @@ import {
   findInstalledKernel,
   listInstalledPackages,
   copyBootloaderFiles,
+  copyGrubTools,
   unpackDebianBase,
 } from "./base.ts";
 import type { DebianBaseArchive } from "./base.ts";
@@ -86,6 +87,7 @@ export function buildBootFiles(base: DebianBaseArchive, options: InitrdOptions):
     unpackDebianBase(base, root);
     mkdirSync(target);
     copyBootloaderFiles(root, target);
+    copyGrubTools(root, target);
     writeFileSync(join(target, "packages"), `${listInstalledPackages(root).join("\n")}\n`);
     copyTreeIntoRootfs(root, join(repository, "iso/rootfs-storage"));
 

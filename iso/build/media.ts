@@ -1,14 +1,16 @@
 /** Builds the boot media: the hybrid ISO and the PXE files. */
 import { copyFileSync, cpSync, linkSync, mkdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { BIOS_DISK_FINDER, LOADER_DIRECTORY } from "../../cctl/netboot/model.ts";
-import { renderIpxeScript, renderMediaEarlyGrubConfig, renderMediaGrubConfig } from "../grub.ts";
+import { renderMediaEarlyGrubConfig, renderMediaGrubConfig } from "../grub.ts";
+import { renderIpxeScript } from "../ipxe.ts";
 import { buildEmbeddedConfigCpio } from "../baked.ts";
 import { INSTALLED_BOOTLOADER_FILES } from "./base.ts";
 import type { BootFilesArtifact } from "./initrd.ts";
 import type { RootImage } from "./image.ts";
 import type { IpxeArtifact } from "./ipxe.ts";
 import { runBuildTool } from "./run.ts";
+import type { VerifiedBootFiles } from "./verified-boot.ts";
 
 export interface BootMediaOptions {
   readonly repository: string;
@@ -20,6 +22,7 @@ export interface BootMediaOptions {
   readonly baked?: string;
   /** Extra kernel arguments for the live system. They go in the same place where a user would add them. */
   readonly args?: string;
+  readonly verified?: VerifiedBootFiles;
 }
 
 export function hardLinkOrCopy(from: string, to: string): void {
@@ -31,7 +34,7 @@ export function hardLinkOrCopy(from: string, to: string): void {
   }
 }
 
-/** Builds a FAT image with shim, GRUB and MokManager at the paths where firmware looks on removable media. */
+/** Builds a FAT image with the boot loaders at the paths where firmware looks on removable media. */
 function buildEspImage(boot: BootFilesArtifact, path: string, config: string, options: BootMediaOptions): void {
   const env = { SOURCE_DATE_EPOCH: String(options.epoch), MTOOLS_SKIP_CHECK: "1" };
   writeFileSync(path, "");
@@ -39,6 +42,8 @@ function buildEspImage(boot: BootFilesArtifact, path: string, config: string, op
   runBuildTool(["mkfs.vfat", "-n", "CORIUM-EFI", "-i", "c0000001", "--invariant", path], { env });
   for (const directory of ["::EFI", "::EFI/BOOT", "::EFI/debian"])
     runBuildTool(["mmd", "-i", path, directory], { env });
+  if (options.verified !== undefined)
+    return void runBuildTool(["mcopy", "-i", path, options.verified.mediaLoader, "::EFI/BOOT/BOOTX64.EFI"], { env });
   writeFileSync(`${path}.cfg`, config);
   const files = { "shimx64.efi": "BOOT/BOOTX64.EFI", "grubx64.efi": "BOOT/grubx64.efi", "mmx64.efi": "BOOT/mmx64.efi" };
   for (const [name, target] of Object.entries(files)) {
@@ -65,6 +70,7 @@ export function buildIso(boot: BootFilesArtifact, image: RootImage, iso: string,
   if (options.baked !== undefined)
     writeFileSync(join(tree, "corium/baked.img"), buildEmbeddedConfigCpio(options.baked));
   if (options.args !== undefined) writeFileSync(join(tree, "corium/args"), `args="${options.args}"\n`);
+  for (const file of options.verified?.signatures ?? []) hardLinkOrCopy(file, join(tree, "corium", basename(file)));
 
   hardLinkOrCopy(join(boot.directory, "eltorito.img"), join(tree, "boot/grub/eltorito.img"));
   const esp = join(options.work, "esp.img");

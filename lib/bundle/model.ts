@@ -20,13 +20,15 @@ export const imageReleaseSchema = z.object({
   architecture: z.string(),
   /**
    * RAUC's `compatible` string, which says what machines a bundle is for. It differs between development builds and
-   * releases.
+   * releases, and between images with different Secure Boot keys.
    */
   compatible: z.string(),
   /** The k0s version as `k0s version` prints it. */
   k0sVersion: z.string(),
   renderVersion: count,
   stateSchema: count,
+  /** Only an image with the owner's Secure Boot keys has this. Its slots boot with exactly these kernel arguments. */
+  signedKernelArgs: z.string().optional(),
 });
 
 export const releaseSchema = imageReleaseSchema.extend({
@@ -50,8 +52,10 @@ export interface UpgradeBundleManifest {
   readonly documentSchema: Readonly<Record<string, unknown>>;
 }
 
-export const raucCompatibleOf = (architecture: string, isRelease: boolean): string =>
-  isRelease ? `corium-${architecture}` : `corium-development-${architecture}`;
+export function raucCompatibleOf(architecture: string, isRelease: boolean, secureBootKeyId?: string): string {
+  const base = isRelease ? `corium-${architecture}` : `corium-development-${architecture}`;
+  return secureBootKeyId === undefined ? base : `${base}-keys-${secureBootKeyId}`;
+}
 
 /** Returns the minor version, such as 36 for `v1.36.4+k0s.1`, or undefined for an image without k0s. */
 export function k0sMinorOf(k0sVersion: string): number | undefined {

@@ -62,8 +62,11 @@ function checkCompatibility({ running, offered, datastoreK0s }: UpgradeCompatibi
     );
   }
   if (offered.compatible !== running.compatible) {
+    const hasOwnerKeys = [offered, running].some(({ signedKernelArgs }) => signedKernelArgs !== undefined);
     return fail("compatible", `the bundle is for ${offered.compatible}, but this node is ${running.compatible}`, {
-      hint: "you cannot upgrade between releases and development builds; renew the node from the ISO",
+      hint: hasOwnerKeys
+        ? "build the bundle with the same --secure-boot-keys and --release options as the node's image; an upgrade cannot change them"
+        : "you cannot upgrade between releases and development builds; renew the node from the ISO",
     });
   }
   if (offered.digest === running.digest)

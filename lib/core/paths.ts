@@ -131,6 +131,9 @@ export interface BootFacts {
   readonly problems?: readonly string[];
 }
 
+/** The initramfs creates this file if a GRUB that is signed with the owner's keys has verified this boot. */
+export const VERIFIED_BOOT_FLAG_PATH = "/run/corium/verified-boot";
+
 /** On a locked node, this file holds one line that says why the TPM did not unlock the partitions. */
 export const LOCKED_REASON_PATH = "/run/corium/locked/reason";
 

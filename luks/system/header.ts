@@ -57,6 +57,9 @@ export const writeRecoveryKeyToken = (
   { slot, ...facts }: RecoveryKeyFacts & { readonly slot: number },
 ): Promise<Result<void, AppError>> => writeToken(host, path, "recoveryKey", { keyslots: [String(slot)], ...facts });
 
+export const writePairDigest = (host: ExecHost, path: string, digest: string): Promise<Result<void, AppError>> =>
+  writeToken(host, path, "pair", { digest });
+
 export const writeResetMarker = (host: ExecHost, path: string): Promise<Result<void, AppError>> =>
   writeToken(host, path, "resetMarker", {});
 

@@ -57,6 +57,8 @@ export interface SystemVolumeHeader {
   readonly hasTpmSlot: boolean;
   readonly recoveryKey?: RecoveryKeyFacts & { readonly slot: number };
   readonly unlockRecord?: UnlockRecord;
+  /** With verified boot, the state volume has a hash of both volume keys. */
+  readonly pairDigest?: string;
   /** True while a reset replaces the volumes. */
   readonly hasResetMarker: boolean;
 }

@@ -8,6 +8,7 @@ import type { SystemVolumeHeader, UnlockRecord } from "./model.ts";
 
 /** Each token has a fixed ID, so that one atomic header update replaces it. systemd-cryptenroll counts up from 0. */
 export const SYSTEM_TOKENS = {
+  pair: { id: 28, type: "corium-pair" },
   recoveryKey: { id: 29, type: "systemd-recovery" },
   unlockRecord: { id: 30, type: "corium-unlock" },
   resetMarker: { id: 31, type: "corium-reset" },
@@ -22,6 +23,8 @@ const recoveryTokenSchema = z.object({
   isExposed: z.boolean().default(false),
   encryptedKey: z.string().optional(),
 });
+
+const pairTokenSchema = z.object({ digest: z.string() });
 
 const unlockRecordSchema = z.object({
   hostname: z.string().regex(/^[\w.-]{1,253}$/),
@@ -51,6 +54,7 @@ export function parseSystemVolumeHeader(stdout: string): Result<SystemVolumeHead
   };
   const recovery = recoveryTokenSchema.safeParse(findToken("recoveryKey")).data;
   const unlockRecord = unlockRecordSchema.safeParse(findToken("unlockRecord")).data as UnlockRecord | undefined;
+  const pairDigest = pairTokenSchema.safeParse(findToken("pair")).data?.digest;
   return ok({
     usedSlots: header.value.slots.map(({ number }) => number),
     hasTpmSlot: hasLuksKeySlot(header.value, "tpm2"),
@@ -62,6 +66,14 @@ export function parseSystemVolumeHeader(stdout: string): Result<SystemVolumeHead
       },
     }),
     ...(unlockRecord !== undefined && { unlockRecord }),
+    ...(pairDigest !== undefined && { pairDigest }),
     hasResetMarker: findToken("resetMarker") !== undefined,
   });
 }
+
+/**
+ * Returns the key in the output of `dmsetup table --showkeys`. A header could name a cipher that encrypts nothing, or
+ * add a second, unencrypted segment, so only a single segment with the cipher that Corium uses is accepted.
+ */
+export const parseMappingKey = (table: string): string | undefined =>
+  /^0 \d+ crypt aes-xts-plain64 ([0-9a-f]{128}) 0 \d+:\d+ \d+(?: [^\n]*)?\n?$/.exec(table)?.[1];

@@ -4,6 +4,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import {
+  INITRAMFS_ONLY_PCRS,
   RANDOM_KEY_DERIVATION_OPTIONS,
   luksCloseArgv,
   luksEnrollTpmArgv,
@@ -18,7 +19,14 @@ import {
 } from "../argv.ts";
 import { CRYPTSETUP_WRONG_KEY_EXIT_CODE, luksCommandError } from "../errors.ts";
 import { LUKS_TOOL_TIMEOUT_MS, readSystemVolumeHeader, runLuksTool, writeRecoveryKeyToken } from "./header.ts";
-import { type SystemVolume, systemMappingName, systemMappingPath, systemVolumeLabel } from "./model.ts";
+import { isVerifiedBoot, readVolumeKey, unlocksOpenVolume } from "./mapping.ts";
+import {
+  type SystemVolume,
+  type SystemVolumeRole,
+  systemMappingName,
+  systemMappingPath,
+  systemVolumeLabel,
+} from "./model.ts";
 import { generateRecoveryKey } from "./recovery-key.ts";
 
 type LuksHost = Pick<Host, "exec" | "files" | "random">;
@@ -26,6 +34,9 @@ type Done = Promise<Result<void, AppError>>;
 
 /** What opens a volume: the TPM, or the recovery key. */
 export type SystemCredential = "tpm2" | Secret;
+
+/** What authorizes a new key. With verified boot, a running node has the volume key in place of the TPM. */
+export type KeyChangeCredential = SystemCredential | "volume-key";
 
 /** A recovery key to enroll, with its copy for the document's recipients if there is one. */
 export interface NewRecoveryKey {
@@ -46,14 +57,17 @@ async function runAll(host: LuksHost, failure: string, commands: readonly (reado
 }
 
 /** systemd-cryptenroll reads a key only from a file. /run is in memory, so the key never reaches a disk. */
-async function withKeyFile(host: LuksHost, key: Secret, work: (file: string) => Done): Done {
+async function withKeyFile(host: LuksHost, key: Secret | Uint8Array, work: (file: string) => Done): Done {
   const file = `/run/corium/luks-${host.random.uuid()}.key`;
-  const written = await host.files.write(file, key.reveal(), { mode: 0o600 });
+  const written = await host.files.write(file, key instanceof Uint8Array ? key : key.reveal(), { mode: 0o600 });
   if (!written.ok) return written;
   const result = await work(file);
   await host.files.remove(file);
   return result;
 }
+
+const wrongKeyFailure = (role: SystemVolumeRole): Result<never, AppError> =>
+  fail("wrong-key", `the recovery key does not unlock the ${role} partition`);
 
 async function runWithCredential(
   host: LuksHost,
@@ -67,12 +81,14 @@ async function runWithCredential(
   if (credential === "tpm2")
     return err({ ...luksCommandError(`the TPM did not unlock the ${role} partition`, result), code: "tpm" });
   return result.exitCode === CRYPTSETUP_WRONG_KEY_EXIT_CODE
-    ? fail("wrong-key", `the recovery key does not unlock the ${role} partition`)
+    ? wrongKeyFailure(role)
     : err(luksCommandError(`failed to unlock the ${role} partition`, result));
 }
 
 /** Tests a credential without opening the volume. If it is refused, `error.code` is `tpm` or `wrong-key`. */
-export function testSystemCredential(host: LuksHost, volume: SystemVolume, credential: SystemCredential): Done {
+export async function testSystemCredential(host: LuksHost, volume: SystemVolume, credential: SystemCredential): Done {
+  if (credential !== "tpm2" && (await isVerifiedBoot(host)) && (await isOpen(host, volume)))
+    return (await unlocksOpenVolume(host, volume, credential)) ? ok(undefined) : wrongKeyFailure(volume.role);
   const argv = credential === "tpm2" ? luksTestTpmUnlockArgv(volume.path) : luksTestKeyArgv(volume.path, "-");
   return runWithCredential(host, volume, credential, argv);
 }
@@ -91,8 +107,15 @@ export async function openSystemVolume(
 ): Done {
   if (await isOpen(host, volume)) return testSystemCredential(host, volume, credential);
   const toArgv = credential === "tpm2" ? luksOpenWithTpmArgv : luksOpenWithKeyArgv;
-  const options = [isReadOnly ? "--readonly" : "--allow-discards"];
-  return runWithCredential(host, volume, credential, toArgv(volume.path, systemMappingName(volume.role), options));
+  const isVerified = await isVerifiedBoot(host);
+  const options = [isReadOnly ? "--readonly" : "--allow-discards", ...(isVerified ? ["--disable-keyring"] : [])];
+  const argv = toArgv(volume.path, systemMappingName(volume.role), options);
+  const opened = await runWithCredential(host, volume, credential, argv);
+  if (!opened.ok || !isVerified) return opened;
+  const key = await readVolumeKey(host, volume.role);
+  if (key.ok) return opened;
+  await closeSystemVolume(host, volume);
+  return key;
 }
 
 /** Closes a volume, and succeeds if it is not open. */
@@ -127,16 +150,38 @@ export async function createSystemVolume(host: LuksHost, volume: SystemVolume, r
   ]);
 }
 
-/** Binds a volume to the TPM's current measurements in place of any earlier ones, and verifies the result. */
+/**
+ * Binds a volume to the TPM's current measurements in place of any earlier ones. The result is tested, except with
+ * verified boot, where only the next boot can do that.
+ */
 export async function bindSystemVolumeToTpm(host: LuksHost, volume: SystemVolume, key: Secret): Done {
   const { role, path } = volume;
+  const isVerified = await isVerifiedBoot(host);
   const bound = await withKeyFile(host, key, (file) =>
     runAll(host, `failed to bind the ${role} partition to the TPM`, [
       luksWipeTpmSlotsArgv(path, file),
-      luksEnrollTpmArgv(path, file),
+      luksEnrollTpmArgv(path, file, isVerified ? INITRAMFS_ONLY_PCRS : undefined),
     ]),
   );
-  return bound.ok ? testSystemCredential(host, volume, "tpm2") : bound;
+  return bound.ok && !isVerified ? testSystemCredential(host, volume, "tpm2") : bound;
+}
+
+/** Runs a cryptsetup command that changes the keys. `toArgv` gets the options that authorize it. */
+async function runAuthorized(
+  host: LuksHost,
+  volume: SystemVolume,
+  credential: KeyChangeCredential,
+  toArgv: (authorization: readonly string[]) => readonly string[],
+): Done {
+  if (credential !== "volume-key") {
+    const options = credential === "tpm2" ? ["--token-only", "--token-type", "systemd-tpm2"] : ["--key-file", "-"];
+    return runWithCredential(host, volume, credential, toArgv(options));
+  }
+  const key = await readVolumeKey(host, volume.role);
+  if (!key.ok) return key;
+  return withKeyFile(host, Buffer.from(key.value.reveal(), "hex"), (file) =>
+    runAll(host, `failed to add a key to the ${volume.role} partition`, [toArgv(["--volume-key-file", file])]),
+  );
 }
 
 /** Adds a key slot and makes it the recovery slot. An earlier recovery key keeps working, as a password slot. */
@@ -144,21 +189,22 @@ async function addRecoveryKey(
   host: LuksHost,
   volume: SystemVolume,
   { key, ...copy }: NewRecoveryKey,
-  credential: SystemCredential,
+  credential: KeyChangeCredential,
 ): Done {
   const { path } = volume;
   const header = await readSystemVolumeHeader(host, path);
   if (!header.ok) return header;
   const slot = Array.from({ length: KEY_SLOT_COUNT }, (_, at) => at).find((at) => !header.value.usedSlots.includes(at));
   if (slot === undefined) return fail("key-slots", `all key slots of the ${volume.role} partition are in use`);
-  const authorization = credential === "tpm2" ? ["--token-only", "--token-type", "systemd-tpm2"] : ["--key-file", "-"];
-  const options = [...RANDOM_KEY_DERIVATION_OPTIONS, "--new-key-slot", String(slot), ...authorization];
   const added = await withKeyFile(host, key, (file) =>
-    runWithCredential(host, volume, credential, [
+    runAuthorized(host, volume, credential, (authorization) => [
       "cryptsetup",
       "-q",
       "luksAddKey",
-      ...options,
+      ...RANDOM_KEY_DERIVATION_OPTIONS,
+      "--new-key-slot",
+      String(slot),
+      ...authorization,
       "--new-keyfile",
       file,
       path,
@@ -176,7 +222,7 @@ export async function replaceSystemRecoveryKey(
   host: LuksHost,
   volumes: readonly SystemVolume[],
   recoveryKey: NewRecoveryKey,
-  credential: SystemCredential,
+  credential: KeyChangeCredential,
 ): Done {
   for (const volume of volumes) {
     const added = await addRecoveryKey(host, volume, recoveryKey, credential);

@@ -7,6 +7,7 @@ import type { StepExecutor } from "../../lib/core/step.ts";
 import { runOrFail } from "../../disks/tool.ts";
 import { luksCloseArgv, syncDeviceArgv } from "../../luks/argv.ts";
 import { readSystemVolumeHeader, writeRecoveryKeyToken } from "../../luks/system/header.ts";
+import { checkVolumePair, isVerifiedBoot, recordVolumePair } from "../../luks/system/mapping.ts";
 import {
   SYSTEM_VOLUME_ROLES,
   type SystemVolume,
@@ -36,7 +37,8 @@ export const createEncryptVolumesExecutor = (recoveryKey?: NewRecoveryKey): Step
     const isDone =
       recoveryKey !== undefined &&
       (await listOpenSystemVolumes(host)).length === volumes.length &&
-      (await areUsable(host, volumes, recoveryKey.key));
+      (await areUsable(host, volumes, recoveryKey.key)) &&
+      (await checkVolumePair(host, devices)).ok;
     return ok(isDone ? "done" : "todo");
   },
   async run({ devices }, { host, report }) {
@@ -51,17 +53,20 @@ export const createEncryptVolumesExecutor = (recoveryKey?: NewRecoveryKey): Step
       const settled = opened.ok ? await flushAndSettleDevice(host, volume.path) : opened;
       if (!settled.ok) return settled;
     }
-    return ok(undefined);
+    return recordVolumePair(host, devices);
   },
 });
 
-/** Returns true if every header is complete, and both the TPM and the recovery key unlock it. */
+/**
+ * Returns true if every header is complete, and both the TPM and the recovery key unlock it. With verified boot, the TPM
+ * unlocks nothing for a live system.
+ */
 async function areUsable(host: Host, volumes: readonly SystemVolume[], key: Secret): Promise<boolean> {
   for (const volume of volumes) {
     const isUsable =
       (await probeSignature(host, volume.path)).includes(`LABEL=${systemVolumeLabel(volume.role)}`) &&
       (await testSystemCredential(host, volume, key)).ok &&
-      (await testSystemCredential(host, volume, "tpm2")).ok;
+      ((await isVerifiedBoot(host)) || (await testSystemCredential(host, volume, "tpm2")).ok);
     if (!isUsable) return false;
   }
   return true;

@@ -17,6 +17,8 @@ export interface InstallImageSource {
   readonly rootBytes: number;
   readonly rootHash: string;
   readonly hashOffsetBytes: number;
+  /** Present if the image has the owner's Secure Boot keys. Its slot boots with these kernel arguments or not at all. */
+  readonly signedKernelArgs?: string;
 }
 
 export interface InstallerPartitionStep extends StepBase {

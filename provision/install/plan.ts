@@ -18,7 +18,7 @@ import { lintDisksClaimedByDocument } from "../../disks/lint.ts";
 import { planDiskWipeStep } from "../../disks/plan.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
 import { planDiskLayout } from "../../boot/layout.ts";
-import { MAX_SLOT_ARGS_LENGTH, withDocumentKernelArgs } from "../../boot/slot-args.ts";
+import { MAX_SLOT_ARGS_LENGTH, SIGNED_KERNEL_ARGS_PROBLEM, withDocumentKernelArgs } from "../../boot/slot-args.ts";
 import { stripUuidDashes, formatHexAsGuid, derivePartitionUuids, deriveSecondDiskId } from "../../boot/uuids.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import { err, ok } from "../../lib/core/result.ts";
@@ -102,6 +102,7 @@ export function planInstall(input: InstallInput): InstallPlan {
     ...lintSectors(targets),
     ...lintKernelArgsLength(input),
     ...lintDroppedKernelArgs(input),
+    ...lintSignedKernelArgs(input),
     ...lintFirmware(targets, input.firmware),
     ...(install.encrypt === undefined ? [] : lintSystemTpmBinding(input.tpm ?? NO_TPM)),
     ...lintSystemDiskNotUsedForData(input.document, listTargets(targets), input.inventory),
@@ -256,7 +257,15 @@ function lintKernelArgsLength(input: InstallInput): Finding[] {
 const lintDroppedKernelArgs = ({ argWarnings = [] }: InstallInput): Finding[] =>
   argWarnings.map((message) => ({ ...refusal("kernel-arg-dropped", "install", message), severity: "warning" }));
 
-const composeSlotArgs = ({ args, document }: InstallInput): string => withDocumentKernelArgs(args, document.node ?? {});
+const composeSlotArgs = ({ args, document, image }: InstallInput): string =>
+  image.signedKernelArgs ?? withDocumentKernelArgs(args, document.node ?? {});
+
+function lintSignedKernelArgs({ document, image: { signedKernelArgs } }: InstallInput): Finding[] {
+  if (signedKernelArgs === undefined) return [];
+  if (withDocumentKernelArgs(signedKernelArgs, document.node ?? {}) === signedKernelArgs) return [];
+  const { message, hint } = SIGNED_KERNEL_ARGS_PROBLEM;
+  return [refusal("kernel-args-signed", "node.kernelArgs", message, hint)];
+}
 
 const refusal = (code: string, path: string, message: string, hint?: string): Finding => ({
   severity: "error",

@@ -9,6 +9,7 @@ import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.t
 import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
 import type { InstallBootloaderStep } from "./model.ts";
 import { verifyDeviceIdentities } from "../../disks/run-steps.ts";
+import { encodeInstallationIdEnv } from "../../boot/bootenv.ts";
 import type { BiosBootImages } from "../../boot/loader.ts";
 import { patchBiosBootImages, GRUB_KERNEL_SECTOR_OFFSET } from "../../boot/loader.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -139,12 +140,16 @@ async function hasId(host: Host, { installation }: InstallBootloaderStep, mountP
   return id.ok && id.value === idConfig(installation);
 }
 
-const writeId = (
+/** A GRUB with the owner's keys runs no unsigned script, so it reads the ID from `id.env`. */
+async function writeId(
   host: Host,
   { installation }: InstallBootloaderStep,
   mountPoint: string,
-): Promise<Result<void, AppError>> =>
-  host.files.write(`${mountPoint}/${ID_PATH}`, idConfig(installation), { mode: vfatFileMode });
+): Promise<Result<void, AppError>> {
+  const options = { mode: vfatFileMode };
+  const written = await host.files.write(`${mountPoint}/corium/id.env`, encodeInstallationIdEnv(installation), options);
+  return written.ok ? host.files.write(`${mountPoint}/${ID_PATH}`, idConfig(installation), options) : written;
+}
 
 async function writeLoader(
   step: InstallBootloaderStep,

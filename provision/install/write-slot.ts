@@ -8,6 +8,7 @@ import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.t
 import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
 import type { InstallerWriteSlotStep } from "./model.ts";
 import { GRUB_COMPATIBLE_EXT4_OPTIONS } from "../../boot/layout.ts";
+import { listCopiedSlotFiles } from "../../boot/slot-files.ts";
 import { ok } from "../../lib/core/result.ts";
 import { filesHaveEqualContents, checkInstallStepByMounting } from "./block-tools.ts";
 
@@ -43,7 +44,7 @@ async function checkSlot(step: InstallerWriteSlotStep, { host }: StepContext): P
   const isRootWritten = await filesHaveEqualContents(host, `${image.directory}/root.img`, rootPath, image.rootBytes);
   if (!isRootWritten) return ok("todo");
   return checkInstallStepByMounting(host, bootPath, "ext4", async (mountPoint) => {
-    for (const name of ["vmlinuz", "initrd"]) {
+    for (const name of listCopiedSlotFiles(image)) {
       if (!(await filesHaveEqualContents(host, `${image.directory}/${name}`, `${mountPoint}/${name}`))) return false;
     }
     const env = await host.files.readText(`${mountPoint}/slot.env`);
@@ -64,7 +65,7 @@ async function writeSlot(step: InstallerWriteSlotStep, { host, report }: StepCon
   const formatted = await runOrFail(host, formatBootPartitionArgv(step), { timeoutMs: 10 * ONE_MINUTE_MS });
   if (!formatted.ok) return formatted;
   const populated = await withTemporaryMount(host, bootPath, "ext4", "rw", async (mountPoint) => {
-    for (const name of ["vmlinuz", "initrd"]) {
+    for (const name of listCopiedSlotFiles(image)) {
       const copied = await runOrFail(host, ["cp", `${image.directory}/${name}`, `${mountPoint}/${name}`], {
         timeoutMs: 10 * ONE_MINUTE_MS,
       });

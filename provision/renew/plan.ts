@@ -56,7 +56,8 @@ export function planOsRenewal(
   // A renewal has no trial boot, so arguments that failed one could leave the node unable to boot.
   const hasFailed = carried !== undefined && carried === node.failedKernelArgs;
   const usable = hasFailed ? withDocumentKernelArgs(carried, {}) : carried;
-  const args = usable === undefined ? medium.args : withRenewalKernelArgs(usable, medium.args);
+  const args =
+    medium.image.signedKernelArgs ?? (usable === undefined ? medium.args : withRenewalKernelArgs(usable, medium.args));
   const hasNewArgs = carried !== undefined && args !== carried;
   if (hasNewArgs && args.length > MAX_SLOT_ARGS_LENGTH) {
     const message = `the kernel arguments of this boot and of the node have ${args.length} characters together, but the limit is ${MAX_SLOT_ARGS_LENGTH}`;

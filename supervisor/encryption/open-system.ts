@@ -4,8 +4,14 @@ import { LOCKED_REASON_PATH } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import { readSystemVolumeHeader } from "../../luks/system/header.ts";
-import type { SystemVolume, SystemVolumeDevices, UnlockRecord } from "../../luks/system/model.ts";
-import { openSystemVolume } from "../../luks/system/volumes.ts";
+import { checkVolumePair } from "../../luks/system/mapping.ts";
+import {
+  type SystemVolume,
+  type SystemVolumeDevices,
+  type UnlockRecord,
+  listSystemVolumes,
+} from "../../luks/system/model.ts";
+import { closeSystemVolume, openSystemVolume } from "../../luks/system/volumes.ts";
 import { finishSystemReset } from "./recreate.ts";
 import { listUnlockableVolumes } from "./unlock.ts";
 
@@ -28,6 +34,8 @@ export async function openSystemAtBoot(
     ? await openWithTpm(host, devices, report)
     : appError("no-tpm2", "no TPM 2 was found; it may be disabled in the firmware setup");
   if (problem === undefined) return true;
+  // A locked node keeps no volume open, not even one that the TPM has unlocked.
+  for (const volume of listSystemVolumes(devices)) await closeSystemVolume(host, volume);
   for (const line of [`this node is locked: ${problem.message}`, ...(problem.details ?? [])]) report(line);
   await host.files.write(LOCKED_REASON_PATH, `${problem.message}\n`, { mode: 0o644 });
   const header = await readSystemVolumeHeader(host, devices.state);
@@ -42,11 +50,16 @@ async function openWithTpm(
 ): Promise<AppError | undefined> {
   const reset = await finishSystemReset(host, devices, report);
   if (!reset.ok) return { ...reset.error, message: `failed to finish the reset: ${reset.error.message}` };
-  for (const volume of await listUnlockableVolumes(host, devices)) {
+  const volumes = await listUnlockableVolumes(host, devices);
+  for (const volume of volumes) {
     const opened = await openSystemVolume(host, volume, "tpm2");
-    if (!opened.ok) return { ...opened.error, message: await explainRefusal(host, volume) };
+    if (opened.ok) continue;
+    return opened.error.code === "modified"
+      ? opened.error
+      : { ...opened.error, message: await explainRefusal(host, volume) };
   }
-  return undefined;
+  const paired = volumes.length > 1 ? await checkVolumePair(host, devices) : undefined;
+  return paired?.ok === false ? paired.error : undefined;
 }
 
 async function explainRefusal(host: Host, { role, path }: SystemVolume): Promise<string> {

@@ -12,6 +12,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { readSystemVolumeHeader, removeResetMarker, writeResetMarker } from "../../luks/system/header.ts";
+import { recordVolumePair } from "../../luks/system/mapping.ts";
 import {
   type SystemVolume,
   type SystemVolumeDevices,
@@ -62,7 +63,8 @@ export async function finishSystemReset(host: Host, devices: SystemVolumeDevices
   const restored = await recreateVolume(host, state, report, () =>
     kept === undefined ? writeBlankReset(host) : restoreKeptFiles(host, MOUNT_POINT, kept),
   );
-  const finished = restored.ok ? await removeResetMarker(host, data.path) : restored;
+  const paired = restored.ok ? await recordVolumePair(host, devices) : restored;
+  const finished = paired.ok ? await removeResetMarker(host, data.path) : paired;
   if (!finished.ok) return finished;
   // A leftover archive holds no secrets, so a failure to remove it does not stop the boot.
   await whileMounted(host, data, () => host.files.remove(keptFilesArchivePath(MOUNT_POINT)));

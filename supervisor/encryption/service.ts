@@ -9,15 +9,22 @@ import { type ConcurrencyLimiter, createConcurrencyLimiter } from "../../lib/wai
 import { luksDumpArgv } from "../../luks/argv.ts";
 import { hasLuksKeySlot, parseLuksHeader } from "../../luks/parse.ts";
 import { runLuksTool } from "../../luks/system/header.ts";
+import { isVerifiedBoot } from "../../luks/system/mapping.ts";
 import { type SystemVolume, type SystemVolumeDevices, listSystemVolumes } from "../../luks/system/model.ts";
 import { parseSystemVolumeHeader } from "../../luks/system/parse.ts";
-import { type SystemCredential, replaceSystemRecoveryKey, testSystemCredential } from "../../luks/system/volumes.ts";
+import {
+  type KeyChangeCredential,
+  type SystemCredential,
+  replaceSystemRecoveryKey,
+  testSystemCredential,
+} from "../../luks/system/volumes.ts";
 import { readTpmFacts } from "../../luks/volumes.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { recordWatcherEvents } from "../node/watch-loop.ts";
 import { describeEncryptionProblems } from "./problems.ts";
 import { withEncryptedCopy } from "./recovery-key.ts";
+import { BOUND_AT_UNLOCK_PATH } from "./unlock.ts";
 
 type RecoveryKeyState = SystemEncryptionStatus["recoveryKey"];
 
@@ -54,7 +61,7 @@ export function createSystemEncryptionService(
   async function status(): Promise<Result<SystemEncryptionStatus, AppError>> {
     const recoveryKey = await recoveryKeyState();
     if (!recoveryKey.ok) return recoveryKey;
-    const isBoundToTpm = await (isBound ??= unlocksAll(host, volumes, "tpm2"));
+    const isBoundToTpm = await (isBound ??= isBoundAfterUnlock(host, volumes));
     const { isSecureBoot } = await readTpmFacts(host);
     return ok({ unlockedBy, isBoundToTpm, recoveryKey: recoveryKey.value, isSecureBoot });
   }
@@ -115,13 +122,20 @@ async function unlocksAll(
   return true;
 }
 
+async function isBoundAfterUnlock(host: Host, volumes: readonly SystemVolume[]): Promise<boolean> {
+  if (!(await isVerifiedBoot(host))) return unlocksAll(host, volumes, "tpm2");
+  const flag = await host.files.stat(BOUND_AT_UNLOCK_PATH);
+  return flag.ok && flag.value !== null;
+}
+
 /** The new key is tried last, because it is the only one left if an earlier replacement was interrupted near its end. */
 async function findCredential(
   host: Host,
   volumes: readonly SystemVolume[],
   newKey: Secret,
   currentKey: Secret | undefined,
-): Promise<Result<SystemCredential, AppError>> {
+): Promise<Result<KeyChangeCredential, AppError>> {
+  if (await isVerifiedBoot(host)) return ok("volume-key");
   for (const credential of ["tpm2", currentKey, newKey] as const)
     if (credential !== undefined && (await unlocksAll(host, volumes, credential))) return ok(credential);
   const hint = "send the recovery key that unlocked this node as the current key";

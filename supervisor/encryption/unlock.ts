@@ -5,11 +5,14 @@ import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { readSystemVolumeHeader, writeRecoveryKeyToken } from "../../luks/system/header.ts";
+import { recordVolumePair } from "../../luks/system/mapping.ts";
 import { type SystemVolume, type SystemVolumeDevices, listSystemVolumes } from "../../luks/system/model.ts";
 import { bindSystemVolumeToTpm, openSystemVolume, testSystemCredential } from "../../luks/system/volumes.ts";
 
 /** This file holds `console` or `network` once the volumes are open. The unit that resumes the boot reads it. */
 const UNLOCKED_BY_PATH = "/run/corium/locked/unlocked-by";
+/** This file exists if unlocking also bound the volumes. With verified boot, a running node cannot test that. */
+export const BOUND_AT_UNLOCK_PATH = "/run/corium/bound-to-tpm";
 const RESUME_BOOT_UNIT = "corium-resume-boot.service";
 
 export interface UnlockOptions {
@@ -42,7 +45,7 @@ export async function unlockSystem(
     if (!opened.ok) return opened;
   }
   const marked = via === "network" ? await markRecoveryKeyExposed(host, devices.state) : ok(undefined);
-  const bound = bindToTpm ? await bindAll(host, volumes, key) : undefined;
+  const bound = bindToTpm ? await bindAll(host, devices, volumes, key) : undefined;
   const recorded = await host.files.write(UNLOCKED_BY_PATH, via, { mode: 0o600 });
   if (!recorded.ok) return recorded;
   // A header that cannot be written must not keep the owner out.
@@ -63,11 +66,17 @@ async function markRecoveryKeyExposed(host: Host, path: string): Promise<Result<
     : writeRecoveryKeyToken(host, path, { ...recoveryKey, isExposed: true });
 }
 
-async function bindAll(host: Host, volumes: readonly SystemVolume[], key: Secret): Promise<Result<void, AppError>> {
+async function bindAll(
+  host: Host,
+  devices: SystemVolumeDevices,
+  volumes: readonly SystemVolume[],
+  key: Secret,
+): Promise<Result<void, AppError>> {
   for (const volume of volumes) {
     if ((await testSystemCredential(host, volume, "tpm2")).ok) continue;
     const bound = await bindSystemVolumeToTpm(host, volume, key);
     if (!bound.ok) return bound;
   }
-  return ok(undefined);
+  const paired = volumes.length > 1 ? await recordVolumePair(host, devices) : ok(undefined);
+  return paired.ok ? host.files.write(BOUND_AT_UNLOCK_PATH, "", { mode: 0o600 }) : paired;
 }

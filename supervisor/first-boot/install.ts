@@ -16,6 +16,9 @@ import { readConfigCaFromCmdline } from "../../config/find-document.ts";
 import { errorFinding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { SITE_CA_PATH, nodePaths } from "../../lib/core/paths.ts";
 import { err, ok } from "../../lib/core/result.ts";
+import { listCopiedSlotFiles } from "../../boot/slot-files.ts";
+import { RELEASE_METADATA_FILE, imageReleaseSchema } from "../../lib/bundle/model.ts";
+import { parseJson } from "../../lib/core/json.ts";
 import { describeDroppedKernelArgs, selectPersistentKernelArguments } from "../../boot/slot-args.ts";
 import { type FirmwareType, planInstall } from "../../provision/install/plan.ts";
 import { verifySeedImageBundles } from "../../provision/install/copy-images.ts";
@@ -227,7 +230,10 @@ export async function readLiveImage({
       hint: "boot the machine from the ISO or by PXE",
     });
   }
-  for (const name of ["vmlinuz", "initrd"]) {
+  const metadata = await host.files.readText(RELEASE_METADATA_FILE);
+  const release = metadata.ok ? imageReleaseSchema.safeParse(parseJson(metadata.value)).data : undefined;
+  const signed = release?.signedKernelArgs === undefined ? {} : { signedKernelArgs: release.signedKernelArgs };
+  for (const name of listCopiedSlotFiles(signed)) {
     const stat = await host.files.stat(`${image.directory}/${name}`);
     if (!stat.ok) return stat;
     if (stat.value === null) return fail("no-image", `OS image file ${image.directory}/${name} not found`);
@@ -236,7 +242,13 @@ export async function readLiveImage({
   if (!root.ok) return root;
   if (root.value === null) return fail("no-image", `OS image file ${image.directory}/root.img not found`);
   const { sizeBytes } = root.value;
-  return ok({ directory: image.directory, rootBytes: sizeBytes, rootHash, hashOffsetBytes: image.hashOffsetBytes });
+  return ok({
+    directory: image.directory,
+    rootBytes: sizeBytes,
+    rootHash,
+    hashOffsetBytes: image.hashOffsetBytes,
+    ...signed,
+  });
 }
 
 /** Returns the live image together with the versions and kernel arguments needed to renew an installed system. */

@@ -20,6 +20,7 @@ import { createPendingDocumentReader } from "./pending-document.ts";
 import { readClusterSettingsDigest } from "./cluster-digest.ts";
 import { type ObservedNodeFacts, type ConfigStatus, createConfigStatusReader } from "./config-status.ts";
 import { createBackupStatusReader } from "../backup/status.ts";
+import { readSecureBootStatus } from "./secure-boot.ts";
 import type { SystemEncryptionService } from "../encryption/service.ts";
 import { findFailingDisks } from "../disk-health/report.ts";
 import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
@@ -106,6 +107,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
   const readBackups = createBackupStatusReader(input);
   const readUsage = createResourceUsageReader(host, paths);
   const readK0sVersion = createK0sVersionReader(host);
+  let pendingSecureBoot: Promise<NodeAnswer["secureBoot"]> | undefined;
   const isInService = (): boolean =>
     state.baseline.get() !== undefined && state.meta.get("in-service-at-ms") !== undefined;
   const problems = (): readonly string[] => [
@@ -245,6 +247,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const automatic = await readAutoUpgradeStatus(input, document, upgrade?.ok === true ? upgrade.value : undefined);
     const handover = readCniHandoverStatus(state, document);
     const usage = await pendingUsage;
+    const secureBoot = await (pendingSecureBoot ??= readSecureBootStatus(host));
     return {
       hostname: machine.hostname,
       machineID: machine.machineId,
@@ -264,6 +267,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
         ...(claim?.by === "insecure" ? { unauthenticated: true } : {}),
       },
       storage: { arrays, mounts, ...(volumes.length === 0 ? {} : { volumes }), ...(care && { care }) },
+      ...(secureBoot && { secureBoot }),
       ...(encryption && { encryption }),
       overlay,
       ...(firewall && { firewall }),

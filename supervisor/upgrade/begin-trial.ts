@@ -168,7 +168,7 @@ async function recordTrial(
   const ground = await readPreStartHealth(ports, document);
   if (!ground.ok) return ground;
   // The gates must not miss an argument that this trial removes on purpose.
-  const { kernelArgs } = parameters;
+  const kernelArgs = parameters.kernelArgs ?? parameters.to.release.signedKernelArgs;
   const expected = ground.value.arguments.filter(
     (argument) => kernelArgs === undefined || listSlotArgs(kernelArgs).includes(argument),
   );

@@ -3,7 +3,7 @@
  * running release is copied to the other slot with the new ones (docs/adr/0607-kernel-arguments.md).
  */
 import type { TrialBootBody } from "../../api/upgrade.ts";
-import { MAX_SLOT_ARGS_LENGTH, withDocumentKernelArgs } from "../../boot/slot-args.ts";
+import { MAX_SLOT_ARGS_LENGTH, SIGNED_KERNEL_ARGS_PROBLEM, withDocumentKernelArgs } from "../../boot/slot-args.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { beginOperation } from "../../state/runner.ts";
@@ -24,6 +24,8 @@ export async function startKernelArgsTrial(
   const node = await readNodeSlotState(ports);
   if (!node.ok) return node;
   const { booted, other, document, releases } = node.value;
+  if (booted.release.signedKernelArgs !== undefined)
+    return fail("kernel-args-signed", SIGNED_KERNEL_ARGS_PROBLEM.message, { hint: SIGNED_KERNEL_ARGS_PROBLEM.hint });
   const slotCheck = checkDefaultSlotBooted(node.value, "change the kernel arguments");
   const running = slotCheck.ok ? await readPersistentKernelArgs(ports) : slotCheck;
   if (!running.ok) return running;

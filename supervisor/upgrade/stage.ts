@@ -144,7 +144,7 @@ async function writeToSlot(
     run.report(undefined);
     const read = await verifyRootPartition(host, slots[slot].root.path, release);
     const args = read.ok ? await readPersistentKernelArgs(ports) : read;
-    return args.ok ? writeSlotEnv(ports, slots[slot], release, args.value) : args;
+    return args.ok ? writeSlotEnv(ports, slots[slot], release, release.signedKernelArgs ?? args.value) : args;
   });
   if (!verified.ok) return failOperation(run, verified.error);
   writeSlotReleases(state, withReleaseStagedInSlot(node.releases, slot, release));

@@ -1,5 +1,5 @@
 /** A UEFI machine with a TPM, which tests of `install.encrypt` start again with other disks, firmware or TPM. */
-import { readdirSync, readFileSync } from "node:fs";
+import { copyFileSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeAnswer } from "../../../api/wire.ts";
 import { createTestCctlUser, type TestCctlUser } from "../../../sandbox/qemu/node.ts";
@@ -37,8 +37,10 @@ export interface EncryptedVmNode {
   close(): Promise<void>;
 }
 
-export async function createEncryptedVmNode(name: string): Promise<EncryptedVmNode> {
+/** With `isInSetupMode`, the firmware starts without Secure Boot keys, and otherwise with Microsoft's. */
+export async function createEncryptedVmNode(name: string, { isInSetupMode = false } = {}): Promise<EncryptedVmNode> {
   const operator = await createTestCctlUser();
+  if (isInSetupMode) copyFileSync("/usr/share/OVMF/OVMF_VARS_4M.fd", join(operator.directory, "secure.fd"));
   const hostPorts = { 7443: await findFreePort() };
   let running: Vm | undefined;
   const readyShell = async (): Promise<Vm["shell"]> => {

@@ -21,6 +21,8 @@ export interface TestReleaseChanges {
   readonly edits?: readonly (readonly [string, string, string])[];
   /** Files to add to the image, by path. Those that start with `#!` are made executable. */
   readonly files?: Readonly<Record<string, string>>;
+  /** More options for `iso/build.ts`. */
+  readonly buildOptions?: readonly string[];
 }
 
 export interface TestReleaseBundle {
@@ -92,6 +94,7 @@ export async function buildTestRelease(
     process.execPath,
     join(source, "iso/build.ts"),
     ...options,
+    ...(changes.buildOptions ?? []),
   ]);
   rmSync(source, { recursive: true });
   rmSync(join(out, `corium-${version}-amd64.iso`));
