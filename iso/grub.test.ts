@@ -18,6 +18,8 @@ const image = { version: "1.2.3", rootHash: "ab".repeat(32), hashOffsetBytes: 16
 const scripts = {
   installed: renderInstalledGrubConfig(),
   medium: renderMediaGrubConfig(image),
+  "installed, verified": renderInstalledGrubConfig({ isVerified: true }),
+  "medium, verified": renderMediaGrubConfig(image, { args: "nosmt" }),
   "medium, early": renderMediaEarlyGrubConfig(image.rootHash),
 };
 
@@ -67,6 +69,15 @@ describe("GRUB configuration", () => {
       expect(Object.values(scripts).join("\n").includes(command), command).toBe(true);
       expect(modules.has(name), name).toBe(true);
     }
+  });
+
+  test("a verified script runs no script from a disk, and skips no signature but those of the ESP's data files", () => {
+    for (const text of [scripts["installed, verified"], scripts["medium, verified"]]) {
+      expect(text).not.toMatch(/^\s*(?:source|configfile) (?!\(memdisk\))/m);
+      expect(text).not.toMatch(/--skip-sig(?! -f (?:"\$file"|\S+\/corium\/id\.env) )/);
+      expect(text).toContain(" corium.verified=1 ");
+    }
+    expect(scripts.installed + scripts.medium).not.toContain("corium.verified");
   });
 
   test("no entry can be edited and none asks for a password", () => {

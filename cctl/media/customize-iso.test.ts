@@ -34,7 +34,12 @@ function xorriso(...args: string[]): string {
   return stdout.toString();
 }
 
-function buildSmallIso(name: string, { label = "CORIUM", grubConfig = "initrd /corium/media.img" } = {}): string {
+function buildSmallIso(
+  name: string,
+  { label = "CORIUM", grubConfig = "initrd /corium/media.img", isSigned = false } = {},
+): string {
+  rmSync(at("tree"), { recursive: true, force: true });
+  if (isSigned) put("tree/corium/initrd.sig", "");
   for (const file of ["corium/vmlinuz", "corium/initrd", "corium/root.img", "boot/grub/eltorito.img"])
     put(`tree/${file}`, new Uint8Array(4096));
   put("tree/boot/grub/grub.cfg", grubConfig);
@@ -170,6 +175,8 @@ describe("a refusal leaves no file behind", () => {
     ["its label is not CORIUM", buildSmallIso("other.iso", { label: "OTHER" }), ca],
     ["is truncated", put("cut.iso", readFileSync(released).subarray(0, 150_000)), ca],
     ["does not support --operator-ca", buildSmallIso("old.iso", { grubConfig: "" }), ca],
+    ["would ignore --kernel-arg and --operator-ca", buildSmallIso("signed.iso", { isSigned: true }), ca],
+    ["would ignore --kernel-arg and --operator-ca", at("signed.iso"), ["--kernel-arg", "nosmt"]],
     ["not found", at("missing.iso"), ca],
     ["nothing to add", released, []],
     ["/dev/zero is larger than", released, ["--config", "/dev/zero"]],

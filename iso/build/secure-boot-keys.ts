@@ -30,7 +30,8 @@ function withGpg<T>(work: (gpg: (...args: readonly string[]) => string, home: st
     return work((...args) => runBuildTool(["gpg", "--homedir", home, "--batch", "--yes", ...args]), home);
   } finally {
     runBuildTool(["gpgconf", "--homedir", home, "--kill", "all"]);
-    rmSync(home, { recursive: true, force: true });
+    // The agent removes its sockets meanwhile. rmSync gives up silently when a file vanishes, and would leave the key.
+    runBuildTool(["rm", "-rf", home]);
   }
 }
 

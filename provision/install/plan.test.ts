@@ -392,6 +392,14 @@ describe("the kernel arguments of slot A", () => {
     );
   });
 
+  test("are exactly the signed ones with the owner's keys, and a document cannot add any", () => {
+    const signed = { image: { ...image, signedKernelArgs: "nosmt" }, args: "console=tty0 nosmt" };
+    const slot = plan(disks, { ...signed, document: { install } }).steps.find(({ kind }) => kind === "install:slot");
+    expect(slot).toMatchObject({ slotEnv: expect.stringContaining("\nargs=nosmt\n") });
+    const { steps, findings } = plan(disks, { ...signed, document: { install, node: { kernelArgs: ["a=1"] } } });
+    expect([steps, findings]).toMatchObject([[], [{ code: "kernel-args-signed", path: "node.kernelArgs" }]]);
+  });
+
   test("are refused if the document makes them too long for the kernel", () => {
     const node = { kernelArgs: [`b=${"1".repeat(700)}`] };
     const { steps, findings } = plan(disks, { document: { install, node }, args: `a=${"1".repeat(700)}` });

@@ -156,6 +156,10 @@ export const PLANNING_FINDING_CODES = {
     meaning: "this machine cannot boot from that disk in its current firmware mode",
     hint: "switch the firmware to UEFI and boot the installation media again, or choose a disk with 512-byte sectors",
   },
+  "kernel-args-signed": {
+    meaning: "the document sets kernel arguments, but those of an image with your own Secure Boot keys are fixed",
+    hint: "remove them from the document, and pass them to ./dev image --args",
+  },
   "kernel-args-length": {
     meaning: "the kernel arguments of the installer and the document are too long together",
     hint: "boot with fewer arguments, or shorten node.kernelArgs",

@@ -4,6 +4,7 @@
  */
 import type { ExecResult } from "../../lib/core/ports.ts";
 import type { Secret } from "../../lib/core/secret.ts";
+import { INITRAMFS_ONLY_PCRS } from "../../luks/argv.ts";
 import { SYSTEM_VOLUME_ROLES, listSystemVolumes, systemMappingPath } from "../../luks/system/model.ts";
 import { generateRecoveryKey } from "../../luks/system/recovery-key.ts";
 import { createSystemVolume } from "../../luks/system/volumes.ts";
@@ -16,6 +17,9 @@ interface FakeToken {
 
 export interface FakeSystemHeader {
   label?: string;
+  /** In hex. Each format has a new one. */
+  readonly volumeKey: string;
+  cipher: string;
   /** Maps each slot's number to the key that opens it. For a TPM slot that is `tpm:` and the measurement. */
   readonly slots: Record<string, string>;
   readonly tokens: Record<string, FakeToken>;
@@ -27,6 +31,8 @@ export interface FakeSystemLuks {
   readonly headers: Map<string, FakeSystemHeader>;
   /** The TPM's current measurement. */
   tpm: string;
+  /** True once PCR 15 has been extended. The TPM then refuses the slots that are bound to it. */
+  hasLeftInitramfs: boolean;
   /** Returns true if the key unlocks every header. */
   unlocksAll(key: Secret): boolean;
   powerOff(): void;
@@ -68,6 +74,10 @@ function wipeSlots({ slots, tokens }: FakeSystemHeader, kind: string): void {
 export function fakeSystemLuks(options: FakeHostOptions = {}): FakeSystemLuks {
   const headers = new Map<string, FakeSystemHeader>();
   const tpmKey = (): string => `tpm:${luks.tpm}`;
+  const initramfsKey = (): string => `${tpmKey()} in the initramfs`;
+  const opensWithTpm = (header: FakeSystemHeader): boolean =>
+    hasKey(header, tpmKey()) || (!luks.hasLeftInitramfs && hasKey(header, initramfsKey()));
+  let formatCount = 0;
 
   const cryptsetup: FakeProgram = ({ argv, stdinText }, fake) => {
     const words = argv.filter((word) => word !== "-q");
@@ -76,7 +86,12 @@ export function fakeSystemLuks(options: FakeHostOptions = {}): FakeSystemLuks {
     const path = words.at(isOpening ? -2 : -1) ?? "";
     if (verb === "close") fake.drop(`/dev/mapper/${object}`);
     // The header is written before its first key slot.
-    if (verb === "luksFormat") headers.set(path, { slots: fake.isTearing ? {} : { 0: stdinText }, tokens: {} });
+    if (verb === "luksFormat") {
+      // The fake host reads files as text, so the key's bytes are digits.
+      const volumeKey = Buffer.from(String((formatCount += 1)).padStart(64, "0")).toString("hex");
+      const slots = fake.isTearing ? {} : { 0: stdinText };
+      headers.set(path, { slots, tokens: {}, volumeKey, cipher: "aes-xts-plain64" });
+    }
     if (verb === "close" || verb === "luksFormat") return "";
     const header = headers.get(path);
     if (header === undefined) return failure(1, `Device ${path} is not a valid LUKS device.`);
@@ -85,6 +100,8 @@ export function fakeSystemLuks(options: FakeHostOptions = {}): FakeSystemLuks {
         header.label = optionOf(words, "--label") ?? "";
         return "";
       case "luksDump": {
+        if (words.includes("--dump-volume-key"))
+          return hasKey(header, stdinText) ? `MK dump:\t${header.volumeKey.replaceAll(/../g, "$& ")}\n` : WRONG_KEY;
         const keyslots = Object.fromEntries(Object.keys(header.slots).map((slot) => [slot, { type: "luks2" }]));
         return JSON.stringify({ keyslots, tokens: header.tokens });
       }
@@ -97,10 +114,15 @@ export function fakeSystemLuks(options: FakeHostOptions = {}): FakeSystemLuks {
       default:
     }
     const isByTpm = words.includes("--token-only");
-    if (!hasKey(header, isByTpm ? tpmKey() : stdinText)) return isByTpm ? NO_TOKEN : WRONG_KEY;
+    const volumeKeyFile = optionOf(words, "--volume-key-file");
+    const hasVolumeKey = Buffer.from(fake.text(volumeKeyFile ?? "") ?? "").toString("hex") === header.volumeKey;
+    if (isByTpm && !opensWithTpm(header)) return NO_TOKEN;
+    if (!isByTpm && !hasVolumeKey && !hasKey(header, stdinText)) return WRONG_KEY;
     if (verb === "luksAddKey")
       header.slots[optionOf(words, "--new-key-slot") ?? ""] = fake.text(optionOf(words, "--new-keyfile") ?? "") ?? "";
-    if (isOpening) fake.put(`/dev/mapper/${words.at(-1)}`, "", { kind: "block" });
+    const shownKey = words.includes("--disable-keyring") ? header.volumeKey : ":64:logon:cryptsetup:uuid-d0";
+    const table = `0 8192 crypt ${header.cipher} ${shownKey} 0 254:7 32768 2 allow_discards sector_size:4096\n`;
+    if (isOpening) fake.put(`/dev/mapper/${words.at(-1)}`, table, { kind: "block" });
     return "";
   };
 
@@ -112,7 +134,7 @@ export function fakeSystemLuks(options: FakeHostOptions = {}): FakeSystemLuks {
     if (wiped !== undefined) wipeSlots(header, wiped);
     else if (hasKey(header, fake.text(optionOf(argv, "--unlock-key-file") ?? ""))) {
       const slot = firstFreeId(header.slots);
-      header.slots[slot] = tpmKey();
+      header.slots[slot] = optionOf(argv, "--tpm2-pcrs") === INITRAMFS_ONLY_PCRS ? initramfsKey() : tpmKey();
       header.tokens[firstFreeId(header.tokens)] = { type: "systemd-tpm2", keyslots: [slot] };
     } else return failure(1, "Failed to unlock: Operation not permitted");
     return "";
@@ -124,16 +146,21 @@ export function fakeSystemLuks(options: FakeHostOptions = {}): FakeSystemLuks {
     return `${header.label === undefined ? "" : `LABEL=${header.label}\n`}TYPE=crypto_LUKS\n`;
   };
 
+  const dmsetup: FakeProgram = ({ argv }, fake) =>
+    fake.text(`/dev/mapper/${argv.at(-1)}`) ?? failure(1, "No such device");
+
   const quiet = Object.fromEntries(["sync", "blockdev", "udevadm"].map((name) => [name, () => ""]));
-  const programs = { ...quiet, cryptsetup, "systemd-cryptenroll": cryptenroll, blkid, ...options.programs };
+  const programs = { ...quiet, cryptsetup, "systemd-cryptenroll": cryptenroll, blkid, dmsetup, ...options.programs };
   const host = fakeHost({ ...options, programs });
   const luks: FakeSystemLuks = {
     host,
     headers,
     tpm: "first",
+    hasLeftInitramfs: false,
     unlocksAll: (key) => headers.size > 0 && [...headers.values()].every((header) => hasKey(header, key.reveal())),
     powerOff() {
       host.boot();
+      luks.hasLeftInitramfs = false;
       for (const role of SYSTEM_VOLUME_ROLES) host.drop(systemMappingPath(role));
     },
   };

@@ -1,7 +1,7 @@
 /** `./dev secure-boot-keys DIR` creates the keys for `./dev image --secure-boot-keys DIR`. */
 import { resolve } from "node:path";
-import { BuildError } from "./build/run.ts";
-import { createSecureBootKeys } from "./build/secure-boot-keys.ts";
+import { BuildError } from "./run.ts";
+import { createSecureBootKeys } from "./secure-boot-keys.ts";
 
 const [directory, ...rest] = process.argv.slice(2);
 if (directory === undefined || directory.startsWith("-") || rest.length > 0) {

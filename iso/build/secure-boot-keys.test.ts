@@ -1,0 +1,62 @@
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { cpSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { runBuildTool } from "./run.ts";
+import { createSecureBootKeys, readSecureBootKeys, signForGrub, writeEnrollmentFiles } from "./secure-boot-keys.ts";
+import { readCertificates } from "./signing.ts";
+
+setDefaultTimeout(120_000);
+const parent = mkdtempSync(join(tmpdir(), "corium-keys-"));
+afterAll(() => rmSync(parent, { recursive: true }));
+const directory = join(parent, "keys");
+createSecureBootKeys(directory);
+const keys = readSecureBootKeys(directory);
+
+function copyKeys(name: string): string {
+  cpSync(directory, join(parent, name), { recursive: true });
+  return join(parent, name);
+}
+
+test("keys are private, keep their ID when copied, and are never overwritten", () => {
+  expect(statSync(directory).mode & 0o077).toBe(0);
+  expect(() => createSecureBootKeys(directory)).toThrow("already exists");
+  expect(readSecureBootKeys(copyKeys("copy")).id).toBe(keys.id);
+});
+
+test("a missing or mismatched file is named", () => {
+  const copy = copyKeys("broken");
+  cpSync(join(copy, "PK.key"), join(copy, "db.key"));
+  expect(() => readSecureBootKeys(copy)).toThrow("db.key does not match the certificate");
+  rmSync(join(copy, "grub.pgp"));
+  expect(() => readSecureBootKeys(copy)).toThrow("grub.pgp: no such file");
+});
+
+test("the public key that goes into GRUB verifies a signed file, and has no secret part", () => {
+  const [file, keyring] = [join(parent, "file"), join(parent, "public.gpg")];
+  writeFileSync(file, "kernel");
+  writeFileSync(keyring, keys.grubPublicKey);
+  signForGrub(keys, [file]);
+  const gpg = (...args: string[]) => runBuildTool(["gpg", "--homedir", parent, "--no-autostart", ...args]);
+  expect(gpg("--list-packets", keyring)).not.toContain("secret");
+  const verify = () => gpg("--no-default-keyring", "--keyring", keyring, "--verify", `${file}.sig`, file);
+  expect(verify).not.toThrow();
+  writeFileSync(file, "kerne1");
+  expect(verify).toThrow("BAD signature");
+});
+
+test("db gets the owner's and the extra certificates, and only PK replaces what the firmware has", () => {
+  const copy = copyKeys("extra");
+  cpSync(join(copy, "PK.pem"), join(copy, "db-extra.pem"));
+  const target = join(parent, "enroll");
+  writeEnrollmentFiles(readSecureBootKeys(copy), [], target);
+  const read = (name: string) => readFileSync(join(target, `${name}.auth`));
+  for (const name of ["db.pem", "db-extra.pem"])
+    expect(read("db").includes(readCertificates(join(copy, name))[0].raw)).toBe(true);
+  const APPEND_WRITE = 0x40;
+  expect(["PK", "KEK", "db"].map((name) => (read(name).readUInt32LE() & APPEND_WRITE) !== 0)).toEqual([
+    false,
+    true,
+    true,
+  ]);
+});
