@@ -12,6 +12,7 @@ export const KNOWN_KERNEL_ARGUMENTS: readonly string[] = [
   "corium.luks-pcr7",
   "corium.mode",
   "corium.rescue",
+  "corium.verified",
   "corium.renew",
   "corium.slot",
   "corium.installation",
