@@ -71,6 +71,7 @@ describe("no document is found", () => {
       "/etc/corium/config.yml": single,
       [`${MEDIUM}/config.yaml.txt`]: single,
       [`${MEDIUM}/boot.cat`]: "",
+      [`${MEDIUM}/corium/root.img`]: "",
     };
     const looked = await searchReport({ files });
     expect(looked).toContain("/etc/corium has no config.yaml (found 'config.yml': rename to config.yaml)");

@@ -3,8 +3,8 @@
  * module does no I/O.
  */
 
-/** Matches the near-miss file names that people, editors and Windows tend to produce. */
-const SIMILAR_FILE_NAME = /^(?:config|corium|user[-_ ]?data)(?:[^a-z].*)?$/i;
+/** Matches the near-miss file names that people, editors and Windows tend to produce, but not the ISO's own directory. */
+const SIMILAR_FILE_NAME = /^(?!corium$)(?:config|corium|user[-_ ]?data)(?:[^a-z].*)?$/i;
 
 /** Returns a hint to rename similarly named files to `expectedName`, or an empty string if there are none. */
 export function formatMisnamedFileHint(names: readonly string[], expectedName: string): string {
