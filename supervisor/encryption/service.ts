@@ -51,6 +51,8 @@ export function createSystemEncryptionService(
   // Only this service changes the keys of a running node, so both results stay valid until it does.
   let keyState: Promise<Result<RecoveryKeyState, AppError>> | undefined;
   let isBound = unlockedBy === "tpm" ? Promise.resolve(true) : undefined;
+  // Reading an EFI variable stops every CPU on some firmware, and Secure Boot changes only with a reboot.
+  let tpmFacts: ReturnType<typeof readTpmFacts> | undefined;
 
   async function recoveryKeyState(): Promise<Result<RecoveryKeyState, AppError>> {
     const result = await (keyState ??= readRecoveryKeyState(host, volumes));
@@ -62,7 +64,7 @@ export function createSystemEncryptionService(
     const recoveryKey = await recoveryKeyState();
     if (!recoveryKey.ok) return recoveryKey;
     const isBoundToTpm = await (isBound ??= isBoundAfterUnlock(host, volumes));
-    const { isSecureBoot } = await readTpmFacts(host);
+    const { isSecureBoot } = await (tpmFacts ??= readTpmFacts(host));
     return ok({ unlockedBy, isBoundToTpm, recoveryKey: recoveryKey.value, isSecureBoot });
   }
 

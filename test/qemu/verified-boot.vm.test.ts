@@ -42,6 +42,8 @@ const disks = ["first", "second"].map((serial, bootIndex): VmDiskOptions & { rea
 for (const { path } of disks) await createQcow2Image(path, { sizeMiB: 6144 });
 afterAll(() => node.close());
 
+/** Under emulation, writing a slot to both disks takes as long as a boot. */
+const UPGRADE_TIMEOUT_MS = 2 * BOOT_TIMEOUT_MS;
 const step = createTestSequence(3 * BOOT_TIMEOUT_MS);
 const PROTECTED = {
   secureBoot: "owner-keys",
@@ -146,7 +148,7 @@ step("after a change of TPM, the recovery key unlocks the node and binds it agai
 
 step("an upgrade brings new kernel arguments, and is unlocked unattended", async () => {
   const next = await buildTestRelease(operator.directory, "0.2.0-dev", { buildOptions: signWith("norandmaps nosmt") });
-  await operator.must(["upgrade", "node1", next.path, "--yes"], BOOT_TIMEOUT_MS);
+  await operator.must(["upgrade", "node1", next.path, "--yes"], UPGRADE_TIMEOUT_MS);
   expect(await node.waitInService()).toMatchObject({ ...PROTECTED, os: { booted: { slot: "B" } } });
   expect(await node.run("cat /proc/cmdline")).toEndWith(" norandmaps nosmt");
   const refused = await operator.cctl(["upgrade", "node1", "--kernel-args", "--yes"], BOOT_TIMEOUT_MS);
@@ -159,7 +161,7 @@ step("after a failed trial, the old slot is unlocked unattended", async () => {
     edits,
     buildOptions: signWith("norandmaps"),
   });
-  expect((await operator.cctl(["upgrade", "node1", broken.path, "--yes"], BOOT_TIMEOUT_MS)).exitCode).toBe(1);
+  expect((await operator.cctl(["upgrade", "node1", broken.path, "--yes"], UPGRADE_TIMEOUT_MS)).exitCode).toBe(1);
   expect(await node.waitInService()).toMatchObject({
     ...PROTECTED,
     upgrade: { running: { version: "0.2.0-dev" }, failed: [{ version: "0.3.0-dev" }] },
