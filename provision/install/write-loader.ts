@@ -85,8 +85,11 @@ const espFiles: Readonly<Record<string, string>> = {
   "EFI/debian/grub.cfg": "grub.cfg",
 };
 
-const ID_PATH = "corium/id.cfg";
-const idConfig = (installation: string): string => `set installation=${installation}\n`;
+/** A GRUB with the owner's keys runs no unsigned script, so it reads the installation ID from `id.env`. */
+const listIdFiles = ({ installation }: InstallBootloaderStep): readonly (readonly [string, string])[] => [
+  ["corium/id.env", encodeInstallationIdEnv(installation)],
+  ["corium/id.cfg", `set installation=${installation}\n`],
+];
 
 /** The BIOS boot partition holds two core images, so that a new one can be written beside the active one. */
 const coreOffsets = ({ biosSizeBytes }: InstallBootloaderStep): readonly [number, number] => [0, biosSizeBytes / 2];
@@ -135,20 +138,20 @@ async function checkLoader(
   });
 }
 
-async function hasId(host: Host, { installation }: InstallBootloaderStep, mountPoint: string): Promise<boolean> {
-  const id = await host.files.readText(`${mountPoint}/${ID_PATH}`);
-  return id.ok && id.value === idConfig(installation);
+async function hasId(host: Host, step: InstallBootloaderStep, mountPoint: string): Promise<boolean> {
+  for (const [path, expected] of listIdFiles(step)) {
+    const text = await host.files.readText(`${mountPoint}/${path}`);
+    if (!text.ok || text.value !== expected) return false;
+  }
+  return true;
 }
 
-/** A GRUB with the owner's keys runs no unsigned script, so it reads the ID from `id.env`. */
-async function writeId(
-  host: Host,
-  { installation }: InstallBootloaderStep,
-  mountPoint: string,
-): Promise<Result<void, AppError>> {
-  const options = { mode: vfatFileMode };
-  const written = await host.files.write(`${mountPoint}/corium/id.env`, encodeInstallationIdEnv(installation), options);
-  return written.ok ? host.files.write(`${mountPoint}/${ID_PATH}`, idConfig(installation), options) : written;
+async function writeId(host: Host, step: InstallBootloaderStep, mountPoint: string): Promise<Result<void, AppError>> {
+  for (const [path, text] of listIdFiles(step)) {
+    const written = await host.files.write(`${mountPoint}/${path}`, text, { mode: vfatFileMode });
+    if (!written.ok) return written;
+  }
+  return ok(undefined);
 }
 
 async function writeLoader(
