@@ -15,7 +15,7 @@ import {
   writeSync,
 } from "node:fs";
 import { join } from "node:path";
-import { encodeBootEnv, encodeSlotEnv, createInitialBootEnv } from "../../boot/bootenv.ts";
+import { encodeBootEnv, encodeInstallationIdEnv, encodeSlotEnv, createInitialBootEnv } from "../../boot/bootenv.ts";
 import type { BootEnv } from "../../boot/bootenv.ts";
 import { renderInstalledGrubConfig } from "../grub.ts";
 import { getPartitionByRole, planDiskLayout, renderSfdiskScript, SYSTEM_PARTITIONS } from "../../boot/layout.ts";
@@ -143,6 +143,7 @@ export function buildInstalledDiskImage(disk: string, options: InstalledDiskImag
   writeToEsp(readFileSync(files["mmx64.efi"]), "EFI/BOOT/mmx64.efi");
   writeToEsp(renderInstalledGrubConfig(), "EFI/debian/grub.cfg");
   writeToEsp(`set installation=${installation}\n`, "corium/id.cfg");
+  writeToEsp(encodeInstallationIdEnv(installation), "corium/id.env");
   const fresh = createInitialBootEnv(installation);
   writeToEsp(encodeBootEnv(options.environment?.(fresh) ?? fresh), "corium/env");
   writeFileAt(disk, esp, startOf("esp"));
