@@ -2,10 +2,10 @@
  * Updates the baseline's k0s version after the image changed without a trial boot, by a renewal or from the boot menu.
  * A trial boot records the version itself.
  */
-import { k0sMinorDistance, imageReleaseSchema, RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
+import { k0sMinorDistance } from "../../lib/bundle/model.ts";
+import { readImageRelease } from "../../lib/bundle/read-release.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { readK0sVersion } from "../../k0s/service/control.ts";
-import { parseJson } from "../../lib/core/json.ts";
 import { ensureFingerprintKey } from "../fingerprint-key.ts";
 import { hashRenderInputs } from "../input-hash.ts";
 import { stripSimulatorSuffix } from "../same-meaning.ts";
@@ -21,8 +21,7 @@ export async function recordChangedK0sVersion({ host, state, parse }: ApplyDepen
   const recorded = state.baseline.get()?.k0sVersion;
   if (recorded === undefined || state.operations.running() !== undefined) return;
   // Checking the image's release file first spares a normal boot from running the large k0s binary.
-  const text = await host.files.readText(RELEASE_METADATA_FILE);
-  const image = text.ok ? imageReleaseSchema.safeParse(parseJson(text.value)).data : undefined;
+  const image = await readImageRelease(host.files);
   if (image === undefined || stripSimulatorSuffix(image.k0sVersion) === stripSimulatorSuffix(recorded)) return;
   if (k0sMinorDistance({ k0sVersion: recorded }, image) < 0) return;
   const version = await readK0sVersion(host);

@@ -17,7 +17,7 @@ const OWNER_GUID = "c0000000-0000-4000-8000-000000000002";
 
 export interface SecureBootKeys {
   readonly directory: string;
-  /** Identifies the two keys that verify a boot. Images with the same ID can upgrade each other. */
+  /** A hash of the `db` certificate and GRUB's public key. A node accepts only upgrade bundles with its own ID. */
   readonly id: string;
   /** The public half of the key with which GRUB verifies the kernel, the initramfs and `slot.env`. */
   readonly grubPublicKey: Uint8Array;

@@ -46,7 +46,7 @@ function buildSignedGrub(
   rmSync(root, { recursive: true });
 }
 
-/** Option ROMs are signed by the same Microsoft CAs as shim, so shim's signatures contain their certificates. */
+/** Returns the Microsoft CAs that sign the firmware of add-in cards. They also sign shim, which includes their certificates. */
 function extractOptionRomAuthorities({ boot, work }: VerifiedBootOptions): readonly Uint8Array[] {
   const [shim, signature] = [join(boot.directory, "shimx64.efi"), join(work, "shim.p7")];
   const count = runBuildTool(["sbverify", "--list", shim]).match(/^signature \d+$/gm)?.length ?? 0;
@@ -95,7 +95,10 @@ export interface VerifiedBootFiles {
   readonly mediaLoader: string;
 }
 
-/** Signs the files that depend on the root hash, and therefore cannot be inside the root image. */
+/**
+ * Signs the files that GRUB loads, and builds the GRUB of the ISO. `slot.env` and that GRUB contain the root hash, so this
+ * runs after the root image is built.
+ */
 export function signBootFiles(
   options: VerifiedBootOptions,
   slot: SlotEnv,

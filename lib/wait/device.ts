@@ -5,7 +5,7 @@ import { pollUntil } from "./poll.ts";
 
 const APPEAR_TIMEOUT_MS = 30_000;
 
-export async function pathExists(host: Host, path: string): Promise<boolean> {
+export async function pathExists(host: Pick<Host, "files">, path: string): Promise<boolean> {
   const stat = await host.files.stat(path);
   return stat.ok && stat.value !== null;
 }

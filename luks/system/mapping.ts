@@ -8,16 +8,15 @@ import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
+import { pathExists } from "../../lib/wait/device.ts";
 import { readSystemVolumeHeader, runLuksTool, writePairDigest } from "./header.ts";
 import { SYSTEM_VOLUME_ROLES, type SystemVolumeDevices, type SystemVolumeRole, systemMappingName } from "./model.ts";
 import { parseMappingKey } from "./parse.ts";
 
 type ExecHost = Pick<Host, "exec">;
 
-export async function isVerifiedBoot({ files }: Pick<Host, "files">): Promise<boolean> {
-  const flag = await files.stat(VERIFIED_BOOT_FLAG_PATH);
-  return flag.ok && flag.value !== null;
-}
+export const isVerifiedBoot = (host: Pick<Host, "files">): Promise<boolean> =>
+  pathExists(host, VERIFIED_BOOT_FLAG_PATH);
 
 /** Returns the volume key in hex. It fails unless the volume was opened with `--disable-keyring` and Corium's cipher. */
 export async function readVolumeKey(host: ExecHost, role: SystemVolumeRole): Promise<Result<Secret, AppError>> {

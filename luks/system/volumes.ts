@@ -35,7 +35,10 @@ type Done = Promise<Result<void, AppError>>;
 /** What opens a volume: the TPM, or the recovery key. */
 export type SystemCredential = "tpm2" | Secret;
 
-/** What authorizes a new key. With verified boot, a running node has the volume key in place of the TPM. */
+/**
+ * The credential that allows adding a key slot. With verified boot the TPM releases nothing after the initramfs, so a
+ * running node uses the key of the open volume.
+ */
 export type KeyChangeCredential = SystemCredential | "volume-key";
 
 /** A recovery key to enroll, with its copy for the document's recipients if there is one. */

@@ -3,10 +3,9 @@ import { posix } from "node:path";
 import { createZstdDecompress } from "node:zlib";
 import { runOrFail } from "../../disks/tool.ts";
 import { pipeThroughZlib, rechunkStream } from "../../lib/archive/stream.ts";
-import { imageReleaseSchema, RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
+import { readImageRelease } from "../../lib/bundle/read-release.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { type ByteStream, streamErrorToResult, unwrapOrThrowStreamError } from "../../lib/core/byte-stream.ts";
-import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { checkImageArchive, describeImageDefects, unusableBundleError } from "./archive/check.ts";
@@ -23,8 +22,7 @@ export const decompressZstdNatively: ZstdDecompressor = (source) =>
 
 /** Returns the architecture of the running release, or that of this process outside a Corium image. */
 export async function readNodeArchitecture({ files }: Host): Promise<string> {
-  const text = await files.readText(RELEASE_METADATA_FILE);
-  const release = text.ok ? imageReleaseSchema.safeParse(parseJson(text.value)).data : undefined;
+  const release = await readImageRelease(files);
   return release?.architecture ?? (process.arch === "x64" ? "amd64" : process.arch);
 }
 

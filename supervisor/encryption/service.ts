@@ -6,6 +6,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { type ConcurrencyLimiter, createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
+import { pathExists } from "../../lib/wait/device.ts";
 import { luksDumpArgv } from "../../luks/argv.ts";
 import { hasLuksKeySlot, parseLuksHeader } from "../../luks/parse.ts";
 import { runLuksTool } from "../../luks/system/header.ts";
@@ -125,9 +126,7 @@ async function unlocksAll(
 }
 
 async function isBoundAfterUnlock(host: Host, volumes: readonly SystemVolume[]): Promise<boolean> {
-  if (!(await isVerifiedBoot(host))) return unlocksAll(host, volumes, "tpm2");
-  const flag = await host.files.stat(BOUND_AT_UNLOCK_PATH);
-  return flag.ok && flag.value !== null;
+  return (await isVerifiedBoot(host)) ? pathExists(host, BOUND_AT_UNLOCK_PATH) : unlocksAll(host, volumes, "tpm2");
 }
 
 /** The new key is tried last, because it is the only one left if an earlier replacement was interrupted near its end. */

@@ -17,8 +17,7 @@ import { errorFinding, formatFinding, hasErrors } from "../../lib/core/finding.t
 import { SITE_CA_PATH, nodePaths } from "../../lib/core/paths.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { listCopiedSlotFiles } from "../../boot/slot-files.ts";
-import { RELEASE_METADATA_FILE, imageReleaseSchema } from "../../lib/bundle/model.ts";
-import { parseJson } from "../../lib/core/json.ts";
+import { readImageRelease } from "../../lib/bundle/read-release.ts";
 import { describeDroppedKernelArgs, selectPersistentKernelArguments } from "../../boot/slot-args.ts";
 import { type FirmwareType, planInstall } from "../../provision/install/plan.ts";
 import { verifySeedImageBundles } from "../../provision/install/copy-images.ts";
@@ -230,8 +229,7 @@ export async function readLiveImage({
       hint: "boot the machine from the ISO or by PXE",
     });
   }
-  const metadata = await host.files.readText(RELEASE_METADATA_FILE);
-  const release = metadata.ok ? imageReleaseSchema.safeParse(parseJson(metadata.value)).data : undefined;
+  const release = await readImageRelease(host.files);
   const signed = release?.signedKernelArgs === undefined ? {} : { signedKernelArgs: release.signedKernelArgs };
   for (const name of listCopiedSlotFiles(signed)) {
     const stat = await host.files.stat(`${image.directory}/${name}`);
