@@ -12,46 +12,67 @@ import { verifyDeviceIdentities } from "../../disks/run-steps.ts";
 import { encodeInstallationIdEnv } from "../../boot/bootenv.ts";
 import type { BiosBootImages } from "../../boot/loader.ts";
 import { patchBiosBootImages, GRUB_KERNEL_SECTOR_OFFSET } from "../../boot/loader.ts";
+import {
+  type BootloaderSource,
+  fillEfiDirectory,
+  listChangedEfiFiles,
+  readBootloaderSource,
+  readEfiVersions,
+  replaceEfiDirectory,
+} from "../../boot/efi-directory.ts";
 import { ok } from "../../lib/core/result.ts";
+import { version } from "../../lib/core/version.ts";
 import { hasActiveFlag, writeActiveFlag } from "./active-flag.ts";
 import {
   containsBytesAt,
   ddFromStdinArgv,
-  filesHaveEqualContents,
   partitionPathByUuid,
   flushAndSettleDevice,
   vfatFileMode,
   checkInstallStepByMounting,
 } from "./block-tools.ts";
 
+/** The places on a disk that hold the BIOS boot code and core image. */
+export interface BiosBootTarget extends Pick<InstallBootloaderStep, "device" | "biosStartBytes" | "biosSizeBytes"> {
+  readonly biosPath: string;
+}
+
+const toBiosTarget = (step: InstallBootloaderStep): BiosBootTarget => ({
+  ...step,
+  biosPath: partitionPathByUuid(step.biosPartUuid),
+});
+
 /** `bootFiles` is the directory in which the image build puts everything that the bootloader needs. */
 export const createBootloaderInstallExecutor = (bootFiles: string): StepExecutor<InstallBootloaderStep> => ({
   argv: (step) => [formatEspArgv(step)],
-  check: (step, context) => checkLoader(step, context, bootFiles),
-  run: (step, context) => writeLoader(step, context, bootFiles),
+  check: (step, context) => checkLoader(step, context, bootFiles, { needsVersions: true }),
+  run: async (step, { host }) => {
+    const source = await readBootloaderSource(host, bootFiles, version);
+    if (!source.ok) return source;
+    const bootCodeWritten = await writeBootCode(host, toBiosTarget(step), bootFiles, 0);
+    return bootCodeWritten.ok ? writeEsp(host, step, source.value) : bootCodeWritten;
+  },
 });
 
 /**
- * Updates the bootloader on a disk that must stay bootable at every moment. Only files that differ are written, and the
- * boot environment is kept. If the ESP cannot be updated that way, it is reformatted.
+ * Updates the bootloader on a disk that must stay bootable at every moment. Only parts that differ are written, and the
+ * boot environment is kept. If the ESP cannot be updated that way, it is reformatted, so only a live system may use this.
  */
 export const createBootloaderUpdateExecutor = (bootFiles: string): StepExecutor<InstallBootloaderStep> => ({
   ...createBootloaderInstallExecutor(bootFiles),
   check: async (step, context) =>
-    (await hasActiveFlag(context.host, step.device.path)) ? checkLoader(step, context, bootFiles) : ok("todo"),
+    (await hasActiveFlag(context.host, step.device.path))
+      ? checkLoader(step, context, bootFiles, { needsVersions: false })
+      : ok("todo"),
   run: async (step, { host }) => {
-    const bootCodeWritten = await refreshBootCode(host, step, bootFiles);
+    const source = await readBootloaderSource(host, bootFiles, version);
+    if (!source.ok) return source;
+    const bootCodeWritten = await refreshBootCode(host, toBiosTarget(step), bootFiles);
     if (!bootCodeWritten.ok) return bootCodeWritten;
     const flagged = await restoreActiveFlag(host, step);
     if (!flagged.ok) return flagged;
-    const refreshed = await withTemporaryMount(
-      host,
-      partitionPathByUuid(step.espPartUuid),
-      "vfat",
-      "rw",
-      (mountPoint) => refreshFiles(host, step, bootFiles, mountPoint),
-    );
-    return refreshed.ok ? refreshed : writeEsp(host, step, bootFiles);
+    const refreshed = await refreshEsp(host, step, source.value);
+    return refreshed.ok ? refreshed : writeEsp(host, step, source.value);
   },
 });
 
@@ -74,17 +95,6 @@ export const formatEspArgv = ({
   partitionPathByUuid(espPartUuid),
 ];
 
-/**
- * The removable-media path also works without an entry in the firmware's NVRAM, which may be full or locked. GRUB is
- * written before shim, because a new shim may refuse an old GRUB.
- */
-const espFiles: Readonly<Record<string, string>> = {
-  "EFI/BOOT/grubx64.efi": "grubx64.efi",
-  "EFI/BOOT/mmx64.efi": "mmx64.efi",
-  "EFI/BOOT/BOOTX64.EFI": "shimx64.efi",
-  "EFI/debian/grub.cfg": "grub.cfg",
-};
-
 /** A GRUB with the owner's keys runs no unsigned script, so it reads the installation ID from `id.env`. */
 const listIdFiles = ({ installation }: InstallBootloaderStep): readonly (readonly [string, string])[] => [
   ["corium/id.env", encodeInstallationIdEnv(installation)],
@@ -92,11 +102,11 @@ const listIdFiles = ({ installation }: InstallBootloaderStep): readonly (readonl
 ];
 
 /** The BIOS boot partition holds two core images, so that a new one can be written beside the active one. */
-const coreOffsets = ({ biosSizeBytes }: InstallBootloaderStep): readonly [number, number] => [0, biosSizeBytes / 2];
+const coreOffsets = ({ biosSizeBytes }: BiosBootTarget): readonly [number, number] => [0, biosSizeBytes / 2];
 
 async function readSectors(
   host: Host,
-  step: InstallBootloaderStep,
+  target: BiosBootTarget,
   bootFiles: string,
   offset: number,
 ): Promise<Result<BiosBootImages, AppError>> {
@@ -104,20 +114,20 @@ async function readSectors(
   if (!boot.ok) return boot;
   const core = await host.files.read(`${bootFiles}/core.img`);
   if (!core.ok) return core;
-  return patchBiosBootImages(boot.value, core.value, step.biosStartBytes + offset, step.biosSizeBytes / 2);
+  return patchBiosBootImages(boot.value, core.value, target.biosStartBytes + offset, target.biosSizeBytes / 2);
 }
 
-async function hasBootCode(
+export async function hasBootCode(
   host: Host,
-  step: InstallBootloaderStep,
+  target: BiosBootTarget,
   bootFiles: string,
 ): Promise<Result<boolean, AppError>> {
-  for (const offset of coreOffsets(step)) {
-    const sectors = await readSectors(host, step, bootFiles, offset);
+  for (const offset of coreOffsets(target)) {
+    const sectors = await readSectors(host, target, bootFiles, offset);
     if (!sectors.ok) return sectors;
     const { bootCode, core } = sectors.value;
-    if (await containsBytesAt(host, step.device.path, 0, bootCode))
-      return ok(await containsBytesAt(host, partitionPathByUuid(step.biosPartUuid), offset, core));
+    if (await containsBytesAt(host, target.device.path, 0, bootCode))
+      return ok(await containsBytesAt(host, target.biosPath, offset, core));
   }
   return ok(false);
 }
@@ -126,14 +136,15 @@ async function checkLoader(
   step: InstallBootloaderStep,
   { host }: StepContext,
   bootFiles: string,
+  { needsVersions }: { readonly needsVersions: boolean },
 ): Promise<Result<StepState, AppError>> {
-  const hasCode = await hasBootCode(host, step, bootFiles);
+  const hasCode = await hasBootCode(host, toBiosTarget(step), bootFiles);
   if (!hasCode.ok) return hasCode;
   if (!hasCode.value) return ok("todo");
   return checkInstallStepByMounting(host, partitionPathByUuid(step.espPartUuid), "vfat", async (mountPoint) => {
-    for (const [to, from] of Object.entries(espFiles)) {
-      if (!(await filesHaveEqualContents(host, `${bootFiles}/${from}`, `${mountPoint}/${to}`))) return false;
-    }
+    if ((await listChangedEfiFiles(host, bootFiles, `${mountPoint}/EFI`)).length > 0) return false;
+    const versions = await readEfiVersions(host, `${mountPoint}/EFI`);
+    if (needsVersions && !(versions.ok && versions.value !== undefined)) return false;
     return hasId(host, step, mountPoint);
   });
 }
@@ -154,30 +165,21 @@ async function writeId(host: Host, step: InstallBootloaderStep, mountPoint: stri
   return ok(undefined);
 }
 
-async function writeLoader(
-  step: InstallBootloaderStep,
-  { host }: StepContext,
-  bootFiles: string,
-): Promise<Result<void, AppError>> {
-  const bootCodeWritten = await writeBootCode(host, step, bootFiles, 0);
-  return bootCodeWritten.ok ? writeEsp(host, step, bootFiles) : bootCodeWritten;
-}
-
 /** Writes the core image first. The single-sector write of the boot code then switches between the two core images. */
 async function writeBootCode(
   host: Host,
-  step: InstallBootloaderStep,
+  target: BiosBootTarget,
   bootFiles: string,
   offset: number,
 ): Promise<Result<void, AppError>> {
-  const sectors = await readSectors(host, step, bootFiles, offset);
+  const sectors = await readSectors(host, target, bootFiles, offset);
   if (!sectors.ok) return sectors;
-  const confirmed = await verifyDeviceIdentities(host, [step.device]);
+  const confirmed = await verifyDeviceIdentities(host, [target.device]);
   if (!confirmed.ok) return confirmed;
   const { bootCode, core } = sectors.value;
   for (const [bytes, path, seek] of [
-    [core, partitionPathByUuid(step.biosPartUuid), offset === 0 ? [] : ["oflag=seek_bytes", `seek=${offset}`]],
-    [bootCode, step.device.path, []],
+    [core, target.biosPath, offset === 0 ? [] : ["oflag=seek_bytes", `seek=${offset}`]],
+    [bootCode, target.device.path, []],
   ] as const) {
     const written = await runOrFail(host, [...ddFromStdinArgv(path), ...seek], { stdin: bytes });
     if (!written.ok) return written;
@@ -186,23 +188,24 @@ async function writeBootCode(
   }
   // udev rereads the partition table after a write to the whole disk, and the partitions and their links disappear
   // meanwhile.
-  return flushAndSettleDevice(host, step.device.path);
+  return flushAndSettleDevice(host, target.device.path);
 }
 
-async function refreshBootCode(
+/** Writes the boot code and core image if they differ. The core image in use is not overwritten. */
+export async function refreshBootCode(
   host: Host,
-  step: InstallBootloaderStep,
+  target: BiosBootTarget,
   bootFiles: string,
 ): Promise<Result<void, AppError>> {
-  const hasCode = await hasBootCode(host, step, bootFiles);
+  const hasCode = await hasBootCode(host, target, bootFiles);
   if (!hasCode.ok) return hasCode;
   if (hasCode.value) return ok(undefined);
-  const [first, second] = coreOffsets(step);
-  const sectors = await readSectors(host, step, bootFiles, first);
+  const [first, second] = coreOffsets(target);
+  const sectors = await readSectors(host, target, bootFiles, first);
   if (!sectors.ok) return sectors;
   const pointer = sectors.value.bootCode.subarray(GRUB_KERNEL_SECTOR_OFFSET, GRUB_KERNEL_SECTOR_OFFSET + 8);
-  const isFirstInUse = await containsBytesAt(host, step.device.path, GRUB_KERNEL_SECTOR_OFFSET, pointer);
-  return writeBootCode(host, step, bootFiles, isFirstInUse ? second : first);
+  const isFirstInUse = await containsBytesAt(host, target.device.path, GRUB_KERNEL_SECTOR_OFFSET, pointer);
+  return writeBootCode(host, target, bootFiles, isFirstInUse ? second : first);
 }
 
 /** The flag is missing on disks that an earlier release installed. */
@@ -213,40 +216,30 @@ async function restoreActiveFlag(host: Host, { device }: InstallBootloaderStep):
   return written.ok ? flushAndSettleDevice(host, device.path) : written;
 }
 
-async function writeEsp(host: Host, step: InstallBootloaderStep, bootFiles: string): Promise<Result<void, AppError>> {
+async function writeEsp(
+  host: Host,
+  step: InstallBootloaderStep,
+  source: BootloaderSource,
+): Promise<Result<void, AppError>> {
   const formatted = await runOrFail(host, formatEspArgv(step), { timeoutMs: 10 * ONE_MINUTE_MS });
   if (!formatted.ok) return formatted;
   return withTemporaryMount(host, partitionPathByUuid(step.espPartUuid), "vfat", "rw", async (mountPoint) => {
-    for (const directory of ["EFI/BOOT", "EFI/debian", "corium"]) {
-      const created = await runOrFail(host, ["mkdir", "-p", `${mountPoint}/${directory}`]);
-      if (!created.ok) return created;
-    }
-    for (const [to, from] of Object.entries(espFiles)) {
-      const copied = await runOrFail(host, ["cp", `${bootFiles}/${from}`, `${mountPoint}/${to}`]);
-      if (!copied.ok) return copied;
-    }
-    return writeId(host, step, mountPoint);
+    const created = await runOrFail(host, ["mkdir", "-p", `${mountPoint}/corium`]);
+    const filled = created.ok ? await fillEfiDirectory(host, source, `${mountPoint}/EFI`) : created;
+    return filled.ok ? writeId(host, step, mountPoint) : filled;
   });
 }
 
-/**
- * Updates the ESP's files atomically: each is written and synced under a temporary name before it replaces the old one.
- */
-async function refreshFiles(
+async function refreshEsp(
   host: Host,
   step: InstallBootloaderStep,
-  bootFiles: string,
-  mountPoint: string,
+  source: BootloaderSource,
 ): Promise<Result<void, AppError>> {
-  const idWritten = (await hasId(host, step, mountPoint)) ? ok(undefined) : await writeId(host, step, mountPoint);
-  if (!idWritten.ok) return idWritten;
-  for (const [to, from] of Object.entries(espFiles)) {
-    if (await filesHaveEqualContents(host, `${bootFiles}/${from}`, `${mountPoint}/${to}`)) continue;
-    const bytes = await host.files.read(`${bootFiles}/${from}`);
-    const written = bytes.ok
-      ? await host.files.write(`${mountPoint}/${to}`, bytes.value, { mode: vfatFileMode })
-      : bytes;
-    if (!written.ok) return written;
-  }
-  return ok(undefined);
+  const espPath = partitionPathByUuid(step.espPartUuid);
+  const changed = await withTemporaryMount(host, espPath, "vfat", "rw", async (mountPoint) => {
+    const idWritten = (await hasId(host, step, mountPoint)) ? ok(undefined) : await writeId(host, step, mountPoint);
+    return idWritten.ok ? ok(await listChangedEfiFiles(host, source.directory, `${mountPoint}/EFI`)) : idWritten;
+  });
+  if (!changed.ok) return changed;
+  return changed.value.length === 0 ? ok(undefined) : replaceEfiDirectory(host, source, espPath);
 }

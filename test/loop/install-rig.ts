@@ -4,7 +4,7 @@
  * machines have.
  */
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { diskStepExecutors } from "../../disks/run-steps.ts";
@@ -193,6 +193,14 @@ export function createLoopHost(
         done,
       );
     if (program === "umount" && fat.has(argv.at(-1) ?? "")) return unmountFat(argv.at(-1) ?? "", done);
+    if (program === "mv" && rest[0] === "--exchange") {
+      // The option needs coreutils 9.5, which the machine that runs the test may lack.
+      const [a = "", b = ""] = argv.slice(-2);
+      renameSync(a, `${a}.moved`);
+      renameSync(b, a);
+      renameSync(`${a}.moved`, b);
+      return done();
+    }
     if (program === "udevadm" && rest[0] === "info") {
       const at = devices.findIndex(({ path }) => argv.some((each) => each === path || each === `--name=${path}`));
       return done(at === -1 ? "" : `ID_SERIAL_SHORT=${serialOf(at)}\n`);
