@@ -22,9 +22,9 @@ const LOCK_WAIT_MS = 120_000;
 const LOCK_STALE_MS = 300_000;
 
 /**
- * Runs `work` while holding the ESP lock. On a mirrored system both the daemon and `corium bootstate` mount ESPs. An
- * ESP that one has mounted read-only cannot be mounted read-write by the other, and such a failure must not be mistaken
- * for a missing environment.
+ * Runs `work` while holding the ESP lock. Both the daemon and `corium bootstate` mount ESPs. An ESP that one has
+ * mounted read-only cannot be mounted read-write by the other, and such a failure must not be mistaken for a missing
+ * environment.
  */
 export async function withEspLock<T>(
   host: BootloaderHost,

@@ -30,9 +30,7 @@ export async function runBootStateRequest(
     });
   }
   const bootedEspPath = `/dev/disk/by-partuuid/${booted}`;
-  const work = (): Promise<Result<string, AppError>> =>
-    executeRequest(host, facts, { request, slot, booted: bootedEspPath });
-  return facts.isMirrored === true ? withEspLock(host, work) : work();
+  return withEspLock(host, () => executeRequest(host, facts, { request, slot, booted: bootedEspPath }));
 }
 
 /**
@@ -43,8 +41,10 @@ export async function ensureBootEnvExists(host: BootloaderHost, facts: BootFacts
   const esp = facts.partUuids?.esp;
   if (facts.mode !== "disk" || esp === undefined || facts.installation === undefined) return ok(undefined);
   const device = `/dev/disk/by-partuuid/${esp}`;
-  const found = await readEspBootEnv(host, device);
-  return found.ok ? ok(undefined) : writeEspBootEnv(host, device, createInitialBootEnv(facts.installation));
+  const initial = createInitialBootEnv(facts.installation);
+  return withEspLock(host, async () =>
+    (await readEspBootEnv(host, device)).ok ? ok(undefined) : writeEspBootEnv(host, device, initial),
+  );
 }
 
 interface RequestContext {
