@@ -7,6 +7,7 @@ import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import { BOOT_ENV_PATH } from "../bootenv.ts";
 import type { BootEnv } from "../bootenv.ts";
+import { STAGING_PREFIX } from "../efi-directory.ts";
 import { runBootloaderTool, readEspBootEnv, withMountedEsp, writeEspBootEnv } from "../esp.ts";
 import type { BootloaderHost } from "../esp.ts";
 import { SYSTEM_PARTITIONS } from "../layout.ts";
@@ -60,11 +61,15 @@ export async function isBootloaderInSync(host: BootloaderHost, from: MirrorDisk,
 
 const isSameBootEnv = (a: BootEnv, b: BootEnv): boolean => JSON.stringify(a) === JSON.stringify(b);
 
-/** Compares everything except the boot environment. An ESP that cannot be mounted counts as different. */
+/**
+ * Compares everything except the boot environment and what an interrupted update left. An ESP that cannot be mounted
+ * counts as different.
+ */
 async function isLoaderEqual(host: BootloaderHost, from: MirrorDisk, to: MirrorDisk): Promise<boolean> {
   if (!(await haveSameBytes(host, from.path, to.path, MBR_BOOT_CODE_BYTES))) return false;
   if (!(await haveSameBytes(host, partitionPath(from, "bios"), partitionPath(to, "bios")))) return false;
-  const argv = ["diff", "--recursive", "--brief", `--exclude=${ENV_NAME}`, SOURCE_MOUNT, TARGET_MOUNT];
+  const excluded = [`--exclude=${ENV_NAME}`, `--exclude=${STAGING_PREFIX}*`];
+  const argv = ["diff", "--recursive", "--brief", ...excluded, SOURCE_MOUNT, TARGET_MOUNT];
   const compare = async (): Promise<Result<boolean, AppError>> =>
     ok((await host.exec({ argv, timeoutMs: 60_000 })).exitCode === 0);
   const equal = await withMountedEsp(
@@ -123,7 +128,7 @@ function copyEspFiles(host: BootloaderHost, from: MirrorDisk, to: MirrorDisk): P
     const envDirectoryEntries = await host.files.list(`${SOURCE_MOUNT}/${ENV_DIRECTORY}`);
     if (!envDirectoryEntries.ok) return envDirectoryEntries;
     const entries = [
-      ...rootEntries.value.filter((name) => name !== ENV_DIRECTORY),
+      ...rootEntries.value.filter((name) => name !== ENV_DIRECTORY && !name.startsWith(STAGING_PREFIX)),
       ...envDirectoryEntries.value.filter((name) => name !== ENV_NAME).map((name) => `${ENV_DIRECTORY}/${name}`),
     ];
     for (const entry of entries) {

@@ -3,7 +3,9 @@
  * and boot environment once it is in sync. Until then GRUB prefers the other disk.
  */
 import { findNewestBootEnv } from "../../boot/bootenv.ts";
-import { readEspBootEnv, withEspLock } from "../../boot/esp.ts";
+import { readEfiVersions } from "../../boot/efi-directory.ts";
+import { readEspBootEnv, withEspLock, withMountedEsp } from "../../boot/esp.ts";
+import { isBootloaderOlder } from "../../boot/loader-versions.ts";
 import { readSystemMirror, readMirrorArrays } from "../../boot/mirror/read.ts";
 import { syncBootloader } from "../../boot/mirror/loader.ts";
 import type { SystemMirror, MirrorArray, MirrorDisk } from "../../boot/mirror/model.ts";
@@ -103,7 +105,7 @@ async function syncBootLoaders(
   treatUnreadableAsLost: boolean,
 ): Promise<Result<void, AppError>> {
   const inSync = disks.filter(({ isInSync }) => isInSync);
-  const source = await findDiskWithNewestEnv(host, inSync, treatUnreadableAsLost);
+  const source = await findDiskWithNewestEnv(host, await sortNewestLoaderFirst(host, inSync), treatUnreadableAsLost);
   if (!source.ok) return source;
   for (const disk of inSync.filter((each) => each !== source.value)) {
     const copied = await syncBootloader(host, source.value, disk);
@@ -112,6 +114,23 @@ async function syncBootLoaders(
       tell("info", `copied the boot loader and boot environment from ${source.value.path} to ${disk.path}`);
   }
   return ok(undefined);
+}
+
+/** An update of the boot loader leaves the environments equal, and the first disk then becomes the source. */
+async function sortNewestLoaderFirst(
+  host: SystemMirrorWatchDependencies["host"],
+  disks: readonly MirrorDisk[],
+): Promise<readonly MirrorDisk[]> {
+  const read = [];
+  for (const disk of disks) {
+    const versions = await withMountedEsp(host, getEspPath(disk), "ro", (root) => readEfiVersions(host, `${root}/EFI`));
+    read.push({ disk, versions: versions.ok ? versions.value : undefined });
+  }
+  return read
+    .toSorted(
+      (a, b) => Number(isBootloaderOlder(a.versions, b.versions)) - Number(isBootloaderOlder(b.versions, a.versions)),
+    )
+    .map(({ disk }) => disk);
 }
 
 /** Fails on an unreadable environment unless it counts as lost, because it may be the newest one. */

@@ -53,7 +53,7 @@ export interface FakeMirror {
 
 const numberOf = (role: string): number => SYSTEM_PARTITIONS.find((each) => each.role === role)?.number ?? 0;
 
-export function fakeMirror(env: string): FakeMirror {
+export function fakeMirror(env: string, onCall?: () => void): FakeMirror {
   const disk = (name: string, installation: string): FakeMirrorDisk => ({
     name,
     installation,
@@ -187,16 +187,17 @@ export function fakeMirror(env: string): FakeMirror {
     else if (from !== undefined && to !== undefined) to[part(value("of"))] = from[part(value("if"))];
     return "";
   };
-  const contentOf = (fake: FakeHost, directory: string): string =>
+  const contentOf = (fake: FakeHost, directory: string, excluded: readonly Bun.Glob[]): string =>
     JSON.stringify(
       fake
         .paths(`${directory}/`)
-        .filter((path) => !path.endsWith("/env"))
+        .filter((path) => !path.split("/").some((name) => excluded.some((glob) => glob.match(name))))
         .map((path) => [path.slice(directory.length), fake.text(path)]),
     );
 
   const host = fakeHost({
     keptEtc: null,
+    ...(onCall && { onCall }),
     programs: {
       lsblk: ({ argv }) => (argv.includes("PKNAME") ? (diskOf(argv.at(-1) ?? "")?.name ?? "") : lsblk()),
       sfdisk: ({ argv }) => sfdisk(argv),
@@ -212,7 +213,10 @@ export function fakeMirror(env: string): FakeMirror {
       },
       diff: ({ argv }, fake) => {
         const [a = "", b = ""] = argv.slice(-2);
-        return { exitCode: contentOf(fake, a) === contentOf(fake, b) ? 0 : 1 };
+        const excluded = argv
+          .flatMap((word) => /^--exclude=(.*)/.exec(word)?.slice(1) ?? [])
+          .map((each) => new Bun.Glob(each));
+        return { exitCode: contentOf(fake, a, excluded) === contentOf(fake, b, excluded) ? 0 : 1 };
       },
       "mkfs.vfat": ({ argv }) => {
         const found = diskOf(argv.at(-1) ?? "");
