@@ -17,7 +17,7 @@ import type { BackupStanding } from "./backup.ts";
 import type { CareAnswer } from "./disk-health.ts";
 import type { SystemEncryptionStatus } from "./encryption.ts";
 import type { EtcdAnswer } from "./etcd.ts";
-import type { UpgradeAnswer } from "./upgrade.ts";
+import type { BootloaderAnswer, UpgradeAnswer } from "./upgrade.ts";
 import type { UsageAnswer } from "./usage.ts";
 
 export interface HealthAnswer {
@@ -77,6 +77,8 @@ export interface NodeAnswer {
   readonly secureBoot?: "off" | "debian-keys" | "owner-keys";
   /** Absent unless the state and data partitions are encrypted. */
   readonly encryption?: SystemEncryptionStatus;
+  /** Absent until the node is in service and the running slot is marked good. */
+  readonly bootloader?: BootloaderAnswer;
   readonly overlay: readonly OverlayAnswer[];
   /** The node's nftables rules. Absent if it has neither a `firewall` block nor an overlay. */
   readonly firewall?: FirewallAnswer;

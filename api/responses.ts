@@ -12,7 +12,7 @@ import type { ImagesAnswer, PushAnswer } from "./images.ts";
 import type { MediaProofAnswer } from "./media.ts";
 import type { GreetingAnswer, OverruleAnswer, RestoreAnswer, RestoreProgress, UploadAnswer } from "./restore.ts";
 import type { RevokeAnswer, RevokedAnswer } from "./revocation.ts";
-import type { OfferAnswer, PartAnswer, UpgradeAnswer, UpgradeBegun } from "./upgrade.ts";
+import type { BootloaderAnswer, OfferAnswer, PartAnswer, UpgradeAnswer, UpgradeBegun } from "./upgrade.ts";
 import type { LeaseAnswer, UpgradeClusterAnswer } from "./upgrade-cluster.ts";
 import type * as requestContext from "./wire.ts";
 
@@ -94,6 +94,7 @@ export interface ResponsesByOperation {
   applyUpgrade: { 200: UpgradeBegun; 202: UpgradeBegun };
   rollbackUpgrade: { 200: UpgradeBegun; 202: UpgradeBegun };
   kernelArgsUpgrade: { 200: UpgradeBegun; 202: UpgradeBegun };
+  updateBootloader: { 200: BootloaderAnswer };
   getUpgradeCluster: { 200: UpgradeClusterAnswer };
   takeUpgradeLease: { 200: LeaseAnswer };
   releaseUpgradeLease: { 200: Done };

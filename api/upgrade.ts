@@ -21,6 +21,19 @@ export interface KernelArgsAnswer {
   readonly failure?: { readonly at: string; readonly reason: string };
 }
 
+/** The boot loader on a node's system disks, compared with that of the release that is marked good. */
+export interface BootloaderAnswer {
+  /**
+   * `current` if they are the same, and `updated` if the node has made them so during this boot. `newer` if the disks
+   * keep a newer one, as after a rollback. `waiting` if the update needs an operator's consent.
+   */
+  readonly state: "current" | "updated" | "newer" | "waiting" | "failed";
+  /** Why the update failed. */
+  readonly message?: string;
+  /** What the TPM may refuse to unlock once the new boot loader starts. Present from `waiting` until that boot. */
+  readonly tpmBound?: { readonly hasSystem: boolean; readonly volumes: readonly string[] };
+}
+
 /** A node's upgrade status, returned by `GET /v1/upgrade` and as `upgrade` in `GET /v1/node`. */
 export interface UpgradeAnswer {
   /**

@@ -12,6 +12,8 @@ const MIB = 1024 * 1024;
 /** Every partition starts and ends on a multiple of this, whatever the sector size. */
 export const PARTITION_ALIGNMENT_BYTES = MIB;
 
+export const BIOS_PARTITION_BYTES = MIB;
+
 /** Below this size a node has no space for container images, so the disk is refused. */
 export const MIN_DATA_PARTITION_BYTES = 2048 * MIB;
 
@@ -100,7 +102,7 @@ export const rootPartitionSizeBytes = (rootImageBytes: number): number => roundU
 function fixedSizeBytes(role: Exclude<PartitionRole, "data">, rootImageBytes: number): number {
   switch (role) {
     case "bios":
-      return MIB;
+      return BIOS_PARTITION_BYTES;
     case "esp":
       return 512 * MIB;
     case "bootA":

@@ -16,6 +16,7 @@ import { confirmAndCancelCommands } from "./client/confirm.ts";
 import { applyCommands } from "./commands/apply.ts";
 import { backupCommands } from "./commands/backup.ts";
 import { baselineAdoptCommand } from "./commands/baseline.ts";
+import { bootloaderUpdateCommand } from "./commands/bootloader.ts";
 import { createNodeClient } from "./client/client.ts";
 import { clusterInitCommand } from "./commands/cluster-init.ts";
 import { clusterRenderCommand } from "./commands/cluster-write-documents.ts";
@@ -129,6 +130,7 @@ export const cctlCommands: readonly CctlCommand[] = [
   ...confirmAndCancelCommands,
   ...nodeActionCommands,
   ...upgradeCommands,
+  bootloaderUpdateCommand,
   ...imagesCommands,
   ...timeCommands,
   cniHandoverCommand,

@@ -27,6 +27,7 @@ export function parseMirrorMemberState(text: string, isDevicePresent: boolean): 
 export const partitionNumberForRole = (role: MirroredPartitionRole): number =>
   SYSTEM_PARTITIONS.find((each) => each.role === role)?.number ?? 0;
 
+const BIOS_NUMBER = SYSTEM_PARTITIONS.find(({ role }) => role === "bios")?.number ?? 1;
 const ESP_NUMBER = SYSTEM_PARTITIONS.find(({ role }) => role === "esp")?.number ?? 2;
 
 /**
@@ -79,6 +80,9 @@ export const listInSyncEspPaths = ({ disks }: SystemMirror): readonly string[] =
 
 /** Returns the device path of a disk's ESP, such as `/dev/vda2`. */
 export const getEspPath = ({ partitions }: MirrorDisk): string => partitions.get(ESP_NUMBER) ?? "";
+
+/** Returns the device path of a disk's BIOS boot partition, such as `/dev/vda1`. */
+export const getBiosBootPath = ({ partitions }: MirrorDisk): string => partitions.get(BIOS_NUMBER) ?? "";
 
 /** Returns the device path of a disk's state partition, such as `/dev/vda7`. */
 export const getStatePartitionPath = ({ partitions }: MirrorDisk): string =>

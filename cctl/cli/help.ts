@@ -18,7 +18,7 @@ const groups: readonly (readonly [string, string])[] = [
   ["Inspection", "status health logs events operations services disks audit support"],
   ["Documents", "validate explain render schema diff apply confirm cancel baseline"],
   ["Maintenance", "restart reboot shutdown cordon uncordon drain retry time"],
-  ["Releases", "upgrade rollback images"],
+  ["Releases", "upgrade rollback bootloader images"],
   ["Cluster", "kubeconfig worker-config join-token cluster peer addon handover"],
   ["Storage", "disk array luks"],
   ["Recovery", "backup restore confirm-move unfence remove-unfinished-member"],

@@ -12,6 +12,7 @@ import {
 } from "./arrays.ts";
 import { formatAutoUpgradeRows } from "./auto-upgrade.ts";
 import { formatBackupStatus } from "./backup.ts";
+import { formatBootloaderRows } from "./bootloader.ts";
 import { formatDiskHealthRows } from "./disk-health.ts";
 import { formatEncryptionRows, formatSecureBootRows } from "./encryption.ts";
 import { formatResourceUsageRows } from "./usage.ts";
@@ -103,6 +104,7 @@ export function buildStatusRows(
   }
   for (const [label, text] of node.upgrade?.kernelArgs?.pending ? formatKernelArgsLines(node.upgrade) : [])
     add(label, paint(escapeControlChars(text), "yellow"));
+  rows.push(...formatBootloaderRows(node.bootloader, paint, localName));
   rows.push(...formatAutoUpgradeRows(node.automatic, paint));
   rows.push(...formatSecureBootRows(node), ...formatEncryptionRows(node, paint, localName));
   rows.push(...formatResourceUsageRows(node.usage, paint));

@@ -11,6 +11,7 @@ import { readDiskInventory } from "../../disks/read-inventory.ts";
 import { checkDiskUsability } from "../../disks/select.ts";
 import { createHardwareReader } from "../../lib/host/hardware.ts";
 import { withGcForLargeText } from "../../lib/host/heap.ts";
+import { createBootloaderService } from "../upgrade/bootloader/service.ts";
 import { createUpgradeService } from "../upgrade/service.ts";
 import { openS3Bucket } from "../../lib/host/s3.ts";
 import { watchPaths } from "../../lib/host/watch.ts";
@@ -65,6 +66,8 @@ export function createDaemonServices(start: DaemonStart) {
   const volumes = createEncryptedVolumeService(host, state);
   const encrypted = isNode ? boot?.encryption : undefined;
   const encryption = encrypted && createSystemEncryptionService(gate, encrypted);
+  const bootloader =
+    isNode && boot?.partUuids !== undefined ? createBootloaderService({ ...gate, boot, emit }) : undefined;
   const identities = createDiskIdentityReader(host);
   const watches = createDaemonWatches({
     ...gate,
@@ -73,6 +76,7 @@ export function createDaemonServices(start: DaemonStart) {
     identities,
     ...(boot?.isMirrored === true ? { mirrored: boot.installation ?? "" } : {}),
     encryption,
+    bootloader,
     config: {
       watchPaths: (watched, wake) =>
         watchPaths(watched, () => {
@@ -87,6 +91,7 @@ export function createDaemonServices(start: DaemonStart) {
   const upgrades = isNode && boot?.mode === "disk" ? createUpgradeService({ ...gate, boot, backups }) : undefined;
   const status = createNodeStatusService({
     upgrades,
+    bootloader,
     encryption,
     host,
     paths,
@@ -152,6 +157,7 @@ export function createDaemonServices(start: DaemonStart) {
     }),
     diskMove,
     upgrades,
+    bootloader,
     isInstalled: upgrades !== undefined,
     ...(isKeptEtc ? { backups } : {}),
     caChallenge: createCaChallengeService(host),

@@ -22,6 +22,7 @@ import type { FenceWatcher } from "../restore/fence-watch.ts";
 import type { ResetService } from "../operations/reset-service.ts";
 import type { RestoreService } from "../restore/model.ts";
 import type { ConfigStatusAnswer, DiskAnswer, HealthAnswer, NodeAnswer } from "../../api/wire.ts";
+import type { BootloaderService } from "../upgrade/bootloader/service.ts";
 import type { UpgradeService } from "../upgrade/model.ts";
 import type { CaChallengeNonceIssuer } from "./ca-challenge.ts";
 import type { ConnectionRegistry } from "./connections.ts";
@@ -51,6 +52,8 @@ export interface ApiServices {
   readonly planFirstBoot?: FirstBootPlanner;
   /** Present on a system that booted from its disk. */
   readonly upgrades?: UpgradeService | undefined;
+  /** Present on a system that booted from a slot. */
+  readonly bootloader?: Pick<BootloaderService, "update"> | undefined;
   /** The system booted from its disk. Otherwise /var is in memory or belongs to the host. */
   readonly isInstalled?: boolean;
   readonly caChallenge: CaChallengeNonceIssuer;

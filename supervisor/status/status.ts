@@ -73,6 +73,7 @@ export interface NodeStatusDependencies {
   readonly bootstrap: BootstrapControl;
   readonly collectors: StatusCollectors;
   readonly upgrades?: Pick<UpgradeService, "status"> | undefined;
+  readonly bootloader?: { readonly status: () => NodeAnswer["bootloader"] } | undefined;
   readonly encryption?: Pick<SystemEncryptionService, "status"> | undefined;
   /** Returns the loss of cluster membership that the membership watch has detected, if any. */
   readonly lost?: () => ClusterMembershipLoss;
@@ -248,6 +249,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const handover = readCniHandoverStatus(state, document);
     const usage = await pendingUsage;
     const secureBoot = await (pendingSecureBoot ??= readSecureBootStatus(host));
+    const bootloader = input.bootloader?.status();
     return {
       hostname: machine.hostname,
       machineID: machine.machineId,
@@ -257,6 +259,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       os: { name: machine.osName, kernel: machine.kernel, booted: bootedReleaseOf(input) },
       ...(upgrade?.ok === true && { upgrade: upgrade.value }),
       ...(automatic && { automatic }),
+      ...(bootloader && { bootloader }),
       ...(hardware === undefined ? {} : { machine: hardware }),
       ...(usage && { usage }),
       ...(kubernetes === undefined ? {} : { kubernetes }),

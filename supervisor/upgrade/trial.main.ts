@@ -14,6 +14,7 @@ import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
 import { openState } from "../../state/open.ts";
 import { tryReadBootFacts } from "../node/machine.ts";
 import { waitForAbort } from "../node/aborted.ts";
+import { updateBootloaderIfApiDisabled } from "./bootloader/service.ts";
 import { trialFlagPath } from "./records.ts";
 import { readBootEnv } from "./slots.ts";
 import { runTrialBoot } from "./trial.ts";
@@ -34,6 +35,7 @@ export const trialBootCommand: CliCommandHandler = async (argv, io) => {
   }
   const flag = trialFlagPath(paths.stateDir, boot.slot);
   const notify = createSystemdNotify(io.env["NOTIFY_SOCKET"]);
+  const emit = (text: string): void => io.err(`corium trial: ${text}\n`);
   const openGate = (): void => notify("READY=1");
   setInterval(() => notify(KEEPALIVE), KEEPALIVE_INTERVAL_MS);
   const runTrial = async (): Promise<string | undefined> => {
@@ -42,17 +44,18 @@ export const trialBootCommand: CliCommandHandler = async (argv, io) => {
     const parse = (text: string, nowMs: number) => parseDocument(text, { nowMs, k0sVersions: listedK0sVersions });
     const outcome = await runTrialBoot({ host, paths, state: state.value, version, parse, boot, openGate });
     if (outcome === "going-back") await waitForAbort(io.signal);
+    else await updateBootloaderIfApiDisabled({ host, paths, state: state.value, version, boot, emit });
     return undefined;
   };
   // A manual reboot ends the trial immediately, without waiting for it to finish.
   const failure = await Promise.race([runTrial(), waitForAbort(io.signal)]).catch((thrown: unknown) => String(thrown));
   if (typeof failure === "string") {
-    io.err(`corium trial: ${failure}\n`);
+    emit(failure);
     const env = await readBootEnv({ host, boot });
     // Fail, and so reboot, only if that boots the other slot. Otherwise the machine would reboot in a loop.
     if (!env.ok || env.value.good !== boot.slot) {
       const written = await host.files.write(flag, `its program failed: ${failure}`, { mode: 0o600 });
-      if (!written.ok) io.err(`corium trial: ${formatError(written.error)}\n`);
+      if (!written.ok) emit(formatError(written.error));
       return 1;
     }
   }

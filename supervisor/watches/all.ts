@@ -32,7 +32,7 @@ import { createRestoredWorkloadWatcher } from "../restore/workload-watch.ts";
 import { createRestoreFenceWatcher } from "../restore/fence-watch.ts";
 import { createUpgradeLockGrantWatcher } from "../upgrade/auto/grant-watch.ts";
 import { createVipWatcher } from "./vip-watch.ts";
-import { recordWatcherEvents } from "../node/watch-loop.ts";
+import { type Watcher, recordWatcherEvents } from "../node/watch-loop.ts";
 
 type DaemonDependencies = CniHandoverWatchDependencies &
   DiskAddDependencies &
@@ -40,6 +40,7 @@ type DaemonDependencies = CniHandoverWatchDependencies &
     readonly paths: NodePaths;
     /** Present only on a node that was installed with `install.encrypt`. */
     readonly encryption?: UnlockRecordWatchDependencies["encryption"] | undefined;
+    readonly bootloader?: Watcher | undefined;
     readonly config: Pick<ConfigWatchDependencies, "read" | "watchPaths" | "keptConfig">;
   };
 
@@ -133,7 +134,9 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       if (!where.hasState) return;
       // On a machine that is not a Corium node, arrays and overlays belong to someone else. A clone must not run the
       // cluster watches, because it would act under the original's identity.
-      const onNode = where.isNode ? [arrays, ...(where.isOwnBoard ? Object.values(ownMachineWatches) : [])] : [];
+      const onNode = where.isNode
+        ? [arrays, ...(where.isOwnBoard ? [...Object.values(ownMachineWatches), daemon.bootloader] : [])]
+        : [];
       await Promise.all(
         [...onNode, config, unlockRecord, createDatabasePruneWatcher(daemon)].map(async (each) => each?.watch(signal)),
       );

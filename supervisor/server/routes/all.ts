@@ -6,6 +6,7 @@ import { ARRAY_START_ROUTES } from "./array-start.ts";
 import { BACKUP_ROUTES } from "./backup.ts";
 import { BACKUP_STORE_UPLOADER_ROUTES } from "./backup-store.ts";
 import { BASELINE_ROUTES } from "./baseline.ts";
+import { BOOTLOADER_ROUTES } from "./bootloader.ts";
 import { CA_ROTATION_ROUTES } from "./ca.ts";
 import { CONFIG_ROUTES } from "./config.ts";
 import { CORDON_ROUTES } from "./cordon.ts";
@@ -54,6 +55,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...SUPPORT_ARCHIVE_ROUTES,
   ...POWER_ROUTES,
   ...UPGRADE_ROUTES,
+  ...BOOTLOADER_ROUTES,
   ...IMAGE_BUNDLE_ROUTES,
   ...REGISTRY_LOGIN_ROUTES,
   ...TIME_ROUTES,
