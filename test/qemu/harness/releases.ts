@@ -20,7 +20,7 @@ export interface TestReleaseChanges {
   /** Source edits, each as a file, the text to find, and its replacement. */
   readonly edits?: readonly (readonly [string, string, string])[];
   /** Files to add to the image, by path. Those that start with `#!` are made executable. */
-  readonly files?: Readonly<Record<string, string>>;
+  readonly files?: Readonly<Record<string, string | Buffer>>;
   /** More options for `iso/build.ts`. */
   readonly buildOptions?: readonly string[];
 }
@@ -83,9 +83,9 @@ export async function buildTestRelease(
     writeFileSync(join(source, file), before.replaceAll(text, replacement));
   }
   mkdirSync(added, { mode: 0o755 });
-  for (const [path, text] of Object.entries(changes.files ?? {})) {
+  for (const [path, content] of Object.entries(changes.files ?? {})) {
     mkdirSync(dirname(join(added, path)), { recursive: true, mode: 0o755 });
-    writeFileSync(join(added, path), text, { mode: text.startsWith("#!") ? 0o755 : 0o644 });
+    writeFileSync(join(added, path), content, { mode: content.indexOf("#!") === 0 ? 0o755 : 0o644 });
   }
   const options = ["--k0s", "sim", "--dev-shell", "--version", version, "--add", added, "--out", out];
   await runHostTool([
