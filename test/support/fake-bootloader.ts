@@ -194,6 +194,7 @@ export function fakeBootloaderNode(options: FakeBootloaderOptions = {}) {
   const boot: BootFacts = {
     mode: "disk",
     slot: "A",
+    rootHash: "a".repeat(64),
     installation: MIRROR_INSTALLATION_ID,
     isMirrored,
     partUuids: { esp: uuids.esp, boot: uuids.bootA, root: uuids.rootA, state: uuids.state, data: uuids.data },

@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { createInitialBootEnv, encodeBootEnv } from "../../../boot/bootenv.ts";
 import { runBootStateRequest } from "../../../boot/run-bootstate.ts";
 import { SIGNATURE_DATABASE_VARIABLE } from "../../../boot/uefi/signers.ts";
+import { RELEASE_METADATA_FILE } from "../../../lib/bundle/model.ts";
 import { beginOperation } from "../../../state/runner.ts";
 import {
   type FakeBootloaderNode,
@@ -10,6 +11,7 @@ import {
   fakeBootloaderNode,
 } from "../../../test/support/fake-bootloader.ts";
 import { MIRROR_INSTALLATION_ID } from "../../../test/support/fake-mirror.ts";
+import { sampleListedRelease } from "../../../test/support/releases.ts";
 import {
   SIGNATURE_LIST_TYPES,
   buildEfiProgram,
@@ -165,6 +167,15 @@ describe("on a system that is bound to the TPM", () => {
 
   test("files that are not measured into PCR 7 are updated unattended", async () => {
     expect(await runOnce(createNode())).toEqual({ state: "updated" });
+  });
+
+  test.each([
+    ["updated", { signedKernelArgs: "" }],
+    ["waiting", {}],
+  ] as const)("the state is %s if the release has %j, because the owner's keys keep PCR 7", async (state, more) => {
+    const node = createNode("shimx64.efi");
+    node.host.put(RELEASE_METADATA_FILE, JSON.stringify({ ...sampleListedRelease("0.2.0"), ...more }));
+    expect((await runOnce(node))?.state).toBe(state);
   });
 
   test("a machine that booted with BIOS is updated unattended", async () => {

@@ -27,7 +27,7 @@ import { createCurrentDocumentReader } from "../../node/current-document.ts";
 import { listKnownEncryptedVolumes } from "../../node/volumes.ts";
 import { type Watcher, createWatcher, createWatcherStateStore, recordWatcherEvents } from "../../node/watch-loop.ts";
 import { readTrialRecord } from "../records.ts";
-import { readBootEnv } from "../slots.ts";
+import { readBootEnv, readBootedRelease } from "../slots.ts";
 import { inspectBootloaders, writeBootloaders } from "./disks.ts";
 
 export interface BootloaderDependencies {
@@ -97,7 +97,7 @@ export function createBootloaderService(ports: BootloaderDependencies): Bootload
     const trusted = isSecureBoot && changes(FIRST_STAGE_FILE) ? await checkSigner(host, source.value) : ok(undefined);
     if (!trusted.ok) return trusted;
     // shim extends PCR 7 with its own variables even if Secure Boot is off.
-    if (isEfi && (changes(FIRST_STAGE_FILE) || changes(GRUB_EFI_FILE))) {
+    if (isEfi && (changes(FIRST_STAGE_FILE) || changes(GRUB_EFI_FILE)) && !(await hasOwnerKeys(ports))) {
       if (!acceptsPcrChange && findTpmBound() !== undefined) return ok("waiting");
       memory.value = { ...memory.value, mayHaveChangedPcr: true };
     }
@@ -149,6 +149,12 @@ export function createBootloaderService(ports: BootloaderDependencies): Bootload
 export async function updateBootloaderIfApiDisabled(ports: BootloaderDependencies): Promise<void> {
   if (createCurrentDocumentReader(ports.state)()?.document.api?.enabled === false)
     await createBootloaderService(ports).round();
+}
+
+/** With the owner's keys, PCR 7 records only the certificate that signed GRUB, and an upgrade cannot change the keys. */
+async function hasOwnerKeys(ports: BootloaderDependencies): Promise<boolean> {
+  const booted = await readBootedRelease(ports);
+  return booted.ok && booted.value.release.signedKernelArgs !== undefined;
 }
 
 /** The boot loader has no trial boot, so a program that the firmware refuses would leave the machine unbootable. */
