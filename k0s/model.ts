@@ -46,12 +46,18 @@ export interface StartK0sUnitStep extends StepBase {
   readonly isJoining: boolean;
 }
 
+/** Once this step of a first boot is done, a joining controller is a member of its cluster. */
+export const K0S_READY_STEP_ID = "k0s:ready";
+
 export interface K0sReadyStep extends StepBase {
   readonly kind: "k0s:ready";
   readonly unit: K0sUnitName;
   /** True if the node joins with a token, which the cluster may refuse. */
   readonly isJoining: boolean;
-  /** Set on a joining controller, which must end up in the same cluster as the controllers at these addresses. */
+  /**
+   * Set on a joining controller, which must end up in the same cluster as the controllers at these addresses. The step
+   * then waits only for the API server.
+   */
   readonly otherControllers?: readonly string[];
 }
 

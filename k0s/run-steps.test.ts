@@ -59,7 +59,7 @@ test("a controller is installed, persisted, started and waited for", async () =>
   expect(fake.text("/var/lib/k0s/manifests/site/ns.yaml")).toBe(stack.files[0]?.content);
   expect(fake.text(`${PERSISTENT_UNITS}/k0scontroller.service`)).toBe(fake.text(UNIT));
   expect(fake.node(`${PERSISTENT_UNITS}/multi-user.target.wants/k0scontroller.service`)?.kind).toBe("symlink");
-  expect(messages.some((line) => line.startsWith("waiting for k0s to respond: k0s status: "))).toBe(true);
+  expect(messages).toContain("waiting for k0s to respond: k0s status: k0s is not listening on its status socket");
   expect(fake.calls.some((call) => call.includes("k0s start"))).toBe(false);
   expect(fake.paths("/run/corium")).toEqual([]);
 });
@@ -348,6 +348,17 @@ describe("a joining controller", () => {
     expect(failure).toMatch(/^k0s:ready: this controller and the one at 192.0.2.9 run separate .*; k0s was stopped$/);
     expect(state()).toBe("inactive");
     expect(await attempt()).toBe(failure);
+  });
+
+  test("finishes k0s:ready while k0s status still blocks, and waits for the status in the next step", async () => {
+    const k0s = fakeK0s();
+    const program: FakeK0s["program"] = (request, host) =>
+      request.argv[1] === "status" ? { exitCode: 1, stderr: "Error: no kubelet yet" } : k0s.program(request, host);
+    const { context, fake } = machine({ ...k0s, program });
+    serveClusters(fake, () => ({ own: ORIGINAL_CLUSTER }));
+    expect(await run(stepsOf(joining), { ...context, secrets: joinSecrets })).toBe(
+      "k0s:status: timed out after 15 min waiting for k0s to respond: k0s status: no kubelet yet",
+    );
   });
 
   test.each([

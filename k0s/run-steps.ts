@@ -34,7 +34,9 @@ import {
   failWithK0sExitReason,
   waitForCondition,
   waitUntilK0sReady,
+  explainApiServerNotReady,
   explainK0sNotReady,
+  type K0sReadinessProbe,
 } from "./service/control.ts";
 import { isSameUnitCommand, unitCommandFromInstallArgv } from "./unit.ts";
 import { checkFilesUpToDate, writeOutdatedFiles } from "../lib/files/write.ts";
@@ -199,14 +201,19 @@ async function findFailedJoin(host: Host, { otherControllers }: K0sReadyStep): P
   return split?.ok === true && split.value !== undefined && isOwnClusterNewer(split.value) ? split.value : undefined;
 }
 
+const readinessProbeOf = ({ otherControllers }: K0sReadyStep): K0sReadinessProbe =>
+  otherControllers === undefined ? explainK0sNotReady : explainApiServerNotReady;
+
 async function checkReady(step: K0sReadyStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
   if (readySteps.has(step)) return ok("done");
-  const isReady = (await explainK0sNotReady(host)) === undefined && (await findFailedJoin(host, step)) === undefined;
+  const isReady =
+    (await readinessProbeOf(step)(host)) === undefined && (await findFailedJoin(host, step)) === undefined;
   return ok(isReady ? "done" : "todo");
 }
 
 async function waitUntilReady(step: K0sReadyStep, context: StepContext): Promise<Result<void, AppError>> {
-  const ready = await waitUntilK0sReady(context, { unit: step.unit, isJoining: step.isJoining });
+  const { unit, isJoining } = step;
+  const ready = await waitUntilK0sReady(context, { unit, isJoining, explainNotReady: readinessProbeOf(step) });
   if (!ready.ok) return ready;
   const split = await findFailedJoin(context.host, step);
   if (split === undefined) {

@@ -36,16 +36,18 @@ export async function runFirstBoots(session: ApplySession, plan: ClusterPlan): P
     signal: AbortSignal.any([stop.signal, session.context.io.signal]),
   };
   const failures = new Map<PlannedMachine, AppError>();
+  const joined = new Set<PlannedMachine>();
   const finished = new Set<PlannedMachine>();
   const issuers = plan.machines
     .filter((one) => isController(one) && one.status.bootstrapped)
     .map(({ client }) => client);
   const start = async (one: PlannedMachine, after: PlannedMachine | undefined): Promise<void> => {
-    const findPredecessor = () => (after === undefined || finished.has(after) ? undefined : after.machine.name);
-    const result = await bringIntoService(run, one, { findPredecessor, issuers });
+    const findPredecessor = () => (after === undefined || joined.has(after) ? undefined : after.machine.name);
+    const result = await bringIntoService(run, one, { findPredecessor, issuers }, () => joined.add(one));
     if (result.ok) {
-      finished.add(one);
       if (isController(one)) issuers.push(result.value);
+      joined.add(one);
+      finished.add(one);
     } else if (!run.signal.aborted) {
       failures.set(one, result.error);
       // Nothing more joins a cluster whose set of controllers is not the planned one.
@@ -104,6 +106,7 @@ async function bringIntoService(
   { session, intervalMs, signal }: FirstBoots,
   planned: PlannedMachine,
   turn: Pick<DeferredToken, "findPredecessor" | "issuers">,
+  onJoined: () => void,
 ): Promise<Result<NodeClient, AppError>> {
   const { context, report } = session;
   const { machine, document, current } = planned;
@@ -113,6 +116,7 @@ async function bringIntoService(
   const result = await followFirstBoot(context, planned.client, {
     intervalMs,
     signal,
+    onJoined,
     report: (activity) => report(machine.name, activity),
     token: needsToken
       ? { ...turn, secretName: JOIN_TOKEN_SECRET, role, mayHaveOldToken: current !== undefined }

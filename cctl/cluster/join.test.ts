@@ -5,6 +5,8 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import type { NodeClient } from "../client/client.ts";
 import { followFirstBoot } from "./join.ts";
 
+const JOINED_AT_MS = 5_000;
+
 /** A node whose first boot ends at `endMs` on the fake clock. `requests` has the time and path of each request. */
 function createBootingNode(endMs: number, outcome: "succeeded" | "failed") {
   const host = fakeHost();
@@ -28,7 +30,8 @@ function createBootingNode(endMs: number, outcome: "succeeded" | "failed") {
   const stream: NodeClient["stream"] = async (path, onLine, _idleTimeoutMs, signal) => {
     requests.push(`${elapsedMs()} ${path}`);
     while (elapsedMs() < endMs && signal?.aborted !== true) {
-      onLine(JSON.stringify({ phase: "running", message: "starting k0s" }));
+      const steps = [{ id: "k0s:ready", state: elapsedMs() < JOINED_AT_MS ? "running" : "done" }];
+      onLine(JSON.stringify({ phase: "running", message: "starting k0s", steps }));
       await host.clock.sleep(1_000);
     }
     if (signal?.aborted !== true) onLine(JSON.stringify({ phase: outcome }));
@@ -61,6 +64,21 @@ test("sends the join token when the predecessor has finished, and not before", a
     token: { secretName: "join-token", role: "controller", issuers: [client], findPredecessor, mayHaveOldToken: false },
   });
   expect(requests.slice(0, 3)).toEqual(["0 /v1/node", "7000 /v1/join-token", "7000 /v1/config"]);
+});
+
+test("reports that a node has joined before it is in service, but not that a founder has", async () => {
+  const follow = async (isJoining: boolean) => {
+    const { context, client, elapsedMs } = createBootingNode(9_000, "succeeded");
+    const turn = { issuers: [client], findPredecessor: () => undefined, mayHaveOldToken: false };
+    const times: number[] = [];
+    await followFirstBoot(context, client, {
+      report: () => undefined,
+      onJoined: () => times.push(elapsedMs()),
+      token: isJoining ? { ...turn, secretName: "join-token", role: "controller" } : undefined,
+    });
+    return times[0];
+  };
+  expect([await follow(true), await follow(false)]).toEqual([JOINED_AT_MS + 500, undefined]);
 });
 
 test("gives up on an operation that reports the same activity for an hour", async () => {

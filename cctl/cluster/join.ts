@@ -1,8 +1,10 @@
 /** Creates join tokens and follows a new node into service, for `cctl cluster apply` and `cctl cluster replace`. */
 import type { JoinTokenAnswer, NodeAnswer } from "../../api/wire.ts";
+import { K0S_READY_STEP_ID } from "../../k0s/model.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
+import type { Operation } from "../../state/model.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
 import { parseOperation } from "../client/follow.ts";
@@ -49,7 +51,7 @@ export interface DeferredToken {
   readonly role: JoinRole;
   /** The controllers in service. The caller may add to the list meanwhile. */
   readonly issuers: readonly NodeClient[];
-  /** Returns the name of the node that must be in service first, or undefined if this node may join. */
+  /** Returns the name of the node that must have joined first, or undefined if this node may join. */
   readonly findPredecessor: () => string | undefined;
   /** An attempt that began with the token of an earlier run does not read the new one, so it gets a second chance. */
   readonly mayHaveOldToken: boolean;
@@ -58,6 +60,8 @@ export interface DeferredToken {
 export interface FirstBootWatch extends Polling {
   readonly report: (activity: string) => void;
   readonly token?: DeferredToken | undefined;
+  /** May be called, also repeatedly, once the node is a member of its cluster but is not in service yet. */
+  readonly onJoined?: () => void;
   /** Returns a client for the node's new address, if the node has moved. */
   readonly relocate?: () => Promise<NodeClient | undefined>;
 }
@@ -66,7 +70,7 @@ export interface FirstBootWatch extends Polling {
 export async function followFirstBoot(
   context: CctlContext,
   first: NodeClient,
-  { report, token, relocate, intervalMs = POLL_INTERVAL_MS, signal = context.io.signal }: FirstBootWatch,
+  { report, token, onJoined, relocate, intervalMs = POLL_INTERVAL_MS, signal = context.io.signal }: FirstBootWatch,
 ): Promise<Result<NodeClient, AppError>> {
   const { clock } = context;
   let client = first;
@@ -87,6 +91,7 @@ export async function followFirstBoot(
     const onLine = (line: string): void => {
       const operation = parseOperation(line);
       if (operation?.message !== undefined) note(operation.message);
+      if (token !== undefined && hasJoined(operation)) onJoined?.();
       hasSucceeded ||= operation?.phase === "succeeded";
       if (clock.monotonicMs() >= untilMs) stop.abort();
     };
@@ -136,6 +141,10 @@ export async function followFirstBoot(
     ? fail("interrupted", "stopped watching; the first boot continues on the node")
     : fail("timeout", `no progress for an hour: ${last.activity}`);
 }
+
+const hasJoined = (firstBoot: Operation | undefined): boolean =>
+  firstBoot?.phase === "running" &&
+  firstBoot.steps.some(({ id, state }) => id === K0S_READY_STEP_ID && state === "done");
 
 const NOT_RESPONDING = "waiting for it to respond again";
 

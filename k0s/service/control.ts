@@ -145,8 +145,10 @@ async function isApiServerReady(host: Host, unit: K0sUnitName): Promise<boolean>
 /** Runs `k0s status` with a timeout. An error may only mean that k0s is not up yet. */
 export async function readK0sStatus(host: Host): Promise<Result<K0sStatus, AppError>> {
   const result = await runK0sCommand(host, ["status", "-o", "json"], { timeoutMs: K0S_PROBE_TIMEOUT_MS });
-  if (result.exitCode !== 0) return fail("k0s-silent", `k0s status: ${describeK0sFailure(result)}`);
-  return parseK0sStatus(result.stdout);
+  if (result.exitCode === 0) return parseK0sStatus(result.stdout);
+  const isSocketClosed = /dial unix \S+: connect: (?:no such file or directory|connection refused)/.test(result.stderr);
+  const reason = isSocketClosed ? "k0s is not listening on its status socket" : describeK0sFailure(result);
+  return fail("k0s-silent", `k0s status: ${reason}`);
 }
 
 export async function readK0sVersion(host: Host): Promise<Result<string, AppError>> {
@@ -154,6 +156,9 @@ export async function readK0sVersion(host: Host): Promise<Result<string, AppErro
   if (result.exitCode !== 0) return fail("k0s-version", `k0s version: ${describeK0sFailure(result)}`);
   return parseK0sVersion(result.stdout);
 }
+
+/** Returns why k0s is not ready yet, or undefined once it is. */
+export type K0sReadinessProbe = (host: Host) => Promise<string | undefined>;
 
 /** Returns why k0s is not ready yet, or undefined once both its status and the Kubernetes API respond. */
 export async function explainK0sNotReady(host: Host): Promise<string | undefined> {
@@ -163,6 +168,11 @@ export async function explainK0sNotReady(host: Host): Promise<string | undefined
     if (status.value.isConnected === true) return undefined;
     return `the kubelet has not reached an API server (${status.value.connectionMessage ?? "no reason given"})`;
   }
+  return explainApiServerNotReady(host);
+}
+
+/** Returns why this controller's API server is not ready yet, or undefined once it is. */
+export async function explainApiServerNotReady(host: Host): Promise<string | undefined> {
   if (await isApiServerReady(host, "k0scontroller")) return undefined;
   const api = await runK0sCommand(host, ["kubectl", "get", "--raw", "/readyz"], { timeoutMs: K0S_PROBE_TIMEOUT_MS });
   if (api.exitCode === 0) return undefined;
@@ -177,10 +187,15 @@ export async function explainK0sNotReady(host: Host): Promise<string | undefined
  */
 export async function waitUntilK0sReady(
   context: K0sWaitContext,
-  options: { readonly unit: K0sUnitName; readonly timeoutMs?: number; readonly isJoining?: boolean },
+  options: {
+    readonly unit: K0sUnitName;
+    readonly timeoutMs?: number;
+    readonly isJoining?: boolean;
+    readonly explainNotReady?: K0sReadinessProbe;
+  },
 ): Promise<Result<void, AppError>> {
   const { host } = context;
-  const { unit, isJoining = false } = options;
+  const { unit, isJoining = false, explainNotReady = explainK0sNotReady } = options;
   const first = await host.systemd.status(k0sServiceName(unit));
   if (!first.ok) return first;
   const join = isJoining ? await watchJoin(host, unit) : undefined;
@@ -223,7 +238,7 @@ export async function waitUntilK0sReady(
       if (!isUnitActiveOrStarting(now.value)) return ok(`${unit} is ${now.value.activeState}`);
       if (atMs >= nextCommandAtMs || (await quickCheck())) {
         nextCommandAtMs = atMs + K0S_COMMAND_POLL_MS;
-        missing = await explainK0sNotReady(host);
+        missing = await explainNotReady(host);
       }
       if (missing === undefined) return ok(undefined);
       const before = exits.count === 0 || reason === undefined ? "" : `; k0s exited earlier (${explain(reason)})`;
