@@ -1,6 +1,7 @@
 /** Builds the upgrade bundle, and the files that an image needs to install one. */
 import { mkdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
+import { KERNEL_FILES } from "../../boot/slot-files.ts";
 import { raucSlotLinkPath } from "../../boot/slot-links.ts";
 import {
   BUNDLE_KEYRING_FILE,
@@ -95,10 +96,9 @@ export function prepareSigningArguments({ key, certificate }: BundleSigningKeyPa
 function buildBootImage(boot: BootFilesArtifact, path: string, { work, epoch, signatures }: BundleOptions): void {
   const tree = join(work, "boot-tree");
   mkdirSync(tree);
-  const names = ["vmlinuz", "initrd"];
-  for (const name of names) hardLinkOrCopy(join(boot.directory, name), join(tree, name));
+  for (const name of KERNEL_FILES) hardLinkOrCopy(join(boot.directory, name), join(tree, name));
   for (const file of signatures) hardLinkOrCopy(file, join(tree, basename(file)));
-  const bytes = names.reduce((sum, name) => sum + statSync(join(tree, name)).size, 0);
+  const bytes = KERNEL_FILES.reduce((sum, name) => sum + statSync(join(tree, name)).size, 0);
   writeFileSync(path, "");
   truncateSync(path, (Math.ceil(bytes / MIB) + 2) * MIB);
   runBuildTool(

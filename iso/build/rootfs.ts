@@ -15,6 +15,7 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { Glob } from "bun";
+import { KERNEL_FILES } from "../../boot/slot-files.ts";
 import { renderInstalledGrubConfig } from "../grub.ts";
 import { findForbiddenImageFiles } from "../image-content.ts";
 import { MASKED_GENERATORS, MASKED_UNITS, RESCUE_TARGET_ALIASES } from "../masks.ts";
@@ -95,7 +96,7 @@ function configure(root: string, boot: BootFilesArtifact): void {
     cpSync(join(boot.directory, name), join(files, name));
   }
   replaceFile(root, "usr/share/corium/boot/grub.cfg", renderInstalledGrubConfig());
-  const sums = ["vmlinuz", "initrd"].map((name) => `${sha256File(join(boot.directory, name))}  ${name}\n`);
+  const sums = KERNEL_FILES.map((name) => `${sha256File(join(boot.directory, name))}  ${name}\n`);
   replaceFile(root, "usr/share/corium/boot/SHA256SUMS", sums.join(""));
   cpSync(join(boot.directory, "packages"), join(root, "usr/share/corium/packages"));
 }

@@ -2,6 +2,7 @@
  * Copies the running release to the other slot. That slot is marked bad before the first byte and gets its `slot.env`
  * after the last, so an interruption leaves a slot that is never booted.
  */
+import { KERNEL_FILES } from "../../boot/slot-files.ts";
 import { otherSlot } from "../../boot/bootenv.ts";
 import { GRUB_COMPATIBLE_EXT4_OPTIONS } from "../../boot/layout.ts";
 import { runBootStateRequest } from "../../boot/run-bootstate.ts";
@@ -51,7 +52,7 @@ async function copyBootFiles(host: Host, source: string, target: string): Promis
   if (!formatted.ok) return formatted;
   return withTemporaryMount(host, source, "ext4", "ro", (from) =>
     withTemporaryMount(host, target, "ext4", "rw", (to) =>
-      runOrFail(host, ["cp", "-t", to, `${from}/vmlinuz`, `${from}/initrd`], COPY_TIMEOUT),
+      runOrFail(host, ["cp", "-t", to, ...KERNEL_FILES.map((name) => `${from}/${name}`)], COPY_TIMEOUT),
     ),
   );
 }
