@@ -15,42 +15,7 @@ export type BootloaderHost = Pick<Host, "exec" | "files" | "clock">;
 
 /** The directory where an ESP is temporarily mounted. */
 export const ESP_MOUNT_POINT = "/run/corium/esp";
-const LOCK_FILE = "/run/corium/esp.lock";
 const COMMAND_TIMEOUT_MS = 30_000;
-const LOCK_WAIT_MS = 120_000;
-/** No holder needs the lock for this long, so an older lock belongs to a process that was killed. */
-const LOCK_STALE_MS = 300_000;
-
-/**
- * Runs `work` while holding the ESP lock. Both the daemon and `corium bootstate` mount ESPs. An ESP that one has
- * mounted read-only cannot be mounted read-write by the other, and such a failure must not be mistaken for a missing
- * environment.
- */
-export async function withEspLock<T>(
-  host: BootloaderHost,
-  work: () => Promise<Result<T, AppError>>,
-): Promise<Result<T, AppError>> {
-  const deadlineMs = host.clock.monotonicMs() + LOCK_WAIT_MS;
-  for (;;) {
-    const now = host.clock.monotonicMs();
-    const acquired = await host.files.write(LOCK_FILE, String(now), { mode: 0o600, isNew: true });
-    if (acquired.ok) break;
-    if (acquired.error.code !== "EEXIST") return acquired;
-    const lockedAt = await host.files.readText(LOCK_FILE);
-    if (lockedAt.ok && now - Number(lockedAt.value) > LOCK_STALE_MS) await host.files.remove(LOCK_FILE);
-    else if (now > deadlineMs)
-      return fail(
-        "boot-environment",
-        "timed out waiting for another program to release the lock on the EFI system partitions",
-      );
-    await host.clock.sleep(500);
-  }
-  try {
-    return await work();
-  } finally {
-    await host.files.remove(LOCK_FILE);
-  }
-}
 
 export async function runBootloaderTool(
   host: BootloaderHost,

@@ -4,7 +4,8 @@
  */
 import { findNewestBootEnv } from "../../boot/bootenv.ts";
 import { readEfiVersions } from "../../boot/efi-directory.ts";
-import { readEspBootEnv, withEspLock, withMountedEsp } from "../../boot/esp.ts";
+import { withEspLock } from "../../boot/esp-lock.ts";
+import { readEspBootEnv, withMountedEsp } from "../../boot/esp.ts";
 import { isBootloaderOlder } from "../../boot/loader-versions.ts";
 import { readSystemMirror, readMirrorArrays } from "../../boot/mirror/read.ts";
 import { syncBootloader } from "../../boot/mirror/loader.ts";

@@ -6,7 +6,7 @@ import type { Result } from "../../../lib/core/result.ts";
 import { ok } from "../../../lib/core/result.ts";
 import type { StepExecutorsByKind, StepContext, StepState } from "../../../lib/core/step.ts";
 import { diskStepExecutors } from "../../../disks/run-steps.ts";
-import { withEspLock } from "../../../boot/esp.ts";
+import { withEspLock } from "../../../boot/esp-lock.ts";
 import { readSystemMirror } from "../../../boot/mirror/read.ts";
 import { syncBootloader, isBootloaderInSync } from "../../../boot/mirror/loader.ts";
 import type { MirrorDisk } from "../../../boot/mirror/model.ts";

@@ -9,7 +9,7 @@ import {
   GRUB_EFI_FILE,
   readBootloaderSource,
 } from "../../../boot/efi-directory.ts";
-import { withEspLock } from "../../../boot/esp.ts";
+import { withEspLock } from "../../../boot/esp-lock.ts";
 import { isBootloaderOlder } from "../../../boot/loader-versions.ts";
 import { SIGNATURE_DATABASE_VARIABLE, hasTrustedSigner } from "../../../boot/uefi/signers.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
