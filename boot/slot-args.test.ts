@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import {
   describeDroppedKernelArgs,
+  listUnsignableKernelArgs,
   selectPersistentKernelArguments,
   withDocumentKernelArgs,
   withRenewalKernelArgs,
@@ -78,4 +79,13 @@ test("a renewal that adds netconsole= keeps the default consoles, and leaves no 
   const renewed = withRenewalKernelArgs("hostname=n1", "netconsole=@/");
   expect(renewed).toBe("hostname=n1 netconsole=@/ corium.document-args console=tty0 console=ttyS0,115200");
   expect(withDocumentKernelArgs(renewed, {})).toBe(renewed);
+});
+
+test("arguments that could run other code are not signed, and those of the live system are", () => {
+  const harmless = "console=ttyS1 ip=dhcp nosmt quiet corium.config=https://example.net/n.yaml corium.ntp=10.0.0.1";
+  const harmful = "rdinit=/bin/sh break=top systemd.debug-shell LD_PRELOAD=x corium.verified=0 sysctl.kernel.x=1";
+  expect(listUnsignableKernelArgs(harmless)).toEqual([]);
+  expect(listUnsignableKernelArgs(`${harmless} ${harmful}`).join(" ")).toBe(
+    "rdinit break systemd.debug_shell LD_PRELOAD corium.verified sysctl.kernel.x",
+  );
 });

@@ -110,6 +110,19 @@ export function describeDroppedKernelArgs(cmdline: string): readonly string[] {
   return [...new Set(warnings)];
 }
 
+/**
+ * Lists the names of the arguments that must not be signed into boot media with the owner's keys. They could run other
+ * code before the initramfs closes the TPM, which would then unlock every node that has those keys.
+ */
+export function listUnsignableKernelArgs(cmdline: string): readonly string[] {
+  const isUnsignable = (argument: string): boolean => {
+    const refusal = findKernelArgRefusal(argument);
+    if (refusal === undefined || isNodeSetupArg(argument)) return false;
+    return !/^(?:corium\.(?:config(?:\.ca|\.sha256)?|renew)|ds)(?:=|$)/.test(argument);
+  };
+  return [...new Set(splitCmdline(cmdline).filter(isUnsignable).map(getKernelArgName))];
+}
+
 /** Replaces the document's share of a slot's arguments, and drops the installer arguments that the document removes. */
 export function withDocumentKernelArgs(slotArgs: string, settings: KernelSettings): string {
   const removed = listRemovedKernelArgNames(settings);

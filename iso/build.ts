@@ -8,7 +8,7 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { valid } from "semver";
 import { RENDER_VERSION } from "../apply/render-version.ts";
-import { describeDroppedKernelArgs, selectPersistentKernelArguments } from "../boot/slot-args.ts";
+import { listUnsignableKernelArgs, selectPersistentKernelArguments } from "../boot/slot-args.ts";
 import { raucCompatibleOf, type ImageRelease } from "../lib/bundle/model.ts";
 import { MIGRATIONS } from "../state/migrations/list.ts";
 import { buildUpgradeBundle, renderManifestAndRaucFiles } from "./build/bundle.ts";
@@ -148,7 +148,11 @@ async function build(): Promise<void> {
   const keys =
     values["secure-boot-keys"] === undefined ? undefined : readSecureBootKeys(resolve(values["secure-boot-keys"]));
   const slotArgs = selectPersistentKernelArguments(values.args ?? "");
-  if (keys !== undefined) for (const warning of describeDroppedKernelArgs(values.args ?? "")) logBuildProgress(warning);
+  const unsignable = keys === undefined ? [] : listUnsignableKernelArgs(values.args ?? "");
+  if (unsignable.length > 0)
+    throw new BuildError(
+      `--args: remove ${unsignable.join(", ")}; with --secure-boot-keys, an argument that node.kernelArgs would refuse could let anyone with the ISO unlock your nodes`,
+    );
   mkdirSync(out, { recursive: true });
 
   const k0s = prepareK0sArtifact({
@@ -275,8 +279,9 @@ if (import.meta.main) {
   try {
     await build();
   } catch (error) {
-    if (!(error instanceof BuildError)) throw error;
-    process.stderr.write(`build: ${error.message}\n`);
+    const isUsageError = error instanceof Error && "code" in error && String(error.code).startsWith("ERR_PARSE_ARGS");
+    if (!(error instanceof BuildError || isUsageError)) throw error;
+    process.stderr.write(`build: ${error.message}\n${isUsageError ? `\n${USAGE}` : ""}`);
     process.exitCode = 1;
   }
 }
