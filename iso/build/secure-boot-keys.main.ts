@@ -1,5 +1,5 @@
 /** `./dev secure-boot-keys DIR` creates the keys for `./dev image --secure-boot-keys DIR`. */
-import { resolve } from "node:path";
+import { join, resolve } from "node:path";
 import { BuildError } from "./run.ts";
 import { createSecureBootKeys } from "./secure-boot-keys.ts";
 
@@ -9,11 +9,16 @@ if (directory === undefined || directory.startsWith("-") || rest.length > 0) {
   process.exit(directory === "--help" ? 0 : 2);
 }
 try {
-  createSecureBootKeys(resolve(directory));
+  const path = resolve(directory);
+  if (path.startsWith(join(import.meta.dir, "../../")))
+    throw new BuildError(
+      `${path} is inside the checkout, where the keys could be committed or deleted; name a directory such as ~/corium-keys`,
+    );
+  createSecureBootKeys(path);
   process.stdout
-    .write(`Created Secure Boot keys in ${directory}. Back them up and keep them secret: you need them for every upgrade,
+    .write(`Created Secure Boot keys in ${path}. Back them up and keep them secret: you need them for every upgrade,
 and anyone who has them can unlock a stolen node.
-Next: sudo ./dev image --secure-boot-keys ${directory}
+Next: sudo ./dev image --secure-boot-keys ${path}
 `);
 } catch (error) {
   if (!(error instanceof BuildError)) throw error;

@@ -29,7 +29,25 @@ test("a missing or mismatched file is named", () => {
   cpSync(join(copy, "PK.key"), join(copy, "db.key"));
   expect(() => readSecureBootKeys(copy)).toThrow("db.key does not match the certificate");
   rmSync(join(copy, "grub.pgp"));
-  expect(() => readSecureBootKeys(copy)).toThrow("grub.pgp: no such file");
+  expect(() => readSecureBootKeys(copy)).toThrow("grub.pgp: no such file; restore");
+  expect(() => readSecureBootKeys(parent)).toThrow("has no Secure Boot keys");
+});
+
+test.each([
+  ["grub.pgp", "", "grub.pgp: expected an OpenPGP secret key"],
+  ["grub.pgp", keys.grubPublicKey, "grub.pgp: expected an OpenPGP secret key"],
+  ["db-extra.pem", "junk", "db-extra.pem contains no PEM certificate"],
+])("a wrong %s is refused before the build starts", (name, content, message) => {
+  const copy = copyKeys(crypto.randomUUID());
+  writeFileSync(join(copy, name), content);
+  expect(() => readSecureBootKeys(copy)).toThrow(message);
+});
+
+test("the command refuses a directory in the checkout or below a file", () => {
+  const create = (path: string) =>
+    Bun.spawnSync([process.execPath, "secure-boot-keys.main.ts", path], { cwd: import.meta.dir }).stderr.toString();
+  expect(create("keys")).toMatch(/^secure-boot-keys: \S+ is inside the checkout/);
+  expect(create(join(directory, "db.pem/keys"))).toMatch(/^secure-boot-keys: failed to create [^\n]*\n$/);
 });
 
 test("the public key that goes into GRUB verifies a signed file, and has no secret part", () => {

@@ -13,6 +13,7 @@ const FIRMWARE_KEYS = ["PK", "KEK", "db"] as const;
 const GRUB_KEY_FILE = "grub.pgp";
 /** An optional file with more certificates for `db`, such as those of a card's option ROM. */
 const EXTRA_CERTIFICATES_FILE = "db-extra.pem";
+const RESTORE_HINT = "restore the key directory from your backup, because installed nodes accept no other keys";
 const OWNER_GUID = "c0000000-0000-4000-8000-000000000002";
 
 export interface SecureBootKeys {
@@ -35,12 +36,20 @@ function withGpg<T>(work: (gpg: (...args: readonly string[]) => string, home: st
   }
 }
 
+function createDraftDirectory(directory: string): string {
+  try {
+    mkdirSync(dirname(directory), { recursive: true });
+    return mkdtempSync(`${directory}.`);
+  } catch (error) {
+    throw new BuildError(`failed to create ${directory}: ${(error as Error).message}`);
+  }
+}
+
 /** Creates the directory with all keys in it, or nothing. */
 export function createSecureBootKeys(directory: string): void {
   if (existsSync(directory))
     throw new BuildError(`${directory} already exists; keys are never overwritten, so name a new directory`);
-  mkdirSync(dirname(directory), { recursive: true });
-  const draft = mkdtempSync(`${directory}.`);
+  const draft = createDraftDirectory(directory);
   try {
     for (const name of FIRMWARE_KEYS) {
       // RSA 2048 is the only kind of key that all firmware supports.
@@ -60,13 +69,15 @@ export function createSecureBootKeys(directory: string): void {
 }
 
 export function readSecureBootKeys(directory: string): SecureBootKeys {
-  for (const name of [...FIRMWARE_KEYS.flatMap((key) => [`${key}.key`, `${key}.pem`]), GRUB_KEY_FILE]) {
-    if (!existsSync(join(directory, name)))
-      throw new BuildError(`${join(directory, name)}: no such file; create the keys with ./dev secure-boot-keys DIR`);
-  }
+  const names = [...FIRMWARE_KEYS.flatMap((key) => [`${key}.key`, `${key}.pem`]), GRUB_KEY_FILE];
+  const missing = names.map((name) => join(directory, name)).filter((path) => !existsSync(path));
+  if (missing.length === names.length)
+    throw new BuildError(`${directory} has no Secure Boot keys; create them with ./dev secure-boot-keys NEW_DIR`);
+  if (missing.length > 0) throw new BuildError(`${missing.join(", ")}: no such file; ${RESTORE_HINT}`);
   for (const name of FIRMWARE_KEYS) checkKeyPair(join(directory, name));
+  readExtraCertificates(directory);
   return withGpg((gpg, home) => {
-    gpg("--import", join(directory, GRUB_KEY_FILE));
+    importGrubKey(gpg, join(directory, GRUB_KEY_FILE));
     gpg("--output", join(home, "public"), "--export");
     const grubPublicKey = readFileSync(join(home, "public"));
     const [certificate] = readCertificates(join(directory, "db.pem"));
@@ -75,8 +86,25 @@ export function readSecureBootKeys(directory: string): SecureBootKeys {
   });
 }
 
+function importGrubKey(gpg: (...args: readonly string[]) => string, path: string): void {
+  try {
+    gpg("--import", path);
+    if (/^sec:/m.test(gpg("--with-colons", "--list-secret-keys"))) return;
+  } catch (error) {
+    if (!(error instanceof BuildError)) throw error;
+  }
+  throw new BuildError(`${path}: expected an OpenPGP secret key; ${RESTORE_HINT}`);
+}
+
+function readExtraCertificates(directory: string): readonly Uint8Array[] {
+  const path = join(directory, EXTRA_CERTIFICATES_FILE);
+  return existsSync(path) ? readCertificates(path).map(({ raw }) => raw) : [];
+}
+
 function checkKeyPair(base: string): void {
   const [certificate] = readCertificates(`${base}.pem`);
+  if (certificate.publicKey.asymmetricKeyType !== "rsa")
+    throw new BuildError(`${base}.pem: expected an RSA key, because firmware supports no other kind`);
   let isMatch: boolean;
   try {
     isMatch = certificate.checkPrivateKey(createPrivateKey(readFileSync(`${base}.key`, "utf8")));
@@ -109,7 +137,7 @@ export function writeEnrollmentFiles(
   target: string,
 ): void {
   const readDer = (name: string): Uint8Array[] => readCertificates(join(directory, name)).map(({ raw }) => raw);
-  const extra = existsSync(join(directory, EXTRA_CERTIFICATES_FILE)) ? readDer(EXTRA_CERTIFICATES_FILE) : [];
+  const extra = readExtraCertificates(directory);
   const variables = [
     { name: "PK", signer: "PK", certificates: readDer("PK.pem") },
     { name: "KEK", signer: "PK", certificates: readDer("KEK.pem") },
