@@ -19,14 +19,13 @@ export async function withEspLock<T>(
   work: () => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
   const deadlineMs = host.clock.monotonicMs() + LOCK_WAIT_MS;
-  let wasAbandoned = false;
   for (;;) {
     const now = host.clock.monotonicMs();
     const acquired = await host.files.write(LOCK_FILE, `${now} ${process.pid}`, { mode: 0o600, isNew: true });
     if (acquired.ok) break;
     if (acquired.error.code !== "EEXIST") return acquired;
     if (await isLockAbandoned(host)) {
-      wasAbandoned = true;
+      await unmountAbandonedEsps(host);
       await host.files.remove(LOCK_FILE);
     } else if (now > deadlineMs)
       return fail(
@@ -36,7 +35,6 @@ export async function withEspLock<T>(
     await host.clock.sleep(500);
   }
   try {
-    if (wasAbandoned) await unmountAbandonedEsps(host);
     return await work();
   } finally {
     await host.files.remove(LOCK_FILE);

@@ -165,6 +165,20 @@ describe("on a system that is bound to the TPM", () => {
     expect([writes(node), events(node)]).toEqual([[], [expect.stringContaining("run `cctl bootloader update NODE`")]]);
   });
 
+  test("a daemon that is killed after the write still warns about the next boot once it has restarted", async () => {
+    const node = createNode("shimx64.efi");
+    node.host.programs.set("rm", () => {
+      throw new Error("killed");
+    });
+    await expect(node.start().update({ acceptsPcrChange: true })).rejects.toThrow("killed");
+    const service = node.start();
+    // A watch that is already stopped only loads what the previous process saved.
+    await service.watch(AbortSignal.abort());
+    await service.round();
+    expect(service.status()).toEqual({ state: "updated", tpmBound: { hasSystem: true, volumes: [] } });
+    expect(events(node).at(-1)).toContain("the next boot may need a recovery key");
+  });
+
   test("files that are not measured into PCR 7 are updated unattended", async () => {
     expect(await runOnce(createNode())).toEqual({ state: "updated" });
   });
@@ -189,6 +203,21 @@ describe("on a system that is bound to the TPM", () => {
 describe("on a mirrored system", () => {
   const syncMirror = ({ host }: FakeBootloaderNode): Promise<void> =>
     createSystemMirrorReconciler({ host, installation: MIRROR_INSTALLATION_ID, tell: () => undefined })();
+
+  test("after a power loss between the two disks, the mirror watch finishes the update and it stops waiting", async () => {
+    const node = fakeBootloaderNode({ isMirrored: true, isEncrypted: true });
+    node.host.programs.set("rm", () => {
+      throw new Error("power loss");
+    });
+    await expect(node.start().update({ acceptsPcrChange: true })).rejects.toThrow("power loss");
+    node.powerCut(() => "kept");
+    const service = node.start();
+    await service.round();
+    expect([service.status()?.state, loaders(node)]).toEqual(["waiting", [NEW, OLD]]);
+    await syncMirror(node);
+    await service.round();
+    expect([service.status()?.state, loaders(node)]).toEqual(["current", [NEW, NEW]]);
+  });
 
   test("a disk that was out of sync is skipped, and later gets the new boot loader although it comes first", async () => {
     const node = fakeBootloaderNode({ isMirrored: true });

@@ -90,7 +90,8 @@ export function createBootloaderService(ports: BootloaderDependencies): Bootload
     const disks = await inspectBootloaders(host, boot, source.value);
     if (!disks.ok) return disks;
     const outdated = disks.value.filter(({ isCurrent }) => !isCurrent);
-    if (outdated.length === 0) return ok(memory.value.last?.state === "updated" ? "updated" : "current");
+    const wasWritten = memory.value.last?.state === "updated" || memory.value.mayHaveChangedPcr === true;
+    if (outdated.length === 0) return ok(wasWritten ? "updated" : "current");
     if (disks.value.some(({ versions }) => isBootloaderOlder(source.value.versions, versions))) return ok("newer");
     const changes = (name: string): boolean => outdated.some(({ changedEfiFiles }) => changedEfiFiles.includes(name));
     const { isEfi, isSecureBoot } = await readTpmFacts(host);
@@ -100,6 +101,8 @@ export function createBootloaderService(ports: BootloaderDependencies): Bootload
     if (isEfi && (changes(FIRST_STAGE_FILE) || changes(GRUB_EFI_FILE)) && !(await hasOwnerKeys(ports))) {
       if (!acceptsPcrChange && findTpmBound() !== undefined) return ok("waiting");
       memory.value = { ...memory.value, mayHaveChangedPcr: true };
+      // If this process is killed during the write, the next one must still warn about the next boot.
+      await memory.save();
     }
     const written = await writeBootloaders(host, source.value, outdated);
     return written.ok ? ok("updated") : written;
@@ -132,7 +135,10 @@ export function createBootloaderService(ports: BootloaderDependencies): Bootload
   };
 
   async function poll(): Promise<void> {
-    if (!isPending && memory.value.last?.state !== "failed") return;
+    // The mirror watch finishes a waiting update that a power loss interrupted between the two disks.
+    const mayChange =
+      memory.value.last?.state === "failed" || (memory.value.last?.state === "waiting" && boot.isMirrored);
+    if (!isPending && mayChange !== true) return;
     const result = await update({ acceptsPcrChange: false });
     isPending = !result.ok && result.error.code !== "not-good-slot";
   }
