@@ -56,7 +56,10 @@ step("cctl saves a recovery key and installs, and the TPM unlocks the first boot
 
 step("the disk image contains none of the planted secrets", async () => {
   await node.run(`echo ${planted("srv")} >/srv/file; echo ${planted("k0s")} >/var/lib/k0s/file`);
-  await node.run(`k0s kubectl create configmap shop --from-literal=key=${planted("kubernetes")}; sync`);
+  const metadata = { name: "shop", namespace: "default" };
+  const object = { apiVersion: "v1", kind: "ConfigMap", metadata, data: { key: planted("kubernetes") } };
+  await node.run(`printf %s '${JSON.stringify(object)}' | k0s kubectl apply -f - && sync`);
+  await node.run(`grep -rqF ${planted("kubernetes")} /var/lib/k0s`);
   const privateKeyLine = await node.run("sed -n 3p /var/lib/corium/api/server.pem");
   const places = ["the-document", "srv", "k0s", "kubernetes"];
   const secrets = [...places.map(planted), privateKeyLine, readKey()];
