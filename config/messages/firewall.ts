@@ -20,6 +20,18 @@ export const firewallMessages = {
       "an empty list of operators would lock you out",
       "add the address or range of your own computer, e.g. 198.51.100.0/24",
     ),
+  noHost: (source: string): ValidationProblem =>
+    problem(
+      "no-effect",
+      `no other computer connects from ${source}`,
+      "use the address or range of your own computer, or 0.0.0.0/0 to allow anyone",
+    ),
+  nodePort: (): ValidationProblem =>
+    problem(
+      "no-effect",
+      "the firewall does not filter NodePorts, so anyone can reach a Service on this port",
+      "restrict the Service with a NetworkPolicy or kube-proxy's nodePortAddresses",
+    ),
   noSources: (): ValidationProblem =>
     problem("value", "an empty list allows nobody", "add at least one source, or omit from to allow anyone"),
   noMembers: (): ValidationProblem =>

@@ -40,3 +40,11 @@ test("a joining node needs members, unless Kubernetes runs over an overlay", () 
   const overlay = "wireguard: [{name: wg0, address: 10.9.0.2/24, nodeAddress: true, generateKey: true}]";
   expect(findingsOf(`${WORKER}${firewall}}\n${overlay}`)).toEqual([]);
 });
+
+test.each([
+  ["{operators: [0.0.0.0]}", "firewall.operators[0]"],
+  ["{operators: [192.0.2.7, 127.0.0.1]}", "firewall.operators[1]"],
+  [allowing("{port: 30080, from: [operators]}"), "firewall.allow[0].from"],
+])("warns about firewall: %s, which does not do what it seems to", (block, path) => {
+  expect(findingsOf(`role: single\nfirewall: ${block}\n`)).toEqual([`warning ${path}`]);
+});

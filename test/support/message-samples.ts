@@ -352,6 +352,8 @@ const firewallSamples: Samples<typeof firewallMessages> = {
   port: [["53/udp"]],
   source: [["everyone"]],
   noOperators: [[]],
+  noHost: [["0.0.0.0"]],
+  nodePort: [[]],
   noSources: [[]],
   noMembers: [[]],
 };
