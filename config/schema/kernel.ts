@@ -69,7 +69,7 @@ export const kernelArgsSchema = boundedListSchema(
     // The order is kept, because it matters for arguments such as hugepagesz and hugepages.
     normal: (list?: readonly string[]) => (list?.length === 0 ? undefined : list),
     description:
-      "Kernel arguments to add after those given to the installer. An entry -NAME removes an installer argument. On an installed node, a change takes effect with `cctl upgrade --kernel-args`.",
+      "Kernel arguments to add after those given to the installer. An entry -NAME removes an installer argument. On an installed node, a change takes effect with `cctl upgrade --kernel-args`. An image with your own Secure Boot keys refuses this field, because its arguments are fixed when it is built.",
     rule: `one NAME, NAME=VALUE or -NAME in each entry; at most ${MAX_DOCUMENT_KERNEL_ARGS_LENGTH} characters including module options; nothing that changes the root filesystem or opens a shell`,
     examples: [["intel_iommu=on", "pcie_aspm=off", "-nomodeset"]],
   });

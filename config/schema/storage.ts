@@ -334,7 +334,7 @@ export const installBlockSchema = z
         valueless: "refused",
         class: "immutable",
         description:
-          "Encrypt the state and data partitions. The TPM unlocks them at boot, and a recovery key when the TPM refuses.",
+          "Encrypt the state and data partitions. The TPM unlocks them at boot; if it refuses, you need the recovery key. To change this field, install the node again; a reset is not enough.",
         examples: ["tpm2"],
       }),
     wipe,

@@ -22,6 +22,12 @@ export const FIELD_CHANGE_EFFECT_DESCRIPTIONS: Readonly<Record<FieldClass, strin
   "own-verb": "changes are refused; use the dedicated command instead",
 };
 
+/** A reset keeps the installed system, so it cannot change how that system was installed. */
+const describeChange = (pattern: string, fieldClass: FieldClass): string =>
+  fieldClass === "immutable" && pattern.startsWith("install.")
+    ? "changes are refused; install the node again to change this field"
+    : FIELD_CHANGE_EFFECT_DESCRIPTIONS[fieldClass];
+
 export function formatFieldExplanation(field: FieldDocumentation, program = "corium"): string {
   const rows: (readonly [string, string])[] = [
     ["type", `${formatFieldType(field)}${field.isRequired ? ", required" : ""}`],
@@ -30,7 +36,7 @@ export function formatFieldExplanation(field: FieldDocumentation, program = "cor
   if (field.rule !== undefined) rows.push(["rule", field.rule]);
   if (field.isSecret) rows.push(["secret", "never shown in errors, logs, status or rendered files"]);
   if (field.class !== undefined)
-    rows.push(["in service", `${field.class}: ${FIELD_CHANGE_EFFECT_DESCRIPTIONS[field.class]}`]);
+    rows.push(["in service", `${field.class}: ${describeChange(field.pattern, field.class)}`]);
   rows.push(["since", field.since]);
   const lines = [field.pattern, ...wrap(field.description, 2), "", ...formatTable(rows)];
   lines.push("", ...formatExamples(field));
