@@ -36,3 +36,15 @@ test("leaves the lock and the mounts of a running process alone", async () => {
   expect(unmounted).toEqual([]);
   expect(host.text("/run/corium/esp.lock")).toEndWith(` ${HOLDER}`);
 });
+
+test("leaves the lock alone if its holder exits normally and another process takes it", async () => {
+  const { host, unmounted } = createLockedHost();
+  const next = `${host.clock.monotonicMs()} ${HOLDER + 1}`;
+  host.put(`/proc/${HOLDER + 1}/stat`, "");
+  const stat: typeof host.files.stat = (path) => {
+    host.put("/run/corium/esp.lock", next);
+    return host.files.stat(path);
+  };
+  const result = await withEspLock({ ...host, files: { ...host.files, stat } }, async () => ok("ran"));
+  expect([result.ok, unmounted, host.text("/run/corium/esp.lock")]).toEqual([false, [], next]);
+});

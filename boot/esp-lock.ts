@@ -47,7 +47,10 @@ async function isLockAbandoned({ files, clock }: BootloaderHost): Promise<boolea
   const [lockedAtMs, pid = process.pid] = lock.value.split(" ").map(Number);
   const holder = pid === process.pid ? undefined : await files.stat(`/proc/${pid}`);
   const hasExited = holder?.ok === true && holder.value === null;
-  return hasExited || clock.monotonicMs() - (lockedAtMs ?? 0) > LOCK_STALE_MS;
+  if (!hasExited && clock.monotonicMs() - (lockedAtMs ?? 0) <= LOCK_STALE_MS) return false;
+  // The holder may have released the lock just before it exited, and another process may have it now.
+  const again = await files.readText(LOCK_FILE);
+  return again.ok && again.value === lock.value;
 }
 
 /** A failure is ignored, because the next mount of that ESP reports it. */
