@@ -66,12 +66,9 @@ test.each([
       // A second attempt flushes the disk, so that the run without a crash ends with the new boot loader.
       return { ...subject, run: async () => (await subject.run()) ?? subject.run() };
     };
-    const { flaws } = await runAtEveryCrashPoint(createSabotaged, {
-      ways: [
-        { fate: "after", cache: "mixed" },
-        { fate: "before", cache: "mixed" },
-      ],
-    });
+    // Only some combinations of lost writes break the disk, and each entry draws another one.
+    const ways = Array.from({ length: 10 }, () => ({ fate: "before", cache: "mixed" }) as const);
+    const { flaws } = await runAtEveryCrashPoint(createSabotaged, { ways });
     expect(flaws.map(({ problem }) => problem)).toContain("vda does not boot");
   },
   300_000,
