@@ -10,14 +10,9 @@ import type { BootEnv } from "../bootenv.ts";
 import { STAGING_PREFIX } from "../efi-directory.ts";
 import { runBootloaderTool, readEspBootEnv, withMountedEsp, writeEspBootEnv } from "../esp.ts";
 import type { BootloaderHost } from "../esp.ts";
-import { SYSTEM_PARTITIONS } from "../layout.ts";
 import { MBR_BOOT_CODE_BYTES } from "../loader.ts";
 import type { MirrorDisk } from "./model.ts";
-
-const partitionNumber = (role: "bios" | "esp"): number =>
-  SYSTEM_PARTITIONS.find((each) => each.role === role)?.number ?? 0;
-const partitionPath = (disk: MirrorDisk, role: "bios" | "esp"): string =>
-  disk.partitions.get(partitionNumber(role)) ?? "";
+import { getBiosBootPath, getEspPath } from "./parse.ts";
 
 const SOURCE_MOUNT = "/run/corium/esp-from";
 const TARGET_MOUNT = "/run/corium/esp-to";
@@ -42,18 +37,18 @@ export async function syncBootloader(
     }
   }
   // The boot environment is written last, and in place.
-  const sourceEnv = await readEspBootEnv(host, partitionPath(from, "esp"));
+  const sourceEnv = await readEspBootEnv(host, getEspPath(from));
   if (!sourceEnv.ok) return sourceEnv;
-  const targetEnv = await readEspBootEnv(host, partitionPath(to, "esp"));
+  const targetEnv = await readEspBootEnv(host, getEspPath(to));
   if (targetEnv.ok && isSameBootEnv(targetEnv.value, sourceEnv.value)) return ok(false);
-  const written = await writeEspBootEnv(host, partitionPath(to, "esp"), sourceEnv.value);
+  const written = await writeEspBootEnv(host, getEspPath(to), sourceEnv.value);
   return written.ok ? ok(true) : written;
 }
 
 /** Returns true if `syncBootloader` would have nothing to write. */
 export async function isBootloaderInSync(host: BootloaderHost, from: MirrorDisk, to: MirrorDisk): Promise<boolean> {
-  const sourceEnv = await readEspBootEnv(host, partitionPath(from, "esp"));
-  const targetEnv = await readEspBootEnv(host, partitionPath(to, "esp"));
+  const sourceEnv = await readEspBootEnv(host, getEspPath(from));
+  const targetEnv = await readEspBootEnv(host, getEspPath(to));
   return (
     sourceEnv.ok && targetEnv.ok && isSameBootEnv(sourceEnv.value, targetEnv.value) && isLoaderEqual(host, from, to)
   );
@@ -67,16 +62,16 @@ const isSameBootEnv = (a: BootEnv, b: BootEnv): boolean => JSON.stringify(a) ===
  */
 async function isLoaderEqual(host: BootloaderHost, from: MirrorDisk, to: MirrorDisk): Promise<boolean> {
   if (!(await haveSameBytes(host, from.path, to.path, MBR_BOOT_CODE_BYTES))) return false;
-  if (!(await haveSameBytes(host, partitionPath(from, "bios"), partitionPath(to, "bios")))) return false;
+  if (!(await haveSameBytes(host, getBiosBootPath(from), getBiosBootPath(to)))) return false;
   const excluded = [`--exclude=${ENV_NAME}`, `--exclude=${STAGING_PREFIX}*`];
   const argv = ["diff", "--recursive", "--brief", ...excluded, SOURCE_MOUNT, TARGET_MOUNT];
   const compare = async (): Promise<Result<boolean, AppError>> =>
     ok((await host.exec({ argv, timeoutMs: 60_000 })).exitCode === 0);
   const equal = await withMountedEsp(
     host,
-    partitionPath(from, "esp"),
+    getEspPath(from),
     "ro",
-    () => withMountedEsp(host, partitionPath(to, "esp"), "ro", compare, TARGET_MOUNT),
+    () => withMountedEsp(host, getEspPath(to), "ro", compare, TARGET_MOUNT),
     SOURCE_MOUNT,
   );
   return equal.ok && equal.value;
@@ -89,7 +84,7 @@ async function haveSameBytes(host: BootloaderHost, from: string, to: string, byt
 
 /** Reformats the ESP, which guarantees that its old contents are gone, including the boot environment. */
 const formatEsp = (host: BootloaderHost, _from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> => {
-  const path = partitionPath(to, "esp");
+  const path = getEspPath(to);
   const argv = ["mkfs.vfat", "-F", "32", "-S", String(to.sectorBytes), "-i", to.espPartUuid.slice(0, 8)];
   return runBootloaderTool(
     host,
@@ -99,7 +94,7 @@ const formatEsp = (host: BootloaderHost, _from: MirrorDisk, to: MirrorDisk): Pro
 };
 
 const copyCoreImage = (host: BootloaderHost, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
-  copyBytes(host, partitionPath(from, "bios"), partitionPath(to, "bios"), ["bs=64K"]);
+  copyBytes(host, getBiosBootPath(from), getBiosBootPath(to), ["bs=64K"]);
 
 const copyBootCode = (host: BootloaderHost, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
   copyBytes(host, from.path, to.path, [`bs=${MBR_BOOT_CODE_BYTES}`, "count=1"]);
@@ -154,9 +149,9 @@ function copyEspFiles(host: BootloaderHost, from: MirrorDisk, to: MirrorDisk): P
   };
   return withMountedEsp(
     host,
-    partitionPath(from, "esp"),
+    getEspPath(from),
     "ro",
-    () => withMountedEsp(host, partitionPath(to, "esp"), "rw", fill, TARGET_MOUNT),
+    () => withMountedEsp(host, getEspPath(to), "rw", fill, TARGET_MOUNT),
     SOURCE_MOUNT,
   );
 }

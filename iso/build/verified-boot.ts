@@ -46,7 +46,7 @@ function buildSignedGrub(
   rmSync(root, { recursive: true });
 }
 
-/** Returns the Microsoft CAs that sign the firmware of add-in cards. They also sign shim, which includes their certificates. */
+/** Returns the Microsoft CAs that sign option ROMs. Their certificates come from the signatures of Debian's shim. */
 function extractOptionRomAuthorities({ boot, work }: VerifiedBootOptions): readonly Uint8Array[] {
   const [shim, signature] = [join(boot.directory, "shimx64.efi"), join(work, "shim.p7")];
   const count = runBuildTool(["sbverify", "--list", shim]).match(/^signature \d+$/gm)?.length ?? 0;

@@ -56,7 +56,8 @@ export const createBootloaderInstallExecutor = (bootFiles: string): StepExecutor
 
 /**
  * Updates the bootloader on a disk that must stay bootable at every moment. Only parts that differ are written, and the
- * boot environment is kept. If the ESP cannot be updated that way, it is reformatted, so only a live system may use this.
+ * boot environment is kept. If the ESP cannot be updated that way, it is reformatted. Only a renewal from boot
+ * media may therefore use this step.
  */
 export const createBootloaderUpdateExecutor = (bootFiles: string): StepExecutor<InstallBootloaderStep> => ({
   ...createBootloaderInstallExecutor(bootFiles),
