@@ -1,14 +1,16 @@
-// budget: 5400 s
+// budget: 7200 s
 /** An encrypted, mirrored system that is installed with nobody present, with Secure Boot and a software TPM. */
 import { afterAll, expect } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { deriveAgeRecipients, generateAgeIdentity } from "../../lib/archive/age.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
+import type { Vm } from "../../sandbox/qemu/vm.ts";
 import { createTestSequence } from "../support/sequence.ts";
-import { createQcow2Image } from "./harness/disk.ts";
+import { createQcow2Image, runHostTool } from "./harness/disk.ts";
 import { BOOT_TIMEOUT_MS, LOCKED_MENU_PATTERN, createEncryptedVmNode } from "./harness/encrypted-node.ts";
-import { getTestImage } from "./harness/image.ts";
+import { buildTestImage, getTestImage } from "./harness/image.ts";
+import { addOverlay, corruptPartitions, listWrittenPartitions } from "./harness/partitions.ts";
 import { buildTestRelease } from "./harness/releases.ts";
 
 const node = await createEncryptedVmNode("encrypted-mirror");
@@ -23,22 +25,26 @@ api: { enabled: true, operatorCA: ${JSON.stringify(await Bun.file(join(operator.
 backup: { recipients: ${JSON.stringify(recipients.ok && recipients.value)} }
 install: { disk: { serial: first }, mirror: { serial: second }, encrypt: tpm2 }
 `);
-const disks = ["first", "second"].map((serial, bootIndex): VmDiskOptions & { readonly path: string } => ({
-  serial,
-  bootIndex,
-  path: join(operator.directory, `${serial}.qcow2`),
-  format: "qcow2",
-}));
-for (const { path } of disks) await createQcow2Image(path, { sizeMiB: 6144 });
+const createDisk = async (serial: string, bootIndex: number): Promise<VmDiskOptions> => {
+  const path = await createQcow2Image(join(operator.directory, `${serial}.qcow2`), { sizeMiB: 6144 });
+  return { serial, bootIndex, path, format: "qcow2" };
+};
+const [first, second, third] = [
+  await createDisk("first", 0),
+  await createDisk("second", 1),
+  await createDisk("third", 1),
+];
+const disks = [first, second];
 afterAll(() => node.close());
 
 const step = createTestSequence(2 * BOOT_TIMEOUT_MS);
 const media = [{ path: image.iso, bootIndex: 2 }];
+const PLANTED = "planted-before-the-replacement-7f3a91c2";
 const UNLOCKED_BY_TPM = { unlockedBy: "tpm", isBoundToTpm: true, recoveryKey: "present", isSecureBoot: true } as const;
 
 step("the installation resumes after a power cut between the two volumes", async () => {
-  const first = await node.boot({ disks, media });
-  await first.console.expect(/^phase: /m, BOOT_TIMEOUT_MS);
+  const interrupted = await node.boot({ disks, media });
+  await interrupted.console.expect(/^phase: /m, BOOT_TIMEOUT_MS);
   await node.run('until [ "$(blkid -p -s LABEL -o value /dev/md/corium-state)" = corium.state ]; do sleep 0.5; done');
   const vm = await node.boot({ disks, media });
   await vm.console.expect(/reboot: Restarting system/, BOOT_TIMEOUT_MS, { unless: /^error: .*\n|Kernel panic.*/m });
@@ -70,11 +76,52 @@ step("with a new TPM, cctl unlock decrypts the recovery key with a recipient's k
   await node.cut();
 });
 
-for (const disk of disks)
-  step(`the ${disk.serial} disk boots alone and unattended`, async () => {
-    const path = join(operator.directory, `${disk.serial}-alone.qcow2`);
-    await createQcow2Image(path, { backing: disk.path });
-    await node.boot({ disks: [{ ...disk, path }], tpm: "new-tpm" });
-    expect((await node.waitInService()).encryption).toEqual(UNLOCKED_BY_TPM);
-    expect(await node.run("cat /srv/file")).toBe("cargo");
+/** Boots the disks, and expects the node to come into service with its data while nobody is present. */
+async function expectUnattendedBoot(...attached: VmDiskOptions[]): Promise<Vm> {
+  const vm = await node.boot({ disks: attached, tpm: "new-tpm" });
+  expect((await node.waitInService()).encryption).toEqual(UNLOCKED_BY_TPM);
+  expect(await node.run("cat /srv/file")).toBe("cargo");
+  return vm;
+}
+
+step("the second disk boots alone and unattended", async () => {
+  await expectUnattendedBoot(await addOverlay(second));
+});
+
+step("the first disk boots alone, and a replacement disk gets only encrypted data", async () => {
+  const vm = await expectUnattendedBoot(first, third);
+  await node.run(`echo ${PLANTED} >/srv/secret; echo ${PLANTED} >/var/lib/corium/secret; sync`);
+  const replace = ["disk", "replace", "node1", "system", "--old", "second", "--new", "third", "--yes"];
+  await operator.must(replace, 2 * BOOT_TIMEOUT_MS);
+  await vm.console.expect(/array: system raid1 healthy 2\/2/, BOOT_TIMEOUT_MS);
+  await node.run("sync");
+  await node.cut();
+  const countMatches = (text: string): Promise<string> =>
+    runHostTool(["sh", "-c", 'grep -acF "$0" "$1"; true', text, third.path ?? ""]);
+  expect(Number(await countMatches("corium-unlock"))).toBeGreaterThan(0);
+  expect(Number(await countMatches(PLANTED))).toBe(0);
+});
+
+step("the replacement disk boots alone and unattended", async () => {
+  await expectUnattendedBoot(await addOverlay(third));
+  expect(await node.run("cat /srv/secret /var/lib/corium/secret")).toBe(`${PLANTED}\n${PLANTED}`);
+  await node.cut();
+});
+
+step("a renewal reads the state through the TPM, writes only the other slot, and needs no key afterward", async () => {
+  // With slot A gone, only the state partition can tell which release the node ran, so a locked node would be refused.
+  for (const disk of [first, third]) await corruptPartitions(disk, "corium-boot-a", "corium-root-a");
+  const damaged = [await addOverlay(first), await addOverlay(third)];
+  const renewal = await buildTestImage(undefined, "corium.renew=first");
+  const vm = await node.boot({
+    disks: damaged.map((disk, at) => ({ ...disk, bootIndex: at + 1 })),
+    media: [{ path: renewal.iso, bootIndex: 0 }],
+    tpm: "new-tpm",
+    isRebootExit: true,
   });
+  await vm.console.expect(/reboot: Restarting system/, BOOT_TIMEOUT_MS, { unless: /error: .*|already has this build/ });
+  await node.cut();
+  for (const disk of damaged) expect(await listWrittenPartitions(disk)).toEqual(["boot-b", "root-b"]);
+  await expectUnattendedBoot(...damaged);
+  expect(JSON.parse(await node.run("corium bootstate show"))).toMatchObject({ good: "B", booted: "B" });
+});

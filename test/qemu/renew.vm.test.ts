@@ -8,9 +8,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { until } from "../../sandbox/until.ts";
-import { createQcow2Image, createRawImage, readImageBytes, runHostTool } from "./harness/disk.ts";
+import { createRawImage } from "./harness/disk.ts";
 import { MIRRORED_NODE_DOCUMENT } from "./harness/documents.ts";
-import { type GptPartition, readGpt } from "./harness/gpt.ts";
 import {
   findEarlierReleaseImage,
   readTestImageMetadata,
@@ -19,6 +18,7 @@ import {
 } from "./harness/image.ts";
 import { markClockSynchronized } from "./harness/inside.ts";
 import { createMirroredSystemOverlays, createSystemDiskOverlay } from "./harness/installed.ts";
+import { addOverlay, corruptPartitions, listWrittenPartitions } from "./harness/partitions.ts";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { createConsoleTypist } from "./harness/typist.ts";
@@ -26,50 +26,11 @@ import { findFreePort, type Vm, withVm } from "../../sandbox/qemu/vm.ts";
 
 const BOOT_MS = 600_000;
 const RESCUE = "corium.rescue=1 systemd.unit=corium-rescue.target";
-const MIB = 1024 ** 2;
 
 const image = await getTestImage();
 const earlier = findEarlierReleaseImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-renew-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
-
-async function partitionOf({ path = "" }: VmDiskOptions, name: string): Promise<GptPartition> {
-  const head = join(directory, "head.raw");
-  await runHostTool(["qemu-img", "dd", "-O", "raw", `if=${path}`, `of=${head}`, "bs=1M", "count=1"]);
-  const found = readGpt((at, length) => readImageBytes(head, at, length), MIB).primary?.find(
-    (each) => each.name === name,
-  );
-  if (found === undefined) throw new Error(`${path} has no ${name}`);
-  return found;
-}
-
-async function corruptPartitions(disk: VmDiskOptions, ...names: readonly string[]): Promise<void> {
-  for (const name of names) {
-    const { startBytes } = await partitionOf(disk, name);
-    await runHostTool(["qemu-io", "-c", `write -P 0x55 ${startBytes} ${MIB}`, disk.path ?? ""]);
-  }
-}
-
-/** Puts a new overlay on the disk, so that later writes can be identified. */
-const addOverlay = async (disk: VmDiskOptions): Promise<VmDiskOptions> => ({
-  ...disk,
-  path: await createQcow2Image(`${disk.path}.over`, { backing: disk.path ?? "" }),
-});
-
-async function isWritten(disk: VmDiskOptions, name: string): Promise<boolean> {
-  const { startBytes, sizeBytes } = await partitionOf(disk, name);
-  const map = await runHostTool(["qemu-img", "map", "--output=json", disk.path ?? ""]);
-  return (JSON.parse(map) as readonly { start: number; length: number; depth: number }[]).some(
-    ({ start, length, depth }) => depth === 0 && start < startBytes + sizeBytes && start + length > startBytes,
-  );
-}
-
-const listWrittenPartitions = async (disk: VmDiskOptions): Promise<readonly string[]> => {
-  const written: string[] = [];
-  for (const name of ["boot-a", "root-a", "boot-b", "root-b", "state", "data"])
-    if (await isWritten(disk, `corium-${name}`)) written.push(name);
-  return written;
-};
 
 /**
  * Reads the UIDs of the cluster and of an object in it, files on the data partition and the array, and the node's own
