@@ -22,7 +22,7 @@ const image = await getTestImage(`role: single
 cluster: { name: ship }
 node: { name: node1 }
 api: { enabled: true, operatorCA: ${JSON.stringify(await Bun.file(join(operator.directory, "store/operator-ca.pem")).text())} }
-backup: { recipients: ${JSON.stringify(recipients.ok && recipients.value)} }
+backup: { enabled: true, recipients: ${JSON.stringify(recipients.ok && recipients.value)} }
 install: { disk: { serial: first }, mirror: { serial: second }, encrypt: tpm2 }
 `);
 const createDisk = async (serial: string, bootIndex: number): Promise<VmDiskOptions> => {
