@@ -5,6 +5,7 @@ export const k0sArgvForDisplay = (...args: readonly string[]): readonly string[]
 export const K0S_CONFIG_PATH = "/etc/k0s/k0s.yaml";
 export const K0S_JOIN_TOKEN_PATH = "/etc/k0s/join-token";
 export const K0S_DATA_DIR = "/var/lib/k0s";
+export const K0S_RUN_DIRECTORY = "/run/k0s";
 export const K0S_MANIFESTS_DIR = `${K0S_DATA_DIR}/manifests`;
 /** k0s imports every image bundle in this directory, at its start and whenever one changes. */
 export const K0S_IMAGES_DIR = `${K0S_DATA_DIR}/images`;

@@ -64,7 +64,7 @@ test("a controller is installed, persisted, started and waited for", async () =>
   expect(fake.paths("/run/corium")).toEqual([]);
 });
 
-test("the address drop-in is written and loaded before the unit is installed", async () => {
+test("the address drop-in is written before k0s install, which makes systemd load it", async () => {
   const { fake, context } = machine();
   const addresses = { apiAddress: "192.0.2.2", nodeIp: "192.0.2.2" };
   const steps = stepsOf(controller, addresses);
@@ -72,8 +72,21 @@ test("the address drop-in is written and loaded before the unit is installed", a
   const path = "k0scontroller.service.d/50-corium-address.conf";
   expect(fake.text(`${PERSISTENT_UNITS}/${path}`)).toContain("Requires=corium-address@192.0.2.2.service");
   const at = (text: string): number => fake.calls.findIndex((call) => call.includes(text));
-  expect(at("daemonReload")).toBeGreaterThan(at(path));
-  expect(at("k0s install")).toBeGreaterThan(at("daemonReload"));
+  expect(at("k0s install")).toBeGreaterThan(at(path));
+});
+
+test("a new drop-in for a unit that is already installed is loaded", async () => {
+  const { fake, context } = machine();
+  const steps = stepsOf(controller, { apiAddress: "192.0.2.2", nodeIp: "192.0.2.2" });
+  expect(await run(steps, context)).toBeUndefined();
+  const path = "/etc/systemd/system/k0scontroller.service.d/50-corium-address.conf";
+  fake.put(path, "outdated");
+  const before = fake.calls.length;
+  expect(await run(steps, context)).toBeUndefined();
+  const calls = fake.calls
+    .slice(before)
+    .filter((call) => /daemonReload|k0s install|write.*50-corium-address/.test(call));
+  expect(calls).toEqual([expect.stringContaining(path), expect.stringContaining("daemonReload")]);
 });
 
 test("a second run changes nothing", async () => {

@@ -127,12 +127,13 @@ async function install(step: K0sInstallStep, context: StepContext): Promise<Resu
   if (dropInState.value === "todo") {
     const written = await writeOutdatedFiles(host, step.files);
     if (!written.ok) return written;
-    const reloaded = await host.systemd.daemonReload();
-    if (!reloaded.ok) return reloaded;
   }
   const found = await readInstalledUnitState(step, host);
   if (!found.ok) return found;
   if (found.value === "same") {
+    // In the other case `k0s install` makes systemd load the drop-ins.
+    const reloaded = await host.systemd.daemonReload();
+    if (!reloaded.ok) return reloaded;
     const enabled = await host.systemd.enable(k0sServiceName(step.unit));
     if (!enabled.ok) return enabled;
     return persistUnit(step.unit, host);

@@ -1,8 +1,16 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
+import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { describeK0sFailure, explainK0sNotReady, waitForCondition, waitUntilK0sReady } from "./control.ts";
+import { ADMIN_KUBECONFIG_PATH } from "../paths.ts";
+import {
+  describeK0sFailure,
+  explainApiServerNotReady,
+  explainK0sNotReady,
+  waitForCondition,
+  waitUntilK0sReady,
+} from "./control.ts";
 
 const failed = (...lines: readonly string[]): string =>
   describeK0sFailure({
@@ -89,4 +97,32 @@ test("runs a k0s command only every ten seconds while the API server is not read
   );
   expect(waited).toMatchObject({ error: { code: "timeout", message: expect.stringContaining("not running") } });
   expect(ranAtMs.map((atMs) => atMs - (ranAtMs[0] ?? 0))).toEqual([0, 10_000, 20_000]);
+});
+
+test("does not run k0s status while a starting k0s has not opened its socket", async () => {
+  const status = await Bun.file(join(import.meta.dir, "../testdata/status-controller.json")).text();
+  const host = fakeHost({ programs: { k0s: ({ argv }) => (argv.includes("status") ? status : "ok") } });
+  host.put("/run/k0s/k0s.yaml", "");
+  expect(await explainK0sNotReady(host)).toBe("k0s status: k0s is not listening on its status socket");
+  expect(host.calls.filter((call) => call.startsWith("exec"))).toEqual([]);
+  host.put("/run/k0s/status.sock", "");
+  expect(await explainK0sNotReady(host)).toBeUndefined();
+});
+
+test.each([
+  [
+    "lists failing checks",
+    ok({ status: 500, url: "", body: Buffer.from("[+]ping ok\n[-]etcd failed: reason withheld\n") }),
+    "the API server is not ready: failing checks: etcd",
+  ],
+  ["refuses the connection", fail("refused", "connection refused"), "the API server is not ready: connection refused"],
+  ["is too slow for a direct request", fail("timeout", "timed out"), undefined],
+])("runs kubectl only if a direct request is inconclusive: the API server %s", async (_name, response, expected) => {
+  const host = fakeHost({ programs: { k0s: () => "ok" } });
+  const pem = (type: string) => btoa(`-----BEGIN ${type}-----\nAA==\n-----END ${type}-----\n`);
+  const cluster = { server: "https://localhost:6443", "certificate-authority-data": pem("CERTIFICATE") };
+  const user = { "client-certificate-data": pem("CERTIFICATE"), "client-key-data": pem("PRIVATE KEY") };
+  host.put(ADMIN_KUBECONFIG_PATH, JSON.stringify({ clusters: [{ cluster }], users: [{ user }] }));
+  expect(await explainApiServerNotReady({ ...host, http: async () => response })).toBe(expected);
+  expect(host.calls.some((call) => call.includes("kubectl"))).toBe(expected === undefined);
 });

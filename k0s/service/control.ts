@@ -11,7 +11,7 @@ import type { K0sStatus } from "../model.ts";
 import { parseK0sStatus, parseK0sVersion } from "../parse.ts";
 import { runK0sCommand } from "../call.ts";
 import { requestWithKubeconfig } from "../membership/query.ts";
-import { ADMIN_KUBECONFIG_PATH, KUBELET_KUBECONFIG_PATH, type K0sUnitName } from "../paths.ts";
+import { ADMIN_KUBECONFIG_PATH, K0S_RUN_DIRECTORY, KUBELET_KUBECONFIG_PATH, type K0sUnitName } from "../paths.ts";
 import {
   updateK0sExitHistory,
   isAwaitingAutoRestart,
@@ -23,7 +23,7 @@ import { explainJoinError, findJoinProblem } from "../join-problem.ts";
 
 export const K0S_PROBE_TIMEOUT_MS = 10_000;
 const POLL_MS = 2_000;
-const QUICK_POLL_MS = 250;
+const QUICK_POLL_MS = 500;
 /** Each `k0s` command takes CPU time from the starting node, so they run only this often until the API is ready. */
 const K0S_COMMAND_POLL_MS = 10_000;
 /** k0s may have to pull images and join etcd before it responds. */
@@ -136,18 +136,31 @@ export async function waitForCondition(
 }
 
 /** Queries the API server that this node uses, without starting a program. */
-async function isApiServerReady(host: Host, unit: K0sUnitName): Promise<boolean> {
+function requestReadyz(host: Host, unit: K0sUnitName): ReturnType<typeof requestWithKubeconfig> {
   const kubeconfig = unit === "k0scontroller" ? ADMIN_KUBECONFIG_PATH : KUBELET_KUBECONFIG_PATH;
-  const response = await requestWithKubeconfig(host, kubeconfig, "/readyz", { timeoutMs: POLL_MS });
+  return requestWithKubeconfig(host, kubeconfig, "/readyz", { timeoutMs: POLL_MS });
+}
+
+async function isApiServerReady(host: Host, unit: K0sUnitName): Promise<boolean> {
+  const response = await requestReadyz(host, unit);
   return response?.ok === true && response.value.status === 200;
 }
 
+/** A worker opens its status socket only after it has imported its images, which can take minutes. */
+async function isStatusSocketMissing(host: Host): Promise<boolean> {
+  const names = await host.files.list(K0S_RUN_DIRECTORY);
+  return names.ok && !names.value.includes("status.sock");
+}
+
+const NOT_LISTENING = "k0s is not listening on its status socket";
+
 /** Runs `k0s status` with a timeout. An error may only mean that k0s is not up yet. */
 export async function readK0sStatus(host: Host): Promise<Result<K0sStatus, AppError>> {
+  if (await isStatusSocketMissing(host)) return fail("k0s-silent", `k0s status: ${NOT_LISTENING}`);
   const result = await runK0sCommand(host, ["status", "-o", "json"], { timeoutMs: K0S_PROBE_TIMEOUT_MS });
   if (result.exitCode === 0) return parseK0sStatus(result.stdout);
   const isSocketClosed = /dial unix \S+: connect: (?:no such file or directory|connection refused)/.test(result.stderr);
-  const reason = isSocketClosed ? "k0s is not listening on its status socket" : describeK0sFailure(result);
+  const reason = isSocketClosed ? NOT_LISTENING : describeK0sFailure(result);
   return fail("k0s-silent", `k0s status: ${reason}`);
 }
 
@@ -173,12 +186,22 @@ export async function explainK0sNotReady(host: Host): Promise<string | undefined
 
 /** Returns why this controller's API server is not ready yet, or undefined once it is. */
 export async function explainApiServerNotReady(host: Host): Promise<string | undefined> {
-  if (await isApiServerReady(host, "k0scontroller")) return undefined;
+  const explain = (reason: string): string => `the API server is not ready: ${reason}`;
+  const response = await requestReadyz(host, "k0scontroller");
+  if (response?.ok === true && response.value.status === 200) return undefined;
+  if (response?.ok === false && response.error.code === "refused") return explain(response.error.message);
+  const failing =
+    response?.ok === true ? describeFailingChecks(new TextDecoder().decode(response.value.body)) : undefined;
+  if (failing !== undefined) return explain(failing);
+  // kubectl waits longer and understands every kubeconfig, so it decides all other cases.
   const api = await runK0sCommand(host, ["kubectl", "get", "--raw", "/readyz"], { timeoutMs: K0S_PROBE_TIMEOUT_MS });
-  if (api.exitCode === 0) return undefined;
-  // The API server lists all of its thirty or so checks, each as `[+]NAME ok` or `[-]NAME failed: …`.
-  const failing = [...api.stderr.matchAll(/\[-\](?:poststarthook\/)?(\S+) failed/g)].map(([, name]) => name);
-  return `the API server is not ready: ${failing.length === 0 ? describeK0sFailure(api) : `failing checks: ${failing.join(", ")}`}`;
+  return api.exitCode === 0 ? undefined : explain(describeFailingChecks(api.stderr) ?? describeK0sFailure(api));
+}
+
+/** The API server lists all of its thirty or so checks, each as `[+]NAME ok` or `[-]NAME failed: …`. */
+function describeFailingChecks(readyz: string): string | undefined {
+  const failing = [...readyz.matchAll(/\[-\](?:poststarthook\/)?(\S+) failed/g)].map(([, name]) => name);
+  return failing.length === 0 ? undefined : `failing checks: ${failing.join(", ")}`;
 }
 
 /**
@@ -205,7 +228,8 @@ export async function waitUntilK0sReady(
   let reason: string | undefined;
   let missing: string | undefined;
   let nextCommandAtMs = 0;
-  const quickCheck = (): Promise<boolean> => isApiServerReady(host, unit);
+  const quickCheck = async (): Promise<boolean> =>
+    !(explainNotReady === explainK0sNotReady && (await isStatusSocketMissing(host))) && isApiServerReady(host, unit);
   return waitForCondition(context, {
     what: "k0s to respond",
     unit,

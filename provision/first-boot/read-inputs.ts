@@ -9,7 +9,7 @@ import type { Result } from "../../lib/core/result.ts";
 import type { SecretFetchAttempt } from "../machine/secrets.ts";
 import type { EarliestPlausibleTime } from "./clock.ts";
 import type { MachineFacts } from "../machine/facts.ts";
-import { runK0sCommand } from "../../k0s/call.ts";
+import { readImageK0sVersion } from "../machine/k0s-version.ts";
 import { appError, fail } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
@@ -35,7 +35,7 @@ export async function readMachineFacts(host: Host): Promise<Result<MachineFacts,
   const network = await readNetwork(host);
   if (!network.ok) return network;
   const cgroups = await host.files.stat("/sys/fs/cgroup/cgroup.controllers");
-  const k0sVersion = await readK0sVersion(host);
+  const k0sVersion = await readImageK0sVersion(host);
   const systemUuid = (await readTextOrEmpty(host, "/sys/class/dmi/id/product_uuid")).trim();
   return ok({
     hostname: (await readTextOrEmpty(host, "/proc/sys/kernel/hostname")).trim(),
@@ -72,11 +72,6 @@ async function findOldK0sData(host: Host): Promise<readonly string[]> {
     if (entries?.ok !== true || entries.value.length > 0) found.push(name);
   }
   return found;
-}
-
-async function readK0sVersion(host: Host): Promise<string | undefined> {
-  const result = await runK0sCommand(host, ["version"]);
-  return result.exitCode === 0 ? /v\d\S*/.exec(result.stdout)?.[0] : undefined;
 }
 
 /**

@@ -30,7 +30,7 @@ import { readTpmFacts } from "../../luks/volumes.ts";
 import { buildUnlockRecord } from "../encryption/record.ts";
 import { chooseInstallRecoveryKey } from "../encryption/recovery-key.ts";
 import type { BootMediaRelease } from "../../provision/renew/model.ts";
-import { createK0sVersionReader } from "../node/machine.ts";
+import { readImageK0sVersion } from "../../provision/machine/k0s-version.ts";
 import { createLiveStateCopier } from "./carry-over.ts";
 import { findAndValidateDocument, planFindingsToError } from "./load-document.ts";
 import { readWipeOwnConsent, createWipeConsentPredicate, consumeWipeOwnConsent } from "../node/wipe-own-consent.ts";
@@ -255,7 +255,7 @@ export async function readBootMediaRelease(
 ): Promise<Result<BootMediaRelease, AppError>> {
   const image = await readLiveImage(live);
   if (!image.ok) return image;
-  const k0sVersion = (await createK0sVersionReader(live.host)()) ?? "none";
+  const k0sVersion = (await readImageK0sVersion(live.host)) ?? "none";
   return ok({
     version: live.version,
     k0sVersion,

@@ -1,5 +1,5 @@
 /** Reads facts about the running system for display. Values that cannot be read are left empty. */
-import { runK0sCommand } from "../../k0s/call.ts";
+import { readImageK0sVersion } from "../../provision/machine/k0s-version.ts";
 import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 
@@ -40,15 +40,11 @@ export async function tryReadBootFacts(
   }
 }
 
-/**
- * The returned reader gives a version such as `v1.34.1+k0s.0`, or undefined if there is no k0s. It caches the version,
- * which cannot change on a read-only root filesystem.
- */
+/** The returned reader caches the k0s version, which cannot change on a read-only root filesystem. */
 export function createK0sVersionReader(host: Host): () => Promise<string | undefined> {
   let cached: Promise<string | undefined> | undefined;
   return () => {
-    cached ??= runK0sCommand(host, ["version"]).then((result) => {
-      const version = /^v\d+\.\d+\.\d+\S*/.exec(result.stdout.trim())?.[0];
+    cached ??= readImageK0sVersion(host).then((version) => {
       if (version === undefined) cached = undefined;
       return version;
     });

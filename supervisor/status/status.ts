@@ -137,7 +137,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
   const configStatus = async (facts: Omit<ObservedNodeFacts, "k0sVersion">): Promise<ConfigStatus> => {
     const running = state.operations.running();
     if (running?.phase === "awaiting-confirmation") return awaitingConfirmationStatus(running);
-    // Starting the k0s binary is expensive, so skip it until there is a baseline to compare with.
+    // The version is needed only once there is a baseline to compare with.
     const k0sVersion =
       state.baseline.get() === undefined ? undefined : await awaitStatusPart(readK0sVersion(), undefined);
     return readConfig({ ...facts, k0sVersion });
