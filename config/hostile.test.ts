@@ -1,5 +1,7 @@
 /** Tests for malicious documents, and for documents that a typo makes dangerous. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { generateRecoveryKey } from "../luks/system/recovery-key.ts";
+import { seededBytes } from "../test/support/seed.ts";
 import { formatFinding } from "../lib/core/finding.ts";
 import { gzipSync } from "node:zlib";
 import { parseDocument } from "./load.ts";
@@ -29,6 +31,19 @@ describe("finding output", () => {
       // oxlint-disable-next-line no-control-regex -- none of these may be left
       expect(line).not.toMatch(/[\u0000-\u001f\u007f-\u009f\u202e]/);
       expect(line).not.toStartWith("0:0");
+    }
+  });
+
+  test.each([
+    ["as it is shown", (key: string) => key],
+    ["in upper case", (key: string) => key.toUpperCase()],
+    ["without dashes", (key: string) => key.replaceAll("-", "")],
+    ["with spaces", (key: string) => key.replaceAll("-", " ")],
+  ])("hides a recovery key that is pasted into a document %s", (_, rewrite) => {
+    const key = rewrite(generateRecoveryKey({ bytes: (count) => seededBytes(count) }).reveal());
+    for (const fields of [{ install: { disk: { type: "nvme" }, encrypt: key } }, { node: { name: key } }]) {
+      const shown = findings(JSON.stringify({ role: "single", ...fields })).map(formatFinding);
+      expect([shown.length > 0, shown.join().includes(key.slice(0, 8))]).toEqual([true, false]);
     }
   });
 

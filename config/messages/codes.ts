@@ -124,11 +124,14 @@ export function quoteUserText(text: string): string {
   const withoutTokens = safe.replace(/\b[a-z0-9]{6}\.[a-z0-9]{16}\b/g, "…");
   // Mask `user:password@` in a URL, with or without a scheme.
   const withoutCredentials = withoutTokens.replace(/(:\/\/|^(?=[^\s:]+:(?!\/\/)))\S*@(?!sha256:)/g, "$1…@");
-  const shown = withoutCredentials.replace(ENCODED_WORD, (word) => (isEncoded(word) ? "…" : word));
+  const withoutRecoveryKeys = withoutCredentials.replace(RECOVERY_KEY, "…");
+  const shown = withoutRecoveryKeys.replace(ENCODED_WORD, (word) => (isEncoded(word) ? "…" : word));
   return JSON.stringify(shown.length <= 60 ? shown : `${shown.slice(0, 56)}…`);
 }
 
 const ENCODED_WORD = /[A-Za-z0-9+/=]{32,}/g;
+/** Matches half or more of a recovery key, with or without separators (luks/system/recovery-key.ts has the format). */
+const RECOVERY_KEY = /(?:[b-lnrt-v]{8}[ -]?){4,}/gi;
 
 /**
  * Treats 32 bytes in base64 or hexadecimal as a key, as well as any word that mixes upper case, lower case and digits.
@@ -138,7 +141,8 @@ const isEncoded = (word: string): boolean =>
   [/[A-Z]/, /[a-z]/, /\d/].every((kind) => kind.test(word));
 
 /** Returns true if the text contains a word that looks like an encoded key, which messages must not show. */
-export const containsEncodedKey = (text: string): boolean => (text.match(ENCODED_WORD) ?? []).some(isEncoded);
+export const containsEncodedKey = (text: string): boolean =>
+  text.search(RECOVERY_KEY) >= 0 || (text.match(ENCODED_WORD) ?? []).some(isEncoded);
 
 export const joinWithOr = (values: readonly (string | number)[]): string =>
   values.length < 2 ? values.join("") : `${values.slice(0, -1).join(", ")} or ${values.at(-1)}`;

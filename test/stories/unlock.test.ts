@@ -93,6 +93,10 @@ describe("cctl unlock", () => {
     const mistyped = await cctl("unlock shop --yes --key-file -", { stdin: `a${firstKey.slice(1)}` });
     expect(mistyped.err).toContain("character 1 of group 1 of the recovery key is invalid");
     expect((await cctl(`unlock shop --yes --key-file ${firstKey}`)).err).toContain("not the key itself");
+    for (const argument of [firstKey, keyPaths()[0]]) {
+      const confused = await cctl(`unlock shop --yes --key ${argument}`);
+      expect(confused).toMatchObject({ status: 2, err: expect.stringContaining("pass it with --key-file") });
+    }
     expect(node.journal).toEqual([]);
     const wrong = await cctl("unlock shop --yes --key-file -", { stdin: OTHER_KEY });
     expect(wrong).toMatchObject({ status: 1, err: expect.stringContaining("does not unlock the state partition") });

@@ -49,6 +49,19 @@ export async function readKeyFileFlag(
   });
 }
 
+/** Refuses a recovery key, or its file, that was passed with `--key`. Any other error would quote the argument. */
+export async function checkAgeKeyFlag(
+  { files }: CctlContext,
+  file: string | undefined,
+): Promise<Result<void, AppError>> {
+  if (file === undefined) return ok(undefined);
+  const text = await readUserText(files, file, { maxBytes: MAX_KEY_FILE_BYTES });
+  if (!parseRecoveryKey(text.ok ? text.value : file).ok) return ok(undefined);
+  return fail("usage", "--key expects the file of an age key, not a recovery key; nothing was sent", {
+    hint: "put the recovery key in a file and pass it with --key-file FILE",
+  });
+}
+
 /** Calls `attempt` with one key after another, until its result is anything but the error `wrong-key`. */
 export async function tryRecoveryKeys<T>(
   context: CctlContext,

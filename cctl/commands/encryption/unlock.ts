@@ -28,7 +28,7 @@ import {
   unknownNodeError,
 } from "../../store/pins.ts";
 import { saveRecoveryKey } from "../../store/recovery-keys.ts";
-import { keyFileFlag, readKeyFileFlag, tryRecoveryKeys } from "./key-sources.ts";
+import { checkAgeKeyFlag, keyFileFlag, readKeyFileFlag, tryRecoveryKeys } from "./key-sources.ts";
 import { type LockedNodeClient, identifyNode } from "./locked-node.ts";
 import { formatKeyReplaced, replaceRecoveryKey } from "./recovery-key.ts";
 
@@ -51,6 +51,8 @@ export const unlockCommand: CctlCommand = {
 async function unlock(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const given = await readKeyFileFlag(context, args);
   if (!given.ok) return given;
+  const ageKeyCheck = await checkAgeKeyFlag(context, args.flags.get("key"));
+  if (!ageKeyCheck.ok) return ageKeyCheck;
   const target = await resolveTarget(context, args.positionals[0] ?? "");
   if (!target.ok) return target;
   const { address, candidates } = target.value;
