@@ -61,6 +61,8 @@ export const pkiCommands: readonly CctlCommand[] = [
  */
 export async function ensureOperatorCredentials(context: CctlContext): Promise<Result<unknown, AppError>> {
   const { store, io } = context;
+  const owned = await store.checkOwnership();
+  if (!owned.ok) return owned;
   const [ca, certificate, nodes] = [
     await store.readText("ca"),
     await store.readText("certificate"),
@@ -134,6 +136,8 @@ async function init(context: CctlContext, args: ParsedArguments): Promise<Result
 }
 
 async function readAuthority(store: CctlContext["store"]): Promise<Result<CertificateAndKey, AppError>> {
+  const owned = await store.checkOwnership();
+  if (!owned.ok) return owned;
   const certificate = await store.readText("ca");
   if (!certificate.ok) return certificate;
   const key = await store.readKey("caKey");

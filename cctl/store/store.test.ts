@@ -118,3 +118,39 @@ test("removes a stale lock left by a killed cctl", async () => {
   expect(await store.nodes()).toEqual({ ok: true, value: [{ address: "10.0.0.5:7443", fingerprint }] });
   expect(host.text("/s/config.yaml.lock")).toBeUndefined();
 });
+
+describe("a store that Corium-OS wrote", () => {
+  const key = "-----BEGIN EC PRIVATE KEY-----\nAA==\n-----END EC PRIVATE KEY-----\n";
+  const config = `nodes:\n    10.0.0.5:7443:\n        fingerprint: ${fingerprint}\n`;
+  const createHost = (files: Record<string, string>) => {
+    const host = fakeHost();
+    for (const [name, text] of Object.entries(files)) host.put(`/home/ann/.corium/${name}`, text, { mode: 0o600 });
+    return host;
+  };
+
+  test.each<[string, Record<string, string>]>([
+    ["with a CA", { "operator-ca.pem": "x", "operator-ca.key": key, "client.key": key, "config.yaml": config }],
+    ["with only a CA key", { "operator-ca.key": key }],
+    ["with a client certificate only", { "client.crt": "x", "client.key": key, "config.yaml": config }],
+  ])("%s is never changed", async (_name, files) => {
+    const host = createHost(files);
+    const snapshot = () => host.paths("/home/ann/.corium/").map((path) => [path, host.text(path)]);
+    const before = snapshot();
+    for (const argv of [
+      ["pki", "issue"],
+      ["backup", "key"],
+      ["trust", "10.0.0.6", "--fingerprint", fingerprint],
+    ]) {
+      const { status, err } = await runCctl(host, argv);
+      expect([argv, status, err]).toEqual([argv, 1, expect.stringContaining("was written by another program")]);
+    }
+    expect((await runCctl(host, ["pki", "init"])).status).toBe(1);
+    expect(snapshot()).toEqual(before);
+  });
+
+  test("is not confused with our own store, in which the keys came from OpenSSL", async () => {
+    const header = "# Kept by cctl: the fingerprint each node is known by.\n";
+    const host = createHost({ "operator-ca.key": key, "client.key": key, "config.yaml": header + config });
+    expect((await runCctl(host, ["trust", "10.0.0.6", "--fingerprint", otherFingerprint])).status).toBe(0);
+  });
+});

@@ -27,6 +27,9 @@ export const cctlStoreFileNames = {
   ledger: "certificates.json",
 } as const;
 
+/** Every release of cctl has begun the node list with this line, so it also identifies the store. */
+const NODE_LIST_HEADER = "# Kept by cctl: the fingerprint each node is known by.";
+
 export interface CctlStore {
   readonly dir: string;
   readonly path: (file: keyof typeof cctlStoreFileNames) => string;
@@ -39,6 +42,8 @@ export interface CctlStore {
     content: string,
     options?: Pick<FileWriteOptions, "isNew">,
   ) => Promise<Result<void, AppError>>;
+  /** Fails if another program wrote the store. Every write checks this. */
+  readonly checkOwnership: () => Promise<Result<void, AppError>>;
   readonly nodes: () => Promise<Result<readonly PinnedNode[], AppError>>;
   /**
    * Pins a node, replacing any entry at that address, and returns its current name. A node known at another address
@@ -66,7 +71,23 @@ export function openCctlStore(files: Files, dir: string): CctlStore {
     if (!read.ok && read.error.code === "ENOENT") return ok(undefined);
     return read;
   };
+  const checkOwnership: CctlStore["checkOwnership"] = async () => {
+    const readOrEmpty = async (file: keyof typeof cctlStoreFileNames): Promise<string> => {
+      const text = await readText(file);
+      return text.ok ? (text.value ?? "") : "";
+    };
+    const config = await readOrEmpty("config");
+    if (config.includes(NODE_LIST_HEADER) || (await readOrEmpty("ledger")) !== "") return ok(undefined);
+    // Corium-OS uses the same directory and file names, but writes its keys in SEC 1 format. cctl writes PKCS #8.
+    const keys = [await readOrEmpty("caKey"), config === "" ? "" : await readOrEmpty("key")];
+    if (!keys.some((key) => key.includes("BEGIN EC PRIVATE KEY"))) return ok(undefined);
+    return fail("store", `${dir} was written by another program, probably the cctl of Corium-OS; it was not changed`, {
+      hint: "set CORIUM_DIR or pass --dir to use another directory",
+    });
+  };
   const write: CctlStore["write"] = async (file, content, options) => {
+    const owned = await checkOwnership();
+    if (!owned.ok) return owned;
     const created = await files.mkdir(dir, { mode: 0o700 });
     if (!created.ok) return created;
     const isSecret = cctlStoreFileNames[file].endsWith(".key");
@@ -107,6 +128,7 @@ export function openCctlStore(files: Files, dir: string): CctlStore {
     path,
     readText,
     write,
+    checkOwnership,
     nodes,
     async readKey(file) {
       const text = await readPrivateFile(files, path(file));
@@ -174,6 +196,7 @@ export function createUnavailableCctlStore(error: AppError): CctlStore {
     readText: refuse,
     readKey: refuse,
     write: refuse,
+    checkOwnership: refuse,
     nodes: refuse,
     pin: refuse,
     pinAll: refuse,
@@ -233,6 +256,5 @@ function formatNodes(nodes: readonly PinnedNode[]): string {
     address,
     { fingerprint, ...(name === undefined ? {} : { name }) },
   ]);
-  const header = "# Kept by cctl: the fingerprint each node is known by.\n";
-  return header + stringify({ nodes: Object.fromEntries(entries) }, { lineWidth: 0 });
+  return `${NODE_LIST_HEADER}\n` + stringify({ nodes: Object.fromEntries(entries) }, { lineWidth: 0 });
 }
