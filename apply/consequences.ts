@@ -64,7 +64,8 @@ export const describeLockoutRisks = (parts: readonly NodeConfigPart[]): readonly
 
 function describeUpgrades(running: Document, proposal: Document): readonly string[] {
   const { schedule, source } = proposal.upgrades;
-  if (isSameJson(running.upgrades, proposal.upgrades)) return [];
+  const timerSettings = ({ upgrades }: Document) => ({ ...upgrades, maxDownloadRate: "" });
+  if (isSameJson(timerSettings(running), timerSettings(proposal))) return [];
   const duty = getAutoUpgradeAction(proposal.upgrades);
   if (duty === undefined)
     return getAutoUpgradeAction(running.upgrades) === undefined ? [] : ["the upgrade timer is removed"];

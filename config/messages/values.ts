@@ -22,6 +22,12 @@ export const invalidValueMessages = {
       `${quoteUserText(text)} is not a valid lowercase name`,
       "use up to 63 characters of a-z, 0-9 and hyphens, starting and ending with a letter or digit",
     ),
+  rate: (text: string): ValidationProblem =>
+    problem(
+      "value",
+      `${quoteUserText(text)} is not a rate of at least 64kbit`,
+      "use bits per second with the unit kbit, Mbit or Gbit, e.g. 2Mbit; 1 MB/s is 8Mbit",
+    ),
   recipient: (): ValidationProblem =>
     problem(
       "value",

@@ -1,8 +1,15 @@
 import * as z from "zod";
-import { onCalendarSchema, httpsUrlSchema } from "./fields.ts";
+import { invalidValueMessages } from "../messages/values.ts";
+import { MIN_RATE_BYTES_PER_SECOND, RATE_PATTERN, parseRate } from "../rate.ts";
+import { checkedStringSchema, onCalendarSchema, httpsUrlSchema } from "./fields.ts";
 
 /** Writing this schedule explicitly is the same as omitting it: each machine picks its own time of day. */
 export const DEFAULT_UPGRADE_SCHEDULE = "daily";
+
+const rateSchema = checkedStringSchema(
+  (value) => ((parseRate(value) ?? 0) >= MIN_RATE_BYTES_PER_SECOND ? undefined : invalidValueMessages.rate(value)),
+  { pattern: RATE_PATTERN },
+);
 
 export const upgradesSchema = z
   .strictObject({
@@ -30,6 +37,12 @@ export const upgradesSchema = z
       description: "When to check for new releases. With daily, each machine picks its own time between 0:00 and 4:00.",
       rule: "an OnCalendar expression (systemd.time(7)), not cron syntax; requires automatic or mode external",
       examples: ["Sun 04:00"],
+    }),
+    maxDownloadRate: rateSchema.optional().meta({
+      class: "host",
+      description: "Average rate at which the node downloads upgrade bundles. Default: unlimited.",
+      rule: "bits per second with the unit kbit, Mbit or Gbit; at least 64kbit",
+      examples: ["2Mbit"],
     }),
     source: z
       .strictObject({

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, test } from "bun:test";
+import { afterAll, beforeAll, expect, jest, test } from "bun:test";
 
 import { Secret } from "../core/secret.ts";
 import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
@@ -30,6 +30,7 @@ function serve(tls?: CertificateAndKey): string {
       if (pathname === "/to-other") return Response.redirect(`${other}/there`, 307);
       if (pathname === "/loop") return Response.redirect(`${https}/loop`, 302);
       if (pathname === "/big") return new Response("x".repeat(100_000));
+      if (pathname === "/huge") return new Response(Buffer.alloc(30_000_000));
       if (pathname === "/slow") await Bun.sleep(5_000);
       if (pathname === "/missing") return new Response("no", { status: 404 });
       return new Response(`body of ${pathname}`);
@@ -143,6 +144,19 @@ test("does not follow a redirect for a POST", async () => {
   expect(response.ok && response.value.url).toBe(request.url);
   expect(seen.slice(from).map(({ path }) => path)).toEqual(["/to-other"]);
 });
+
+test("time that the caller spends on a chunk does not count toward the timeout", async () => {
+  let received = 0;
+  const take = async (bytes: Uint8Array) => {
+    if (received === 0) jest.advanceTimersByTime(61_000);
+    received += bytes.length;
+    return true;
+  };
+  jest.useFakeTimers();
+  const response = await realHttp({ url: `${http}/huge`, isPinned: true, timeoutMs: 60_000, maxBytes: 1e8, take });
+  jest.useRealTimers();
+  expect([response.ok, received]).toEqual([true, 30_000_000]);
+}, 60_000);
 
 test("does not buffer the body of an error response during a streamed download", async () => {
   const response = await realHttp({

@@ -14,11 +14,16 @@ const MAX_REDIRECTS = 5;
  */
 export const realHttp: HttpClient = async (request) => {
   const timeout = new AbortController();
-  const timer = setTimeout(() => timeout.abort(), request.timeoutMs);
+  let isTaking = false;
+  // The timeout is for a silent server, so it does not run out while the caller handles a chunk.
+  const timer = setTimeout(() => isTaking || timeout.abort(), request.timeoutMs);
   const { take } = request;
   const takeAndResetTimer: HttpRequest["take"] = async (...args) => {
+    isTaking = true;
+    const wantsMore = (await take?.(...args)) === true;
+    isTaking = false;
     timer.refresh();
-    return (await take?.(...args)) === true;
+    return wantsMore;
   };
   try {
     return await fetchFollowingRedirects(

@@ -29,6 +29,7 @@ interface ServerBehavior {
   readonly most?: { readonly bytes: number; readonly how: "ends" | "breaks" };
   readonly status?: number;
   readonly inbox?: Buffer;
+  readonly maxDownloadRate?: string;
 }
 
 const servers: Server[] = [];
@@ -37,8 +38,10 @@ afterEach(() => {
 });
 
 async function stageFromServer(behavior: ServerBehavior, path = "/b.raucb") {
-  const { file = BUNDLE, listed = file, hasRanges = true, most, status } = behavior;
+  const { file = BUNDLE, listed = file, hasRanges = true, most, status, maxDownloadRate } = behavior;
   let sentBytes = 0;
+  /** The time of each response on the node's simulated clock, and the bytes sent before and with it. */
+  const responses: { atMs: number; before: number; bytes: number }[] = [];
   let broken: ServerResponse | undefined;
   const respond = ({ url = "", headers }: IncomingMessage, response: ServerResponse) => {
     if (url.startsWith("/moved")) return response.writeHead(302, { location: url.slice("/moved".length) }).end();
@@ -51,6 +54,7 @@ async function stageFromServer(behavior: ServerBehavior, path = "/b.raucb") {
     if (hasRanges && from >= file.length) return response.writeHead(416).end();
     const requested = file.subarray(from, Math.min(last + 1, file.length));
     const sent = requested.subarray(0, most?.bytes);
+    responses.push({ atMs: node.host.clock.monotonicMs(), before: sentBytes, bytes: sent.length });
     sentBytes += sent.length;
     const promised = most?.how === "breaks" ? requested : sent;
     response.writeHead(hasRanges ? 206 : 200, { "content-length": promised.length });
@@ -59,7 +63,8 @@ async function stageFromServer(behavior: ServerBehavior, path = "/b.raucb") {
   const server = createServer((request, response) => void respond(request, response));
   servers.push(server);
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const node = new TwoSlotMachine();
+  const limit = maxDownloadRate === undefined ? "" : `maxDownloadRate: ${maxDownloadRate}, `;
+  const node = new TwoSlotMachine({ editDocument: (text) => text.replace("upgrades: {", `upgrades: {${limit}`) });
   node.host.setHttp(realHttp);
   // Break the connection only when the node writes, because Bun drops data it has not yet delivered when a connection
   // breaks.
@@ -73,14 +78,43 @@ async function stageFromServer(behavior: ServerBehavior, path = "/b.raucb") {
   if (started.ok) await started.value.ended;
   expect(JSON.stringify(node.database.prepare("SELECT * FROM entries").all())).not.toContain(SECRET);
   const isPresent = file.equals(node.host.node(INCOMING_BUNDLE_PATH)?.content ?? Buffer.of(0));
-  return { end: node.last()?.failureReason ?? node.last()?.phase, isPresent, sentBytes };
+  return {
+    end: node.last()?.failureReason ?? node.last()?.phase,
+    isPresent,
+    sentBytes,
+    responses,
+    endedAtMs: node.host.clock.monotonicMs(),
+  };
 }
 
 test("downloads only the chunks that the running slot lacks, even through a redirect", async () => {
   for (const path of ["/b.raucb", "/moved/b.raucb"]) {
-    const { sentBytes, ...rest } = await stageFromServer({}, path);
-    expect([rest, sentBytes < BUNDLE.length / 3]).toEqual([{ end: "succeeded", isPresent: true }, true]);
+    const { sentBytes, end, isPresent } = await stageFromServer({}, path);
+    expect([{ end, isPresent }, sentBytes < BUNDLE.length / 3]).toEqual([{ end: "succeeded", isPresent: true }, true]);
   }
+});
+
+test.each<[string, ServerBehavior]>([
+  ["a chunk list", {}],
+  ["no chunk list", { listed: null }],
+])(
+  "with upgrades.maxDownloadRate and %s, requests small parts and never gets ahead of the rate",
+  async (_, behavior) => {
+    const { responses, ...result } = await stageFromServer({ ...behavior, maxDownloadRate: "320kbit" });
+    expect(result).toMatchObject({ end: "succeeded", isPresent: true });
+    expect(responses.length).toBeGreaterThan(1);
+    const startMs = responses[0]?.atMs ?? 0;
+    for (const { atMs, before, bytes } of responses) {
+      expect(bytes).toBeLessThanOrEqual(80_000);
+      expect(before).toBeLessThanOrEqual(Math.ceil((atMs - startMs) * 40) + 1);
+    }
+  },
+);
+
+test("with upgrades.maxDownloadRate, reads slowly from a server without ranges", async () => {
+  const { responses, endedAtMs, ...result } = await stageFromServer({ hasRanges: false, maxDownloadRate: "320kbit" });
+  expect(result).toMatchObject({ end: "succeeded", isPresent: true });
+  expect((endedAtMs - (responses[0]?.atMs ?? 0)) * 40).toBeGreaterThanOrEqual(BUNDLE.length - 1);
 });
 
 const OTHER = bundleWith(noise("other", 100_000));

@@ -2,6 +2,8 @@
  * Downloads a bundle into the inbox. If a chunk list exists at `URL.pieces`, only the chunks that the node lacks are
  * fetched.
  */
+import { parseRate } from "../../config/rate.ts";
+import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { totalRangeLength, type BundleByteRange } from "../../lib/bundle/assemble.ts";
 import {
   MAX_UPGRADE_BUNDLE_BYTES,
@@ -37,6 +39,7 @@ interface Download {
   readonly ports: UpgradeDependencies;
   readonly request: HttpRequest;
   readonly report: (message: string) => void;
+  readonly maxBytesPerSecond: number | undefined;
 }
 
 /** The error code for a chunk list that does not match its bundle. */
@@ -64,12 +67,15 @@ export async function downloadUpgradeBundle(
   const listed = await host.http({ ...request, url: chunkListUrl.href, maxBytes: MAX_CHUNK_LIST_BYTES });
   const text = listed.ok && listed.value.status === 200 ? new TextDecoder().decode(listed.value.body) : "";
   const chunks = chunkListSchema.safeParse(parseJson(text)).data;
-  const job = { ports, request, report };
+  const maxBytesPerSecond = parseRate(
+    createCurrentDocumentReader(ports.state)()?.document.upgrades.maxDownloadRate ?? "",
+  );
+  const job = { ports, request, report, maxBytesPerSecond };
   const assembled = chunks === undefined ? chunkListMismatch() : await fetchMissing(job, chunks);
   if (assembled.ok || assembled.error.code !== CHUNK_LIST_MISMATCH) return assembled;
   const emptied = await deleteIncomingUpgradeBundle(ports);
   const write = withProgressReports(job, "", (offset, bytes) => appendToIncomingBundle(ports, offset, bytes));
-  const fetchResult = emptied.ok ? await downloadByteRange(host, request, WHOLE, write) : emptied;
+  const fetchResult = emptied.ok ? await downloadByteRange(host, request, WHOLE, write, maxBytesPerSecond) : emptied;
   return fetchResult.ok ? ok(undefined) : fetchResult;
 }
 
@@ -85,7 +91,7 @@ async function fetchMissing(job: Download, chunks: readonly ChunkDigest[]): Prom
   // bundle.
   const length = totalChunkBytes(chunks.slice(-1));
   for (const range of missing.value.length > 0 ? missing.value : [{ offset: sizeBytes - length, length }]) {
-    const fetchResult = await downloadByteRange(job.ports.host, job.request, range, write);
+    const fetchResult = await downloadByteRange(job.ports.host, job.request, range, write, job.maxBytesPerSecond);
     if (!fetchResult.ok) return fetchResult;
     if (fetchResult.value === "whole") break;
     if (fetchResult.value === "short") return chunkListMismatch();

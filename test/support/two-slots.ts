@@ -72,6 +72,7 @@ const paths = nodePaths();
 export interface TwoSlotMachineOptions {
   readonly kind?: keyof typeof TWO_SLOT_DOCUMENTS;
   readonly isMirrored?: boolean;
+  readonly editDocument?: (text: string) => string;
   /** The minimum duration of each sleep. Longer sleeps let a health gate finish in fewer polls. */
   readonly leastSleepMs?: number;
   /** Injects a behavior that no real machine has, for control tests. */
@@ -157,7 +158,8 @@ export class TwoSlotMachine {
       snapshotTo: (path) => this.host.put(path, "database"),
     };
     Object.defineProperty(this.state, "bootId", { get: () => `boot-${this.boots}` });
-    installOldRelease(this.host, this.state, TWO_SLOT_DOCUMENTS[options.kind ?? "sqlite"], this.#unit);
+    const document = TWO_SLOT_DOCUMENTS[options.kind ?? "sqlite"];
+    installOldRelease(this.host, this.state, options.editDocument?.(document) ?? document, this.#unit);
     this.#power("A");
     this.#startK0s();
   }
