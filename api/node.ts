@@ -45,7 +45,13 @@ export interface NodeAnswer {
   readonly os: {
     readonly name: string;
     readonly kernel: string;
-    readonly booted: { readonly slot?: string; readonly version: string; readonly digest?: string };
+    readonly booted: {
+      readonly slot?: string;
+      readonly version: string;
+      readonly digest?: string;
+      /** The name of an image with added packages, kernel modules or files. Absent for the stock image. */
+      readonly variant?: string;
+    };
   };
   /** The upgrade status. Absent on a live (not installed) system and on nodes that run an older release. */
   readonly upgrade?: UpgradeAnswer;

@@ -108,6 +108,7 @@ export interface StageUpgradeBody {
   readonly kubernetes?: boolean;
   readonly retryFailed?: boolean;
   readonly allowDowngrade?: boolean;
+  readonly changeVariant?: boolean;
 }
 
 /** The request body of `POST /v1/upgrade/apply`, `/v1/upgrade/rollback` and `/v1/upgrade/kernel-args`. */

@@ -3,7 +3,7 @@
  * `corium` and k0s. Every stage is cached by a hash of its inputs, so a change to the program alone rebuilds only the
  * squashfs and the artifacts that contain it.
  */
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { valid } from "semver";
@@ -26,6 +26,7 @@ import { readSecureBootKeys } from "./build/secure-boot-keys.ts";
 import { buildVerifiedRootFiles, signBootFiles } from "./build/verified-boot.ts";
 import { checkOsImageSizes } from "./image-content.ts";
 import { parsePackageLock } from "./package-lock.ts";
+import { resolveImageVariant } from "./variant.ts";
 import { compileBinary, readBuildVersion } from "./compile.ts";
 
 const USAGE = `usage: bun iso/build.ts [OPTION…]
@@ -43,7 +44,10 @@ const USAGE = `usage: bun iso/build.ts [OPTION…]
   --keyring FILE                also trust upgrade bundles signed with these certificates
   --secure-boot-keys DIR        sign the boot chain with your keys from \`./dev secure-boot-keys DIR\`; --args then sets the
                                 kernel arguments of installed nodes too, and no PXE files are built
-  --add DIR                     copy this directory over the root filesystem; development images only
+  --variant NAME                build the predefined variant gpu, or name the variant that the next three options make
+  --package NAME                also install this Debian package; repeatable
+  --keep-modules GLOB           keep these kernel modules, such as drivers/net/wireless/intel; repeatable
+  --add DIR                     copy this directory over the root filesystem
   --update-lock                 fetch the current Debian packages and update iso/packages.lock (--k0s sim covers all of them)
   --binary FILE                 use this program instead of compiling main.ts
   --root-only                   write only the contents of the root image, to the directory root in --out
@@ -99,6 +103,9 @@ async function build(): Promise<void> {
       "signing-cert": { type: "string" },
       keyring: { type: "string" },
       "secure-boot-keys": { type: "string" },
+      variant: { type: "string" },
+      package: { type: "string", multiple: true, default: [] },
+      "keep-modules": { type: "string", multiple: true, default: [] },
       add: { type: "string" },
       binary: { type: "string" },
       "root-only": { type: "boolean", default: false },
@@ -115,8 +122,22 @@ async function build(): Promise<void> {
       "a release must contain the k0s from k0s/k0s.lock.json and no shell, so --release cannot be used with --k0s sim, --k0s none, --unlocked-k0s or --dev-shell",
     );
   }
-  if (isRelease && values.add !== undefined)
-    throw new BuildError("a release cannot contain extra files, so --release cannot be used with --add");
+  if (values.add !== undefined && statSync(values.add, { throwIfNoEntry: false })?.isDirectory() !== true)
+    throw new BuildError(`--add ${values.add}: no such directory`);
+  const resolved = resolveImageVariant({
+    name: values.variant,
+    packages: values.package,
+    keptModules: values["keep-modules"],
+    hasAddedFiles: values.add !== undefined,
+    isRelease,
+  });
+  if (!resolved.ok) throw new BuildError(resolved.error.message);
+  const variant = resolved.value;
+  const additions = { packages: variant?.packages ?? [], keptModules: variant?.keptModules ?? [] };
+  if (values["update-lock"] && additions.packages.length > 0)
+    throw new BuildError(
+      "iso/packages.lock lists only the stock image, so --update-lock cannot be used with a variant",
+    );
   if (values.version !== undefined && valid(values.version) !== values.version)
     throw new BuildError(`--version ${values.version}: expected a version such as 1.2.0 or 1.2.0-rc.1`);
   if (process.getuid?.() !== 0) {
@@ -177,15 +198,18 @@ async function build(): Promise<void> {
     // `./dev test` sets this variable to the time at which it started, in seconds.
     runStartedMs: Number(process.env["DEV_TEST_STARTED"]) * 1000 || nowMs,
   };
-  const base = buildDebianBase({ cache, work }, { hasSimulator: k0s.name === "sim", epoch, refresh });
+  const base = buildDebianBase(
+    { cache, work },
+    { hasSimulator: k0s.name === "sim", addedPackages: additions.packages, epoch, refresh },
+  );
   const boot = buildBootFiles(base, { repository, cache, work, epoch });
   const ipxe = fetchIpxeLoaders({ cache, work }, refresh);
   const listing = join(work, "packages");
   const packages = [join(boot.directory, "packages"), ipxe.listing].map((path) => readFileSync(path, "utf8"));
   writeFileSync(listing, parsePackageLock(packages.join("")).toSorted().join("\n"));
   if (values["update-lock"]) updatePackageLock(LOCK_FILE, listing);
-  else checkPackageLock(LOCK_FILE, listing, { isRelease });
-  const rootfs = buildRootfs(base, boot, { repository, cache });
+  else checkPackageLock(LOCK_FILE, listing, { isRelease, hasAddedPackages: additions.packages.length > 0 });
+  const rootfs = buildRootfs(base, boot, { repository, cache, additions });
   const release: ImageRelease = {
     version,
     minFrom: MIN_FROM,
@@ -194,6 +218,7 @@ async function build(): Promise<void> {
     k0sVersion: getK0sArtifactVersion(k0s, values["k0s-version"]),
     renderVersion: RENDER_VERSION,
     stateSchema: MIGRATIONS.length,
+    ...(variant !== undefined && { variant: variant.name }),
     ...(keys !== undefined && { signedKernelArgs: slotArgs }),
   };
   const verifiedBoot = keys && { keys, boot, cache, work };
@@ -231,7 +256,7 @@ async function build(): Promise<void> {
     ...(verified && { verified }),
     ...(values.args !== undefined && { args: values.args }),
   };
-  const iso = join(out, `corium-${version}-amd64.iso`);
+  const iso = join(out, `corium-${version}${variant === undefined ? "" : `-${variant.name}`}-amd64.iso`);
   const bundle = iso.replace(/iso$/, "raucb");
   // The bundle comes first, so that no boot media are written for an image that would refuse its own upgrades.
   const signatures = verified?.signatures ?? [];
@@ -240,7 +265,8 @@ async function build(): Promise<void> {
   buildIso(boot, image, iso, media);
   if (k0s.name === "sim" || k0s.name === "none") {
     const problems = checkOsImageSizes({ rootBytes: Bun.file(image.file).size, isoBytes: Bun.file(iso).size });
-    if (problems.length > 0) throw new BuildError(problems.join("\n"));
+    if (problems.length > 0 && variant === undefined) throw new BuildError(problems.join("\n"));
+    for (const problem of problems) logBuildProgress(`warning: ${problem}`);
   }
   // iPXE verifies no signatures, and the files of an earlier build must not pass for this one's.
   if (verified === undefined) buildPxeFiles({ boot, image, ipxe }, join(out, "pxe"), media);
@@ -268,6 +294,7 @@ async function build(): Promise<void> {
     logBuildProgress(
       "this image trusts no signing key, so its nodes cannot install upgrade bundles and must be renewed from an ISO",
     );
+  if (variant !== undefined) logBuildProgress(`this image is the variant ${variant.name}`);
   if (k0s.name === "sim") process.stdout.write(`${formatK0sSimulatorWarning()}\n`);
   if (k0s.name === "unlocked")
     logBuildProgress(`this image contains a k0s binary that is NOT listed in k0s/k0s.lock.json: ${values.k0s}`);

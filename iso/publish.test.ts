@@ -7,7 +7,7 @@ import { verify } from "node:crypto";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createReleaseSigningKey } from "../test/support/releases.ts";
+import { createReleaseSigningKey, sampleListedRelease } from "../test/support/releases.ts";
 import { writeSignedReleaseIndex } from "./publish.ts";
 
 const root = mkdtempSync(join(tmpdir(), "corium-publish-"));
@@ -26,6 +26,17 @@ test.each<[string, Readonly<Record<string, string>>, readonly string[], string]>
   ["a bundle without its description", { "a.raucb": "" }, signed, "a.raucb.json: no such file"],
   ["an invalid description", { "a.raucb": "", "a.raucb.json": "{}" }, signed, "is not a valid release description"],
   ["an invalid bundle name", { "a b.raucb": "" }, signed, "a bundle's file name"],
+  [
+    "a mix of variants",
+    {
+      "a.raucb": "",
+      "a.raucb.json": JSON.stringify(sampleListedRelease("1.0.0")),
+      "b.raucb": "",
+      "b.raucb.json": JSON.stringify(sampleListedRelease("1.0.0", { variant: "gpu" })),
+    },
+    signed,
+    "has the variants stock, gpu",
+  ],
   ["an excessive validity period", {}, [...signed, "--days", "9999"], "--days must be between 1 and 366, got '9999'"],
   ["a key without a certificate", {}, ["--signing-key", key], "usage: "],
   ["an unknown flag", {}, ["--for-ever"], "usage: "],

@@ -88,6 +88,10 @@ export function writeSignedReleaseIndex(args: readonly string[], nowMs: number):
   if (days < 1 || days > MAX_DAYS)
     throw new BuildError(`--days must be between 1 and ${MAX_DAYS}, got '${values.days}'`);
   const releases = listBundles(directory);
+  // Nodes on release 0.1.0 do not know variants, and would pick any of them.
+  const variants = [...new Set(releases.map(({ variant }) => variant ?? "stock"))];
+  if (variants.length > 1)
+    throw new BuildError(`${directory} has the variants ${variants.join(", ")}; publish each in its own directory`);
   const { key, certificate } = readSigner(
     keyFile ?? join(DEVELOPMENT_KEYS, "key.pem"),
     certificateFile ?? join(DEVELOPMENT_KEYS, "cert.pem"),

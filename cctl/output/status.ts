@@ -94,6 +94,7 @@ export function buildStatusRows(
     escapeControlChars(name),
     `kernel ${escapeControlChars(kernel)}`,
     escapeControlChars(booted.version),
+    booted.variant !== undefined && `variant ${escapeControlChars(booted.variant)}`,
     slot(booted.slot),
   );
   for (const [label, text] of node.upgrade === undefined ? [] : formatReleaseLines(node.upgrade)) {

@@ -18,6 +18,7 @@ const STAGE_FLAGS: readonly FlagSpec[] = [
   { name: "kubernetes", help: "Allow an upgrade to the next minor version of Kubernetes" },
   { name: "retry-failed", help: "Allow a release that previously failed on the node" },
   { name: "allow-downgrade", help: "Allow a release that is older than the running one" },
+  { name: "change-variant", help: "Allow another image variant than the running one" },
 ];
 const TRIAL_FLAGS: readonly FlagSpec[] = [
   { name: "dry-run", help: "Run the checks and show the plan without writing a slot" },
@@ -135,6 +136,7 @@ function parseUpgradeOptions(
       ...(flags.has("kubernetes") ? { kubernetes: true } : {}),
       ...(flags.has("retry-failed") ? { retryFailed: true } : {}),
       ...(flags.has("allow-downgrade") ? { allowDowngrade: true } : {}),
+      ...(flags.has("change-variant") ? { changeVariant: true } : {}),
     },
     trial: { ...(settle !== undefined && { settleSeconds }), ...(flags.has("no-backup") && { skipBackup: true }) },
     isDryRun: flags.has("dry-run"),

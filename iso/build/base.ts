@@ -23,9 +23,19 @@ export interface DebianBaseArchive {
 
 export function buildDebianBase(
   { cache, work }: { readonly cache: string; readonly work: string },
-  options: { readonly hasSimulator: boolean; readonly epoch: number; readonly refresh: RefreshOptions },
+  options: {
+    readonly hasSimulator: boolean;
+    readonly addedPackages: readonly string[];
+    readonly epoch: number;
+    readonly refresh: RefreshOptions;
+  },
 ): DebianBaseArchive {
-  const packages = [...IMAGE_PACKAGES, ...BUILD_PACKAGES, ...(options.hasSimulator ? SIMULATOR_PACKAGES : [])];
+  const packages = [
+    ...IMAGE_PACKAGES,
+    ...BUILD_PACKAGES,
+    ...(options.hasSimulator ? SIMULATOR_PACKAGES : []),
+    ...options.addedPackages,
+  ];
   const recipeKey = computeCacheKey({
     SUITE: DEBIAN_SUITE,
     COMPONENTS: DEBIAN_COMPONENTS,

@@ -11,9 +11,21 @@ const formatLines = (lines: readonly string[]): string =>
 const isOlderVersion = (version: string, other: string): boolean =>
   Bun.spawnSync(["dpkg", "--compare-versions", version, "lt", other]).exitCode === 0;
 
-/** The Debian archive keeps changing, so a difference is a warning in a development build and an error in a release. */
-export function checkPackageLock(lockFile: string, listing: string, options: { readonly isRelease: boolean }): void {
-  const drift = findPackageLockDrift(readPackages(lockFile), parsePackageLock(readFileSync(listing, "utf8")));
+/**
+ * The Debian archive keeps changing, so a difference is a warning in a development build and an error in a release.
+ * Packages that a variant adds are not in the lock file.
+ */
+export function checkPackageLock(
+  lockFile: string,
+  listing: string,
+  options: { readonly isRelease: boolean; readonly hasAddedPackages?: boolean },
+): void {
+  const lock = readPackages(lockFile);
+  const lockedNames = new Set(lock.map((line) => line.split(" ")[0]));
+  const built = parsePackageLock(readFileSync(listing, "utf8"));
+  const compared =
+    options.hasAddedPackages === true ? built.filter((line) => lockedNames.has(line.split(" ")[0])) : built;
+  const drift = findPackageLockDrift(lock, compared);
   if (drift.length === 0) return;
   if (options.isRelease) {
     throw new BuildError(

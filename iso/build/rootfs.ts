@@ -34,20 +34,13 @@ import {
 } from "./base.ts";
 import type { DebianBaseArchive } from "./base.ts";
 import type { BootFilesArtifact } from "./initrd.ts";
+import type { ImageAdditions } from "../variant.ts";
+import { listKeptModules, listPackageFiles, removeMatchingPaths } from "./prune.ts";
 import { BuildError, runCachedStage, hashDirectoryTrees, computeCacheKey, sha256File } from "./run.ts";
 
 export interface RootfsArtifact {
   readonly key: string;
   readonly directory: string;
-}
-
-export function removeMatchingPaths(root: string, patterns: readonly string[]): void {
-  for (const pattern of patterns) {
-    const matches = pattern.includes("*")
-      ? [...new Glob(pattern).scanSync({ cwd: root, onlyFiles: false, dot: true, followSymlinks: false })]
-      : [pattern];
-    for (const match of matches) rmSync(join(root, match), { recursive: true, force: true });
-  }
 }
 
 function replaceWithLink(root: string, path: string, target: string): void {
@@ -120,7 +113,7 @@ function checkLibraries(root: string): void {
 export function buildRootfs(
   base: DebianBaseArchive,
   boot: BootFilesArtifact,
-  options: { repository: string; cache: string },
+  options: { repository: string; cache: string; additions: ImageAdditions },
 ): RootfsArtifact {
   const trees = ["iso/rootfs", "iso/rootfs-storage"].map((path) => join(options.repository, path));
   const key = computeCacheKey({
@@ -137,7 +130,8 @@ export function buildRootfs(
       PRUNED_KERNEL_MODULES,
       INITIAL_VAR_DIRECTORIES,
     ],
-    recipe: hashDirectoryTrees([import.meta.path]),
+    additions: options.additions,
+    recipe: hashDirectoryTrees([import.meta.path, join(import.meta.dir, "prune.ts")]),
   });
   const directory = runCachedStage(options.cache, "rootfs", key, (root) => {
     unpackDebianBase(base, root);
@@ -147,10 +141,14 @@ export function buildRootfs(
     // `/boot` is removed below. k0s also looks for the kernel config here when it checks for the kernel features it
     // needs.
     renameSync(join(root, `boot/config-${kernel}`), join(root, `usr/lib/modules/${kernel}/config`));
-    removeMatchingPaths(join(root, "usr/lib/modules", kernel, "kernel"), PRUNED_KERNEL_MODULES);
+    const modules = join(root, "usr/lib/modules", kernel);
+    const keptModules = listKeptModules(modules, options.additions.keptModules);
+    removeMatchingPaths(join(modules, "kernel"), PRUNED_KERNEL_MODULES, keptModules);
     runInChroot(root, ["depmod", kernel]);
-    removeMatchingPaths(root, PRUNED_IMAGE_PATHS);
-    if (!existsSync(join(root, "usr/sbin/keepalived"))) removeMatchingPaths(root, ROOTFS_PATHS_ONLY_FOR_KEEPALIVED);
+    const keptFiles = listPackageFiles(root, options.additions.packages);
+    removeMatchingPaths(root, PRUNED_IMAGE_PATHS, keptFiles);
+    if (!existsSync(join(root, "usr/sbin/keepalived")))
+      removeMatchingPaths(root, ROOTFS_PATHS_ONLY_FOR_KEEPALIVED, keptFiles);
     checkLibraries(root);
     const paths = new Glob("**").scanSync({ cwd: root, onlyFiles: false, followSymlinks: false });
     const problems = findForbiddenImageFiles([...paths]);

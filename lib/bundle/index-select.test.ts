@@ -16,6 +16,7 @@ const release = fc
     k0sVersion: fc.constantFrom("v1.35.8+k0s.1", "v1.36.3+k0s.2", "v1.36.10+k0s.0", "v1.37.0+k0s.0"),
     architecture: fc.constantFrom("amd64", "amd64", "amd64", "arm64"),
     compatible: fc.constantFrom("corium-amd64", "corium-amd64", "corium-amd64", "corium-development-amd64"),
+    variant: fc.constantFrom(undefined, undefined, undefined, "gpu"),
   })
   .map((more) => sampleListedRelease(more.version, more));
 const index = fc.array(release, { maxLength: 25, size: "max" });
@@ -28,6 +29,7 @@ type NodeState = typeof nodeState extends fc.Arbitrary<infer T> ? T : never;
 /** Restates the rules from docs/guides/automatic-upgrades.md independently of the code under test. */
 const isEligible = (one: IndexedRelease, { running, failed }: NodeState): boolean =>
   one.architecture === "amd64" &&
+  one.variant === undefined &&
   one.compatible === "corium-amd64" &&
   gt(one.version, running.version) &&
   gte(running.version, one.minFrom) &&

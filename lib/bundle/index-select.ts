@@ -31,7 +31,7 @@ export function listNewerReleases(
     .filter(
       ({ architecture, compatible }) => architecture === running.architecture && compatible === running.compatible,
     )
-    .filter(({ version }) => gt(version, running.version))
+    .filter(({ variant, version }) => variant === running.variant && gt(version, running.version))
     .toSorted(
       (a, b) =>
         compareBuild(b.version, a.version) ||

@@ -27,6 +27,8 @@ export const imageReleaseSchema = z.object({
   k0sVersion: z.string(),
   renderVersion: count,
   stateSchema: count,
+  /** The name of an image with added packages, kernel modules or files. The stock image has none. */
+  variant: z.string().optional(),
   /** Only an image with the owner's Secure Boot keys has this. Its slots boot with exactly these kernel arguments. */
   signedKernelArgs: z.string().optional(),
 });

@@ -8,6 +8,7 @@ export interface UpgradeOverrideFlags {
   readonly kubernetes?: boolean | undefined;
   readonly retryFailed?: boolean | undefined;
   readonly allowDowngrade?: boolean | undefined;
+  readonly changeVariant?: boolean | undefined;
 }
 
 export interface UpgradeCompatibilityInput {
@@ -27,6 +28,12 @@ export function checkUpgradeAllowed(candidate: UpgradeCompatibilityInput): Resul
   const { running, offered, failed, consent } = candidate;
   const compatibility = checkCompatibility(candidate);
   if (!compatibility.ok) return compatibility;
+  if (offered.variant !== running.variant && consent.changeVariant !== true) {
+    const [from, to] = [running.variant ?? "stock", offered.variant ?? "stock"];
+    return fail("variant", `the bundle is the ${to} variant, but this node runs the ${from} variant`, {
+      hint: `use a bundle of the ${from} variant, or pass --change-variant if the node does not need its drivers, packages and files`,
+    });
+  }
   const hint = "use `cctl rollback` to return to the previous release, or pass --allow-downgrade to install this one";
   const orderCheck = checkNotDowngrade(offered.version, running.version, hint);
   if (!orderCheck.ok && consent.allowDowngrade !== true) return orderCheck;

@@ -32,6 +32,7 @@ import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { type ClusterMembershipLoss, formatMembershipLoss } from "./membership-status.ts";
 import type { NodeReadiness } from "../node/first-start.ts";
 import { readKubernetesStatus } from "./kubernetes-status.ts";
+import { readImageRelease } from "../../lib/bundle/read-release.ts";
 import { createK0sVersionReader, readHostnameAndOsInfo } from "../node/machine.ts";
 import type { UpgradeService } from "../upgrade/model.ts";
 import { awaitStatusPart } from "./status-timeout.ts";
@@ -109,6 +110,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
   const readUsage = createResourceUsageReader(host, paths);
   const readK0sVersion = createK0sVersionReader(host);
   let pendingSecureBoot: Promise<NodeAnswer["secureBoot"]> | undefined;
+  let pendingRelease: ReturnType<typeof readImageRelease> | undefined;
   const isInService = (): boolean =>
     state.baseline.get() !== undefined && state.meta.get("in-service-at-ms") !== undefined;
   const problems = (): readonly string[] => [
@@ -249,6 +251,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const handover = readCniHandoverStatus(state, document);
     const usage = await pendingUsage;
     const secureBoot = await (pendingSecureBoot ??= readSecureBootStatus(host));
+    const variant = (await (pendingRelease ??= readImageRelease(host.files)))?.variant;
     const bootloader = input.bootloader?.status();
     return {
       hostname: machine.hostname,
@@ -256,7 +259,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       bootstrapped: isInService(),
       phase,
       ...clusterIdentityOf(known, state.baseline.get()),
-      os: { name: machine.osName, kernel: machine.kernel, booted: bootedReleaseOf(input) },
+      os: { name: machine.osName, kernel: machine.kernel, booted: bootedReleaseOf(input, variant) },
       ...(upgrade?.ok === true && { upgrade: upgrade.value }),
       ...(automatic && { automatic }),
       ...(bootloader && { bootloader }),
@@ -366,11 +369,15 @@ function clusterIdentityOf(
   };
 }
 
-function bootedReleaseOf({ boot, version }: NodeStatusDependencies): NodeAnswer["os"]["booted"] {
+function bootedReleaseOf(
+  { boot, version }: NodeStatusDependencies,
+  variant: string | undefined,
+): NodeAnswer["os"]["booted"] {
   return {
     ...(boot?.slot === undefined ? {} : { slot: boot.slot }),
     version,
     ...(boot?.rootHash === undefined ? {} : { digest: boot.rootHash }),
+    ...(variant === undefined ? {} : { variant }),
   };
 }
 

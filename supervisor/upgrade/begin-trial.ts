@@ -111,7 +111,7 @@ function selectTrialSlots(
   }
   // Consent was given at staging, or is implied by the rollback. Only the checks that no consent can override are
   // repeated.
-  const consent = { kubernetes: true, allowDowngrade: true };
+  const consent = { kubernetes: true, allowDowngrade: true, changeVariant: true };
   const compatible = checkUpgradeAllowed({
     running,
     offered: other.release,

@@ -28,6 +28,7 @@ test.each([
   ["damaged", buildFakeUpgradeBundle(laterRelease({}), {}, "paylobd")],
   ["architecture", laterRelease({ architecture: "arm64" })],
   ["compatible", laterRelease({ compatible: "corium-development-amd64" })],
+  ["variant", laterRelease({ variant: "gpu" })],
   ["already-running", NEW_RELEASE],
   ["older", OLD_RELEASE],
   ["too-old", laterRelease({ minFrom: "1.1.1" })],
@@ -47,6 +48,15 @@ test.each([
   const before = serializeWrittenState(upgraded);
   expect((await upgraded.stage(bundle))?.code).toBe(code);
   expect(serializeWrittenState(upgraded)).toBe(before);
+});
+
+test("another variant is installed with consent, and the node then refuses the stock image", async () => {
+  const node = new TwoSlotMachine({ leastSleepMs: 60_000 });
+  expect(await node.upgrade(sampleRelease("1.1.0", { variant: "gpu" }), { changeVariant: true })).toBeUndefined();
+  expect(node.running.variant).toBe("gpu");
+  expect((await node.stage(laterRelease({})))?.message).toBe(
+    "the bundle is the stock variant, but this node runs the gpu variant",
+  );
 });
 
 test("a dry run reports which release would be overwritten and writes nothing", async () => {

@@ -29,6 +29,7 @@ const CONSENTS = {
   kubernetes: "if true, allow a release with a different k0s minor version",
   retryFailed: "if true, allow a release that previously failed on this node or was rolled back",
   allowDowngrade: "if true, allow a release older than the running one",
+  changeVariant: "if true, allow another image variant than the running one",
 } as const;
 const consent = (name: keyof typeof CONSENTS) => z.boolean().exactOptional().meta({ description: CONSENTS[name] });
 
@@ -44,6 +45,7 @@ const stageSchema = z.strictObject({
   kubernetes: consent("kubernetes"),
   retryFailed: consent("retryFailed"),
   allowDowngrade: consent("allowDowngrade"),
+  changeVariant: consent("changeVariant"),
 });
 
 const trialSchema = z.strictObject({

@@ -1,0 +1,68 @@
+import { afterAll, expect, test } from "bun:test";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { Glob } from "bun";
+import { listKeptModules, listPackageFiles, removeMatchingPaths } from "./prune.ts";
+
+const parent = mkdtempSync(join(tmpdir(), "corium-prune-"));
+afterAll(() => rmSync(parent, { recursive: true }));
+
+function createTree(files: Record<string, string>): string {
+  const root = mkdtempSync(join(parent, "root-"));
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), text);
+  }
+  return root;
+}
+
+test("an added package keeps its files and its interpreter, but not the package manager", () => {
+  const root = createTree({
+    "var/lib/dpkg/status": [
+      "Package: tool\nDepends: python3:any (>= 3.9), awk | gawk\nPre-Depends: dpkg (>= 1.19)",
+      "Package: python3\nDepends: libpython3, tool",
+      "Package: libpython3\nArchitecture: amd64\nMulti-Arch: same",
+      "Package: mawk\nProvides: awk",
+      "Package: dpkg",
+    ].join("\n\n"),
+    "var/lib/dpkg/info/tool.list": "/.\n/usr\n/usr/lib/python3\n/usr/lib/python3/tool.py\n/var/lib/tool\n",
+    "var/lib/dpkg/info/python3.list": "/usr/bin/python3\n",
+    "var/lib/dpkg/info/libpython3:amd64.list": "/lib/libpython3.so\n",
+    "var/lib/dpkg/info/mawk.list": "/usr/bin/mawk\n",
+    "var/lib/dpkg/info/dpkg.list": "/usr/bin/dpkg\n",
+    ...Object.fromEntries(
+      ["bin/dpkg", "bin/mawk", "bin/python3", "lib/libpython3.so"].map((path) => [`usr/${path}`, ""]),
+    ),
+    "usr/lib/python3/tool.py": "",
+    "usr/lib/python3/other.py": "",
+    "var/lib/tool": "",
+  });
+  removeMatchingPaths(root, ["usr/bin/*", "usr/lib/python3*", "usr/lib/lib*", "var"], listPackageFiles(root, ["tool"]));
+  expect([...new Glob("**").scanSync(root)].toSorted()).toEqual([
+    "usr/bin/mawk",
+    "usr/bin/python3",
+    "usr/lib/libpython3.so",
+    "usr/lib/python3/tool.py",
+  ]);
+});
+
+const modules = createTree({
+  "modules.dep": [
+    "kernel/drivers/gpu/drm/i915/i915.ko.xz: kernel/drivers/media/cec.ko.xz",
+    "kernel/drivers/media/cec.ko.xz:",
+    "kernel/sound/snd.ko.xz:",
+    "",
+  ].join("\n"),
+});
+
+test.each(["drivers/gpu", "kernel/drivers/gpu/", "drivers/gpu/drm/{i915,xe}", "**/i915", "drivers/gpu/**/*.ko*"])(
+  "--keep-modules %s keeps the module and what it depends on",
+  (glob) => {
+    expect(listKeptModules(modules, [glob])).toEqual(["drivers/gpu/drm/i915/i915.ko.xz", "drivers/media/cec.ko.xz"]);
+  },
+);
+
+test("refuses a glob that matches no module", () => {
+  expect(() => listKeptModules(modules, ["drivers/gpus"])).toThrow("--keep-modules drivers/gpus: no module matches");
+});
