@@ -81,7 +81,6 @@ export function planInstallSteps(
       bootUuid: uuidOf("bootA"),
       slotEnv: new TextDecoder().decode(slotEnv),
     },
-    ...layouts.map((target, index) => loaderStep(target, index, isMirror, installation)),
     ...(isEncrypted ? [encryptStep(devices)] : []),
     {
       kind: "install:state",
@@ -103,6 +102,9 @@ export function planInstallSteps(
       documentSha256: input.documentSha256,
     },
     ...(isEncrypted ? [closeStep(devices)] : []),
+    // Firmware starts any disk that has a boot loader. Until the system is complete, it must fall through to the boot
+    // media, so that an interrupted installation resumes.
+    ...layouts.map((target, index) => loaderStep(target, index, isMirror, installation)),
     {
       kind: "install:boot",
       id: "install:boot",
