@@ -110,9 +110,9 @@ describe("planInstall", () => {
     expect(steps.map((step) => step.id)).toEqual([
       "install:partition",
       "install:slot",
-      "install:loader",
       "install:state",
       "install:document",
+      "install:loader",
       "install:boot",
     ]);
     expect(steps[0]?.destroys).toEqual([disk("a").identity]);
@@ -231,10 +231,10 @@ describe("install.mirror", () => {
       "install:partition:mirror",
       "install:arrays",
       "install:slot",
-      "install:loader",
-      "install:loader:mirror",
       "install:state",
       "install:document",
+      "install:loader",
+      "install:loader:mirror",
       "install:boot",
     ]);
     const arrays = steps.flatMap((step) => (step.kind === "install:arrays" ? step.arrays : []));
