@@ -3,7 +3,16 @@
  * `corium` and k0s. Every stage is cached by a hash of its inputs, so a change to the program alone rebuilds only the
  * squashfs and the artifacts that contain it.
  */
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { valid } from "semver";
@@ -278,8 +287,10 @@ async function build(): Promise<void> {
     hashOffsetBytes,
     sha256,
     rootBytes: Bun.file(file).size,
+    epochSeconds: epoch,
     bootFiles: exportBootloaderFiles(boot, join(out, "boot")),
   };
+  copyFileSync(listing, join(out, "packages"));
   await Bun.write(join(out, "image.json"), `${JSON.stringify(imageInfo, null, 2)}\n`);
   runBuildTool(["rm", "-rf", work]);
   const mebibytes = (path: string): string => `${(Bun.file(path).size / 1024 / 1024).toFixed(0)} MiB`;

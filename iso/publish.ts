@@ -1,5 +1,5 @@
 /**
- * `./dev publish FOLDER` writes the signed index of the bundles in a directory. Nodes read it through
+ * `./dev publish DIR` writes the signed index of the bundles in a directory. Nodes read it through
  * `upgrades.source`.
  */
 import { createPrivateKey, X509Certificate } from "node:crypto";
@@ -17,9 +17,9 @@ import { releaseSchema } from "../lib/bundle/model.ts";
 import { parseJson } from "../lib/core/json.ts";
 import { BuildError } from "./build/run.ts";
 
-const USAGE = "usage: ./dev publish FOLDER [--days 30] [--signing-key FILE --signing-cert FILE]";
+const USAGE = "usage: ./dev publish DIR [--days 30] [--signing-key FILE --signing-cert FILE]";
 const DEVELOPMENT_KEYS = join(import.meta.dir, "../out/signing");
-const MAX_DAYS = 366;
+export const MAX_INDEX_DAYS = 366;
 
 function read(path: string, hint: string): string {
   if (!existsSync(path)) throw new BuildError(`${path}: no such file; ${hint}`);
@@ -85,8 +85,8 @@ export function writeSignedReleaseIndex(args: readonly string[], nowMs: number):
     throw new BuildError(USAGE);
   }
   const days = /^\d+$/.test(values.days) ? Number(values.days) : 0;
-  if (days < 1 || days > MAX_DAYS)
-    throw new BuildError(`--days must be between 1 and ${MAX_DAYS}, got '${values.days}'`);
+  if (days < 1 || days > MAX_INDEX_DAYS)
+    throw new BuildError(`--days must be between 1 and ${MAX_INDEX_DAYS}, got '${values.days}'`);
   const releases = listBundles(directory);
   // Nodes on release 0.1.0 do not know variants, and would pick any of them.
   const variants = [...new Set(releases.map(({ variant }) => variant ?? "stock"))];

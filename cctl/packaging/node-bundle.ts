@@ -1,8 +1,9 @@
 /**
  * Bundles cctl as JavaScript for Node.js with all its libraries, so that users have nothing else to install or compile.
  */
-import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { formatLicenseNotices, listBundledPackages } from "../../iso/build/npm-packages.ts";
 import { BuildError, runBuildTool } from "../../iso/build/run.ts";
 import { readBuildVersion } from "../../iso/compile.ts";
 import own from "../../package.json" with { type: "json" };
@@ -37,31 +38,13 @@ export function writeCctlJsBundle(directory: string, version: string): string {
       cwd: REPOSITORY_ROOT_DIR,
     },
   );
-  const { inputs } = JSON.parse(readFileSync(metafile, "utf8")) as { inputs: object };
+  const notices = formatLicenseNotices(listBundledPackages(metafile));
   rmSync(metafile);
   const other = readdirSync(directory).find((name) => !name.endsWith(".js"));
   if (other !== undefined) throw new BuildError(`the bundle imports ${other}, which is not JavaScript`);
   writeFileSync(join(directory, "cctl.js"), LAUNCHER, { mode: 0o755 });
-  // Preact is added by hand, because the `cctl ui` page is bundled separately and embedded here as a string.
-  const notices = collectLicenses([...Object.keys(inputs), "node_modules/preact"]);
   writeFileSync(join(directory, "LICENSES"), notices);
   return notices;
-}
-
-/** Returns Corium's license, followed by that of each package that these files belong to. */
-function collectLicenses(files: readonly string[]): string {
-  const packageDirectories = new Set(files.flatMap((file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file) ?? []));
-  return [".", ...[...packageDirectories].toSorted()]
-    .map((directory) => {
-      const read = (name: string): string => readFileSync(join(REPOSITORY_ROOT_DIR, directory, name), "utf8").trim();
-      const { name, version, license } = JSON.parse(read("package.json")) as Record<string, string>;
-      const texts = readdirSync(join(REPOSITORY_ROOT_DIR, directory)).filter((file) =>
-        /^(licen[cs]e|notice)/i.test(file),
-      );
-      return [`== ${name} ${version} (${license})`, ...texts.toSorted().map(read)].join("\n\n");
-    })
-    .join("\n\n\n")
-    .concat("\n");
 }
 
 // This supports installing from git: `bin` in package.json points to this directory.

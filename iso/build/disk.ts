@@ -18,7 +18,13 @@ import { join } from "node:path";
 import { encodeBootEnv, encodeInstallationIdEnv, encodeSlotEnv, createInitialBootEnv } from "../../boot/bootenv.ts";
 import type { BootEnv } from "../../boot/bootenv.ts";
 import { renderInstalledGrubConfig } from "../grub.ts";
-import { getPartitionByRole, planDiskLayout, renderSfdiskScript, SYSTEM_PARTITIONS } from "../../boot/layout.ts";
+import {
+  GRUB_COMPATIBLE_EXT4_OPTIONS,
+  getPartitionByRole,
+  planDiskLayout,
+  renderSfdiskScript,
+  SYSTEM_PARTITIONS,
+} from "../../boot/layout.ts";
 import type { PartitionRole } from "../../boot/layout.ts";
 import { MBR_ACTIVE_ENTRY, MBR_ACTIVE_ENTRY_OFFSET, patchBiosBootImages } from "../../boot/loader.ts";
 import { BuildError, runBuildTool } from "./run.ts";
@@ -74,22 +80,9 @@ function makeExt4(path: string, sizeBytes: number, label: string, uuid: string, 
   rmSync(path, { force: true });
   writeFileSync(path, "");
   truncateSync(path, sizeBytes);
-  const content = directory === undefined ? [] : ["-d", directory];
-  runBuildTool([
-    "mkfs.ext4",
-    "-q",
-    "-F",
-    "-b",
-    "4096",
-    "-L",
-    label,
-    "-U",
-    uuid,
-    "-E",
-    "root_owner=0:0",
-    ...content,
-    path,
-  ]);
+  // Only the boot partitions have content, and GRUB must be able to read them.
+  const content = directory === undefined ? ["-b", "4096"] : [...GRUB_COMPATIBLE_EXT4_OPTIONS, "-d", directory];
+  runBuildTool(["mkfs.ext4", "-q", "-F", "-L", label, "-U", uuid, "-E", "root_owner=0:0", ...content, path]);
 }
 
 export function buildInstalledDiskImage(disk: string, options: InstalledDiskImageOptions): void {

@@ -1,0 +1,85 @@
+import { afterAll, describe, expect, test } from "bun:test";
+import { appendFileSync, copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { ensureDevelopmentSigner } from "../signing.ts";
+import { DISK_IMAGE_INSTALLATION_ID } from "./disk-images.ts";
+import { writeSignedChecksums } from "./files.ts";
+import { parseReleaseOptions } from "./options.ts";
+
+const readSource = (path: string): string => readFileSync(join(import.meta.dir, "../../..", path), "utf8");
+const root = mkdtempSync(join(tmpdir(), "corium-release-"));
+afterAll(() => rmSync(root, { recursive: true }));
+
+const SIGNED = ["--signing-key", "key.pem", "--signing-cert", "cert.pem"];
+
+test.each([
+  [[], "a release needs --signing-key and --signing-cert"],
+  [[...SIGNED, "--k0s", "sim"], "--k0s sim: a release must contain the k0s"],
+  [["--rehearsal", "--k0s", "none"], "--k0s none: a release must contain the k0s"],
+  [[...SIGNED, "--dev-shell"], "usage: ./dev release"],
+])("refuses the options %j", (args, message) => {
+  expect(() => parseReleaseOptions(args)).toThrow(message);
+});
+
+test("only a rehearsal builds a development image", () => {
+  expect(parseReleaseOptions(SIGNED)?.imageArgs).toContain("--release");
+  expect(parseReleaseOptions(["--rehearsal", "--k0s", "sim"])?.imageArgs).toEqual(["--unlocked-k0s", "--k0s=sim"]);
+});
+
+test("corium-grow.service runs on the disk images", () => {
+  const unit = readSource("iso/rootfs/usr/lib/systemd/system/corium-grow.service");
+  expect(unit).toContain(`ConditionKernelCommandLine=corium.installation=${DISK_IMAGE_INSTALLATION_ID}\n`);
+});
+
+describe("the commands in the guide on verifying a download", () => {
+  const script = [...readSource("docs/guides/verify-a-download.md").matchAll(/```sh\n(.*)\n/g)].map(([, line]) => line);
+  const [ours, theirs] = ["ours", "theirs"].map((name) => ensureDevelopmentSigner(join(root, name)));
+  const verify = (cwd: string): boolean => Bun.spawnSync(["sh", "-ec", script.join("\n")], { cwd }).success;
+  function publish(signer = ours): string {
+    const directory = mkdtempSync(join(root, "release-"));
+    writeFileSync(join(directory, "corium.iso"), "image");
+    if (signer !== undefined) writeSignedChecksums(directory, signer);
+    return directory;
+  }
+
+  test("accept a release", () => {
+    expect([script.length, verify(publish())]).toEqual([3, true]);
+  });
+
+  test.each(["corium.iso", "SHA256SUMS"])("refuse a changed %s", (name) => {
+    const directory = publish();
+    appendFileSync(join(directory, name), "\n");
+    expect(verify(directory)).toBe(false);
+  });
+
+  test("refuse a signature of another key", () => {
+    const directory = publish();
+    const forger = ["-signer", theirs?.certificate ?? "", "-inkey", theirs?.key ?? ""];
+    const argv = [
+      "openssl",
+      "cms",
+      "-sign",
+      "-binary",
+      ...forger,
+      "-in",
+      "SHA256SUMS",
+      "-outform",
+      "PEM",
+      "-out",
+      "SHA256SUMS.sig",
+    ];
+    expect(Bun.spawnSync(argv, { cwd: directory }).success).toBe(true);
+    expect(verify(directory)).toBe(false);
+  });
+});
+
+test("a private key in the certificate file is not published", () => {
+  const { key, certificate } = ensureDevelopmentSigner(join(root, "combined"));
+  const combined = join(root, "combined.pem");
+  copyFileSync(certificate, combined);
+  appendFileSync(combined, readFileSync(key));
+  const directory = mkdtempSync(join(root, "release-"));
+  writeSignedChecksums(directory, { key: combined, certificate: combined });
+  expect(readFileSync(join(directory, "corium-signing.pem"), "utf8")).toBe(readFileSync(certificate, "utf8"));
+});
