@@ -16,7 +16,7 @@ import { ok, type Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { resolveSecrets } from "../provision/first-boot/read-inputs.ts";
 import { passwordFileForField, isOutboundPasswordField } from "../provision/outbound/passwords.ts";
-import { readProxyOrRegistryPassword } from "../provision/outbound/read.ts";
+import { readOutboundPassword } from "../provision/outbound/read.ts";
 import type { AppliedConfigBaseline } from "../state/model.ts";
 import { wireguardPrivateKeyFromBytes } from "../wireguard/key.ts";
 import {
@@ -248,7 +248,7 @@ async function currentFingerprint(
 }
 
 async function readSecretInUse(host: Host, { path, usedIn }: UsedSecret): Promise<string | undefined> {
-  if (isOutboundPasswordField(path)) return (await readProxyOrRegistryPassword(host, path))?.reveal();
+  if (isOutboundPasswordField(path)) return (await readOutboundPassword(host, path))?.reveal();
   if (usedIn === K0S_CONFIG_PATH) {
     const stored = await withStoredVrrpPassword(host, new Map());
     return stored.ok ? stored.value.get("ha.authPassFrom")?.reveal() : undefined;

@@ -7,7 +7,7 @@ import { ok, type Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import { resolveSecrets } from "../provision/first-boot/read-inputs.ts";
 import { isPasswordFieldChanged, listOutboundPasswordFields } from "../provision/outbound/passwords.ts";
-import { readProxyOrRegistryPassword } from "../provision/outbound/read.ts";
+import { readOutboundPassword } from "../provision/outbound/read.ts";
 
 /** Adds the node's stored copy of each proxy or registry password that comes from a source and is not in `known`. */
 export async function loadStoredOutboundPasswords(
@@ -17,7 +17,7 @@ export async function loadStoredOutboundPasswords(
 ): Promise<ReadonlyMap<string, Secret>> {
   const secrets = new Map(known);
   for (const { path, source } of listOutboundPasswordFields(document)) {
-    const stored = source === undefined || known.has(path) ? undefined : await readProxyOrRegistryPassword(host, path);
+    const stored = source === undefined || known.has(path) ? undefined : await readOutboundPassword(host, path);
     if (stored !== undefined) secrets.set(path, stored);
   }
   return secrets;

@@ -5,6 +5,7 @@ import { ok } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { parsePemCertificates } from "./certificate.ts";
 import type { Document, Role, SecretSource } from "./document.ts";
+import { NUT_WORD_RULE, isNutWord } from "./schema/ups.ts";
 import { isWireguardKey } from "./schema/wireguard.ts";
 import { decodeJoinToken, TOKEN_WITHOUT_CA_REASON, checkTokenServerMatchesEndpoint } from "./token.ts";
 import { getValueAtPath } from "./path.ts";
@@ -85,6 +86,7 @@ export function checkResolvedSecret(
       hint: "keepalived truncates longer passwords",
     });
   }
+  if (path.startsWith("ups.") && !isNutWord(text)) return fail("secret-form", `${path} must be ${NUT_WORD_RULE}`);
   if ((name === "privateKey" || name === "presharedKey") && !isWireguardKey(text)) {
     return fail("secret-form", `${path} is not a base64-encoded 32-byte key`, {
       hint: "use the 44 characters that `wg genkey` prints",

@@ -10,6 +10,7 @@ test.each([
   "etc/iscsi/initiatorname.iscsi",
   "usr/lib/udev/rules.d/55-scsi-sg3_id.rules",
   "usr/lib/udev/rules.d/60-multipath.rules",
+  "usr/lib/udev/rules.d/60-qemu-guest-agent.rules",
   "usr/lib/modules-load.d/multipath.conf",
 ])("rejects %s, which a Debian package leaves behind", (path) => {
   expect(findForbiddenImageFiles([path])).toEqual([expect.stringContaining(path)]);

@@ -3,7 +3,7 @@
  */
 import { rootPartitionSizeBytes } from "../boot/layout.ts";
 
-const OPTIONAL = "(ssh|iscsi|open-iscsi|multipath|rpc|nfs|systemd-journal-(remote|upload|gatewayd))";
+const OPTIONAL = "(ssh|iscsi|open-iscsi|multipath|nut|rpc|nfs|systemd-journal-(remote|upload|gatewayd))";
 
 const FORBIDDEN: readonly (readonly [RegExp, string])[] = [
   [
@@ -12,6 +12,7 @@ const FORBIDDEN: readonly (readonly [RegExp, string])[] = [
   ],
   [/^etc\/(ssh\/ssh_host_|iscsi\/initiatorname)/, "would be the same on every node"],
   [/\/udev\/rules\.d\/.*(sg3|-multipath\.rules)/, "would act on the machine's disks"],
+  [/\/(\d+-)?qemu-guest-agent\.(rules|service)$/, "would let the hypervisor run commands"],
   [/\/modules-load\.d\/.*(iscsi|multipath)/, "would start its daemon on every node"],
 ];
 

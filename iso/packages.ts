@@ -75,6 +75,9 @@ export const IMAGE_PACKAGES = [
   // Our own units start these, and only while the document enables them.
   "openssh-server",
   "systemd-journal-remote",
+  "nut-client",
+  // Our own unit starts the agent, and only in a virtual machine that has its port.
+  "qemu-guest-agent",
 ] as const;
 
 /** The packages needed only to build the image: bootloaders and the initramfs tools. */
@@ -195,6 +198,9 @@ export const PRUNED_IMAGE_PATHS = [
   "usr/lib/udev/rules.d/60-multipath.rules",
   "usr/lib/udev/rules.d/70-iscsi-network-interface.rules",
   "usr/lib/udev/rules.d/99-nfs.rules",
+  // Debian's rule and unit start a guest agent that lets the hypervisor run any command.
+  "usr/lib/udev/rules.d/60-qemu-guest-agent.rules",
+  "usr/lib/systemd/system/qemu-guest-agent.service",
   // Package installation generated these files, but they must be unique to each machine.
   "etc/ssh/ssh_host_*",
   "etc/iscsi/initiatorname.iscsi",

@@ -37,6 +37,14 @@ const KERNEL_ARG_MISTAKES: readonly (readonly [RegExp, string])[] = [
 
 /** Messages about invalid host settings: kernel modules and arguments, the kubelet, logs and SSH keys. */
 export const hostValidationMessages = {
+  upsName: (text: string): ValidationProblem =>
+    problem(
+      "value",
+      `${quoteUserText(text)} is not a valid UPS name`,
+      "for NAME@HOST, put NAME here and HOST in ups.server",
+    ),
+  nutWord: (rule: string): ValidationProblem =>
+    problem("value", "the value is too long or has a character that NUT cannot send", `use ${rule}`),
   moduleName: (text: string): ValidationProblem =>
     problem(
       "value",

@@ -17,7 +17,7 @@ import { validateManifests } from "./manifests.ts";
 import { validateMountPoints } from "./mounts.ts";
 import { checkNodeLabels, checkNodeTaints } from "./node.ts";
 import { checkUnimplementedFields } from "./not-implemented.ts";
-import { validateProxyConfig, validateRegistriesConfig } from "./outbound.ts";
+import { validateProxyConfig, validateRegistriesConfig, validateUpsConfig } from "./outbound.ts";
 import { validateRaidConfig } from "./raid.ts";
 import { checkIpRangeOverlaps, validateVipOutsideRanges } from "./ranges.ts";
 import { requireNodeRoleIfApiDisabled } from "./role.ts";
@@ -45,6 +45,7 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   validateApiConfig,
   validateProxyConfig,
   validateRegistriesConfig,
+  validateUpsConfig,
   checkTrustedCertificates,
   checkNodeLabels,
   checkNodeTaints,

@@ -14,6 +14,7 @@ const SERVER_FIELDS = [
   "proxy.https",
   "registries[].mirrors[]",
   "time.servers[]",
+  "ups.server",
 ].map((pattern) => pattern.split(/\.|(?=\[)/));
 
 /**

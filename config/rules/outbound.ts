@@ -17,6 +17,14 @@ export function validateProxyConfig(context: ValidationRuleContext): void {
   checkLogin(context, ["proxy"]);
 }
 
+export function validateUpsConfig(context: ValidationRuleContext): void {
+  const { ups } = context.draft;
+  // The schema already reports a missing user.
+  if (ups === undefined || !context.given(["ups", "user"])) return;
+  checkLogin(context, ["ups"]);
+  checkSecretSource(context, ["ups", "passwordFrom"], ups.passwordFrom);
+}
+
 export function validateRegistriesConfig(context: ValidationRuleContext): void {
   const registries = definedEntriesWithIndex(context.draft.registries);
   const withUser = new Set(registries.flatMap(([, { host, user }]) => (user && host?.toLowerCase()) ?? []));

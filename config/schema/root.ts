@@ -10,6 +10,7 @@ import { nodeBlockSchema } from "./node.ts";
 import { proxySchema, registriesSchema, caTrustSchema } from "./outbound.ts";
 import { apiSchema, haSchema } from "./service.ts";
 import { upgradesSchema } from "./upgrades.ts";
+import { upsSchema } from "./ups.ts";
 import { dataDisksSchema, installBlockSchema, luksSchema, raidSchema, zfsSchema } from "./storage.ts";
 import { wireguardSchema } from "./wireguard.ts";
 import { addonsSchema, k0sSchema, kubernetesSchema, manifestsSchema } from "./workloads.ts";
@@ -48,6 +49,7 @@ export const documentSchema = z.strictObject({
   api: apiSchema.optional(),
   access: sshAccessSchema,
   logs: logsSchema,
+  ups: upsSchema,
   k0s: k0sSchema.prefault({}),
   kubernetes: kubernetesSchema.prefault({}),
   install: installBlockSchema.optional(),

@@ -4,6 +4,7 @@ upgrades:
   automatic: apply # With the value download, the node fetches and verifies an upgrade but leaves it to you to start.
   # Schedules use systemd's OnCalendar syntax. The cron form "0 4 * * 0" is refused with this value as a hint.
   schedule: Sun 04:00
+  maxDownloadRate: 2Mbit # The rest of the line stays free for the office.
   source:
     # This URL serves the bundles and the index.json that `./dev publish` signs.
     url: https://releases.example.net/corium
@@ -26,3 +27,7 @@ backup:
 backupStore: # This node stores the other branch's backups in return, and cannot decrypt them.
   senders:
     - { name: harbour, fingerprint: "SHA256:mVq0c3J1Zk8yTn5uR7dXw4LhB9sEaP6oGtYiKf2zQjU" }
+ups: # The node shuts down when the battery of the UPS on the office's NAS is low.
+  server: 192.0.2.5
+  user: monuser
+  passwordFrom: { file: /etc/corium/secrets/ups }

@@ -18,7 +18,7 @@ import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/
 import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { SAMPLE_WIREGUARD_KEY } from "../../test/support/rule-cases.ts";
 import { registryHostsFilePath, PROXY_ENV_FILE } from "./passwords.ts";
-import { readOutboundSettings, readProxyOrRegistryPassword } from "./read.ts";
+import { readOutboundSettings, readOutboundPassword } from "./read.ts";
 import { parseProxyEnvFile, renderProxyAndTrustFiles, TRUSTED_CERTIFICATES_FILE } from "./render.ts";
 import { renderRegistryFiles } from "./render-registries.ts";
 
@@ -185,7 +185,7 @@ test("restarts k0s when the proxy's password file changes", async () => {
   await apply({ proxy: { ...proxy, ...FROM_FILE } });
   fake.put(SOURCE, 'a+b "@ö%');
   expect(await apply({ proxy: { ...proxy, ...FROM_FILE } })).toMatchObject({ restarted: ["k0scontroller"] });
-  expect((await readProxyOrRegistryPassword(fake, "proxy.passwordFrom"))?.reveal()).toBe('a+b "@ö%');
+  expect((await readOutboundPassword(fake, "proxy.passwordFrom"))?.reveal()).toBe('a+b "@ö%');
 });
 
 test("changes nothing if a password is missing", async () => {
@@ -252,7 +252,7 @@ test("after a power loss at any call of a rotation, proxy and registry use the r
     fake.boot();
     expect((await recoverInterruptedApplies(reopen("another boot"))).ok).toBe(true);
     const recorded = state().baseline.get()?.inputHash === before ? "first" : "second";
-    const proxyPassword = await readProxyOrRegistryPassword(fake, "proxy.passwordFrom");
+    const proxyPassword = await readOutboundPassword(fake, "proxy.passwordFrom");
     expect([call, loginOf(fake), proxyPassword?.reveal()]).toEqual([call, `me:${recorded}`, recorded]);
     seen.add(recorded);
   }

@@ -1,8 +1,9 @@
 /**
- * Pure functions that write placeholders for proxy and registry passwords into rendered files, fill them in, and read
+ * Pure functions that write placeholders for proxy, registry and UPS passwords into rendered files, fill them in, and read
  * the passwords back.
  */
 import type { Document } from "../../config/document.ts";
+import { NUT_WORD_RULE, isNutWord } from "../../config/schema/ups.ts";
 import { type SecretField, listSecretFields } from "../../config/secrets.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
@@ -11,6 +12,7 @@ import type { Secret } from "../../lib/core/secret.ts";
 
 export const OUTBOUND_CONFIG_DIRECTORY = "/etc/corium/outbound";
 export const PROXY_ENV_FILE = `${OUTBOUND_CONFIG_DIRECTORY}/proxy.env`;
+export const UPS_CONFIG_FILE = "/etc/corium/ups/upsmon.conf";
 export const REGISTRY_CONFIG_DIRECTORY = "/etc/k0s/registries";
 export const registryHostsFilePath = (host: string): string => `${REGISTRY_CONFIG_DIRECTORY}/${host}/hosts.toml`;
 
@@ -33,7 +35,7 @@ export const renderBasicAuthPlaceholder = (block: string, login: Login): string 
 const PLACEHOLDER_PATTERN = /<secret:([^>]+)>/g;
 const BASIC_AUTH_PATTERN = /base64\(([^:\s]*):<secret:([^>]+)>\)/g;
 
-export const isOutboundPasswordField = (field: string): boolean => /^(?:proxy\.|registries\[)/.test(field);
+export const isOutboundPasswordField = (field: string): boolean => /^(?:proxy\.|ups\.|registries\[)/.test(field);
 
 export const listOutboundPasswordFields = (document: Document): readonly SecretField[] =>
   listSecretFields(document).filter(({ path }) => isOutboundPasswordField(path));
@@ -43,7 +45,7 @@ export const listOutboundPasswordFields = (document: Document): readonly SecretF
  * placeholder.
  */
 export const listPasswordPlaceholders = ({ path, content }: RenderedFile): readonly string[] =>
-  path === PROXY_ENV_FILE || path.startsWith(`${REGISTRY_CONFIG_DIRECTORY}/`)
+  path === PROXY_ENV_FILE || path === UPS_CONFIG_FILE || path.startsWith(`${REGISTRY_CONFIG_DIRECTORY}/`)
     ? [...content.matchAll(PLACEHOLDER_PATTERN)].map(([, field = ""]) => field)
     : [];
 
@@ -56,6 +58,11 @@ export function fillPasswordPlaceholders(
   const missing = fields.find((field) => !secrets.has(field));
   if (missing !== undefined) return fail("secret-missing", `the secret for ${missing} is missing`);
   const password = (field: string): string => secrets.get(field)?.reveal().trim() ?? "";
+  if (file.path === UPS_CONFIG_FILE) {
+    const invalid = fields.find((field) => !isNutWord(password(field)));
+    if (invalid !== undefined) return fail("secret-form", `${invalid} must be ${NUT_WORD_RULE}`);
+    return ok({ ...file, content: file.content.replace(PLACEHOLDER_PATTERN, (_, field: string) => password(field)) });
+  }
   const content =
     file.path === PROXY_ENV_FILE
       ? file.content.replace(PLACEHOLDER_PATTERN, (_, field: string) => encodeURIComponent(password(field)))
@@ -67,12 +74,14 @@ export function fillPasswordPlaceholders(
 
 /** Returns the file from which this field's password can be read back, which is the one where it appears first. */
 export function passwordFileForField(field: string): string {
+  if (field.startsWith("ups.")) return UPS_CONFIG_FILE;
   const host = /^registries\[(.+)\]/.exec(field)?.[1];
   return host === undefined ? PROXY_ENV_FILE : registryHostsFilePath(host);
 }
 
-/** Extracts the password from the text of a proxy or registry file as it is on the node. */
-export function parseProxyOrRegistryPassword(path: string, text: string): string | undefined {
+/** Extracts the password from the text of a proxy, registry or UPS file as it is on the node. */
+export function parseOutboundPassword(path: string, text: string): string | undefined {
+  if (path === UPS_CONFIG_FILE) return /^MONITOR .* (\S+) secondary$/m.exec(text)?.[1];
   if (path === PROXY_ENV_FILE) {
     const encoded = /^HTTPS?_PROXY="\w+:\/\/[^:@]*:([^@]+)@/m.exec(text)?.[1];
     return encoded === undefined ? undefined : (new URLSearchParams(`=${encoded}`).get("") ?? undefined);

@@ -15,7 +15,7 @@ import {
   passwordFileForField,
   listOutboundPasswordFields,
   PROXY_ENV_FILE,
-  parseProxyOrRegistryPassword,
+  parseOutboundPassword,
 } from "./passwords.ts";
 import { parseProxyEnvFile, renderProxyAndTrustFiles, TRUSTED_CERTIFICATES_FILE } from "./render.ts";
 
@@ -70,7 +70,7 @@ async function proxyPassword(host: Files, document: Document): Promise<Result<Re
   if (inline !== undefined) return ok(new Map([[path, inline]]));
   const text = await host.files.readText(file, { maxBytes: MAX_BYTES });
   if (text.ok) return ok(new Map([[path, new Secret(path, text.value)]]));
-  const stored = await readProxyOrRegistryPassword(host, path);
+  const stored = await readOutboundPassword(host, path);
   return stored === undefined ? err(classifySecretFileError(text.error, file).error) : ok(new Map([[path, stored]]));
 }
 
@@ -78,8 +78,8 @@ async function proxyPassword(host: Files, document: Document): Promise<Result<Re
  * Reads the password that the node currently uses from its rendered file. The original source may be gone or may have
  * changed.
  */
-export async function readProxyOrRegistryPassword(host: Files, field: string): Promise<Secret | undefined> {
+export async function readOutboundPassword(host: Files, field: string): Promise<Secret | undefined> {
   const path = passwordFileForField(field);
-  const password = parseProxyOrRegistryPassword(path, (await readTextIfPresent(host, path)) ?? "");
+  const password = parseOutboundPassword(path, (await readTextIfPresent(host, path)) ?? "");
   return password === undefined ? undefined : new Secret(field, password);
 }

@@ -5,7 +5,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host, HttpClientResponse } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { readOutboundSettings, readProxyOrRegistryPassword } from "./read.ts";
+import { readOutboundSettings, readOutboundPassword } from "./read.ts";
 import { registryServerUrl } from "./render-registries.ts";
 
 const LIMITS = { timeoutMs: 15_000, maxBytes: 1_048_576 };
@@ -17,7 +17,7 @@ export async function testRegistryLogin(
   registry: RegistrySpec,
 ): Promise<LoginAnswer> {
   const { user } = registry;
-  const password = await readProxyOrRegistryPassword(host, `registries[${registry.host}].password`);
+  const password = await readOutboundPassword(host, `registries[${registry.host}].password`);
   if (user === undefined || password === undefined) return unknown("the node has no password for this registry");
   const outbound = await readOutboundSettings(host);
   const trust = [outbound.trust, registry.ca].filter((pem) => pem !== undefined).join("\n");

@@ -15,7 +15,7 @@ import type { ConfigPartStep } from "./model.ts";
 import { dnsConfigChangeHooks, networkLinkChangeHooks, ntpConfigChangeHooks } from "../network/hooks.ts";
 import { checkKubeletLimits } from "./check-kubelet.ts";
 import { kernelModuleChangeHooks } from "./load-modules.ts";
-import { logConfigChangeHooks, sshConfigChangeHooks } from "./set-services.ts";
+import { logConfigChangeHooks, sshConfigChangeHooks, upsConfigChangeHooks } from "./set-services.ts";
 import { addressWaitChangeHooks } from "./set-address-waits.ts";
 import { hostnameChangeHooks } from "./set-hostname.ts";
 import { timerUnitChangeHooks } from "./set-timers.ts";
@@ -47,6 +47,7 @@ const HOOKS: Readonly<Record<NodeConfigPart["notice"], FileChangeHooks | undefin
   "restart-k0s": undefined,
   sysctls: sysctlChangeHooks,
   timers: timerUnitChangeHooks,
+  ups: upsConfigChangeHooks,
 };
 
 type FilledFiles = Result<readonly RenderedFile[], AppError>;

@@ -27,7 +27,8 @@ import {
   SSH_KEYS_FILE,
   LOG_UPLOAD_CONFIG_FILE,
 } from "./host-files.ts";
-import { SSH_UNIT, LOG_UPLOAD_UNIT } from "./set-services.ts";
+import { UPS_CONFIG_FILE } from "../outbound/passwords.ts";
+import { SSH_UNIT, LOG_UPLOAD_UNIT, UPS_UNIT } from "./set-services.ts";
 
 afterEach(cleanUpApplyTestNodes);
 
@@ -64,7 +65,8 @@ function setUpMachine(fake: FakeHost): void {
     const idle = { activeState: "inactive", subState: "dead", loadState: "loaded", result: "success" };
     fake.unitTable.set(name, { ...idle, isEnabled: false, restarts: 0, mainPid: 0, journal: [], onStart });
   };
-  for (const name of [SSH_UNIT, LOG_UPLOAD_UNIT, "systemd-journald.service", "modprobe@kvm_intel.service"]) add(name);
+  for (const name of [SSH_UNIT, LOG_UPLOAD_UNIT, UPS_UNIT, "systemd-journald.service", "modprobe@kvm_intel.service"])
+    add(name);
   add("modprobe@nbd.service", () => ok(fake.put("/proc/sys/dev/nbd/knob", "1")));
   fake.programs.set("tee", ({ argv, stdin }) => {
     fake.put(argv[1] ?? "", (typeof stdin === "string" ? stdin : "").split(" ")[0] ?? "");
@@ -169,6 +171,38 @@ test("an apply records kernel arguments and module options, reboots nothing and 
   expect(dependencies.state.baseline.get()?.document.text).toBe(text);
   expect(listNonCommentLines(fake.text(MODULES_LOAD_FILE))).toEqual(["nbd"]);
   expect(fake.calls.filter((call) => /reboot|restart k0s/.test(call))).toEqual([]);
+});
+
+test("upsmon follows the ups block and its password, without a restart of k0s", async () => {
+  const { fake, apply, pidOf } = createRunningNode();
+  const k0s = pidOf("k0scontroller.service");
+  const monitorLine = () => listNonCommentLines(fake.text(UPS_CONFIG_FILE))[0];
+  await apply('ups: {server: "2001:db8::5", user: mon, password: "first$&"}');
+  expect(monitorLine()).toBe("MONITOR ups@[2001:db8::5]:3493 1 mon first$& secondary");
+  expect(fake.node(UPS_CONFIG_FILE)?.mode).toBe(0o600);
+  const upsmon = pidOf(UPS_UNIT);
+  await apply('ups: {server: "2001:db8::5", user: mon, password: second}');
+  expect([monitorLine(), pidOf(UPS_UNIT) === upsmon]).toEqual([expect.stringContaining(" second "), false]);
+  fake.put("/run/ups", "from-a-file\r\n");
+  await apply("ups: {server: nas, user: mon, passwordFrom: {file: /run/ups}}");
+  expect(monitorLine()).toBe("MONITOR ups@nas:3493 1 mon from-a-file secondary");
+  await apply("");
+  expect([monitorLine(), fake.unitTable.get(UPS_UNIT)?.activeState]).toEqual([undefined, "inactive"]);
+  expect(pidOf("k0scontroller.service")).toBe(k0s);
+});
+
+test("the UPS password stays out of a plan, and cannot add a line to upsmon.conf", async () => {
+  const { fake, dependencies } = createRunningNode();
+  const send = async (block: string, isDryRun: boolean) => {
+    const request = { requester: { kind: "local" }, acknowledgesPatch: false, isDryRun, text: single(block) } as const;
+    return await handleApplyRequest(dependencies, request);
+  };
+  const plan = JSON.stringify(await send("ups: {server: nas, user: mon, password: hunter22}", true));
+  expect([plan.includes("ups.server"), plan.includes("hunter22")]).toEqual([true, false]);
+  fake.put("/run/ups", "x secondary\nSHUTDOWNCMD evil\n");
+  const response = await send("ups: {server: nas, user: mon, passwordFrom: {file: /run/ups}}", false);
+  expect(JSON.stringify(response)).toContain("ups.passwordFrom must be");
+  expect(fake.text(UPS_CONFIG_FILE)).toBeUndefined();
 });
 
 test("loads a module and sets its sysctl in one apply", async () => {

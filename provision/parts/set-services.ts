@@ -9,6 +9,12 @@ import { JOURNALD_CONFIG_FILE, listNonCommentLines } from "./host-files.ts";
 
 export const SSH_UNIT = "corium-ssh.service";
 export const LOG_UPLOAD_UNIT = "corium-log-upload.service";
+export const UPS_UNIT = "corium-ups.service";
+
+export const upsConfigChangeHooks: FileChangeHooks = {
+  after: async ([file], context) =>
+    file === undefined ? ok(undefined) : syncUnitWithFile(UPS_UNIT, file, true, context),
+};
 
 export const logConfigChangeHooks: FileChangeHooks = {
   async after(files, context) {

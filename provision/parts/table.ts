@@ -44,7 +44,8 @@ import { type StorageUuidLookup, renderStorageFiles } from "../storage/render.ts
 import { renderUpgradeTimer } from "./timers.ts";
 import { renderSysctls } from "./sysctls.ts";
 import type { ConfigPartStep } from "./model.ts";
-import { OUTBOUND_CONFIG_DIRECTORY, REGISTRY_CONFIG_DIRECTORY } from "../outbound/passwords.ts";
+import { OUTBOUND_CONFIG_DIRECTORY, REGISTRY_CONFIG_DIRECTORY, UPS_CONFIG_FILE } from "../outbound/passwords.ts";
+import { renderUpsConfig } from "../outbound/render-ups.ts";
 import { OUTBOUND_DROP_IN_NAME, renderProxyAndTrustFiles } from "../outbound/render.ts";
 import { CONTAINERD_REGISTRIES_DROP_IN, renderRegistryFiles } from "../outbound/render-registries.ts";
 
@@ -87,7 +88,8 @@ export interface NodeConfigPart {
     | "registries"
     | "restart-k0s"
     | "sysctls"
-    | "timers";
+    | "timers"
+    | "ups";
   /** True if a change could cut the node off, so that on a running node it must be confirmed. */
   readonly canDisconnectNode: boolean;
   /** True if the part's files under /etc survive a reboot. */
@@ -209,6 +211,14 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
     render: ({ document }) => renderLogConfig(document),
     places: [JOURNALD_CONFIG_FILE, LOG_UPLOAD_CONFIG_FILE],
     notice: "logs",
+  },
+  {
+    ...PART_DEFAULTS,
+    name: "ups",
+    shown: () => ({ title: "monitor the UPS" }),
+    render: ({ document }) => renderUpsConfig(document),
+    places: [UPS_CONFIG_FILE],
+    notice: "ups",
   },
   {
     ...PART_DEFAULTS,

@@ -14,8 +14,9 @@ import { LUKS_KEY_DIRECTORY } from "../../luks/argv.ts";
 import {
   registryHostsFilePath,
   PROXY_ENV_FILE,
+  UPS_CONFIG_FILE,
   REGISTRY_CONFIG_DIRECTORY,
-  parseProxyOrRegistryPassword,
+  parseOutboundPassword,
 } from "../../provision/outbound/passwords.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
@@ -146,10 +147,11 @@ async function readSecretFiles(
 async function readRenderedSecrets(ports: SecretMaskerDependencies): Promise<readonly string[]> {
   const logins = [
     PROXY_ENV_FILE,
+    UPS_CONFIG_FILE,
     ...(await listDirectoryOrEmpty(ports, REGISTRY_CONFIG_DIRECTORY)).map(registryHostsFilePath),
   ];
   const passwords = await Promise.all(
-    logins.map(async (path) => parseProxyOrRegistryPassword(path, await readTextOrEmpty(ports, path))),
+    logins.map(async (path) => parseOutboundPassword(path, await readTextOrEmpty(ports, path))),
   );
   const vrrp = parseJson(/\bauthPass: (".*")/.exec(await readTextOrEmpty(ports, K0S_CONFIG_PATH))?.[1] ?? "");
   return [...passwords, vrrp].filter((secret) => typeof secret === "string");

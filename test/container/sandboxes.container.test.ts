@@ -25,6 +25,8 @@ const EXPOSURES: Readonly<Record<string, readonly [score: number, reason: string
   "disk-care": [4, "sends raw commands to disks, and trims the machine's mounts"],
   "dns-routes": [2.9, "networkd and resolved accept its changes only from root"],
   firewall: [2.7, "changes the machine's nftables rules"],
+  grow: [3.5, "changes the partition table and the mounted data filesystem"],
+  "guest-agent": [2.9, "opens the hypervisor's port, and requests a shutdown as root"],
   "k0s-backup": [4.3, "reads the keys and the datastore of k0s, and connects to etcd"],
   "locked-api": [4.8, "opens encrypted partitions, uses the TPM and serves the network"],
   "locked-console@": [4, "opens encrypted partitions and uses the TPM"],
@@ -43,6 +45,7 @@ const EXPOSURES: Readonly<Record<string, readonly [score: number, reason: string
   upgrade: [6.1, "downloads a release and writes a slot with the daemon's code"],
   "upgrade-finish": [6.1, "completes an upgrade with the daemon's code"],
   "upgrade-grant": [4.1, "reads the admin kubeconfig, and connects to Kubernetes and etcd"],
+  ups: [3.7, "connects to the NUT server as the user nut, and requests a shutdown as root"],
 };
 
 const UNITS = "usr/lib/systemd/system";

@@ -1,7 +1,7 @@
 /** Tests rotating a registry password on two nodes: one keeps it in a file, the other in its document. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
-import { registryHostsFilePath, parseProxyOrRegistryPassword } from "../../provision/outbound/passwords.ts";
+import { registryHostsFilePath, parseOutboundPassword } from "../../provision/outbound/passwords.ts";
 import { startVipTestCluster, type VipTestCluster } from "./vip-controllers.ts";
 
 setDefaultTimeout(60_000);
@@ -15,10 +15,7 @@ const ROTATE = "cluster registry-password n1 n2 --registry r.net --file new.txt 
 let site: VipTestCluster;
 
 const passwordOf = (name: string, host = "r.net"): string | undefined =>
-  parseProxyOrRegistryPassword(
-    registryHostsFilePath(host),
-    site.node(name).machine.text(registryHostsFilePath(host)) ?? "",
-  );
+  parseOutboundPassword(registryHostsFilePath(host), site.node(name).machine.text(registryHostsFilePath(host)) ?? "");
 const storedPasswords = () => [passwordOf("n1"), site.node("n1").machine.text(FILE)?.trim(), passwordOf("n2")];
 
 async function applyRegistries(name: string, registries: string): Promise<void> {

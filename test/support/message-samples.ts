@@ -89,6 +89,7 @@ const valueSamples: Samples<typeof invalidValueMessages> = {
   inexact: [[]],
   notFinite: [[]],
   label: [["Harbour"]],
+  rate: [["2MB"]],
   releaseName: [["Cert Manager"]],
   storageName: [["my disk"]],
   datasetName: [["tank@monday"]],
@@ -314,6 +315,8 @@ const s3Samples: Samples<typeof s3ValidationMessages> = {
 };
 
 const hostSamples: Samples<typeof hostValidationMessages> = {
+  upsName: [["ups@nas"]],
+  nutWord: [["printable ASCII characters"]],
   moduleName: [["nbd.ko"]],
   moduleLoaded: [["overlay"]],
   kernelArg: [

@@ -26,8 +26,12 @@ const locateImageFiles = (directory: string): TestImage => {
  * Builds the test image; build stages are cached by their inputs. The runner builds it once and passes its directory in
  * CORIUM_VM_IMAGE.
  */
-export async function buildTestImage(document?: string, kernelArguments?: string): Promise<TestImage> {
-  const baked = `${document ?? ""}${kernelArguments ?? ""}`;
+export async function buildTestImage(
+  document?: string,
+  kernelArguments?: string,
+  variant?: string,
+): Promise<TestImage> {
+  const baked = `${document ?? ""}${kernelArguments ?? ""}${variant ?? ""}`;
   const key = baked === "" ? "plain" : createHash("sha256").update(baked).digest("hex").slice(0, 12);
   const directory = join(images, key);
   mkdirSync(directory, { recursive: true });
@@ -37,6 +41,7 @@ export async function buildTestImage(document?: string, kernelArguments?: string
     argv.push("--config", join(directory, "config.yaml"));
   }
   if (kernelArguments !== undefined) argv.push("--args", kernelArguments);
+  if (variant !== undefined) argv.push("--variant", variant);
   const child = Bun.spawn(argv, { cwd: repository, stdin: "ignore", stdout: "pipe", stderr: "pipe" });
   const [out, err, code] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
   if (code !== 0) throw new Error(`the image of the tests was not built: exit ${code}\n${out}${err}`);
