@@ -23,6 +23,7 @@ const fields = listSchemaFields(documentSchema);
 
 /** A minimal instance of every block, so that the parser fills in its defaults. */
 const EVERY_BLOCK = `
+ups: { server: nas, user: monuser, password: secret }
 role: controller
 backup: {enabled: true}
 backupStore: {senders: []}

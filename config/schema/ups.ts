@@ -25,7 +25,7 @@ export const upsSchema = z
       .default("ups")
       .meta({
         class: "host",
-        description: "Name of the UPS on the server, as in its ups.conf.",
+        description: "Name of the UPS on the server, as `upsc -l` lists it.",
         rule: NAME_RULE,
         examples: ["qnapups"],
       }),

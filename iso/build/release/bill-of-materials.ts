@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { RELEASE_METADATA_FILE, imageReleaseSchema } from "../../../lib/bundle/model.ts";
 import { parsePackageLock } from "../../package-lock.ts";
-import { renderSbom } from "../../sbom.ts";
+import { renderSbom } from "./sbom.ts";
 import { formatLicenseNotices, listBundledPackages } from "../npm-packages.ts";
 import { runBuildTool, sha256File } from "../run.ts";
 import { type BuiltImage, writeTarball } from "./files.ts";

@@ -1,5 +1,5 @@
 /** Renders the software bill of materials of an image, in CycloneDX 1.6 format. */
-import { DEBIAN_SUITE } from "./packages.ts";
+import { DEBIAN_SUITE } from "../../packages.ts";
 
 export interface SbomInput {
   readonly version: string;
