@@ -164,3 +164,6 @@ export const SITE_CA_PATH = "/etc/corium/site-ca.pem";
  */
 export const isPersistentPath = (kept: readonly string[], path: string): boolean =>
   kept.some((one) => (one.endsWith("/") ? `${path}/`.startsWith(one) : path === one));
+
+/** The file with the node's TLS key and certificate. */
+export const serverIdentityPath = ({ apiDir }: Pick<NodePaths, "apiDir">): string => `${apiDir}/server.pem`;

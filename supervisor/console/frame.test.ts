@@ -58,6 +58,10 @@ describe("status screen", () => {
     );
   });
 
+  test.each([{}, { isKeyRequired: true }])("shows the fingerprint of a claimed node, for cctl trust: %j", (more) => {
+    expect(renderStatusLines(view({ node: node(), fingerprint, ...more }))).toContain(`fingerprint: ${fingerprint}`);
+  });
+
   test("shows the claim code, the fingerprint and the enroll command on an unclaimed node", () => {
     const lines = renderStatusLines(view({ enrollment: { code: "ABCD-1234", fingerprint } }));
     expect(lines).toContain("claim code: ABCD-1234");

@@ -64,6 +64,7 @@ function renderPublicStatusLines(view: ConsoleView): readonly string[] {
     ...(isProvisioned(node) ? renderVolumes(node) : []),
     ...renderFirewall(node),
     ...(view.boot?.problems ?? []).map((problem) => `problem: ${problem}`),
+    ...renderFingerprint(view),
   ].map(toPrintableAscii);
 }
 
@@ -87,6 +88,7 @@ export function renderFullStatusLines(view: ConsoleView): readonly string[] {
     ...renderFirewall(view.node),
     ...(view.boot?.problems ?? []).map((problem) => `problem: ${problem}`),
     ...renderCheck(view.node, "address"),
+    ...renderFingerprint(view),
     ...view.events.slice(-4).map((event) => `event: ${formatTimeOfDay(event.atMs)} ${event.message}`),
   ].map(toPrintableAscii);
 }
@@ -226,6 +228,10 @@ function renderClaim({ enrollment, node, addresses }: ConsoleView): string[] {
       : [`claim with: cctl enroll ${host}${code === undefined ? "" : ` --code ${code}`} --fingerprint ${fingerprint}`]),
   ];
 }
+
+/** `cctl trust` has the operator compare this line. An unclaimed node shows it beside the claim code instead. */
+const renderFingerprint = ({ node, fingerprint }: ConsoleView): string[] =>
+  fingerprint === undefined || node?.management.claimedBy === undefined ? [] : [`fingerprint: ${fingerprint}`];
 
 function renderKubernetes(node: NodeAnswer | undefined): string[] {
   const kubernetes = node?.kubernetes;

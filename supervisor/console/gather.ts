@@ -3,7 +3,8 @@
  * unreachable.
  */
 import type { ErrorBody, NodeAnswer } from "../../api/wire.ts";
-import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
+import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
+import { type BootFacts, type NodePaths, serverIdentityPath } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { EventRecord } from "../../state/model.ts";
 import type { DialogueRequestResult } from "./dialogue.ts";
@@ -173,6 +174,8 @@ export async function collectConsoleView({
       ? parseObjectWithKeys<NodeAnswer>(response.text, "phase", "os", "health", "management", "storage", "overlay")
       : undefined;
   const isKeyRequired = await isRecoveryKeyRequired({ host, paths, boot, isBlank: async () => isNodeBlank(node) });
+  const identity = await host.files.readText(serverIdentityPath(paths), { maxBytes: 65_536 });
+  const fingerprint = identity.ok ? fingerprintOfPem(identity.value) : undefined;
   return {
     version,
     hostname: hostname.ok ? hostname.value.trim() : "",
@@ -180,6 +183,7 @@ export async function collectConsoleView({
     ...(node === undefined ? {} : { node }),
     ...("problem" in response ? { apiProblem: response.problem } : {}),
     ...(enrollment === undefined ? {} : { enrollment }),
+    ...(fingerprint === undefined ? {} : { fingerprint }),
     ...(bootstrap === undefined ? {} : { bootstrap }),
     ...(boot === undefined ? {} : { boot }),
     ...(diskMove === undefined ? {} : { diskMove }),

@@ -14,6 +14,8 @@ export interface ConsoleView {
   readonly node?: NodeAnswer;
   readonly apiProblem?: string;
   readonly enrollment?: ClaimCodeAndFingerprint;
+  /** The fingerprint of the node's certificate, which anyone who can reach the API sees too. */
+  readonly fingerprint?: string;
   readonly bootstrap?: BootstrapStatus;
   readonly boot?: BootFacts;
   readonly diskMove?: DiskMoveBetweenMachines;

@@ -4,7 +4,7 @@
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import type { NodePaths } from "../../lib/core/paths.ts";
+import { type NodePaths, serverIdentityPath } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -26,7 +26,7 @@ export async function loadOrCreateServerIdentity(
   paths: Pick<NodePaths, "apiDir">,
   hostname: string,
 ): Promise<Result<ServerTlsIdentity, AppError>> {
-  const path = identityPath(paths);
+  const path = serverIdentityPath(paths);
   const existing = await readServerIdentity(host, paths);
   if (existing.ok || existing.error.code !== "ENOENT") return existing;
   const keyPair = await createNodeCertificate({ hostname, nowMs: host.clock.nowMs(), random: host.random });
@@ -41,11 +41,9 @@ export async function readServerIdentity(
   host: Host,
   paths: Pick<NodePaths, "apiDir">,
 ): Promise<Result<ServerTlsIdentity, AppError>> {
-  const text = await host.files.readText(identityPath(paths), { maxBytes: 65_536 });
-  return text.ok ? parseIdentity(text.value, identityPath(paths)) : text;
+  const text = await host.files.readText(serverIdentityPath(paths), { maxBytes: 65_536 });
+  return text.ok ? parseIdentity(text.value, serverIdentityPath(paths)) : text;
 }
-
-const identityPath = ({ apiDir }: Pick<NodePaths, "apiDir">): string => `${apiDir}/server.pem`;
 
 function parseIdentity(text: string, path: string): Result<ServerTlsIdentity, AppError> {
   const certificate = /-----BEGIN CERTIFICATE-----[\s\S]*?-----END CERTIFICATE-----\n?/.exec(text)?.[0];

@@ -44,7 +44,7 @@ async function createMachine(name: string, firmware: "bios" | "ovmf"): Promise<V
 const boot = (name: string, machine: VmOptions) =>
   withVm(machine, async (vm) => {
     const { console, shell } = vm;
-    const [fingerprint] = await console.expect(/SHA256:[A-Za-z0-9+/]{43}/, TIMEOUT_MS);
+    const [, fingerprint = ""] = await console.expect(/^fingerprint: (SHA256:\S{43})/m, TIMEOUT_MS);
     await shell.waitReady(TIMEOUT_MS);
     await markClockSynchronized(shell);
     await shell.must("until ss -Hltn | grep -q :7443; do sleep 1; done", TIMEOUT_MS);

@@ -47,8 +47,10 @@ step("the installation resumes after a power cut between the two volumes", async
   await interrupted.console.expect(/^phase: /m, BOOT_TIMEOUT_MS);
   await node.run('until [ "$(blkid -p -s LABEL -o value /dev/md/corium-state)" = corium.state ]; do sleep 0.5; done');
   const vm = await node.boot({ disks, media });
+  // The installed node keeps the identity of the live system that finishes the installation.
+  const [, fingerprint = ""] = await vm.console.expect(/^fingerprint: (SHA256:\S{43})/m, BOOT_TIMEOUT_MS);
   await vm.console.expect(/reboot: Restarting system/, BOOT_TIMEOUT_MS, { unless: /^error: .*\n|Kernel panic.*/m });
-  const [fingerprint] = await vm.console.expect(/SHA256:[A-Za-z0-9+/]{43}/, BOOT_TIMEOUT_MS);
+  await vm.console.expect(/phase: .*\(slot A\)/, BOOT_TIMEOUT_MS);
   await node.waitListening();
   await operator.must(["trust", `127.0.0.1:${vm.port(7443)}`, "--fingerprint", fingerprint, "--name", "node1"]);
   expect((await node.waitInService()).encryption).toEqual(UNLOCKED_BY_TPM);
