@@ -115,10 +115,11 @@ test.each([
     ok({ status: 500, url: "", body: Buffer.from("[+]ping ok\n[-]etcd failed: reason withheld\n") }),
     "the API server is not ready: failing checks: etcd",
   ],
-  ["refuses the connection", fail("refused", "connection refused"), "the API server is not ready: connection refused"],
+  ["is not started yet", fail("refused", "connection refused"), "the API server is not ready: connection refused"],
   ["is too slow for a direct request", fail("timeout", "timed out"), undefined],
-])("runs kubectl only if a direct request is inconclusive: the API server %s", async (_name, response, expected) => {
+])("runs kubectl only if a direct request is inconclusive: the API server %s", async (name, response, expected) => {
   const host = fakeHost({ programs: { k0s: () => "ok" } });
+  host.put(name === "is not started yet" ? "/run/k0s/k0s.yaml" : "/run/k0s/status.sock", "");
   const pem = (type: string) => btoa(`-----BEGIN ${type}-----\nAA==\n-----END ${type}-----\n`);
   const cluster = { server: "https://localhost:6443", "certificate-authority-data": pem("CERTIFICATE") };
   const user = { "client-certificate-data": pem("CERTIFICATE"), "client-key-data": pem("PRIVATE KEY") };

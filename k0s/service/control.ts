@@ -146,7 +146,7 @@ async function isApiServerReady(host: Host, unit: K0sUnitName): Promise<boolean>
   return response?.ok === true && response.value.status === 200;
 }
 
-/** A worker opens its status socket only after it has imported its images, which can take minutes. */
+/** k0s opens its status socket late in its startup: a worker only after it has imported its images. */
 async function isStatusSocketMissing(host: Host): Promise<boolean> {
   const names = await host.files.list(K0S_RUN_DIRECTORY);
   return names.ok && !names.value.includes("status.sock");
@@ -189,7 +189,7 @@ export async function explainApiServerNotReady(host: Host): Promise<string | und
   const explain = (reason: string): string => `the API server is not ready: ${reason}`;
   const response = await requestReadyz(host, "k0scontroller");
   if (response?.ok === true && response.value.status === 200) return undefined;
-  if (response?.ok === false && response.error.code === "refused") return explain(response.error.message);
+  if (response?.ok === false && (await isStatusSocketMissing(host))) return explain(response.error.message);
   const failing =
     response?.ok === true ? describeFailingChecks(new TextDecoder().decode(response.value.body)) : undefined;
   if (failing !== undefined) return explain(failing);
