@@ -44,7 +44,10 @@ test("a joining node needs members, unless Kubernetes runs over an overlay", () 
 test.each([
   ["{operators: [0.0.0.0]}", "firewall.operators[0]"],
   ["{operators: [192.0.2.7, 127.0.0.1]}", "firewall.operators[1]"],
+  ["{operators: [192.0.2.7, 0.0.0.0/32]}", "firewall.operators[1]"],
+  ['{operators: [192.0.2.7, "::1/128"]}', "firewall.operators[1]"],
   [allowing("{port: 30080, from: [operators]}"), "firewall.allow[0].from"],
+  [allowing("{port: 29000-31000, from: [operators]}"), "firewall.allow[0].from"],
 ])("warns about firewall: %s, which does not do what it seems to", (block, path) => {
   expect(findingsOf(`role: single\nfirewall: ${block}\n`)).toEqual([`warning ${path}`]);
 });

@@ -1,13 +1,13 @@
 import { firewallMessages } from "../messages/firewall.ts";
 import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
-const MATCHES_NO_OTHER_HOST = /^(?:0\.0\.0\.0|::1?|127\.[\d./]+)$/;
+const MATCHES_NO_OTHER_HOST = /^(?:0\.0\.0\.0(?:\/32)?|::1?(?:\/128)?|127\.[\d./]+)$/;
 
-/** Checks a port or range against the default NodePort range of Kubernetes. */
-const isNodePort = (port: string | number | undefined): boolean =>
-  String(port)
-    .split("-")
-    .every((end) => Number(end) >= 30_000 && Number(end) <= 32_767);
+/** Checks whether a port or range overlaps the default NodePort range of Kubernetes. */
+function hasNodePort(port: string | number | undefined): boolean {
+  const [first = NaN, last = first] = String(port).split("-").map(Number);
+  return first <= 32_767 && last >= 30_000;
+}
 
 /** Refuses a `firewall` block that would block the operators or the rest of the cluster. */
 export function validateFirewallConfig(context: ValidationRuleContext): void {
@@ -19,7 +19,7 @@ export function validateFirewallConfig(context: ValidationRuleContext): void {
       context.report(["firewall", "operators", index], firewallMessages.noHost(source));
   }
   for (const [index, { from, port }] of definedEntriesWithIndex(firewall.allow)) {
-    if (from !== undefined && isNodePort(port))
+    if (from !== undefined && hasNodePort(port))
       context.report(["firewall", "allow", index, "from"], firewallMessages.nodePort());
     if (from?.length === 0) context.report(["firewall", "allow", index, "from"], firewallMessages.noSources());
   }

@@ -105,7 +105,7 @@ export function advanceLockedDialogue(state: LockedDialogueState, input: Dialogu
       const bindToTpm = matchesTypedPhrase(input, "bind");
       return bindToTpm || matchesTypedPhrase(input, "skip")
         ? unlock(state.key, bindToTpm, true)
-        : promptForBinding(state.key);
+        : promptForBinding(state.key, ["expected bind or skip, in lower case"]);
     }
     case "confirm":
       if (!matchesTypedPhrase(input, state.words))
@@ -131,9 +131,11 @@ function handleResponse(state: LockedDialogueState, response: DialogueRequestRes
   };
 }
 
-const promptForBinding = (key: Secret): LockedDialogueStep => ({
+const promptForBinding = (key: Secret, problem: readonly string[] = []): LockedDialogueStep => ({
   state: { at: "bind", key },
   lines: [
+    ...problem,
+    "one more question before the key is checked:",
     "bind the node to the TPM again, so that it boots without the key?",
     "  bind  if you know what changed, such as a firmware update or a new board",
     "  skip  if you do not, or if the change is temporary, such as Secure Boot",
