@@ -25,7 +25,7 @@ async function readEncryptedNode(failing?: "tpm" | "copy") {
       e2image: () => ({ exitCode: failing === "copy" ? 1 : 0 }),
       debugfs: ({ argv }, fake) => {
         fake.put((argv.at(-1) ?? "").replace("state.img", "corium.db"), "database");
-        return "";
+        return "Block size:  4096\n";
       },
     },
   });
@@ -41,7 +41,7 @@ describe("reading an encrypted state partition", () => {
     const { node, commands, leftovers } = await readEncryptedNode();
     expect(node).toMatchObject({ value: { name: "node1", encryption: "unlocked" } });
     expect(commands.filter((each) => each.includes(DEVICE))).toEqual([`losetup --find --show --read-only ${DEVICE}`]);
-    expect(commands).toContainEqual(expect.stringMatching(/^e2image -ra \/dev\/mapper\/corium-renew-state /));
+    expect(commands).toContainEqual(expect.stringMatching(/^e2image -r \/dev\/mapper\/corium-renew-state /));
     expect([commands.at(-1), leftovers]).toEqual([CLOSE, []]);
   });
 

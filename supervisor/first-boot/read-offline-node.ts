@@ -65,20 +65,34 @@ async function readFilesystem(
   }
 }
 
+const STATE_FILES = ["corium.db", "corium.db-wal", "bootstrapped"];
+const TOOL_OPTIONS = { timeoutMs: 30 * ONE_MINUTE_MS };
+/** Matches a line of debugfs's `dump_extents -l`, and captures the extent's first block on the device and its length. */
+const EXTENT_LINE = /^ *\d+\/ *\d+ +\d+\/ *\d+ +\d+ - +\d+ +(\d+) - +\d+ +(\d+)/gm;
+
+/**
+ * Copies only the metadata and the files that are needed. The whole partition may not fit in memory, because its unused
+ * blocks are not zeros if it is encrypted or the disk was used before.
+ */
 async function extractStateFiles(host: Host, device: string, directory: string): Promise<Result<void, AppError>> {
   const image = `${directory}/state.img`;
-  const timeoutMs = 30 * ONE_MINUTE_MS;
-  // e2image skips free blocks, which is safe only after the journal has been replayed. Before that, the free-block map
-  // is unreliable.
-  const isReplayed = !(await host.exec({ argv: ["dumpe2fs", "-h", device] })).stdout.includes("needs_recovery");
-  const copy = isReplayed ? ["e2image", "-ra", device, image] : ["cp", "--sparse=always", device, image];
-  const copied = await runOrFail(host, copy, { timeoutMs });
+  const copied = await runOrFail(host, ["e2image", "-r", device, image], TOOL_OPTIONS);
   if (!copied.ok) return copied;
-  // Run e2fsck and ignore its result, as the initramfs does.
-  await host.exec({ argv: ["e2fsck", "-p", image], timeoutMs });
-  const names = ["corium.db", "corium.db-wal", "bootstrapped"];
-  const stdin = names.map((name) => `dump /${name} "${directory}/${name}"\n`).join("");
-  return runOrFail(host, ["debugfs", "-f", "-", image], { stdin, timeoutMs });
+  // Run e2fsck and ignore its result, as the initramfs does. Only after it has replayed the journal does the metadata
+  // say where the files are.
+  await host.exec({ argv: ["e2fsck", "-p", image], ...TOOL_OPTIONS });
+  const debugfs = ["debugfs", "-f", "-", image];
+  const query = ["stats -h", ...STATE_FILES.map((name) => `dump_extents -l /${name}`), ""].join("\n");
+  const { stdout } = await host.exec({ argv: debugfs, stdin: query, ...TOOL_OPTIONS });
+  const blockBytes = /^Block size: +(\d+)/m.exec(stdout)?.[1];
+  if (blockBytes === undefined) return fail("no-state", "no ext4 filesystem was found");
+  for (const [, start, count] of stdout.matchAll(EXTENT_LINE)) {
+    const range = [`bs=${blockBytes}`, `skip=${start}`, `seek=${start}`, `count=${count}`];
+    const filled = await runOrFail(host, ["dd", `if=${device}`, `of=${image}`, ...range, "conv=notrunc"], TOOL_OPTIONS);
+    if (!filled.ok) return filled;
+  }
+  const stdin = STATE_FILES.map((name) => `dump /${name} "${directory}/${name}"\n`).join("");
+  return runOrFail(host, debugfs, { stdin, ...TOOL_OPTIONS });
 }
 
 async function readCopy(
