@@ -1,10 +1,11 @@
 /** Runs NUT's upsd and its dummy driver on loopback, with a UPS named `ups` whose status a test can set. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createConnection } from "node:net";
-import { tmpdir, userInfo } from "node:os";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { findFreePort } from "../../../sandbox/qemu/vm.ts";
 import { until } from "../../../sandbox/until.ts";
+import { runHostTool } from "./disk.ts";
 
 export interface NutServer {
   readonly port: number;
@@ -23,7 +24,9 @@ export async function startNutServer(login: { readonly user: string; readonly pa
   write("upsd.users", `[${login.user}]\npassword = "${login.password}"\nupsmon secondary\n`);
   write("ups.seq", "ups.status: OL\n");
   const env = { NUT_CONFPATH: directory, NUT_STATEPATH: directory, NUT_ALTPIDPATH: directory };
-  const start = (...argv: string[]) => Bun.spawn([...argv, "-F", "-u", userInfo().username], { env, stdout: "ignore" });
+  // Bun takes the name of the user from the environment, which may not have it.
+  const user = (await runHostTool(["id", "--user", "--name"])).trim();
+  const start = (...argv: string[]) => Bun.spawn([...argv, "-F", "-u", user], { env, stdout: "ignore" });
   const children = [start("/lib/nut/dummy-ups", "-a", "ups"), start("/lib/nut/upsd")];
   const query = (request: string): Promise<string> =>
     new Promise((resolve) => {
