@@ -206,6 +206,7 @@ function identity(generator: GeneratorState, role: string | undefined): PlainMap
       automatic: pickRandom(generator.draw, ["download", "apply"]),
       ...maybe(generator, "schedule", () => pickRandom(generator.draw, SCHEDULES)),
       ...seldom(generator, "mode", () => pickRandom(generator.draw, ["self", "external"])),
+      ...maybe(generator, "maxDownloadRate", () => "2Mbit"),
       ...maybe(generator, "source", () => ({ url: "https://releases.example.net/corium" })),
     })),
     ...seldom(generator, "images", () => [
@@ -217,7 +218,13 @@ function identity(generator: GeneratorState, role: string | undefined): PlainMap
     ...seldom(generator, "dns", () => ({ servers: ["203.0.113.53"], search: ["site.example.net"] })),
     ...seldom(generator, "time", () => ({ servers: ["ntp.example.net"], wait: true })),
     ...seldom(generator, "logs", () => ({ maxSize: "1Gi", upload: "https://logs.example.net:19532" })),
-    ...seldom(generator, "ups", () => ({ server: "nas.example.net", user: "monuser", password: "s3cret" })),
+    ...seldom(generator, "ups", () => ({
+      server: "nas.example.net",
+      ...maybe(generator, "port", () => 3494),
+      ...maybe(generator, "name", () => "qnapups"),
+      user: "monuser",
+      ...secretOrSource(generator, "password", (draw) => `Zq${draw(1e9)}x${draw(1e9)}Jv`),
+    })),
     ...seldom(generator, "access", () => ({ ssh: [`ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${"A".repeat(43)} ann`] })),
     ...seldom(generator, "firewall", () => ({
       operators: ["198.51.100.0/24", "2001:db8::7"],
