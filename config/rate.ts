@@ -2,7 +2,7 @@
 
 const RATE = /^(\d{1,9}(?:\.\d{1,6})?) ?([kKmMgG])(?:bit(?:\/s)?|bps)$/;
 export const RATE_PATTERN = RATE.source;
-/** At this rate a whole bundle already takes more than half a day. */
+/** This is 64 kbit/s, at which a whole bundle already takes many hours to download. */
 export const MIN_RATE_BYTES_PER_SECOND = 8_000;
 
 /** Parses a rate such as `2Mbit`, `512 kbit/s` or `1.5Mbps` into bytes per second. */

@@ -76,7 +76,7 @@ export const IMAGE_PACKAGES = [
   "openssh-server",
   "systemd-journal-remote",
   "nut-client",
-  // Our own unit starts the agent, and only in a virtual machine that has its port.
+  // corium-guest-agent.service starts this, and only in a virtual machine with the guest agent enabled.
   "qemu-guest-agent",
 ] as const;
 

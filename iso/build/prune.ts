@@ -25,7 +25,7 @@ export function removeMatchingPaths(root: string, patterns: readonly string[], k
 const isDirectory = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
 
 /**
- * Lists the modules that match a glob or lie in a directory that does, and the modules that they need. The paths are
+ * Lists the kernel modules that the globs select, by file or by directory, with their dependencies. The paths are
  * relative to kernel/ in `moduleDirectory`.
  */
 export function listKeptModules(moduleDirectory: string, globs: readonly string[]): readonly string[] {

@@ -36,7 +36,7 @@ export async function downloadByteRange(
   let dueMs = host.clock.monotonicMs();
   const pace = async (byteCount: number): Promise<void> => {
     const nowMs = host.clock.monotonicMs();
-    // Time that a stalled download has lost is not made up for with a burst.
+    // After a stall, the download may catch up by one request at most, so that it does not flood the line.
     dueMs = Math.max(dueMs, nowMs - LIMITED_REQUEST_SECONDS * 1000) + (byteCount / maxBytesPerSecond) * 1000;
     if (dueMs > nowMs) await host.clock.sleep(dueMs - nowMs);
   };

@@ -18,8 +18,12 @@ export const registryHostsFilePath = (host: string): string => `${REGISTRY_CONFI
 
 type Login = Pick<NonNullable<Document["proxy"]>, "user" | "password">;
 
-const credentialsTemplate = (block: string, { user = "", password }: Login): string =>
-  `${encodeURIComponent(user)}:<secret:${block}.${password === undefined ? "passwordFrom" : "password"}>`;
+/** Renders the placeholder for the password of the login fields at the document path `block`. */
+export const renderPasswordPlaceholder = (block: string, { password }: Login): string =>
+  `<secret:${block}.${password === undefined ? "passwordFrom" : "password"}>`;
+
+const credentialsTemplate = (block: string, login: Login): string =>
+  `${encodeURIComponent(login.user ?? "")}:${renderPasswordPlaceholder(block, login)}`;
 
 /**
  * Renders the `user:password@` part of a URL, with a placeholder for the password. `block` is the document path of the

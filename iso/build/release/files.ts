@@ -26,7 +26,7 @@ export const readBuiltImage = (directory: string): BuiltImage => ({
   packageList: join(directory, "packages"),
 });
 
-/** Packs a directory, with the same bytes for the same contents. */
+/** Packs a directory into a reproducible tar.gz archive. */
 export function writeTarball(path: string, directory: string, epochSeconds: number): void {
   const reproducible = ["--sort=name", `--mtime=@${epochSeconds}`, "--owner=0", "--group=0", "--numeric-owner"];
   const options = [...reproducible, "--mode=u=rwX,go=rX", "--use-compress-program=gzip -n -1"];

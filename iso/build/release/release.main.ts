@@ -43,7 +43,7 @@ function buildFiles(options: ReleaseOptions, signer: BundleSigningKeyPair, files
   const packages = join(work, "cctl");
   runScript("cctl/packaging/package.main.ts", [...(options.isRehearsal ? [] : ["--release"]), `--out=${packages}`]);
   for (const name of readdirSync(packages).filter((each) => each !== "SHA256SUMS")) {
-    // The single binaries have no version in their names, but the name of a rehearsal's file must show what it is.
+    // The version is added to the names that lack it, so that the -dev suffix marks these files in a rehearsal.
     const versioned =
       name === "LICENSES" ? `cctl-${image.version}-LICENSES` : name.replace(/^cctl-/, `cctl-${image.version}-`);
     renameSync(join(packages, name), join(files, versioned));
