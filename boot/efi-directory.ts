@@ -10,9 +10,11 @@ import { syncDeviceArgv } from "../disks/argv.ts";
 import { ONE_MINUTE_MS, checkExitStatus } from "../disks/tool.ts";
 import { withTemporaryMount } from "../disks/with-mount.ts";
 import { type AppError, fail } from "../lib/core/app-error.ts";
+import { HOST_ARCHITECTURE } from "../lib/core/architecture.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { type Result, ok } from "../lib/core/result.ts";
 import type { BootloaderHost } from "./esp.ts";
+import { efiProgramPathsOf } from "./loader-files.ts";
 import {
   type BootloaderVersions,
   findBootloaderVersions,
@@ -20,18 +22,9 @@ import {
   parseBootloaderVersions,
 } from "./loader-versions.ts";
 
-/** The name in the root image of the program that the firmware starts. Its content need not be a shim. */
-export const FIRST_STAGE_FILE = "shimx64.efi";
-export const GRUB_EFI_FILE = "grubx64.efi";
-
-/**
- * The path below `EFI` of each file in the root image. The removable-media path also works without an entry in the
- * firmware's NVRAM, which may be full or locked.
- */
+/** The path below `EFI` of each file in the root image. */
 const EFI_FILES: Readonly<Record<string, string>> = {
-  [FIRST_STAGE_FILE]: "BOOT/BOOTX64.EFI",
-  [GRUB_EFI_FILE]: "BOOT/grubx64.efi",
-  "mmx64.efi": "BOOT/mmx64.efi",
+  ...efiProgramPathsOf(HOST_ARCHITECTURE),
   "grub.cfg": "debian/grub.cfg",
 };
 const VERSIONS_FILE = "versions.json";

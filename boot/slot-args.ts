@@ -12,12 +12,14 @@ import {
   listRemovedKernelArgNames,
 } from "../config/kernel-args.ts";
 import { describeKernelArgRefusal } from "../config/messages/host.ts";
+import { type Architecture, ARCHITECTURES, HOST_ARCHITECTURE } from "../lib/core/architecture.ts";
 
-/** The kernel reads 2047 characters on x86. The rest is for the arguments that GRUB adds. */
+/** The kernel reads 2047 characters. The rest is for the arguments that GRUB adds. */
 export const MAX_SLOT_ARGS_LENGTH = 1280;
 
 /** The default consoles, used unless the user's arguments include `console=`. */
-export const DEFAULT_CONSOLES = "console=tty0 console=ttyS0,115200";
+export const defaultConsolesOf = (architecture: Architecture): string =>
+  `console=tty0 console=${ARCHITECTURES[architecture].serialPort},115200`;
 
 export const SIGNED_KERNEL_ARGS_PROBLEM = {
   message:
@@ -73,7 +75,8 @@ const formatSlotArgs = ({ installer, document }: SlotArgs): string =>
 function keepDefaultConsoles({ installer, document }: SlotArgs): SlotArgs {
   const matches = [...installer, ...document].filter((argument) => argument.includes("console="));
   const areConsolesLost = matches.length > 0 && !matches.some((argument) => argument.startsWith("console="));
-  return { installer, document: areConsolesLost ? [...DEFAULT_CONSOLES.split(" "), ...document] : document };
+  const consoles = defaultConsolesOf(HOST_ARCHITECTURE).split(" ");
+  return { installer, document: areConsolesLost ? [...consoles, ...document] : document };
 }
 
 /** Lists a slot's arguments without the marker. */

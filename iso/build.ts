@@ -19,8 +19,11 @@ import { valid } from "semver";
 import { RENDER_VERSION } from "../apply/render-version.ts";
 import { listUnsignableKernelArgs, selectPersistentKernelArguments } from "../boot/slot-args.ts";
 import { raucCompatibleOf, type ImageRelease } from "../lib/bundle/model.ts";
+import { ARCHITECTURES, HOST_ARCHITECTURE } from "../lib/core/architecture.ts";
 import { MIGRATIONS } from "../state/migrations/list.ts";
+import { listTargetFlags } from "./build/bun-runtime.ts";
 import { buildUpgradeBundle, renderManifestAndRaucFiles } from "./build/bundle.ts";
+import { canRunProgramsOf, parseArchitectureOption, runWithEmulation } from "./build/emulation.ts";
 import { resolveUpgradeBundleSigning } from "./build/signing.ts";
 import { buildDebianBase } from "./build/base.ts";
 import { assembleRootTree, type RootImageOptions, buildRootImage } from "./build/image.ts";
@@ -28,7 +31,7 @@ import { buildBootFiles } from "./build/initrd.ts";
 import { fetchIpxeLoaders } from "./build/ipxe.ts";
 import { prepareK0sArtifact, getK0sArtifactVersion, formatK0sSimulatorWarning } from "./build/k0s.ts";
 import { exportBootloaderFiles, buildIso, buildPxeFiles } from "./build/media.ts";
-import { checkPackageLock, updatePackageLock } from "./build/lock-file.ts";
+import { checkPackageLock, packageLockPathOf, updatePackageLock } from "./build/lock-file.ts";
 import { buildRootfs } from "./build/rootfs.ts";
 import { BuildError, hashDirectoryTrees, runBuildTool, logBuildProgress } from "./build/run.ts";
 import { readSecureBootKeys } from "./build/secure-boot-keys.ts";
@@ -40,6 +43,7 @@ import { compileBinary, readBuildVersion } from "./compile.ts";
 
 const USAGE = `usage: bun iso/build.ts [OPTION…]
 
+  --arch amd64|arm64            build for this architecture (default: this machine's)
   --k0s download|PATH|sim|none  source of k0s (default: download); sim and none are for development images only
   --k0s-version VERSION         use this k0s version, which must be listed in k0s/k0s.lock.json
   --unlocked-k0s                accept the --k0s PATH file even if its hash does not match; development images only
@@ -57,10 +61,10 @@ const USAGE = `usage: bun iso/build.ts [OPTION…]
   --package NAME                also install this Debian package; repeatable
   --keep-modules GLOB           keep these kernel modules, such as drivers/net/wireless/intel; repeatable
   --add DIR                     copy this directory over the root filesystem
-  --update-lock                 fetch the current Debian packages and update iso/packages.lock (--k0s sim covers all of them)
+  --update-lock                 fetch the current Debian packages and update the lock file (--k0s sim covers all of them)
   --binary FILE                 use this program instead of compiling main.ts
   --root-only                   write only the contents of the root image, to the directory root in --out
-  --out DIR                     write the output to this directory (default: out)
+  --out DIR                     write the output to this directory (default: out, or out/ARCH for another architecture)
 `;
 
 /**
@@ -70,7 +74,6 @@ const USAGE = `usage: bun iso/build.ts [OPTION…]
 const MIN_FROM = "0.1.0-dev";
 
 const repository = join(import.meta.dir, "..");
-const LOCK_FILE = join(repository, "iso/packages.lock");
 
 export function getBuildEpochSeconds(): number {
   const override = process.env["SOURCE_DATE_EPOCH"];
@@ -99,6 +102,7 @@ function createWorkDirectory(parent: string): string {
 async function build(): Promise<void> {
   const { values } = parseArgs({
     options: {
+      arch: { type: "string", default: HOST_ARCHITECTURE },
       k0s: { type: "string", default: "download" },
       "k0s-version": { type: "string" },
       "unlocked-k0s": { type: "boolean", default: false },
@@ -118,11 +122,12 @@ async function build(): Promise<void> {
       add: { type: "string" },
       binary: { type: "string" },
       "root-only": { type: "boolean", default: false },
-      out: { type: "string", default: join(repository, "out") },
+      out: { type: "string" },
       help: { type: "boolean", default: false },
     },
   });
   if (values.help) return void process.stdout.write(USAGE);
+  const architecture = parseArchitectureOption(values.arch);
   const isRelease = values.release;
   const isForDevelopment =
     values.k0s === "sim" || values.k0s === "none" || values["unlocked-k0s"] || values["dev-shell"];
@@ -144,9 +149,7 @@ async function build(): Promise<void> {
   const variant = resolved.value;
   const additions = { packages: variant?.packages ?? [], keptModules: variant?.keptModules ?? [] };
   if (values["update-lock"] && additions.packages.length > 0)
-    throw new BuildError(
-      "iso/packages.lock lists only the stock image, so --update-lock cannot be used with a variant",
-    );
+    throw new BuildError("the lock file lists only the stock image, so --update-lock cannot be used with a variant");
   if (values.version !== undefined && valid(values.version) !== values.version)
     throw new BuildError(`--version ${values.version}: expected a version such as 1.2.0 or 1.2.0-rc.1`);
   if (process.getuid?.() !== 0) {
@@ -160,8 +163,20 @@ async function build(): Promise<void> {
       "--args may contain only letters, digits, spaces and = . , : / @ % + - _ [ ] because boot loaders interpret it as a script",
     );
 
-  const out = resolve(values.out);
-  const cache = join(repository, "out/cache");
+  if (!canRunProgramsOf(architecture)) {
+    logBuildProgress(
+      `building for ${architecture} with an emulator; the first build of a day takes about half an hour`,
+    );
+    process.exitCode = await runWithEmulation(architecture, [process.execPath, ...process.argv.slice(1)]);
+    return;
+  }
+
+  // QEMU's default CPU for arm64 has pointer authentication, which makes Debian's programs three times slower.
+  process.env["QEMU_CPU"] = ARCHITECTURES[architecture].baselineCpu;
+  const subdirectory = architecture === HOST_ARCHITECTURE ? "" : architecture;
+  const out = resolve(values.out ?? join(repository, "out", subdirectory));
+  const cache = join(repository, "out/cache", subdirectory);
+  const lockFile = join(repository, packageLockPathOf(architecture));
   const work = createWorkDirectory(join(repository, "out/work"));
   const epoch = getBuildEpochSeconds();
   // mksquashfs rejects this variable when its own time options are used, so it is passed only to the tools that need
@@ -186,6 +201,7 @@ async function build(): Promise<void> {
   mkdirSync(out, { recursive: true });
 
   const k0s = prepareK0sArtifact({
+    architecture,
     source: values.k0s,
     repository,
     cache,
@@ -197,11 +213,13 @@ async function build(): Promise<void> {
   if (binary === undefined) {
     binary = join(work, "corium");
     logBuildProgress("corium: compiling");
-    compileBinary(join(repository, "main.ts"), binary, version);
+    const flags =
+      architecture === HOST_ARCHITECTURE ? [] : listTargetFlags(`linux-${ARCHITECTURES[architecture].runtime}`);
+    compileBinary(join(repository, "main.ts"), binary, version, flags);
   }
   const nowMs = Date.now();
   const refresh = {
-    lockHash: hashDirectoryTrees([LOCK_FILE]),
+    lockHash: hashDirectoryTrees([lockFile]),
     isForced: values["update-lock"],
     nowMs,
     // `./dev test` sets this variable to the time at which it started, in seconds.
@@ -209,21 +227,21 @@ async function build(): Promise<void> {
   };
   const base = buildDebianBase(
     { cache, work },
-    { hasSimulator: k0s.name === "sim", addedPackages: additions.packages, epoch, refresh },
+    { architecture, hasSimulator: k0s.name === "sim", addedPackages: additions.packages, epoch, refresh },
   );
   const boot = buildBootFiles(base, { repository, cache, work, epoch });
   const ipxe = fetchIpxeLoaders({ cache, work }, refresh);
   const listing = join(work, "packages");
   const packages = [join(boot.directory, "packages"), ipxe.listing].map((path) => readFileSync(path, "utf8"));
   writeFileSync(listing, parsePackageLock(packages.join("")).toSorted().join("\n"));
-  if (values["update-lock"]) updatePackageLock(LOCK_FILE, listing);
-  else checkPackageLock(LOCK_FILE, listing, { isRelease, hasAddedPackages: additions.packages.length > 0 });
+  if (values["update-lock"]) updatePackageLock(lockFile, listing);
+  else checkPackageLock(lockFile, listing, { isRelease, hasAddedPackages: additions.packages.length > 0 });
   const rootfs = buildRootfs(base, boot, { repository, cache, additions });
   const release: ImageRelease = {
     version,
     minFrom: MIN_FROM,
-    architecture: "amd64",
-    compatible: raucCompatibleOf("amd64", isRelease, keys?.id),
+    architecture,
+    compatible: raucCompatibleOf(architecture, isRelease, keys?.id),
     k0sVersion: getK0sArtifactVersion(k0s, values["k0s-version"]),
     renderVersion: RENDER_VERSION,
     stateSchema: MIGRATIONS.length,
@@ -265,7 +283,7 @@ async function build(): Promise<void> {
     ...(verified && { verified }),
     ...(values.args !== undefined && { args: values.args }),
   };
-  const iso = join(out, `corium-${version}${variant === undefined ? "" : `-${variant.name}`}-amd64.iso`);
+  const iso = join(out, `corium-${version}${variant === undefined ? "" : `-${variant.name}`}-${architecture}.iso`);
   const bundle = iso.replace(/iso$/, "raucb");
   // The bundle comes first, so that no boot media are written for an image that would refuse its own upgrades.
   const signatures = verified?.signatures ?? [];
@@ -282,6 +300,7 @@ async function build(): Promise<void> {
   else rmSync(join(out, "pxe"), { recursive: true, force: true });
   const { file, rootHash, hashOffsetBytes, sha256 } = image;
   const imageInfo = {
+    architecture,
     version,
     rootHash,
     hashOffsetBytes,

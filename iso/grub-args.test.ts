@@ -5,11 +5,11 @@ import { renderInstalledGrubConfig, renderMediaGrubConfig } from "./grub.ts";
 import { renderIpxeScript } from "./ipxe.ts";
 
 const CONSOLES = "console=tty0 console=ttyS0,115200";
-const image = { version: "1.0.0", rootHash: "a".repeat(64), hashOffsetBytes: 4096 };
+const image = { architecture: "amd64" as const, version: "1.0.0", rootHash: "a".repeat(64), hashOffsetBytes: 4096 };
 
 /** Returns the command line of an installed disk's rescue entry, which is the longest one. */
 function buildDiskCmdline(args: string): string {
-  const script = renderInstalledGrubConfig();
+  const script = renderInstalledGrubConfig("amd64");
   const values: Readonly<Record<string, string | undefined>> = {
     1: "A",
     consoles: CONSOLES,

@@ -13,12 +13,12 @@ import { renderIpxeScript } from "./ipxe.ts";
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const image = { version: "1.2.3", rootHash: "ab".repeat(32), hashOffsetBytes: 163_840 };
+const image = { architecture: "amd64" as const, version: "1.2.3", rootHash: "ab".repeat(32), hashOffsetBytes: 163_840 };
 
 const scripts = {
-  installed: renderInstalledGrubConfig(),
+  installed: renderInstalledGrubConfig("amd64"),
   medium: renderMediaGrubConfig(image),
-  "installed, verified": renderInstalledGrubConfig({ isVerified: true }),
+  "installed, verified": renderInstalledGrubConfig("amd64", { isVerified: true }),
   "medium, verified": renderMediaGrubConfig(image, { args: "nosmt" }),
   "medium, early": renderMediaEarlyGrubConfig(image.rootHash),
 };

@@ -3,7 +3,8 @@
  * `${x:-y}`, an unset variable in a test is an error that is logged and ignored, `-gt` compares integers, and Debian's
  * signed GRUB has neither `read` nor `eval`.
  */
-import { DEFAULT_CONSOLES } from "../boot/slot-args.ts";
+import { defaultConsolesOf } from "../boot/slot-args.ts";
+import { type Architecture, ARCHITECTURES } from "../lib/core/architecture.ts";
 
 /** The kernel arguments for every boot. User arguments come after them and take precedence. */
 const FIXED_ARGS = [
@@ -29,15 +30,18 @@ const RESCUE_ARGS = "corium.rescue=1 systemd.unit=corium-rescue.target";
 
 export const formatFixedKernelArgs = (): string => FIXED_ARGS.join(" ");
 
-/** Setting a superuser without a password lets the entries boot but locks GRUB's editor and command line. */
-const PROLOGUE = `set superusers="corium"
-export superusers
-if serial --unit=0 --speed=115200; then
+/** A BIOS has no serial console of its own. On arm64, the firmware's console already includes the serial port. */
+const OPEN_SERIAL_PORT = `if serial --unit=0 --speed=115200; then
   terminal_input console serial
   terminal_output console serial
 fi
-set pager=0
-set consoles="${DEFAULT_CONSOLES}"
+`;
+
+/** Setting a superuser without a password lets the entries boot but locks GRUB's editor and command line. */
+const formatPrologue = (architecture: Architecture): string => `set superusers="corium"
+export superusers
+${ARCHITECTURES[architecture].hasBios ? OPEN_SERIAL_PORT : ""}set pager=0
+set consoles="${defaultConsolesOf(architecture)}"
 `;
 
 /** The GRUB modules in the BIOS core image. The signed EFI image has all of them built in except biosdisk. */
@@ -106,9 +110,9 @@ fi`;
  * With `isVerified`, the script is built into a signed GRUB. Anyone can write the files that it loads with `--skip-sig`,
  * so their contents must never reach the kernel command line unchecked.
  */
-export function renderInstalledGrubConfig({ isVerified } = { isVerified: false }): string {
+export function renderInstalledGrubConfig(architecture: Architecture, { isVerified } = { isVerified: false }): string {
   return `# Corium: boot loader configuration of an installed disk. The installer writes the same file to every disk.
-${PROLOGUE}# The menu is hidden until Escape is pressed. Otherwise noise on a serial line could open the editor, which
+${formatPrologue(architecture)}# The menu is hidden until Escape is pressed. Otherwise noise on a serial line could open the editor, which
 # waits forever for a password.
 set timeout_style=hidden
 set timeout=2
@@ -234,6 +238,7 @@ menuentry "Corium rescue menu (slot $slot)" --unrestricted {
 }
 
 export interface BootMediaImage {
+  readonly architecture: Architecture;
   readonly version: string;
   readonly rootHash: string;
   readonly hashOffsetBytes: number;
@@ -292,7 +297,7 @@ export function renderMediaGrubConfig(image: BootMediaImage, verified?: { readon
           installedConfig: "(memdisk)/installed.cfg",
         };
   return `# Corium ${image.version}: boot loader configuration of the boot media.
-${PROLOGUE}set timeout=3
+${formatPrologue(image.architecture)}set timeout=3
 set default=live
 ${findMedia}set medium="$root"
 

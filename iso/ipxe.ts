@@ -1,5 +1,5 @@
 /** Renders the script that iPXE runs to boot the live system. */
-import { DEFAULT_CONSOLES } from "../boot/slot-args.ts";
+import { defaultConsolesOf } from "../boot/slot-args.ts";
 import { type BootMediaImage, formatFixedKernelArgs } from "./grub.ts";
 
 /** Renders `boot.ipxe`. It fetches files relative to its own URL, reports each failure and retries forever. */
@@ -17,7 +17,7 @@ isset \${base} || set base \${cwduri}
 ${image.args === "" ? "" : `isset \${args} || set args ${image.args}\n`}:again
 imgfree
 echo Corium ${image.version}: loading from \${cwduri}
-kernel vmlinuz ${initrds} ${formatFixedKernelArgs()} ${DEFAULT_CONSOLES} corium.mode=live corium.roothash=${image.rootHash} corium.hashoffset=${image.hashOffsetBytes} corium.root=\${base}root.squashfs corium.sha256=${image.sha256} BOOTIF=01-\${netX/mac:hexhyp} \${overlay-arg} \${args} || goto failed
+kernel vmlinuz ${initrds} ${formatFixedKernelArgs()} ${defaultConsolesOf(image.architecture)} corium.mode=live corium.roothash=${image.rootHash} corium.hashoffset=${image.hashOffsetBytes} corium.root=\${base}root.squashfs corium.sha256=${image.sha256} BOOTIF=01-\${netX/mac:hexhyp} \${overlay-arg} \${args} || goto failed
 initrd initrd-net || goto failed
 ${image.isBaked ? "initrd baked.img || goto failed\n" : ""}isset \${overlay} || goto start
 initrd --name overlay.img \${overlay} || goto failed

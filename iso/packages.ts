@@ -2,13 +2,13 @@
  * Lists the Debian packages in the image. docs/development/image.md gives the size of each part, and
  * docs/adr/0201-image-contents.md explains what is left out.
  */
+import { type Architecture, ARCHITECTURES } from "../lib/core/architecture.ts";
 
 export const DEBIAN_SUITE = "trixie";
 export const DEBIAN_COMPONENTS = ["main", "non-free-firmware"] as const;
 
-/** The packages that the running system contains. */
+/** The packages that the running system contains, besides the kernel and microcode. */
 export const IMAGE_PACKAGES = [
-  "linux-image-amd64",
   "systemd",
   "systemd-sysv",
   "systemd-resolved",
@@ -66,8 +66,6 @@ export const IMAGE_PACKAGES = [
   // pruned.
   "firmware-intel-misc",
   "firmware-misc-nonfree",
-  "intel-microcode",
-  "amd64-microcode",
   // The cluster's storage drivers call these tools on the node. None of them runs until a driver needs it.
   "nfs-common",
   "open-iscsi",
@@ -81,14 +79,13 @@ export const IMAGE_PACKAGES = [
 ] as const;
 
 /** The packages needed only to build the image: bootloaders and the initramfs tools. */
-export const BUILD_PACKAGES = [
-  "initramfs-tools",
-  "busybox",
-  "grub-common",
-  "grub-pc-bin",
-  "grub-efi-amd64-signed",
-  "shim-signed",
-] as const;
+const BUILD_PACKAGES = ["initramfs-tools", "busybox", "grub-common", "shim-signed"] as const;
+
+/** Lists the packages that are installed to build the stock image. */
+export function listStockPackages(architecture: Architecture): readonly string[] {
+  const { microcodePackages, grubPackages } = ARCHITECTURES[architecture];
+  return [`linux-image-${architecture}`, ...IMAGE_PACKAGES, ...microcodePackages, ...BUILD_PACKAGES, ...grubPackages];
+}
 
 /** The k0s simulator runs the real keepalived. Real k0s bundles its own copy. */
 export const SIMULATOR_PACKAGES = ["keepalived"] as const;
@@ -105,7 +102,7 @@ export const DPKG_EXCLUDED_PATHS = [
  * Paths that are removed only if keepalived is absent. Debian's keepalived cannot start without libperl, which its SNMP
  * support links to.
  */
-export const ROOTFS_PATHS_ONLY_FOR_KEEPALIVED = ["usr/lib/x86_64-linux-gnu/libperl*"] as const;
+export const ROOTFS_PATHS_ONLY_FOR_KEEPALIVED = ["usr/lib/*-linux-gnu/libperl*"] as const;
 
 /** The globs, relative to the root, that are removed before the squashfs is built. */
 export const PRUNED_IMAGE_PATHS = [
@@ -113,6 +110,8 @@ export const PRUNED_IMAGE_PATHS = [
   "boot/*",
   "vmlinuz*",
   "initrd.img*",
+  // On arm64 these are 56 MB of device trees. UEFI firmware provides its own.
+  "usr/lib/linux-image-*",
   // A running node has no package manager.
   "usr/bin/apt*",
   "usr/bin/dpkg*",
@@ -124,7 +123,7 @@ export const PRUNED_IMAGE_PATHS = [
   "usr/sbin/dpkg-*",
   "usr/lib/systemd/system/apt-*",
   "usr/lib/systemd/system/dpkg-*",
-  "usr/lib/x86_64-linux-gnu/libapt-*",
+  "usr/lib/*-linux-gnu/libapt-*",
   "etc/apt",
   "etc/cron.*",
   "etc/kernel",
@@ -136,7 +135,7 @@ export const PRUNED_IMAGE_PATHS = [
   // Only maintainer scripts and tools that we do not use need these interpreters.
   "usr/bin/perl*",
   "usr/share/perl*",
-  "usr/lib/x86_64-linux-gnu/perl*",
+  "usr/lib/*-linux-gnu/perl*",
   "usr/bin/python*",
   "usr/lib/python3*",
   "usr/share/python3",
@@ -144,9 +143,9 @@ export const PRUNED_IMAGE_PATHS = [
   "usr/sbin/addgroup",
   "usr/sbin/deluser",
   "usr/sbin/delgroup",
-  "usr/lib/x86_64-linux-gnu/libpython3*",
+  "usr/lib/*-linux-gnu/libpython3*",
   // Only xfs_scrub uses these Unicode tables, which take 37 MB.
-  "usr/lib/x86_64-linux-gnu/libicu*",
+  "usr/lib/*-linux-gnu/libicu*",
   "usr/sbin/xfs_scrub*",
   "usr/lib/systemd/system/xfs_scrub*",
   // Boot loaders and the tools that built the initramfs.

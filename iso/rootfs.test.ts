@@ -27,6 +27,7 @@ function generateConsoles(
   target = "multi-user",
   portTypes: Readonly<Record<string, number>> = {},
   isLocked = false,
+  activeConsoles = "tty0",
 ): readonly string[] {
   const directory = mkdtempSync(join(tmpdir(), "consoles-"));
   try {
@@ -45,6 +46,8 @@ function generateConsoles(
       mkdirSync(join(directory, port));
       writeFileSync(join(directory, port, "type"), `${type}\n`);
     }
+    mkdirSync(join(directory, "console"));
+    writeFileSync(join(directory, "console/active"), `${activeConsoles}\n`);
     const result = Bun.spawnSync(["sh", join(directory, "generator"), join(directory, "out"), directory]);
     expect([result.exitCode, result.stderr.toString()]).toEqual([0, ""]);
     const wants = join(directory, `out/${target}.target.wants`);
@@ -99,6 +102,11 @@ describe("consoles", () => {
     expect(generateConsoles("console=../../x console=null console= console=ttyS0;reboot")).toEqual(["tty1", "ttyS0"]);
   });
 
+  test("on arm64, the console also runs on the firmware's port, and on ttyAMA0 if no port is named", () => {
+    expect(generateConsoles("console=tty0", "multi-user", { ttyS0: 0, ttyAMA0: 32 })).toEqual(["tty1", "ttyAMA0"]);
+    expect(generateConsoles("console=ttyAMA0", "multi-user", {}, false, "tty0 ttyS2")).toContain("ttyS2");
+  });
+
   test.each(["multi-user", "corium-rescue", "emergency"])(
     "%s.target skips a serial port that has no hardware",
     (target) => {
@@ -128,9 +136,14 @@ describe("consoles", () => {
   });
 
   test("the default serial console has a baud rate, and a user's console= replaces the default", () => {
-    const image = { version: "1.2.3", rootHash: "ab".repeat(32), hashOffsetBytes: 163_840 };
+    const image = {
+      architecture: "amd64" as const,
+      version: "1.2.3",
+      rootHash: "ab".repeat(32),
+      hashOffsetBytes: 163_840,
+    };
     for (const [text, pattern] of [
-      [renderInstalledGrubConfig(), "console="],
+      [renderInstalledGrubConfig("amd64"), "console="],
       [renderMediaGrubConfig(image), "(^| )console="],
     ] as const) {
       expect(text.match(/console=ttyS\d\S*/g)?.every((argument) => /,115200\b/.test(argument))).toBe(true);

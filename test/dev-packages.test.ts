@@ -21,6 +21,7 @@ function runDev(argv: readonly string[], { uid = 0, files = [] as readonly strin
   put("bin/bun", "#!/bin/sh\necho 1; mkdir -p node_modules");
   put("bin/id", `#!/bin/sh\necho ${uid}`);
   put("bin/apt-get", '#!/bin/sh\necho "apt-get $*"');
+  put("bin/uname", "#!/bin/sh\necho x86_64");
   for (const file of files) put(file, "");
   for (const name of ["cat", "cksum", "date", "dirname", "mkdir", "rm", "sed", "tr"])
     symlinkSync(Bun.which(name) ?? "", join(root, "bin", name));
@@ -34,6 +35,14 @@ test("image and up install what they need, and none of the tests' daemons", () =
   expect(image).not.toContainAnyValues(["containerd", "docker-registry", "keepalived", "mdadm", "qemu-system-x86"]);
   expect(runDev(["up"]).packages).toEqual([...image, "qemu-system-x86"]);
   expect(runDev(["up", "--container"]).packages).toEqual([...image, "systemd-container", "slirp4netns", "iproute2"]);
+});
+
+test("installs the emulators only for another architecture", () => {
+  const image = runDev(["image", "--arch", "amd64"]).packages;
+  expect(image).not.toContain("qemu-user-static");
+  expect(runDev(["image", "--arch=AArch64"]).packages).toEqual([...image, "qemu-user-static"]);
+  const emulators = ["qemu-user-static", "qemu-system-arm", "qemu-efi-aarch64"];
+  expect(runDev(["up", "--arch", "arm64"]).packages).toEqual([...image, ...emulators]);
 });
 
 test("finds the iPXE ROM where Debian 12 or Debian 13 puts it", () => {

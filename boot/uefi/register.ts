@@ -4,9 +4,11 @@
  */
 import { checkExitStatus, ONE_MINUTE_MS } from "../../disks/tool.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { HOST_ARCHITECTURE } from "../../lib/core/architecture.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { SYSTEM_PARTITIONS } from "../layout.ts";
+import { removableMediaPathOf } from "../loader-files.ts";
 import { parseEfibootmgr, type UefiBootEntry, type UefiBootMenu } from "./parse.ts";
 
 type FirmwareHost = Pick<Host, "exec" | "files">;
@@ -28,7 +30,7 @@ export interface UefiRegistration {
 
 const LABEL = "Corium";
 /** Shim is at the removable-media path, so the disk also boots on firmware that has lost the entry. */
-const LOADER_PATH = String.raw`\EFI\BOOT\BOOTX64.EFI`;
+const LOADER_PATH = `/EFI/${removableMediaPathOf(HOST_ARCHITECTURE)}`.replaceAll("/", "\\");
 const ESP_NUMBER = SYSTEM_PARTITIONS.find(({ role }) => role === "esp")?.number ?? 2;
 
 /** Returns true if the machine was booted by UEFI. Only then does the kernel create /sys/firmware/efi. */

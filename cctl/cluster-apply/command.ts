@@ -46,7 +46,7 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
   if (!file.ok) return file;
   if (flags.has("netboot") !== flags.has("interface"))
     return fail("usage", "--netboot and --interface must be used together", {
-      hint: "--netboot out/pxe --interface eth0",
+      hint: "--netboot pxe-amd64 --interface eth0",
     });
   const waitMs = parseDuration(flags.get("timeout") ?? (flags.has("netboot") ? "30m" : "1m"));
   if (waitMs === undefined) return fail("usage", "invalid --timeout: expected a duration such as 90s, 10m or 1h");

@@ -23,7 +23,7 @@ const XORRISO_TIMEOUT_MS = 1_800_000;
 
 const notCoriumIso = (file: string, reason: string): Result<never, AppError> =>
   fail("not-corium-iso", `${file} is not a Corium ISO: ${reason}`, {
-    hint: "pass the corium-VERSION-amd64.iso of a release",
+    hint: "pass the corium-VERSION-ARCH.iso of a release",
   });
 
 /** Checks that a file is a complete Corium ISO and lists its contents. `workDirectory` receives a temporary file. */

@@ -1,5 +1,6 @@
 /** Builds the command line that runs dnsmasq as a proxyDHCP and TFTP server. */
-import { BIOS_LOADER, type NetbootInterface, START_SCRIPT, UEFI_LOADER, formatNetbootUrl } from "./model.ts";
+import { ARCHITECTURE_NAMES, ARCHITECTURES } from "../../lib/core/architecture.ts";
+import { BIOS_LOADER, type NetbootInterface, START_SCRIPT, formatNetbootUrl } from "./model.ts";
 
 export interface DnsmasqOptions {
   readonly program: string;
@@ -8,8 +9,14 @@ export interface DnsmasqOptions {
   readonly macs: readonly string[];
 }
 
-/** The firmware types of DHCP option 93. Most x86-64 UEFI firmware sends BC_EFI. */
-const LOADERS = { x86PC: BIOS_LOADER, BC_EFI: UEFI_LOADER, "X86-64_EFI": UEFI_LOADER };
+/** The firmware types of DHCP option 93, each with its loader. */
+const FIRMWARE_TYPES = ARCHITECTURE_NAMES.flatMap((architecture) => {
+  const { hasBios, pxeUefiTypes, ipxeUefiLoader } = ARCHITECTURES[architecture];
+  return [
+    ...(hasBios ? [{ architecture, firmware: "x86PC", loader: BIOS_LOADER }] : []),
+    ...pxeUefiTypes.map((firmware) => ({ architecture, firmware, loader: ipxeUefiLoader })),
+  ];
+});
 
 export function buildDnsmasqArgv({ program, network, loaderDirectory, macs }: DnsmasqOptions): string[] {
   return [
@@ -35,9 +42,9 @@ export function buildDnsmasqArgv({ program, network, loaderDirectory, macs }: Dn
     "--dhcp-match=set:linux,175,36",
     "--tag-if=set:ipxe,tag:http,tag:linux",
     "--pxe-prompt=Corium,0",
-    ...Object.entries(LOADERS).flatMap(([firmware, loader]) => [
+    ...FIRMWARE_TYPES.flatMap(({ architecture, firmware, loader }) => [
       `--pxe-service=tag:listed,tag:!ipxe,${firmware},Corium,${loader}`,
-      `--pxe-service=tag:listed,tag:ipxe,${firmware},Corium,${formatNetbootUrl(network)}${START_SCRIPT}`,
+      `--pxe-service=tag:listed,tag:ipxe,${firmware},Corium,${formatNetbootUrl(network, architecture)}${START_SCRIPT}`,
     ]),
   ];
 }

@@ -1,5 +1,6 @@
 /** Defines the types, ports and file names of network boot. */
 import type { AppError } from "../../lib/core/app-error.ts";
+import { type Architecture, ARCHITECTURE_NAMES, ARCHITECTURES } from "../../lib/core/architecture.ts";
 import type { Result } from "../../lib/core/result.ts";
 
 /**
@@ -11,7 +12,15 @@ export const NETBOOT_HTTP_PORT = 7480;
 /** The subdirectory of the PXE files that holds the iPXE loaders. Only this directory is served over TFTP. */
 export const LOADER_DIRECTORY = "ipxe";
 export const BIOS_LOADER = "undionly.kpxe";
-export const UEFI_LOADER = "snponly.efi";
+
+/** The PXE files of every architecture have all loaders, because a TFTP server has only one root directory. */
+export const IPXE_LOADERS: readonly string[] = [
+  BIOS_LOADER,
+  ...ARCHITECTURE_NAMES.map((architecture) => ARCHITECTURES[architecture].ipxeUefiLoader),
+];
+
+/** The file among the PXE files that holds the name of their architecture. */
+export const ARCHITECTURE_FILE = "architecture";
 
 /** A small disk image among the PXE files. It boots a finished installation on a BIOS machine, or returns to iPXE. */
 export const BIOS_DISK_FINDER = "find-disk.img";
@@ -27,7 +36,7 @@ export interface NetbootMachine {
 }
 
 export interface NetbootOptions {
-  /** The directory with the PXE files, or its parent. */
+  /** The directory with the PXE files, or the parent of one such directory for each architecture. */
   readonly image: string;
   readonly interfaceName: string;
   readonly machines: readonly NetbootMachine[];
@@ -67,4 +76,6 @@ export const NETBOOT_STAGES = {
   starting: "starting the installer",
 } as const;
 
-export const formatNetbootUrl = ({ address }: NetbootInterface): string => `http://${address}:${NETBOOT_HTTP_PORT}/`;
+/** Returns the URL of the directory with an architecture's files. */
+export const formatNetbootUrl = ({ address }: NetbootInterface, architecture: Architecture): string =>
+  `http://${address}:${NETBOOT_HTTP_PORT}/${architecture}/`;

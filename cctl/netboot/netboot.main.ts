@@ -12,7 +12,7 @@ import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { buildDnsmasqArgv, buildSetprivArgv } from "./argv.ts";
 import { NETBOOT_CONNECTION_LIMITS, limitConnections } from "./connections.ts";
-import { findPxeDirectory } from "./image.ts";
+import { findPxeDirectories } from "./image.ts";
 import {
   LOADER_DIRECTORY,
   NETBOOT_HTTP_PORT,
@@ -41,8 +41,10 @@ export async function startNetboot(
       hint: "boot the machines from an ISO instead; see `cctl iso customize --help`",
     });
   }
-  const directory = await findPxeDirectory(context.files, options.image, { isDnsmasqRoot: process.geteuid?.() === 0 });
-  if (!directory.ok) return directory;
+  const isDnsmasqRoot = process.geteuid?.() === 0;
+  const directories = await findPxeDirectories(context.files, options.image, { isDnsmasqRoot });
+  if (!directories.ok) return directories;
+  const [firstDirectory = ""] = directories.value.values();
   const network = await findInterface(context, options.interfaceName);
   if (!network.ok) return network;
   const dnsmasqProgram = await findProgram(context, "dnsmasq", "dnsmasq-base");
@@ -68,7 +70,7 @@ export async function startNetboot(
   };
 
   const { files } = context;
-  const site = { files, directory: directory.value, network: network.value, machines, options, reportOnce };
+  const site = { files, directories: directories.value, network: network.value, machines, options, reportOnce };
   const http = await startHttpServer(site);
   if (!http.ok) return http;
   const argv = [
@@ -76,7 +78,7 @@ export async function startNetboot(
     ...buildDnsmasqArgv({
       program: dnsmasqProgram.value,
       network: network.value,
-      loaderDirectory: join(directory.value, LOADER_DIRECTORY),
+      loaderDirectory: join(firstDirectory, LOADER_DIRECTORY),
       macs: [...machines.keys()],
     }),
   ];

@@ -1,6 +1,6 @@
 /** Runs the network boot server with the real dnsmasq, on a LAN of network namespaces. */
 import { afterAll, expect, setDefaultTimeout } from "bun:test";
-import { chmodSync, cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { chmodSync, cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import {
   readChildPids,
@@ -12,7 +12,7 @@ import { until } from "../../sandbox/until.ts";
 import { LAN_LAPTOP_ADDRESS, createTestLan, runIpCommands } from "../../test/netboot/lan.ts";
 import { NETBOOT_SERVER_SOURCE, startNetbootProcess } from "../../test/netboot/server.ts";
 import { nodeJsBinDirectory, testNeeding } from "../../test/runner/needs.ts";
-import { PXE_FILES } from "./image.ts";
+import { listPxeFiles } from "./image.ts";
 
 setDefaultTimeout(120_000);
 
@@ -23,7 +23,7 @@ async function createSite() {
   const lan = await createTestLan();
   const image = join(lan.directory, "pxe");
   mkdirSync(join(image, "ipxe"), { recursive: true });
-  for (const name of [...PXE_FILES, "private.txt"]) writeFileSync(join(image, name), `content of ${name}`);
+  for (const name of [...listPxeFiles("amd64"), "private.txt"]) writeFileSync(join(image, name), `content of ${name}`);
   const bundle = join(lan.directory, "server.mjs");
   await runProgramOrThrow([process.execPath, "build", "--target=node", `--outfile=${bundle}`, NETBOOT_SERVER_SOURCE]);
   await runProgramOrThrow(["chmod", "-R", "a+rX", lan.directory]);
@@ -47,8 +47,10 @@ afterAll(async () => (await created)?.lan.close());
 
 const curl = (host: readonly string[], ...args: readonly string[]) =>
   runOnSandboxHost([...host, "curl", "--disable", "--silent", "--noproxy", "*", "--path-as-is", ...args]);
-const get = async (host: readonly string[], name: string, ...args: readonly string[]): Promise<string> =>
-  (await curl(host, ...args, "--write-out", " %{http_code}", `http://${LAN_LAPTOP_ADDRESS}:7480/${name}`)).stdout;
+const getPath = async (host: readonly string[], path: string, ...args: readonly string[]): Promise<string> =>
+  (await curl(host, ...args, "--write-out", " %{http_code}", `http://${LAN_LAPTOP_ADDRESS}:7480/${path}`)).stdout;
+const get = (host: readonly string[], name: string, ...args: readonly string[]) =>
+  getPath(host, `amd64/${name}`, ...args);
 const simulateSudo = (rootHome: string): readonly string[] => [
   "env",
   `HOME=${rootHome}`,
@@ -113,6 +115,30 @@ for (const [runtime, needs, program] of [
     expect((await curl(first, `tftp://${LAN_LAPTOP_ADDRESS}/private.txt`)).stdout).toBe("");
   });
 }
+
+testNeeding(NEEDS, "serves each machine the files of its architecture, and reports when they are missing", async () => {
+  const { lan, options, first } = await getSite();
+  const image = join(lan.directory, "mixed");
+  for (const name of ["pxe-amd64", "pxe-arm64"]) cpSync(options.image, join(image, name), { recursive: true });
+  const start = () => startNetbootProcess(lan.laptop, { ...options, image });
+  await expect(start()).rejects.toThrow(/both \S+pxe-amd64 and \S+pxe-arm64 have PXE files for amd64/);
+  writeFileSync(join(image, "pxe-arm64/architecture"), "arm64\r\n");
+  writeFileSync(join(image, "pxe-arm64/vmlinuz"), "arm64 kernel");
+  rmSync(join(image, "pxe-arm64/find-disk.img"));
+  {
+    await using _ = await start();
+    expect(await getPath(first, "amd64/vmlinuz")).toBe("content of vmlinuz 200");
+    expect(await getPath(first, "arm64/vmlinuz")).toBe("arm64 kernel 200");
+    expect(await getPath(first, "arm64/start.ipxe")).toContain(
+      "chain --autofree http://192.0.2.2:7480/arm64/boot.ipxe",
+    );
+    for (const path of ["vmlinuz", "riscv64/vmlinuz"]) expect(await getPath(first, path)).toEndWith(" 404");
+    expect((await curl(first, `tftp://${LAN_LAPTOP_ADDRESS}/ipxe-arm64.efi`)).stdout).toContain("ipxe-arm64.efi");
+  }
+  await using amd64Only = await startNetbootProcess(lan.laptop, options);
+  expect(await getPath(first, "arm64/start.ipxe")).toEndWith(" 404");
+  expect((await amd64Only.state()).reports).toEqual([expect.stringContaining("first is an arm64 machine")]);
+});
 
 testNeeding(NEEDS, "dnsmasq ends with a killed cctl, and the server can start again", async () => {
   const { lan, options } = await getSite();

@@ -1,7 +1,9 @@
 /** Renders the iPXE script that a machine runs first. It ends in the image's own boot.ipxe. */
-import { BIOS_DISK_FINDER, LOADER_DIRECTORY, OVERLAY_FILE, UEFI_LOADER } from "./model.ts";
+import { type Architecture, ARCHITECTURES } from "../../lib/core/architecture.ts";
+import { BIOS_DISK_FINDER, LOADER_DIRECTORY, OVERLAY_FILE } from "./model.ts";
 
 export interface StartScriptOptions {
+  readonly architecture: Architecture;
   readonly baseUrl: string;
   readonly prefersDisk: boolean;
   /** True if the script runs in the iPXE of the PXE files, and false if it runs in the firmware's own. */
@@ -13,7 +15,7 @@ export interface StartScriptOptions {
  * installer follows; after `exit`, most firmware would stop. Under UEFI only a recent iPXE can boot a local disk, so the
  * firmware's own first loads ours.
  */
-const renderDiskBoot = ({ baseUrl, isOwnLoader }: StartScriptOptions): string[] => [
+const renderDiskBoot = ({ architecture, baseUrl, isOwnLoader }: StartScriptOptions): string[] => [
   "echo Corium: booting from the disk",
   "iseq ${platform} efi && goto uefi ||",
   `sanboot --no-describe ${baseUrl}${BIOS_DISK_FINDER} ||`,
@@ -21,7 +23,7 @@ const renderDiskBoot = ({ baseUrl, isOwnLoader }: StartScriptOptions): string[] 
   ":uefi",
   isOwnLoader
     ? "sanboot --no-describe --drive 0 --extra \\corium\\env ||"
-    : `chain ${baseUrl}${LOADER_DIRECTORY}/${UEFI_LOADER} || exit 1`,
+    : `chain ${baseUrl}${LOADER_DIRECTORY}/${ARCHITECTURES[architecture].ipxeUefiLoader} || exit 1`,
   ":install",
   "echo Corium: no disk has a finished installation, starting the installer",
 ];

@@ -5,10 +5,11 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { join } from "node:path";
 import { formatErrorOnOneLine } from "../../lib/core/app-error.ts";
+import { ARCHITECTURE_NAMES, ARCHITECTURES } from "../../lib/core/architecture.ts";
 import { StreamError } from "../../lib/core/byte-stream.ts";
 import type { Files } from "../../lib/core/ports.ts";
 import { NETBOOT_CONNECTION_LIMITS, sendChunks } from "./connections.ts";
-import { PXE_FILES } from "./image.ts";
+import { type PxeDirectories, listPxeFiles } from "./image.ts";
 import {
   LOADER_DIRECTORY,
   NETBOOT_STAGES,
@@ -17,7 +18,6 @@ import {
   type NetbootOptions,
   OVERLAY_FILE,
   START_SCRIPT,
-  UEFI_LOADER,
   formatNetbootUrl,
 } from "./model.ts";
 import { parseByteRange, parseNeighbourMac } from "./parse.ts";
@@ -32,7 +32,7 @@ export interface BootingMachine extends NetbootMachine {
 
 export interface NetbootSite {
   readonly files: Files;
-  readonly directory: string;
+  readonly directories: PxeDirectories;
   readonly network: NetbootInterface;
   /** The listed machines, by MAC address. */
   readonly machines: ReadonlyMap<string, BootingMachine>;
@@ -57,16 +57,24 @@ export async function handleNetbootRequest(
     return send(response, 403, "this machine is not in the cluster file\n");
   }
   if (request.method !== "GET" && request.method !== "HEAD") return send(response, 405, "method not allowed\n");
-  const name = (request.url ?? "").slice(1);
+  const [, prefix, name = ""] = /^\/(\w+)\/(.*)$/.exec(request.url ?? "") ?? [];
+  const architecture = ARCHITECTURE_NAMES.find((each) => each === prefix);
+  if (architecture === undefined) return send(response, 404, "not found\n");
+  const directory = site.directories.get(architecture);
+  if (directory === undefined) {
+    machine.stage = `no PXE files for ${architecture}`;
+    site.reportOnce(
+      `${machine.name} is an ${architecture} machine; pass --netboot a directory that also contains pxe-${architecture}`,
+    );
+    return send(response, 404, `no PXE files for ${architecture}\n`);
+  }
   if (name === START_SCRIPT) {
     const prefersDisk = site.options.prefersDisk(machine.mac);
     machine.stage = prefersDisk ? NETBOOT_STAGES.disk : NETBOOT_STAGES.kernel;
-    const isOwnLoader = await isShippedLoader(site, request.headers["user-agent"] ?? "");
-    return send(
-      response,
-      200,
-      renderStartScript({ baseUrl: formatNetbootUrl(site.network), prefersDisk, isOwnLoader }),
-    );
+    const loader = join(directory, LOADER_DIRECTORY, ARCHITECTURES[architecture].ipxeUefiLoader);
+    const isOwnLoader = await isShippedLoader(site.files, loader, request.headers["user-agent"] ?? "");
+    const baseUrl = formatNetbootUrl(site.network, architecture);
+    return send(response, 200, renderStartScript({ architecture, baseUrl, prefersDisk, isOwnLoader }));
   }
   if (name === OVERLAY_FILE) {
     const overlay = await site.options.overlayFor(machine.mac);
@@ -74,8 +82,8 @@ export async function handleNetbootRequest(
     site.reportOnce(`${machine.name} cannot boot the installer: ${formatErrorOnOneLine(overlay.error)}`);
     return send(response, 500, "failed to build the overlay\n");
   }
-  if (!PXE_FILES.includes(name)) return send(response, 404, "not found\n");
-  const path = join(site.directory, name);
+  if (!listPxeFiles(architecture).includes(name)) return send(response, 404, "not found\n");
+  const path = join(directory, name);
   const stat = await site.files.stat(path);
   if (!stat.ok || stat.value === null) {
     site.reportOnce(`${machine.name} cannot boot the installer: ${path} is no longer readable`);
@@ -101,8 +109,8 @@ export async function handleNetbootRequest(
 }
 
 /** iPXE sends its version as the user agent, and the UEFI loader contains the same text. */
-async function isShippedLoader({ files, directory }: NetbootSite, userAgent: string): Promise<boolean> {
-  const loader = await files.read(join(directory, LOADER_DIRECTORY, UEFI_LOADER));
+async function isShippedLoader(files: Files, path: string, userAgent: string): Promise<boolean> {
+  const loader = await files.read(path);
   return loader.ok && Buffer.from(loader.value).includes(`${userAgent.replace(/^iPXE\//, "")}\0`);
 }
 

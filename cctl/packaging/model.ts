@@ -9,14 +9,12 @@ export const CCTL_PACKAGE_DESCRIPTION = "The operator's client for Corium nodes"
 
 export type CctlPlatform = "linux-x64" | "linux-arm64" | "darwin-x64" | "darwin-arm64";
 
-/**
- * The platforms that cctl is built for, each with the npm package of its Bun runtime and its Debian architecture name.
- */
-export const CCTL_PLATFORMS: Readonly<Record<CctlPlatform, { readonly runtime: string; readonly debian?: string }>> = {
-  "linux-x64": { runtime: "@oven/bun-linux-x64", debian: "amd64" },
-  "linux-arm64": { runtime: "@oven/bun-linux-aarch64", debian: "arm64" },
-  "darwin-x64": { runtime: "@oven/bun-darwin-x64" },
-  "darwin-arm64": { runtime: "@oven/bun-darwin-aarch64" },
+/** The platforms that cctl is built for, each with its Debian architecture name. */
+export const CCTL_PLATFORMS: Readonly<Record<CctlPlatform, { readonly debian?: string }>> = {
+  "linux-x64": { debian: "amd64" },
+  "linux-arm64": { debian: "arm64" },
+  "darwin-x64": {},
+  "darwin-arm64": {},
 };
 
 export const isCctlPlatform = (name: string): name is CctlPlatform => Object.hasOwn(CCTL_PLATFORMS, name);

@@ -2,11 +2,12 @@
 import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Glob } from "bun";
+import { efiProgramNamesOf } from "../../boot/loader-files.ts";
+import { type Architecture, ARCHITECTURES } from "../../lib/core/architecture.ts";
 import {
-  BUILD_PACKAGES,
   DEBIAN_COMPONENTS,
   DPKG_EXCLUDED_PATHS,
-  IMAGE_PACKAGES,
+  listStockPackages,
   SIMULATOR_PACKAGES,
   DEBIAN_SUITE,
 } from "../packages.ts";
@@ -17,6 +18,7 @@ const PACKAGE_LIST_PATH = "/usr/share/corium-packages";
 
 export interface DebianBaseArchive {
   readonly key: string;
+  readonly architecture: Architecture;
   /** The path of the tar.zst archive of the installed system. */
   readonly archive: string;
 }
@@ -24,15 +26,16 @@ export interface DebianBaseArchive {
 export function buildDebianBase(
   { cache, work }: { readonly cache: string; readonly work: string },
   options: {
+    readonly architecture: Architecture;
     readonly hasSimulator: boolean;
     readonly addedPackages: readonly string[];
     readonly epoch: number;
     readonly refresh: RefreshOptions;
   },
 ): DebianBaseArchive {
+  const { architecture } = options;
   const packages = [
-    ...IMAGE_PACKAGES,
-    ...BUILD_PACKAGES,
+    ...listStockPackages(architecture),
     ...(options.hasSimulator ? SIMULATOR_PACKAGES : []),
     ...options.addedPackages,
   ];
@@ -52,6 +55,9 @@ export function buildDebianBase(
         "mmdebstrap",
         `--mode=${process.getuid?.() === 0 ? "root" : "unshare"}`,
         "--variant=minbase",
+        `--architectures=${architecture}`,
+        // The build has already made sure that it can run the programs of this architecture.
+        "--skip=check/qemu",
         `--components=${DEBIAN_COMPONENTS.join(",")}`,
         ...DPKG_EXCLUDED_PATHS.map((pattern) => `--dpkgopt=path-exclude=${pattern}`),
         "--dpkgopt=path-include=/usr/share/doc/*/copyright",
@@ -68,7 +74,7 @@ export function buildDebianBase(
     );
     runBuildTool(["mv", output, path]);
   });
-  return { key, archive };
+  return { key, architecture, archive };
 }
 
 export function unpackDebianBase(base: DebianBaseArchive, directory: string): void {
@@ -99,20 +105,13 @@ export function listInstalledPackages(root: string): string[] {
   return [...new Set(lines)].toSorted();
 }
 
-/** The bootloader files that the image ships in /usr/share/corium/boot. */
-export const INSTALLED_BOOTLOADER_FILES = ["boot.img", "core.img", "shimx64.efi", "grubx64.efi", "mmx64.efi"] as const;
-
-/** Copies Debian's signed bootloader files unchanged. They boot the media, and the installer writes them to disks. */
-export function copyBootloaderFiles(root: string, target: string): void {
-  mkdirSync(target, { recursive: true });
-  const files = {
-    "shimx64.efi": "usr/lib/shim/shimx64.efi.signed",
-    "mmx64.efi": "usr/lib/shim/mmx64.efi.signed",
-    "grubx64.efi": "usr/lib/grub/x86_64-efi-signed/grubx64.efi.signed",
-    "boot.img": "usr/lib/grub/i386-pc/boot.img",
-    "boot_hybrid.img": "usr/lib/grub/i386-pc/boot_hybrid.img",
-  };
-  for (const [name, source] of Object.entries(files)) cpSync(join(root, source), join(target, name));
+/** Copies Debian's signed UEFI programs unchanged. They boot the media, and the installer writes them to disks. */
+export function copyEfiPrograms(root: string, target: string, architecture: Architecture): void {
+  const { shim, grub, mokManager } = efiProgramNamesOf(architecture);
+  const grubDirectory = `usr/lib/grub/${ARCHITECTURES[architecture].grubEfiPlatform}-signed`;
+  const directories = { [shim]: "usr/lib/shim", [mokManager]: "usr/lib/shim", [grub]: grubDirectory };
+  for (const [name, directory] of Object.entries(directories))
+    cpSync(join(root, directory, `${name}.signed`), join(target, name));
 }
 
 export function findInstalledKernel(root: string): { readonly release: string; readonly file: string } {
@@ -147,9 +146,10 @@ export function runInChroot(root: string, argv: readonly string[], env: Readonly
 export const GRUB_TOOLS_DIRECTORY = "grub-tools";
 
 /** Copies grub-mkimage, its libraries and the UEFI modules, so that they run later without the whole Debian tree. */
-export function copyGrubTools(root: string, bootDirectory: string): void {
+export function copyGrubTools(root: string, bootDirectory: string, architecture: Architecture): void {
+  const modules = `/usr/lib/grub/${ARCHITECTURES[architecture].grubEfiPlatform}`;
   const libraries = runInChroot(root, ["ldd", "/usr/bin/grub-mkimage"]).match(/\/\S+/g) ?? [];
-  for (const path of ["/usr/bin/grub-mkimage", "/usr/lib/grub/x86_64-efi", ...libraries]) {
+  for (const path of ["/usr/bin/grub-mkimage", modules, ...libraries]) {
     // An absolute symlink must be resolved inside the tree, not on this machine.
     const source = join(root, runInChroot(root, ["realpath", path]).trim());
     cpSync(source, join(bootDirectory, GRUB_TOOLS_DIRECTORY, path), { recursive: true });

@@ -17,6 +17,8 @@ import {
 import { join } from "node:path";
 import { encodeBootEnv, encodeInstallationIdEnv, encodeSlotEnv, createInitialBootEnv } from "../../boot/bootenv.ts";
 import type { BootEnv } from "../../boot/bootenv.ts";
+import { efiProgramPathsOf } from "../../boot/loader-files.ts";
+import { type Architecture, ARCHITECTURES } from "../../lib/core/architecture.ts";
 import { renderInstalledGrubConfig } from "../grub.ts";
 import {
   GRUB_COMPATIBLE_EXT4_OPTIONS,
@@ -30,13 +32,11 @@ import { MBR_ACTIVE_ENTRY, MBR_ACTIVE_ENTRY_OFFSET, patchBiosBootImages } from "
 import { BuildError, runBuildTool } from "./run.ts";
 
 export interface InstalledDiskImageOptions {
-  /** The paths of the kernel, initramfs, root image, GRUB BIOS images and EFI programs. */
-  readonly files: Readonly<
-    Record<
-      "vmlinuz" | "initrd" | "root" | "boot.img" | "core.img" | "shimx64.efi" | "grubx64.efi" | "mmx64.efi",
-      string
-    >
-  >;
+  readonly architecture: Architecture;
+  /** The paths of the kernel, the initramfs and the root image. */
+  readonly files: Readonly<Record<"vmlinuz" | "initrd" | "root", string>>;
+  /** The directory with the boot loader's files. */
+  readonly bootFiles: string;
   readonly rootHash: string;
   readonly hashOffsetBytes: number;
   readonly version: string;
@@ -86,7 +86,8 @@ function makeExt4(path: string, sizeBytes: number, label: string, uuid: string, 
 }
 
 export function buildInstalledDiskImage(disk: string, options: InstalledDiskImageOptions): void {
-  const { work, installation, files } = options;
+  const { architecture, work, installation, files } = options;
+  const readBootFile = (name: string): Buffer => readFileSync(join(options.bootFiles, name));
   mkdirSync(work, { recursive: true });
   const uuid = (number: number): string => deriveUuid(installation, number);
   const planned = planDiskLayout({
@@ -109,16 +110,14 @@ export function buildInstalledDiskImage(disk: string, options: InstalledDiskImag
   truncateSync(disk, options.sizeBytes);
   runBuildTool(["sfdisk", "--quiet", "--no-tell-kernel", disk], { input: renderSfdiskScript(layout) });
 
-  const sectors = patchBiosBootImages(
-    readFileSync(files["boot.img"]),
-    readFileSync(files["core.img"]),
-    startOf("bios"),
-    size("bios"),
-  );
-  if (!sectors.ok) throw new BuildError(sectors.error.message);
-  writeBytesAt(disk, sectors.value.bootCode, 0);
   writeBytesAt(disk, MBR_ACTIVE_ENTRY, MBR_ACTIVE_ENTRY_OFFSET);
-  writeBytesAt(disk, sectors.value.core, startOf("bios"));
+  if (ARCHITECTURES[architecture].hasBios) {
+    const [bootImage, coreImage] = [readBootFile("boot.img"), readBootFile("core.img")];
+    const sectors = patchBiosBootImages(bootImage, coreImage, startOf("bios"), size("bios"));
+    if (!sectors.ok) throw new BuildError(sectors.error.message);
+    writeBytesAt(disk, sectors.value.bootCode, 0);
+    writeBytesAt(disk, sectors.value.core, startOf("bios"));
+  }
 
   const esp = join(work, "esp");
   rmSync(esp, { force: true });
@@ -131,10 +130,9 @@ export function buildInstalledDiskImage(disk: string, options: InstalledDiskImag
   };
   for (const directory of ["EFI", "EFI/BOOT", "EFI/debian", "corium"])
     runBuildTool(["mmd", "-i", esp, `::${directory}`]);
-  writeToEsp(readFileSync(files["shimx64.efi"]), "EFI/BOOT/BOOTX64.EFI");
-  writeToEsp(readFileSync(files["grubx64.efi"]), "EFI/BOOT/grubx64.efi");
-  writeToEsp(readFileSync(files["mmx64.efi"]), "EFI/BOOT/mmx64.efi");
-  writeToEsp(renderInstalledGrubConfig(), "EFI/debian/grub.cfg");
+  for (const [name, path] of Object.entries(efiProgramPathsOf(architecture)))
+    writeToEsp(readBootFile(name), `EFI/${path}`);
+  writeToEsp(renderInstalledGrubConfig(architecture), "EFI/debian/grub.cfg");
   writeToEsp(`set installation=${installation}\n`, "corium/id.cfg");
   writeToEsp(encodeInstallationIdEnv(installation), "corium/id.env");
   const fresh = createInitialBootEnv(installation);

@@ -2,8 +2,7 @@
 import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Glob } from "bun";
-import { MBR_BOOT_CODE_BYTES } from "../../boot/loader.ts";
-import { BIOS_DISK_FINDER } from "../../cctl/netboot/model.ts";
+import { type Architecture, ARCHITECTURES } from "../../lib/core/architecture.ts";
 import { GRUB_BIOS_MODULES, installedGrubPrefix, renderDiskFinderGrubConfig } from "../grub.ts";
 import { checkInitrdContents, findMissingMicrocode } from "../initrd-content.ts";
 import {
@@ -11,19 +10,21 @@ import {
   runInChroot,
   findInstalledKernel,
   listInstalledPackages,
-  copyBootloaderFiles,
+  copyEfiPrograms,
   copyGrubTools,
   unpackDebianBase,
 } from "./base.ts";
 import type { DebianBaseArchive } from "./base.ts";
+import { writeBiosImages } from "./bios-images.ts";
 import { BuildError, runCachedStage, hashDirectoryTrees, computeCacheKey } from "./run.ts";
 import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
 
 export interface BootFilesArtifact {
   readonly key: string;
+  readonly architecture: Architecture;
   /**
-   * The directory with vmlinuz, initrd, initrd-net, the package list, and the output of copyBootloaderFiles and
-   * grub-mkimage.
+   * The directory with vmlinuz, initrd, initrd-net, the package list, and the output of copyEfiPrograms and
+   * writeBiosImages.
    */
   readonly directory: string;
 }
@@ -57,20 +58,10 @@ function validateInitrd(root: string, name: string): void {
   rmSync(join(root, "unpacked"), { recursive: true, force: true });
 }
 
-/** Builds a disk image that holds only GRUB. Unpatched, the boot sector loads the core image from the next sectors. */
-export function buildDiskFinderImage(root: string): Uint8Array {
-  writeFileSync(join(root, "grub.cfg"), renderDiskFinderGrubConfig());
-  runInChroot(root, ["tar", "--create", "--file=/memdisk.tar", "--mtime=@0", "--mode=644", "grub.cfg"]);
-  const options = ["-O", "i386-pc", "-m", "/memdisk.tar", "-p", "(memdisk)", "-o", "/core.img"];
-  runInChroot(root, ["grub-mkimage", ...options, ...GRUB_BIOS_MODULES, "memdisk", "tar"]);
-  // iPXE would take the floppy code in the place of the partition table for a disk geometry.
-  const bootSector = readFileSync(join(root, "usr/lib/grub/i386-pc/boot.img")).fill(0, MBR_BOOT_CODE_BYTES, 510);
-  // Without a partition table iPXE assumes 255 heads and 63 sectors, and cannot read a disk of less than one cylinder.
-  return Buffer.concat([bootSector, readFileSync(join(root, "core.img"))], 8 * 1024 * 1024);
-}
-
 export function buildBootFiles(base: DebianBaseArchive, options: InitrdOptions): BootFilesArtifact {
   const { repository, cache, work, epoch } = options;
+  const { architecture } = base;
+  const { hasBios, microcodePackages } = ARCHITECTURES[architecture];
   const sources = [join(repository, "iso/initramfs"), join(repository, "iso/rootfs-storage")];
   const key = computeCacheKey({
     base: base.key,
@@ -80,14 +71,14 @@ export function buildBootFiles(base: DebianBaseArchive, options: InitrdOptions):
     installedCorePrefix: installedGrubPrefix,
     diskFinder: renderDiskFinderGrubConfig(),
     epoch,
-    recipe: hashDirectoryTrees([import.meta.path]),
+    recipe: hashDirectoryTrees([import.meta.path, join(import.meta.dir, "bios-images.ts")]),
   });
   const directory = runCachedStage(cache, "boot", key, (target) => {
     const root = join(work, "initrd-root");
     unpackDebianBase(base, root);
     mkdirSync(target);
-    copyBootloaderFiles(root, target);
-    copyGrubTools(root, target);
+    copyEfiPrograms(root, target, architecture);
+    copyGrubTools(root, target, architecture);
     writeFileSync(join(target, "packages"), `${listInstalledPackages(root).join("\n")}\n`);
     copyTreeIntoRootfs(root, join(repository, "iso/rootfs-storage"));
 
@@ -111,34 +102,10 @@ export function buildBootFiles(base: DebianBaseArchive, options: InitrdOptions):
       renameSync(join(root, name), join(target, name));
     }
     // The microcode hooks fail silently, so check the result.
-    const missing = findMissingMicrocode(readFileSync(join(target, "initrd")));
+    const missing = microcodePackages.length === 0 ? [] : findMissingMicrocode(readFileSync(join(target, "initrd")));
     if (missing.length > 0) throw new BuildError(`the initrd is missing early microcode for ${missing.join(", ")}`);
-    // grub-mkimage and the GRUB modules must have the same version, so run it inside the tree.
-    runInChroot(root, [
-      "grub-mkimage",
-      "-O",
-      "i386-pc",
-      "-p",
-      installedGrubPrefix,
-      "-o",
-      "/core.img",
-      ...GRUB_BIOS_MODULES,
-    ]);
-    renameSync(join(root, "core.img"), join(target, "core.img"));
-    // With no device in its prefix, GRUB uses the device that the BIOS booted from, whether CD or USB drive.
-    runInChroot(root, [
-      "grub-mkimage",
-      "-O",
-      "i386-pc-eltorito",
-      "-p",
-      "/boot/grub",
-      "-o",
-      "/core.img",
-      ...GRUB_BIOS_MODULES,
-    ]);
-    renameSync(join(root, "core.img"), join(target, "eltorito.img"));
-    writeFileSync(join(target, BIOS_DISK_FINDER), buildDiskFinderImage(root));
+    if (hasBios) writeBiosImages(root, target);
     rmSync(root, { recursive: true, force: true });
   });
-  return { key, directory };
+  return { key, architecture, directory };
 }

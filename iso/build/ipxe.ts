@@ -1,15 +1,14 @@
 /** Fetches Debian's iPXE, whose loaders ship with the PXE files. It is not part of the image. */
 import { copyFileSync, chmodSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { BIOS_LOADER, UEFI_LOADER } from "../../cctl/netboot/model.ts";
+import { IPXE_LOADERS } from "../../cctl/netboot/model.ts";
 import { DEBIAN_SUITE } from "../packages.ts";
 import { type RefreshOptions, runRefreshedStage } from "./refresh.ts";
 import { BuildError, computeCacheKey, runBuildTool, sha256File } from "./run.ts";
 
 /** Maps each shipped file to its path in the package. */
 const FILES = {
-  [BIOS_LOADER]: `usr/lib/ipxe/${BIOS_LOADER}`,
-  [UEFI_LOADER]: `usr/lib/ipxe/${UEFI_LOADER}`,
+  ...Object.fromEntries(IPXE_LOADERS.map((name) => [name, `usr/lib/ipxe/${name}`])),
   copyright: "usr/share/doc/ipxe/copyright",
 };
 

@@ -5,7 +5,9 @@
 import { chmodSync, copyFileSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { k0sVersionLock } from "../../k0s/lock.ts";
+import type { Architecture } from "../../lib/core/architecture.ts";
 import { downloadVerifiedFile } from "./download.ts";
+import { readElfArchitecture } from "./elf.ts";
 import { BuildError, runCachedStage, hashDirectoryTrees, computeCacheKey, runBuildTool, sha256File } from "./run.ts";
 
 export interface K0sArtifact {
@@ -17,6 +19,7 @@ export interface K0sArtifact {
 const RELEASES = "https://github.com/k0sproject/k0s/releases/download";
 
 interface K0sOptions {
+  readonly architecture: Architecture;
   /** `download`, `sim`, `none` (development only) or a path. */
   readonly source: string;
   readonly version?: string;
@@ -31,9 +34,9 @@ interface K0sOptions {
   readonly work: string;
 }
 
-function lockedHash(version: string): string {
-  const hash = k0sVersionLock.versions[version]?.["amd64"];
-  if (hash === undefined) throw new BuildError(`k0s ${version} for amd64 is not in k0s/k0s.lock.json`);
+function lockedHash(version: string, architecture: Architecture): string {
+  const hash = k0sVersionLock.versions[version]?.[architecture];
+  if (hash === undefined) throw new BuildError(`k0s ${version} for ${architecture} is not in k0s/k0s.lock.json`);
   return hash;
 }
 
@@ -43,14 +46,15 @@ function installBinary(file: string, directory: string): void {
   chmodSync(join(directory, "usr/bin/k0s"), 0o755);
 }
 
-const formatHashMismatch = (file: string, version: string, actualHash: string): string =>
-  `${file} is not k0s ${version}: expected SHA-256 ${lockedHash(version)}, got ${actualHash}`;
-
-function download(file: string, version: string, { releases = RELEASES, stallSeconds }: K0sOptions): void {
+function download(
+  file: string,
+  version: string,
+  { architecture, releases = RELEASES, stallSeconds }: K0sOptions,
+): void {
   const name = encodeURIComponent(version);
-  const url = `${releases}/${name}/k0s-${name}-amd64`;
+  const url = `${releases}/${name}/k0s-${name}-${architecture}`;
   try {
-    downloadVerifiedFile({ url, file, sha256: lockedHash(version), stallSeconds });
+    downloadVerifiedFile({ url, file, sha256: lockedHash(version, architecture), stallSeconds });
   } catch (error) {
     if (!(error instanceof BuildError)) throw error;
     throw new BuildError(
@@ -80,7 +84,7 @@ export function formatK0sSimulatorWarning(): string {
  * the simulator.
  */
 export function prepareK0sArtifact(options: K0sOptions): K0sArtifact {
-  const { repository, cache, work, source } = options;
+  const { architecture, repository, cache, work, source } = options;
   const version = options.version ?? k0sVersionLock.default;
   if (source === "none") {
     const tree = join(work, "k0s-none");
@@ -102,9 +106,10 @@ export function prepareK0sArtifact(options: K0sOptions): K0sArtifact {
     return { tree, name: "sim" };
   }
   if (source === "download") {
-    const tree = runCachedStage(cache, "k0s", computeCacheKey({ version, hash: lockedHash(version) }), (target) => {
+    const hash = lockedHash(version, architecture);
+    const tree = runCachedStage(cache, "k0s", computeCacheKey({ version, hash }), (target) => {
       // The file is in the cache, so that the next build can resume an interrupted download.
-      const file = join(cache, `.download-k0s-${lockedHash(version).slice(0, 16)}`);
+      const file = join(cache, `.download-k0s-${hash.slice(0, 16)}`);
       download(file, version, options);
       installBinary(file, target);
       rmSync(file, { force: true });
@@ -112,11 +117,14 @@ export function prepareK0sArtifact(options: K0sOptions): K0sArtifact {
     return { tree, name: "release" };
   }
   if (!existsSync(source)) throw new BuildError(`--k0s ${source}: no such file`);
+  const builtFor = readElfArchitecture(source);
+  if (builtFor !== undefined && builtFor !== architecture)
+    throw new BuildError(`--k0s ${source}: this file is for ${builtFor}, but the image is for ${architecture}`);
   const hash = sha256File(source);
-  const isLocked = hash === lockedHash(version);
+  const isLocked = hash === k0sVersionLock.versions[version]?.[architecture];
   if (!isLocked && options.takesUnlocked !== true)
     throw new BuildError(
-      `${formatHashMismatch(source, version, hash)}\nto use this file in a development image anyway, pass --unlocked-k0s`,
+      `${source} is not k0s ${version}: expected SHA-256 ${lockedHash(version, architecture)}, got ${hash}\nto use this file in a development image anyway, pass --unlocked-k0s`,
     );
   const tree = runCachedStage(cache, "k0s", computeCacheKey({ hash }), (target) => installBinary(source, target));
   return { tree, name: isLocked ? "release" : "unlocked" };

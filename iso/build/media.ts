@@ -1,11 +1,12 @@
 /** Builds the boot media: the hybrid ISO and the PXE files. */
 import { copyFileSync, cpSync, linkSync, mkdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { BIOS_DISK_FINDER, LOADER_DIRECTORY } from "../../cctl/netboot/model.ts";
+import { efiProgramPathsOf, listBootloaderFiles, removableMediaPathOf } from "../../boot/loader-files.ts";
+import { ARCHITECTURE_FILE, BIOS_DISK_FINDER, LOADER_DIRECTORY } from "../../cctl/netboot/model.ts";
+import { ARCHITECTURES } from "../../lib/core/architecture.ts";
 import { renderMediaEarlyGrubConfig, renderMediaGrubConfig } from "../grub.ts";
 import { renderIpxeScript } from "../ipxe.ts";
 import { buildEmbeddedConfigCpio } from "../baked.ts";
-import { INSTALLED_BOOTLOADER_FILES } from "./base.ts";
 import type { BootFilesArtifact } from "./initrd.ts";
 import type { RootImage } from "./image.ts";
 import type { IpxeArtifact } from "./ipxe.ts";
@@ -42,17 +43,36 @@ function buildEspImage(boot: BootFilesArtifact, path: string, config: string, op
   runBuildTool(["mkfs.vfat", "-n", "CORIUM-EFI", "-i", "c0000001", "--invariant", path], { env });
   for (const directory of ["::EFI", "::EFI/BOOT", "::EFI/debian"])
     runBuildTool(["mmd", "-i", path, directory], { env });
-  if (options.verified !== undefined)
-    return void runBuildTool(["mcopy", "-i", path, options.verified.mediaLoader, "::EFI/BOOT/BOOTX64.EFI"], { env });
+  if (options.verified !== undefined) {
+    const target = `::EFI/${removableMediaPathOf(boot.architecture)}`;
+    return void runBuildTool(["mcopy", "-i", path, options.verified.mediaLoader, target], { env });
+  }
   writeFileSync(`${path}.cfg`, config);
-  const files = { "shimx64.efi": "BOOT/BOOTX64.EFI", "grubx64.efi": "BOOT/grubx64.efi", "mmx64.efi": "BOOT/mmx64.efi" };
-  for (const [name, target] of Object.entries(files)) {
+  for (const [name, target] of Object.entries(efiProgramPathsOf(boot.architecture))) {
     runBuildTool(["mcopy", "-i", path, join(boot.directory, name), `::EFI/${target}`], { env });
   }
   runBuildTool(["mcopy", "-i", path, `${path}.cfg`, "::EFI/debian/grub.cfg"], { env });
 }
 
+/** Returns the options with which xorriso makes an ISO boot through a BIOS, from a CD and from a USB drive. */
+const listBiosBootOptions = (boot: BootFilesArtifact): readonly string[] => [
+  "--grub2-mbr",
+  join(boot.directory, "boot_hybrid.img"),
+  // Some BIOSes skip a USB drive whose MBR has no active partition.
+  "--mbr-force-bootable",
+  "-b",
+  "boot/grub/eltorito.img",
+  "-no-emul-boot",
+  "-boot-load-size",
+  "4",
+  "-boot-info-table",
+  "--grub2-boot-info",
+  "-eltorito-alt-boot",
+];
+
 export function buildIso(boot: BootFilesArtifact, image: RootImage, iso: string, options: BootMediaOptions): void {
+  const { architecture } = boot;
+  const { hasBios } = ARCHITECTURES[architecture];
   const tree = join(options.work, "iso");
   rmSync(tree, { recursive: true, force: true });
   mkdirSync(join(tree, "corium/id"), { recursive: true });
@@ -63,7 +83,8 @@ export function buildIso(boot: BootFilesArtifact, image: RootImage, iso: string,
   const early = renderMediaEarlyGrubConfig(image.rootHash);
   mkdirSync(join(tree, "EFI/debian"), { recursive: true });
   writeFileSync(join(tree, "EFI/debian/grub.cfg"), early);
-  writeFileSync(join(tree, "boot/grub/grub.cfg"), renderMediaGrubConfig({ ...image, version: options.version }));
+  const config = renderMediaGrubConfig({ ...image, architecture, version: options.version });
+  writeFileSync(join(tree, "boot/grub/grub.cfg"), config);
   hardLinkOrCopy(join(boot.directory, "vmlinuz"), join(tree, "corium/vmlinuz"));
   hardLinkOrCopy(join(boot.directory, "initrd"), join(tree, "corium/initrd"));
   hardLinkOrCopy(image.file, join(tree, "corium/root.img"));
@@ -72,7 +93,7 @@ export function buildIso(boot: BootFilesArtifact, image: RootImage, iso: string,
   if (options.args !== undefined) writeFileSync(join(tree, "corium/args"), `args="${options.args}"\n`);
   for (const file of options.verified?.signatures ?? []) hardLinkOrCopy(file, join(tree, "corium", basename(file)));
 
-  hardLinkOrCopy(join(boot.directory, "eltorito.img"), join(tree, "boot/grub/eltorito.img"));
+  if (hasBios) hardLinkOrCopy(join(boot.directory, "eltorito.img"), join(tree, "boot/grub/eltorito.img"));
   const esp = join(options.work, "esp.img");
   buildEspImage(boot, esp, early, options);
 
@@ -90,11 +111,7 @@ export function buildIso(boot: BootFilesArtifact, image: RootImage, iso: string,
       "-R",
       "-o",
       iso,
-      "--grub2-mbr",
-      join(boot.directory, "boot_hybrid.img"),
       "--protective-msdos-label",
-      // Some BIOSes skip a USB drive whose MBR has no active partition.
-      "--mbr-force-bootable",
       "-partition_offset",
       "16",
       "-append_partition",
@@ -104,14 +121,7 @@ export function buildIso(boot: BootFilesArtifact, image: RootImage, iso: string,
       "-appended_part_as_gpt",
       "-c",
       "boot/grub/boot.cat",
-      "-b",
-      "boot/grub/eltorito.img",
-      "-no-emul-boot",
-      "-boot-load-size",
-      "4",
-      "-boot-info-table",
-      "--grub2-boot-info",
-      "-eltorito-alt-boot",
+      ...(hasBios ? listBiosBootOptions(boot) : []),
       "-e",
       "--interval:appended_partition_2:all::",
       "-no-emul-boot",
@@ -129,14 +139,17 @@ export function buildPxeFiles(
 ): void {
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
-  for (const name of ["vmlinuz", "initrd", "initrd-net", BIOS_DISK_FINDER])
+  const { architecture } = boot;
+  const biosFiles = ARCHITECTURES[architecture].hasBios ? [BIOS_DISK_FINDER] : [];
+  for (const name of ["vmlinuz", "initrd", "initrd-net", ...biosFiles])
     hardLinkOrCopy(join(boot.directory, name), join(directory, name));
   hardLinkOrCopy(image.file, join(directory, "root.squashfs"));
   cpSync(ipxe.directory, join(directory, LOADER_DIRECTORY), { recursive: true });
+  writeFileSync(join(directory, ARCHITECTURE_FILE), `${architecture}\n`);
   const isBaked = options.baked !== undefined;
   if (options.baked !== undefined) writeFileSync(join(directory, "baked.img"), buildEmbeddedConfigCpio(options.baked));
   const { version, args = "" } = options;
-  writeFileSync(join(directory, "boot.ipxe"), renderIpxeScript({ ...image, version, isBaked, args }));
+  writeFileSync(join(directory, "boot.ipxe"), renderIpxeScript({ ...image, architecture, version, isBaked, args }));
 }
 
 /**
@@ -146,6 +159,7 @@ export function buildPxeFiles(
 export function exportBootloaderFiles(boot: BootFilesArtifact, directory: string): string {
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
-  for (const name of INSTALLED_BOOTLOADER_FILES) hardLinkOrCopy(join(boot.directory, name), join(directory, name));
+  for (const name of listBootloaderFiles(boot.architecture))
+    hardLinkOrCopy(join(boot.directory, name), join(directory, name));
   return directory;
 }

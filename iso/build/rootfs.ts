@@ -15,7 +15,9 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { Glob } from "bun";
+import { listBootloaderFiles } from "../../boot/loader-files.ts";
 import { KERNEL_FILES } from "../../boot/slot-files.ts";
+import { type Architecture, ARCHITECTURES } from "../../lib/core/architecture.ts";
 import { renderInstalledGrubConfig } from "../grub.ts";
 import { findForbiddenImageFiles } from "../image-content.ts";
 import { MASKED_GENERATORS, MASKED_UNITS, RESCUE_TARGET_ALIASES } from "../masks.ts";
@@ -25,13 +27,7 @@ import {
   ROOTFS_PATHS_ONLY_FOR_KEEPALIVED,
   INITIAL_VAR_DIRECTORIES,
 } from "../packages.ts";
-import {
-  INSTALLED_BOOTLOADER_FILES,
-  copyTreeIntoRootfs,
-  runInChroot,
-  findInstalledKernel,
-  unpackDebianBase,
-} from "./base.ts";
+import { copyTreeIntoRootfs, runInChroot, findInstalledKernel, unpackDebianBase } from "./base.ts";
 import type { DebianBaseArchive } from "./base.ts";
 import type { BootFilesArtifact } from "./initrd.ts";
 import type { ImageAdditions } from "../variant.ts";
@@ -85,27 +81,28 @@ function configure(root: string, boot: BootFilesArtifact): void {
 
   const files = join(root, "usr/share/corium/boot");
   mkdirSync(files, { recursive: true });
-  for (const name of INSTALLED_BOOTLOADER_FILES) {
+  for (const name of listBootloaderFiles(boot.architecture)) {
     cpSync(join(boot.directory, name), join(files, name));
   }
-  replaceFile(root, "usr/share/corium/boot/grub.cfg", renderInstalledGrubConfig());
+  replaceFile(root, "usr/share/corium/boot/grub.cfg", renderInstalledGrubConfig(boot.architecture));
   const sums = KERNEL_FILES.map((name) => `${sha256File(join(boot.directory, name))}  ${name}\n`);
   replaceFile(root, "usr/share/corium/boot/SHA256SUMS", sums.join(""));
   cpSync(join(boot.directory, "packages"), join(root, "usr/share/corium/packages"));
 }
 
+/** `$0` is the dynamic loader. */
 const LIST_MISSING_LIBRARIES_SCRIPT = `
-for program in /usr/bin/* /usr/sbin/* /usr/lib/systemd/systemd* /usr/lib/x86_64-linux-gnu/security/*; do
-  [ -f "$program" ] || continue
-  /lib64/ld-linux-x86-64.so.2 --list "$program" 2>&1 >/dev/null | grep "cannot open shared object" || true
-done`;
+for program in /usr/bin/* /usr/sbin/* /usr/lib/systemd/systemd* /usr/lib/*-linux-gnu/security/*; do
+  [ ! -f "$program" ] || "$0" --list "$program" 2>&1 >/dev/null
+done | grep "cannot open shared object" || true`;
 
 /**
  * Fails the build if a remaining program needs a removed library. Otherwise the error would only appear on a node, when
  * the program runs.
  */
-function checkLibraries(root: string): void {
-  const missing = runInChroot(root, ["sh", "-c", LIST_MISSING_LIBRARIES_SCRIPT]).trim();
+function checkLibraries(root: string, architecture: Architecture): void {
+  const { dynamicLoader } = ARCHITECTURES[architecture];
+  const missing = runInChroot(root, ["sh", "-c", LIST_MISSING_LIBRARIES_SCRIPT, dynamicLoader]).trim();
   if (missing !== "")
     throw new BuildError(`programs in the image need libraries that iso/packages.ts removes:\n${missing}`);
 }
@@ -120,7 +117,7 @@ export function buildRootfs(
     base: base.key,
     boot: boot.key,
     trees: hashDirectoryTrees(trees),
-    grub: renderInstalledGrubConfig(),
+    grub: renderInstalledGrubConfig(boot.architecture),
     lists: [
       MASKED_UNITS,
       MASKED_GENERATORS,
@@ -149,7 +146,7 @@ export function buildRootfs(
     removeMatchingPaths(root, PRUNED_IMAGE_PATHS, keptFiles);
     if (!existsSync(join(root, "usr/sbin/keepalived")))
       removeMatchingPaths(root, ROOTFS_PATHS_ONLY_FOR_KEEPALIVED, keptFiles);
-    checkLibraries(root);
+    checkLibraries(root, base.architecture);
     const paths = new Glob("**").scanSync({ cwd: root, onlyFiles: false, followSymlinks: false });
     const problems = findForbiddenImageFiles([...paths]);
     if (problems.length > 0)

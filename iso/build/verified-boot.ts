@@ -3,8 +3,10 @@ import { X509Certificate } from "node:crypto";
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type SlotEnv, encodeSlotEnv } from "../../boot/bootenv.ts";
+import { efiProgramNamesOf } from "../../boot/loader-files.ts";
 import { SIGNED_SLOT_FILES } from "../../boot/slot-files.ts";
 import { findPemCertificates } from "../../lib/bundle/signer-chain.ts";
+import { ARCHITECTURES } from "../../lib/core/architecture.ts";
 import { buildEmbeddedConfigCpio } from "../baked.ts";
 import {
   GRUB_VERIFIED_MODULES,
@@ -40,7 +42,16 @@ function buildSignedGrub(
   runBuildTool(["tar", ...archive], { cwd: root });
   // Without shim, GRUB would refuse every kernel unless its shim verifier is left out. The public key takes its place.
   const verification = ["--disable-shim-lock", "--pubkey=/key.pgp", "--config=/built-in.cfg"];
-  const image = ["-O", "x86_64-efi", "-m", "/memdisk.tar", "-p", "(memdisk)", "-o", "/grub.efi"];
+  const image = [
+    "-O",
+    ARCHITECTURES[boot.architecture].grubEfiPlatform,
+    "-m",
+    "/memdisk.tar",
+    "-p",
+    "(memdisk)",
+    "-o",
+    "/grub.efi",
+  ];
   runInChroot(root, ["grub-mkimage", ...verification, ...image, ...GRUB_VERIFIED_MODULES]);
   signForFirmware(keys, join(root, "grub.efi"), output);
   rmSync(root, { recursive: true });
@@ -48,7 +59,8 @@ function buildSignedGrub(
 
 /** Returns the Microsoft CAs that sign option ROMs. Their certificates come from the signatures of Debian's shim. */
 function extractOptionRomAuthorities({ boot, work }: VerifiedBootOptions): readonly Uint8Array[] {
-  const [shim, signature] = [join(boot.directory, "shimx64.efi"), join(work, "shim.p7")];
+  const shim = join(boot.directory, efiProgramNamesOf(boot.architecture).shim);
+  const signature = join(work, "shim.p7");
   const count = runBuildTool(["sbverify", "--list", shim]).match(/^signature \d+$/gm)?.length ?? 0;
   const authorities = Array.from({ length: count }).flatMap((_, index) => {
     runBuildTool(["sbattach", "--signum", String(index + 1), "--detach", signature, shim]);
@@ -69,7 +81,7 @@ export function buildVerifiedRootFiles(options: VerifiedBootOptions): string {
   const { keys, boot, cache } = options;
   const scripts = {
     "grub.cfg": VERIFIED_EARLY_GRUB_CONFIG,
-    "installed.cfg": renderInstalledGrubConfig({ isVerified: true }),
+    "installed.cfg": renderInstalledGrubConfig(boot.architecture, { isVerified: true }),
   };
   const sources = [keys.directory, import.meta.path, join(import.meta.dir, "secure-boot-keys.ts")];
   const key = computeCacheKey({
@@ -82,7 +94,7 @@ export function buildVerifiedRootFiles(options: VerifiedBootOptions): string {
   return runCachedStage(cache, "verified", key, (target) => {
     const directory = join(target, "usr/share/corium/boot");
     mkdirSync(directory, { recursive: true });
-    buildSignedGrub(options, scripts, join(directory, "shimx64.efi"));
+    buildSignedGrub(options, scripts, join(directory, efiProgramNamesOf(boot.architecture).shim));
     writeEnrollmentFiles(keys, extractOptionRomAuthorities(options), join(directory, "keys"));
     runBuildTool(["chmod", "-R", "u=rwX,go=rX", target]);
   });
@@ -116,11 +128,12 @@ export function signBootFiles(
   for (const [name, bytes] of contents) writeFileSync(join(directory, name), bytes);
   const files = [...contents.keys()].map((name) => join(directory, name));
   signForGrub(options.keys, files);
+  const { architecture } = options.boot;
   const scripts = {
-    "grub.cfg": renderMediaGrubConfig(slot, { args: media.args }),
-    "installed.cfg": renderInstalledGrubConfig({ isVerified: true }),
+    "grub.cfg": renderMediaGrubConfig({ ...slot, architecture }, { args: media.args }),
+    "installed.cfg": renderInstalledGrubConfig(architecture, { isVerified: true }),
   };
-  const mediaLoader = join(directory, "BOOTX64.EFI");
+  const mediaLoader = join(directory, "media-loader.efi");
   buildSignedGrub(options, scripts, mediaLoader);
   return { signatures: files.map((file) => `${file}.sig`), mediaLoader };
 }

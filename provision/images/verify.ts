@@ -5,6 +5,7 @@ import { runOrFail } from "../../disks/tool.ts";
 import { pipeThroughZlib, rechunkStream } from "../../lib/archive/stream.ts";
 import { readImageRelease } from "../../lib/bundle/read-release.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
+import { HOST_ARCHITECTURE } from "../../lib/core/architecture.ts";
 import { type ByteStream, streamErrorToResult, unwrapOrThrowStreamError } from "../../lib/core/byte-stream.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
@@ -23,7 +24,7 @@ export const decompressZstdNatively: ZstdDecompressor = (source) =>
 /** Returns the architecture of the running release, or that of this process outside a Corium image. */
 export async function readNodeArchitecture({ files }: Host): Promise<string> {
   const release = await readImageRelease(files);
-  return release?.architecture ?? (process.arch === "x64" ? "amd64" : process.arch);
+  return release?.architecture ?? HOST_ARCHITECTURE;
 }
 
 export interface VerifyOptions {

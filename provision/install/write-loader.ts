@@ -3,6 +3,7 @@
  */
 import { withTemporaryMount } from "../../disks/with-mount.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
+import { ARCHITECTURES, HOST_ARCHITECTURE } from "../../lib/core/architecture.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
@@ -31,6 +32,8 @@ import {
   vfatFileMode,
   checkInstallStepByMounting,
 } from "./block-tools.ts";
+
+const HAS_BIOS = ARCHITECTURES[HOST_ARCHITECTURE].hasBios;
 
 /** The places on a disk that hold the BIOS boot code and core image. */
 export interface BiosBootTarget extends Pick<InstallBootloaderStep, "device" | "biosStartBytes" | "biosSizeBytes"> {
@@ -118,11 +121,13 @@ async function readSectors(
   return patchBiosBootImages(boot.value, core.value, target.biosStartBytes + offset, target.biosSizeBytes / 2);
 }
 
+/** Always true on an architecture without a BIOS, where the BIOS boot partition stays empty. */
 export async function hasBootCode(
   host: Host,
   target: BiosBootTarget,
   bootFiles: string,
 ): Promise<Result<boolean, AppError>> {
+  if (!HAS_BIOS) return ok(true);
   for (const offset of coreOffsets(target)) {
     const sectors = await readSectors(host, target, bootFiles, offset);
     if (!sectors.ok) return sectors;
@@ -173,6 +178,8 @@ async function writeBootCode(
   bootFiles: string,
   offset: number,
 ): Promise<Result<void, AppError>> {
+  // The caller goes on to format the ESP, and relies on this check of the disk's identity.
+  if (!HAS_BIOS) return verifyDeviceIdentities(host, [target.device]);
   const sectors = await readSectors(host, target, bootFiles, offset);
   if (!sectors.ok) return sectors;
   const confirmed = await verifyDeviceIdentities(host, [target.device]);

@@ -2,6 +2,8 @@
 import { accessSync, constants, existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { type Architecture, ARCHITECTURES, HOST_ARCHITECTURE } from "../../lib/core/architecture.ts";
+import { QEMU_BOARDS } from "./boards.ts";
 
 export type QemuAccelerator = "tcg" | "kvm";
 
@@ -28,6 +30,12 @@ export function chooseQemuAccelerator(kernel?: string): Promise<AcceleratorChoic
   return chosen;
 }
 
+/** KVM runs only guests of the host's architecture. */
+export const chooseAcceleratorFor = async (guest: Architecture, kernel?: string): Promise<AcceleratorChoice> =>
+  guest === HOST_ARCHITECTURE
+    ? chooseQemuAccelerator(kernel)
+    : { accel: "tcg", reason: `this is not an ${guest} host` };
+
 export const formatAcceleratorChoice = (choice: AcceleratorChoice): string =>
   choice.accel === "kvm" ? "using KVM" : `using slow software emulation instead of KVM: ${choice.reason}`;
 
@@ -36,7 +44,7 @@ export const formatAcceleratorChoice = (choice: AcceleratorChoice): string =>
  * nested virtualization.
  */
 export async function probeKvm(options: KvmProbeOptions): Promise<AcceleratorChoice> {
-  const { kernel, device = "/dev/kvm", qemu = "qemu-system-x86_64" } = options;
+  const { kernel, device = "/dev/kvm", qemu = `qemu-system-${ARCHITECTURES[HOST_ARCHITECTURE].machine}` } = options;
   const emulate = (reason: string): AcceleratorChoice => ({ accel: "tcg", reason });
   if (!existsSync(device))
     return emulate(`${device} does not exist; enable virtualization in the firmware, or nested virtualization in a VM`);
@@ -62,9 +70,20 @@ async function bootWithKvm(program: string, kernel: string): Promise<string | un
   const directory = mkdtempSync(join(tmpdir(), "corium-kvm-"));
   const qemu = Bun.spawn(
     // The kernel gets no root filesystem and will panic. That is fine, because the probe only needs some output.
-    [program, "-machine", "q35", "-accel", "kvm", "-cpu", "host", "-m", "256", "-nodefaults"].concat(
+    [
+      program,
+      "-machine",
+      QEMU_BOARDS[HOST_ARCHITECTURE].machineType,
+      "-accel",
+      "kvm",
+      "-cpu",
+      "host",
+      "-m",
+      "256",
+      "-nodefaults",
+    ].concat(
       ["-display", "none", "-serial", `file:${directory}/serial`, "-no-reboot"],
-      ["-kernel", kernel, "-append", "console=ttyS0 panic=-1"],
+      ["-kernel", kernel, "-append", `console=${ARCHITECTURES[HOST_ARCHITECTURE].serialPort} panic=-1`],
     ),
     { stdout: "ignore", stderr: "pipe" },
   );

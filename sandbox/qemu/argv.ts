@@ -1,4 +1,6 @@
 /** Builds the QEMU command line for a VM, without I/O. */
+import { ARCHITECTURES } from "../../lib/core/architecture.ts";
+import { QEMU_BOARDS } from "./boards.ts";
 import type { VmDiskOptions, MultiDiskWriteLog, VmOptions } from "./options.ts";
 
 export interface QemuHostPathsAndAccel {
@@ -153,12 +155,11 @@ function networkArguments(options: VmOptions, resources: QemuHostPathsAndAccel):
 
 export function buildQemuArgv(options: VmOptions, resources: QemuHostPathsAndAccel): string[] {
   const at = (file: string): string => quote(`${resources.directory}/${file}`);
-  const argv = ["qemu-system-x86_64", "-name", quote(options.name), "-machine", "q35"];
-  // Nehalem has SSE 4.2, which Bun needs, and is the fastest CPU model under TCG. Model 28 is an Atom without
-  // speculative execution (NO_SPECULATION in the kernel's arch/x86/kernel/cpu/common.c), so the kernel skips page-table
-  // isolation and retpolines. Under emulation they cost a fifth of each boot and protect nothing.
-  argv.push("-accel", resources.accel === "tcg" ? "tcg,thread=multi" : "kvm");
-  argv.push("-cpu", options.cpuModel ?? (resources.accel === "tcg" ? "Nehalem,model=28" : "host"));
+  const { architecture = "amd64" } = options;
+  const board = QEMU_BOARDS[architecture];
+  const argv = [`qemu-system-${ARCHITECTURES[architecture].machine}`, "-name", quote(options.name)];
+  argv.push("-machine", board.machineType, "-accel", resources.accel === "tcg" ? "tcg,thread=multi" : "kvm");
+  argv.push("-cpu", options.cpuModel ?? (resources.accel === "tcg" ? board.emulatedCpu : "host"));
   argv.push("-smp", String(options.cpus ?? 1), "-m", String(options.memoryMiB ?? 1024));
   argv.push(
     "-nodefaults",
@@ -176,13 +177,10 @@ export function buildQemuArgv(options: VmOptions, resources: QemuHostPathsAndAcc
   if (hasConsole) argv.push("-serial", "chardev:tty0");
   if (options.shell !== false) {
     argv.push("-chardev", `socket,id=tty1,path=${at("tty1")},server=on,wait=off`);
-    // `-serial` takes the first free port, so the shell would become ttyS0 on a VM without a console.
-    argv.push(...(hasConsole ? ["-serial", "chardev:tty1"] : ["-device", "isa-serial,index=1,chardev=tty1"]));
+    argv.push(...board.attachSecondSerialPort("tty1", hasConsole));
   }
-  if (options.canWatchdogReset === true) argv.push("-global", "ICH9-LPC.noreboot=off");
-  // OVMF keeps the Secure Boot variables in System Management Mode.
-  if (options.hasSecureBoot === true)
-    argv.push("-machine", "smm=on", "-global", "driver=cfi.pflash01,property=secure,value=on");
+  if (options.canWatchdogReset === true) argv.push(...board.watchdog);
+  if (options.hasSecureBoot === true) argv.push(...board.secureBoot);
   if (options.isRebootExit === true) argv.push("-no-reboot");
   if (resources.firmwareCode !== undefined && resources.firmwareVars !== undefined)
     argv.push(
@@ -212,7 +210,7 @@ export function buildQemuArgv(options: VmOptions, resources: QemuHostPathsAndAcc
     const drive = `if=none,id=medium${index},format=raw,readonly=on,file=${quote(medium.path)}`;
     if (medium.as === "usb")
       argv.push("-drive", drive, "-device", `usb-storage,bus=usb0.0,removable=on,drive=medium${index}${boot}`);
-    else argv.push("-drive", `${drive},media=cdrom`, "-device", `ide-cd,bus=ide.${index},drive=medium${index}${boot}`);
+    else argv.push("-drive", `${drive},media=cdrom`, ...board.attachCdDrive(index, `drive=medium${index}${boot}`));
   });
   if (resources.tpmSocket !== undefined)
     argv.push(
@@ -221,7 +219,7 @@ export function buildQemuArgv(options: VmOptions, resources: QemuHostPathsAndAcc
       "-tpmdev",
       "emulator,id=tpm0,chardev=tpm0",
       "-device",
-      "tpm-tis,tpmdev=tpm0",
+      `${board.tpmDevice},tpmdev=tpm0`,
     );
   argv.push(...networkArguments(options, resources));
   for (const text of options.oemStrings ?? []) argv.push("-smbios", `type=11,value=${quote(text)}`);

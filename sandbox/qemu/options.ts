@@ -1,4 +1,6 @@
 /** The options that describe a test VM. */
+import type { Architecture } from "../../lib/core/architecture.ts";
+
 export interface VmDiskOptions {
   /** The serial number that the guest sees, at most 20 characters. The harness also uses it to identify the disk. */
   readonly serial: string;
@@ -43,7 +45,9 @@ export interface BootMediaOptions {
 export interface VmOptions {
   /** The name used for the VM's logs in out/vm-logs. */
   readonly name: string;
-  /** Default bios. */
+  /** Default amd64. */
+  readonly architecture?: Architecture;
+  /** Default bios. An arm64 machine always has UEFI firmware, unless it boots a kernel directly. */
   readonly firmware?: "bios" | "ovmf";
   /** Runs OVMF with Secure Boot. A new variable file then starts with Microsoft's keys enrolled. */
   readonly hasSecureBoot?: boolean;

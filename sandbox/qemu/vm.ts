@@ -3,8 +3,10 @@ import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, truncateSync,
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { chooseQemuAccelerator } from "./accel.ts";
+import { ARCHITECTURES } from "../../lib/core/architecture.ts";
+import { chooseAcceleratorFor } from "./accel.ts";
 import { buildDiskDeviceProperties, qemuDiskDeviceId, buildQemuArgv } from "./argv.ts";
+import { QEMU_BOARDS } from "./boards.ts";
 import type { VmDiskOptions, VmOptions } from "./options.ts";
 import { launchQemu } from "./qemu.ts";
 import type { QmpClient } from "./qmp.ts";
@@ -64,7 +66,7 @@ export async function withVm<T>(options: VmOptions, use: (vm: Vm) => Promise<T>)
 }
 
 export async function startVm(options: VmOptions): Promise<Vm> {
-  const { accel } = await chooseQemuAccelerator();
+  const { accel } = await chooseAcceleratorFor(options.architecture ?? "amd64");
   const directory = mkdtempSync(join(tmpdir(), "corium-vm-"));
   mkdirSync(VM_LOG_DIRECTORY, { recursive: true });
   starts += 1;
@@ -76,7 +78,7 @@ export async function startVm(options: VmOptions): Promise<Vm> {
   const { sharedLog } = options;
   if (sharedLog !== undefined) writeFileSync(sharedLog.log, "");
   const diskPaths = disks.map((disk, index) => sharedLog?.path ?? prepareDiskImage(disk, index, directory));
-  const firmware = options.firmware === "ovmf" ? prepareOvmf(options, directory) : {};
+  const firmware = prepareFirmware(options, directory);
   const tpm = options.tpm === undefined ? undefined : await startSoftwareTpm(options.tpm, directory);
   const argv = buildQemuArgv(options, {
     accel,
@@ -210,15 +212,18 @@ function prepareDiskImage(disk: VmDiskOptions, index: number, directory: string)
   return path;
 }
 
-function prepareOvmf(
+/** Returns the files of the UEFI firmware, or nothing for a machine that boots without it. */
+export function prepareFirmware(
   options: VmOptions,
   directory: string,
-): { readonly firmwareCode: string; readonly firmwareVars: string } {
-  const share = "/usr/share/OVMF";
+): { readonly firmwareCode?: string; readonly firmwareVars?: string } {
+  const { architecture = "amd64" } = options;
+  if (options.firmware !== "ovmf" && (ARCHITECTURES[architecture].hasBios || options.kernel !== undefined)) return {};
+  const pathOf = (part: "CODE" | "VARS"): string =>
+    `${QEMU_BOARDS[architecture].firmwarePrefixOf(part)}${options.hasSecureBoot === true ? ".ms" : ""}.fd`;
   const firmwareVars = options.firmwareVars ?? join(directory, "vars.fd");
-  const variant = options.hasSecureBoot === true ? ".ms" : "";
-  if (!existsSync(firmwareVars)) copyFileSync(`${share}/OVMF_VARS_4M${variant}.fd`, firmwareVars);
-  return { firmwareCode: `${share}/OVMF_CODE_4M${variant}.fd`, firmwareVars };
+  if (!existsSync(firmwareVars)) copyFileSync(pathOf("VARS"), firmwareVars);
+  return { firmwareCode: pathOf("CODE"), firmwareVars };
 }
 
 /** Returns a TCP port that is free now. The port is not reserved, so another process could take it before QEMU does. */

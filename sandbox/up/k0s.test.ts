@@ -22,7 +22,12 @@ function writeFakeK0s(name: string, version: string): string {
   return path;
 }
 const realK0s = writeFakeK0s("k0s", "v1.36.3+k0s.2");
-const buildPaths = { repository: directory, cache: join(directory, "cache"), work: join(directory, "work") };
+const buildPaths = {
+  architecture: "amd64" as const,
+  repository: directory,
+  cache: join(directory, "cache"),
+  work: join(directory, "work"),
+};
 
 describe("an image", () => {
   test("refuses a k0s that is not in the lock file, unless --unlocked-k0s is given", () => {
@@ -32,6 +37,14 @@ describe("an image", () => {
     const taken = prepareK0sArtifact({ ...buildPaths, source: realK0s, takesUnlocked: true });
     expect(taken.name).toBe("unlocked");
     expect(readFileSync(join(taken.tree, "usr/bin/k0s"), "utf8")).toBe(readFileSync(realK0s, "utf8"));
+  });
+
+  test("refuses a k0s of another architecture", () => {
+    const source = join(directory, "k0s-arm64");
+    writeFileSync(source, Buffer.concat([Buffer.from("\x7fELF".padEnd(18, "\0")), Buffer.from([183, 0])]));
+    expect(() => prepareK0sArtifact({ ...buildPaths, source, takesUnlocked: true })).toThrow(
+      "this file is for arm64, but the image is for amd64",
+    );
   });
 
   test("refuses a release whose hash differs from the lock file", () => {

@@ -4,6 +4,7 @@ import { join, resolve } from "node:path";
 import { prepareK0sArtifact } from "../../iso/build/k0s.ts";
 import { BuildError } from "../../iso/build/run.ts";
 import { parseK0sVersion } from "../../k0s/parse.ts";
+import { type Architecture, HOST_ARCHITECTURE } from "../../lib/core/architecture.ts";
 
 export interface ChosenK0s {
   /** The arguments for iso/build.ts. */
@@ -15,6 +16,8 @@ export interface ChosenK0s {
 }
 
 export interface DevK0sBinaryOptions {
+  /** Defaults to the host's. */
+  readonly architecture?: Architecture;
   /** The value of `--k0s`: `sim` or a file path. If undefined, the release is downloaded. */
   readonly given: string | undefined;
   /** The free memory on the host. */
@@ -37,8 +40,15 @@ const SIMULATOR: ChosenK0s = {
 
 /** Chooses the k0s to run. If it falls back to the simulator, it reports the reason through `emit`. */
 export function chooseK0s(options: DevK0sBinaryOptions, emit: (text: string) => void): ChosenK0s {
-  const { given, memoryMiB, stallSeconds } = options;
+  const { architecture = HOST_ARCHITECTURE, given, memoryMiB, stallSeconds } = options;
   if (given === "sim") return SIMULATOR;
+  if (architecture !== HOST_ARCHITECTURE) {
+    // The same binary also serves as kubectl on the host.
+    const reason = `./dev up runs the real k0s only on the architecture of this machine, not on ${architecture}`;
+    if (given !== undefined) throw new Error(`${reason}; pass --k0s sim`);
+    emit(reason);
+    return SIMULATOR;
+  }
   const isLowOnMemory = memoryMiB < REAL_K0S_MEMORY_MIB;
   const memory = `a VM with real k0s needs ${REAL_K0S_MEMORY_MIB} MiB of memory, but only ${memoryMiB} MiB are free on this host`;
   if (given !== undefined) {
@@ -51,6 +61,7 @@ export function chooseK0s(options: DevK0sBinaryOptions, emit: (text: string) => 
   }
   try {
     const { tree } = prepareK0sArtifact({
+      architecture,
       source: "download",
       repository,
       cache: options.cache ?? join(repository, "out/cache"),

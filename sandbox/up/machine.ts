@@ -4,11 +4,12 @@ import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { chownToSudoUser } from "../../iso/build/sudo-user.ts";
-import { chooseQemuAccelerator } from "../qemu/accel.ts";
+import type { Architecture } from "../../lib/core/architecture.ts";
+import { chooseAcceleratorFor } from "../qemu/accel.ts";
 import { buildQemuArgv } from "../qemu/argv.ts";
 import type { VmOptions } from "../qemu/options.ts";
 import { launchQemu, type QemuProcess } from "../qemu/qemu.ts";
-import { findFreePort } from "../qemu/vm.ts";
+import { findFreePort, prepareFirmware } from "../qemu/vm.ts";
 import { type ChosenK0s, REAL_K0S_MEMORY_MIB } from "./k0s.ts";
 
 export const DEV_UP_DIRECTORY = join(import.meta.dir, "../../out/up");
@@ -42,6 +43,12 @@ function isRecordedProcessAlive({ pid, directory }: DevVm): boolean {
   }
 }
 
+export interface DevImage {
+  readonly iso: string;
+  readonly architecture: Architecture;
+  readonly k0s: ChosenK0s;
+}
+
 export interface StartedDevVm {
   readonly machine: DevVm;
   readonly qemu: QemuProcess;
@@ -59,7 +66,10 @@ const SIZES = {
  * A new QEMU process is used instead of a reboot because QEMU keeps its translated code across reboots. Each byte
  * written over that code then costs a microsecond, so loading a kernel takes forty seconds instead of five.
  */
-export async function startDevVm(iso: string, phase: "install" | "run", k0s: ChosenK0s): Promise<StartedDevVm> {
+export async function startDevVm(
+  { iso, architecture, k0s }: DevImage,
+  phase: "install" | "run",
+): Promise<StartedDevVm> {
   mkdirSync(DEV_UP_DIRECTORY, { recursive: true });
   const directory = mkdtempSync(join(tmpdir(), "corium-up-"));
   const consoleLog = join(DEV_UP_DIRECTORY, phase === "install" ? "console-install.log" : "console.log");
@@ -80,6 +90,8 @@ export async function startDevVm(iso: string, phase: "install" | "run", k0s: Cho
   });
   const options: VmOptions = {
     name: "corium-up",
+    architecture,
+    firmwareVars: join(DEV_UP_DIRECTORY, "vars.fd"),
     memoryMiB,
     cpus: 2,
     disks,
@@ -88,12 +100,13 @@ export async function startDevVm(iso: string, phase: "install" | "run", k0s: Cho
     isRebootExit: phase === "install",
   };
   const [apiPort, kubePort] = [await findFreePort(), await findFreePort()];
-  const { accel } = await chooseQemuAccelerator();
+  const { accel } = await chooseAcceleratorFor(architecture);
   const ports = new Map([
     [7443, apiPort],
     [6443, kubePort],
   ]);
-  const argv = buildQemuArgv(options, { accel, directory, consoleLog, diskPaths, ports });
+  const firmware = prepareFirmware(options, directory);
+  const argv = buildQemuArgv(options, { accel, directory, consoleLog, diskPaths, ports, ...firmware });
   const describeVm = (pid: number): DevVm => ({ pid, directory, apiPort, kubePort, k0s, consoleLog });
   const qemu = await launchQemu({
     name: options.name,
@@ -122,7 +135,7 @@ export function destroyDevVm(): boolean {
   const isRunning = isRecordedProcessAlive(machine);
   if (isRunning) process.kill(machine.pid, "SIGKILL");
   rmSync(machine.directory, { recursive: true, force: true });
-  for (const name of ["machine.json", "system.raw", "data-a.raw", "data-b.raw", "cctl", "kubeconfig"]) {
+  for (const name of ["machine.json", "system.raw", "data-a.raw", "data-b.raw", "vars.fd", "cctl", "kubeconfig"]) {
     rmSync(join(DEV_UP_DIRECTORY, name), { recursive: true, force: true });
   }
   return isRunning;

@@ -7,13 +7,19 @@ import { freemem } from "node:os";
 import { join, relative } from "node:path";
 import { parseArgs } from "node:util";
 import {
+  type Architecture,
+  ARCHITECTURE_NAMES,
+  HOST_ARCHITECTURE,
+  parseArchitecture,
+} from "../../lib/core/architecture.ts";
+import {
   areDevContainersRunning,
   MAX_CONTAINER_NODES,
   startDevContainers,
   destroyDevContainers,
 } from "./containers.ts";
 import { chownToSudoUser } from "../../iso/build/sudo-user.ts";
-import { chooseQemuAccelerator, formatAcceleratorChoice } from "../qemu/accel.ts";
+import { chooseAcceleratorFor, formatAcceleratorChoice } from "../qemu/accel.ts";
 import { CLAIM_LINE_PATTERN } from "../qemu/node.ts";
 import { EmulatorFaultError, retryOnEmulatorFault, type QemuProcess } from "../qemu/qemu.ts";
 import { startNtpServer, NTP_SERVER_KERNEL_ARGUMENT } from "../qemu/ntp-server.ts";
@@ -22,6 +28,7 @@ import { followFirstBoot } from "./in-service.ts";
 import { type ChosenK0s, chooseK0s } from "./k0s.ts";
 import { DEV_UP_KUBECONFIG, runKubectlGetNodes } from "./kubernetes.ts";
 import {
+  type DevImage,
   type DevVm,
   type StartedDevVm,
   attachConsole,
@@ -63,7 +70,7 @@ wireguard:
     generateKey: true
 `;
 
-async function buildIso(k0s: ChosenK0s): Promise<string> {
+async function buildIso(architecture: Architecture, k0s: ChosenK0s): Promise<string> {
   mkdirSync(DEV_UP_DIRECTORY, { recursive: true });
   const document = join(DEV_UP_DIRECTORY, "node.yaml");
   await Bun.write(document, nodeDocument);
@@ -71,12 +78,12 @@ async function buildIso(k0s: ChosenK0s): Promise<string> {
   await runDevCommandOrThrow([process.execPath, "iso/compile.ts"]);
   await runDevCommandOrThrow([join(REPOSITORY_ROOT, "out/corium"), "validate", document]);
   printDevUpProgress(`building the ISO with this document and ${k0s.name}`);
-  const argv = [process.execPath, "iso/build.ts", ...k0s.argv, "--config", document];
+  const argv = [process.execPath, "iso/build.ts", "--arch", architecture, ...k0s.argv, "--config", document];
   argv.push("--args", NTP_SERVER_KERNEL_ARGUMENT, "--out", DEV_UP_DIRECTORY);
   // The build's output is passed through, so that the user sees its progress.
   const child = Bun.spawn(argv, { cwd: REPOSITORY_ROOT, stdin: "ignore", stdout: "inherit", stderr: "inherit" });
   if ((await child.exited) !== 0) throw new Error("failed to build the ISO");
-  const isos = readdirSync(DEV_UP_DIRECTORY).filter((name) => name.endsWith(".iso"));
+  const isos = readdirSync(DEV_UP_DIRECTORY).filter((name) => name.endsWith(`-${architecture}.iso`));
   const newest = isos.sort(
     (a, b) => statSync(join(DEV_UP_DIRECTORY, b)).mtimeMs - statSync(join(DEV_UP_DIRECTORY, a)).mtimeMs,
   )[0];
@@ -84,16 +91,19 @@ async function buildIso(k0s: ChosenK0s): Promise<string> {
   return join(DEV_UP_DIRECTORY, newest);
 }
 
-async function up(k0sOption: string | undefined): Promise<void> {
+async function up(architecture: Architecture, k0sOption: string | undefined): Promise<void> {
   const runningVm = findRunningDevVm();
   if (runningVm !== undefined) {
     printDevUpProgress("the VM is already running; `sudo ./dev up --stop` stops it");
     return printSummary(runningVm);
   }
   destroyDevVm();
-  const k0s = chooseK0s({ given: k0sOption, memoryMiB: Math.floor(freemem() / 1024 / 1024) }, printDevUpProgress);
-  const iso = await buildIso(k0s);
-  const accelerator = await chooseQemuAccelerator(join(DEV_UP_DIRECTORY, "pxe/vmlinuz"));
+  const k0s = chooseK0s(
+    { architecture, given: k0sOption, memoryMiB: Math.floor(freemem() / 1024 / 1024) },
+    printDevUpProgress,
+  );
+  const iso = await buildIso(architecture, k0s);
+  const accelerator = await chooseAcceleratorFor(architecture, join(DEV_UP_DIRECTORY, "pxe/vmlinuz"));
   printDevUpProgress(formatAcceleratorChoice(accelerator));
   if (k0s.program !== undefined && accelerator.accel !== "kvm") {
     printDevUpProgress("without KVM, the real k0s takes about 20 minutes to start");
@@ -103,7 +113,7 @@ async function up(k0sOption: string | undefined): Promise<void> {
   // The NTP server runs until this process exits, which happens once the node is in service.
   await startNtpServer();
   const attempt = (): Promise<DevVm | EmulatorFaultError> =>
-    bringUp(iso, k0s).catch((error: unknown) => {
+    bringUp({ iso, architecture, k0s }).catch((error: unknown) => {
       if (error instanceof EmulatorFaultError) return error;
       throw error;
     });
@@ -135,8 +145,8 @@ async function withConsole<T>({ qemu }: StartedDevVm, work: (lastLine: () => str
   }
 }
 
-async function bringUp(iso: string, k0s: ChosenK0s): Promise<DevVm> {
-  const installing = await startDevVm(iso, "install", k0s);
+async function bringUp(image: DevImage): Promise<DevVm> {
+  const installing = await startDevVm(image, "install");
   await withConsole(installing, async (lastLine) => {
     const { console: serial, qmp } = installing.qemu;
     const reboot = qmp.waitEvent(
@@ -151,7 +161,7 @@ async function bringUp(iso: string, k0s: ChosenK0s): Promise<DevVm> {
   });
   printDevUpProgress("installed; booting from the system disk");
   await waitForDevVmExitAndCleanUp(installing.machine);
-  const started = await startDevVm(iso, "run", k0s);
+  const started = await startDevVm(image, "run");
   const { machine, qemu } = started;
   await withConsole(started, async (lastLine) => {
     const limitMs = 600_000;
@@ -172,7 +182,7 @@ async function bringUp(iso: string, k0s: ChosenK0s): Promise<DevVm> {
         if (qemu.isGone()) throw new Error(`QEMU exited; see ${join(DEV_UP_DIRECTORY, "qemu.log")}`);
       },
     };
-    const seconds = k0s.program === undefined ? 1200 : 3600;
+    const seconds = image.k0s.program === undefined ? 1200 : 3600;
     await waitWithProgress(
       "the bootstrap: disks, RAID, WireGuard, k0s",
       seconds,
@@ -222,7 +232,7 @@ async function printSummary(machine: DevVm): Promise<void> {
   process.stdout.write(formatDevUpSummary({ machine, status, nodes, paths }));
 }
 
-const USAGE = `usage: ./dev up [--k0s FILE|sim]
+const USAGE = `usage: ./dev up [--arch amd64|arm64] [--k0s FILE|sim]
        ./dev up --container [--nodes N] [--k0s FILE|sim] [--images FILE]
        ./dev up --stop
 `;
@@ -233,6 +243,7 @@ function refuseUsage(message: string): never {
 }
 
 interface Options {
+  readonly arch?: string;
   readonly k0s?: string;
   readonly images?: string;
   readonly nodes?: string;
@@ -244,7 +255,7 @@ interface Options {
 function parse(argv: readonly string[]): Options {
   const text = { type: "string" } as const;
   const flag = { type: "boolean" } as const;
-  const options = { k0s: text, images: text, nodes: text, container: flag, stop: flag, console: flag };
+  const options = { arch: text, k0s: text, images: text, nodes: text, container: flag, stop: flag, console: flag };
   try {
     return parseArgs({ args: [...argv], options }).values;
   } catch (error) {
@@ -252,9 +263,15 @@ function parse(argv: readonly string[]): Options {
   }
 }
 
+const parseArchOption = (text: string = HOST_ARCHITECTURE): Architecture =>
+  parseArchitecture(text) ??
+  refuseUsage(`invalid --arch ${JSON.stringify(text)}: expected ${ARCHITECTURE_NAMES.join(" or ")}`);
+
 const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
-async function upInContainers({ k0s, images, nodes = "1" }: Options): Promise<number> {
+async function upInContainers({ arch, k0s, images, nodes = "1" }: Options): Promise<number> {
+  if (parseArchOption(arch) !== HOST_ARCHITECTURE)
+    refuseUsage("containers can only have the architecture of this machine");
   if (!/^[1-9]\d*$/.test(nodes) || Number(nodes) > MAX_CONTAINER_NODES)
     refuseUsage(`invalid --nodes ${JSON.stringify(nodes)}: expected a number from 1 to ${MAX_CONTAINER_NODES}`);
   if (areDevContainersRunning() || findRunningDevVm() !== undefined) {
@@ -273,7 +290,8 @@ async function upInContainers({ k0s, images, nodes = "1" }: Options): Promise<nu
   }
 }
 
-async function upInVirtualMachine({ k0s, images, nodes }: Options): Promise<number> {
+async function upInVirtualMachine({ arch, k0s, images, nodes }: Options): Promise<number> {
+  const architecture = parseArchOption(arch);
   if (nodes !== undefined || images !== undefined) refuseUsage("--nodes and --images need --container");
   if (areDevContainersRunning()) {
     printDevUpProgress("container nodes are already running; `sudo ./dev up --stop` stops them");
@@ -281,7 +299,7 @@ async function upInVirtualMachine({ k0s, images, nodes }: Options): Promise<numb
   }
   await destroyDevContainers();
   try {
-    await up(k0s);
+    await up(architecture, k0s);
     return 0;
   } catch (error) {
     printDevUpProgress(`failed: ${messageOf(error)}`);

@@ -37,11 +37,11 @@ function withOtherChecksum(program: Buffer): Buffer {
   return program;
 }
 
-const OLD = [readBootFile("shimx64.efi"), readBootFile("grubx64.efi"), Buffer.from(renderInstalledGrubConfig())];
+const OLD = [readBootFile("shimx64.efi"), readBootFile("grubx64.efi"), Buffer.from(renderInstalledGrubConfig("amd64"))];
 const NEW = {
   "shimx64.efi": withOtherChecksum(readBootFile("shimx64.efi")),
   "grubx64.efi": withOtherChecksum(readBootFile("grubx64.efi")),
-  "grub.cfg": Buffer.from(`${renderInstalledGrubConfig()}echo "${MARKER}"\n`),
+  "grub.cfg": Buffer.from(`${renderInstalledGrubConfig("amd64")}echo "${MARKER}"\n`),
 };
 
 const node = await createEncryptedVmNode("bootloader");
@@ -54,7 +54,7 @@ const nextFiles = Object.entries({
   ...NEW,
   "core.img": Buffer.concat([readBootFile("core.img"), Buffer.from(MARKER)]),
 });
-const nextRelease = buildTestRelease(operator.directory, "0.2.0-dev", {
+const nextRelease = buildTestRelease(operator.directory, "2.0.0-dev", {
   files: Object.fromEntries(nextFiles.map(([name, bytes]) => [`usr/share/corium/boot/${name}`, bytes])),
 });
 

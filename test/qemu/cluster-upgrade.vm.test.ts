@@ -4,6 +4,7 @@ import { afterAll, expect } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { version as THIS_VERSION } from "../../lib/core/version.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { until } from "../../sandbox/until.ts";
 import { type VmClusterMember, prepareVmClusterMember, type VmClusterLan } from "./harness/cluster.ts";
@@ -54,7 +55,7 @@ ${token === undefined ? "" : `join: { token: "${token.trim()}" }\n`}`;
 
 let built: Promise<TestReleaseBundle> | undefined;
 const next = (): Promise<TestReleaseBundle> =>
-  (built ??= buildTestRelease(directory, "0.2.0-dev", {
+  (built ??= buildTestRelease(directory, "2.0.0-dev", {
     edits: NEXT_RELEASE_EDITS,
     files: {
       "/usr/lib/systemd/system/k0scontroller.service.d/99-misfit.conf": `[Service]\nRestartSec=1\nExecStartPre=/usr/bin/test ! -e ${K0S_FAILURE_MARKER}\n`,
@@ -136,7 +137,7 @@ step("an upgrade that fails on the first controller leaves the others running th
   await runOnAll(`touch ${K0S_FAILURE_MARKER}; sync`);
   const before = await bootIds();
   expect(await whileProbingVip(upgradeAll)).toEqual({ exitCode: 1, outcomes: ["back", "untouched", "untouched"] });
-  await expectSettledOn("0.1.0-dev");
+  await expectSettledOn(THIS_VERSION);
   expect((await bootIds()).filter((id) => before.includes(id))).toHaveLength(2);
   await runOnAll(`rm ${K0S_FAILURE_MARKER}; sync`);
 });
@@ -146,5 +147,5 @@ step("one command upgrades all three, and the virtual IP is served while each re
   served.catch(() => undefined);
   expect(await whileProbingVip(upgradeAll)).toEqual({ exitCode: 0, outcomes: ["good", "good", "good"] });
   expect(await served).toEqual([true, true, true]);
-  await expectSettledOn("0.2.0-dev");
+  await expectSettledOn("2.0.0-dev");
 });

@@ -33,18 +33,14 @@ function buildInstalledDisk(
   } = {},
 ): string {
   const disk = join(directory, `${name}.raw`);
-  const boot = (file: string): string => join(facts.bootFiles, file);
   buildInstalledDiskImage(disk, {
     files: {
       vmlinuz: join(image.pxe, "vmlinuz"),
       initrd: join(image.pxe, "initrd"),
       root: join(image.pxe, "root.squashfs"),
-      "boot.img": boot("boot.img"),
-      "core.img": boot("core.img"),
-      "shimx64.efi": boot("shimx64.efi"),
-      "grubx64.efi": boot("grubx64.efi"),
-      "mmx64.efi": boot("mmx64.efi"),
     },
+    architecture: facts.architecture,
+    bootFiles: facts.bootFiles,
     rootHash: facts.rootHash,
     hashOffsetBytes: facts.hashOffsetBytes,
     version: facts.version,

@@ -4,6 +4,7 @@ import { afterAll, expect } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { deriveAgeRecipients, generateAgeIdentity } from "../../lib/archive/age.ts";
+import { version as THIS_VERSION } from "../../lib/core/version.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import type { Vm } from "../../sandbox/qemu/vm.ts";
 import { createTestSequence } from "../support/sequence.ts";
@@ -59,12 +60,12 @@ step("the installation resumes after a power cut between the two volumes", async
 
 step("a trial boot that the TPM does not unlock returns to the old slot", async () => {
   const edits = [["supervisor/encryption/open-system.ts", "/dev/tpmrm0", "/dev/absent"]] as const;
-  const broken = await buildTestRelease(operator.directory, "0.2.0-dev", { edits });
+  const broken = await buildTestRelease(operator.directory, "2.0.0-dev", { edits });
   const upgraded = await operator.cctl(["upgrade", "node1", broken.path, "--yes"], BOOT_TIMEOUT_MS);
   expect(upgraded.exitCode).toBe(1);
   expect(await node.waitInService()).toMatchObject({
     encryption: UNLOCKED_BY_TPM,
-    upgrade: { running: { version: "0.1.0-dev" }, failed: [{ version: "0.2.0-dev" }] },
+    upgrade: { running: { version: THIS_VERSION }, failed: [{ version: "2.0.0-dev" }] },
   });
 });
 

@@ -110,7 +110,7 @@ step("after another change, cctl unlock unlocks the node and replaces the key", 
 });
 
 step("an upgrade with Secure Boot on unlocks the new slot unattended", async () => {
-  const next = await buildTestRelease(operator.directory, "0.2.0-dev", {});
+  const next = await buildTestRelease(operator.directory, "2.0.0-dev", {});
   await operator.must(["upgrade", "node1", next.path, "--yes"], BOOT_TIMEOUT_MS);
   expect((await node.waitInService()).encryption).toEqual({ ...UNLOCKED_BY_TPM, isSecureBoot: true });
   expect(JSON.parse(await node.run("corium bootstate show"))).toMatchObject({ good: "B", booted: "B" });

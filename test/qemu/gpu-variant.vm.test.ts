@@ -6,7 +6,7 @@ import { withVm } from "../../sandbox/qemu/vm.ts";
 import { buildTestImage, prepareDirectLiveBoot } from "./harness/image.ts";
 
 const TIMEOUT_MS = 600_000;
-const image = await buildTestImage(undefined, undefined, "gpu");
+const image = await buildTestImage(undefined, undefined, ["--variant", "gpu"]);
 const operator = await createTestCctlUser();
 afterAll(() => operator.dispose());
 

@@ -7,6 +7,7 @@ import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { version as THIS_VERSION } from "../../lib/core/version.ts";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import { withVm } from "../../sandbox/qemu/vm.ts";
 import { createQcow2Image } from "./harness/disk.ts";
@@ -25,7 +26,7 @@ await createQcow2Image(system.path, { sizeMiB: 6144 });
 const { node, run, cctl, status, told } = wrapUpgradeTestNode(
   await openVmNodeOnDisks({ name: "kernel-args", disks: [{ ...system, bootIndex: 0 }] }, await createTestCctlUser()),
 );
-const next = await buildTestRelease(directory, "0.2.0-dev", {});
+const next = await buildTestRelease(directory, "2.0.0-dev", {});
 afterAll(async () => {
   await node.close();
   rmSync(directory, { recursive: true, force: true });
@@ -84,7 +85,7 @@ test("an argument and a module option are pending after the apply, and in effect
 test("an upgrade keeps the arguments", async () => {
   const upgraded = await cctl("upgrade", next.path, "--yes");
   expect(upgraded.exitCode, await told(upgraded)).toBe(0);
-  expect((await status()).running.version).toBe("0.2.0-dev");
+  expect((await status()).running.version).toBe("2.0.0-dev");
   expect(await readSlotArgs()).toBe(GOOD_ARGS);
 });
 
@@ -95,10 +96,10 @@ test("an argument that prevents booting rolls back, and the reboot keeps the goo
     1,
     expect.stringContaining("rolled back to its previous kernel arguments"),
   ]);
-  expect(failed.stdout).toContain("the previous release, 0.1.0-dev, is overwritten");
+  expect(failed.stdout).toContain(`the previous release, ${THIS_VERSION}, is overwritten`);
   expect(await readSlotArgs()).toBe(GOOD_ARGS);
   const now = await status();
-  expect([now.running.version, now.previous, now.target, now.failed]).toEqual(["0.2.0-dev", undefined, undefined, []]);
+  expect([now.running.version, now.previous, now.target, now.failed]).toEqual(["2.0.0-dev", undefined, undefined, []]);
   expect(now.kernelArgs?.running).not.toContain(BAD_ARG);
   expect(now.kernelArgs?.pending).toContain(BAD_ARG);
   expect(now.kernelArgs?.failure?.reason).toContain("did not boot far enough to start Corium");

@@ -8,6 +8,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { writeSignedReleaseIndex } from "../../iso/publish.ts";
+import { version as THIS_VERSION } from "../../lib/core/version.ts";
 import { until } from "../../sandbox/until.ts";
 import { testSeed } from "../support/seed.ts";
 import { createTestCa, startTestHttpServer } from "./harness/http.ts";
@@ -113,7 +114,7 @@ done
 ];
 
 const authority = await createTestCa();
-const source = startTestHttpServer({ directory: join(directory, "0.3.0-dev/out"), tls: await authority.server() });
+const source = startTestHttpServer({ directory: join(directory, "3.0.0-dev/out"), tls: await authority.server() });
 afterAll(() => source.stop());
 
 let before: object = {};
@@ -126,7 +127,7 @@ async function bringIntoService(): Promise<void> {
   await start(`upgrades: { automatic: apply, schedule: "2099-01-01 04:00", source: { url: "${source.url}" } }\n`);
   await run(`for each in /etc /var/lib/corium/etc; do echo '${authority.cert}' >$each/corium/site-ca.pem; done; sync`);
   before = await snapshotState();
-  expect(await status()).toMatchObject({ running: { version: "0.1.0-dev" }, failed: [] });
+  expect(await status()).toMatchObject({ running: { version: THIS_VERSION }, failed: [] });
 }
 
 function build(version: string, { edits = [], files = {} }: TestReleaseChanges): Promise<TestReleaseBundle> {
@@ -140,7 +141,7 @@ function build(version: string, { edits = [], files = {} }: TestReleaseChanges):
 async function expectRolledBack({ release }: TestReleaseBundle, reason: RegExp): Promise<void> {
   expect(await snapshotState()).toEqual(before);
   const now = await status();
-  expect([now.running.version, now.target, now.previous]).toEqual(["0.1.0-dev", undefined, undefined]);
+  expect([now.running.version, now.target, now.previous]).toEqual([THIS_VERSION, undefined, undefined]);
   expect(now.failed[0]).toMatchObject({ digest: release.digest, reason: expect.stringMatching(reason) });
   expect(now.snapshots).toHaveLength(1);
   expect((await node.operations())[0]).toMatchObject({ kind: "upgrade", phase: "rolled-back" });
@@ -160,7 +161,7 @@ async function expectRecoveryFrom(fault: Fault): Promise<void> {
 }
 
 async function expectRecoveryFromAutomaticUpgrade(): Promise<void> {
-  const bundle = await build("0.3.0-dev", K0S_LOOPS);
+  const bundle = await build("3.0.0-dev", K0S_LOOPS);
   writeSignedReleaseIndex([dirname(bundle.path)], Date.now());
   await run("systemctl start corium-upgrade.service");
   const hasRolledBack = async () => (await status()).failed.some(({ digest }) => digest === bundle.release.digest);
@@ -169,7 +170,7 @@ async function expectRecoveryFromAutomaticUpgrade(): Promise<void> {
       throw new Error(await told(await cctl("status")), { cause: error });
     },
   );
-  expect(source.requests).toContain("GET /corium-0.3.0-dev-amd64.raucb.pieces");
+  expect(source.requests).toContain("GET /corium-3.0.0-dev-amd64.raucb.pieces");
   await expectRolledBack(bundle, K0S_LOOPS.says);
 }
 

@@ -20,7 +20,7 @@ testNeeding(
       await openSingleVmNode(findEarlierReleaseImage() as TestImage, options),
     );
     try {
-      const next = await buildTestRelease(directory, "0.2.0-dev", {});
+      const next = await buildTestRelease(directory, "2.0.0-dev", {});
       await start();
       // This release renders its own files, so only the node's identity and data are compared with the earlier one's.
       const before = { ...(await belongings()), files: expect.any(Array) };

@@ -10,6 +10,7 @@ import { join } from "node:path";
 import type { ReleaseMetadata } from "../../lib/bundle/model.ts";
 import { buildMinimalJsonSchema } from "../../config/json-schema.ts";
 import { ensureDevelopmentSigner } from "../../iso/build/signing.ts";
+import { version as THIS_VERSION } from "../../lib/core/version.ts";
 import { buildTestRelease, buildStubBundle, NEXT_RELEASE_EDITS, NEXT_RELEASE_MARKER } from "./harness/releases.ts";
 import { openUpgradeTestNode, UPGRADE_TIMEOUT_MS, SYSCTL_FILE_PATH } from "./harness/upgraded-node.ts";
 
@@ -20,7 +21,7 @@ const directory = mkdtempSync(join(tmpdir(), "corium-upgrade-"));
 const { node, start, run, cctl, status, belongings, told } = await openUpgradeTestNode("upgrade", directory, [
   { serial: SPARE, sizeMiB: 512 },
 ]);
-const next = await buildTestRelease(directory, "0.2.0-dev", { edits: NEXT_RELEASE_EDITS });
+const next = await buildTestRelease(directory, "2.0.0-dev", { edits: NEXT_RELEASE_EDITS });
 afterAll(async () => {
   await node.close();
   rmSync(directory, { recursive: true, force: true });
@@ -58,8 +59,8 @@ test("staging transfers at most a quarter of the bundle, and leaves the running 
   );
   expect(transferredBytes).toBeLessThan(size / 4);
   expect(await status()).toMatchObject({
-    running: { version: "0.1.0-dev" },
-    target: { version: "0.2.0-dev", digest: next.release.digest, state: "staged" },
+    running: { version: THIS_VERSION },
+    target: { version: "2.0.0-dev", digest: next.release.digest, state: "staged" },
   });
   expect(await run("corium bootstate get-primary")).toBe("A");
 });
@@ -75,7 +76,7 @@ test("the next release is marked good with all state preserved, and renders its 
   const now = await status();
   expect(now).toMatchObject({
     running: { digest: next.release.digest },
-    previous: { version: "0.1.0-dev" },
+    previous: { version: THIS_VERSION },
     failed: [],
   });
   expect([now.target, now.snapshots.length]).toEqual([undefined, 1]);
@@ -85,7 +86,7 @@ test("the next release is marked good with all state preserved, and renders its 
   expect((await cctl("events")).stdout.match(/re-rendered for this release/g)).toHaveLength(1);
 });
 
-const later: ReleaseMetadata = { ...next.release, version: "0.3.0-dev", digest: "3".repeat(64) };
+const later: ReleaseMetadata = { ...next.release, version: "3.0.0-dev", digest: "3".repeat(64) };
 const buildStub = (name: string, overrides: Partial<ReleaseMetadata> = {}) =>
   buildStubBundle(join(directory, name), { release: { ...later, ...overrides } });
 
@@ -121,13 +122,13 @@ const REFUSED: readonly (readonly [string, () => Promise<string>, RegExp])[] = [
   ["for another architecture", () => buildStub("arm", { architecture: "arm64" }), /is for architecture arm64/],
   [
     "older",
-    () => buildStub("older", { version: "0.1.5" }),
-    /0\.1\.5 is older than the node's current release, 0\.2\.0-dev/,
+    () => buildStub("older", { version: "1.5.0" }),
+    /1\.5\.0 is older than the node's current release, 2\.0\.0-dev/,
   ],
   [
     "from too old a release",
-    () => buildStub("far", { minFrom: "0.2.5" }),
-    /can only be installed over 0\.2\.5 or later/,
+    () => buildStub("far", { minFrom: "2.5.0" }),
+    /can only be installed over 2\.5\.0 or later/,
   ],
   ["two minors of k0s ahead", () => buildStub("leap", { k0sVersion: "v1.38.0+k0s.0" }), /more than one minor/],
   [
@@ -198,7 +199,7 @@ test("a rollback restores the previous release and its files, and upgrading agai
   expect(rollback.exitCode, await told(rollback)).toBe(0);
   expect(await belongings()).toEqual(before);
   expect(await run(`cat ${SYSCTL_FILE_PATH}`)).toBe(oldSysctls);
-  expect(await status()).toMatchObject({ running: { version: "0.1.0-dev" }, failed: [{ version: "0.2.0-dev" }] });
+  expect(await status()).toMatchObject({ running: { version: THIS_VERSION }, failed: [{ version: "2.0.0-dev" }] });
   const again = await cctl(
     "upgrade",
     await buildStubBundle(join(directory, "again"), { release: next.release }),
@@ -211,6 +212,6 @@ test("a backup that the newer release made is refused by name", async () => {
   const refused = await cctl("restore", "newer.age", "--yes");
   expect([refused.exitCode, refused.stderr]).toEqual([
     1,
-    expect.stringContaining("created by a newer Corium release (0.2.0-dev)"),
+    expect.stringContaining("created by a newer Corium release (2.0.0-dev)"),
   ]);
 });

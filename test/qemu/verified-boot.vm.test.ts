@@ -3,6 +3,7 @@
 import { afterAll, expect } from "bun:test";
 import { join } from "node:path";
 import { createSecureBootKeys } from "../../iso/build/secure-boot-keys.ts";
+import { version as THIS_VERSION } from "../../lib/core/version.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { createTestSequence } from "../support/sequence.ts";
 import { createQcow2Image, runHostTool } from "./harness/disk.ts";
@@ -32,7 +33,7 @@ const build = [
   inDirectory("image"),
 ];
 await runHostTool([process.execPath, ...build, ...signWith("norandmaps")]);
-const media = [{ path: inDirectory("image/corium-0.1.0-dev-amd64.iso"), bootIndex: 2 }];
+const media = [{ path: inDirectory(`image/corium-${THIS_VERSION}-amd64.iso`), bootIndex: 2 }];
 const disks = ["first", "second"].map((serial, bootIndex): VmDiskOptions & { readonly path: string } => ({
   serial,
   bootIndex,
@@ -147,7 +148,7 @@ step("after a change of TPM, the recovery key unlocks the node and binds it agai
 });
 
 step("an upgrade brings new kernel arguments, and is unlocked unattended", async () => {
-  const next = await buildTestRelease(operator.directory, "0.2.0-dev", { buildOptions: signWith("norandmaps nosmt") });
+  const next = await buildTestRelease(operator.directory, "2.0.0-dev", { buildOptions: signWith("norandmaps nosmt") });
   await operator.must(["upgrade", "node1", next.path, "--yes"], UPGRADE_TIMEOUT_MS);
   expect(await node.waitInService()).toMatchObject({ ...PROTECTED, os: { booted: { slot: "B" } } });
   expect(await node.run("cat /proc/cmdline")).toEndWith(" norandmaps nosmt");
@@ -157,14 +158,14 @@ step("an upgrade brings new kernel arguments, and is unlocked unattended", async
 
 step("after a failed trial, the old slot is unlocked unattended", async () => {
   const edits = [["supervisor/encryption/open-system.ts", "/dev/tpmrm0", "/dev/absent"]] as const;
-  const broken = await buildTestRelease(operator.directory, "0.3.0-dev", {
+  const broken = await buildTestRelease(operator.directory, "3.0.0-dev", {
     edits,
     buildOptions: signWith("norandmaps"),
   });
   expect((await operator.cctl(["upgrade", "node1", broken.path, "--yes"], UPGRADE_TIMEOUT_MS)).exitCode).toBe(1);
   expect(await node.waitInService()).toMatchObject({
     ...PROTECTED,
-    upgrade: { running: { version: "0.2.0-dev" }, failed: [{ version: "0.3.0-dev" }] },
+    upgrade: { running: { version: "2.0.0-dev" }, failed: [{ version: "3.0.0-dev" }] },
   });
   expect(await node.run("cat /srv/file")).toBe("cargo");
 });

@@ -2,8 +2,7 @@
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import { PARTITION_ALIGNMENT_BYTES, minimumDiskSizeBytes } from "../../../boot/layout.ts";
-import { INSTALLED_BOOTLOADER_FILES } from "../base.ts";
-import { type InstalledDiskImageOptions, buildInstalledDiskImage } from "../disk.ts";
+import { buildInstalledDiskImage } from "../disk.ts";
 import { runBuildTool } from "../run.ts";
 import type { BuiltImage } from "./files.ts";
 
@@ -12,12 +11,11 @@ export const DISK_IMAGE_INSTALLATION_ID = "d15c1a6e5d1c4a6e8d15c1a6e5d15c10";
 
 /** Writes the smallest possible disk. It holds no machine ID and no key, because the first boot creates those. */
 function writeRawDiskImage(image: BuiltImage, path: string, work: string): void {
-  const loader = Object.fromEntries(INSTALLED_BOOTLOADER_FILES.map((name) => [name, join(image.bootFiles, name)]));
   const kernel = { vmlinuz: join(image.pxe, "vmlinuz"), initrd: join(image.pxe, "initrd") };
   const leastBytes = minimumDiskSizeBytes(statSync(image.rootImage).size, 512);
   buildInstalledDiskImage(path, {
     ...image,
-    files: { ...loader, ...kernel, root: image.rootImage } as InstalledDiskImageOptions["files"],
+    files: { ...kernel, root: image.rootImage },
     args: "",
     // Some hypervisors accept only whole mebibytes.
     sizeBytes: Math.ceil(leastBytes / PARTITION_ALIGNMENT_BYTES) * PARTITION_ALIGNMENT_BYTES,

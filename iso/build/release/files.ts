@@ -1,10 +1,12 @@
 /** Reads the output of an image build, and packs and signs the files of a release. */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import type { Architecture } from "../../../lib/core/architecture.ts";
 import { runBuildTool, sha256File } from "../run.ts";
 import { type BundleSigningKeyPair, readCertificates } from "../signing.ts";
 
 export interface BuiltImage {
+  readonly architecture: Architecture;
   readonly version: string;
   readonly rootHash: string;
   readonly hashOffsetBytes: number;

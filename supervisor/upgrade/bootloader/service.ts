@@ -3,16 +3,13 @@
  * show what is left to do, so this is not an operation: an interrupted update starts again at the next boot.
  */
 import type { BootloaderAnswer } from "../../../api/upgrade.ts";
-import {
-  type BootloaderSource,
-  FIRST_STAGE_FILE,
-  GRUB_EFI_FILE,
-  readBootloaderSource,
-} from "../../../boot/efi-directory.ts";
+import { type BootloaderSource, readBootloaderSource } from "../../../boot/efi-directory.ts";
 import { withEspLock } from "../../../boot/esp-lock.ts";
+import { efiProgramNamesOf } from "../../../boot/loader-files.ts";
 import { isBootloaderOlder } from "../../../boot/loader-versions.ts";
 import { SIGNATURE_DATABASE_VARIABLE, hasTrustedSigner } from "../../../boot/uefi/signers.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
+import { HOST_ARCHITECTURE } from "../../../lib/core/architecture.ts";
 import type { BootFacts, NodePaths } from "../../../lib/core/paths.ts";
 import type { Host } from "../../../lib/core/ports.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
@@ -29,6 +26,8 @@ import { type Watcher, createWatcher, createWatcherStateStore, recordWatcherEven
 import { readTrialRecord } from "../records.ts";
 import { readBootEnv, readBootedRelease } from "../slots.ts";
 import { inspectBootloaders, writeBootloaders } from "./disks.ts";
+
+const EFI_PROGRAMS = efiProgramNamesOf(HOST_ARCHITECTURE);
 
 export interface BootloaderDependencies {
   readonly host: Host;
@@ -95,10 +94,10 @@ export function createBootloaderService(ports: BootloaderDependencies): Bootload
     if (disks.value.some(({ versions }) => isBootloaderOlder(source.value.versions, versions))) return ok("newer");
     const changes = (name: string): boolean => outdated.some(({ changedEfiFiles }) => changedEfiFiles.includes(name));
     const { isEfi, isSecureBoot } = await readTpmFacts(host);
-    const trusted = isSecureBoot && changes(FIRST_STAGE_FILE) ? await checkSigner(host, source.value) : ok(undefined);
+    const trusted = isSecureBoot && changes(EFI_PROGRAMS.shim) ? await checkSigner(host, source.value) : ok(undefined);
     if (!trusted.ok) return trusted;
     // shim extends PCR 7 with its own variables even if Secure Boot is off.
-    if (isEfi && (changes(FIRST_STAGE_FILE) || changes(GRUB_EFI_FILE)) && !(await hasOwnerKeys(ports))) {
+    if (isEfi && (changes(EFI_PROGRAMS.shim) || changes(EFI_PROGRAMS.grub)) && !(await hasOwnerKeys(ports))) {
       if (!acceptsPcrChange && findTpmBound() !== undefined) return ok("waiting");
       memory.value = { ...memory.value, mayHaveChangedPcr: true };
       // If this process is killed during the write, the next one must still warn about the next boot.
@@ -165,7 +164,7 @@ async function hasOwnerKeys(ports: BootloaderDependencies): Promise<boolean> {
 
 /** The boot loader has no trial boot, so a program that the firmware refuses would leave the machine unbootable. */
 async function checkSigner(host: Host, { directory }: BootloaderSource): Promise<Result<void, AppError>> {
-  const program = await host.files.read(`${directory}/${FIRST_STAGE_FILE}`);
+  const program = await host.files.read(`${directory}/${EFI_PROGRAMS.shim}`);
   if (!program.ok) return program;
   const db = await host.files.read(SIGNATURE_DATABASE_VARIABLE);
   if (!db.ok) return db;

@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { buildEmbeddedConfigCpio } from "../../../iso/baked.ts";
+import type { Architecture } from "../../../lib/core/architecture.ts";
 import type { VmOptions } from "../../../sandbox/qemu/options.ts";
 
 export interface TestImage {
@@ -29,9 +30,9 @@ const locateImageFiles = (directory: string): TestImage => {
 export async function buildTestImage(
   document?: string,
   kernelArguments?: string,
-  variant?: string,
+  buildOptions: readonly string[] = [],
 ): Promise<TestImage> {
-  const baked = `${document ?? ""}${kernelArguments ?? ""}${variant ?? ""}`;
+  const baked = `${document ?? ""}${kernelArguments ?? ""}${buildOptions.join(" ")}`;
   const key = baked === "" ? "plain" : createHash("sha256").update(baked).digest("hex").slice(0, 12);
   const directory = join(images, key);
   mkdirSync(directory, { recursive: true });
@@ -41,7 +42,7 @@ export async function buildTestImage(
     argv.push("--config", join(directory, "config.yaml"));
   }
   if (kernelArguments !== undefined) argv.push("--args", kernelArguments);
-  if (variant !== undefined) argv.push("--variant", variant);
+  argv.push(...buildOptions);
   const child = Bun.spawn(argv, { cwd: repository, stdin: "ignore", stdout: "pipe", stderr: "pipe" });
   const [out, err, code] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
   if (code !== 0) throw new Error(`the image of the tests was not built: exit ${code}\n${out}${err}`);
@@ -63,6 +64,7 @@ export function findEarlierReleaseImage(): TestImage | undefined {
 
 /** The metadata that the build records for an image in image.json. The boot files repeat the same values. */
 export interface TestImageMetadata {
+  readonly architecture: Architecture;
   readonly version: string;
   readonly rootHash: string;
   readonly hashOffsetBytes: number;

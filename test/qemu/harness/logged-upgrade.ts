@@ -52,7 +52,7 @@ async function recordUpgrade(directory: string): Promise<LoggedUpgrade> {
   );
   try {
     const [next] = await Promise.all([
-      buildTestRelease(directory, "0.4.0-dev", { edits: NEXT_RELEASE_EDITS }),
+      buildTestRelease(directory, "4.0.0-dev", { edits: NEXT_RELEASE_EDITS }),
       start(),
     ]);
     const before = await belongings();

@@ -1,6 +1,7 @@
 /** Tests an upgrade to the next Kubernetes minor version, which cannot be rolled back, on a mirrored system. */
 import { expect } from "bun:test";
 import { join } from "node:path";
+import { version as THIS_VERSION } from "../../../lib/core/version.ts";
 import { getTestImage } from "./image.ts";
 import { createMirroredSystemOverlays } from "./installed.ts";
 import { createTestCctlUser } from "../../../sandbox/qemu/node.ts";
@@ -19,7 +20,7 @@ export async function expectMirroredMinorUpgrade(directory: string): Promise<voi
   );
   try {
     const [next] = await Promise.all([
-      buildTestRelease(nodeDirectory, "0.5.0-dev", { edits: [...NEXT_RELEASE_EDITS, ...NEXT_K0S_MINOR_EDITS] }),
+      buildTestRelease(nodeDirectory, "5.0.0-dev", { edits: [...NEXT_RELEASE_EDITS, ...NEXT_K0S_MINOR_EDITS] }),
       start(),
     ]);
     const before = await belongings();
@@ -28,7 +29,7 @@ export async function expectMirroredMinorUpgrade(directory: string): Promise<voi
     expect(await belongings()).toEqual(before);
     expect(await status()).toMatchObject({
       running: { k0sVersion: next.release.k0sVersion },
-      backup: { version: "0.1.0-dev" },
+      backup: { version: THIS_VERSION },
     });
     await node.operator.must(["backup", "fetch", "node1", "--file", "before.age"], UPGRADE_TIMEOUT_MS);
     expect(await node.operator.must(["backup", "check", "before.age"])).toContain("v1.36.");

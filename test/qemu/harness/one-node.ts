@@ -44,7 +44,10 @@ export interface SingleVmNode {
   readonly close: () => Promise<void>;
 }
 
-type NodeVmOptions = Pick<VmOptions, "name" | "disks" | "extraNicMacs" | "sharedLog" | "canWatchdogReset">;
+type NodeVmOptions = Pick<
+  VmOptions,
+  "name" | "architecture" | "firmwareVars" | "hostPorts" | "disks" | "extraNicMacs" | "sharedLog" | "canWatchdogReset"
+>;
 
 /** Creates a node that is powered off. `disks` are attached in addition to the system disk. */
 export async function openSingleVmNode(
@@ -61,12 +64,8 @@ export async function openSingleVmNode(
 /** Creates a powered-off node from disks that already hold a system. Closing it also disposes of the operator. */
 export async function openVmNodeOnDisks(options: NodeVmOptions, operator: TestCctlUser): Promise<SingleVmNode> {
   const { name } = options;
-  const machine = {
-    ...options,
-    memoryMiB: 1536,
-    forwards: [7443],
-    hostPorts: { 7443: await findFreePort() },
-  };
+  const hostPorts = { ...options.hostPorts, 7443: await findFreePort() };
+  const machine = { ...options, memoryMiB: 1536, forwards: Object.keys(hostPorts).map(Number), hostPorts };
   let running: Vm | undefined;
   const vm = (): Vm => {
     if (running === undefined) throw new Error(`${name} is switched off, or did not come into service`);

@@ -13,6 +13,7 @@ import { ensureDevelopmentSigner, type BundleSigningKeyPair } from "../../../iso
 import { MIGRATIONS } from "../../../state/migrations/list.ts";
 import { seededBytes } from "../../support/seed.ts";
 import { runHostTool } from "./disk.ts";
+import { readTestImageMetadata } from "./image.ts";
 
 const repository = join(import.meta.dir, "../../..");
 
@@ -97,8 +98,9 @@ export async function buildTestRelease(
     ...(changes.buildOptions ?? []),
   ]);
   rmSync(source, { recursive: true });
-  rmSync(join(out, `corium-${version}-amd64.iso`));
-  const path = join(out, `corium-${version}-amd64.raucb`);
+  const { architecture } = readTestImageMetadata({ pxe: join(out, "pxe") });
+  rmSync(join(out, `corium-${version}-${architecture}.iso`));
+  const path = join(out, `corium-${version}-${architecture}.raucb`);
   return { path, release: JSON.parse(readFileSync(`${path}.json`, "utf8")) as ReleaseMetadata };
 }
 
