@@ -15,7 +15,7 @@ test.each([
   ["apply", "the release"],
   ["kernelArgs", "the change of kernel arguments"],
 ] as const)("names what several nodes refused (%s)", async (way, subject) => {
-  const source = { options: { way } as UpgradeCommandOptions, file: undefined, targets: [] };
+  const source = { options: { way } as UpgradeCommandOptions, selectBundle: undefined, targets: [] };
   expect(await planUpgradeOnEachNode(context, ["n1", "n2"].map(refusingNode), source)).toMatchObject({
     error: { message: `n1, n2 did not accept ${subject}; no node was changed` },
   });

@@ -9,10 +9,9 @@ import { type NodeClient, createNodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { type CheckedUpgradeNode, type UpgradeNode, TRIAL_BOOT_ROUTES, type UpgradeCommandOptions } from "./model.ts";
-import { type UpgradeBundleFile, uploadUpgradeBundle } from "./upload.ts";
+import type { BundleSelector } from "./select-bundle.ts";
+import { uploadUpgradeBundle } from "./upload.ts";
 import { upgradeUnreachableTimeoutMs, startAndFollowUpgradeOperation, followUpgradeOperation } from "./watch.ts";
-
-export const isBundleUrl = (bundle: string): boolean => /^[a-z][a-z0-9+.-]*:\/\//i.test(bundle);
 
 /** Prints a line about one node, in text output only. */
 export function printNodeMessage(context: CctlContext, client: NodeClient, text: string): void {
@@ -100,11 +99,11 @@ export async function planUpgradeOnEachNode(
   nodes: readonly UpgradeNode[],
   {
     options,
-    file,
+    selectBundle,
     targets,
   }: {
     readonly options: UpgradeCommandOptions;
-    readonly file: UpgradeBundleFile | undefined;
+    readonly selectBundle: BundleSelector | undefined;
     readonly targets: readonly string[];
   },
 ): Promise<Result<readonly CheckedUpgradeNode[], AppError>> {
@@ -118,9 +117,9 @@ export async function planUpgradeOnEachNode(
       checked.push(inspected);
       continue;
     }
-    const plan = await (options.bundle === undefined
+    const plan = await (selectBundle === undefined
       ? fetchUpgradePlan(client, TRIAL_BOOT_ROUTES[options.way], {})
-      : deliverBundle(context, client, options, file));
+      : deliverBundle(context, inspected, options, selectBundle));
     if (plan.ok) checked.push({ ...inspected, plan: plan.value });
     else if (plan.error.code === "already-running") checked.push(inspected);
     else if (nodes.length === 1 || context.io.signal.aborted) return plan;
@@ -144,13 +143,17 @@ export async function planUpgradeOnEachNode(
  */
 async function deliverBundle(
   context: CctlContext,
-  client: NodeClient,
-  { bundle, consent }: UpgradeCommandOptions,
-  file: UpgradeBundleFile | undefined,
+  node: UpgradeNode,
+  { consent }: UpgradeCommandOptions,
+  selectBundle: BundleSelector,
 ): Promise<Result<UpgradePlan, AppError>> {
-  if (file === undefined) {
+  const { client } = node;
+  const selected = await selectBundle(node);
+  if (!selected.ok) return selected;
+  const source = selected.value;
+  if ("url" in source) {
     printNodeMessage(context, client, "downloading the bundle");
-    const body = { ...consent, url: bundle };
+    const body = { ...consent, url: source.url };
     const fetched = await startAndFollowUpgradeOperation(context, client, {
       kind: "stage",
       path: "/v1/upgrade/stage?dryRun=true",
@@ -160,9 +163,9 @@ async function deliverBundle(
     return fetchUpgradePlan(client, "/v1/upgrade/stage", consent);
   }
   const sendAndCheck = async (): Promise<Result<UpgradePlan, AppError>> => {
-    const sent = await uploadUpgradeBundle(context, client, file);
+    const sent = await uploadUpgradeBundle(context, client, source);
     if (!sent.ok) return sent;
-    const size = totalChunkBytes(file.pieces);
+    const size = totalChunkBytes(source.pieces);
     const share = `${formatSize(sent.value)}, ${Math.round((100 * sent.value) / size)} %`;
     printNodeMessage(context, client, `sent ${sent.value} of ${size} bytes (${share})`);
     return fetchUpgradePlan(client, "/v1/upgrade/stage", consent);

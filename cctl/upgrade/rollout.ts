@@ -10,13 +10,7 @@ import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatUpgradeRolloutPlan } from "./output.ts";
 import { reportPreUpgradeBackup, prepareUpgradeBackupOptions, withoutPreUpgradeBackup } from "./backup.ts";
-import {
-  waitForRunningUpgrade,
-  planUpgradeOnEachNode,
-  isBundleUrl,
-  loadUpgradeNodes,
-  printNodeMessage,
-} from "./check.ts";
+import { waitForRunningUpgrade, planUpgradeOnEachNode, loadUpgradeNodes, printNodeMessage } from "./check.ts";
 import {
   type ClusterUpgradeContext,
   waitForVipHolder,
@@ -42,8 +36,8 @@ import {
   isControllerNode,
   isWorkerNode,
 } from "./plan.ts";
+import { type BundleSelector, openBundleSelector } from "./select-bundle.ts";
 import { upgradeOutcomeFromError, upgradeOneNode } from "./upgrade-node.ts";
-import { type UpgradeBundleFile, readUpgradeBundleFile } from "./upload.ts";
 
 /** The rollout's state so far. A node that is missing from `outcomes` is untouched. */
 interface RolloutProgress {
@@ -104,10 +98,8 @@ async function executeRollout(
   options: UpgradeCommandOptions,
   progress: RolloutProgress,
 ): Promise<Result<void, AppError>> {
-  const { bundle } = options;
-  const file =
-    bundle === undefined || isBundleUrl(bundle) ? ok(undefined) : await readUpgradeBundleFile(context, bundle);
-  if (!file.ok) return file;
+  const selector = options.bundle === undefined ? ok(undefined) : await openBundleSelector(context, options.bundle);
+  if (!selector.ok) return selector;
   const nodes = await loadUpgradeNodes(context, options.addresses);
   if (!nodes.ok) return nodes;
   progress.nodes = nodes.value;
@@ -123,7 +115,7 @@ async function executeRollout(
   progress.hasHold =
     cluster !== undefined && !options.isDryRun && !options.isStageOnly && hasLeftoverLeaseOrCordon(cluster);
   const result = waited.ok
-    ? await planAndUpgrade({ context, options, cluster, progress }, { file: file.value, targets })
+    ? await planAndUpgrade({ context, options, cluster, progress }, { selectBundle: selector.value, targets })
     : waited;
   if (cluster === undefined || !progress.hasHold) return result;
   const mayBeInTrial = ({ client, status }: UpgradeNode): boolean =>
@@ -168,7 +160,7 @@ interface Rollout {
 
 async function planAndUpgrade(
   rollout: Rollout,
-  source: { readonly file: UpgradeBundleFile | undefined; readonly targets: readonly string[] },
+  source: { readonly selectBundle: BundleSelector | undefined; readonly targets: readonly string[] },
 ): Promise<Result<void, AppError>> {
   const { context, options, cluster, progress } = rollout;
   const checked = await planUpgradeOnEachNode(context, progress.nodes, { options, ...source });

@@ -21,6 +21,7 @@ export function readUpgradeStatus(state: NodeStateStore, booted: ReleaseInSlot):
   const isOnTrial = trial?.to.slot === booted.slot && trial.askedIn !== state.bootId;
   const isFromMenu = booted.slot !== good && !isOnTrial;
   return {
+    architecture: booted.release.architecture,
     running: toReleaseSummary(isOnTrial ? trial.from.release : booted.release),
     ...(isFromMenu && kept !== undefined && { kept: toReleaseSummary(kept) }),
     ...(trial !== undefined && { target: { ...toReleaseSummary(trial.to.release), state: "trial" } }),
