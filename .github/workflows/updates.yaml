@@ -11,10 +11,14 @@ permissions:
 jobs:
   debian:
     runs-on: ubuntu-24.04
+    strategy:
+      fail-fast: false
+      matrix:
+        arch: [amd64, arm64]
     steps:
       - uses: actions/checkout@v4
-      - run: sudo env "PATH=$PATH" ./dev image --k0s sim --update-lock --root-only
-      - run: git diff --exit-code iso/packages.lock
+      - run: sudo env "PATH=$PATH" ./dev image --arch ${{ matrix.arch }} --k0s sim --update-lock --root-only
+      - run: git diff --exit-code iso
   k0s:
     runs-on: ubuntu-24.04
     steps:

@@ -25,33 +25,44 @@ function writeIndex(directory: string, { key, certificate }: BundleSigningKeyPai
   writeSignedReleaseIndex([directory, ...flags], Date.now());
 }
 
-/** Returns the version of the files that it has written to `files`. */
-function buildFiles(options: ReleaseOptions, signer: BundleSigningKeyPair, files: string, work: string): string {
+/** Writes the files of one architecture to `files`, and returns their version. */
+function buildImageFiles(imageArgs: readonly string[], files: string, work: string): string {
   const built = join(work, "image");
-  runScript("iso/build.ts", [...options.imageArgs, `--out=${built}`]);
+  runScript("iso/build.ts", [...imageArgs, `--out=${built}`]);
   const image = readBuiltImage(built);
   const media = readdirSync(built).filter((name) => name.startsWith("corium-"));
   for (const name of media) renameSync(join(built, name), join(files, name));
   const prefix = join(files, media.find((name) => name.endsWith(".iso"))?.replace(/\.iso$/, "") ?? "");
   logBuildProgress("packing the PXE files");
-  writeTarball(`${prefix}-pxe.tar.gz`, image.pxe, image.epochSeconds);
+  // Both architectures can then be unpacked side by side, which is how `cctl cluster apply --netboot` finds them.
+  const pxe = `${image.pxe}-${image.architecture}`;
+  runBuildTool(["cp", "-al", image.pxe, pxe]);
+  writeTarball(`${prefix}-pxe.tar.gz`, pxe, image.epochSeconds);
   logBuildProgress("building the disk images");
   writeDiskImages(image, prefix, work);
   logBuildProgress("writing the SBOM and the license notices");
   writeBillOfMaterials(image, prefix, work);
+  rmSync(work, { recursive: true });
+  return image.version;
+}
 
+/** Returns the version of the files that it has written to `files`. */
+function buildFiles(options: ReleaseOptions, signer: BundleSigningKeyPair, files: string, work: string): string {
+  const [version = ""] = [...options.imageArgs].map(([architecture, args]) => {
+    logBuildProgress(`building the image for ${architecture}`);
+    return buildImageFiles(args, files, join(work, architecture));
+  });
   const packages = join(work, "cctl");
   runScript("cctl/packaging/package.main.ts", [...(options.isRehearsal ? [] : ["--release"]), `--out=${packages}`]);
   for (const name of readdirSync(packages).filter((each) => each !== "SHA256SUMS")) {
     // The version is added to the names that lack it, so that the -dev suffix marks these files in a rehearsal.
-    const versioned =
-      name === "LICENSES" ? `cctl-${image.version}-LICENSES` : name.replace(/^cctl-/, `cctl-${image.version}-`);
+    const versioned = name === "LICENSES" ? `cctl-${version}-LICENSES` : name.replace(/^cctl-/, `cctl-${version}-`);
     renameSync(join(packages, name), join(files, versioned));
   }
   copyFileSync(join(repository, "CHANGELOG.md"), join(files, "CHANGELOG.md"));
   writeIndex(files, signer);
   writeSignedChecksums(files, signer);
-  return image.version;
+  return version;
 }
 
 function release(options: ReleaseOptions): void {

@@ -2,6 +2,9 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { appendFileSync, copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { HOST_ARCHITECTURE } from "../../../lib/core/architecture.ts";
+import { version } from "../../../lib/core/version.ts";
+import { readBuildVersion } from "../../compile.ts";
 import { ensureDevelopmentSigner } from "../signing.ts";
 import { DISK_IMAGE_INSTALLATION_ID } from "./disk-images.ts";
 import { writeSignedChecksums } from "./files.ts";
@@ -17,14 +20,37 @@ test.each([
   [[], "a release needs --signing-key and --signing-cert"],
   [[...SIGNED, "--k0s", "sim"], "--k0s sim: a release must contain the k0s"],
   [["--rehearsal", "--k0s", "none"], "--k0s none: a release must contain the k0s"],
+  [[...SIGNED, "--arch", "amd64"], "--arch needs --rehearsal"],
+  [["--rehearsal", "--arch", "riscv64"], "--arch riscv64: expected amd64 or arm64"],
+  [["--rehearsal", "--k0s", "/"], "--k0s /: no such file"],
+  [["--rehearsal", "--k0s", "/etc/passwd"], "expected a Linux program for amd64 or arm64"],
+  [["--rehearsal", "--k0s", "/bin/sh", "--k0s", "/bin/ls"], "/bin/sh is already the k0s for"],
   [[...SIGNED, "--dev-shell"], "usage: ./dev release"],
 ])("refuses the options %j", (args, message) => {
   expect(() => parseReleaseOptions(args)).toThrow(message);
 });
 
-test("only a rehearsal builds a development image", () => {
-  expect(parseReleaseOptions(SIGNED)?.imageArgs).toContain("--release");
-  expect(parseReleaseOptions(["--rehearsal", "--k0s", "sim"])?.imageArgs).toEqual(["--unlocked-k0s", "--k0s=sim"]);
+const imageArgsOf = (...args: readonly string[]) => Object.fromEntries(parseReleaseOptions(args)?.imageArgs ?? []);
+
+test("a release has both architectures, and only a rehearsal builds development images", () => {
+  const release = expect.arrayContaining(["--release", "--k0s=download"]);
+  expect(imageArgsOf(...SIGNED)).toEqual({ amd64: release, arm64: release });
+  expect(imageArgsOf("--rehearsal", "--k0s", "sim", "--arch", "AArch64")).toEqual({
+    arm64: ["--arch=arm64", "--unlocked-k0s", "--k0s=sim"],
+  });
+});
+
+test("a k0s file goes to its own architecture; the other gets the simulator only in a rehearsal", () => {
+  const [own, other] = HOST_ARCHITECTURE === "amd64" ? ["amd64", "arm64"] : ["arm64", "amd64"];
+  expect(imageArgsOf("--rehearsal", "--k0s", process.execPath)).toEqual({
+    [own]: expect.arrayContaining([`--k0s=${process.execPath}`]),
+    [other]: expect.arrayContaining(["--k0s=sim"]),
+  });
+  expect(imageArgsOf(...SIGNED, "--k0s", process.execPath)[other]).toContain("--k0s=download");
+});
+
+test("the program reports the version of package.json when it runs from source", async () => {
+  expect(version).toBe(await readBuildVersion(false));
 });
 
 test("corium-grow.service runs on the disk images", () => {
