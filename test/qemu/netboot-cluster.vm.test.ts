@@ -29,8 +29,7 @@ afterAll(async () => {
   await lan.close();
 });
 await lan.startRouter({ [MACS.controller]: "192.0.2.11" });
-mkdirSync(join(home, "out"));
-symlinkSync(image.pxe, join(home, "out/pxe"));
+symlinkSync(image.pxe, join(home, "pxe-amd64"));
 mkdirSync(VM_LOG_DIRECTORY, { recursive: true });
 const log = join(VM_LOG_DIRECTORY, `netboot-cluster-${process.pid}.cctl.log`);
 
