@@ -4,6 +4,7 @@
  */
 import { availableParallelism, release } from "node:os";
 import { backupBenchmark } from "./backup.ts";
+import { bootBenchmark } from "./boot.ts";
 import { clusterFileBenchmark } from "./cluster-file.ts";
 import { clusterBenchmark } from "./cluster.ts";
 import { daemonBenchmark } from "./daemon.ts";
@@ -17,6 +18,7 @@ import { validateBenchmark } from "./validate.ts";
 const BENCHES: readonly Benchmark[] = [
   idleBenchmark,
   startupBenchmark,
+  bootBenchmark,
   clusterBenchmark,
   daemonBenchmark,
   validateBenchmark,
