@@ -15,8 +15,22 @@ test.each([
   ["apply", "the release"],
   ["kernelArgs", "the change of kernel arguments"],
 ] as const)("names what several nodes refused (%s)", async (way, subject) => {
-  const source = { options: { way } as UpgradeCommandOptions, selectBundle: undefined, targets: [] };
+  const source = { options: { way } as UpgradeCommandOptions, selectBundle: undefined, initial: [] };
   expect(await planUpgradeOnEachNode(context, ["n1", "n2"].map(refusingNode), source)).toMatchObject({
     error: { message: `n1, n2 did not accept ${subject}; no node was changed` },
   });
 });
+
+test.each([
+  ["arm64", "2.0.0", true],
+  ["arm64", "3.0.0", false],
+  ["amd64", "2.0.0", false],
+])(
+  "whether a finished node is skipped when an %s node has another image of %s staged",
+  async (architecture, version, isSkipped) => {
+    const finished = { ...refusingNode("n1"), status: { running: { version: "2.0.0", digest: "a" } } } as UpgradeNode;
+    const initial = [{ architecture, target: { version, digest: "b" } } as UpgradeNode["status"]];
+    const source = { options: { way: "apply" } as UpgradeCommandOptions, selectBundle: undefined, initial };
+    expect((await planUpgradeOnEachNode(context, [finished], source)).ok).toBe(isSkipped);
+  },
+);

@@ -9,7 +9,7 @@ import { type NodeClient, createNodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { type CheckedUpgradeNode, type UpgradeNode, TRIAL_BOOT_ROUTES, type UpgradeCommandOptions } from "./model.ts";
-import type { BundleSelector } from "./select-bundle.ts";
+import { type BundleSelector, architectureOf } from "./select-bundle.ts";
 import { uploadUpgradeBundle } from "./upload.ts";
 import { upgradeUnreachableTimeoutMs, startAndFollowUpgradeOperation, followUpgradeOperation } from "./watch.ts";
 
@@ -90,9 +90,15 @@ export async function waitForRunningUpgrade(
   return finished.ok ? inspectNode(client) : finished;
 }
 
+/** The images of one release have a different digest for each architecture. */
+const runsTargetOf = (status: UpgradeAnswer, other: UpgradeAnswer): boolean =>
+  architectureOf(status) === architectureOf(other)
+    ? status.running.digest === other.target?.digest
+    : status.running.version === other.target?.version;
+
 /**
- * Gets an upgrade plan from every node, and fails if any refuses. `targets` are the digests that the nodes had staged
- * or on trial at the start; without a bundle, a node that runs one of them is done.
+ * Gets an upgrade plan from every node, and fails if any refuses. `initial` is the status of each node at the start;
+ * without a bundle, a node is done if it runs a release that one of them had staged or on trial.
  */
 export async function planUpgradeOnEachNode(
   context: CctlContext,
@@ -100,15 +106,18 @@ export async function planUpgradeOnEachNode(
   {
     options,
     selectBundle,
-    targets,
+    initial,
   }: {
     readonly options: UpgradeCommandOptions;
     readonly selectBundle: BundleSelector | undefined;
-    readonly targets: readonly string[];
+    readonly initial: readonly UpgradeAnswer[];
   },
 ): Promise<Result<readonly CheckedUpgradeNode[], AppError>> {
-  const isDone = ({ running, target }: UpgradeAnswer): boolean =>
-    options.way === "apply" && options.bundle === undefined && target === undefined && targets.includes(running.digest);
+  const isDone = (status: UpgradeAnswer): boolean =>
+    options.way === "apply" &&
+    options.bundle === undefined &&
+    status.target === undefined &&
+    initial.some((other) => runsTargetOf(status, other));
   const checked: CheckedUpgradeNode[] = [];
   const refusals: (readonly [string, AppError])[] = [];
   for (const inspected of nodes) {

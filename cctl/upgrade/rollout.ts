@@ -2,6 +2,7 @@
  * Runs an upgrade or rollback from start to finish. It checks every node, shows one plan and prompts once, then changes
  * the nodes one at a time until one fails.
  */
+import type { UpgradeAnswer } from "../../api/upgrade.ts";
 import { type AppError, appError, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
@@ -105,7 +106,7 @@ async function executeRollout(
   progress.nodes = nodes.value;
   const via = await loadUpgradeNodes(context, options.via);
   if (!via.ok) return via;
-  const targets = nodes.value.flatMap(({ status }) => status.target?.digest ?? []);
+  const initial = nodes.value.map(({ status }) => status);
   const waited = await waitForRunningOperations(context, options, progress);
   // After a failed trial boot, continue anyway, because a cordon and the Lease may need releasing.
   if (!waited.ok && waited.error.code !== "rolled-back") return waited;
@@ -115,7 +116,7 @@ async function executeRollout(
   progress.hasHold =
     cluster !== undefined && !options.isDryRun && !options.isStageOnly && hasLeftoverLeaseOrCordon(cluster);
   const result = waited.ok
-    ? await planAndUpgrade({ context, options, cluster, progress }, { selectBundle: selector.value, targets })
+    ? await planAndUpgrade({ context, options, cluster, progress }, { selectBundle: selector.value, initial })
     : waited;
   if (cluster === undefined || !progress.hasHold) return result;
   const mayBeInTrial = ({ client, status }: UpgradeNode): boolean =>
@@ -160,7 +161,7 @@ interface Rollout {
 
 async function planAndUpgrade(
   rollout: Rollout,
-  source: { readonly selectBundle: BundleSelector | undefined; readonly targets: readonly string[] },
+  source: { readonly selectBundle: BundleSelector | undefined; readonly initial: readonly UpgradeAnswer[] },
 ): Promise<Result<void, AppError>> {
   const { context, options, cluster, progress } = rollout;
   const checked = await planUpgradeOnEachNode(context, progress.nodes, { options, ...source });

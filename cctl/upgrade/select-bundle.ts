@@ -1,4 +1,5 @@
 /** Selects the upgrade bundle for each node, so that one command upgrades a cluster that mixes architectures. */
+import type { UpgradeAnswer } from "../../api/upgrade.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ARCHITECTURE_NAMES } from "../../lib/core/architecture.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -11,8 +12,8 @@ export type UpgradeBundleSource = { readonly url: string } | UpgradeBundleFile;
 /** Returns the bundle that a node gets. Each file is read only once. */
 export type BundleSelector = (node: UpgradeNode) => Promise<Result<UpgradeBundleSource, AppError>>;
 
-/** Releases that do not report their architecture exist only for this one. */
-const ARCHITECTURE_OF_EARLIER_RELEASES = "amd64";
+/** Releases that do not report their architecture exist only for amd64. */
+export const architectureOf = (status: UpgradeAnswer): string => status.architecture ?? "amd64";
 
 const isUrl = (bundle: string): boolean => /^[a-z][a-z0-9+.-]*:\/\//i.test(bundle);
 
@@ -30,18 +31,21 @@ export async function openBundleSelector(
   context: CctlContext,
   given: string,
 ): Promise<Result<BundleSelector, AppError>> {
-  const architectureOf = ({ status }: UpgradeNode): string => status.architecture ?? ARCHITECTURE_OF_EARLIER_RELEASES;
-  if (isUrl(given)) return ok(async (node) => ok({ url: renameBundleFor(given, architectureOf(node)) }));
+  if (isUrl(given)) return ok(async (node) => ok({ url: renameBundleFor(given, architectureOf(node.status)) }));
   const givenFile = await readUpgradeBundleFile(context, given);
   if (!givenFile.ok) return givenFile;
   const files = new Map<string, Result<UpgradeBundleFile, AppError>>([[given, givenFile]]);
   return ok(async (node) => {
-    const path = renameBundleFor(given, architectureOf(node));
+    const path = renameBundleFor(given, architectureOf(node.status));
     const file = files.get(path) ?? (await readUpgradeBundleFile(context, path));
     files.set(path, file);
     if (file.ok || file.error.cause?.code !== "ENOENT") return file;
-    return fail("architecture", `${node.client.label} is an ${architectureOf(node)} node, but ${path} was not found`, {
-      hint: `put that bundle in the same directory as ${given}`,
-    });
+    return fail(
+      "architecture",
+      `${node.client.label} is an ${architectureOf(node.status)} node, but ${path} was not found`,
+      {
+        hint: `put that bundle in the same directory as ${given}`,
+      },
+    );
   });
 }
