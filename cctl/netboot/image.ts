@@ -47,8 +47,8 @@ async function listScriptDirectories(files: Files, parent: string): Promise<read
 /** The PXE files of release 0.1.0 do not name their architecture. */
 async function readPxeArchitecture(files: Files, directory: string): Promise<Result<Architecture, AppError>> {
   const path = join(directory, ARCHITECTURE_FILE);
-  if (!(await isFile(files, path))) return ok("amd64");
   const text = await files.readText(path);
+  if (!text.ok && text.error.code === "ENOENT") return ok("amd64");
   if (!text.ok) return fail("netboot", text.error.message, { hint: `run: sudo chmod -R a+rX ${directory}` });
   const architecture = parseArchitecture(text.value);
   return architecture === undefined

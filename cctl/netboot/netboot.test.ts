@@ -208,7 +208,7 @@ testNeeding(NEEDS, "refuses PXE files that it could not serve, and reports one t
   for (const [name, prefix, message] of [
     ["root.squashfs", sudo, "root.squashfs cannot be accessed: permission denied"],
     ["ipxe", sudo, "undionly.kpxe cannot be accessed: permission denied"],
-    [".", sudo, "boot.ipxe cannot be accessed: permission denied"],
+    [".", sudo, "architecture cannot be accessed: permission denied"],
     ["ipxe/snponly.efi", [], "snponly.efi, because it is not world-readable"],
   ] as const) {
     chmodSync(join(image, name), 0o700);

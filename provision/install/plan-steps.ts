@@ -16,6 +16,7 @@ import {
 import type { Document } from "../../config/document.ts";
 import { describeDisk } from "../../disks/describe.ts";
 import { diskToStepTargetDevice } from "../../disks/plan.ts";
+import { ARCHITECTURES, HOST_ARCHITECTURE } from "../../lib/core/architecture.ts";
 import type { Disk } from "../../lib/core/disk.ts";
 import { type SystemVolumeDevices, systemMappingPath } from "../../luks/system/model.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
@@ -27,6 +28,8 @@ import type {
   InstallerCreateArraysStep,
   InstallerPartitionStep,
 } from "./model.ts";
+
+const FIRMWARE_TYPES = ARCHITECTURES[HOST_ARCHITECTURE].hasBios ? "BIOS and UEFI" : "UEFI";
 
 export interface TargetWithLayout {
   readonly disk: Disk;
@@ -165,7 +168,7 @@ function loaderStep(
   return {
     kind: "install:loader",
     id: `install:loader${suffixOf(index)}`,
-    title: `write the boot loader for BIOS and UEFI${isMirror ? ` to ${describeDisk(disk)}` : ""}`,
+    title: `write the boot loader for ${FIRMWARE_TYPES}${isMirror ? ` to ${describeDisk(disk)}` : ""}`,
     device: diskToStepTargetDevice(disk),
     biosPartUuid: bios.partUuid,
     biosStartBytes: bios.startBytes,

@@ -42,7 +42,7 @@ export function parseReleaseOptions(args: readonly string[]): ReleaseOptions | u
     throw new BuildError("--arch needs --rehearsal; a release has every architecture");
   const files = assignK0sFiles(k0s, rehearsal);
   // A rehearsal that is given a k0s is meant to work without a download.
-  const fallback = rehearsal && k0s.some((source) => source !== "download") ? "sim" : "download";
+  const fallback = rehearsal && k0s.length > 0 && !k0s.includes("download") ? "sim" : "download";
   const passed = (["signing-key", "signing-cert", "keyring"] as const).flatMap((name) =>
     values[name] === undefined ? [] : [`--${name}=${values[name]}`],
   );
@@ -52,7 +52,12 @@ export function parseReleaseOptions(args: readonly string[]): ReleaseOptions | u
     `--k0s=${files.get(architecture) ?? fallback}`,
     ...passed,
   ];
-  const architectures = arch === undefined ? ARCHITECTURE_NAMES : [parseArchitectureOption(arch)];
+  const architectures: readonly Architecture[] =
+    arch === undefined ? ARCHITECTURE_NAMES : [parseArchitectureOption(arch)];
+  for (const [architecture, file] of files) {
+    if (!architectures.includes(architecture))
+      throw new BuildError(`--k0s ${file}: this file is for ${architecture}, but --arch is ${arch}`);
+  }
   const imageArgs = new Map(architectures.map((architecture) => [architecture, argsFor(architecture)]));
   return { isRehearsal: rehearsal, key, certificate, out, imageArgs };
 }

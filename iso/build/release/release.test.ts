@@ -46,6 +46,8 @@ test("a k0s file goes to its own architecture; the other gets the simulator only
     [own]: expect.arrayContaining([`--k0s=${process.execPath}`]),
     [other]: expect.arrayContaining(["--k0s=sim"]),
   });
+  expect(imageArgsOf("--rehearsal", "--k0s", process.execPath, "--k0s=download")[other]).toContain("--k0s=download");
+  expect(() => imageArgsOf("--rehearsal", "--k0s", process.execPath, "--arch", other)).toThrow(`is for ${own}, but`);
   expect(imageArgsOf(...SIGNED, "--k0s", process.execPath)[other]).toContain("--k0s=download");
 });
 
