@@ -21,7 +21,9 @@ export async function defineMainJobTests(name: string, architecture: Architectur
   await createQcow2Image(systemPath, { sizeMiB: 6144 });
   const system: VmDiskOptions = { serial: "system", path: systemPath, format: "qcow2", bootIndex: 0 };
   const disks = [system, ...(await createUpgradeDataDisks(operator.directory))];
-  const machine = { architecture, disks, firmwareVars: join(operator.directory, "vars.fd") };
+  // An emulated arm64 CPU is so slow that a single one can miss the five minutes in which systemd expects a disk.
+  const cpus = architecture === "arm64" ? 2 : 1;
+  const machine = { architecture, cpus, disks, firmwareVars: join(operator.directory, "vars.fd") };
   const { node, start, run, cctl, status, belongings, told } = wrapUpgradeTestNode(
     await openVmNodeOnDisks({ ...machine, name, canWatchdogReset: true }, operator),
   );

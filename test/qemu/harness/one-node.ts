@@ -46,7 +46,15 @@ export interface SingleVmNode {
 
 type NodeVmOptions = Pick<
   VmOptions,
-  "name" | "architecture" | "firmwareVars" | "hostPorts" | "disks" | "extraNicMacs" | "sharedLog" | "canWatchdogReset"
+  | "name"
+  | "architecture"
+  | "cpus"
+  | "firmwareVars"
+  | "hostPorts"
+  | "disks"
+  | "extraNicMacs"
+  | "sharedLog"
+  | "canWatchdogReset"
 >;
 
 /** Creates a node that is powered off. `disks` are attached in addition to the system disk. */
