@@ -14,7 +14,7 @@ import { ARCHITECTURE_FILE, BIOS_DISK_FINDER, IPXE_LOADERS, LOADER_DIRECTORY } f
 /** The absolute path of each architecture's PXE files. */
 export type PxeDirectories = ReadonlyMap<Architecture, string>;
 
-/** Lists the only files that are ever served from a directory. */
+/** Lists the PXE files of an architecture. The HTTP server serves no other file from their directory. */
 export const listPxeFiles = (architecture: Architecture): readonly string[] => [
   "boot.ipxe",
   "vmlinuz",

@@ -1,4 +1,5 @@
 import { join } from "node:path";
+import type { BunPlatform } from "../../iso/build/bun-runtime.ts";
 
 export const REPOSITORY_ROOT_DIR = join(import.meta.dir, "../..");
 
@@ -7,7 +8,7 @@ export const CCTL_ENTRY_POINT = join(REPOSITORY_ROOT_DIR, "cctl/standalone.main.
 
 export const CCTL_PACKAGE_DESCRIPTION = "The operator's client for Corium nodes";
 
-export type CctlPlatform = "linux-x64" | "linux-arm64" | "darwin-x64" | "darwin-arm64";
+export type CctlPlatform = BunPlatform;
 
 /** The platforms that cctl is built for, each with its Debian architecture name. */
 export const CCTL_PLATFORMS: Readonly<Record<CctlPlatform, { readonly debian?: string }>> = {

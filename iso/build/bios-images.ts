@@ -7,12 +7,12 @@ import { GRUB_BIOS_MODULES, installedGrubPrefix, renderDiskFinderGrubConfig } fr
 import { runInChroot } from "./base.ts";
 
 /** Builds a disk image that holds only GRUB. Unpatched, the boot sector loads the core image from the next sectors. */
-export function buildDiskFinderImage(root: string): Uint8Array {
+function buildDiskFinderImage(root: string): Uint8Array {
   writeFileSync(join(root, "grub.cfg"), renderDiskFinderGrubConfig());
   runInChroot(root, ["tar", "--create", "--file=/memdisk.tar", "--mtime=@0", "--mode=644", "grub.cfg"]);
   const options = ["-O", "i386-pc", "-m", "/memdisk.tar", "-p", "(memdisk)", "-o", "/core.img"];
   runInChroot(root, ["grub-mkimage", ...options, ...GRUB_BIOS_MODULES, "memdisk", "tar"]);
-  // iPXE would take the floppy code in the place of the partition table for a disk geometry.
+  // boot.img has floppy code where the partition table belongs. It is cleared, or iPXE would read it as a disk geometry.
   const bootSector = readFileSync(join(root, "usr/lib/grub/i386-pc/boot.img")).fill(0, MBR_BOOT_CODE_BYTES, 510);
   // Without a partition table iPXE assumes 255 heads and 63 sectors, and cannot read a disk of less than one cylinder.
   return Buffer.concat([bootSector, readFileSync(join(root, "core.img"))], 8 * 1024 * 1024);
