@@ -8,6 +8,7 @@ import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { NodeClient } from "../client/client.ts";
 import { sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
+import { type JoinRole, createSharedJoinTokens } from "../cluster/join-tokens.ts";
 import { type DeferredToken, POLL_INTERVAL_MS, followFirstBoot } from "../cluster/join.ts";
 import { forgetMediaKey } from "../media/keys.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
@@ -21,9 +22,14 @@ const MACHINES_AT_FULL_RATE = 20;
 interface FirstBoots {
   readonly session: ApplySession;
   readonly intervalMs: number;
-  /** Aborted when the run ends early. */
+  /** Aborted when the run ends. */
   readonly signal: AbortSignal;
 }
+
+const needsToken = ({ document }: PlannedMachine): boolean =>
+  document.join?.tokenFrom?.file === secretFilePath(JOIN_TOKEN_SECRET);
+
+const joinRoleOf = (planned: PlannedMachine): JoinRole => (isController(planned) ? "controller" : "worker");
 
 export async function runFirstBoots(session: ApplySession, plan: ClusterPlan): Promise<Result<unknown, AppError>> {
   const machines = plan.machines.filter(needsFirstBoot);
@@ -41,13 +47,21 @@ export async function runFirstBoots(session: ApplySession, plan: ClusterPlan): P
   const issuers = plan.machines
     .filter((one) => isController(one) && one.status.bootstrapped)
     .map(({ client }) => client);
+  const tokenFor = createSharedJoinTokens(session.context, issuers, run.signal);
+  /** Creates the tokens ahead of their use, because a controller responds slowly while another one joins etcd. */
+  const prepareTokens = (): void => {
+    const waiting = machines.filter((one) => needsToken(one) && !joined.has(one));
+    if (issuers.length > 0) for (const role of new Set(waiting.map(joinRoleOf))) void tokenFor(role);
+  };
   const start = async (one: PlannedMachine, after: PlannedMachine | undefined): Promise<void> => {
     const findPredecessor = () => (after === undefined || joined.has(after) ? undefined : after.machine.name);
-    const result = await bringIntoService(run, one, { findPredecessor, issuers }, () => joined.add(one));
+    const obtain = () => tokenFor(joinRoleOf(one));
+    const result = await bringIntoService(run, one, { findPredecessor, obtain }, () => joined.add(one));
     if (result.ok) {
       if (isController(one)) issuers.push(result.value);
       joined.add(one);
       finished.add(one);
+      prepareTokens();
     } else if (!run.signal.aborted) {
       failures.set(one, result.error);
       // Nothing more joins a cluster whose set of controllers is not the planned one.
@@ -56,10 +70,12 @@ export async function runFirstBoots(session: ApplySession, plan: ClusterPlan): P
   };
   const isFounder = ({ machine }: PlannedMachine): boolean => machine.name === plan.founder;
   const controllers = machines.filter(isController).toSorted((a, b) => Number(isFounder(b)) - Number(isFounder(a)));
+  prepareTokens();
   await Promise.all([
     ...controllers.map((one, at) => start(one, controllers[at - 1])),
     ...machines.filter((one) => !isController(one)).map((one) => start(one, controllers.at(-1))),
   ]);
+  stop.abort();
   if (session.context.io.signal.aborted) return interruptedFailure();
   return failures.size === 0 ? ok(undefined) : summarizeFailures(machines, failures, finished);
 }
@@ -105,21 +121,19 @@ async function sendDocuments(session: ApplySession, plan: ClusterPlan): Promise<
 async function bringIntoService(
   { session, intervalMs, signal }: FirstBoots,
   planned: PlannedMachine,
-  turn: Pick<DeferredToken, "findPredecessor" | "issuers">,
+  turn: Pick<DeferredToken, "findPredecessor" | "obtain">,
   onJoined: () => void,
 ): Promise<Result<NodeClient, AppError>> {
   const { context, report } = session;
-  const { machine, document, current } = planned;
-  const needsToken = document.join?.tokenFrom?.file === secretFilePath(JOIN_TOKEN_SECRET);
-  const role = isController(planned) ? "controller" : "worker";
+  const { machine, current } = planned;
   let located = planned;
   const result = await followFirstBoot(context, planned.client, {
     intervalMs,
     signal,
     onJoined,
     report: (activity) => report(machine.name, activity),
-    token: needsToken
-      ? { ...turn, secretName: JOIN_TOKEN_SECRET, role, mayHaveOldToken: current !== undefined }
+    token: needsToken(planned)
+      ? { ...turn, secretName: JOIN_TOKEN_SECRET, mayHaveOldToken: current !== undefined }
       : undefined,
     async relocate() {
       const moved = await followMovedMachine(session, located);

@@ -6,6 +6,7 @@ import type { NodeClient } from "../client/client.ts";
 import { followFirstBoot } from "./join.ts";
 
 const JOINED_AT_MS = 5_000;
+const obtain = async () => ok("token");
 
 /** A node whose first boot ends at `endMs` on the fake clock. `requests` has the time and path of each request. */
 function createBootingNode(endMs: number, outcome: "succeeded" | "failed") {
@@ -13,9 +14,8 @@ function createBootingNode(endMs: number, outcome: "succeeded" | "failed") {
   const startMs = host.clock.monotonicMs();
   const elapsedMs = () => host.clock.monotonicMs() - startMs;
   const requests: string[] = [];
-  const respond = (path: string): object => {
+  const respond = (): object => {
     const isRunning = elapsedMs() < endMs;
-    if (path === "/v1/join-token") return { token: "token" };
     if (isRunning)
       return {
         setup: { isLive: false, state: "running" },
@@ -25,7 +25,7 @@ function createBootingNode(endMs: number, outcome: "succeeded" | "failed") {
   };
   const send = async (path: string) => {
     requests.push(`${elapsedMs()} ${path}`);
-    return ok({ json: respond(path) });
+    return ok({ json: respond() });
   };
   const stream: NodeClient["stream"] = async (path, onLine, _idleTimeoutMs, signal) => {
     requests.push(`${elapsedMs()} ${path}`);
@@ -61,20 +61,20 @@ test("sends the join token when the predecessor has finished, and not before", a
   const findPredecessor = () => (elapsedMs() < 7_000 ? "c1" : undefined);
   await followFirstBoot(context, client, {
     report: () => undefined,
-    token: { secretName: "join-token", role: "controller", issuers: [client], findPredecessor, mayHaveOldToken: false },
+    token: { secretName: "join-token", obtain, findPredecessor, mayHaveOldToken: false },
   });
-  expect(requests.slice(0, 3)).toEqual(["0 /v1/node", "7000 /v1/join-token", "7000 /v1/config"]);
+  expect(requests.slice(0, 2)).toEqual(["0 /v1/node", "7000 /v1/config"]);
 });
 
 test("reports that a node has joined before it is in service, but not that a founder has", async () => {
   const follow = async (isJoining: boolean) => {
     const { context, client, elapsedMs } = createBootingNode(9_000, "succeeded");
-    const turn = { issuers: [client], findPredecessor: () => undefined, mayHaveOldToken: false };
+    const turn = { obtain, findPredecessor: () => undefined, mayHaveOldToken: false };
     const times: number[] = [];
     await followFirstBoot(context, client, {
       report: () => undefined,
       onJoined: () => times.push(elapsedMs()),
-      token: isJoining ? { ...turn, secretName: "join-token", role: "controller" } : undefined,
+      token: isJoining ? { ...turn, secretName: "join-token" } : undefined,
     });
     return times[0];
   };

@@ -1,5 +1,5 @@
-/** Creates join tokens and follows a new node into service, for `cctl cluster apply` and `cctl cluster replace`. */
-import type { JoinTokenAnswer, NodeAnswer } from "../../api/wire.ts";
+/** Follows a new node into service, for `cctl cluster apply` and `cctl cluster replace`. */
+import type { NodeAnswer } from "../../api/wire.ts";
 import { K0S_READY_STEP_ID } from "../../k0s/model.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
@@ -12,52 +12,25 @@ import { streamIdleTimeoutMs } from "../client/read-stream.ts";
 
 /** A node fails once it has reported the same activity for this long. Encrypting or pulling images can be slow. */
 const NO_PROGRESS_TIMEOUT_MS = 60 * 60_000;
-const TOKEN_TIMEOUT_MS = 120_000;
 export const POLL_INTERVAL_MS = 500;
 /** A full status runs several programs, so a node that is starting k0s or waiting for its turn is asked only this often. */
 const STATUS_INTERVAL_MS = 30_000;
 /** Checking whether a node's turn has come sends no request. */
 const TURN_POLL_MS = 50;
 
-export type JoinRole = "controller" | "worker";
-
-interface Polling {
-  readonly intervalMs?: number;
-  readonly signal?: AbortSignal;
-}
-
-/** Asks each controller in turn. One whose etcd members have just changed may briefly be unable to respond. */
-export async function createJoinToken(
-  { clock, io }: CctlContext,
-  issuers: readonly NodeClient[],
-  role: JoinRole,
-  { intervalMs = POLL_INTERVAL_MS, signal = io.signal }: Polling = {},
-): Promise<Result<string, AppError>> {
-  const askAll = async (): Promise<Result<string, AppError>> => {
-    let cause = appError("not-in-service", "no controller is in service");
-    for (const client of issuers) {
-      const response = await client.post("/v1/join-token", { role });
-      if (response.ok) return ok((response.value.json as JoinTokenAnswer).token);
-      cause = response.error;
-    }
-    return fail(cause.code, "failed to create a join token", { cause });
-  };
-  return pollUntil(clock, { intervalMs, timeoutMs: TOKEN_TIMEOUT_MS, signal }, askAll, (one) => one.ok);
-}
-
 /** A join token that the node gets only once it is installed and its turn has come. */
 export interface DeferredToken {
   readonly secretName: string;
-  readonly role: JoinRole;
-  /** The controllers in service. The caller may add to the list meanwhile. */
-  readonly issuers: readonly NodeClient[];
+  readonly obtain: () => Promise<Result<string, AppError>>;
   /** Returns the name of the node that must have joined first, or undefined if this node may join. */
   readonly findPredecessor: () => string | undefined;
   /** An attempt that began with the token of an earlier run does not read the new one, so it gets a second chance. */
   readonly mayHaveOldToken: boolean;
 }
 
-export interface FirstBootWatch extends Polling {
+export interface FirstBootWatch {
+  readonly intervalMs?: number;
+  readonly signal?: AbortSignal;
   readonly report: (activity: string) => void;
   readonly token?: DeferredToken | undefined;
   /** May be called, also repeatedly, once the node is a member of its cluster but is not in service yet. */
@@ -127,7 +100,7 @@ export async function followFirstBoot(
       const polling = { intervalMs: TURN_POLL_MS, timeoutMs: STATUS_INTERVAL_MS, signal };
       if (!(await pollUntil(clock, polling, async () => findPredecessor() === undefined))) return undefined;
     }
-    const created = await createJoinToken(context, unsent.issuers, unsent.role, { intervalMs, signal });
+    const created = await unsent.obtain();
     if (!created.ok) return created;
     const sent = await client.post("/v1/config", { secrets: { [unsent.secretName]: created.value } });
     if (!sent.ok) return ["unreachable", "busy"].includes(sent.error.code) ? note(NOT_RESPONDING) : sent;
