@@ -3,13 +3,15 @@ import type { Document } from "../../config/document.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { UPS_CONFIG_FILE, renderPasswordPlaceholder } from "./passwords.ts";
 
+/** Formats a UPS as NUT's programs expect it, such as `ups@192.0.2.5:3493`. */
+export const formatUpsAddress = ({ name, server, port }: NonNullable<Document["ups"]>): string =>
+  `${name}@${server.includes(":") ? `[${server}]` : server}:${port}`;
+
 export function renderUpsConfig({ ups }: Document): readonly RenderedFile[] {
   if (ups === undefined) return [];
-  const { name, server, port, user } = ups;
-  const host = server.includes(":") ? `[${server}]` : server;
   const lines = [
     "# Written by corium from the node's document.",
-    `MONITOR ${name}@${host}:${port} 1 ${user} ${renderPasswordPlaceholder("ups", ups)} secondary`,
+    `MONITOR ${formatUpsAddress(ups)} 1 ${ups.user} ${renderPasswordPlaceholder("ups", ups)} secondary`,
     'SHUTDOWNCMD "/usr/bin/systemctl --no-block poweroff"',
     // The delay is meant for warning users who are logged in.
     "FINALDELAY 0",

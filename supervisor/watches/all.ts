@@ -31,6 +31,7 @@ import { createDatabasePruneWatcher } from "./prune-watch.ts";
 import { createRestoredWorkloadWatcher } from "../restore/workload-watch.ts";
 import { createRestoreFenceWatcher } from "../restore/fence-watch.ts";
 import { createUpgradeLockGrantWatcher } from "../upgrade/auto/grant-watch.ts";
+import { createUpsWatcher } from "./ups-watch.ts";
 import { createVipWatcher } from "./vip-watch.ts";
 import { type Watcher, recordWatcherEvents } from "../node/watch-loop.ts";
 
@@ -78,6 +79,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
   const ownMachineWatches = {
     overlays: createOverlayWatcher({ ...ports("overlays.json"), overlays: () => document()?.wireguard ?? [] }),
     vip: createVipWatcher({ ...ports("vip.json"), document: inServiceDocument }),
+    ups: createUpsWatcher({ ...ports("ups.json"), ups: () => inServiceDocument()?.ups }),
     addresses: createAddressWatcher({
       ...ports("addresses.json"),
       recorded: () => state.baseline.get()?.addresses ?? {},

@@ -20,6 +20,7 @@ afterAll(async () => {
 
 const step = createTestSequence(2 * TIMEOUT_MS);
 const readLog = (): Promise<string> => node.operator.must(["logs", "node1", "--unit", "corium-ups"], TIMEOUT_MS);
+const readStatus = async (): Promise<string> => (await node.operator.cctl(["status", "node1"], TIMEOUT_MS)).stdout;
 const waitForLogin = (): Promise<unknown> =>
   until("the node to log in to the NUT server", async () => (await nut.countLogins()) === 1, { limitMs: TIMEOUT_MS });
 
@@ -33,8 +34,10 @@ ups: { server: ${QEMU_HOST_ADDRESS}, port: ${nut.port}, user: monuser, password:
   expect(await node.shell.must("systemctl is-active corium-guest-agent; true")).toBe("inactive");
   await nut.setStatus("OB");
   await node.until("the node to notice the outage", async () => (await readLog()).includes("on battery"));
+  await node.until("the status to show the outage", async () => (await readStatus()).includes("is on battery"));
   await nut.setStatus("OL");
   await node.until("the node to notice the power", async () => (await readLog()).includes("on line power"));
+  await node.until("the status to recover", async () => !(await readStatus()).includes("is on battery"));
   expect(await node.shell.must("journalctl -b")).not.toContain(PASSWORD);
 });
 
