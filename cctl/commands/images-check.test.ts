@@ -41,6 +41,7 @@ test.each(["json", "yaml"])("exits 1 for another architecture, and still prints 
     images: [{ names: ["shop:1"], platforms: ["linux/arm64"], isUsable: false }],
   });
   expect((await check(bundle, "--arch", "arm64")).status).toBe(0);
+  expect((await check(bundle, "--arch", "AArch64")).status).toBe(0);
   expect((await check(bundle, "--arch", "sparc")).status).toBe(2);
 });
 

@@ -1,12 +1,12 @@
 /** Implements `cctl images check`. `cctl images push` makes the same check before it uploads anything. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { ARCHITECTURE_NAMES, parseArchitecture } from "../../lib/core/architecture.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type ByteStream, StreamError, unwrapOrThrowStreamError } from "../../lib/core/byte-stream.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { checkImageArchive, describeImageDefects, unusableBundleError } from "../../provision/images/archive/check.ts";
 import type { BundledImage, ImageArchiveReport } from "../../provision/images/archive/model.ts";
-import { NODE_ARCHITECTURES } from "../../provision/images/archive/platform.ts";
 import { decompressZstdWithWasm } from "../../provision/images/archive/zstd-wasm.ts";
 import { imageBundleTooLargeFailure, MAX_IMAGE_BUNDLE_BYTES } from "../../provision/images/model.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
@@ -25,7 +25,7 @@ export const imagesCheckCommand: CctlCommand = {
   flags: [
     {
       name: "arch",
-      value: NODE_ARCHITECTURES.join("|"),
+      value: ARCHITECTURE_NAMES.join("|"),
       help: `Check for nodes of this architecture (default: ${DEFAULT_ARCHITECTURE})`,
     },
   ],
@@ -70,9 +70,10 @@ async function check(
   context: CctlContext,
   { positionals: [file = ""], flags }: ParsedArguments,
 ): Promise<Result<number, AppError>> {
-  const architecture = flags.get("arch") ?? DEFAULT_ARCHITECTURE;
-  if (!NODE_ARCHITECTURES.includes(architecture))
-    return fail("usage", `invalid --arch '${architecture}': expected ${NODE_ARCHITECTURES.join(" or ")}`);
+  const name = flags.get("arch") ?? DEFAULT_ARCHITECTURE;
+  const architecture = parseArchitecture(name);
+  if (architecture === undefined)
+    return fail("usage", `invalid --arch '${name}': expected ${ARCHITECTURE_NAMES.join(" or ")}`);
   const sized = await refuseOversizedBundle(context, file);
   const report = sized.ok ? await checkBundleFile(context, file, architecture) : sized;
   if (!report.ok) return report;

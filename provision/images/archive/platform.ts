@@ -12,8 +12,6 @@ const RUNNABLE_PLATFORMS: Readonly<Record<string, readonly string[]>> = {
   arm64: ["linux/arm64", "linux/arm/v8", "linux/arm/v7", "linux/arm/v6", "linux/arm/v5"],
 };
 
-export const NODE_ARCHITECTURES = Object.keys(RUNNABLE_PLATFORMS);
-
 const ALIASES: readonly (readonly [RegExp, string])[] = [
   [/^(x86[_-]64|amd64)(\/v1)?$/, "amd64"],
   [/^i386(\/.*)?$/, "386"],
