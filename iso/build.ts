@@ -164,13 +164,14 @@ async function build(): Promise<void> {
     );
 
   if (!canRunProgramsOf(architecture)) {
-    logBuildProgress(
-      `building for ${architecture} with an emulator; the first build of a day takes about half an hour`,
-    );
     process.exitCode = await runWithEmulation(architecture, [process.execPath, ...process.argv.slice(1)]);
     return;
   }
 
+  if (architecture !== HOST_ARCHITECTURE)
+    logBuildProgress(
+      `building for ${architecture} with an emulator; the first build of a day takes about half an hour`,
+    );
   // QEMU's default CPU for arm64 has pointer authentication, which makes Debian's programs three times slower.
   process.env["QEMU_CPU"] = ARCHITECTURES[architecture].baselineCpu;
   const subdirectory = architecture === HOST_ARCHITECTURE ? "" : architecture;

@@ -174,7 +174,10 @@ export async function startVm(options: VmOptions): Promise<Vm> {
       await qmp.monitor(`loadvm ${tag}`);
     },
     waitExit: async (timeoutMs) => {
-      const inTime = await Promise.race([qemu.exited.then(() => true), Bun.sleep(timeoutMs).then(() => false)]);
+      const timeout = Promise.withResolvers<boolean>();
+      const timer = setTimeout(() => timeout.resolve(false), timeoutMs);
+      const inTime = await Promise.race([qemu.exited.then(() => true), timeout.promise]);
+      clearTimeout(timer);
       if (!inTime)
         throw new Error(
           `${options.name} is still running after ${timeoutMs / 1000} s; the last lines:\n${console.tail()}`,

@@ -44,5 +44,3 @@ for (const bench of BENCHES.filter(({ name }) => names.length === 0 || names.inc
   print(`\n${bench.name}: ${bench.title}`);
   for (const line of await bench.run()) print(`  ${line}`);
 }
-// The timeouts of VMs that have already exited would keep this process alive for minutes.
-process.exit(0);
