@@ -1,6 +1,7 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import type { RescueFilesystem, RescueTargetSystem, RescueInspection } from "../operations/rescue.ts";
+import type { RescueFilesystem } from "../operations/rescue-filesystems.ts";
+import type { RescueTargetSystem, RescueInspection } from "../operations/rescue.ts";
 import type { DialogueInput } from "./dialogue.ts";
 import type { RescueMenuRequest, RescueMenuStep } from "./rescue-dialogue.ts";
 import { startRescueMenu, advanceRescueMenu } from "./rescue-dialogue.ts";

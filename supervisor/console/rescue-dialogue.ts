@@ -2,7 +2,8 @@
  * Pure state machine for the rescue menu. The menu offers no shell, and the operator confirms a change by typing a
  * displayed name.
  */
-import type { RescueFilesystem, RescueTargetSystem, RescueInspection } from "../operations/rescue.ts";
+import type { RescueFilesystem } from "../operations/rescue-filesystems.ts";
+import type { RescueTargetSystem, RescueInspection } from "../operations/rescue.ts";
 import type { DialogueRequestResult, DialogueInput, DialogueStep } from "./dialogue.ts";
 import { formatVolumeKeyPrompt } from "./unlock-dialogue.ts";
 import {

@@ -4,25 +4,23 @@
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError, fail } from "../../lib/core/app-error.ts";
-import type { Disk, DiskInventory, Partition } from "../../lib/core/disk.ts";
+import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import { describeDisk } from "../../disks/describe.ts";
-import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import { formatEtcdLeaveCommand } from "../../k0s/cluster/members.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { systemMappingPath } from "../../luks/system/model.ts";
 import type { unlockLuksVolumeAndRebindTpm } from "../../luks/volumes.ts";
 import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
-import { getDiskInstallState } from "../../provision/install/ownership.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { readDiskMoveMarker } from "../node/machine-change.ts";
 import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
 import { markResetErasing, writeResetIntent } from "../node/reset-files.ts";
 import type { EncryptedVolumeService } from "../node/volumes.ts";
+import { type RescueFilesystem, isMountedIn, listRescueFilesystems } from "./rescue-filesystems.ts";
 
 /** A Corium installation that the rescue menu can re-key or reset. */
 export interface RescueTargetSystem {
@@ -31,15 +29,6 @@ export interface RescueTargetSystem {
   readonly name: string;
   readonly disk: string;
   /** The reason the rescue menu cannot work on this installation. */
-  readonly problem?: string;
-}
-
-/** The ext4 state or data partition of an installed system. */
-export interface RescueFilesystem {
-  readonly device: string;
-  readonly what: "state" | "data";
-  readonly disk: string;
-  readonly isMounted: boolean;
   readonly problem?: string;
 }
 
@@ -106,7 +95,7 @@ export function createRescueService(input: RescueDependencies): RescueService {
       host.files.readText("/proc/sys/kernel/hostname"),
       readAddresses(),
     ]);
-    const found = listFilesystems(inventory.value, boot, mounts.ok ? mounts.value : "");
+    const found = listRescueFilesystems(inventory.value, boot, mounts.ok ? mounts.value : "");
     const isEncrypted = boot.encryption !== undefined;
     const replaceDevices = isEncrypted ? replaceWithMappings : replaceWithArrays;
     const filesystems = isLive ? found : await replaceDevices(found, mounts.ok ? mounts.value : "");
@@ -357,54 +346,3 @@ export function createRescueService(input: RescueDependencies): RescueService {
 
 const lastLine = ({ stdout, stderr, exitCode }: ExecResult): string =>
   (stderr.trim() === "" ? stdout : stderr).trim().split("\n").at(-1) || `exit status ${exitCode}`;
-
-/**
- * When booted from disk, lists only the partitions of the booted system. From live media, lists those of every
- * installed disk.
- */
-function listFilesystems(inventory: DiskInventory, boot: BootFacts, mounts: string): readonly RescueFilesystem[] {
-  const own = boot.partUuids;
-  const isOwn = ({ partUuid }: Partition): boolean =>
-    own !== undefined && partUuid !== undefined && [own.state, own.data].includes(partUuid.toLowerCase());
-  return inventory.disks
-    .filter((disk) => (boot.mode === "live" ? getDiskInstallState(disk) === "installed" : disk.partitions.some(isOwn)))
-    .flatMap((disk) =>
-      disk.partitions.flatMap((partition) => {
-        const role = SYSTEM_PARTITIONS.find(({ number }) => number === partition.number)?.role;
-        if (role !== "state" && role !== "data") return [];
-        if (boot.mode !== "live" && !isOwn(partition)) return [];
-        const isMirrorMember = boot.mode !== "live" && boot.isMirrored === true;
-        return [
-          isMirrorMember
-            ? describeMirrorMember(disk, partition, role)
-            : describeFilesystem(disk, partition, role, mounts),
-        ];
-      }),
-    );
-}
-
-/** Describes one member of a mounted array. The array was checked before it was mounted. */
-const describeMirrorMember = (disk: Disk, { path }: Partition, what: "state" | "data"): RescueFilesystem => ({
-  device: path,
-  what,
-  disk: describeDisk(disk),
-  isMounted: true,
-});
-
-const isMountedIn = (mounts: string, device: string): boolean =>
-  mounts.split("\n").some((line) => line.startsWith(`${device} `));
-
-function describeFilesystem(disk: Disk, { path }: Partition, what: "state" | "data", mounts: string): RescueFilesystem {
-  const types = disk.signatures.filter(({ device }) => device === path).map(({ type }) => type);
-  const isMounted = isMountedIn(mounts, path);
-  const found = { device: path, what, disk: describeDisk(disk), isMounted };
-  if (types.includes("crypto_LUKS"))
-    return { ...found, problem: "encrypted; boot from this disk and select the rescue entry in its boot menu" };
-  // Writing to a single member of a mirror would make it diverge from the other member.
-  const problem = types.some((type) => type !== "ext4")
-    ? `the partition holds ${types.join(", ")}; expected only ext4`
-    : types.length === 0 && !isMounted
-      ? "no filesystem found on the partition"
-      : undefined;
-  return { ...found, ...(problem === undefined ? {} : { problem }) };
-}
