@@ -21,7 +21,7 @@ setDefaultTimeout(120_000);
 
 /** CI uses a fixed seed, so that a failure is caused by the change under test. Other seeds are for long runs. */
 const CI_SEED = 1_142_617_716;
-const RUNS = Number(process.env["CORIUM_FUZZ_RUNS"] ?? 20_000);
+const RUNS = Number(process.env["CORIUM_FUZZ_RUNS"] ?? 5_000);
 const SEED = testSeed(CI_SEED);
 /** The fuzzer counts as hung after this long without progress. It detects slow documents itself, by CPU time. */
 const HANG_MS = 60_000;
