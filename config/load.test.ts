@@ -296,3 +296,21 @@ wireguard:
     expect(parse(text).findings).toEqual([]);
   });
 });
+
+describe("hints for a wrong value", () => {
+  const allow = (entry: string) => errors(`role: single\nfirewall: { operators: [192.0.2.0/24], allow: [${entry}] }\n`);
+
+  test("suggests a short word only if it differs by one edit", () => {
+    expect(only(allow("{ port: 53, protocol: upd }")).hint).toBe("did you mean udp?");
+    expect(only(allow("{ port: 53, protocol: icmp }")).hint).toBeUndefined();
+  });
+
+  test("names a field when a list entry is a scalar instead of a map", () => {
+    expect(only(allow("443")).hint).toBe("write each entry with its fields, such as { port: … }");
+  });
+
+  test("explains that a choice of words is not a switch", () => {
+    const finding = only(errors("role: single\ninstall: { disk: { type: nvme }, encrypt: false }\n"));
+    expect(finding.hint).toBe("this field is not a switch: write one of its values, or remove it");
+  });
+});

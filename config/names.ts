@@ -124,9 +124,9 @@ export function findClosestWord(word: string, known: readonly string[]): string 
   }
   if (best === undefined) return undefined;
   const isPrefix = best.word.toLowerCase().startsWith(word.toLowerCase()) && word.length >= 3;
-  return isPrefix || best.distance <= Math.max(1, Math.ceil(Math.min(word.length, best.word.length) / 2))
-    ? best.word
-    : undefined;
+  // Two edits turn one short word into an unrelated one, such as icmp into tcp.
+  const length = Math.min(word.length, best.word.length);
+  return isPrefix || best.distance <= (length < 4 ? 1 : Math.ceil(length / 2)) ? best.word : undefined;
 }
 
 /** Returns true if the word is clearly a typo of a known word. This is stricter than `findClosestWord`. */
@@ -135,16 +135,20 @@ export function isMisspelling(word: string, known: readonly string[]): boolean {
   return near !== undefined && editDistance(word.toLowerCase(), near.toLowerCase()) <= Math.ceil(near.length / 3);
 }
 
+/** Counts insertions, deletions, substitutions and swaps of two adjacent characters. */
 function editDistance(a: string, b: string): number {
   if (Math.abs(a.length - b.length) > 20) return 99;
+  let beforePrevious: readonly number[] = [];
   let previous = Array.from({ length: b.length + 1 }, (_, index) => index);
   for (let i = 1; i <= a.length; i++) {
     const row = [i];
     for (let j = 1; j <= b.length; j++) {
-      const swap = (previous[j - 1] ?? 0) + (a[i - 1] === b[j - 1] ? 0 : 1);
-      row.push(Math.min(swap, (previous[j] ?? 0) + 1, (row[j - 1] ?? 0) + 1));
+      const substituted = (previous[j - 1] ?? 0) + (a[i - 1] === b[j - 1] ? 0 : 1);
+      const isSwapped = i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1];
+      const swapped = isSwapped ? (beforePrevious[j - 2] ?? 0) + 1 : Infinity;
+      row.push(Math.min(substituted, swapped, (previous[j] ?? 0) + 1, (row[j - 1] ?? 0) + 1));
     }
-    previous = row;
+    [beforePrevious, previous] = [previous, row];
   }
   return previous[b.length] ?? 0;
 }

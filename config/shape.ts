@@ -144,8 +144,12 @@ function describeWrongType(context: Context, path: DocumentFieldPath, value: unk
     const expected = isNumber ? valueTypeNames.oneOfNumbers(shape.values) : valueTypeNames.oneOfTexts(shape.values);
     const doQuotesHelp = shape.values.some((word) => word === place?.source);
     const hint = isNumber ? numberHint(value, place) : doQuotesHelp ? valueTypeHints.quote : undefined;
-    return yamlErrorMessages.wrongType(expected, got, hint);
+    const switchHint = typeof value === "boolean" ? valueTypeHints.notASwitch : undefined;
+    return yamlErrorMessages.wrongType(expected, got, hint ?? switchHint);
   }
+  const [firstField] = shape.kind === "map" ? Object.keys(shape.fields) : [];
+  if (firstField !== undefined && typeof path.at(-1) === "number" && typeof value !== "object")
+    return yamlErrorMessages.wrongType(valueTypeNames.map, got, valueTypeHints.listEntryFields(firstField));
   return yamlErrorMessages.wrongType(expectedTypeName(shape), got, hintFor(shape, value, place, isSecret));
 }
 
