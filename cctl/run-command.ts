@@ -14,7 +14,7 @@ import { createUnavailableCctlStore, openCctlStore } from "./store/store.ts";
 const NO_STORE_DIRECTORY_ERROR = appError(
   "usage",
   "no directory for cctl's certificates and known nodes: $HOME is not set, or the given path is empty",
-  { hint: "set $HOME or $CORIUM_DIR, or pass --dir FOLDER" },
+  { hint: "set $HOME or $CORIUM_DIR, or pass --dir DIR" },
 );
 
 export interface CctlHostEnvironment {

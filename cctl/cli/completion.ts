@@ -182,6 +182,6 @@ function completionsForValue(value: string, { nodes, values }: CompletionSources
       name !== undefined && isValidLocalNodeName(name) ? [name, address] : [address],
     );
   }
-  if (/FILE|FOLDER/.test(value)) return COMPLETE_FILES;
+  if (/FILE|DIR/.test(value)) return COMPLETE_FILES;
   return /^[a-z]+(\|[a-z]+)+$/.test(value) ? value.split("|").map((choice) => [choice]) : [];
 }

@@ -62,7 +62,7 @@ export interface CctlCommand extends CommandUsage {
 }
 
 export const globalFlagSpecs: readonly FlagSpec[] = [
-  { name: "dir", value: "FOLDER", help: "Use this store directory (default: $CORIUM_DIR, else ~/.corium)" },
+  { name: "dir", value: "DIR", help: "Use this store directory (default: $CORIUM_DIR, else ~/.corium)" },
   {
     name: "output",
     short: "o",

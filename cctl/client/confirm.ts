@@ -148,14 +148,14 @@ export async function promptToKeepChange(
 ): Promise<Result<number, AppError>> {
   const { client, id, node, answer, within } = pending;
   const isNewCa = answer.fields.some(({ path }) => path.startsWith("api.operatorCA"));
-  const dirFlag = isNewCa ? " --dir FOLDER" : "";
+  const dirFlag = isNewCa ? " --dir DIR" : "";
   const confirmCommand = `cctl${dirFlag} confirm ${node} ${escapeControlChars(id)}`;
   const print = context.output === "text" ? context.io.out : context.io.err;
   print(
     `applied on ${client.label}; rolls back in ${escapeControlChars(within)} unless you confirm it: ${confirmCommand}\n`,
   );
   if (isNewCa)
-    print("FOLDER must hold the new CA and a client certificate issued by it; the old certificates cannot confirm\n");
+    print("DIR must hold the new CA and a client certificate issued by it; the old certificates cannot confirm\n");
   const { ask } = context.io;
   if (isNewCa || context.hasYesFlag || ask === undefined || context.output !== "text") return ok(cctlExitCodes.done);
   const health = await client.get("/v1/health");

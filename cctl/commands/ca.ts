@@ -31,7 +31,7 @@ export const caRotateCommand: CctlCommand = {
   operands: "[ADDR…]",
   summary: "Switch nodes (default: all) to a new CA; old certificates stop working",
   example: "cctl ca rotate --to ./new-ca",
-  flags: [{ name: "to", value: "FOLDER", help: "Use the new CA and admin certificate in FOLDER (see cctl pki init)" }],
+  flags: [{ name: "to", value: "DIR", help: "Use the new CA and admin certificate in DIR (see cctl pki init)" }],
   run: rotateCa,
 };
 
@@ -61,8 +61,7 @@ async function readNewCa(context: CctlContext, directory: string): Promise<Resul
 
 async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const directory = args.flags.get("to");
-  if (directory === undefined)
-    return fail("usage", "ca rotate requires --to FOLDER, the directory that holds the new CA");
+  if (directory === undefined) return fail("usage", "ca rotate requires --to DIR, the directory that holds the new CA");
   const newCa = await readNewCa(context, directory);
   if (!newCa.ok) return newCa;
   const nodes = await resolveTargetNodes(context, args.positionals);

@@ -24,7 +24,7 @@ export const clusterRenderCommand: CctlCommand = {
   example: "cctl cluster render -f cluster.yaml --out documents",
   flags: [
     requiredClusterFileFlag,
-    { name: "out", value: "FOLDER", help: "Write NAME.yaml for each machine to this directory" },
+    { name: "out", value: "DIR", help: "Write NAME.yaml for each machine to this directory" },
     { name: "force", help: "Also overwrite files that this command did not write" },
   ],
   isStoreOptional: true,

@@ -60,7 +60,7 @@ async function exportNodes(context: CctlContext, args: ParsedArguments): Promise
   if (ownCertificate.value.role !== "readonly") {
     io.err(
       `cctl: warning: the client certificate in ${store.dir} has more than read-only access\n` +
-        "  hint: issue Prometheus its own certificate: cctl pki issue --to FOLDER --name prometheus --role readonly\n",
+        "  hint: issue Prometheus its own certificate: cctl pki issue --to DIR --name prometheus --role readonly\n",
     );
   }
   const curl = exported.map((node) => curlLine(store, node));

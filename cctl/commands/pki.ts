@@ -41,7 +41,7 @@ export const pkiCommands: readonly CctlCommand[] = [
     flags: [
       ...identityFlags,
       { name: "role", value: OPERATOR_ROLES.join("|"), help: "Set the role (default: admin; required with --to)" },
-      { name: "to", value: "FOLDER", help: "Create a store directory for someone else, without the CA key" },
+      { name: "to", value: "DIR", help: "Create a store directory for someone else, without the CA key" },
     ],
     run: issue,
   },

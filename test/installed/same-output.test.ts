@@ -92,7 +92,7 @@ async function expectToWorkWithoutHome(options: RunOptions): Promise<void> {
   expect(await expectSame("backup check none.age --key none.key", 1, options)).toContain("none.key");
   expect(await expectSame("images check none.tar", 1, options)).toContain("none.tar");
   for (const line of ["nodes", "pki init", "version n1", "backup check none.age", "--dir ~/store nodes"]) {
-    expect(await expectSame(line, 2, options)).toContain("hint: set $HOME or $CORIUM_DIR, or pass --dir FOLDER");
+    expect(await expectSame(line, 2, options)).toContain("hint: set $HOME or $CORIUM_DIR, or pass --dir DIR");
   }
 }
 
