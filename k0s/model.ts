@@ -54,11 +54,10 @@ export interface K0sReadyStep extends StepBase {
   readonly unit: K0sUnitName;
   /** True if the node joins with a token, which the cluster may refuse. */
   readonly isJoining: boolean;
-  /**
-   * Set on a joining controller, which must end up in the same cluster as the controllers at these addresses. The step
-   * then waits only for the API server.
-   */
+  /** Set on a joining controller, which must end up in the same cluster as the controllers at these addresses. */
   readonly otherControllers?: readonly string[];
+  /** If true, the step is done once the controller is a member of its cluster, and does not wait for the rest of k0s. */
+  readonly isMembershipEnough?: true;
 }
 
 export type K0sStep = K0sTokenStep | K0sInstallStep | StartK0sUnitStep | K0sReadyStep;

@@ -17,15 +17,23 @@ export function planK0sSteps(document: Document, rendered: RenderedK0sConfig): r
   const files = rendered.files.filter((file) => file.path.startsWith(`${SYSTEMD_UNIT_DIRECTORY}/`));
   const argv = rendered.installArgv;
   const isJoining = token !== undefined;
-  const isJoiningController = isJoining && unit === "k0scontroller";
-  const peers = isJoiningController ? { otherControllers: listControllerAddresses(document) } : {};
   steps.push(
     { kind: "k0s:install", id: "k0s:install", title: `install the ${unit} service`, unit, argv, files },
     { kind: "k0s:start", id: "k0s:start", title: `start ${unit}`, unit, isJoining },
-    { kind: "k0s:ready", id: K0S_READY_STEP_ID, title: "wait until k0s responds", unit, isJoining, ...peers },
   );
-  // `k0s status` blocks until the kubelet has its certificate. The next node can join without waiting for that.
-  if (isJoiningController)
-    steps.push({ kind: "k0s:ready", id: "k0s:status", title: "wait until k0s reports its status", unit, isJoining });
+  const ready = {
+    kind: "k0s:ready",
+    id: K0S_READY_STEP_ID,
+    title: "wait until k0s responds",
+    unit,
+    isJoining,
+  } as const;
+  if (!isJoining || unit !== "k0scontroller") return [...steps, ready];
+  // The next node can join as soon as this controller is a member, long before its API server and kubelet are up.
+  const joining = { ...ready, otherControllers: listControllerAddresses(document) };
+  steps.push(
+    { ...joining, title: "wait until this controller has joined the cluster", isMembershipEnough: true },
+    { ...joining, id: "k0s:status" },
+  );
   return steps;
 }

@@ -34,8 +34,8 @@ import {
   failWithK0sExitReason,
   waitForCondition,
   waitUntilK0sReady,
-  explainApiServerNotReady,
-  explainK0sNotReady,
+  CONTROLLER_JOINED_PROBE,
+  K0S_RESPONDS_PROBE,
   type K0sReadinessProbe,
 } from "./service/control.ts";
 import { isSameUnitCommand, unitCommandFromInstallArgv } from "./unit.ts";
@@ -202,19 +202,20 @@ async function findFailedJoin(host: Host, { otherControllers }: K0sReadyStep): P
   return split?.ok === true && split.value !== undefined && isOwnClusterNewer(split.value) ? split.value : undefined;
 }
 
-const readinessProbeOf = ({ otherControllers }: K0sReadyStep): K0sReadinessProbe =>
-  otherControllers === undefined ? explainK0sNotReady : explainApiServerNotReady;
+const readinessProbeOf = ({ isMembershipEnough }: K0sReadyStep): K0sReadinessProbe =>
+  isMembershipEnough ? CONTROLLER_JOINED_PROBE : K0S_RESPONDS_PROBE;
 
 async function checkReady(step: K0sReadyStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
   if (readySteps.has(step)) return ok("done");
   const isReady =
-    (await readinessProbeOf(step)(host)) === undefined && (await findFailedJoin(host, step)) === undefined;
+    (await readinessProbeOf(step).explainNotReady(host)) === undefined &&
+    (await findFailedJoin(host, step)) === undefined;
   return ok(isReady ? "done" : "todo");
 }
 
 async function waitUntilReady(step: K0sReadyStep, context: StepContext): Promise<Result<void, AppError>> {
   const { unit, isJoining } = step;
-  const ready = await waitUntilK0sReady(context, { unit, isJoining, explainNotReady: readinessProbeOf(step) });
+  const ready = await waitUntilK0sReady(context, { unit, isJoining, readiness: readinessProbeOf(step) });
   if (!ready.ok) return ready;
   const split = await findFailedJoin(context.host, step);
   if (split === undefined) {

@@ -33,6 +33,7 @@ const memberList = z
     }),
   )
   .min(1);
+type ListedMember = z.infer<typeof memberList>[number];
 
 const peerUrl = (address: string): string => `https://${formatNodeAddress({ host: address, port: ETCD_PEER_PORT })}`;
 
@@ -57,7 +58,7 @@ function alternativeNamesOf(pem: string): string {
 }
 
 /** Requests the member list from the peer port at `url`. */
-async function requestMembers(host: Host, url: string): Promise<Result<z.infer<typeof memberList>, AppError>> {
+async function requestMembers(host: Host, url: string): Promise<Result<readonly ListedMember[], AppError>> {
   const pems: string[] = [];
   for (const name of ["ca.crt", "peer.crt", "peer.key"]) {
     const text = await host.files.readText(`${ETCD_PKI}/${name}`);
@@ -105,4 +106,18 @@ export async function probeEtcdPeers(
     return { name, address, isUp: isSelf || (await requestMembers(host, url)).ok };
   });
   return ok((await Promise.all(probes)).toSorted((a, b) => (a.name < b.name ? -1 : 1)));
+}
+
+/**
+ * Returns true if this node's etcd is running and all other members list it as a voting member. The others decide,
+ * because a new member's own list starts as a copy of its command line. A lone member has joined nothing.
+ */
+export async function hasJoinedEtcd(host: Host): Promise<boolean> {
+  const ownAddress = await readOwnEtcdPeerAddress(host);
+  const members = ownAddress === undefined ? undefined : await requestMembers(host, peerUrl(ownAddress));
+  if (members?.ok !== true) return false;
+  const isSelf = ({ peerURLs: [url] }: ListedMember): boolean => hostOfPeerUrl(url) === ownAddress;
+  const others = members.value.filter((member) => !isSelf(member));
+  const lists = await Promise.all(others.map(({ peerURLs: [url] }) => requestMembers(host, url)));
+  return lists.length > 0 && lists.every((list) => list.ok && list.value.some((one) => isSelf(one) && !one.isLearner));
 }

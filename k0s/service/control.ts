@@ -10,6 +10,7 @@ import { pollUntil } from "../../lib/wait/poll.ts";
 import type { K0sStatus } from "../model.ts";
 import { parseK0sStatus, parseK0sVersion } from "../parse.ts";
 import { runK0sCommand } from "../call.ts";
+import { hasJoinedEtcd } from "../cluster/etcd-peers.ts";
 import { requestWithKubeconfig } from "../membership/query.ts";
 import { ADMIN_KUBECONFIG_PATH, K0S_RUN_DIRECTORY, KUBELET_KUBECONFIG_PATH, type K0sUnitName } from "../paths.ts";
 import {
@@ -170,8 +171,24 @@ export async function readK0sVersion(host: Host): Promise<Result<string, AppErro
   return parseK0sVersion(result.stdout);
 }
 
-/** Returns why k0s is not ready yet, or undefined once it is. */
-export type K0sReadinessProbe = (host: Host) => Promise<string | undefined>;
+export interface K0sReadinessProbe {
+  /** Returns why k0s is not ready yet, or undefined once it is. */
+  readonly explainNotReady: (host: Host) => Promise<string | undefined>;
+  /** Returns true if `explainNotReady` is worth calling now. It starts no program. */
+  readonly quickCheck: (host: Host, unit: K0sUnitName) => Promise<boolean>;
+}
+
+/** Passes once k0s's status and the Kubernetes API respond. */
+export const K0S_RESPONDS_PROBE: K0sReadinessProbe = {
+  explainNotReady: explainK0sNotReady,
+  quickCheck: async (host, unit) => !(await isStatusSocketMissing(host)) && isApiServerReady(host, unit),
+};
+
+/** Passes once a controller is a member of etcd or, because it may use another datastore, once its API server is ready. */
+export const CONTROLLER_JOINED_PROBE: K0sReadinessProbe = {
+  explainNotReady: async (host) => ((await hasJoinedEtcd(host)) ? undefined : explainApiServerNotReady(host)),
+  quickCheck: async (host, unit) => (await hasJoinedEtcd(host)) || isApiServerReady(host, unit),
+};
 
 /** Returns why k0s is not ready yet, or undefined once both its status and the Kubernetes API respond. */
 export async function explainK0sNotReady(host: Host): Promise<string | undefined> {
@@ -214,11 +231,11 @@ export async function waitUntilK0sReady(
     readonly unit: K0sUnitName;
     readonly timeoutMs?: number;
     readonly isJoining?: boolean;
-    readonly explainNotReady?: K0sReadinessProbe;
+    readonly readiness?: K0sReadinessProbe;
   },
 ): Promise<Result<void, AppError>> {
   const { host } = context;
-  const { unit, isJoining = false, explainNotReady = explainK0sNotReady } = options;
+  const { unit, isJoining = false, readiness = K0S_RESPONDS_PROBE } = options;
   const first = await host.systemd.status(k0sServiceName(unit));
   if (!first.ok) return first;
   const join = isJoining ? await watchJoin(host, unit) : undefined;
@@ -228,8 +245,7 @@ export async function waitUntilK0sReady(
   let reason: string | undefined;
   let missing: string | undefined;
   let nextCommandAtMs = 0;
-  const quickCheck = async (): Promise<boolean> =>
-    !(explainNotReady === explainK0sNotReady && (await isStatusSocketMissing(host))) && isApiServerReady(host, unit);
+  const quickCheck = (): Promise<boolean> => readiness.quickCheck(host, unit);
   return waitForCondition(context, {
     what: "k0s to respond",
     unit,
@@ -262,7 +278,7 @@ export async function waitUntilK0sReady(
       if (!isUnitActiveOrStarting(now.value)) return ok(`${unit} is ${now.value.activeState}`);
       if (atMs >= nextCommandAtMs || (await quickCheck())) {
         nextCommandAtMs = atMs + K0S_COMMAND_POLL_MS;
-        missing = await explainNotReady(host);
+        missing = await readiness.explainNotReady(host);
       }
       if (missing === undefined) return ok(undefined);
       const before = exits.count === 0 || reason === undefined ? "" : `; k0s exited earlier (${explain(reason)})`;
