@@ -19,6 +19,7 @@ import {
   createSocketApiCaller,
   createLocalApiGetter,
   readBootstrapStatus,
+  withCachedFirstBootStatus,
 } from "./gather.ts";
 import { createLineBufferedTerminal } from "./terminal.ts";
 import { runWithTty, type Tty } from "./tty.ts";
@@ -58,7 +59,8 @@ const call = createSocketApiCaller(paths.socket, (ms) => host.clock.sleep(ms));
 const decideMovedOrClone = createMovedOrCloneDecisionHandler(host, paths, call);
 const addresses = createNodeAddressReader(host);
 const events = createRecentEventReader(get);
-const collectView = () => collectConsoleView({ host, paths, get, addresses, events, version });
+const sources = { host, paths, get, addresses, events, version };
+const collectView = () => collectConsoleView(sources);
 
 async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
   let displayedLines: readonly string[] | undefined;
@@ -66,6 +68,7 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
   let misses = 0;
   const terminal = createLineBufferedTerminal(tty, host, io.signal);
   const ports = { host, terminal, signal: io.signal, get, call, decideMovedOrClone, collectView };
+  let getCached = withCachedFirstBootStatus(get, host, paths);
   let view: ConsoleView | undefined;
   while (!io.signal.aborted) {
     const line = await terminal.nextLine(0);
@@ -75,10 +78,11 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
       const isDone = view !== undefined && (await runConsoleAction(key, view, ports));
       // A serial console only gets the changed lines, unless the operator presses Enter to see everything again.
       displayedLines = tty.isScreen || isDone || input.kind === "empty" ? undefined : displayedLines;
+      getCached = withCachedFirstBootStatus(get, host, paths);
     }
     const stamp = await readDatabaseChangeStamp(host, paths);
     const startedMs = host.clock.monotonicMs();
-    const fresh = await collectView();
+    const fresh = await collectConsoleView({ ...sources, get: getCached });
     const tookMs = host.clock.monotonicMs() - startedMs;
     view = fillInLastNodeStatus(fresh, lastNode, misses);
     misses = fresh.node === undefined ? misses + 1 : 0;

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { fakeHost, type FakeHost } from "../../test/support/fake-host.ts";
-import { serializeBootstrapStatus } from "../node/bootstrap-status.ts";
+import { bootstrapStatusPath, serializeBootstrapStatus } from "../node/bootstrap-status.ts";
 import { renderStatusLines } from "./frame.ts";
 import {
   createNodeAddressReader,
@@ -9,6 +9,7 @@ import {
   collectConsoleView,
   didRequestStartOperation,
   type LocalApiGetter,
+  withCachedFirstBootStatus,
 } from "./gather.ts";
 import { loadConsoleDetailView } from "./views.ts";
 
@@ -118,4 +119,20 @@ test("fetches each event once and keeps the latest ones while the API is unreach
   await feed();
   expect((await feed()).map(({ message }) => message)).toEqual(["one", "two"]);
   expect(requestedPaths).toEqual(["/v1/events", "/v1/events?since=1", "/v1/events?since=2"]);
+});
+
+test("requests the status once a minute while a first boot runs its steps, and every time otherwise", async () => {
+  const [host, paths] = [fakeHost(), nodePaths()];
+  let requests = 0;
+  const get = withCachedFirstBootStatus(async () => ({ text: String(++requests) }), host, paths);
+  const readTwice = async (status: Parameters<typeof serializeBootstrapStatus>[0]) => {
+    host.put(bootstrapStatusPath(paths.runDir), serializeBootstrapStatus(status));
+    return [await get("/v1/node"), await get("/v1/node")].map((response) => ("text" in response ? response.text : ""));
+  };
+  const working = { kind: "bootstrap", state: "running", step: { id: "clock", title: "verify the clock" } } as const;
+  expect(await readTwice({ kind: "bootstrap", state: "running" })).toEqual(["1", "2"]);
+  expect(await readTwice(working)).toEqual(["3", "3"]);
+  await host.clock.sleep(60_000);
+  expect(await readTwice(working)).toEqual(["4", "4"]);
+  expect(await readTwice({ kind: "bootstrap", state: "failed" })).toEqual(["5", "6"]);
 });

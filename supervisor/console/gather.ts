@@ -118,6 +118,27 @@ export function createRecentEventReader(get: LocalApiGetter, maxEvents = 8): () 
   };
 }
 
+const FIRST_BOOT_STATUS_MAX_AGE_MS = 60_000;
+
+/**
+ * Returns a getter that repeats its last node status for a minute while a first boot runs. A new status would take CPU
+ * time from the first boot, whose progress the console reads from a file.
+ */
+export function withCachedFirstBootStatus(get: LocalApiGetter, host: Host, paths: NodePaths): LocalApiGetter {
+  let cached: { readonly text: string; readonly atMs: number } | undefined;
+  return async (path) => {
+    if (path !== "/v1/node") return get(path);
+    // Bootstrap has no step while it looks for a document, which an operator may be about to send.
+    const bootstrap = await readBootstrapStatus(host, paths);
+    const isWorking = bootstrap?.state === "running" && bootstrap.step !== undefined;
+    const atMs = host.clock.monotonicMs();
+    if (isWorking && cached !== undefined && atMs - cached.atMs < FIRST_BOOT_STATUS_MAX_AGE_MS) return cached;
+    const response = await get(path);
+    cached = isWorking && "text" in response ? { text: response.text, atMs } : undefined;
+    return response;
+  };
+}
+
 export type InterfaceAddresses = ConsoleView["addresses"];
 
 /**
