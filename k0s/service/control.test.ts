@@ -76,12 +76,12 @@ test("a wait probes again as soon as its quick check passes, and no more often u
     {
       what: "the API server",
       timeoutMs: 60_000,
-      quickCheck: async () => elapsedMs() >= 4_500,
-      probe: async () => ok(probedAtMs.push(elapsedMs()) && elapsedMs() >= 4_500 ? undefined : "not ready"),
+      quickCheck: async () => elapsedMs() >= 11_500,
+      probe: async () => ok(probedAtMs.push(elapsedMs()) && elapsedMs() >= 11_500 ? undefined : "not ready"),
     },
   );
   expect(waited.ok).toBe(true);
-  expect(probedAtMs).toEqual([0, 2_000, 4_000, 4_500]);
+  expect(probedAtMs).toEqual([0, 5_000, 10_000, 11_500]);
 });
 
 test("runs a k0s command only every ten seconds while the API server is not ready", async () => {

@@ -25,6 +25,8 @@ import { explainJoinError, findJoinProblem } from "../join-problem.ts";
 export const K0S_PROBE_TIMEOUT_MS = 10_000;
 const POLL_MS = 2_000;
 const QUICK_POLL_MS = 500;
+/** With a quick check, probes only look for failures. They must still see the 10 seconds between two runs of k0s. */
+const FAILURE_POLL_MS = 5_000;
 /** Each `k0s` command takes CPU time from the starting node, so they run only this often until the API is ready. */
 const K0S_COMMAND_POLL_MS = 10_000;
 /** k0s may have to pull images and join etcd before it responds. */
@@ -131,7 +133,11 @@ export async function waitForCondition(
     if (wait.quickCheck === undefined) await clock.sleep(POLL_MS);
     else {
       await clock.sleep(QUICK_POLL_MS);
-      await pollUntil(clock, { intervalMs: QUICK_POLL_MS, timeoutMs: POLL_MS - QUICK_POLL_MS }, wait.quickCheck);
+      await pollUntil(
+        clock,
+        { intervalMs: QUICK_POLL_MS, timeoutMs: FAILURE_POLL_MS - QUICK_POLL_MS },
+        wait.quickCheck,
+      );
     }
   }
 }
