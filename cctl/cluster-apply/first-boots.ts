@@ -64,7 +64,7 @@ export async function runFirstBoots(session: ApplySession, plan: ClusterPlan): P
       prepareTokens();
     } else if (!run.signal.aborted) {
       failures.set(one, result.error);
-      // Nothing more joins a cluster whose set of controllers is not the planned one.
+      // No further token is sent, because the cluster does not have the planned set of controllers.
       if (isController(one)) stop.abort();
     }
   };
