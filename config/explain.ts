@@ -23,8 +23,25 @@ export interface FieldDocumentation {
   readonly class: FieldClass | undefined;
 }
 
-/** The default `since` for fields that do not specify one. */
 const FIRST_RELEASE = "0.1";
+const CLUSTER_FILE_RELEASE = "0.2";
+
+/** The release that introduced each later field, together with the fields below it. */
+const ADDED_FIELDS: Readonly<Record<string, string>> = {
+  "backup.s3.addressingStyle": "0.2",
+  firewall: "0.2",
+  "install.encrypt": "0.2",
+  "links[].bond.lacpRate": "0.2",
+  "links[].bond.transmitHashPolicy": "0.2",
+  "node.kernelArgs": "0.2",
+  "node.modules[].name": "0.2",
+  "node.modules[].options": "0.2",
+  "upgrades.maxDownloadRate": "0.2",
+  ups: "0.2",
+};
+
+const findIntroducingRelease = (pattern: string): string =>
+  Object.entries(ADDED_FIELDS).find(([added]) => `${pattern}.`.startsWith(`${added}.`))?.[1] ?? FIRST_RELEASE;
 
 /** Returns the documentation of every document field, as shown in docs/reference. */
 export const explainAllFields = (): readonly FieldDocumentation[] =>
@@ -38,7 +55,7 @@ export function explainClusterFileFields(): readonly FieldDocumentation[] {
     shape: field.shape.kind === "record" ? ({ kind: "map", fields: {} } as const) : field.shape,
     class: undefined,
   }));
-  return fields.map((field) => documentField(field, fields));
+  return fields.map((field) => ({ ...documentField(field, fields), since: CLUSTER_FILE_RELEASE }));
 }
 
 /** Matches the start of a path into a block of a cluster file, where the fields are those of a document. */
@@ -84,7 +101,7 @@ function documentField(field: DocumentField, fields: readonly DocumentField[]): 
     ...(field.default === undefined ? {} : { default: field.default }),
     ...(field.rule === undefined ? {} : { rule: field.rule }),
     examples: field.examples ?? [],
-    since: field.since ?? FIRST_RELEASE,
+    since: findIntroducingRelease(field.pattern),
     isSecret: field.hidden === "always",
     fields: childFields.map(({ pattern, isRequired, ...meta }) => ({
       name: pattern.slice(prefix.length),

@@ -96,7 +96,6 @@ const CUSTOM_KEYWORDS = Object.keys({
   valueless: 0,
   acceptsNull: 0,
   rule: 0,
-  since: 0,
   notYet: 0,
 } satisfies Record<keyof DocumentFieldSchemaMeta, 0>);
 

@@ -43,8 +43,6 @@ export interface DocumentFieldSchemaMeta {
   acceptsNull?: true;
   /** Describes the constraint that a value must meet in addition to its type. */
   rule?: string;
-  /** The release that introduced the field. */
-  since?: string;
   /** Explains why the field has no effect in this release. `validate` prints this text as a warning. */
   notYet?: string;
 }
