@@ -25,7 +25,7 @@ import { explainJoinError, findJoinProblem } from "../join-problem.ts";
 export const K0S_PROBE_TIMEOUT_MS = 10_000;
 const POLL_MS = 2_000;
 const QUICK_POLL_MS = 500;
-/** With a quick check, probes only look for failures. This is half of the pause between two runs of k0s. */
+/** With a quick check, a probe only has to detect failures. systemd restarts a failed k0s after twice this time. */
 const FAILURE_POLL_MS = 5_000;
 /** Each `k0s` command takes CPU time from the starting node, so they run only this often until the API is ready. */
 const K0S_COMMAND_POLL_MS = 10_000;
