@@ -42,7 +42,7 @@ test.each(['["a', "null", "{}", "7"])(
 test.each([
   [
     {},
-    "addons addresses arrays balancer balancer-reach config-state etcd former half-members manifests membership overlays split vip",
+    "addons addresses arrays balancer balancer-reach config-state etcd former half-members manifests membership overlays split ups vip",
   ],
   [{ isOwnBoard: false }, "arrays config-state"],
   [{ isNode: false }, "config-state"],

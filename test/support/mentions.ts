@@ -85,9 +85,9 @@ const field = new RegExp(
   "g",
 );
 
-/** Matches file names and hostnames that look like fields, and the internal names of volume secrets. */
+/** Matches file names and hostnames that look like fields, a NUT variable, and the internal names of volume secrets. */
 const notAField =
-  /\.(?:ya?ml|json|ts|tar\.gz)$|\.example\.|kubernetes|k8s|k0sproject|^cluster\.local$|^luks\[X\]\.(?:key|recoveryKey)$/;
+  /\.(?:ya?ml|json|ts|tar\.gz)$|\.example\.|kubernetes|k8s|k0sproject|^cluster\.local$|^ups\.status$|^luks\[X\]\.(?:key|recoveryKey)$/;
 
 /** Reports the field paths in the text, such as `cluster.endpoint`, that the schema does not have. */
 export const findUnknownDocumentFields = (text: string): readonly string[] =>
