@@ -31,7 +31,7 @@ test("replaces a token that is more than ten minutes old", async () => {
   expect(await tokenFor("worker")).toEqual(ok("worker-2"));
 });
 
-test("asks again after a failure", async () => {
+test("requests a new token after a request has failed", async () => {
   const { controller, tokenFor } = createTokens();
   controller.isUp = false;
   expect(await tokenFor("worker")).toMatchObject({ error: { message: "failed to create a join token" } });

@@ -109,8 +109,8 @@ export async function probeEtcdPeers(
 }
 
 /**
- * Returns true if this node's etcd is running and all other members list it as a voting member. The others decide,
- * because a new member's own list starts as a copy of its command line. A lone member has joined nothing.
+ * Returns true if this node's etcd is running, has other members, and is a voting member in the list of each. Its own
+ * list is not trusted, because that starts from its `--initial-cluster` flag, which does not mark learners.
  */
 export async function hasJoinedEtcd(host: Host): Promise<boolean> {
   const ownAddress = await readOwnEtcdPeerAddress(host);
