@@ -62,7 +62,10 @@ function convertIssue(context: Context, issue: z.core.$ZodIssue, base: DocumentF
     return [{ ...(found ?? { code: "value", message: issue.message }), path }];
   }
   const name = path.at(-1);
-  if (value === undefined && typeof name === "string") return [{ ...yamlErrorMessages.missing(name), path }];
+  if (value === undefined && typeof name === "string") {
+    const isKeyWritten = getValueAtPath(context.root, path) === null;
+    return [{ ...(isKeyWritten ? yamlErrorMessages.noValue(name) : yamlErrorMessages.missing(name)), path }];
+  }
   return [{ ...describeWrongType(context, path, value), path }];
 }
 
@@ -148,8 +151,10 @@ function describeWrongType(context: Context, path: DocumentFieldPath, value: unk
     return yamlErrorMessages.wrongType(expected, got, hint ?? switchHint);
   }
   const [firstField] = shape.kind === "map" ? Object.keys(shape.fields) : [];
-  if (firstField !== undefined && typeof path.at(-1) === "number" && typeof value !== "object")
-    return yamlErrorMessages.wrongType(valueTypeNames.map, got, valueTypeHints.listEntryFields(firstField));
+  if (firstField !== undefined && typeof value !== "object") {
+    const hint = typeof path.at(-1) === "number" ? valueTypeHints.listEntryFields : valueTypeHints.indentFields;
+    return yamlErrorMessages.wrongType(valueTypeNames.map, got, hint(firstField));
+  }
   return yamlErrorMessages.wrongType(expectedTypeName(shape), got, hintFor(shape, value, place, isSecret));
 }
 

@@ -37,7 +37,7 @@ export function checkMachineList(
     ...findDuplicates("mac", "MAC address", ({ mac }) => mac),
     ...findDuplicates("address", "address", (machine) => {
       const endpoint = getMachineEndpoint(machine);
-      return endpoint && formatNodeAddress({ ...endpoint, host: normalizeIp(endpoint.host) });
+      return endpoint && formatNodeAddress({ ...endpoint, host: normalizeIp(endpoint.host.replace(/\.$/, "")) });
     }),
     ...checkRoles(machines),
     ...checkVirtualIp(machines),

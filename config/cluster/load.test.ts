@@ -206,6 +206,22 @@ describe("findings", () => {
     ]),
   );
 
+  test.each([
+    [ha().replace("192.0.2.100/24", "192.0.2.100") + trio(), "hint", "e.g. 192.0.2.100/24"],
+    [`controllers: ${STATIC.replace("198.51.100.5/24", '"2001:db8::5"')}\n${PAIR}`, "hint", "e.g. 2001:db8::5/64"],
+    ["machines:\n", "message", "machines is required, but has no value"],
+    [`mesh: 10.9.0.0/24\n${PAIR}`, "hint", "such as network: …"],
+    [PAIR.replace("controller", "worker+controller"), "hint", "controller+worker"],
+    [PAIR.replace("controller", '"Worker, Controller"'), "hint", "controller+worker"],
+  ])("the finding for %j leads to the fix", (text, part, expected) =>
+    expect(parseClusterFile(text, options).findings).toMatchObject([{ [part]: expect.stringContaining(expected) }]),
+  );
+
+  test("a DNS name with a trailing dot is a duplicate of the name without it", () =>
+    expect(summarize(PAIR.replace("192.0.2.11", "a.example").replace("192.0.2.21", "A.example."))).toEqual([
+      "3 conflict machines[1].address",
+    ]));
+
   test("the hint about a second YAML document speaks of a cluster", () =>
     expect(parseClusterFile(`${PAIR}---\nrole: worker\n`, options).findings).toMatchObject([
       { line: 5, hint: expect.stringContaining("one cluster") },

@@ -135,6 +135,12 @@ export const yamlErrorMessages = {
         )
       : problem("no-value", `${key} has no value and is ignored`, emptyValueHint),
   missing: (what: string): ValidationProblem => problem("missing", `${what} is required`, `add the field: ${what}: …`),
+  noValue: (what: string): ValidationProblem =>
+    problem(
+      "missing",
+      `${what} is required, but has no value`,
+      "write its value after the colon, or indented below it",
+    ),
   wrongType: (wanted: string, got: string, hint?: string): ValidationProblem =>
     problem("type", `expected ${wanted}, got ${got}`, hint),
   notOneOf: (values: readonly (string | number)[], got: string, near: string | undefined): ValidationProblem =>

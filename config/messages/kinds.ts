@@ -24,6 +24,8 @@ export const valueTypeHints = {
   list: "write a list: [one, two]",
   noListEntries: 'write "key: value" lines without "- "',
   indent: "write the fields on indented lines below the key",
+  indentFields: (firstField: string): string =>
+    `write the fields on indented lines below the key, such as ${firstField}: …`,
   listEntryFields: (firstField: string): string => `write each entry with its fields, such as { ${firstField}: … }`,
   notASwitch: "this field is not a switch: write one of its values, or remove it",
   unquote: "remove the quotes",

@@ -1,4 +1,5 @@
 import { joinWithOr, problem, quoteUserText, type ValidationProblem } from "./codes.ts";
+import { suggestPrefixLength } from "./values.ts";
 
 /** Messages about invalid `links`, `dns` and `time` settings. */
 export const networkValidationMessages = {
@@ -14,7 +15,7 @@ export const networkValidationMessages = {
     problem(
       "value",
       `${quoteUserText(text)} is not a host IP address with a prefix length`,
-      "e.g. 192.0.2.10/24; the first and last address of a subnet cannot be used",
+      suggestPrefixLength(text) ?? "e.g. 192.0.2.10/24; the first and last address of a subnet cannot be used",
     ),
   name: (text: string): ValidationProblem =>
     problem(

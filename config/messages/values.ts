@@ -1,6 +1,13 @@
+import { parseIp } from "../ip.ts";
 import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
 const DUAL_STACK = "configure dual stack with k0s.patch (spec.network.dualStack)";
+
+/** Returns a hint if the text is an IP address that lacks only its prefix length. */
+export function suggestPrefixLength(text: string): string | undefined {
+  const ip = parseIp(text);
+  return ip && `add the prefix length of its subnet, e.g. ${text}/${ip.family === 4 ? 24 : 64}`;
+}
 
 /** Messages about a single invalid value. Messages for fields that may hold a secret never quote the value. */
 export const invalidValueMessages = {
@@ -126,7 +133,11 @@ export const invalidValueMessages = {
       "use a prefix length of /29 or shorter",
     ),
   ipWithPrefix: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is not an IP address with a prefix length`, "e.g. 192.0.2.10/24"),
+    problem(
+      "value",
+      `${quoteUserText(text)} is not an IP address with a prefix length`,
+      suggestPrefixLength(text) ?? "e.g. 192.0.2.10/24",
+    ),
   range4: (text: string): ValidationProblem =>
     problem(
       "value",
