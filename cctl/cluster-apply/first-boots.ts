@@ -58,10 +58,11 @@ export async function runFirstBoots(session: ApplySession, plan: ClusterPlan): P
     const obtain = () => tokenFor(joinRoleOf(one));
     const result = await bringIntoService(run, one, { findPredecessor, obtain }, () => joined.add(one));
     if (result.ok) {
-      if (isController(one)) issuers.push(result.value);
       joined.add(one);
       finished.add(one);
-      prepareTokens();
+      if (!isController(one)) return;
+      issuers.push(result.value);
+      if (issuers.length === 1) prepareTokens();
     } else if (!run.signal.aborted) {
       failures.set(one, result.error);
       // No further token is sent, because the cluster does not have the planned set of controllers.
