@@ -48,6 +48,8 @@ step("one command boots each machine with the files of its architecture, and for
         name: `mixed-${architecture}`,
         architecture,
         mac: MACS[architecture],
+        // An emulated arm64 CPU is so slow that a single one can miss the five minutes in which systemd expects a disk.
+        cpus: architecture === "arm64" ? 2 : 1,
         memoryMiB: 2048,
         disks,
         tap,
