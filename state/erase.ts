@@ -62,16 +62,21 @@ export function createInMemoryErasableDatabase(): ErasableStateDatabase & { read
   return { ...createErasableState(database, () => database), state: createStateStore(database) };
 }
 
+interface OpenState {
+  readonly database: Database;
+  readonly state: NodeStateStore;
+}
+
 function createErasableState(found: Database | undefined, recreate: () => Database): ErasableStateDatabase {
-  let database = found;
-  const state = database === undefined ? undefined : createStateStore(database);
+  const withStore = (database: Database): OpenState => ({ database, state: createStateStore(database) });
+  let open = found && withStore(found);
   return {
-    ...(state === undefined ? {} : { state }),
-    isErased: () => database !== undefined && isErased(database),
+    ...(open === undefined ? {} : { state: open.state }),
+    isErased: () => open !== undefined && isErased(open.state),
     erase(options) {
       try {
-        database ??= recreate();
-        eraseDatabase(database, options);
+        open ??= withStore(recreate());
+        eraseDatabase(open, options);
         return ok(undefined);
       } catch (thrown) {
         return fail(
@@ -82,16 +87,15 @@ function createErasableState(found: Database | undefined, recreate: () => Databa
     },
     exportErased() {
       try {
-        if (database === undefined || !isErased(database))
-          return fail("not-erased", "the node's database is not erased");
+        if (open === undefined || !isErased(open.state)) return fail("not-erased", "the node's database is not erased");
         // A power loss may have interrupted the erase before its vacuum, which leaves old content in free pages.
-        database.exec("VACUUM");
-        return ok(database.serialize());
+        open.database.exec("VACUUM");
+        return ok(open.database.serialize());
       } catch (thrown) {
         return fail("state-unreadable", `failed to copy the node's erased database: ${String(thrown)}`);
       }
     },
-    close: () => void database?.close(),
+    close: () => void open?.database.close(),
   };
 }
 
@@ -111,13 +115,12 @@ function openReadable(path: string): Database | undefined {
   return undefined;
 }
 
-const isErased = (database: Database): boolean => {
-  const { claim, baseline, documents, meta } = createStateStore(database);
+const isErased = ({ claim, baseline, documents, meta }: NodeStateStore): boolean => {
   const isUnclaimed = claim.get() === undefined && baseline.get() === undefined && documents.list().length === 0;
   return isUnclaimed && meta.get("held") !== undefined && meta.get("in-service-at-ms") === undefined;
 };
 
-function eraseDatabase(database: Database, { atMs, isKeepingDisks, message }: DatabaseEraseOptions): void {
+function eraseDatabase({ database, state }: OpenState, { atMs, isKeepingDisks, message }: DatabaseEraseOptions): void {
   // Overwrite deleted content, because documents may contain secrets.
   database.pragma("secure_delete = ON");
   const work = database.transaction(() => {
@@ -137,9 +140,8 @@ function eraseDatabase(database: Database, { atMs, isKeepingDisks, message }: Da
     database.exec("DELETE FROM replacements WHERE outcome IS NOT 'done'");
     database.exec(`DELETE FROM meta WHERE key NOT IN (${PRESERVED_META_KEYS.map((key) => `'${key}'`).join(", ")})`);
     for (const { sql } of triggers) database.exec(sql);
-    const { meta, events } = createStateStore(database);
-    meta.set("held", String(atMs));
-    events.add({ atMs, kind: "reset", severity: "info", message });
+    state.meta.set("held", String(atMs));
+    state.events.add({ atMs, kind: "reset", severity: "info", message });
   });
   work.immediate();
   database.exec("VACUUM");
