@@ -39,13 +39,15 @@ const lsblkNodeSchema = z.looseObject({
   children: z.array(z.unknown()).nullish(),
 });
 
+const lsblkOutputSchema = z.looseObject({ blockdevices: z.array(z.unknown()) });
+
 /**
  * Parses `lsblk --json -b -O`. The output must have been decoded leniently, because util-linux prints a DDF member's
  * UUID as raw bytes that are not valid UTF-8.
  */
 export function parseLsblk(stdout: string): Result<readonly LsblkDevice[], AppError> {
   const parsed = parseJson(stdout);
-  const top = z.looseObject({ blockdevices: z.array(z.unknown()) }).safeParse(parsed);
+  const top = lsblkOutputSchema.safeParse(parsed);
   if (!top.success) return fail("lsblk", "unexpected output from lsblk: expected a list of block devices");
   return ok(top.data.blockdevices.flatMap((each) => toNode(each) ?? []));
 }
@@ -89,13 +91,15 @@ const wipefsSignatureSchema = z.looseObject({
   label: z.string().nullish(),
 });
 
+const wipefsOutputSchema = z.looseObject({ signatures: z.array(wipefsSignatureSchema) });
+
 /**
  * Parses `wipefs -J DEVICE`, which lists the signatures on that device only. For a blank device it prints nothing or an
  * empty list.
  */
 export function parseWipefs(stdout: string): Result<readonly ProbedSignature[], AppError> {
   if (stdout.trim() === "") return ok([]);
-  const parsed = z.looseObject({ signatures: z.array(wipefsSignatureSchema) }).safeParse(parseJson(stdout));
+  const parsed = wipefsOutputSchema.safeParse(parseJson(stdout));
   if (!parsed.success) return fail("wipefs", "unexpected output from wipefs: expected a list of signatures");
   return ok(
     parsed.data.signatures.map(({ offset, type, uuid, label }) => ({
