@@ -71,6 +71,7 @@ const decodeSamples: Samples<typeof yamlErrorMessages> = {
     ["mirror", "told"],
   ],
   missing: [["name"]],
+  noValue: [["name"]],
   wrongType: [
     [valueTypeNames.text, valueTypeNames.the("number", "1.10"), valueTypeHints.quoteText("1.10", undefined)],
     [valueTypeNames.boolean, valueTypeNames.theText("yes"), valueTypeHints.oldBoolean(true)],
