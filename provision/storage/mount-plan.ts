@@ -105,6 +105,7 @@ export interface InstalledMountUnit {
   readonly point: string;
   /** The UUID of the filesystem. */
   readonly uuid: string;
+  readonly filesystem: "ext4" | "xfs";
 }
 
 /** Parses a mount unit that Corium wrote. Returns undefined for any other unit. */
@@ -112,7 +113,7 @@ export function parseInstalledMountUnit(unit: string, text: string): InstalledMo
   const point = /^Where=(\/.*)$/m.exec(text)?.[1]?.replace(/%%/g, "%");
   const uuid = /^What=\/dev\/disk\/by-uuid\/(.+)$/m.exec(text)?.[1];
   if (!text.startsWith(`# ${GENERATED_HEADER}\n`) || point === undefined || uuid === undefined) return undefined;
-  return { unit, point, uuid };
+  return { unit, point, uuid, filesystem: /^Type=xfs$/m.test(text) ? "xfs" : "ext4" };
 }
 
 /**

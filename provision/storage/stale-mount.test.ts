@@ -28,7 +28,7 @@ import type { StoragePlanInput } from "./entry-plan.ts";
 const uuid = "0e9554b0-c265-4354-9dd2-04caa654d74e";
 const mountOf = (point: string): DiskMountStep =>
   planMountStep({ id: "mount:plain", name: "plain", point, uuid, filesystem: "ext4", role: "single" });
-const writtenAt = (point: string) => ({ unit: mountOf(point).unit, point, uuid });
+const writtenAt = (point: string) => ({ unit: mountOf(point).unit, point, uuid, filesystem: "ext4" as const });
 
 /** Returns an inventory in which disk A has its filesystem mounted at `point`. */
 function mountedAt(point: string): DiskInventory {

@@ -106,6 +106,22 @@ describe("the rescue menu", () => {
     expect(repaired.slice(0, 3)).toEqual(["Pass 1", "repaired", "/dev/vda8 was checked"]);
   });
 
+  test("lists the document's filesystems by mount point, and says that a mounted one will be unmounted", () => {
+    const media = {
+      what: "storage",
+      device: "/dev/md127",
+      mountPoint: "/srv",
+      unit: "srv.mount",
+      type: "xfs",
+    } as const;
+    const machine = inspection({ filesystems: [{ ...media, isMounted: true }] });
+    expect(playDialogue(["f"], machine).turn.lines).toContain("  1  /dev/md127  xfs for /srv: mounted");
+    expect(playDialogue(["f", "1"], machine).turn.lines[0]).toStartWith(
+      "this will unmount, check and repair /dev/md127",
+    );
+    expect(playDialogue(["f", "1", "md127"], machine).changes).toEqual([{ do: "repair", device: "/dev/md127" }]);
+  });
+
   test("selects one of several systems by number, and explains a missing or broken system and a mounted filesystem", () => {
     const two = inspection({ isLive: true, systems: [system("a"), system("b", { device: "/dev/vdb7" })] });
     expect(playDialogue(["k", "2"], two).turn.lines).toContain("type: b");

@@ -286,23 +286,31 @@ function chooseFilesystem(inspection: RescueInspection): RescueMenuStep {
     lines: formatForTerminal([
       "filesystems of Corium installations:",
       ...filesystems.map(
-        (each, at) =>
-          `  ${at + 1}  ${each.device}  ${each.what} on ${each.disk}: ${repairBlocker(each) ?? "not mounted"}`,
+        (each, at) => `  ${at + 1}  ${each.device}  ${describeFilesystem(each)}: ${describeStatus(each)}`,
       ),
       "number of the filesystem to check and repair, or q to go back:",
     ]),
   };
 }
 
-const repairBlocker = ({ isMounted, problem }: RescueFilesystem): string | undefined =>
-  isMounted ? "mounted, already checked before mounting" : problem;
+const describeFilesystem = (found: RescueFilesystem): string =>
+  found.what === "storage" ? `${found.type} for ${found.mountPoint}` : `${found.what} on ${found.disk}`;
+
+const describeStatus = (found: RescueFilesystem): string =>
+  repairBlocker(found) ?? (found.isMounted ? "mounted" : "not mounted");
+
+/** The document's filesystems can be unmounted for a repair, but the running system needs its own. */
+const repairBlocker = ({ what, isMounted, problem }: RescueFilesystem): string | undefined =>
+  isMounted && what !== "storage" ? "mounted, already checked before mounting" : problem;
 
 function confirmRepair(inspection: RescueInspection, found: RescueFilesystem): RescueMenuStep {
   const blocker = repairBlocker(found);
   if (blocker !== undefined)
     return startRescueMenu(formatForTerminal([`${found.device}: ${blocker}`, NOTHING_CHANGED_MESSAGE]));
   const words = found.device.replace(/^\/dev\/(mapper\/)?/, "");
-  const lines = [`this will check and repair ${found.device}; damaged data may be lost`];
+  const lines = [
+    `this will ${found.isMounted ? "unmount, " : ""}check and repair ${found.device}; damaged data may be lost`,
+  ];
   return promptForConfirmation(
     inspection,
     words,

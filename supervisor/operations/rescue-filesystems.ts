@@ -5,24 +5,38 @@ import type { Disk, DiskInventory, Partition } from "../../lib/core/disk.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import { getDiskInstallState } from "../../provision/install/ownership.ts";
 
-/** The ext4 state or data partition of an installed system. */
-export interface RescueFilesystem {
+interface FilesystemStatus {
   readonly device: string;
-  readonly what: "state" | "data";
-  readonly disk: string;
   readonly isMounted: boolean;
   readonly problem?: string;
 }
+
+/** The ext4 state or data partition of an installed system. */
+export interface SystemFilesystem extends FilesystemStatus {
+  readonly what: "state" | "data";
+  readonly disk: string;
+}
+
+/** A filesystem that the node's document mounts from a disk, an array or an encrypted volume. */
+export interface DocumentFilesystem extends FilesystemStatus {
+  readonly what: "storage";
+  readonly mountPoint: string;
+  /** The name of its mount unit. */
+  readonly unit: string;
+  readonly type: "ext4" | "xfs";
+}
+
+export type RescueFilesystem = SystemFilesystem | DocumentFilesystem;
 
 /**
  * When booted from disk, lists only the partitions of the booted system. From live media, lists those of every
  * installed disk.
  */
-export function listRescueFilesystems(
+export function listSystemFilesystems(
   inventory: DiskInventory,
   boot: BootFacts,
   mounts: string,
-): readonly RescueFilesystem[] {
+): readonly SystemFilesystem[] {
   const own = boot.partUuids;
   const isOwn = ({ partUuid }: Partition): boolean =>
     own !== undefined && partUuid !== undefined && [own.state, own.data].includes(partUuid.toLowerCase());
@@ -44,7 +58,7 @@ export function listRescueFilesystems(
 }
 
 /** Describes one member of a mounted array. The array was checked before it was mounted. */
-const describeMirrorMember = (disk: Disk, { path }: Partition, what: "state" | "data"): RescueFilesystem => ({
+const describeMirrorMember = (disk: Disk, { path }: Partition, what: "state" | "data"): SystemFilesystem => ({
   device: path,
   what,
   disk: describeDisk(disk),
@@ -54,7 +68,7 @@ const describeMirrorMember = (disk: Disk, { path }: Partition, what: "state" | "
 export const isMountedIn = (mounts: string, device: string): boolean =>
   mounts.split("\n").some((line) => line.startsWith(`${device} `));
 
-function describeFilesystem(disk: Disk, { path }: Partition, what: "state" | "data", mounts: string): RescueFilesystem {
+function describeFilesystem(disk: Disk, { path }: Partition, what: "state" | "data", mounts: string): SystemFilesystem {
   const types = disk.signatures.filter(({ device }) => device === path).map(({ type }) => type);
   const isMounted = isMountedIn(mounts, path);
   const found = { device: path, what, disk: describeDisk(disk), isMounted };

@@ -1,4 +1,4 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
@@ -8,6 +8,7 @@ import { Secret } from "../../lib/core/secret.ts";
 import type { RecordedLuksVolume } from "../../luks/model.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import { derivePartitionUuids } from "../../boot/uuids.ts";
+import { planMountStep } from "../../provision/storage/mount-plan.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { getRecordedInventory } from "../../test/machines/machines.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
@@ -52,11 +53,14 @@ function setUpRescue(
       "/proc/sys/kernel/hostname": "n1\n",
       ...options.files,
     },
+    units: { "srv-data.mount": {}, "srv-media.mount": { activeState: "active" } },
     programs: {
       mount: () => "",
       umount: () => "",
       systemctl: () => "",
       ip: () => "[]",
+      findmnt: () => JSON.stringify({ filesystems: [{ target: "/srv/media", uuid: "media" }] }),
+      xfs_repair: () => ({ exitCode: 4, stderr: "done\n" }),
       e2fsck: () => ({ exitCode: options.e2fsck ?? 0, stdout: "Pass 1: Checking inodes\n\nPass 2\n" }),
     },
   });
@@ -199,6 +203,54 @@ describe("on the rescue boot of the disk itself", () => {
       "exec systemctl --no-block reboot",
       "exec systemctl --no-block poweroff",
     ]);
+  });
+});
+
+describe("the filesystems of the document", () => {
+  function setUpStorage(boot = fromDisk) {
+    const fixture = setUpRescue(boot, [installed("/dev/vda")], { mounts: mounted, e2fsck: 1 });
+    for (const [name, filesystem, device] of [
+      ["data", "ext4", "/dev/md127"],
+      ["locked", "ext4", undefined],
+      ["media", "xfs", "/dev/vdb"],
+    ] as const) {
+      const step = planMountStep({ id: name, name, point: `/srv/${name}`, uuid: name, filesystem, role: "single" });
+      for (const { path, content } of step.files) fixture.host.put(path, content);
+      if (device === undefined) continue;
+      fixture.host.put(device, "");
+      void fixture.host.files.symlink(device, `/dev/disk/by-uuid/${name}`);
+    }
+    return fixture;
+  }
+
+  test("are listed after the system's own, but not when booted from live media", async () => {
+    const inspection = await setUpStorage().rescue.look();
+    expect(inspection.ok && inspection.value.filesystems.slice(2)).toMatchObject([
+      { mountPoint: "/srv/data", device: "/dev/md127", type: "ext4", isMounted: false },
+      { mountPoint: "/srv/locked", problem: expect.stringContaining("not found") },
+      { mountPoint: "/srv/media", device: "/dev/vdb", type: "xfs", isMounted: true },
+    ]);
+    expect(await setUpStorage({ mode: "live" }).rescue.repair("/dev/md127")).toMatchObject({ error: { code: "gone" } });
+  });
+
+  test("are unmounted, and then repaired with the tool for their type", async () => {
+    const { rescue, host } = setUpStorage();
+    expect(await rescue.repair("/dev/md127")).toMatchObject({ ok: true });
+    expect(await rescue.repair("/dev/vdb")).toEqual(ok(["done", "repaired"]));
+    expect(host.calls.filter((call) => /e2fsck|xfs_repair|stop/.test(call))).toEqual([
+      "systemd.stop srv-data.mount",
+      "exec e2fsck -f -y /dev/md127",
+      "systemd.stop srv-media.mount",
+      "exec xfs_repair -e /dev/vdb",
+    ]);
+  });
+
+  test("are left alone if they are missing or cannot be unmounted", async () => {
+    const { rescue, host, ran } = setUpStorage();
+    spyOn(host.systemd, "stop").mockResolvedValue(fail("systemd", "target is busy"));
+    expect(await rescue.repair("/dev/disk/by-uuid/locked")).toMatchObject({ error: { code: "check" } });
+    expect(await rescue.repair("/dev/vdb")).toMatchObject({ error: { message: "failed to unmount /srv/media" } });
+    expect([...ran("e2fsck"), ...ran("xfs_repair")]).toEqual([]);
   });
 });
 

@@ -20,7 +20,13 @@ import { readDiskMoveMarker } from "../node/machine-change.ts";
 import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
 import { markResetErasing, writeResetIntent } from "../node/reset-files.ts";
 import type { EncryptedVolumeService } from "../node/volumes.ts";
-import { type RescueFilesystem, isMountedIn, listRescueFilesystems } from "./rescue-filesystems.ts";
+import {
+  type RescueFilesystem,
+  type SystemFilesystem,
+  isMountedIn,
+  listSystemFilesystems,
+} from "./rescue-filesystems.ts";
+import { readDocumentFilesystems, repairExt4, repairXfs } from "./rescue-repair.ts";
 
 /** A Corium installation that the rescue menu can re-key or reset. */
 export interface RescueTargetSystem {
@@ -51,7 +57,7 @@ export interface RescueService {
   reKey(device: string): Promise<Result<string, AppError>>;
   /** Records a reset, which the system executes at its next boot. */
   reset(device: string, isWipingDisks: boolean): Promise<Result<readonly string[], AppError>>;
-  /** Runs e2fsck and returns the last lines of its output. */
+  /** Runs e2fsck or xfs_repair, and returns the last lines of its output. */
   repair(device: string): Promise<Result<readonly string[], AppError>>;
   /** Returns the names of this node's encrypted volumes that are locked. */
   lockedVolumes(): Promise<Result<readonly string[], AppError>>;
@@ -79,7 +85,6 @@ export interface RescueDependencies {
   readonly unlock: typeof unlockLuksVolumeAndRebindTpm;
 }
 
-const CHECK_TIMEOUT_MS = 3_600_000;
 const ADDRESS_TRIES = 20;
 
 export function createRescueService(input: RescueDependencies): RescueService {
@@ -95,7 +100,7 @@ export function createRescueService(input: RescueDependencies): RescueService {
       host.files.readText("/proc/sys/kernel/hostname"),
       readAddresses(),
     ]);
-    const found = listRescueFilesystems(inventory.value, boot, mounts.ok ? mounts.value : "");
+    const found = listSystemFilesystems(inventory.value, boot, mounts.ok ? mounts.value : "");
     const isEncrypted = boot.encryption !== undefined;
     const replaceDevices = isEncrypted ? replaceWithMappings : replaceWithArrays;
     const filesystems = isLive ? found : await replaceDevices(found, mounts.ok ? mounts.value : "");
@@ -118,7 +123,7 @@ export function createRescueService(input: RescueDependencies): RescueService {
       ...(isEncrypted && { isEncrypted }),
       hostname: name,
       systems,
-      filesystems,
+      filesystems: isLive ? filesystems : [...filesystems, ...(await readDocumentFilesystems(host))],
       addresses,
       problems,
     });
@@ -126,10 +131,10 @@ export function createRescueService(input: RescueDependencies): RescueService {
 
   /** Replaces encrypted partitions, or the members of encrypted arrays, with the devices that hold their filesystems. */
   async function replaceWithMappings(
-    own: readonly RescueFilesystem[],
+    own: readonly SystemFilesystem[],
     mounts: string,
-  ): Promise<readonly RescueFilesystem[]> {
-    const resolved: RescueFilesystem[] = [];
+  ): Promise<readonly SystemFilesystem[]> {
+    const resolved: SystemFilesystem[] = [];
     for (const { what, disk } of own) {
       if (resolved.some((other) => other.what === what)) continue;
       const device = systemMappingPath(what);
@@ -146,10 +151,10 @@ export function createRescueService(input: RescueDependencies): RescueService {
    * started.
    */
   async function replaceWithArrays(
-    own: readonly RescueFilesystem[],
+    own: readonly SystemFilesystem[],
     mounts: string,
-  ): Promise<readonly RescueFilesystem[]> {
-    const resolved: RescueFilesystem[] = [];
+  ): Promise<readonly SystemFilesystem[]> {
+    const resolved: SystemFilesystem[] = [];
     for (const each of own) {
       const array = await host.files.realpath(`/dev/md/corium-${each.what}`);
       const { what, disk } = each;
@@ -172,10 +177,11 @@ export function createRescueService(input: RescueDependencies): RescueService {
     device: string,
     options: string,
     work: () => Promise<Result<T, AppError>>,
+    type = "ext4",
   ): Promise<Result<T, AppError>> {
     const created = await host.files.mkdir(mountDirectory, { mode: 0o700 });
     if (!created.ok) return created;
-    const mounted = await host.exec({ argv: ["mount", "-t", "ext4", "-o", options, device, mountDirectory] });
+    const mounted = await host.exec({ argv: ["mount", "-t", type, "-o", options, device, mountDirectory] });
     if (mounted.exitCode !== 0) return fail("mount", `failed to mount ${device}: ${lastLine(mounted)}`);
     const done = await work();
     const unmounted = await host.exec({ argv: ["umount", mountDirectory] });
@@ -289,19 +295,15 @@ export function createRescueService(input: RescueDependencies): RescueService {
       if (!inspection.ok) return inspection;
       const found = inspection.value.filesystems.find((each) => each.device === device);
       if (found === undefined) return fail("gone", `${device} is no longer present`);
-      if (found.isMounted)
+      if (found.isMounted && found.what !== "storage")
         return fail("mounted", `cannot check ${device} while it is mounted; it was checked before mounting`);
       if (found.problem !== undefined) return fail("check", found.problem);
-      const result = await host.exec({ argv: ["e2fsck", "-f", "-y", device], timeoutMs: CHECK_TIMEOUT_MS });
-      const outputTail = result.stdout
-        .split("\n")
-        .map((line) => line.trim())
-        .filter((line) => line !== "")
-        .slice(-8);
-      // Exit codes 1 and 2 mean that errors were found and corrected (e2fsck(8)).
-      if (result.exitCode !== null && result.exitCode < 4)
-        return ok([...outputTail, result.exitCode === 0 ? "clean" : "repaired"]);
-      return fail("check", `e2fsck failed to repair ${device}: ${lastLine(result)}`, { details: outputTail });
+      if (found.what !== "storage") return repairExt4(host, device);
+      // Stopping the unit also cancels a mount that is still waiting for its own check.
+      const unmounted = await host.systemd.stop(found.unit);
+      if (!unmounted.ok) return fail("mounted", `failed to unmount ${found.mountPoint}`, { cause: unmounted.error });
+      if (found.type === "ext4") return repairExt4(host, device);
+      return repairXfs(host, device, () => whileMounted(device, "rw", async () => ok(undefined), "xfs"));
     },
     lockedVolumes: () =>
       withVolumes(async (state) => {

@@ -1,19 +1,21 @@
 /** Tests the rescue menu's actions from boot media on a real disk: inspecting, re-keying and repairing. */
 // budget: 120 s
 import { afterEach, describe, expect, test } from "bun:test";
-import { mkdtempSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createRealHost } from "../../lib/host/real.ts";
 import { unlockLuksVolumeAndRebindTpm } from "../../luks/volumes.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import type { Disk } from "../../lib/core/disk.ts";
+import { fail } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { derivePartitionUuids } from "../../boot/uuids.ts";
 import { openState } from "../../state/open.ts";
 import { isAwaitingClaimAfterReKey, unpinOperatorCa } from "../../supervisor/node/re-key.ts";
 import { createRescueService } from "../../supervisor/operations/rescue.ts";
+import { repairXfs } from "../../supervisor/operations/rescue-repair.ts";
 import { createEncryptedVolumeService } from "../../supervisor/node/volumes.ts";
 import {
   attachLoopDevice,
@@ -23,7 +25,7 @@ import {
   loopTestSkipReason,
 } from "./loop-device.ts";
 
-const reason = loopTestSkipReason("mkfs.ext4", "sfdisk", "partx", "mount", "debugfs", "e2fsck");
+const reason = loopTestSkipReason("mkfs.ext4", "sfdisk", "partx", "mount", "debugfs", "e2fsck", "xfs_io");
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
 
 const uuids = derivePartitionUuids("ab".repeat(16));
@@ -55,7 +57,7 @@ function installedDisk(): LoopDevice {
 function mounted<T>(partition: string, use: (directory: string) => T): T {
   const directory = join(work, "mounted");
   mkdirSync(directory, { recursive: true });
-  runOrThrow("mount", "-t", "ext4", partition, directory);
+  runOrThrow("mount", partition, directory);
   try {
     return use(directory);
   } finally {
@@ -157,5 +159,25 @@ describe.skipIf(reason !== undefined)("rescue from boot media", () => {
     expect(repaired.ok && repaired.value.at(-1)).toBe("repaired");
     expect(await rescue.repair(data)).toMatchObject({ ok: true });
     expect(runOrThrow("e2fsck", "-p", "-f", data)).toContain("files");
+  });
+});
+
+describe.skipIf(reason !== undefined)("repairing XFS", () => {
+  test("keeps a file that exists only in the log, also after an attempt in which the mount failed", async () => {
+    const device = attachLoopDevice(320);
+    attached.push(device);
+    runOrThrow("mkfs.xfs", "-q", device.path);
+    mounted(device.path, (directory) => {
+      writeFileSync(join(directory, "kept"), "x");
+      runOrThrow("xfs_io", "-c", "fsync", join(directory, "kept"));
+      runOrThrow("xfs_io", "-x", "-c", "shutdown -f", directory);
+    });
+    const host = createRealHost();
+    expect(await repairXfs(host, device.path, async () => fail("mount", "no"))).toMatchObject({
+      error: { message: `failed to replay the XFS log of ${device.path}`, cause: { code: "mount" } },
+    });
+    const repaired = await repairXfs(host, device.path, async () => mounted(device.path, ok));
+    expect(repaired.ok && repaired.value.at(-1)).toBe("clean");
+    expect(mounted(device.path, (directory) => readFileSync(join(directory, "kept"), "utf8"))).toBe("x");
   });
 });

@@ -11,7 +11,7 @@ import { createRawImage } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
-import { PROMPT_READ_PAUSE_MS, createConsoleTypist } from "./harness/typist.ts";
+import { PROMPT_READ_PAUSE_MS, bootRescueMenu, createConsoleTypist } from "./harness/typist.ts";
 import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 const image = await getTestImage();
@@ -44,16 +44,7 @@ async function install(vm: Vm): Promise<void> {
 async function reKey(vm: Vm): Promise<void> {
   const { console: screen } = vm;
   const key = createConsoleTypist(vm, BOOT_MS);
-  // There is no way to tell when GRUB reads input, so Escape is sent repeatedly. It does nothing inside the menu.
-  const escapeTimer = setInterval(() => screen.send("\x1b"), 400);
-  try {
-    await screen.expect(/GNU GRUB|key is highlighted|before booting/, BOOT_MS);
-  } finally {
-    clearInterval(escapeTimer);
-  }
-  // In GRUB, `v` moves down on terminals without arrow keys.
-  screen.send("v");
-  await key("", /system: [^]*type a letter, then press Enter:/);
+  await bootRescueMenu(vm, BOOT_MS);
   expect(screen.text()).not.toContain("problem:");
   const [, name = ""] = await key("k", /type: (\S+)\n/);
   await key(`not-${name}`, /nothing was changed[^]*type a letter, then press Enter:/);

@@ -1,0 +1,78 @@
+/** Finds the filesystems of the node's document for the rescue menu, and runs the repair tool of a filesystem. */
+import { describeExecFailure } from "../../disks/probe.ts";
+import { listMountedFilesystems } from "../../disks/read-inventory.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { ExecResult, Host } from "../../lib/core/ports.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { readInstalledMountUnits } from "../../provision/storage/run-steps.ts";
+import type { DocumentFilesystem } from "./rescue-filesystems.ts";
+
+/** This timeout only ends a tool that hangs. Checking a large array that is full of small files takes hours. */
+const REPAIR_TIMEOUT_MS = 24 * 3_600_000;
+const OUTPUT_LINES = 8;
+
+/** The exit codes of `xfs_repair -e` (xfs_repair(8)). */
+const XFS_DIRTY_LOG = 2;
+const XFS_REPAIRED = 4;
+
+type RepairResult = Promise<Result<readonly string[], AppError>>;
+
+/** Reads the mount units instead of the document, so that it also works if the database is lost. */
+export async function readDocumentFilesystems(host: Host): Promise<readonly DocumentFilesystem[]> {
+  const units = await readInstalledMountUnits(host);
+  const mounted = units.length === 0 ? [] : await listMountedFilesystems(host);
+  const problem = "not found; its disk is missing, its array is stopped or its volume is locked";
+  return Promise.all(
+    units.map(async ({ unit, point, uuid, filesystem }) => {
+      const link = `/dev/disk/by-uuid/${uuid}`;
+      const device = await host.files.realpath(link);
+      const isMounted = mounted.some((each) => each.uuid === uuid || each.point === point);
+      const found = { what: "storage", unit, mountPoint: point, type: filesystem, isMounted } as const;
+      return device.ok ? { ...found, device: device.value } : { ...found, device: link, problem };
+    }),
+  );
+}
+
+/** Runs e2fsck and returns the last lines of its output. */
+export async function repairExt4(host: Host, device: string): RepairResult {
+  const result = await host.exec({ argv: ["e2fsck", "-f", "-y", device], timeoutMs: REPAIR_TIMEOUT_MS });
+  // Exit codes 1 and 2 mean that errors were found and corrected (e2fsck(8)).
+  return toRepairResult(result, device, result.stdout, result.exitCode !== null && result.exitCode < 4);
+}
+
+/**
+ * Runs xfs_repair and returns the last lines of its output. Only the kernel can replay the log, so `mountOnce` is called
+ * if it is dirty. The log is never discarded with -L, because that loses changes that were reported as durable.
+ */
+export async function repairXfs(
+  host: Host,
+  device: string,
+  mountOnce: () => Promise<Result<unknown, AppError>>,
+): RepairResult {
+  const run = () => host.exec({ argv: ["xfs_repair", "-e", device], timeoutMs: REPAIR_TIMEOUT_MS });
+  let result = await run();
+  if (result.exitCode === XFS_DIRTY_LOG) {
+    // A mount that fails because of the damage may still have replayed the log.
+    const mounted = await mountOnce();
+    result = await run();
+    if (result.exitCode === XFS_DIRTY_LOG) {
+      return fail("check", `failed to replay the XFS log of ${device}`, {
+        ...(!mounted.ok && { cause: mounted.error }),
+        hint: "boot another Linux and run `xfs_repair -L`, which discards the log and with it the latest changes",
+      });
+    }
+  }
+  return toRepairResult(result, device, result.stderr, result.exitCode === 0 || result.exitCode === XFS_REPAIRED);
+}
+
+function toRepairResult(result: ExecResult, device: string, output: string, isSuccess: boolean): Awaited<RepairResult> {
+  const lines = output
+    .split("\n")
+    .map((line) => line.trim())
+    .filter((line) => line !== "")
+    .slice(-OUTPUT_LINES);
+  if (isSuccess) return ok([...lines, result.exitCode === 0 ? "clean" : "repaired"]);
+  return fail("check", `${result.argv[0]} failed to repair ${device}: ${describeExecFailure(result)}`, {
+    details: lines,
+  });
+}
