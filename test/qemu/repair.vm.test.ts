@@ -15,16 +15,15 @@ const DOCUMENT = `${MIRRORED_NODE_DOCUMENT}disks:
 const MENU = /type a letter, then press Enter:/;
 
 /**
- * The ext4 directory loses its inode, which `e2fsck -p` refuses to repair. The XFS file gets a wrong link count, which
+ * An ext4 file loses its name, which `e2fsck -p` refuses to repair. The XFS file gets a wrong link count, which
  * does not keep the filesystem from being mounted.
  */
 const DAMAGE = `set -e
 array=$(findmnt -no SOURCE /var/lib/k0s) disk=$(findmnt -no SOURCE /srv/media)
-mkdir /var/lib/k0s/damaged
-echo orders | tee /var/lib/k0s/kept >/srv/media/kept
+echo orders | tee /var/lib/k0s/kept /var/lib/k0s/lost >/srv/media/kept
 inode=$(stat -c %i /srv/media/kept)
 systemctl stop var-lib-k0s.mount srv-media.mount
-printf 'clri /damaged\\nssv state 2\\n' | debugfs -w -f - $array
+printf 'unlink /lost\\nssv state 2\\n' | debugfs -w -f - $array
 xfs_db -x -c "inode $inode" -c 'write core.nlinkv2 5' $disk`;
 
 const disks = ["data-a", "data-b", "media"].map((serial) => ({ serial, sizeMiB: 512 }));
@@ -54,9 +53,9 @@ step("a node whose array has a damaged filesystem reports it, and does not start
   await node.switchOn(DOCUMENT);
   await run(DAMAGE);
   await reboot();
-  await node.console.expect(/phase: /, TIMEOUT_MS);
+  await node.console.expect(/phase: in-service/, TIMEOUT_MS);
   await node.shell.waitReady(TIMEOUT_MS);
-  await run("until systemctl --failed | grep -q systemd-fsck; do sleep 3; done");
+  await run('while [ -n "$(systemctl show -P Job var-lib-k0s.mount)" ]; do sleep 3; done');
   expect((await node.operator.cctl(["status", "node1"], TIMEOUT_MS)).stdout).toMatch(/\/var\/lib\/k0s.*not mounted/);
   const warnings = await node.operator.must(["logs", "node1", "--level", "warning"], TIMEOUT_MS);
   expect(warnings).toMatch(/fsck/);
@@ -78,5 +77,6 @@ step("the node starts from the menu, with both filesystems and their files", asy
   await node.shell.waitReady(TIMEOUT_MS);
   await markClockSynchronized(node.shell);
   await node.until("a healthy node", async () => (await node.operator.status("node1"))?.health.verdict === "healthy");
-  expect(await run("cat /var/lib/k0s/kept /srv/media/kept; stat -c %h /srv/media/kept")).toBe("orders\norders\n1");
+  expect(await run("cat /var/lib/k0s/kept /var/lib/k0s/lost+found/* /srv/media/kept")).toBe("orders\norders\norders");
+  expect(await run("stat -c %h /srv/media/kept")).toBe("1");
 });
