@@ -57,7 +57,7 @@ step("a node whose array has a damaged filesystem reports it, and does not start
   await node.shell.waitReady(TIMEOUT_MS);
   await run('while [ -n "$(systemctl show -P Job var-lib-k0s.mount)" ]; do sleep 3; done');
   expect((await node.operator.cctl(["status", "node1"], TIMEOUT_MS)).stdout).toMatch(/\/var\/lib\/k0s.*not mounted/);
-  const warnings = await node.operator.must(["logs", "node1", "--level", "warning"], TIMEOUT_MS);
+  const warnings = await node.operator.must(["logs", "node1", "--boot", "--level", "warning"], TIMEOUT_MS);
   expect(warnings).toMatch(/fsck/);
   expect(await run("systemctl show -P ActiveState k0scontroller")).toBe("inactive");
 });
