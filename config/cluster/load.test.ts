@@ -209,6 +209,9 @@ describe("findings", () => {
   test.each([
     [ha().replace("192.0.2.100/24", "192.0.2.100") + trio(), "hint", "e.g. 192.0.2.100/24"],
     [`controllers: ${STATIC.replace("198.51.100.5/24", '"2001:db8::5"')}\n${PAIR}`, "hint", "e.g. 2001:db8::5/64"],
+    [`controllers: ${STATIC.replace(".5/24", ".255")}\n${PAIR}`, "hint", "the first and last address"],
+    [`all: { links: [{ match: eno1, dhcp4: true, routes: [{ to: 0.0.0.0 }] }] }\n${PAIR}`, "hint", "0.0.0.0/0 "],
+    [`all: { links: [{ match: eno1, dhcp4: true, routes: [{ to: 10.9.0.7 }] }] }\n${PAIR}`, "hint", "10.9.0.7/32 "],
     ["machines:\n", "message", "machines is required, but has no value"],
     [`mesh: 10.9.0.0/24\n${PAIR}`, "hint", "such as network: …"],
     [PAIR.replace("controller", "worker+controller"), "hint", "controller+worker"],

@@ -1,12 +1,22 @@
-import { parseIp } from "../ip.ts";
+import { isAssignableAddress, isUsableHostInSubnet, parseCidr, parseIp } from "../ip.ts";
 import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
 const DUAL_STACK = "configure dual stack with k0s.patch (spec.network.dualStack)";
 
-/** Returns a hint if the text is an IP address that lacks only its prefix length. */
+/** Returns a hint if the text is an interface's address that lacks only its prefix length. */
 export function suggestPrefixLength(text: string): string | undefined {
+  const suggestion = `${text}/${text.includes(":") ? 64 : 24}`;
+  const cidr = parseCidr(suggestion);
+  const isUsable = cidr !== undefined && isAssignableAddress(cidr.ip) && isUsableHostInSubnet(cidr, cidr.ip);
+  return isUsable ? `add the prefix length of its subnet, e.g. ${suggestion}` : undefined;
+}
+
+/** A destination that is written without a prefix length could mean one host or a whole network. */
+function suggestDestination(text: string): string {
   const ip = parseIp(text);
-  return ip && `add the prefix length of its subnet, e.g. ${text}/${ip.family === 4 ? 24 : 64}`;
+  if (ip === undefined) return "e.g. 198.51.100.0/24";
+  if (ip.value === 0n) return `write ${text}/0 for all addresses`;
+  return `write ${text}/${ip.family === 4 ? 32 : 128} for this address alone, or add the prefix length of the network`;
 }
 
 /** Messages about a single invalid value. Messages for fields that may hold a secret never quote the value. */
@@ -138,6 +148,8 @@ export const invalidValueMessages = {
       `${quoteUserText(text)} is not an IP address with a prefix length`,
       suggestPrefixLength(text) ?? "e.g. 192.0.2.10/24",
     ),
+  destination: (text: string): ValidationProblem =>
+    problem("value", `${quoteUserText(text)} is not an IP address with a prefix length`, suggestDestination(text)),
   range4: (text: string): ValidationProblem =>
     problem(
       "value",

@@ -102,7 +102,7 @@ export const normalizeNetworkCidr = (cidr: string): string => normalizeIp(clearC
 
 const route = z.strictObject({
   to: checkedStringSchema(
-    (value) => (parseCidr(value) === undefined ? invalidValueMessages.ipWithPrefix(value) : undefined),
+    (value) => (parseCidr(value) === undefined ? invalidValueMessages.destination(value) : undefined),
     CIDR_CONSTRAINTS,
   ).meta({
     normal: normalizeNetworkCidr,

@@ -4,6 +4,11 @@ import { invalidValueMessages } from "../messages/values.ts";
 import { isDnsName, isSafeInterfaceName } from "../names.ts";
 import { CIDR_CONSTRAINTS, secretSourceSchema, checkedStringSchema, integerRangeSchema } from "./fields.ts";
 
+const allowedRange = checkedStringSchema(
+  (value) => (parseCidr(value) === undefined ? invalidValueMessages.destination(value) : undefined),
+  CIDR_CONSTRAINTS,
+);
+
 const address = checkedStringSchema(
   (value) => (parseCidr(value) === undefined ? invalidValueMessages.ipWithPrefix(value) : undefined),
   CIDR_CONSTRAINTS,
@@ -123,7 +128,7 @@ export const wireguardSchema = z
                 rule: "host:port, or [IPv6]:port",
                 examples: ["hub.example.net:51820", "[2001:db8::2]:51820"],
               }),
-            allowedIPs: z.array(address).meta({
+            allowedIPs: z.array(allowedRange).meta({
               minItems: 1,
               isSet: true,
               normal: (ranges: string[]) => [...new Set(ranges.map(clearCidrHostBits))],

@@ -103,6 +103,7 @@ const valueSamples: Samples<typeof invalidValueMessages> = {
   noHostAddress: [["127.0.0.1/8"]],
   fewServices: [["10.96.0.0/32"]],
   ipWithPrefix: [["192.0.2.10"]],
+  destination: [["10.9.0.2"]],
   range4: [["10.244"], ["10.244.0.0/16,fd00::/108"]],
   hostBits: [["10.244.0.1/16", "10.244.0.0/16"]],
   ipv6Range: [["fd00::/48"]],
