@@ -6,6 +6,8 @@ import { err, ok } from "../core/result.ts";
 
 /** k0s may take minutes to start. This timeout is long enough for systemd's own start timeout to expire first. */
 const START_TIMEOUT_MS = 15 * 60_000;
+/** A reload runs every generator, which can take more than a minute on a slow, busy CPU. systemctl waits three. */
+const RELOAD_TIMEOUT_MS = 200_000;
 const PROPERTIES =
   "LoadState,ActiveState,SubState,UnitFileState,NRestarts,Result,MainPID,ExecMainStartTimestampMonotonic";
 
@@ -22,12 +24,12 @@ export function createRealSystemd(exec: Exec, files: Pick<Files, "keep">): Syste
   };
   /** Enables or disables a unit, then copies the symlinks that systemctl changed in /etc to the state partition. */
   const change = async (verb: "enable" | "disable", unit: string): Promise<Result<void, AppError>> => {
-    const changed = await act([verb, "--", unit]);
+    const changed = await act([verb, "--", unit], RELOAD_TIMEOUT_MS);
     return changed.ok ? files.keep("/etc/systemd/system/") : changed;
   };
 
   return {
-    daemonReload: () => act(["daemon-reload"]),
+    daemonReload: () => act(["daemon-reload"], RELOAD_TIMEOUT_MS),
     start: (unit, options) =>
       act(["start", ...(options?.noBlock === true ? ["--no-block"] : []), "--", unit], START_TIMEOUT_MS),
     stop: (unit) => act(["stop", "--", unit], START_TIMEOUT_MS),
