@@ -126,3 +126,9 @@ export interface VmOptions {
 
 /** The host's address as seen by a guest on QEMU's user network. */
 export const QEMU_HOST_ADDRESS = "10.0.2.2";
+
+/**
+ * The kernel argument that turns off address randomization. QEMU translates a library again for each address at which
+ * it is mapped, which takes up much of an emulated first boot (docs/benchmarks.md).
+ */
+export const DISABLE_ASLR_ARGUMENT = "norandmaps";

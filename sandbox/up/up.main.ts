@@ -21,6 +21,7 @@ import {
 import { chownToSudoUser } from "../../iso/build/sudo-user.ts";
 import { chooseAcceleratorFor, formatAcceleratorChoice } from "../qemu/accel.ts";
 import { CLAIM_LINE_PATTERN } from "../qemu/node.ts";
+import { DISABLE_ASLR_ARGUMENT } from "../qemu/options.ts";
 import { EmulatorFaultError, retryOnEmulatorFault, type QemuProcess } from "../qemu/qemu.ts";
 import { startNtpServer, NTP_SERVER_KERNEL_ARGUMENT } from "../qemu/ntp-server.ts";
 import { formatDevUpSummary } from "./summary.ts";
@@ -79,7 +80,9 @@ async function buildIso(architecture: Architecture, k0s: ChosenK0s): Promise<str
   await runDevCommandOrThrow([join(REPOSITORY_ROOT, "out/corium"), "validate", document]);
   printDevUpProgress(`building the ISO with this document and ${k0s.name}`);
   const argv = [process.execPath, "iso/build.ts", "--arch", architecture, ...k0s.argv, "--config", document];
-  argv.push("--args", NTP_SERVER_KERNEL_ARGUMENT, "--out", DEV_UP_DIRECTORY);
+  const kernelArguments = [NTP_SERVER_KERNEL_ARGUMENT];
+  if (architecture !== HOST_ARCHITECTURE) kernelArguments.push(DISABLE_ASLR_ARGUMENT);
+  argv.push("--args", kernelArguments.join(" "), "--out", DEV_UP_DIRECTORY);
   // The build's output is passed through, so that the user sees its progress.
   const child = Bun.spawn(argv, { cwd: REPOSITORY_ROOT, stdin: "ignore", stdout: "inherit", stderr: "inherit" });
   if ((await child.exited) !== 0) throw new Error("failed to build the ISO");

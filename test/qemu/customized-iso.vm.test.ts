@@ -11,7 +11,8 @@ import { type Vm, withVm } from "../../sandbox/qemu/vm.ts";
 import { until } from "../../sandbox/until.ts";
 import { createQuietCctlContext } from "../support/boot-media.ts";
 import { createRawImage, hashDiskImage, runHostTool } from "./harness/disk.ts";
-import { DISABLE_ASLR_ARGUMENT, getTestImage } from "./harness/image.ts";
+import { getTestImage } from "./harness/image.ts";
+import { DISABLE_ASLR_ARGUMENT } from "../../sandbox/qemu/options.ts";
 
 const LONG_MS = 900_000;
 const API_PORT = 7443;

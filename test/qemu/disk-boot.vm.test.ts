@@ -6,8 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buildInstalledDiskImage } from "../../iso/build/disk.ts";
 import type { BootEnv } from "../../boot/bootenv.ts";
-import { DISABLE_ASLR_ARGUMENT, readTestImageMetadata, getTestImage } from "./harness/image.ts";
-import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
+import { readTestImageMetadata, getTestImage } from "./harness/image.ts";
+import { DISABLE_ASLR_ARGUMENT, type VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 const image = await getTestImage();

@@ -9,7 +9,8 @@ import { cctlPath, createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import { type Vm, startVm } from "../../sandbox/qemu/vm.ts";
 import { createTestLan } from "../netboot/lan.ts";
 import { createTestSequence } from "../support/sequence.ts";
-import { DISABLE_ASLR_ARGUMENT, buildTestImage } from "./harness/image.ts";
+import { buildTestImage } from "./harness/image.ts";
+import { DISABLE_ASLR_ARGUMENT } from "../../sandbox/qemu/options.ts";
 import { buildTestRelease } from "./harness/releases.ts";
 
 const TIMEOUT_MS = 2_400_000;

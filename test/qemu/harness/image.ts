@@ -4,7 +4,7 @@ import { copyFileSync, mkdirSync, readdirSync, readFileSync, renameSync, statSyn
 import { dirname, join } from "node:path";
 import { buildEmbeddedConfigCpio } from "../../../iso/baked.ts";
 import type { Architecture } from "../../../lib/core/architecture.ts";
-import type { VmOptions } from "../../../sandbox/qemu/options.ts";
+import { DISABLE_ASLR_ARGUMENT, type VmOptions } from "../../../sandbox/qemu/options.ts";
 
 export interface TestImage {
   readonly iso: string;
@@ -75,13 +75,6 @@ export interface TestImageMetadata {
 
 export const readTestImageMetadata = ({ pxe }: Pick<TestImage, "pxe">): TestImageMetadata =>
   JSON.parse(readFileSync(join(dirname(pxe), "image.json"), "utf8")) as TestImageMetadata;
-
-/**
- * The kernel argument that turns off address randomization. QEMU translates a library again for each address at which
- * it is mapped, which takes up much of a first boot (docs/benchmarks.md). VMs that boot through the ISO's or PXE's own
- * loader keep randomization.
- */
-export const DISABLE_ASLR_ARGUMENT = "norandmaps";
 
 /**
  * Returns VM options that boot the live system directly from its kernel with the ISO in the drive, which skips the

@@ -15,8 +15,8 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { createQcow2Image, runHostTool } from "./disk.ts";
-import { DISABLE_ASLR_ARGUMENT, prepareDirectLiveBoot, type TestImage } from "./image.ts";
-import type { VmDiskOptions } from "../../../sandbox/qemu/options.ts";
+import { prepareDirectLiveBoot, type TestImage } from "./image.ts";
+import { DISABLE_ASLR_ARGUMENT, type VmDiskOptions } from "../../../sandbox/qemu/options.ts";
 import { withVm } from "../../../sandbox/qemu/vm.ts";
 
 const renderInstallDocument = (install: string): string =>
