@@ -117,7 +117,7 @@ describe("the rescue menu", () => {
     const machine = inspection({ filesystems: [{ ...media, isMounted: true }] });
     expect(playDialogue(["f"], machine).turn.lines).toContain("  1  /dev/md127  xfs for /srv: mounted");
     expect(playDialogue(["f", "1"], machine).turn.lines[0]).toStartWith(
-      "this will unmount, check and repair /dev/md127",
+      "this will unmount, check and repair /dev/md127 (/srv)",
     );
     expect(playDialogue(["f", "1", "md127"], machine).changes).toEqual([{ do: "repair", device: "/dev/md127" }]);
   });

@@ -103,7 +103,7 @@ export function advanceRescueMenu(state: RescueMenuState, input: DialogueInput):
         return startRescueMenu([`the input does not match "${state.words}"`, NOTHING_CHANGED_MESSAGE]);
       return {
         state: { at: state.request.do === "leave" ? "leaving" : "sent", done: state.done },
-        lines: ["working"],
+        lines: [state.request.do === "repair" ? "working; this can take hours, do not power off" : "working"],
         request: state.request,
       };
   }
@@ -308,9 +308,9 @@ function confirmRepair(inspection: RescueInspection, found: RescueFilesystem): R
   if (blocker !== undefined)
     return startRescueMenu(formatForTerminal([`${found.device}: ${blocker}`, NOTHING_CHANGED_MESSAGE]));
   const words = found.device.replace(/^\/dev\/(mapper\/)?/, "");
-  const lines = [
-    `this will ${found.isMounted ? "unmount, " : ""}check and repair ${found.device}; damaged data may be lost`,
-  ];
+  const action = found.isMounted ? "unmount, check and repair" : "check and repair";
+  const target = found.what === "storage" ? `${found.device} (${found.mountPoint})` : found.device;
+  const lines = [`this will ${action} ${target}; damaged data may be lost`];
   return promptForConfirmation(
     inspection,
     words,

@@ -82,3 +82,14 @@ function describeFilesystem(disk: Disk, { path }: Partition, what: "state" | "da
       : undefined;
   return { ...found, ...(problem === undefined ? {} : { problem }) };
 }
+
+/** udev links a UUID to any one of the devices that have it, so a repair could change a copy instead of the original. */
+export function findDuplicateUuidProblem({ disks, arrays }: DiskInventory, uuid: string): string | undefined {
+  const devices = new Set([
+    ...disks.flatMap(({ signatures }) => signatures.filter((each) => each.uuid === uuid).map(({ device }) => device)),
+    ...arrays.flatMap(({ filesystemUuid, path }) => (filesystemUuid === uuid ? (path ?? []) : [])),
+  ]);
+  return devices.size > 1
+    ? `${[...devices].join(" and ")} have the same UUID; disconnect the copy and reboot`
+    : undefined;
+}

@@ -2,14 +2,22 @@
 import { describeExecFailure } from "../../disks/probe.ts";
 import { listMountedFilesystems } from "../../disks/read-inventory.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { readInstalledMountUnits } from "../../provision/storage/run-steps.ts";
-import type { DocumentFilesystem } from "./rescue-filesystems.ts";
+import { type DocumentFilesystem, findDuplicateUuidProblem } from "./rescue-filesystems.ts";
 
 /** This timeout only ends a tool that hangs. Checking a large array that is full of small files takes hours. */
-const REPAIR_TIMEOUT_MS = 24 * 3_600_000;
+export const REPAIR_TIMEOUT_MS = 24 * 3_600_000;
 const OUTPUT_LINES = 8;
+
+export const REPAIR_PROGRAMS = ["e2fsck", "xfs_repair"];
+/** systemd runs e2fsck under this name before it mounts a filesystem. */
+export const BOOT_CHECK_PROGRAM = "fsck.ext4";
+
+const NOT_FOUND =
+  "not found; its disk is missing, its array is stopped, its volume is locked or its superblock is damaged";
 
 /** The exit codes of `xfs_repair -e` (xfs_repair(8)). */
 const XFS_DIRTY_LOG = 2;
@@ -18,19 +26,35 @@ const XFS_REPAIRED = 4;
 type RepairResult = Promise<Result<readonly string[], AppError>>;
 
 /** Reads the mount units instead of the document, so that it also works if the database is lost. */
-export async function readDocumentFilesystems(host: Host): Promise<readonly DocumentFilesystem[]> {
+export async function readDocumentFilesystems(
+  host: Host,
+  inventory: DiskInventory,
+): Promise<readonly DocumentFilesystem[]> {
   const units = await readInstalledMountUnits(host);
   const mounted = units.length === 0 ? [] : await listMountedFilesystems(host);
-  const problem = "not found; its disk is missing, its array is stopped or its volume is locked";
   return Promise.all(
     units.map(async ({ unit, point, uuid, filesystem }) => {
       const link = `/dev/disk/by-uuid/${uuid}`;
       const device = await host.files.realpath(link);
       const isMounted = mounted.some((each) => each.uuid === uuid || each.point === point);
+      const problem = device.ok ? findDuplicateUuidProblem(inventory, uuid) : NOT_FOUND;
       const found = { what: "storage", unit, mountPoint: point, type: filesystem, isMounted } as const;
-      return device.ok ? { ...found, device: device.value } : { ...found, device: link, problem };
+      return { ...found, device: device.ok ? device.value : link, ...(problem !== undefined && { problem }) };
     }),
   );
+}
+
+/**
+ * Fails if one of these programs is running. Each terminal has a menu of its own, so another one may have started it.
+ */
+export async function requireNoRunningCheck(host: Host, programs: readonly string[]): Promise<Result<void, AppError>> {
+  const listed = await host.files.list("/proc");
+  for (const pid of listed.ok ? listed.value.filter((name) => /^\d+$/.test(name)) : []) {
+    const name = await host.files.readText(`/proc/${pid}/comm`);
+    if (name.ok && programs.includes(name.value.trim()))
+      return fail("busy", `${name.value.trim()} is still checking a filesystem; try again when it has finished`);
+  }
+  return ok(undefined);
 }
 
 /** Runs e2fsck and returns the last lines of its output. */

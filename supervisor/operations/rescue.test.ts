@@ -207,8 +207,8 @@ describe("on the rescue boot of the disk itself", () => {
 });
 
 describe("the filesystems of the document", () => {
-  function setUpStorage(boot = fromDisk) {
-    const fixture = setUpRescue(boot, [installed("/dev/vda")], { mounts: mounted, e2fsck: 1 });
+  function setUpStorage(boot = fromDisk, dataDisks: readonly Disk[] = []) {
+    const fixture = setUpRescue(boot, [installed("/dev/vda"), ...dataDisks], { mounts: mounted, e2fsck: 1 });
     for (const [name, filesystem, device] of [
       ["data", "ext4", "/dev/md127"],
       ["locked", "ext4", undefined],
@@ -243,6 +243,31 @@ describe("the filesystems of the document", () => {
       "systemd.stop srv-media.mount",
       "exec xfs_repair -e /dev/vdb",
     ]);
+  });
+
+  test("are left alone if a copy with the same UUID is connected", async () => {
+    const diskAt = (device: string): Disk => ({
+      ...installed(device),
+      partitions: [],
+      signatures: [{ type: "xfs", device, where: "whole disk", uuid: "media" }],
+    });
+    const [original, copy] = [diskAt("/dev/vdb"), diskAt("/dev/vdc")];
+    expect(await setUpStorage(fromDisk, [original]).rescue.repair("/dev/vdb")).toMatchObject({ ok: true });
+    const { rescue, ran } = setUpStorage(fromDisk, [original, copy]);
+    expect(await rescue.repair("/dev/vdb")).toMatchObject({
+      error: { message: "/dev/vdb and /dev/vdc have the same UUID; disconnect the copy and reboot" },
+    });
+    expect(ran("xfs_repair")).toEqual([]);
+  });
+
+  test("a repair on another terminal blocks a second repair and a reboot; a check at boot blocks only the repair", async () => {
+    const { rescue, host, ran } = setUpStorage();
+    const busy = { error: { code: "busy" } };
+    host.put("/proc/812/comm", "xfs_repair\n");
+    expect([await rescue.repair("/dev/md127"), await rescue.leave("reboot")]).toMatchObject([busy, busy]);
+    expect([...ran("e2fsck"), ...ran("systemctl")]).toEqual([]);
+    host.put("/proc/812/comm", "fsck.ext4\n");
+    expect([await rescue.repair("/dev/md127"), await rescue.leave("reboot")]).toMatchObject([busy, { ok: true }]);
   });
 
   test("are left alone if they are missing or cannot be unmounted", async () => {

@@ -26,7 +26,15 @@ import {
   isMountedIn,
   listSystemFilesystems,
 } from "./rescue-filesystems.ts";
-import { readDocumentFilesystems, repairExt4, repairXfs } from "./rescue-repair.ts";
+import {
+  BOOT_CHECK_PROGRAM,
+  REPAIR_PROGRAMS,
+  REPAIR_TIMEOUT_MS,
+  readDocumentFilesystems,
+  repairExt4,
+  repairXfs,
+  requireNoRunningCheck,
+} from "./rescue-repair.ts";
 
 /** A Corium installation that the rescue menu can re-key or reset. */
 export interface RescueTargetSystem {
@@ -85,6 +93,8 @@ export interface RescueDependencies {
   readonly unlock: typeof unlockLuksVolumeAndRebindTpm;
 }
 
+const EXT4_MOUNT = { type: "ext4", timeoutMs: 60_000 };
+const XFS_LOG_REPLAY = { type: "xfs", timeoutMs: REPAIR_TIMEOUT_MS };
 const ADDRESS_TRIES = 20;
 
 export function createRescueService(input: RescueDependencies): RescueService {
@@ -123,7 +133,7 @@ export function createRescueService(input: RescueDependencies): RescueService {
       ...(isEncrypted && { isEncrypted }),
       hostname: name,
       systems,
-      filesystems: isLive ? filesystems : [...filesystems, ...(await readDocumentFilesystems(host))],
+      filesystems: isLive ? filesystems : [...filesystems, ...(await readDocumentFilesystems(host, inventory.value))],
       addresses,
       problems,
     });
@@ -177,14 +187,16 @@ export function createRescueService(input: RescueDependencies): RescueService {
     device: string,
     options: string,
     work: () => Promise<Result<T, AppError>>,
-    type = "ext4",
+    { type, timeoutMs } = EXT4_MOUNT,
   ): Promise<Result<T, AppError>> {
     const created = await host.files.mkdir(mountDirectory, { mode: 0o700 });
     if (!created.ok) return created;
-    const mounted = await host.exec({ argv: ["mount", "-t", type, "-o", options, device, mountDirectory] });
-    if (mounted.exitCode !== 0) return fail("mount", `failed to mount ${device}: ${lastLine(mounted)}`);
+    const mounted = await host.exec({ argv: ["mount", "-t", type, "-o", options, device, mountDirectory], timeoutMs });
+    // The last line of mount's output only refers to dmesg.
+    const reason = mounted.stderr.trim().split("\n")[0] || lastLine(mounted);
+    if (mounted.exitCode !== 0) return fail("mount", `failed to mount ${device}: ${reason}`);
     const done = await work();
-    const unmounted = await host.exec({ argv: ["umount", mountDirectory] });
+    const unmounted = await host.exec({ argv: ["umount", mountDirectory], timeoutMs });
     if (done.ok && unmounted.exitCode !== 0)
       return fail("mount", `failed to unmount ${device}: ${lastLine(unmounted)}`);
     return done;
@@ -291,6 +303,8 @@ export function createRescueService(input: RescueDependencies): RescueService {
     reset: (device, isWipingDisks) =>
       withStatePartition(device, (statePaths) => requestReset(statePaths, isWipingDisks)),
     async repair(device) {
+      const idle = await requireNoRunningCheck(host, [...REPAIR_PROGRAMS, BOOT_CHECK_PROGRAM]);
+      if (!idle.ok) return idle;
       const inspection = await inspect();
       if (!inspection.ok) return inspection;
       const found = inspection.value.filesystems.find((each) => each.device === device);
@@ -299,11 +313,10 @@ export function createRescueService(input: RescueDependencies): RescueService {
         return fail("mounted", `cannot check ${device} while it is mounted; it was checked before mounting`);
       if (found.problem !== undefined) return fail("check", found.problem);
       if (found.what !== "storage") return repairExt4(host, device);
-      // Stopping the unit also cancels a mount that is still waiting for its own check.
       const unmounted = await host.systemd.stop(found.unit);
       if (!unmounted.ok) return fail("mounted", `failed to unmount ${found.mountPoint}`, { cause: unmounted.error });
       if (found.type === "ext4") return repairExt4(host, device);
-      return repairXfs(host, device, () => whileMounted(device, "rw", async () => ok(undefined), "xfs"));
+      return repairXfs(host, device, () => whileMounted(device, "rw", async () => ok(undefined), XFS_LOG_REPLAY));
     },
     lockedVolumes: () =>
       withVolumes(async (state) => {
@@ -339,6 +352,8 @@ export function createRescueService(input: RescueDependencies): RescueService {
       return ok(await readAddresses());
     },
     async leave(action) {
+      const idle = await requireNoRunningCheck(host, REPAIR_PROGRAMS);
+      if (!idle.ok) return idle;
       const verb = action === "start" ? ["isolate", "multi-user.target"] : [action];
       const result = await host.exec({ argv: ["systemctl", "--no-block", ...verb], timeoutMs: 30_000 });
       return result.exitCode === 0 ? ok(undefined) : fail("systemd", `systemctl ${action} failed: ${lastLine(result)}`);

@@ -106,7 +106,11 @@ function rescueOn({ path }: LoopDevice) {
     isBootMedium: false,
     isSystemDisk: false,
   });
-  const host = createRealHost();
+  const real = createRealHost();
+  // The menu waits for any e2fsck on the machine, and other tests run theirs at the same time.
+  const list: typeof real.files.list = async (directory) =>
+    directory === "/proc" ? ok([]) : real.files.list(directory);
+  const host = { ...real, files: { ...real.files, list } };
   return createRescueService({
     host,
     paths: nodePaths(join(work, "live"), join(work, "run")),
