@@ -202,6 +202,8 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
   "An array is degraded": () => status(array({})),
   "An array does not start": () =>
     status(array({ level: "raid6", state: "inactive", active: 3, expected: 4, awaitsStart: "at-risk" })),
+  "A filesystem is not mounted": () =>
+    status({ mounts: async () => [{ path: "/var/lib/k0s", source: "", filesystem: "", mounted: false }] }),
   "An encrypted volume stays locked": () =>
     status({ volumes: async () => [{ name: "vault", unlock: "tpm2", state: "locked" }] }),
   "The join token is rejected": () =>
