@@ -100,11 +100,14 @@ const vlan = z.strictObject({
 
 export const normalizeNetworkCidr = (cidr: string): string => normalizeIp(clearCidrHostBits(cidr));
 
+/** A range that traffic is sent to: the target of a route, or an entry of a WireGuard peer's allowedIPs. */
+export const destinationSchema = checkedStringSchema(
+  (value) => (parseCidr(value) === undefined ? invalidValueMessages.destination(value) : undefined),
+  CIDR_CONSTRAINTS,
+);
+
 const route = z.strictObject({
-  to: checkedStringSchema(
-    (value) => (parseCidr(value) === undefined ? invalidValueMessages.destination(value) : undefined),
-    CIDR_CONSTRAINTS,
-  ).meta({
+  to: destinationSchema.meta({
     normal: normalizeNetworkCidr,
     description: "Destination network of the route.",
     rule: "IP/prefix",

@@ -3,11 +3,7 @@ import { clearCidrHostBits, parseCidr, parseIp } from "../ip.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import { isDnsName, isSafeInterfaceName } from "../names.ts";
 import { CIDR_CONSTRAINTS, secretSourceSchema, checkedStringSchema, integerRangeSchema } from "./fields.ts";
-
-const allowedRange = checkedStringSchema(
-  (value) => (parseCidr(value) === undefined ? invalidValueMessages.destination(value) : undefined),
-  CIDR_CONSTRAINTS,
-);
+import { destinationSchema } from "./links.ts";
 
 const address = checkedStringSchema(
   (value) => (parseCidr(value) === undefined ? invalidValueMessages.ipWithPrefix(value) : undefined),
@@ -128,7 +124,7 @@ export const wireguardSchema = z
                 rule: "host:port, or [IPv6]:port",
                 examples: ["hub.example.net:51820", "[2001:db8::2]:51820"],
               }),
-            allowedIPs: z.array(allowedRange).meta({
+            allowedIPs: z.array(destinationSchema).meta({
               minItems: 1,
               isSet: true,
               normal: (ranges: string[]) => [...new Set(ranges.map(clearCidrHostBits))],
