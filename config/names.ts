@@ -118,7 +118,9 @@ export const RESERVED_K0S_STACK_NAMES: readonly string[] = [
 /** Returns the known word that the user probably meant, or undefined if none is similar enough. */
 export function findClosestWord(word: string, known: readonly string[]): string | undefined {
   const sortParts = (text: string): string => text.toLowerCase().split(/\W+/).toSorted().join("+");
-  const reordered = /\W/.test(word) ? known.find((candidate) => sortParts(candidate) === sortParts(word)) : undefined;
+  // The parts of a word may be in another order, as in worker+controller.
+  const parts = sortParts(word);
+  const reordered = /\W/.test(word) ? known.find((candidate) => sortParts(candidate) === parts) : undefined;
   if (reordered !== undefined) return reordered;
   let best: { readonly word: string; readonly distance: number } | undefined;
   for (const candidate of known) {
