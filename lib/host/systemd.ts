@@ -6,7 +6,10 @@ import { err, ok } from "../core/result.ts";
 
 /** k0s may take minutes to start. This timeout is long enough for systemd's own start timeout to expire first. */
 const START_TIMEOUT_MS = 15 * 60_000;
-/** A reload runs every generator, which can take more than a minute on a slow, busy CPU. systemctl waits three. */
+/**
+ * A reload runs every generator, which can take more than a minute on a slow, busy CPU. This timeout is longer than
+ * the three minutes that systemctl itself waits.
+ */
 const RELOAD_TIMEOUT_MS = 200_000;
 const PROPERTIES =
   "LoadState,ActiveState,SubState,UnitFileState,NRestarts,Result,MainPID,ExecMainStartTimestampMonotonic";

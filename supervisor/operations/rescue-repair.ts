@@ -45,7 +45,7 @@ export async function readDocumentFilesystems(
 }
 
 /**
- * Fails if one of these programs is running. Each terminal has a menu of its own, so another one may have started it.
+ * Fails if one of these programs is running. The rescue menu on another terminal may have started it.
  */
 export async function requireNoRunningCheck(host: Host, programs: readonly string[]): Promise<Result<void, AppError>> {
   const listed = await host.files.list("/proc");
@@ -65,8 +65,8 @@ export async function repairExt4(host: Host, device: string): RepairResult {
 }
 
 /**
- * Runs xfs_repair and returns the last lines of its output. Only the kernel can replay the log, so `mountOnce` is called
- * if it is dirty. The log is never discarded with -L, because that loses changes that were reported as durable.
+ * Runs xfs_repair and returns the last lines of its output. If the XFS log is dirty, `mountOnce` is called, because only
+ * the kernel can replay it. `xfs_repair -L` is never used, because it discards changes that were already synced.
  */
 export async function repairXfs(
   host: Host,

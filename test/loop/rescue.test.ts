@@ -107,7 +107,7 @@ function rescueOn({ path }: LoopDevice) {
     isSystemDisk: false,
   });
   const real = createRealHost();
-  // The menu waits for any e2fsck on the machine, and other tests run theirs at the same time.
+  // The menu refuses a repair while any e2fsck runs, so this hides the processes of tests that run in parallel.
   const list: typeof real.files.list = async (directory) =>
     directory === "/proc" ? ok([]) : real.files.list(directory);
   const host = { ...real, files: { ...real.files, list } };

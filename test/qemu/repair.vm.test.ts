@@ -15,8 +15,8 @@ const DOCUMENT = `${MIRRORED_NODE_DOCUMENT}disks:
 const MENU = /type a letter, then press Enter:/;
 
 /**
- * An ext4 file loses its name, which `e2fsck -p` refuses to repair. The XFS file gets a wrong link count, which
- * does not keep the filesystem from being mounted.
+ * On ext4, this script removes a file's directory entry but keeps its inode, which `e2fsck -p` refuses to repair. On
+ * XFS, it sets a wrong link count; that filesystem still mounts.
  */
 const DAMAGE = `set -e
 array=$(findmnt -no SOURCE /var/lib/k0s) disk=$(findmnt -no SOURCE /srv/media)

@@ -6,7 +6,7 @@ const RELEASED = readFileSync(`${import.meta.dir}/testdata/document-fields.txt`,
   .trimEnd()
   .split("\n");
 
-test("every document field of 0.1.0 still exists, and `explain` dates no other field to that release", () => {
+test("the fields that `explain` marks as available since 0.1 are exactly the document fields of 0.1.0", () => {
   const since = explainAllFields().flatMap((field) => (field.since === "0.1" ? field.pattern : []));
   expect(since.toSorted()).toEqual(RELEASED.toSorted());
 });
