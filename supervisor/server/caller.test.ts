@@ -125,3 +125,19 @@ test("a pending new CA grants no access to an unclaimed node", async () => {
   );
   expect(authenticate({ address: "", certificate: alice }).kind).toBe("unclaimed");
 });
+
+test("a new connection reuses the signature check only for the same certificate and the same CAs", async () => {
+  const state = createInMemoryState();
+  claim(state, (await createOperatorCa({ commonName: "old", nowMs: NOW, random: realRandom })).certificate);
+  let incoming: string | undefined = ca.certificate;
+  const authenticate = createAuthenticator(state, fakeHost({ nowMs: NOW }).clock, () => incoming);
+  function connect(certificate: Uint8Array) {
+    const connection: ConnectionCredentials = { certificate: certificate.slice(), address: "" };
+    return { kind: authenticate(connection).kind, verdict: connection.verdict };
+  }
+  expect(connect(alice).verdict).toBe(connect(alice).verdict);
+  const forged = alice.with(-1, (alice.at(-1) ?? 0) ^ 1);
+  expect([connect(forged).kind, connect(alice).kind]).toEqual(["refused", "operator"]);
+  incoming = undefined;
+  expect(connect(alice).kind).toBe("refused");
+});

@@ -66,6 +66,11 @@ interface TrustedCas {
   readonly incoming?: OperatorCa;
 }
 
+interface CachedTrustedCas extends TrustedCas {
+  /** Keeps the check of the latest certificate, because parsing one is slow and cctl opens many connections in a row. */
+  readonly lastCheck: (fingerprint: string, check: () => SignatureCheck) => SignatureCheck;
+}
+
 /**
  * Values cached from the database. Each request checks the database's revision to see whether they are still current.
  */
@@ -87,12 +92,15 @@ export function createAuthenticator(
   clock: Clock,
   newCa: () => string | undefined = () => undefined,
 ): Authenticator {
-  let trusted: TrustedCas | undefined;
-  const trustedCasFor = (pem: string): TrustedCas => {
+  let trusted: CachedTrustedCas | undefined;
+  const trustedCasFor = (pem: string): CachedTrustedCas => {
     const incoming = newCa();
     if (trusted?.pinned.pem !== pem || trusted.incoming?.pem !== incoming) {
-      const pinned = parseTrustedCa(pem);
-      trusted = incoming === undefined ? { pinned } : { pinned, incoming: parseTrustedCa(incoming) };
+      trusted = {
+        pinned: parseTrustedCa(pem),
+        ...(incoming !== undefined && { incoming: parseTrustedCa(incoming) }),
+        lastCheck: createLastValueCache<SignatureCheck>(),
+      };
     }
     return trusted;
   };
@@ -168,7 +176,7 @@ class UnreadableCaError extends Error {
 }
 
 /** Tries the new CA first, because a renewed CA that keeps its key also verifies the old CA's certificates. */
-function checkSignature(credentials: ConnectionCredentials, of: TrustedCas): Result<SignatureCheck, AppError> {
+function checkSignature(credentials: ConnectionCredentials, of: CachedTrustedCas): Result<SignatureCheck, AppError> {
   const { certificate, verdict } = credentials;
   if (certificate === undefined) {
     return err(
@@ -178,11 +186,11 @@ function checkSignature(credentials: ConnectionCredentials, of: TrustedCas): Res
     );
   }
   if (verdict?.of === of) return ok(verdict);
-  const byNew = of.incoming === undefined ? undefined : verifyClientCertificate(certificate, of.incoming);
-  const result: SignatureCheck =
-    of.incoming !== undefined && byNew?.ok === true
+  credentials.verdict = of.lastCheck(fingerprintOfDer(certificate), () => {
+    const byNew = of.incoming === undefined ? undefined : verifyClientCertificate(certificate, of.incoming);
+    return of.incoming !== undefined && byNew?.ok === true
       ? { of, authority: of.incoming, identity: byNew }
       : { of, authority: of.pinned, identity: verifyClientCertificate(certificate, of.pinned) };
-  credentials.verdict = result;
-  return ok(result);
+  });
+  return ok(credentials.verdict);
 }
