@@ -1,4 +1,4 @@
-// budget: 7200 s
+// budget: 5400 s
 /** One `cctl upgrade` for three controllers that share a virtual IP. Each test continues from the previous one. */
 import { afterAll, expect } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -1,4 +1,4 @@
-// budget: 7200 s
+// budget: 5400 s
 /** An encrypted, mirrored system that is installed with nobody present, with Secure Boot and a software TPM. */
 import { afterAll, expect } from "bun:test";
 import { writeFileSync } from "node:fs";

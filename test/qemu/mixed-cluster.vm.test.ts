@@ -1,4 +1,5 @@
-// budget: 7200 s
+// budget: 5400 s
+// needs: arm64 tools, network namespaces, dnsmasq
 /** Builds a cluster of an amd64 controller and an arm64 worker over the network, and stages a release on both. */
 import { afterAll, expect } from "bun:test";
 import { symlinkSync, writeFileSync } from "node:fs";

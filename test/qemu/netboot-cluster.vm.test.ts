@@ -1,4 +1,5 @@
 // budget: 3000 s
+// needs: network namespaces, dnsmasq, kubectl
 /**
  * Follows docs/getting-started.md with its own file and commands: blank machines boot the real image from the network
  * and become a cluster. Each case continues from the previous one.

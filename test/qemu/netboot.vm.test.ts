@@ -1,4 +1,5 @@
 // budget: 1800 s
+// needs: network namespaces, dnsmasq
 /** Tests which system real firmware starts when cctl sends a machine to its disk. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
-// budget: 6000 s
+// budget: 5400 s
+// needs: wg
 /**
  * Tests a cluster across two sites whose carrier passes only WireGuard, with the far site behind NAT. Each site has a
  * controller, and the far one also has a worker. The simulator runs no pods, so the test sets up the CNI's tunnel by

@@ -1,4 +1,5 @@
 // budget: 1500 s
+// needs: dummy-ups
 /** Tests the UPS client against a real NUT server on the host, whose dummy driver plays the UPS. */
 import { afterAll, expect } from "bun:test";
 import { until } from "../../sandbox/until.ts";

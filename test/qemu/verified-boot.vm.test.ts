@@ -1,4 +1,5 @@
-// budget: 7200 s
+// budget: 5400 s
+// needs: Secure Boot tools
 /** An encrypted, mirrored node whose image is signed with the owner's Secure Boot keys. */
 import { afterAll, expect } from "bun:test";
 import { join } from "node:path";
