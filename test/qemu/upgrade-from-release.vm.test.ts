@@ -1,23 +1,24 @@
 // budget: 3600 s
 /** Installs the image of an earlier release, and upgrades that node to this source tree (docs/development/testing.md). */
-import { expect } from "bun:test";
+import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { testNeeding } from "../runner/needs.ts";
-import { type TestImage, findEarlierReleaseImage } from "./harness/image.ts";
+import { findEarlierReleaseImage } from "./harness/image.ts";
 import { openSingleVmNode } from "./harness/one-node.ts";
 import { buildTestRelease } from "./harness/releases.ts";
 import { UPGRADE_TIMEOUT_MS, createUpgradeDataDisks, wrapUpgradeTestNode } from "./harness/upgraded-node.ts";
+import { buildReleasedImage } from "./harness/released-image.ts";
 
-testNeeding(
-  ["CORIUM_VM_EARLIER_IMAGE"],
+const image = findEarlierReleaseImage() ?? (await buildReleasedImage());
+
+test(
   "a node of an earlier release upgrades, keeps its data, survives a power cut and takes a change",
   async () => {
     const directory = mkdtempSync(join(tmpdir(), "corium-earlier-"));
     const options = { name: "upgrade-from-release", disks: await createUpgradeDataDisks(directory) };
     const { node, start, run, cctl, status, belongings, told } = wrapUpgradeTestNode(
-      await openSingleVmNode(findEarlierReleaseImage() as TestImage, options),
+      await openSingleVmNode(image, options),
     );
     try {
       const next = await buildTestRelease(directory, "2.0.0-dev", {});

@@ -15,7 +15,7 @@ export interface TestImage {
 const repository = join(import.meta.dir, "../../..");
 const images = join(repository, "out/vm-image");
 
-const locateImageFiles = (directory: string): TestImage => {
+export const locateImageFiles = (directory: string): TestImage => {
   const iso = readdirSync(directory)
     .filter((name) => name.endsWith(".iso"))
     .toSorted((a, b) => statSync(join(directory, b)).mtimeMs - statSync(join(directory, a)).mtimeMs)[0];
