@@ -13,6 +13,7 @@ import {
   createInitialBootEnv,
 } from "./bootenv.ts";
 import type { BootEnv, BootSlot, BootSlotState } from "./bootenv.ts";
+import { testNeeding } from "../test/runner/needs.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -79,31 +80,27 @@ describe("boot environment", () => {
     ).toBe(false);
   });
 
-  const editenv = Bun.which("grub-editenv");
-  test.skipIf(editenv === null)(
-    "grub-editenv reads the environment and keeps its layout when writing [needs grub-editenv]",
-    () => {
-      const directory = mkdtempSync(join(tmpdir(), "bootenv-"));
-      try {
-        const file = join(directory, "env");
-        writeFileSync(file, encodeBootEnv({ ...createInitialBootEnv(ID), try: "B" }));
-        const list = Bun.spawnSync([editenv ?? "", file, "list"]).stdout.toString();
-        expect(list).toContain("gen=100000001\n");
-        expect(list).toContain("try=B\n");
-        Bun.spawnSync([editenv ?? "", file, "set", "try=-", "tried=B"]);
-        expect(decodeBootEnv(readFileSync(file))).toEqual({
-          ok: true,
-          value: { ...createInitialBootEnv(ID), tried: "B" },
-        });
-        writeFileSync(file, encodeSlotEnv({ version: "1", rootHash: "ab", hashOffsetBytes: 4096, args: "a=b c\\d" }));
-        expect(Bun.spawnSync([editenv ?? "", file, "list"]).stdout.toString()).toBe(
-          "version=1\nroothash=ab\nhashoffset=4096\nargs=a=b c\\d\n",
-        );
-      } finally {
-        rmSync(directory, { recursive: true, force: true });
-      }
-    },
-  );
+  testNeeding(["grub-editenv"], "grub-editenv reads the environment and keeps its layout when writing", () => {
+    const directory = mkdtempSync(join(tmpdir(), "bootenv-"));
+    try {
+      const file = join(directory, "env");
+      writeFileSync(file, encodeBootEnv({ ...createInitialBootEnv(ID), try: "B" }));
+      const list = Bun.spawnSync(["grub-editenv", file, "list"]).stdout.toString();
+      expect(list).toContain("gen=100000001\n");
+      expect(list).toContain("try=B\n");
+      Bun.spawnSync(["grub-editenv", file, "set", "try=-", "tried=B"]);
+      expect(decodeBootEnv(readFileSync(file))).toEqual({
+        ok: true,
+        value: { ...createInitialBootEnv(ID), tried: "B" },
+      });
+      writeFileSync(file, encodeSlotEnv({ version: "1", rootHash: "ab", hashOffsetBytes: 4096, args: "a=b c\\d" }));
+      expect(Bun.spawnSync(["grub-editenv", file, "list"]).stdout.toString()).toBe(
+        "version=1\nroothash=ab\nhashoffset=4096\nargs=a=b c\\d\n",
+      );
+    } finally {
+      rmSync(directory, { recursive: true, force: true });
+    }
+  });
 });
 
 test("slot.env round-trips with any kernel arguments, and a truncated one is rejected", () => {

@@ -14,6 +14,7 @@ import {
   renderSfdiskScript,
 } from "./layout.ts";
 import type { DiskLayoutInput, PartitionRole } from "./layout.ts";
+import { testNeeding } from "../test/runner/needs.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -118,8 +119,7 @@ describe("sfdiskScript", () => {
     expect(scriptFor(4096)).toContain("start=512, size=131072, type=c12a7328");
   });
 
-  const sfdisk = Bun.which("sfdisk");
-  test.skipIf(sfdisk === null)("sfdisk creates exactly the planned table [needs sfdisk]", () => {
+  testNeeding(["sfdisk"], "sfdisk creates exactly the planned table", () => {
     const directory = mkdtempSync(join(tmpdir(), "layout-"));
     try {
       const image = join(directory, "disk");
@@ -131,11 +131,11 @@ describe("sfdiskScript", () => {
       >;
       const planned = planDiskLayout(layoutInput({ partUuids }));
       if (!planned.ok) throw new Error(planned.error.message);
-      const result = Bun.spawnSync([sfdisk ?? "", "--no-tell-kernel", image], {
+      const result = Bun.spawnSync(["sfdisk", "--no-tell-kernel", image], {
         stdin: Buffer.from(renderSfdiskScript(planned.value)),
       });
       expect(result.stderr.toString()).toBe("");
-      const dump = JSON.parse(Bun.spawnSync([sfdisk ?? "", "--json", image]).stdout.toString()) as {
+      const dump = JSON.parse(Bun.spawnSync(["sfdisk", "--json", image]).stdout.toString()) as {
         partitiontable: {
           id: string;
           partitions: { start: number; size: number; uuid: string; name: string; type: string }[];

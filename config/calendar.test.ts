@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { testSeed } from "../test/support/seed.ts";
 import { findOnCalendarProblem, isOnCalendarExpression } from "./calendar.ts";
 import { cronToOnCalendar, looksLikeCron } from "./cron.ts";
+import { testNeeding } from "../test/runner/needs.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -22,9 +23,8 @@ const invalidExpressions = [
   "~1", "100-1-1", "10:00 GMT+1", "10:00 CUBA", "10:00 US/eastern", "10:00 US/Pacific-New", "10:00 -05", "0 3 * * *", "nightly",
 ]; // prettier-ignore
 
-const analyze = Bun.which("systemd-analyze");
 const systemdAccepts = (text: string): boolean =>
-  Bun.spawnSync([analyze ?? "false", "calendar", "--", text], { env: { LC_ALL: "C", PATH: process.env["PATH"] } })
+  Bun.spawnSync(["systemd-analyze", "calendar", "--", text], { env: { LC_ALL: "C", PATH: process.env["PATH"] } })
     .exitCode === 0;
 
 /**
@@ -33,7 +33,7 @@ const systemdAccepts = (text: string): boolean =>
 function findRefusedBySystemd(texts: readonly string[]): ReadonlySet<string> {
   const refused = new Set<string>();
   for (let at = 0; at < texts.length; at += 250) {
-    const argv = [analyze ?? "false", "calendar", "--", ...texts.slice(at, at + 250)];
+    const argv = ["systemd-analyze", "calendar", "--", ...texts.slice(at, at + 250)];
     const { stderr } = Bun.spawnSync(argv, { env: { LC_ALL: "C", PATH: process.env["PATH"] } });
     const failed = /^Failed to parse calendar (?:specification|expression) '(.*)': /gm;
     for (const [, text = ""] of stderr.toString().matchAll(failed)) refused.add(text);
@@ -97,24 +97,21 @@ describe("OnCalendar", () => {
   test.each(validExpressions)("accepts %p", (text) => expect(findOnCalendarProblem(text)).toBeUndefined());
   test.each(invalidExpressions)("refuses %p", (text) => expect(findOnCalendarProblem(text)).toBeDefined());
 
-  test.skipIf(analyze === null)("agrees with systemd-analyze on the listed expressions [needs systemd-analyze]", () => {
+  testNeeding(["systemd-analyze"], "agrees with systemd-analyze on the listed expressions", () => {
     for (const text of validExpressions) expect([text, systemdAccepts(text)]).toEqual([text, true]);
     for (const text of invalidExpressions) expect([text, systemdAccepts(text)]).toEqual([text, false]);
   });
 
-  test.skipIf(analyze === null)(
-    "agrees with systemd-analyze on 2,000 generated expressions [needs systemd-analyze]",
-    () => {
-      const seed = testSeed();
-      const generated = fc.sample(expression, { numRuns: 2000, seed });
-      const refused = findRefusedBySystemd(generated);
-      const differing = generated.filter((text) => isOnCalendarExpression(text) === refused.has(text));
-      expect({ seed, differing }).toEqual({ seed, differing: [] });
-      // The sample must contain plenty of both valid and invalid expressions.
-      expect(refused.size).toBeGreaterThan(200);
-      expect(generated.length - refused.size).toBeGreaterThan(200);
-    },
-  );
+  testNeeding(["systemd-analyze"], "agrees with systemd-analyze on 2,000 generated expressions", () => {
+    const seed = testSeed();
+    const generated = fc.sample(expression, { numRuns: 2000, seed });
+    const refused = findRefusedBySystemd(generated);
+    const differing = generated.filter((text) => isOnCalendarExpression(text) === refused.has(text));
+    expect({ seed, differing }).toEqual({ seed, differing: [] });
+    // The sample must contain plenty of both valid and invalid expressions.
+    expect(refused.size).toBeGreaterThan(200);
+    expect(generated.length - refused.size).toBeGreaterThan(200);
+  });
 });
 
 describe("cron", () => {

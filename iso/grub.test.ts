@@ -9,6 +9,7 @@ import {
   renderMediaGrubConfig,
 } from "./grub.ts";
 import { renderIpxeScript } from "./ipxe.ts";
+import { testNeeding } from "../test/runner/needs.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -24,13 +25,12 @@ const scripts = {
 };
 
 describe("GRUB configuration", () => {
-  const checker = Bun.which("grub-script-check");
   for (const [name, text] of Object.entries(scripts)) {
-    test.skipIf(checker === null)(`${name}: passes grub-script-check`, () => {
+    testNeeding(["grub-script-check"], `${name}: passes grub-script-check`, () => {
       const directory = mkdtempSync(join(tmpdir(), "grub-"));
       try {
         writeFileSync(join(directory, "grub.cfg"), text);
-        const checked = Bun.spawnSync([checker ?? "", join(directory, "grub.cfg")]);
+        const checked = Bun.spawnSync(["grub-script-check", join(directory, "grub.cfg")]);
         expect(checked.stderr.toString()).toBe("");
         expect(checked.exitCode).toBe(0);
       } finally {

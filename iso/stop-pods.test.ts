@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { GRACE_LIMIT_SECONDS } from "../k0s/pods/model.ts";
+import { testNeeding } from "../test/runner/needs.ts";
 
 // The script under test sleeps, so the timeout is generous.
 setDefaultTimeout(60_000);
@@ -14,7 +15,10 @@ const directories: string[] = [];
 afterAll(() => directories.forEach((directory) => rmSync(directory, { recursive: true, force: true })));
 
 /** Runs the script against one pod with one process, which runs the `onTerm` shell code on SIGTERM. */
-async function runStopPods(onTerm: string | undefined): Promise<{ out: string; killed: string; isAlive: boolean }> {
+async function runStopPods(
+  onTerm: string | undefined,
+  graceSeconds = 1,
+): Promise<{ out: string; killed: string; isAlive: boolean }> {
   const root = mkdtempSync(join(tmpdir(), "corium-pods-"));
   directories.push(root);
   const group = join(root, "sys/fs/cgroup/kubepods.slice");
@@ -42,7 +46,7 @@ async function runStopPods(onTerm: string | undefined): Promise<{ out: string; k
     while (!existsSync(ready)) await Bun.sleep(10);
   }
   const child = Bun.spawn(["sh", script], {
-    env: { PATH: "/usr/bin:/bin", CORIUM_ROOT: root, CORIUM_WAIT: "1" },
+    env: { PATH: "/usr/bin:/bin", CORIUM_ROOT: root, CORIUM_WAIT: String(graceSeconds) },
     stdout: "pipe",
     stderr: "inherit",
   });
@@ -97,8 +101,8 @@ describe("stop-pods", () => {
     expect(await runStopPods(undefined)).toEqual({ out: "", killed: "", isAlive: false });
   });
 
-  test("does not kill a pod that exits on SIGTERM", async () => {
-    const ended = await runStopPods('echo "populated 0" >"$1"; exit 0');
+  testNeeding(["kill"], "does not kill a pod that exits on SIGTERM", async () => {
+    const ended = await runStopPods('echo "populated 0" >"$1"; exit 0', 30);
     expect([ended.out, ended.killed]).toEqual(["", ""]);
   });
 

@@ -1,3 +1,4 @@
+// needs: root, unshare
 /**
  * Tests the compiled daemon in the boot after a failed trial, on a node whose document disables the API and whose data
  * disk is late. It runs in a mount namespace with test directories at /run and /var/lib, and with scripts in place of

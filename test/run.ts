@@ -40,12 +40,19 @@ async function main(argv: readonly string[]): Promise<number> {
     // A listing downloads nothing, but checks a k0s that was named, so that ./dev reports a wrong one early.
     const named = choice.k0s ?? (process.env["CORIUM_K0S"] || undefined);
     if (choice.k0s !== undefined || choice.files.some(({ kind }) => kind === "container"))
-      k0s = chooseTestK0s({ k0s: named ?? (choice.isList ? "sim" : undefined), images: choice.images }, print);
+      k0s = chooseTestK0s(
+        { k0s: named ?? (choice.listing === undefined ? undefined : "sim"), images: choice.images },
+        print,
+      );
   } catch (error) {
     process.stderr.write(`dev test: ${(error as Error).message}\n\n${TEST_RUNNER_USAGE}\n`);
     return 2;
   }
-  if (choice.isList) {
+  if (choice.listing === "needs") {
+    for (const need of choice.needs) print(need);
+    return 0;
+  }
+  if (choice.listing === "files") {
     for (const { kind, budgetSeconds, path } of choice.files)
       print(`${kind.padEnd(9)} ${String(budgetSeconds).padStart(5)} s  ${path}`);
     return 0;

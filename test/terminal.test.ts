@@ -1,3 +1,4 @@
+// needs: zsh, fish
 /** Tests cctl on a real terminal: tab completion in the installed shells, and Ctrl-C. */
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";

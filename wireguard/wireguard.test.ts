@@ -16,6 +16,7 @@ import type { WireguardInterfaceStep, WireguardKeyStep } from "./model.ts";
 import { parseNetworkctl, parseWgDump } from "./parse.ts";
 import { planWireguard } from "./plan.ts";
 import { renderWireguard } from "./render.ts";
+import { testNeeding } from "../test/runner/needs.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -90,19 +91,19 @@ const context = (host: FakeHost, secrets: Record<string, string> = {}): StepCont
 });
 
 describe("keys", () => {
-  test("the derived public key matches wg pubkey", () => {
-    const wg = Bun.which("wg");
-    if (wg === null) process.stderr.write("skipped: wg is not on this machine\n");
+  test("the derived public key matches the RFC's example", () => {
     // This is Alice's key pair from RFC 7748, section 6.1.
     expect(deriveWireguardPublicKey("dwdtCnMYpX08FsFyUbJmRd9ML4frwJkqsXf7pR25LCo=")).toBe(
       "hSDwCYkwp1R0i33ctD73Wg2/Og0mOBr066SpjqqbTmo=",
     );
+  });
+
+  testNeeding(["wg"], "the derived public key matches wg pubkey", () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 32, maxLength: 32 }), (bytes) => {
         const key = wireguardPrivateKeyFromBytes(bytes);
         expect(isWireguardKey(key)).toBe(true);
-        if (wg === null) return;
-        const real = Bun.spawnSync([wg, "pubkey"], { stdin: Buffer.from(key) })
+        const real = Bun.spawnSync(["wg", "pubkey"], { stdin: Buffer.from(key) })
           .stdout.toString()
           .trim();
         expect(deriveWireguardPublicKey(key)).toBe(real);

@@ -1,3 +1,4 @@
+// needs: xorriso
 /** Runs `cctl iso customize` with the real xorriso on a small ISO. test/qemu/customized-iso.vm.test.ts boots a real one. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import {

@@ -1,3 +1,4 @@
+// needs: curl
 /** Tests downloads with the real curl against a server on loopback. */
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";

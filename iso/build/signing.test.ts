@@ -3,7 +3,6 @@ import { generateKeyPairSync } from "node:crypto";
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { testNeeding } from "../../test/runner/needs.ts";
 import { issueSigningCertificate as issue, type TestSigningCertificate } from "../../test/support/signing-pki.ts";
 import { ensureDevelopmentSigner, resolveUpgradeBundleSigning } from "./signing.ts";
 
@@ -20,7 +19,7 @@ const own = await issue("releases");
 const both = join(top, "both.pem");
 writeFileSync(both, `${own.privateKey}\n${own.certificate}`);
 
-testNeeding(["openssl"], "keeps a private key in the certificate file out of the keyring", () => {
+test("keeps a private key in the certificate file out of the keyring", () => {
   const { keyring } = resolveUpgradeBundleSigning({ ...NONE, key: both, certificate: both, keyring: both });
   expect(keyring.match(/BEGIN [A-Z ]+/g)).toEqual(["BEGIN CERTIFICATE", "BEGIN CERTIFICATE"]);
 });
@@ -33,7 +32,7 @@ test("gives a release without a key an empty keyring, and generates no key", () 
   );
 });
 
-describe.skipIf(Bun.which("openssl") === null)("the development signing key [needs openssl]", () => {
+describe("the development signing key", () => {
   const directory = join(top, "signing");
 
   test("is generated once and is accessible only to its owner", () => {
@@ -76,7 +75,7 @@ const REFUSED: [string, Certificates, Certificates][] = [
   ["does not lead to a root CA", [leaf], [intermediate]],
 ];
 
-describe.skipIf(Bun.which("openssl") === null)("a signing certificate [needs openssl]", () => {
+describe("a signing certificate", () => {
   function resolveWith(chain: Certificates, trusted: Certificates, privateKey = chain[0]?.privateKey ?? "") {
     const put = (name: string, text: string): string => {
       writeFileSync(join(top, name), text);

@@ -1,3 +1,4 @@
+// needs: root, rauc, mksquashfs, veritysetup
 /** Verifies real bundles against a small image whose only program is the host's RAUC. */
 import { afterAll, expect, setDefaultTimeout } from "bun:test";
 import { randomBytes } from "node:crypto";

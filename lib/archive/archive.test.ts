@@ -27,6 +27,7 @@ import {
 import type { RestoreTargetRelease } from "./compatibility.ts";
 import { collectStream, rechunkStream, streamFromChunks } from "./stream.ts";
 import { type InMemoryTarFile, packTar } from "./tar.ts";
+import { testNeeding } from "../../test/runner/needs.ts";
 
 const [ann, bob, eve] = [await generateBackupKeyPair(), await generateBackupKeyPair(), await generateBackupKeyPair()];
 
@@ -123,7 +124,7 @@ describe("an encrypted backup", () => {
     },
   );
 
-  test.skipIf(Bun.which("age") === null)("can be unpacked with age and tar, and secret files keep mode 0600", () => {
+  testNeeding(["age"], "can be unpacked with age and tar, and secret files keep mode 0600", () => {
     const directory = mkdtempSync(`${tmpdir()}/corium-backup-`);
     try {
       writeFileSync(`${directory}/key`, bob.key.reveal());

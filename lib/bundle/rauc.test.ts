@@ -11,6 +11,7 @@ import type { Exec } from "../core/ports.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { parseRaucInfo, parseRaucError } from "./parse.ts";
 import { verifyUpgradeBundle } from "./rauc.ts";
+import { testNeeding } from "../../test/runner/needs.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -55,19 +56,16 @@ async function checkOutcome(bytes: Buffer, veritysetup: Exec): Promise<string> {
   return found.ok ? "whole" : found.error.code;
 }
 
-test.skipIf(Bun.which("veritysetup") === null)(
-  "detects a flipped bit anywhere before the signature [needs veritysetup]",
-  async () => {
-    const { exec } = createRealHost();
-    expect(await checkOutcome(BUNDLE, exec)).toBe("whole");
-    // The offsets cover two payload blocks, the second mostly padding, and then the tree: two hashes followed by zeros.
-    for (const at of [0, 4095, 4096, 8191, 8192, 8255, 8256, 12_287]) {
-      const changed = Buffer.from(BUNDLE);
-      changed.writeUInt8(BUNDLE.readUInt8(at) ^ 1, at);
-      expect([at, await checkOutcome(changed, exec)]).toEqual([at, "damaged"]);
-    }
-  },
-);
+testNeeding(["veritysetup"], "detects a flipped bit anywhere before the signature", async () => {
+  const { exec } = createRealHost();
+  expect(await checkOutcome(BUNDLE, exec)).toBe("whole");
+  // The offsets cover two payload blocks, the second mostly padding, and then the tree: two hashes followed by zeros.
+  for (const at of [0, 4095, 4096, 8191, 8192, 8255, 8256, 12_287]) {
+    const changed = Buffer.from(BUNDLE);
+    changed.writeUInt8(BUNDLE.readUInt8(at) ^ 1, at);
+    expect([at, await checkOutcome(changed, exec)]).toEqual([at, "damaged"]);
+  }
+});
 
 test("does not call a bundle damaged when veritysetup cannot be run", async () => {
   expect(await checkOutcome(BUNDLE, fakeHost().exec)).toBe("veritysetup");

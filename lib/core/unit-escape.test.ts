@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { testSeed } from "../../test/support/seed.ts";
 import { escapeSystemdPath, escapeSystemdUnitName } from "./unit-escape.ts";
 import { renderUnitFile } from "./unit-file.ts";
+import { testNeeding } from "../../test/runner/needs.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -17,19 +18,14 @@ describe("escapePath", () => {
     expect(escapeSystemdPath("/srv/ü")).toBe("srv-\\xc3\\xbc");
   });
 
-  test("agrees with systemd-escape", () => {
-    const tool = Bun.which("systemd-escape");
-    if (tool === null) {
-      process.stderr.write("skipped: systemd-escape is not on this machine\n");
-      return;
-    }
+  testNeeding(["systemd-escape"], "agrees with systemd-escape", () => {
     const segment = fc
       .string({ minLength: 1, maxLength: 12 })
       .filter((text) => !/[/\0]/.test(text) && text !== "." && text !== "..");
     const paths = fc.sample(fc.array(segment, { minLength: 1, maxLength: 4 }), { numRuns: 200, seed: testSeed(7) });
     const texts = paths.map((parts) => `/${parts.join("/")}`);
     const real = (args: readonly string[]): string[] => {
-      const result = Bun.spawnSync([tool, ...args]);
+      const result = Bun.spawnSync(["systemd-escape", ...args]);
       return result.stdout.toString().replace(/\n$/, "").split(" ");
     };
     expect(texts.map(escapeSystemdPath)).toEqual(real(["--path", "--", ...texts]));

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { collectStream } from "../archive/stream.ts";
 import { type ByteStream, StreamError } from "../core/byte-stream.ts";
 import { createRealFiles } from "./files.ts";
+import { testNeeding } from "../../test/runner/needs.ts";
 
 let directory = "";
 const files = createRealFiles();
@@ -43,13 +44,13 @@ test("writes content and mode, creates parent directories and leaves no temporar
   expect(await fs.readdir(join(directory, "a/b"))).toEqual(["c.txt"]);
 });
 
-test("a failed write leaves the old file intact and no temporary file", async () => {
+testNeeding(["root"], "a failed write leaves the old file intact and no temporary file", async () => {
   await files.write(join(directory, "old"), "old", { mode: 0o600 });
   const refused = await files.write(join(directory, "old"), "new", {
     mode: 0o600,
     owner: { user: "nobody-x", group: "x" },
   });
-  if (process.getuid?.() === 0) expect(refused.ok).toBe(false);
+  expect(refused.ok).toBe(false);
   expect(await fs.readdir(directory)).not.toContainEqual(expect.stringContaining("corium-tmp"));
   expect(await files.readText(join(directory, "old"))).toEqual({ ok: true, value: "old" });
 });

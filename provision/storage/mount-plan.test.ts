@@ -14,6 +14,7 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { planMountStep } from "./mount-plan.ts";
 import { planStorage } from "./plan.ts";
 import { listFilesHiddenByMounts } from "./run-steps.ts";
+import { testNeeding } from "../../test/runner/needs.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -25,8 +26,6 @@ const mountSpec = {
   filesystem: "ext4",
   role: "single",
 } as const;
-const verify = Bun.which("systemd-analyze");
-if (verify === null) process.stderr.write("skipped provision/mount-plan: needs systemd-analyze\n");
 
 const requiresMountsLine = (point: string): string =>
   planMountStep({ ...mountSpec, point })
@@ -39,7 +38,7 @@ test("quotes a mount point with spaces or quotes in RequiresMountsFor", () => {
   expect(requiresMountsLine(`/var/lib/k0s/"o'`)).toBe(`RequiresMountsFor="/var/lib/k0s/\\"o'"`);
 });
 
-test.skipIf(verify === null)("systemd parses each mount point as one path that matches the unit's name", () => {
+testNeeding(["systemd-analyze"], "systemd parses each mount point as one path that matches the unit's name", () => {
   const directory = mkdtempSync(join(tmpdir(), "corium-units-"));
   const verifyUnits = (files: readonly string[]): readonly string[] =>
     spawnSync("systemd-analyze", ["verify", "--man=no", ...files], { encoding: "utf8" })

@@ -11,7 +11,8 @@ export const statusBenchmark: Benchmark = {
   title: "cctl status against kubectl get --raw of the same route, of one daemon, with one client certificate",
   async run() {
     const kubectl = Bun.which("kubectl", { PATH: pathWithKubernetesTools });
-    if (kubectl === null) return ["kubectl is not installed; ./dev test puts it into out/kubernetes, by micromamba"];
+    if (kubectl === null)
+      return ["kubectl is not installed; ./dev test kubernetes/ puts it into out/kubernetes, by micromamba"];
     const program = createDaemonHarness();
     try {
       program.build();

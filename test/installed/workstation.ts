@@ -9,7 +9,7 @@ import { runBuildTool } from "../../iso/build/run.ts";
 import { nodeJsBinDirectory } from "../runner/needs.ts";
 import { repositoryRoot } from "../support/guides.ts";
 
-export const NODE_20_PREREQUISITE = "Node 20 in out/node";
+export const NODE_20_PREREQUISITE = "Node 20";
 
 export interface TerminalResult {
   readonly status: number;

@@ -1,3 +1,4 @@
+// needs: nft, ping
 /**
  * Loads the rendered rules with the real nft, and sends packets through them. Every host is a network namespace on one
  * private LAN. A veth stands in for WireGuard, which not every kernel has.

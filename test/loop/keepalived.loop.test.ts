@@ -1,4 +1,5 @@
 // budget: 420 s
+// needs: keepalived
 /**
  * Tests the virtual IP on three controllers with keepalived configured as k0s does it: who acquires it, who keeps it,
  * and what a client on the link sees. Real keepalived runs in network namespaces behind a bridge.

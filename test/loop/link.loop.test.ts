@@ -1,3 +1,4 @@
+// needs: arping, keepalived
 /**
  * Tests what can be observed on a real link, made of network namespaces behind a bridge, and who responds there. This
  * file must run alone, because a namespace keeps the mounts of any test running beside it alive.

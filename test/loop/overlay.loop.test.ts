@@ -1,3 +1,4 @@
+// needs: wireguard-go, wg, ping
 /**
  * Tests overlay peers over a real link between two network namespaces, using wireguard-go where the kernel has no
  * WireGuard. It covers the reported status for a wrong key, a dead peer, mismatched preshared keys, a path with a

@@ -1,3 +1,4 @@
+// needs: wireguard-go, wg, ping
 /**
  * Tests changing peers through an apply on a real network: three network namespaces, wireguard-go, and the real `wg`
  * and `ip`. The node's files, systemd, networkd, resolver and k0s are fakes. Each test continues from the state that

@@ -1,3 +1,4 @@
+// needs: containerd, docker-registry, tinyproxy, curl
 /**
  * Gives a real containerd the files and environment that Corium renders, and requests an image as the kubelet does. The
  * files are below a temporary directory, and the test takes the place of systemd and k0s in starting containerd and

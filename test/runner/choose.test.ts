@@ -3,17 +3,29 @@ import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { parseTestSelection } from "./choose.ts";
 import { findTestFiles, MAIN_JOB_TEST_PATH } from "./files.ts";
+import { RELEASE_TEST_PATHS } from "./tiers.ts";
 
 const repository = join(import.meta.dir, "../..");
 const all = findTestFiles(repository).map(({ path }) => path);
 const selected = (...argv: string[]): readonly string[] =>
   parseTestSelection(repository, argv).files.map(({ path }) => path);
 
-test("the fixed set is every file without a virtual machine, and the main job", () => {
-  expect(selected()).toEqual([...all.filter((path) => !path.endsWith(".vm.test.ts")), MAIN_JOB_TEST_PATH]);
+const needs = (...argv: string[]) => parseTestSelection(repository, argv).needs;
+
+test("the default run needs only the checks, and a selection only what its files declare", () => {
+  expect(needs()).toEqual(["checks"]);
+  expect(needs("./raid/")).toEqual([]);
+  expect(needs("boot/layout")).toEqual(["sfdisk"]);
+  expect(needs("boot/layout", "--only", "fast")).toEqual([]);
 });
 
-test("--all selects every file, --only a class, and a part of a path also files outside the fixed set", () => {
+test("--release and --shard select their files", () => {
+  expect(selected("--release").toSorted()).toEqual(RELEASE_TEST_PATHS.toSorted());
+  const shards = ["1/2", "2/2"].flatMap((shard) => selected("--all", "--shard", shard));
+  expect(shards.toSorted()).toEqual(all.toSorted());
+});
+
+test("--all selects every file, --only a class, and a part of a path the files of any tier", () => {
   expect(selected("--all")).toEqual(all);
   expect(selected("--only", "vm")).toEqual([MAIN_JOB_TEST_PATH]);
   expect(selected("--only", "container")).toEqual(all.filter((path) => path.endsWith(".container.test.ts")));
@@ -26,6 +38,10 @@ test.each([
   ["--jobs x", "--jobs takes a number"],
   ["--seed 0", "--seed takes a number"],
   ["--only slow", "--only takes one of"],
+  ["--shard 3/2", "--shard takes K/N"],
+  ["--shard 0/2", "--shard takes K/N"],
+  ["--shard 2", "--shard takes K/N"],
+  ["--release raid/", "among the selected tiers"],
   ["--fresh", "--fresh needs --all"],
   ["--name x", "name the file"],
   ["main-job --name x --through y", "not both"],

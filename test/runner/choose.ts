@@ -2,22 +2,28 @@
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { readSeedOverride, MAX_TEST_SEED } from "../support/seed.ts";
-import { TEST_CLASSES, findTestFiles, runsOnEveryCommit, type TestFile } from "./files.ts";
+import { TEST_CLASSES, findTestFiles, type TestFile } from "./files.ts";
+import { selectShard, selectTiers, TEST_TIERS, type TestShard, type TestTier } from "./tiers.ts";
 
 export const TEST_RUNNER_USAGE = `usage: ./dev test [OPTION…] [PART-OF-A-PATH]…
 
-Runs the fixed set, or the files that have PART-OF-A-PATH in their path.
+Runs the checks and the fast tier, which needs neither root nor a system package.
+With PART-OF-A-PATH, runs the files of any tier that have it in their path, without the checks.
 
-  --all           run every file that has not yet passed with its current inputs
-  --fresh         with --all: ignore the results of earlier runs
+  --system        run the system tier: crash sweeps, fuzzing, real tools, containers and one VM (needs root)
+  --release       run the VM files that must pass before a release (needs root; run it again to resume)
+  --all           run the checks and every tier (needs root; run it again to resume)
+  --fresh         with --release or --all: ignore the results of earlier runs
+  --shard K/N     run only part K of N
   --only CLASS    run only the files of a class: ${TEST_CLASSES.join(", ")}
   --name TEXT     run only the cases that have TEXT in their name
   --through TEXT  also run the cases before them, for files whose cases build on each other
   --seed N        replace every fixed seed
   --k0s FILE|sim  use this k0s, or the simulator, in container tests (or set CORIUM_K0S)
   --images FILE   give container nodes this image bundle (or set CORIUM_K0S_IMAGES)
-  --jobs N        run N files at once; the default is the number of CPUs
-  --list          print the selected files and run nothing`;
+  --jobs N        run N processes at once; the default is the number of CPUs
+  --list          print the selected files and run nothing
+  --list-needs    print what the selected files need and run nothing`;
 
 export interface CaseFilter {
   readonly text: string;
@@ -26,9 +32,13 @@ export interface CaseFilter {
 
 export interface TestSelection {
   readonly files: readonly TestFile[];
-  readonly isAll: boolean;
+  readonly allFiles: readonly TestFile[];
+  /** What `./dev` must provide or do before the run. */
+  readonly needs: readonly string[];
+  /** True if files that have passed with their current inputs are not run again. */
+  readonly isResumable: boolean;
   readonly isFresh: boolean;
-  readonly isList: boolean;
+  readonly listing: "files" | "needs" | undefined;
   readonly jobs: number;
   readonly cases: CaseFilter | undefined;
   readonly seed: number | undefined;
@@ -39,6 +49,18 @@ export interface TestSelection {
 function parseCount(flag: string, text: string, max: number): number {
   if (/^[1-9]\d*$/.test(text) && Number(text) <= max) return Number(text);
   throw new Error(`${flag} takes a number from 1 to ${max}, not "${text}"`);
+}
+
+function parseShard(text: string): TestShard {
+  const [number = 0, count = 0] = /^(\d+)\/(\d+)$/.exec(text)?.slice(1).map(Number) ?? [];
+  if (number >= 1 && number <= count) return { number, count };
+  throw new Error(`--shard takes K/N with K from 1 to N, such as 2/8, not "${text}"`);
+}
+
+/** Returns the tiers to search when the command line names none. */
+function chooseDefaultTiers(only: readonly string[], hasPaths: boolean): readonly TestTier[] {
+  if (hasPaths) return TEST_TIERS;
+  return only.length > 0 ? ["fast", "system"] : ["fast"];
 }
 
 function parseFilter(name: string | undefined, through: string | undefined): CaseFilter | undefined {
@@ -69,6 +91,10 @@ export function parseTestSelection(repository: string, argv: readonly string[]):
       k0s: text,
       images: text,
       list: flag,
+      "list-needs": flag,
+      shard: text,
+      system: flag,
+      release: flag,
       all: flag,
       fresh: flag,
     },
@@ -76,23 +102,42 @@ export function parseTestSelection(repository: string, argv: readonly string[]):
   const only = values.only.flatMap((word) => word.split(","));
   const unknown = only.find((word) => !TEST_CLASSES.some((kind) => kind === word));
   if (unknown !== undefined) throw new Error(`--only takes one of ${TEST_CLASSES.join(", ")}, not "${unknown}"`);
-  if (values.fresh && !values.all) throw new Error("--fresh needs --all; other runs never reuse a result");
+  const isResumable = values.all || values.release;
+  if (values.fresh && !isResumable)
+    throw new Error("--fresh needs --all or --release; other runs never reuse a result");
   const cases = parseFilter(values.name, values.through);
-  if (cases !== undefined && values.all) throw new Error("--all runs whole files; leave it out to select cases");
+  if (cases !== undefined && isResumable)
+    throw new Error("--all and --release run whole files; leave them out to select cases");
   if (cases !== undefined && positionals.length === 0)
     throw new Error('name the file of the case too: ./dev test main-job --name "power cut"');
 
-  const found = findTestFiles(repository).filter(({ kind }) => only.length === 0 || only.includes(kind));
-  const missing = positionals.find((part) => !found.some(({ path }) => path.includes(part)));
-  if (missing !== undefined) throw new Error(`no test file has "${missing}" in its path; --list --all shows them`);
+  const named = values.all ? TEST_TIERS : (["system", "release"] as const).filter((tier) => values[tier]);
+  const isClassWanted = (kind: string): boolean => only.length === 0 || only.includes(kind);
+  const tiers = (named.length > 0 ? named : chooseDefaultTiers(only, positionals.length > 0)).filter(
+    (tier) => tier !== "fast" || isClassWanted("fast"),
+  );
+  const allFiles = findTestFiles(repository);
+  // A mixed file has the class `system`, but `--only fast` still runs its fast cases.
+  const found = allFiles.flatMap((file) =>
+    selectTiers([file], isClassWanted(file.kind) ? tiers : tiers.filter((tier) => tier === "fast")),
+  );
+  const parts = positionals.map((part) => part.replace(/^\.\//, ""));
+  const missing = parts.find((part) => !found.some(({ path }) => path.includes(part)));
+  if (missing !== undefined) {
+    const where = named.length + only.length > 0 ? " among the selected tiers and classes" : "";
+    throw new Error(`no test file has "${missing}" in its path${where}; --list --all shows them`);
+  }
+  const matching = found.filter(({ path }) => parts.length === 0 || parts.some((part) => path.includes(part)));
+  const files = values.shard === undefined ? matching : selectShard(matching, parseShard(values.shard));
+  const needs = new Set(files.flatMap((file) => file.needs));
+  if (parts.length === 0 && tiers.includes("fast")) needs.add("checks");
   return {
-    files:
-      positionals.length > 0
-        ? found.filter(({ path }) => positionals.some((part) => path.includes(part)))
-        : found.filter((file) => values.all || runsOnEveryCommit(file)),
-    isAll: values.all,
+    files,
+    allFiles,
+    needs: [...needs].toSorted(),
+    isResumable,
     isFresh: values.fresh,
-    isList: values.list,
+    listing: values.list ? "files" : values["list-needs"] ? "needs" : undefined,
     jobs: values.jobs === undefined ? availableParallelism() : parseCount("--jobs", values.jobs, 1024),
     cases,
     seed: values.seed === undefined ? readSeedOverride() : parseCount("--seed", values.seed, MAX_TEST_SEED),

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { findTestFiles } from "./files.ts";
+import { findTestFiles, parseTestFile } from "./files.ts";
 
 const repository = mkdtempSync(join(tmpdir(), "corium-files-"));
 afterAll(() => rmSync(repository, { recursive: true, force: true }));
@@ -18,4 +18,16 @@ test("finding test files works while a build removes directories from out/", asy
     expect(findTestFiles(repository).map(({ path }) => path)).toEqual(expected);
     await Bun.sleep(1);
   } while (removing.exitCode === null);
+});
+
+test.each([
+  ["a.test.ts", "", { kind: "fast", needs: [], isMixed: false }],
+  ["a.test.ts", "// needs: root, mdadm\n", { kind: "system", needs: ["root", "mdadm"], isMixed: false }],
+  ["a.test.ts", '  testNeeding(\n["age", "wg"], "x")', { kind: "system", needs: ["age", "wg"], isMixed: true }],
+  ["test/crash/a.test.ts", "", { kind: "system", needs: [], isMixed: false }],
+  ["test/s3/a.test.ts", 'testNeeding(["age"])', { kind: "system", needs: ["S3 server", "age"], isMixed: false }],
+])("finds what %s needs in %j", (path, text, expected) => expect(parseTestFile(path, text)).toMatchObject(expected));
+
+test("refuses a budget of more than 90 minutes", () => {
+  expect(() => parseTestFile("a.vm.test.ts", "// budget: 5401 s")).toThrow("split it");
 });

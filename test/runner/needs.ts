@@ -1,6 +1,6 @@
 /**
- * Declares a test's prerequisites on the machine. A test that cannot run lists them in its name, as in `[needs root,
- * mdadm]`. The runner prints them, and fails if the machine actually meets them all.
+ * Declares a test's prerequisites on the machine. A test lists them in its name, as in `[needs root, mdadm]`, which
+ * keeps it out of the fast tier. The runner fails a test that was skipped although the machine meets them all.
  */
 import { test } from "bun:test";
 import { existsSync } from "node:fs";
@@ -37,8 +37,8 @@ const customChecks: Readonly<Record<string, () => boolean>> = {
       Bun.spawnSync(["ip", "netns", verb, name], { stdout: "ignore", stderr: "ignore" }).exitCode;
     return ip("add") === 0 && ip("del") === 0;
   },
-  "Node 20 in out/node": () => existsSync(join(nodeJsBinDirectory, "node")),
-  "SeaweedFS in out/s3": () => existsSync(seaweedFsProgram),
+  "Node 20": () => existsSync(join(nodeJsBinDirectory, "node")),
+  "S3 server": () => existsSync(seaweedFsProgram),
   "/dev/fuse": () => existsSync("/dev/fuse"),
   /** For container tests. The runner sets this variable to the k0s that it has chosen. */
   "a real k0s to run pods": () => ![undefined, "", "sim"].includes(process.env["CORIUM_K0S"]),
@@ -70,5 +70,5 @@ export function testNeeding(
 ): void {
   const missing = needs.filter((need) => !isPrerequisiteMet(need));
   if (missing.length > 0) test.skip(`${name} [needs ${missing.join(", ")}]`, () => undefined);
-  else test(name, run, timeoutMs);
+  else test(needs.length === 0 ? name : `${name} [needs ${needs.join(", ")}]`, run, timeoutMs);
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { parseBudgetSeconds, classifyTestFile } from "./files.ts";
+import { parseTestFile } from "./files.ts";
 import { parsePrerequisites } from "./needs.ts";
 import { evaluateTestFile, parseJunitReport } from "./report.ts";
 
@@ -76,10 +76,10 @@ test("parses prerequisites, classes and budgets from names and headers", () => {
   expect(parsePrerequisites("x [needs root, mdadm]")).toEqual(["root", "mdadm"]);
   expect(parsePrerequisites("x")).toBeUndefined();
   expect([
-    classifyTestFile("a/b.vm.test.ts"),
-    classifyTestFile("b.loop.test.ts"),
-    classifyTestFile("c.test.ts"),
+    parseTestFile("a/b.vm.test.ts", "").kind,
+    parseTestFile("b.loop.test.ts", "").kind,
+    parseTestFile("c.test.ts", "").kind,
   ]).toEqual(["vm", "loop", "fast"]);
-  expect(parseBudgetSeconds("// budget: 180 s\n", "vm")).toBe(180);
-  expect(parseBudgetSeconds("import x;\n", "fast")).toBe(240);
+  expect(parseTestFile("a.vm.test.ts", "// budget: 180 s\n").budgetSeconds).toBe(180);
+  expect(parseTestFile("a.test.ts", "import x;\n").budgetSeconds).toBe(240);
 });

@@ -1,4 +1,4 @@
-/** Evaluates the JUnit report of `bun test` for one file. The code is pure. */
+/** Evaluates the JUnit report of `bun test`, file by file. The code is pure. */
 import { parsePrerequisites } from "./needs.ts";
 
 export interface JunitReport {
@@ -32,19 +32,45 @@ export function parseJunitReport(xml: string, isSelected: (name: string) => bool
     const body = match[2] ?? "";
     if (body.includes("<failure") || body.includes("<error")) failed.push(name);
     else if (!body.includes("<skipped")) passed += 1;
-    else if (isSelected(attribute("name"))) skipped.push(name);
+    else if (isSelected(name)) skipped.push(name);
   }
   return { passed, failed, skipped };
 }
 
+export interface JunitFileReport {
+  readonly xml: string;
+  readonly seconds: number;
+}
+
+/** Splits the report of several files by path. Bun indents the suite of a file by two spaces, and its groups by more. */
+export function splitJunitReport(xml: string): ReadonlyMap<string, JunitFileReport> {
+  const suites = xml.matchAll(/^ {2}<testsuite name="([^"]*)"[^>]* time="([^"]*)"[\s\S]*?^ {2}<\/testsuite>/gm);
+  return new Map(
+    [...suites].map(([suite, path = "", time]) => [unescape(path), { xml: suite, seconds: Number(time) }]),
+  );
+}
+
+/** Splits the output of several files by path, in the order in which they started. */
+export function splitTestOutput(output: string, paths: readonly string[]): ReadonlyMap<string, string> {
+  const outputs = new Map<string, string>();
+  let current: string | undefined;
+  for (const line of output.split("\n")) {
+    // On GitHub, Bun starts each heading with a command that folds the section.
+    const heading = /^(?:::group::)?(.*):$/.exec(line)?.[1];
+    if (heading !== undefined && paths.includes(heading)) current = heading;
+    if (current !== undefined) outputs.set(current, `${outputs.get(current) ?? ""}${line}\n`);
+  }
+  return outputs;
+}
+
 export interface TestProcessOutcome {
   /** The text of the JUnit report, if one was written. */
-  readonly xml?: string;
+  readonly xml?: string | undefined;
   readonly exitCode: number | null;
   readonly isOverBudget: boolean;
   readonly budgetSeconds: number;
   /** The name filter, when only some cases were run. */
-  readonly pattern?: RegExp;
+  readonly pattern?: RegExp | undefined;
 }
 
 export interface TestFileVerdict {
@@ -59,16 +85,17 @@ export interface TestFileVerdict {
 
 /**
  * Decides whether a test file passed. Besides failing tests, a file fails if it wrote no report, ran nothing, exceeded
- * its budget, or skipped a test that could have run.
+ * its budget, or skipped a test that could have run. Without `isMet`, as in the fast tier, every skip is a failure.
  */
-export function evaluateTestFile(outcome: TestProcessOutcome, isMet: (need: string) => boolean): TestFileVerdict {
+export function evaluateTestFile(outcome: TestProcessOutcome, isMet?: (need: string) => boolean): TestFileVerdict {
   const { xml, pattern } = outcome;
   const report = xml === undefined ? undefined : parseJunitReport(xml, (name) => pattern?.test(name) ?? true);
   const problems = (report?.failed ?? []).map((name) => `failed: ${name}`);
   const reasons: string[] = [];
   for (const name of report?.skipped ?? []) {
     const needs = parsePrerequisites(name);
-    if (needs === undefined) problems.push(`skipped without a reason: name it, [needs …]: ${name}`);
+    if (isMet === undefined) problems.push(`skipped in the fast tier; declare it with testNeeding(["…"]): ${name}`);
+    else if (needs === undefined) problems.push(`skipped without a reason: name it, [needs …]: ${name}`);
     else if (needs.every(isMet)) problems.push(`skipped although this machine has ${needs.join(", ")}: ${name}`);
     else reasons.push(name);
   }

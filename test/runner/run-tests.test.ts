@@ -7,7 +7,6 @@ import { DEFAULT_TEST_SEED, readSeedOverride } from "../support/seed.ts";
 import { until } from "../../sandbox/until.ts";
 import { parseTestSelection } from "./choose.ts";
 import { createTemporaryRepository } from "./fixture.ts";
-import { testNeeding } from "./needs.ts";
 import { type TestRunContext, runTests } from "./run-tests.ts";
 
 /** Returns a test file whose cases write their names into a log when they run. */
@@ -35,7 +34,7 @@ async function run(repository: string, argv: readonly string[], more: Partial<Te
   return { status, ran, table, text: lines.join("\n"), last: lines.at(-1) };
 }
 
-testNeeding(["git"], "--all reruns the failed and the affected files, and its table gives each commit", async () => {
+test("--all reruns the failed and the affected files, and its table gives each commit", async () => {
   const { repository, write } = createTemporaryRepository({
     ".gitignore": "out\n",
     "value.ts": "export const value = 1;",
@@ -78,8 +77,8 @@ test("a result is reused only by --all, without --fresh and with the same seed",
 test("a stopped run is not a success, and the next one continues with the file that was stopped", async () => {
   const { repository, write } = createTemporaryRepository({
     "a.test.ts": fileWith({ a: "" }),
-    "b.test.ts": fileWith({ b: 'if (process.env["HANG"]) await Bun.sleep(50_000);' }),
-    "c.test.ts": fileWith({ c: "" }),
+    "test/crash/b.test.ts": fileWith({ b: 'if (process.env["HANG"]) await Bun.sleep(50_000);' }),
+    "test/crash/c.test.ts": fileWith({ c: "" }),
   });
   const stop = new AbortController();
   const running = run(repository, ["--all"], { signal: stop.signal, env: { HANG: "1" } });
@@ -126,17 +125,67 @@ test("fast-check uses the fixed seed", () => {
   expect(fc.check(fc.property(fc.nat(), () => true)).seed).toBe(readSeedOverride() ?? DEFAULT_TEST_SEED);
 });
 
+test("fast files share a process, and the run lists the slowest ones", async () => {
+  const { repository } = createTemporaryRepository({
+    "a.test.ts": fileWith({ a: "await note(process.pid);" }),
+    "b.test.ts": fileWith({ b: "await note(process.pid);" }),
+  });
+  const { ran, text } = await run(repository, []);
+  expect(ran).toEqual(["a", ran[3] ?? "", "b", ran[1] ?? ""]);
+  expect(text).toMatch(/slowest files:(\n +[\d.]+s {2}[ab]\.test\.ts){2}\n/);
+});
+
+test.each([
+  ["fails a case", fileWith({ b: "expect(1).toBe(2);" })],
+  ["ends the process", fileWith({ b: "process.exit(0);" })],
+  ["cannot be loaded", 'import "./missing.ts";'],
+  ["holds no test", ""],
+  [
+    "throws outside a test",
+    fileWith({ b: "" }, 'describe("x", () => { throw new Error("x"); });').replace("{", "{ describe,"),
+  ],
+  ["skips a case", fileWith({ b: "" }, 'test.skip("x [needs no-such-program]", () => {});')],
+  ["has a case that no tier would run", fileWith({ b: "", "x [needs sh]": "" })],
+  ["calls a program that it has not declared", fileWith({ b: 'Bun.spawnSync(["tac"]);' })],
+])("in a shared process, only the file that %s fails", async (_, text) => {
+  const { repository } = createTemporaryRepository({
+    "a.test.ts": fileWith({ a: "" }),
+    "b.test.ts": text,
+    "c.test.ts": fileWith({ c: "" }),
+  });
+  const { status, table } = await run(repository, ["--all"], {
+    env: { PATH: process.env["PATH"], GITHUB_ACTIONS: "true" },
+  });
+  expect([status, ...table.map(([result]) => result)]).toEqual([1, "passed", "FAILED", "passed"]);
+});
+
+test("each tier runs its own cases of a mixed file, and neither counts as a pass of the file", async () => {
+  const head = `import { testNeeding } from "${join(import.meta.dir, "needs.ts")}";\ntestNeeding(["bash"], "tool", () => note("tool"));`;
+  const { repository } = createTemporaryRepository({ "a.test.ts": fileWith({ plain: "" }, head) });
+  const runTier = (...argv: string[]) => run(repository, argv, { env: { PATH: process.env["PATH"] } });
+  expect(await runTier()).toMatchObject({
+    ran: ["plain"],
+    text: expect.stringMatching(/not run: the system tier.*\n1 passed, 0 failed$/),
+  });
+  expect(await runTier("--system")).toMatchObject({ ran: ["tool"], last: "1 passed, 0 failed" });
+  expect(await runTier("--all")).toMatchObject({ ran: ["tool", "plain"], last: "2 passed, 0 failed" });
+});
+
 const CONTAINER = {
   "test/container/a.container.test.ts": fileWith({ a: "" }, 'test.skip("pods [needs no-such-program]", () => {});'),
 };
 
 test("the closing lines say that the simulator ran and that cases were skipped", async () => {
-  const { text } = await run(createTemporaryRepository(CONTAINER).repository, [], { k0s: { isReal: false, name: "" } });
+  const { text } = await run(createTemporaryRepository(CONTAINER).repository, ["--system"], {
+    k0s: { isReal: false, name: "" },
+  });
   expect(text).toMatch(/k0s simulator.*\n.*real pods.*1 container case was skipped.*\n1 passed, 0 failed, 1 skipped$/);
 });
 
 test("a failed build of the image fails the run", async () => {
   const buildContainerNodeRootfs = () => Promise.reject(new Error("no space left"));
-  const outcome = await run(createTemporaryRepository(CONTAINER).repository, [], { buildContainerNodeRootfs });
+  const outcome = await run(createTemporaryRepository(CONTAINER).repository, ["--system"], {
+    buildContainerNodeRootfs,
+  });
   expect(outcome).toMatchObject({ status: 1, ran: [], text: expect.stringContaining("no space left") });
 });

@@ -6,6 +6,7 @@ import { retryOnEmulatorFault } from "../../sandbox/qemu/qemu.ts";
 import { EMULATOR_FAULT_MESSAGE } from "../../sandbox/qemu/serial.ts";
 import { DEFAULT_TEST_SEED, parsePrintedSeeds } from "../support/seed.ts";
 import type { TestSelection } from "./choose.ts";
+import { createTestEnvironment, type Environment } from "./environment.ts";
 import type { TestFile } from "./files.ts";
 import { scanTestInputs } from "./inputs.ts";
 import { isPrerequisiteMet } from "./needs.ts";
@@ -19,24 +20,18 @@ import {
   readTestResult,
   writeTestResult,
 } from "./results.ts";
-import { type TestFileRun, runTestFile } from "./run-file.ts";
+import { type TestFileRun, type TestFileRunOptions, runTestFile } from "./run-file.ts";
+import { runInSharedProcess } from "./run-shared.ts";
 import { runTestSchedule } from "./schedule.ts";
+import { formatSlowestFiles, printTotals, type TestSummaryContext } from "./summary.ts";
 
-type Environment = Readonly<Record<string, string | undefined>>;
-
-export interface TestRunContext {
+export interface TestRunContext extends TestSummaryContext {
   readonly repository: string;
   readonly env: Environment;
-  readonly print: (line: string) => void;
-  readonly signal: AbortSignal;
-  /** The k0s of the container tests. Undefined when none of them is selected. */
-  readonly k0s: { readonly isReal: boolean; readonly name: string } | undefined;
   /** The builds return the variables that tell test files where the image is. */
   readonly buildContainerNodeRootfs: () => Promise<Environment>;
   readonly buildVmImage: () => Promise<Environment>;
 }
-
-export const EXIT_STOPPED = 130;
 
 /** Hashes the inputs of a file together with the variables that change what it does. */
 function fingerprintOf(file: TestFile, inputsHash: string, env: Environment): string {
@@ -49,16 +44,11 @@ function fingerprintOf(file: TestFile, inputsHash: string, env: Environment): st
       return [name, value, stat?.size, stat?.mtimeMs];
     });
   return createHash("sha256")
-    .update(JSON.stringify([inputsHash, settings]))
+    .update(JSON.stringify([inputsHash, file.part, settings]))
     .digest("hex");
 }
 
-function formatRun(
-  file: TestFile,
-  { verdict, output }: TestFileRun,
-  seconds: number,
-  count: string,
-): readonly string[] {
+function formatRun({ file, verdict, output, seconds }: TestFileRun, count: string): readonly string[] {
   const seeds = parsePrintedSeeds(output).map((seed) => `, seed ${seed}`);
   const word = verdict.failed > 0 ? "FAIL" : "ok  ";
   const details = [...output.split("\n").map((line) => `| ${line}`), ...verdict.problems];
@@ -66,15 +56,6 @@ function formatRun(
     `${seconds.toFixed(1).padStart(6)}s ${word} ${count.padStart(7)}  ${file.path} (${verdict.passed}${seeds.join("")})`,
     ...verdict.reasons.map((reason) => `          skipped: ${reason}`),
     ...(verdict.failed > 0 ? details.map((line) => `        ${line}`) : []),
-  ];
-}
-
-function describeK0s({ isReal, name }: NonNullable<TestRunContext["k0s"]>, skipped: number): readonly string[] {
-  const cases = `${skipped} container ${skipped === 1 ? "case was" : "cases were"} skipped`;
-  if (isReal) return [`container tests used the real k0s: ${name}${skipped > 0 ? `; ${cases}` : ""}`];
-  return [
-    "container tests used the k0s simulator, which is not Kubernetes",
-    `cases that need real pods did not run (${cases}); pass --k0s FILE [--images FILE] to run them`,
   ];
 }
 
@@ -86,6 +67,13 @@ export async function runTests(choice: TestSelection, context: TestRunContext): 
   mkdirSync(join(repository, "out/test"), { recursive: true });
   const settings = { ...context.env, ...(seed !== undefined && { CORIUM_SEED: String(seed) }) };
   let env: Environment = settings;
+  using environment = createTestEnvironment();
+  const runOptions: TestFileRunOptions = {
+    repository,
+    envFor: (file) => ({ ...env, ...environment.variablesFor(file) }),
+    cases,
+    signal,
+  };
   const commit = describeCommit(repository);
   const inputsOf = scanTestInputs(repository);
   const seedLine =
@@ -95,7 +83,7 @@ export async function runTests(choice: TestSelection, context: TestRunContext): 
   print(`commit ${commit}, ${seedLine}`);
 
   const results = new Map<string, TestFileResult>();
-  for (const file of choice.isAll && !choice.isFresh ? files : []) {
+  for (const file of choice.isResumable && !choice.isFresh ? files : []) {
     const result = readTestResult(repository, file.path);
     if (
       result !== undefined &&
@@ -108,10 +96,9 @@ export async function runTests(choice: TestSelection, context: TestRunContext): 
 
   async function run(file: TestFile): Promise<void> {
     if (signal.aborted) return;
-    const fileStartMs = performance.now();
     if (file.kind === "vm" || file.kind === "container")
       print(`     …  ${file.path} (at most ${file.budgetSeconds} s)`);
-    const fileRun = await retryOnEmulatorFault(() => runTestFile(file, { repository, env, cases, signal }), {
+    const fileRun = await retryOnEmulatorFault(() => runTestFile(file, runOptions), {
       isBroken: ({ verdict, output }) =>
         !signal.aborted && verdict.failed > 0 && output.includes(EMULATOR_FAULT_MESSAGE),
       again: ({ verdict }) => {
@@ -121,6 +108,16 @@ export async function runTests(choice: TestSelection, context: TestRunContext): 
         renameSync(log, `${log}.broken`);
       },
     });
+    record(fileRun);
+  }
+
+  async function runShared(batch: readonly TestFile[]): Promise<void> {
+    if (cases !== undefined) for (const file of batch) await run(file);
+    else for (const fileRun of await runInSharedProcess(batch, runOptions)) record(fileRun);
+  }
+
+  function record(fileRun: TestFileRun): void {
+    const { file, seconds } = fileRun;
     // A file that was stopped has neither passed nor failed.
     if (signal.aborted) return;
     const inputs = inputsOf(file);
@@ -129,7 +126,7 @@ export async function runTests(choice: TestSelection, context: TestRunContext): 
     const result: TestFileResult = {
       commit: wasEdited && !commit.endsWith(DIRTY_COMMIT_SUFFIX) ? `${commit}${DIRTY_COMMIT_SUFFIX}` : commit,
       fingerprint: wasEdited ? "" : fingerprintOf(file, inputs.hash, settings),
-      seconds: (performance.now() - fileStartMs) / 1000,
+      seconds,
       passed,
       failed,
       skips: reasons,
@@ -137,7 +134,7 @@ export async function runTests(choice: TestSelection, context: TestRunContext): 
     results.set(file.path, result);
     // Passing some cases says nothing about the whole file, but failing one does.
     if (cases === undefined || failed > 0) writeTestResult(repository, file.path, result);
-    for (const line of formatRun(file, fileRun, result.seconds, `${results.size}/${files.length}`)) print(line);
+    for (const line of formatRun(fileRun, `${results.size}/${files.length}`)) print(line);
   }
 
   const stopped = new Promise<undefined>((resolve) => {
@@ -161,47 +158,18 @@ export async function runTests(choice: TestSelection, context: TestRunContext): 
       jobs: choice.jobs,
       isK0sReal: context.k0s?.isReal === true,
       run,
+      runShared,
       buildContainerNodeRootfs: () => build("the image of the container tests", context.buildContainerNodeRootfs),
       buildVmImage: () => build("the image and the installed disk of the virtual machines", context.buildVmImage),
     },
   );
 
-  const minutes = Math.round((performance.now() - startedMs) / 60_000);
+  const minutes = ((performance.now() - startedMs) / 60_000).toFixed(1);
   const earlier = reused > 0 ? `; the totals include ${reused} earlier results` : "";
   const paths = files.map(({ path }) => path);
-  if (choice.isAll) for (const line of formatResultsTable(paths, results)) print(line);
+  if (choice.isResumable) for (const line of formatResultsTable(paths, results)) print(line);
+  for (const line of formatSlowestFiles(results)) print(line);
   print(`${results.size - reused} of ${files.length} test files ran, in ${minutes} min${earlier}`);
   print(seedLine);
   return printTotals(choice, context, results);
-}
-
-function printTotals(
-  choice: TestSelection,
-  { print, signal, k0s }: TestRunContext,
-  results: ReadonlyMap<string, TestFileResult>,
-): number {
-  const { files, cases } = choice;
-  const sum = (count: (result: TestFileResult) => number, among = files): number =>
-    among.flatMap(({ path }) => results.get(path) ?? []).reduce((total, result) => total + count(result), 0);
-  const countSkips = ({ skips }: TestFileResult): number => skips.length;
-  const containers = files.filter(({ kind, path }) => kind === "container" && results.has(path));
-  if (k0s !== undefined && containers.length > 0)
-    for (const line of describeK0s(k0s, sum(countSkips, containers))) print(line);
-
-  const [passed, skipped] = [sum((result) => result.passed), sum(countSkips)];
-  let failed = sum((result) => result.failed);
-  for (const [path, result] of results) if (result.failed > 0) print(`failed: ${path}`);
-  // An incomplete run must never end with "0 failed".
-  if (results.size < files.length || files.length === 0) {
-    const resume = choice.isAll ? "; run the same command again to resume" : "";
-    const missing = `${files.length - results.size} test files did not run`;
-    print(files.length === 0 ? "no test file was selected" : signal.aborted ? `stopped: ${missing}${resume}` : missing);
-    failed += 1;
-  } else if (cases !== undefined && passed + failed + skipped === 0) {
-    print(`no case of these files has "${cases.text}" in its name`);
-    failed += 1;
-  }
-  print(`${passed} passed, ${failed} failed${skipped === 0 ? "" : `, ${skipped} skipped`}`);
-  if (signal.aborted) return EXIT_STOPPED;
-  return failed === 0 ? 0 : 1;
 }

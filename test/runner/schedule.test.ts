@@ -1,10 +1,11 @@
 import { expect, test } from "bun:test";
-import { findTestFiles, runsOnEveryCommit, MAIN_JOB_TEST_PATH, type TestFile } from "./files.ts";
+import { findTestFiles, parseTestFile, MAIN_JOB_TEST_PATH, type TestFile } from "./files.ts";
 import { createTemporaryRepository } from "./fixture.ts";
 import { runTestSchedule, type TestScheduleOptions } from "./schedule.ts";
+import { selectTiers } from "./tiers.ts";
 
 const FILES = {
-  ...Object.fromEntries(Array.from({ length: 6 }, (_, at) => [`fast${at}.test.ts`, ""])),
+  ...Object.fromEntries(Array.from({ length: 6 }, (_, at) => [`test/crash/system${at}.test.ts`, ""])),
   "loop.loop.test.ts": "",
   "test/container/container1.container.test.ts": "",
   "test/container/container2.container.test.ts": "",
@@ -30,6 +31,7 @@ async function observe(selected: readonly TestFile[], options: Partial<TestSched
     jobs: 2,
     isK0sReal: false,
     run: async ({ path }) => void (await occupy(/(\w+)\./.exec(path)?.[1] ?? "")),
+    runShared: async () => undefined,
     buildContainerNodeRootfs: () => occupy("root"),
     buildVmImage: () => occupy("disk"),
     ...options,
@@ -37,19 +39,31 @@ async function observe(selected: readonly TestFile[], options: Partial<TestSched
   return { started, together: [...together].toSorted() };
 }
 
-test("fast files run beside the main job and the containers, while loop files and VM clusters run alone", async () => {
+test("system files run beside the main job and the containers, while loop files and VM clusters run alone", async () => {
   const { started, together } = await observe(findFiles());
   expect(new Set(started).size).toBe(Object.keys(FILES).length + 2);
-  expect(together).toEqual(["container+fast", "fast+fast", "fast+job", "fast+root", "vm+vm"]);
+  expect(together).toEqual(["container+system", "job+system", "root+system", "system+system", "vm+vm"]);
 });
 
 test("container tests on a real k0s run alone", async () => {
   const { started, together } = await observe(findFiles(), { isK0sReal: true });
   expect(started).toContain("container2");
-  expect(together).toEqual(["fast+fast", "fast+job", "vm+vm"]);
+  expect(together).toEqual(["job+system", "system+system", "vm+vm"]);
 });
 
-test("the fixed set builds no installed disk, and one job runs one file at a time", async () => {
-  const { started, together } = await observe(findFiles().filter(runsOnEveryCommit), { jobs: 1 });
+test("the system tier builds no installed disk, and one job runs one file at a time", async () => {
+  const { started, together } = await observe(selectTiers(findFiles(), ["system"]), { jobs: 1 });
   expect([started.length, started.includes("disk"), together]).toEqual([11, false, []]);
+});
+
+test("each fast file runs in one batch, and the batches do not depend on the number of jobs", async () => {
+  const files = Array.from({ length: 200 }, (_, at) => parseTestFile(`${at}.test.ts`, ""));
+  async function listBatches(jobs: number) {
+    const batches: (readonly TestFile[])[] = [];
+    await observe(files, { jobs, runShared: async (batch) => void batches.push(batch) });
+    return batches;
+  }
+  const batches = await listBatches(1);
+  expect(batches.flat()).toContainAllValues(files);
+  expect(await listBatches(3)).toEqual(batches);
 });

@@ -4,11 +4,31 @@ import { MAIN_JOB_TEST_PATH, type TestFile } from "./files.ts";
 /** Each of these machines has one CPU. */
 const VMS_AT_ONCE = 2;
 
+/** Larger batches repeat less loading and compiling, but report later and balance worse between the workers. */
+const FILES_PER_BATCH = 30;
+
+/** Divides the files into batches that do not depend on timing or on the number of jobs, so that a run can be repeated. */
+function divideIntoBatches(files: readonly TestFile[]): (readonly TestFile[])[] {
+  const sorted = files.toSorted((a, b) => (a.path < b.path ? -1 : 1));
+  const count = Math.ceil(sorted.length / FILES_PER_BATCH);
+  // Dealing the files out spreads each directory of slow tests over all batches.
+  return Array.from({ length: count }, (_, batch) => sorted.filter((_file, index) => index % count === batch));
+}
+
+async function drainQueue<T>(queue: T[], workers: number, work: (item: T) => Promise<void>): Promise<void> {
+  const worker = async (): Promise<void> => {
+    for (let item = queue.shift(); item !== undefined; item = queue.shift()) await work(item);
+  };
+  await Promise.all(Array.from({ length: workers }, worker));
+}
+
 export interface TestScheduleOptions {
   readonly jobs: number;
   /** A real cluster uses every CPU, so its tests get the host to themselves. */
   readonly isK0sReal: boolean;
   readonly run: (file: TestFile) => Promise<void>;
+  /** Runs fast files in one process. */
+  readonly runShared: (files: readonly TestFile[]) => Promise<void>;
   /** The builds return false when they failed; the files that need the image then do not run. */
   readonly buildContainerNodeRootfs: () => Promise<boolean>;
   readonly buildVmImage: () => Promise<boolean>;
@@ -22,25 +42,22 @@ export async function runTestSchedule(files: readonly TestFile[], options: TestS
   // Long files go first, so that none is left running alone at the end.
   const sorted = files.toSorted((a, b) => b.budgetSeconds - a.budgetSeconds);
   const queueOf = (isWanted: (file: TestFile) => boolean): TestFile[] => sorted.filter(isWanted);
-  const drain = async (queue: TestFile[], workers = 1): Promise<void> => {
-    const worker = async (): Promise<void> => {
-      for (let file = queue.shift(); file !== undefined; file = queue.shift()) await options.run(file);
-    };
-    await Promise.all(Array.from({ length: workers }, worker));
-  };
+  const drain = (queue: TestFile[], workers = 1): Promise<void> => drainQueue(queue, workers, options.run);
   const runContainers = async (): Promise<void> => {
     const queue = queueOf(({ kind }) => kind === "container");
     if (queue.length > 0 && (await options.buildContainerNodeRootfs())) await drain(queue);
   };
 
-  // One worker takes the files that must run one after another, and then helps the others with the fast files.
-  const fast = queueOf(({ kind }) => kind === "fast");
+  await drainQueue(divideIntoBatches(queueOf(({ kind }) => kind === "fast")), options.jobs, options.runShared);
+
+  // One worker takes the files that must run one after another, and then helps the others with the system files.
+  const system = queueOf(({ kind }) => kind === "system");
   const firstWorker = async (): Promise<void> => {
     await drain(queueOf(({ path }) => path === MAIN_JOB_TEST_PATH));
     if (!options.isK0sReal) await runContainers();
-    await drain(fast);
+    await drain(system);
   };
-  await Promise.all([firstWorker(), drain(fast, options.jobs - 1)]);
+  await Promise.all([firstWorker(), drain(system, options.jobs - 1)]);
   await drain(queueOf(({ kind }) => kind === "loop"));
   if (options.isK0sReal) await runContainers();
 

@@ -25,7 +25,7 @@ let started: Promise<SeaweedFs> | undefined;
 afterAll(async () => (await started)?.stop());
 
 const testWithStore = (name: string, run: (store: SeaweedFs) => Promise<void>): void =>
-  testNeeding(["SeaweedFS in out/s3"], name, async () => run(await (started ??= startSeaweedFs(keys))), 120_000);
+  testNeeding(["S3 server"], name, async () => run(await (started ??= startSeaweedFs(keys))), 120_000);
 
 function createNode(s3: object, proxy?: ForwardProxy) {
   const login = { accessKeyId: TEST_S3_CREDENTIALS.id, secretAccessKey: TEST_S3_CREDENTIALS.secret };

@@ -1,3 +1,4 @@
+// needs: chromium
 /**
  * Tests `cctl ui` in headless Chromium against the fake nodes of ui-site.ts. Each test continues from the state of the
  * previous one. `CORIUM_PICTURES=write bun test ./test/stories/ui.test.ts` regenerates the screenshots in docs/guides/web-ui.md.

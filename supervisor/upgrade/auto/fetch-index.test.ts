@@ -166,7 +166,7 @@ const intermediate = await issue("intermediate", { isCa: true, issuer: root });
 const firstLeaf = await issue("releases", { issuer: root });
 const otherRoot = await issue("root", { isCa: true });
 
-describe.skipIf(Bun.which("openssl") === null)("with a CA in the keyring [needs openssl]", () => {
+describe("with a CA in the keyring", () => {
   type Chain = readonly TestSigningCertificate[];
   const fetchSignedBy = (chain: Chain, signedAtMs = NOW_MS): Promise<string> => {
     const certificate = chain.map((each) => each.certificate).join("");
