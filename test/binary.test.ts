@@ -3,8 +3,8 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { compileBinary } from "../iso/compile.ts";
 import { parseUiStartupOutput } from "./support/ui.ts";
+import { installTestBinary } from "./support/test-binary.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -13,7 +13,7 @@ const directory = mkdtempSync(join(tmpdir(), "corium-binary-"));
 const corium = join(directory, "corium");
 
 beforeAll(() => {
-  compileBinary(join(import.meta.dir, "../main.ts"), corium, "1.2.3");
+  installTestBinary(corium);
   symlinkSync("corium", join(directory, "cctl"));
 }, 120_000);
 afterAll(() => rmSync(directory, { recursive: true, force: true }));

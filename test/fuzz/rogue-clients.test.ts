@@ -10,7 +10,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createServer } from "node:tls";
 
-import { compileBinary } from "../../iso/compile.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { parseOperatorCa } from "../../lib/pki/authority.ts";
 import { verifyClientCertificate } from "../../lib/pki/verify.ts";
@@ -19,6 +18,7 @@ import { openState } from "../../state/open.ts";
 import type { TestClientSet } from "./rogues.ts";
 import { createTestClientSet } from "./rogues.ts";
 import { sendRawTlsRequests } from "./tls-client.ts";
+import { installTestBinary } from "../support/test-binary.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -41,7 +41,7 @@ const open = (): NodeStateStore => {
 
 beforeAll(async () => {
   const corium = join(directory, "corium");
-  compileBinary(join(import.meta.dir, "../../main.ts"), corium, "1.2.3");
+  installTestBinary(corium);
   const nowMs = Date.now();
   clients = await createTestClientSet(nowMs);
   const authority = parseOperatorCa(clients.authority.certificate);

@@ -3,11 +3,11 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import { compileBinary } from "../../iso/compile.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { openState, type NodeStateStore } from "../../state/open.ts";
 import { recordBaseline } from "./in-service.ts";
+import { installTestBinary } from "./test-binary.ts";
 
 export interface TestDaemon {
   readonly stateDir: string;
@@ -41,7 +41,7 @@ export function createDaemonHarness(): DaemonHarness {
     folder,
     corium,
     newStateDir,
-    build: () => compileBinary(join(import.meta.dir, "../../main.ts"), corium, "1.2.3"),
+    build: () => installTestBinary(corium),
     async dispose() {
       for (const child of running) {
         child.kill("SIGKILL");
