@@ -7,24 +7,41 @@ on:
       arguments:
         type: string
         required: true
+      logs:
+        description: The name of the artifact with the logs, which must be unique within a run
+        type: string
+        required: true
 
 jobs:
   dev:
     runs-on: ubuntu-24.04
+    timeout-minutes: 355
     container:
       image: debian:12
-      options: --privileged --init --volume /dev:/dev
+      options: >-
+        --privileged --init --volume /dev:/dev
+        --volume /usr/local/lib/android:/unused/android --volume /usr/share/dotnet:/unused/dotnet
     steps:
+      - name: Free disk space for images and VM disks
+        run: find /unused -mindepth 2 -delete
+      - name: Allow enough inotify instances for a cluster of container nodes
+        run: echo 1024 >/proc/sys/fs/inotify/max_user_instances
       - run: apt-get update && apt-get install --yes --no-install-recommends npm git ca-certificates
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: git config --global --add safe.directory '*'
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      # GitHub ends a job after six hours. This step ends earlier, so that the logs are still uploaded.
       - run: ./dev ${{ inputs.arguments }}
-      - if: failure()
+        timeout-minutes: 340
+      - if: always()
         uses: actions/upload-artifact@v4
         with:
-          name: logs
+          name: ${{ inputs.logs }}
           path: |
             out/test
             out/vm-logs

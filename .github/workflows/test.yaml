@@ -9,7 +9,15 @@ permissions:
   contents: read
 
 jobs:
-  test:
+  # This job has neither root nor added packages, like a new contributor.
+  fast:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: ./dev test
+  system:
     uses: ./.github/workflows/dev.yaml
     with:
-      arguments: test
+      arguments: test --system
+      logs: logs
