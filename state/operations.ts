@@ -94,6 +94,11 @@ export function createOperationRepository(
     `SELECT seq FROM entries WHERE stream = 'operation' AND kind = 'step'
        AND data ->> '$.step.id' = ? AND data ->> '$.step.state' <> 'pending' LIMIT 1`,
   );
+  // Creating or finishing an operation leaves it without a message.
+  const selectMessage = database.prepare<[string], { message: string | null }>(
+    `SELECT data ->> '$.message' AS message FROM entries
+     WHERE stream = 'operation' AND subject = ? AND kind IN ('created', 'message', 'over') ORDER BY seq DESC LIMIT 1`,
+  );
   const append = (id: string, change: Change, atMs: number): void => {
     const { kind, ...data } = change;
     const isEnd = change.kind === "phase" && isOperationFinished(change.phase);
@@ -148,7 +153,8 @@ export function createOperationRepository(
       append(id, { kind: "step", step: { id: stepId, title, state } }, atMs),
     hasStarted: (stepId) => selectStartedStep.get(stepId) !== undefined,
     message(id, message, atMs) {
-      if (requireOperation(id).message === message) return;
+      const current = selectMessage.get(id) ?? requireOperation(id);
+      if ((current.message ?? undefined) === message) return;
       append(id, { kind: "message", ...(message === undefined ? {} : { message }) }, atMs);
     },
     phase: (id, phase, atMs) => append(id, { kind: "phase", phase }, atMs),
