@@ -286,8 +286,17 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
 
 const isManifest = ({ path }: RenderedFile): boolean => path.startsWith(`${K0S_MANIFESTS_DIR}/`);
 
+const compiledPatterns = new Map<string, RegExp>();
+
+function compilePattern(pattern: string): RegExp {
+  const compiled =
+    compiledPatterns.get(pattern) ?? new RegExp(`^${pattern.replaceAll(".", "\\.").replaceAll("*", ".*")}$`, "s");
+  compiledPatterns.set(pattern, compiled);
+  return compiled;
+}
+
 export const configPartMatchesPath = ({ places }: NodeConfigPart, path: string): boolean =>
-  places.some((pattern) => new RegExp(`^${pattern.replaceAll(".", "\\.").replaceAll("*", ".*")}$`, "s").test(path));
+  places.some((pattern) => compilePattern(pattern).test(path));
 
 /** Returns the part that a file belongs to, or undefined for a file that only another release renders. */
 export const findConfigPartForPath = (path: string): NodeConfigPart | undefined =>
