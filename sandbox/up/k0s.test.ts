@@ -8,6 +8,7 @@ import { computeCacheKey } from "../../iso/build/run.ts";
 import { k0sVersionLock } from "../../k0s/lock.ts";
 import { formatDevUpSummary } from "./summary.ts";
 import { chooseK0s, REAL_K0S_MEMORY_MIB, type DevK0sBinaryOptions } from "./k0s.ts";
+import { testNeeding } from "../../test/runner/needs.ts";
 
 setDefaultTimeout(120_000);
 
@@ -47,7 +48,7 @@ describe("an image", () => {
     );
   });
 
-  test("refuses a release whose hash differs from the lock file", () => {
+  testNeeding(["curl"], "refuses a release whose hash differs from the lock file", () => {
     const version = k0sVersionLock.default;
     mkdirSync(join(directory, "releases", version), { recursive: true });
     writeFileSync(join(directory, "releases", version, `k0s-${version}-amd64`), "something else");
@@ -95,13 +96,13 @@ describe("./dev up", () => {
     expect(formatSummary("sim")).not.toContain("kubectl");
   });
 
-  test("falls back to the simulator with a notice if the release cannot be downloaded", () => {
+  testNeeding(["curl"], "falls back to the simulator with a notice if the release cannot be downloaded", () => {
     const chosen = choose({});
     expect(chosen).toMatchObject({ source: "--k0s sim", told: expect.stringMatching(/^k0s \S+: failed to download /) });
     expect(chosen).not.toHaveProperty("program");
   });
 
-  test("reports a download with the wrong checksum as a checksum error", () => {
+  testNeeding(["curl"], "reports a download with the wrong checksum as a checksum error", () => {
     const version = k0sVersionLock.default;
     mkdirSync(join(directory, "altered", version), { recursive: true });
     writeFileSync(join(directory, "altered", version, `k0s-${version}-amd64`), "something else");
@@ -112,7 +113,7 @@ describe("./dev up", () => {
     });
   });
 
-  test("gives up on a server that never responds", async () => {
+  testNeeding(["curl"], "gives up on a server that never responds", async () => {
     const script = `const s = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data() {} } }); console.log(s.port);`;
     const server = Bun.spawn([process.execPath, "-e", script], { stdout: "pipe" });
     try {

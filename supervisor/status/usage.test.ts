@@ -58,7 +58,9 @@ test("omits usage when the machine provides no data", async () => {
 
 test("parses the real kernel's files without starting a program", async () => {
   const exec = () => Promise.reject(new Error("a program was started"));
-  const usage = await createResourceUsageReader({ ...createRealHost(), exec }, { stateDir: "/" })();
+  // In a chroot, / is not a mount point.
+  const stateDir = (await Bun.file("/proc/self/mounts").text()).includes(" / ") ? "/" : "/dev";
+  const usage = await createResourceUsageReader({ ...createRealHost(), exec }, { stateDir })();
   expect(usage?.processor?.load).toHaveLength(3);
   expect(usage?.memory?.availableBytes).toBeLessThan(usage?.memory?.totalBytes ?? 0);
   expect(usage?.filesystems?.at(-1)?.sizeBytes).toBeGreaterThan(0);

@@ -14,6 +14,7 @@ import {
   type WriteLogEntry,
   type WriteLog,
 } from "./write-log.ts";
+import { testNeeding } from "../../runner/needs.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "corium-log-"));
 afterAll(() => {
@@ -93,7 +94,7 @@ test("successive in-memory power losses give the same disks as replays from the 
   expect(() => image.cutAt({ at: 1, seed: 1 })).toThrow("forward only");
 });
 
-test("applies the log's writes on top of the base image", () => {
+testNeeding(["qemu-img"], "applies the log's writes on top of the base image", () => {
   const base = createRawImage(join(directory, "base"), 1);
   writeImageBytes(base, 3 * 512, new Uint8Array(1024).fill(9));
   const image = new ReplayedImage(syntheticLog, base);
@@ -103,7 +104,7 @@ test("applies the log's writes on top of the base image", () => {
   expect(image.view(512, 512).read(0, 1)[0]).toBe(2);
 });
 
-test("reads both GPT copies, and ignores one with a wrong checksum", async () => {
+testNeeding(["sfdisk", "qemu-img"], "reads both GPT copies, and ignores one with a wrong checksum", async () => {
   const path = createRawImage(join(directory, "gpt"), 8);
   await runHostTool(
     ["sfdisk", "--quiet", path],
