@@ -9,10 +9,10 @@ import type { Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { createInMemoryState } from "../state/open.ts";
 import { createEncryptedVolumeService, warnAboutMissingRecoveryKeys } from "../supervisor/node/volumes.ts";
+import { FakeDataVolume } from "../test/support/fake-cryptsetup/data-volume.ts";
+import type { FakeLuksKeySlot } from "../test/support/fake-cryptsetup/model.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
-import type { FakeLuks, FakeLuksKeySlot } from "../test/support/fake-luks.ts";
-import { fakeLuks } from "../test/support/fake-luks.ts";
 import {
   createLuksRecoveryKey,
   readTpmFacts,
@@ -26,10 +26,10 @@ const vault: RecordedLuksVolume = { name: "vault", uuid, unlock: "tpm2" };
 const unit = "systemd-cryptsetup@corium\\x2dluks\\x2dvault.service";
 
 function createMachine(slots: FakeLuksKeySlot[] = [{ kind: "tpm2", opens: "a:7" }]): {
-  luks: FakeLuks;
+  luks: FakeDataVolume;
   host: FakeHost;
 } {
-  const luks = fakeLuks({ "/dev/vdb": { serial: "A", header: { uuid, label: "corium-vault", slots } } });
+  const luks = new FakeDataVolume({ uuid, label: "corium-vault", slots });
   const host = fakeHost({
     files: { [`/dev/disk/by-uuid/${uuid}`]: "", "/sys/class/tpm/tpm0/tpm_version_major": "2\n" },
     programs: luks.programs,
@@ -44,7 +44,7 @@ const unwrap = <T>(result: Result<T, AppError>): T => {
   return result.value;
 };
 const errorCodeOf = (result: Result<unknown, AppError>): string => (result.ok ? "ok" : result.error.code);
-const slotsOf = (luks: FakeLuks): readonly FakeLuksKeySlot[] => luks.disks.get("/dev/vdb")?.header?.slots ?? [];
+const slotsOf = (luks: FakeDataVolume): readonly FakeLuksKeySlot[] => luks.describe()?.slots ?? [];
 const secret = (text: string): Secret => new Secret("key", text);
 
 describe("creating a recovery key", () => {

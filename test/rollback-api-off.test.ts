@@ -16,9 +16,9 @@ import { k0sStartBlockerPath } from "../supervisor/node/k0s-hold.ts";
 import { type TrialBootRecord, writeTrialRecord } from "../supervisor/upgrade/records.ts";
 import { testNeeding } from "./runner/needs.ts";
 import { createDaemonHarness, writeBootstrappedState } from "./support/daemon.ts";
-import { MIRROR_INSTALLATION_ID } from "./support/fake-mirror.ts";
 import { NEW_RELEASE, OLD_RELEASE } from "./support/two-slots.ts";
 import { until } from "../sandbox/until.ts";
+import { MIRROR_INSTALLATION_ID } from "./support/fake-disks/system-disks.ts";
 
 const program = createDaemonHarness();
 beforeAll(program.build, 300_000);

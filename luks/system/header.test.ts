@@ -1,5 +1,9 @@
 import { expect, test } from "bun:test";
-import { FAKE_SYSTEM_DEVICES, fakeEncryptedSystem, fakeRecoveryKey } from "../../test/support/fake-system-luks.ts";
+import {
+  FAKE_SYSTEM_DEVICES,
+  fakeEncryptedSystem,
+  fakeRecoveryKey,
+} from "../../test/support/fake-cryptsetup/system-volumes.ts";
 import { readSystemVolumeHeader, removeResetMarker, writeResetMarker, writeUnlockRecord } from "./header.ts";
 
 const path = FAKE_SYSTEM_DEVICES.state;

@@ -6,7 +6,7 @@ import {
   FAKE_SYSTEM_VOLUMES as volumes,
   fakeEncryptedSystem,
   fakeRecoveryKey,
-} from "../../test/support/fake-system-luks.ts";
+} from "../../test/support/fake-cryptsetup/system-volumes.ts";
 import {
   bindSystemVolumeToTpm,
   closeSystemVolume,
@@ -37,7 +37,7 @@ test("opening an open volume still tests the key, and closing a closed one succe
 
 test("binding to new measurements drops the old ones", async () => {
   const luks = await fakeEncryptedSystem(oldKey);
-  luks.tpm = "second";
+  luks.tpm = "tpm:second";
   expect(await testSystemCredential(luks.host, state, "tpm2")).toMatchObject({ error: { code: "tpm" } });
   expect(await bindSystemVolumeToTpm(luks.host, state, oldKey)).toEqual(ok(undefined));
   expect(Object.values(luks.headers.get(state.path)?.slots ?? {})).not.toContain("tpm:first");
@@ -50,7 +50,7 @@ describe.each([
   test.each(["before", "after"] as const)("leaves a working key if power is lost %s any call", async (when) => {
     for (let call = 1; ; call += 1) {
       const luks = await fakeEncryptedSystem(oldKey);
-      if (credential !== "tpm2") luks.tpm = "second";
+      if (credential !== "tpm2") luks.tpm = "tpm:second";
       luks.host.dieAt(call, when);
       const outcome = await replaceSystemRecoveryKey(luks.host, volumes, { key: newKey }, credential).catch(
         (thrown: unknown) => thrown,

@@ -6,11 +6,10 @@ import { createInMemoryState } from "../../state/open.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import {
   FAKE_SYSTEM_DEVICES as devices,
-  type FakeSystemLuks,
   fakeEncryptedSystem,
   fakeRecoveryKey,
-  fakeSystemLuks,
-} from "../../test/support/fake-system-luks.ts";
+  FakeSystemLuks,
+} from "../../test/support/fake-cryptsetup/system-volumes.ts";
 import { executeSteps } from "../machine/execute.ts";
 import { systemFilesystemsExecutor } from "./create-filesystems.ts";
 import { closeLeftoverSystemVolumes, closeVolumesExecutor, createEncryptVolumesExecutor } from "./encrypt-volumes.ts";
@@ -40,7 +39,7 @@ test.each([
   ["a crash", "the same", key],
 ] as const)("after %s at any call, an attempt with %s key completes both volumes", async (fate, _, nextKey) => {
   for (let call = 1; ; call += 1) {
-    const luks = fakeSystemLuks();
+    const luks = new FakeSystemLuks();
     luks.host.dieAt(call, "during");
     const outcome = await encryptAndClose(luks, { key }).catch((thrown: unknown) => thrown);
     if (!(outcome instanceof MachineDied)) return expect(call).toBeGreaterThan(50);
@@ -66,7 +65,7 @@ test("keeps complete volumes, and updates the copy for the recipients", async ()
 
 test("formats complete volumes again if the TPM no longer unlocks them", async () => {
   const luks = await fakeEncryptedSystem(key);
-  luks.tpm = "second";
+  luks.tpm = "tpm:second";
   expect(await encryptAndClose(luks, { key })).toEqual(ok(undefined));
   expect(countFormats(luks)).toBe(4);
 });

@@ -2,7 +2,8 @@ import { expect, test } from "bun:test";
 import { createInitialBootEnv, encodeBootEnv } from "../../boot/bootenv.ts";
 import { derivePartitionUuids } from "../../boot/uuids.ts";
 import type { StepContext } from "../../lib/core/step.ts";
-import { fakeMirror, MIRROR_INSTALLATION_ID as installation } from "../../test/support/fake-mirror.ts";
+import { MIRROR_INSTALLATION_ID as installation } from "../../test/support/fake-disks/system-disks.ts";
+import { fakeMirror } from "../../test/support/fake-mirror.ts";
 import type { MakeBootableStep } from "./model.ts";
 import { makeBootableExecutor } from "./write-table.ts";
 

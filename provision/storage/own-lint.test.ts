@@ -5,7 +5,6 @@ import { describe, expect, test } from "bun:test";
 import type { LuksSpec } from "../../config/document.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { StepIntent } from "../../state/model.ts";
-import { simulateStorageStep } from "../../test/machines/simulate-step.ts";
 import type { StorageDocument } from "../../test/machines/generated.ts";
 import { createPrefixedUuidGenerator } from "../../test/machines/cases.ts";
 import {
@@ -15,6 +14,7 @@ import {
   makeDiskSpec,
   makeStorageDocument,
 } from "../../test/machines/machines.ts";
+import { simulateStorageStep } from "../../test/support/fake-disks/simulate-step.ts";
 import type { StoragePlan } from "./plan.ts";
 import { planStorage } from "./plan.ts";
 import type { StorageStep } from "./entry-plan.ts";

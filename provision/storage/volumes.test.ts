@@ -13,9 +13,8 @@ import { createInMemoryState } from "../../state/open.ts";
 import { MachineDied } from "../../test/support/fake-call.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import type { FakeLuksDisk, FakeLuks } from "../../test/support/fake-luks.ts";
-import { fakeLuks } from "../../test/support/fake-luks.ts";
 import { makeStorageDocument } from "../../test/machines/machines.ts";
+import { FakeDataVolume, type FakeVolumeDescription } from "../../test/support/fake-cryptsetup/data-volume.ts";
 import { executeSteps } from "../machine/execute.ts";
 import { planStorage } from "./plan.ts";
 import { probeLuksVolumes, storageStepExecutors } from "./run-steps.ts";
@@ -34,14 +33,14 @@ const KEY = "luks[vault].passphrase";
 const trusted: TpmFacts = { versionMajor: 2, isEfi: true, isSecureBoot: true, isAcknowledged: false };
 
 interface TestNode {
-  readonly luks: FakeLuks;
+  readonly luks: FakeDataVolume;
   readonly host: FakeHost;
   readonly state: ReturnType<typeof createInMemoryState>;
   readonly owned: OwnedStorage[];
 }
 
-function createNode(disk: Partial<FakeLuksDisk> = {}): TestNode {
-  const luks = fakeLuks({ "/dev/vdb": { serial: "A", ...disk } });
+function createNode(disk: { readonly header?: FakeVolumeDescription } = {}): TestNode {
+  const luks = new FakeDataVolume(disk.header);
   const open = (mapping: string) => (fake: FakeHost) => luks.openByCrypttab(mapping, fake);
   const host = fakeHost({
     files: {
@@ -53,15 +52,7 @@ function createNode(disk: Partial<FakeLuksDisk> = {}): TestNode {
     programs: luks.programs,
     units: {
       "systemd-cryptsetup@corium\\x2dluks\\x2dvault.service": { onStart: open("corium-luks-vault") },
-      "srv-vault.mount": {
-        onStart: () => {
-          const inside = luks.disks.get("/dev/vdb")?.header?.inside;
-          if (!luks.open.has("corium-luks-vault") || inside?.label === undefined)
-            return { ok: false, error: { code: "unit-failed", message: "no such device" } };
-          luks.mounted = { point: "/srv/vault", uuid: inside.uuid };
-          return ok(undefined);
-        },
-      },
+      "srv-vault.mount": { onStart: () => luks.mount("corium-luks-vault", "/srv/vault") },
     },
   });
   const { systemd } = host;
@@ -101,15 +92,15 @@ async function provision(node: TestNode, spec: LuksSpec = vault(), ownLossSinceM
 }
 
 function reboot({ luks, host }: TestNode): void {
-  luks.powerOff();
+  luks.machine.restart();
   host.boot();
   host.put("/dev/vdb", "");
-  const uuid = luks.disks.get("/dev/vdb")?.header?.uuid;
+  const uuid = luks.describe()?.uuid;
   if (uuid !== undefined) host.put(`/dev/disk/by-uuid/${uuid}`, "", { kind: "block" });
   for (const unit of host.unitTable.values()) unit.activeState = "inactive";
 }
 
-const headerOf = ({ luks }: TestNode) => luks.disks.get("/dev/vdb")?.header;
+const headerOf = ({ luks }: TestNode) => luks.describe();
 const slotKinds = (node: TestNode): string[] => headerOf(node)?.slots.map(({ kind }) => kind) ?? [];
 const executed = ({ host }: TestNode, program: string): string[] =>
   host.calls.filter((call) => call.startsWith(`exec ${program} `)).map((call) => call.slice(5));
@@ -119,7 +110,7 @@ describe("a volume unlocked by the TPM", () => {
     const node = createNode();
     expect(await provision(node)).toEqual([]);
     expect(slotKinds(node)).toEqual(["tpm2"]);
-    expect(node.luks.mounted?.point).toBe("/srv/vault");
+    expect(node.luks.machine.mounts[0]?.point).toBe("/srv/vault");
     expect(node.host.paths("/var/lib/corium/luks")).toEqual([]);
     const uuid = headerOf(node)?.uuid ?? "";
     expect(node.host.text("/etc/crypttab")).toContain(
@@ -149,7 +140,7 @@ describe("a volume unlocked by the TPM", () => {
         expect({ at, when, again: await provision(node) }).toEqual({ at, when, again: [] });
         expect({ at, when, first, slots: slotKinds(node) }).toMatchObject({ at, when, slots: ["tpm2"] });
         expect(node.host.paths("/var/lib/corium/luks")).toEqual([]);
-        expect(node.luks.mounted?.point).toBe("/srv/vault");
+        expect(node.luks.machine.mounts[0]?.point).toBe("/srv/vault");
         for (const uuid of chosen) expect([headerOf(node)?.uuid, headerOf(node)?.inside?.uuid]).toContain(uuid);
         expect(node.host.text("/etc/crypttab")?.match(/corium-luks-vault/g)).toHaveLength(1);
       }
@@ -203,8 +194,8 @@ describe("a volume unlocked by the TPM", () => {
   test("is reported as incomplete if its header is gone, even with wipe", async () => {
     const node = createNode();
     await provision(node);
-    delete node.luks.disks.get("/dev/vdb")?.header;
-    node.luks.powerOff();
+    node.luks.headers.clear();
+    node.luks.machine.restart();
     expect(await provision(node, vault({ wipe: true }))).toEqual([
       expect.stringMatching(
         /^own-incomplete luks\[0\]\.device: the LUKS header of volume vault \(.*was not found on disk \/dev\/vdb/,
@@ -231,7 +222,7 @@ describe("a volume unlocked by the TPM", () => {
   test("is not destroyed under another name by wipe: true alone", async () => {
     const node = createNode();
     await provision(node);
-    node.luks.powerOff();
+    node.luks.machine.restart();
     const refused = await provision(node, vault({ name: "other", wipe: true, mountPoint: "/srv/other" }));
     expect(refused).toEqual([expect.stringMatching(/^own-data luks\[0\]\.device/)]);
     expect(slotKinds(node)).toEqual(["tpm2"]);
@@ -266,7 +257,7 @@ describe("a volume with a passphrase", () => {
         reboot(node);
         expect({ at, when, again: await provision(node, byPassphrase) }).toEqual({ at, when, again: [] });
         expect(headerOf(node)?.slots).toEqual([{ kind: "password", opens: "correct horse" }]);
-        expect(node.luks.mounted?.point).toBe("/srv/vault");
+        expect(node.luks.machine.mounts[0]?.point).toBe("/srv/vault");
       }
     }
   }, 120_000);
@@ -299,7 +290,7 @@ describe("checks during planning, before anything is changed", () => {
   const refusals = (tpm: TpmFacts): string[] =>
     planStorage({
       document: makeStorageDocument({ luks: [vault()] }),
-      inventory: fakeLuks({ "/dev/vdb": { serial: "A" } }).inventory(),
+      inventory: new FakeDataVolume().inventory(),
       owned: [],
       intents: [],
       volumes: { tpm, probed: new Map() },

@@ -6,7 +6,7 @@ import {
   type FakeSystemLuks,
   fakeEncryptedSystem,
   fakeRecoveryKey,
-} from "../../test/support/fake-system-luks.ts";
+} from "../../test/support/fake-cryptsetup/system-volumes.ts";
 import { openSystemAtBoot } from "./open-system.ts";
 import { unlockSystem } from "./unlock.ts";
 
@@ -36,7 +36,7 @@ test("a damaged data header does not lock the node", async () => {
 });
 
 test.each<[string, (luks: FakeSystemLuks) => unknown]>([
-  ["the TPM did not release the key", (luks) => (luks.tpm = "changed")],
+  ["the TPM did not release the key", (luks) => (luks.tpm = "tpm:changed")],
   ["no TPM 2 was found", (luks) => luks.host.drop("/dev/tpmrm0")],
 ])("a locked node keeps its name and network, and reports: %s", async (reason, change) => {
   const luks = await createNode();
@@ -57,7 +57,7 @@ test("a wrong recovery key opens nothing and changes no header", async () => {
 
 test.each([true, false])("the boot after an unlock needs no key only with consent to bind (%p)", async (bindToTpm) => {
   const luks = await createNode();
-  luks.tpm = "changed";
+  luks.tpm = "tpm:changed";
   const unlocked = await unlockSystem(luks.host, devices, { key, via: "console", bindToTpm });
   expect([unlocked, listOpenVolumes(luks)]).toEqual([
     { ok: true, value: { isBoundToTpm: bindToTpm } },

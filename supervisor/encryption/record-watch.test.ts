@@ -7,7 +7,10 @@ import { readSystemVolumeHeader, writeUnlockRecord } from "../../luks/system/hea
 import { unverifiedLinksMarkerPath } from "../../provision/first-boot/network.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { beginOperation } from "../../state/runner.ts";
-import { FAKE_SYSTEM_DEVICES as devices, fakeEncryptedSystem } from "../../test/support/fake-system-luks.ts";
+import {
+  FAKE_SYSTEM_DEVICES as devices,
+  fakeEncryptedSystem,
+} from "../../test/support/fake-cryptsetup/system-volumes.ts";
 import { loadOrCreateServerIdentity } from "../node/server-identity.ts";
 import { createUnlockRecordWatcher } from "./record-watch.ts";
 import { createSystemEncryptionService } from "./service.ts";

@@ -1,12 +1,11 @@
 import { describe, expect, test } from "bun:test";
-import { MachineDied } from "../../test/support/fake-host.ts";
+import { SYSTEM_TOKENS } from "../../luks/system/parse.ts";
 import {
   FAKE_SYSTEM_DEVICES,
-  type FakeSystemVolume,
-  type FakeSystemVolumes,
-  createFakeSystemVolume,
-  fakeSystemVolumes,
-} from "../../test/support/fake-system-volumes.ts";
+  FAKE_SYSTEM_VOLUMES,
+  FakeSystemLuks,
+} from "../../test/support/fake-cryptsetup/system-volumes.ts";
+import { MachineDied } from "../../test/support/fake-host.ts";
 import { finishSystemReset } from "./recreate.ts";
 
 const KEPT = {
@@ -15,6 +14,7 @@ const KEPT = {
   "etc/systemd/network/40-corium-eno1.network": "[Match]",
 };
 const BLANK = { "state/blank-reset": "0123abcd" };
+const MARKER = SYSTEM_TOKENS.resetMarker;
 const ARCHIVE = "reset-kept.json";
 
 const toArchive = (files: Readonly<Record<string, string>>): string =>
@@ -28,25 +28,49 @@ interface Scenario {
 
 function setUp(
   { marked, archive, isRefusedByTpm }: Scenario,
-  options?: Parameters<typeof fakeSystemVolumes>[2],
-): FakeSystemVolumes {
+  { tear = "header", hasTpm = true }: { readonly tear?: "header" | "keys"; readonly hasTpm?: boolean } = {},
+): FakeSystemLuks {
+  const system = new FakeSystemLuks({
+    files: {
+      "/proc/cmdline": "corium.mode=disk corium.installation=0123abcd\n",
+      ...(hasTpm && { "/sys/class/tpm/tpm0/tpm_version_major": "2\n" }),
+    },
+  });
+  system.tear = tear;
   const files = { "corium.db": "SECRET", "etc/machine-id": "SECRET", "api/key.pem": "SECRET" };
-  const system = fakeSystemVolumes(
-    createFakeSystemVolume({ ...files, ...(archive !== undefined && { [ARCHIVE]: archive }) }),
-    createFakeSystemVolume({ ...files, "lib/k0s/pki/ca.key": "SECRET" }),
-    options,
-  );
-  for (const role of marked) system[role].hasResetMarker = true;
-  for (const volume of [system.state, system.data]) volume.opensByTpm = isRefusedByTpm !== true;
+  const own = { state: archive === undefined ? {} : { [ARCHIVE]: archive }, data: { "lib/k0s/pki/ca.key": "SECRET" } };
+  for (const { role, path } of FAKE_SYSTEM_VOLUMES) {
+    const header = system.format(path, [{ kind: "tpm2", opens: isRefusedByTpm ? "tpm:other" : "tpm:first" }]);
+    if (marked.includes(role)) header.tokens[MARKER.id] = { type: MARKER.type, keyslots: [] };
+    system.headers.set(path, { ...header, volumeKey: "00" });
+    system.contentOf(path).putFilesystem({ type: "ext4" }, { ...files, ...own[role] });
+  }
   return system;
 }
 
-const finish = ({ host }: FakeSystemVolumes) => finishSystemReset(host, FAKE_SYSTEM_DEVICES, () => undefined);
+function inspect(system: FakeSystemLuks, role: "state" | "data") {
+  const [header, content] = [
+    system.headers.get(FAKE_SYSTEM_DEVICES[role]),
+    system.contentOf(FAKE_SYSTEM_DEVICES[role]),
+  ];
+  return {
+    /** The original volume key is 0. */
+    key: Number(`0x${header?.volumeKey}`),
+    isHeaderReadable: header !== undefined,
+    opensByTpm: header !== undefined && system.opensWithTpm(header),
+    hasResetMarker: header?.tokens[MARKER.id] !== undefined,
+    label: content.filesystem?.label,
+    files: content.files(),
+  };
+}
 
-const readFiles = ({ files }: FakeSystemVolume): Readonly<Record<string, string>> =>
-  Object.fromEntries([...(files ?? [])].map(([path, { content }]) => [path, Buffer.from(content).toString()]));
+const finish = ({ host }: FakeSystemLuks) => finishSystemReset(host, FAKE_SYSTEM_DEVICES, () => undefined);
 
-function expectReset({ state, data }: FakeSystemVolumes, kept: Readonly<Record<string, string>>): void {
+const readFiles = ({ files }: ReturnType<typeof inspect>): Readonly<Record<string, string>> =>
+  Object.fromEntries([...files].map(([path, { content }]) => [path, content]));
+
+function expectReset(system: FakeSystemLuks, kept: Readonly<Record<string, string>>): void {
+  const [state, data] = [inspect(system, "state"), inspect(system, "data")];
   for (const volume of [state, data]) {
     expect(volume).toMatchObject({ isHeaderReadable: true, opensByTpm: true, hasResetMarker: false });
     expect(volume.key).toBeGreaterThan(0);
@@ -57,13 +81,13 @@ function expectReset({ state, data }: FakeSystemVolumes, kept: Readonly<Record<s
 }
 
 /** Returns false if the reset finished before the call. */
-async function losePowerAt(system: FakeSystemVolumes, call: number, when: "before" | "during" | "after") {
+async function losePowerAt(system: FakeSystemLuks, call: number, when: "before" | "during" | "after") {
   system.host.dieAt(call, when);
   const hasDied = await finish(system).then(
     () => false,
     (thrown: unknown) => thrown instanceof MachineDied || Promise.reject(thrown),
   );
-  system.boot();
+  system.powerOff();
   return hasDied;
 }
 
@@ -81,7 +105,7 @@ const SCENARIOS: readonly (readonly [string, Scenario, Readonly<Record<string, s
 describe("finishSystemReset", () => {
   test.each([true, false])("only reads the headers if neither has a marker (readable: %p)", async (isReadable) => {
     const system = setUp({ ...FINISHED_RESET, marked: [] });
-    system.data.isHeaderReadable = isReadable;
+    if (!isReadable) system.headers.delete(FAKE_SYSTEM_DEVICES.data);
     expect((await finish(system)).ok).toBe(true);
     expect(system.host.calls.map((call) => call.split(" ")[2])).toEqual(["luksDump", "luksDump"]);
   });
@@ -102,8 +126,8 @@ describe("finishSystemReset", () => {
     const system = setUp({ marked: ["state"], archive });
     expect((await finish(system)).ok).toBe(true);
     expectReset(system, KEPT);
-    expect([...(system.state.files?.values() ?? [])].map(({ mode }) => mode)).toEqual([0o600, 0o444, 0o644]);
-    expect(readFiles(system.data)).toEqual({});
+    expect([...inspect(system, "state").files.values()].map(({ mode }) => mode)).toEqual([0o600, 0o444, 0o644]);
+    expect(readFiles(inspect(system, "data"))).toEqual({});
   });
 
   test.each(SCENARIOS)("%s, with a power loss at any call", async (_, scenario, kept) => {
@@ -145,10 +169,10 @@ describe("finishSystemReset", () => {
       const system = setUp(FINISHED_RESET);
       system.host.failAt(call);
       await finish(system);
-      system.boot();
+      system.powerOff();
       expect((await finish(system)).ok).toBe(true);
       // An archive that cannot be read is given up, because a damaged state partition must not block a reset.
-      expectReset(system, "corium.db" in readFiles(system.state) ? KEPT : BLANK);
+      expectReset(system, "corium.db" in readFiles(inspect(system, "state")) ? KEPT : BLANK);
     }
   });
 });

@@ -9,7 +9,7 @@ import {
   SECURE_BOOT_TPM_FILES,
   fakeEncryptedSystem,
   fakeRecoveryKey,
-} from "../../test/support/fake-system-luks.ts";
+} from "../../test/support/fake-cryptsetup/system-volumes.ts";
 import { createTestStatusService } from "../../test/support/status-fixture.ts";
 import { createSystemEncryptionService } from "./service.ts";
 
@@ -22,7 +22,7 @@ const startService = ({ host }: FakeSystemLuks, unlockedBy: "tpm" | "network") =
 /** Returns a node whose TPM refused, and which was then unlocked over the network. */
 async function createUnlockedNode(): Promise<FakeSystemLuks> {
   const luks = await fakeEncryptedSystem(oldKey);
-  luks.tpm = "second";
+  luks.tpm = "tpm:second";
   await writeRecoveryKeyToken(luks.host, devices.state, { slot: 2, isExposed: true });
   return luks;
 }

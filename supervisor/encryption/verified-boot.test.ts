@@ -4,15 +4,15 @@ import { ok } from "../../lib/core/result.ts";
 import { recordVolumePair } from "../../luks/system/mapping.ts";
 import { createSystemVolume, openSystemVolume, testSystemCredential } from "../../luks/system/volumes.ts";
 import { createInMemoryState } from "../../state/open.ts";
+import type { FakeLuksHeader } from "../../test/support/fake-cryptsetup/model.ts";
 import {
   FAKE_SYSTEM_DEVICES as devices,
   FAKE_SYSTEM_VOLUMES as volumes,
-  type FakeSystemHeader,
   type FakeSystemLuks,
   SECURE_BOOT_TPM_FILES,
   fakeEncryptedSystem,
   fakeRecoveryKey,
-} from "../../test/support/fake-system-luks.ts";
+} from "../../test/support/fake-cryptsetup/system-volumes.ts";
 import { readSecureBootStatus } from "../status/secure-boot.ts";
 import { openSystemAtBoot } from "./open-system.ts";
 import { createSystemEncryptionService } from "./service.ts";
@@ -38,7 +38,7 @@ async function boot(luks: FakeSystemLuks): Promise<boolean> {
   return isOpen;
 }
 
-const headerOf = ({ headers }: FakeSystemLuks, path: string) => headers.get(path) as FakeSystemHeader;
+const headerOf = ({ headers }: FakeSystemLuks, path: string) => headers.get(path) as FakeLuksHeader;
 const startService = ({ host }: FakeSystemLuks, unlockedBy: "tpm" | "console") =>
   createSystemEncryptionService({ host, state: createInMemoryState() }, { devices, unlockedBy });
 
@@ -91,7 +91,7 @@ test("a running node replaces its recovery key without the old one, and leaves n
 
 test.each([true, false])("after an unlock with bindToTpm %p, the status predicts the next boot", async (bindToTpm) => {
   const luks = await install();
-  luks.tpm = "changed";
+  luks.tpm = "tpm:changed";
   expect(await boot(luks)).toBe(false);
   await unlockSystem(luks.host, devices, { key, via: "console", bindToTpm });
   expect(await startService(luks, "console").status()).toMatchObject({ value: { isBoundToTpm: bindToTpm } });

@@ -7,10 +7,9 @@ import { ok } from "../../lib/core/result.ts";
 import { k0sStepExecutors } from "../../k0s/run-steps.ts";
 import { createNodeStepExecutors } from "../../provision/first-boot/steps.ts";
 import { storageStepExecutors } from "../../provision/storage/run-steps.ts";
+import { FakeDataVolume } from "../../test/support/fake-cryptsetup/data-volume.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
 import type { FirstBootMachine } from "../../test/support/first-boot.ts";
-import type { FakeLuks } from "../../test/support/fake-luks.ts";
-import { fakeLuks } from "../../test/support/fake-luks.ts";
 import { wireguardExecutors } from "../../wireguard/run-steps.ts";
 import { runBootstrap } from "./bootstrap.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
@@ -25,8 +24,8 @@ luks:
     filesystem: none
 `;
 
-function setUpMachine(text = document): { of: FirstBootMachine; luks: FakeLuks; given: BootstrapServices } {
-  const luks = fakeLuks({ "/dev/vdb": { serial: "A" } });
+function setUpMachine(text = document): { of: FirstBootMachine; luks: FakeDataVolume; given: BootstrapServices } {
+  const luks = new FakeDataVolume();
   const of = createFirstBootMachine(text, { "/media/key/vault": `${PASSPHRASE}\n`, "/dev/vdb": "" });
   for (const [name, program] of Object.entries(luks.programs)) of.host.programs.set(name, program);
   of.host.unitTable.set("systemd-cryptsetup@corium\\x2dluks\\x2dvault.service", {
@@ -83,5 +82,5 @@ test("reuses the stored passphrase after a failure when the source no longer pro
   of.host.drop("/media/key/vault");
   Object.assign(unit ?? {}, { onStart, activeState: "inactive" });
   expect(await runBootstrap(given)).toBe(0);
-  expect(luks.disks.get("/dev/vdb")?.header?.slots).toEqual([{ kind: "password", opens: PASSPHRASE }]);
+  expect(luks.describe()?.slots).toEqual([{ kind: "password", opens: PASSPHRASE }]);
 });

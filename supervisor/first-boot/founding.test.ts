@@ -30,7 +30,11 @@ test.each([
     expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toContain(
       `cluster.endpoint: this cluster already exists: a Kubernetes API server responds at ${server}`,
     );
-    expect([node.destroyed, node.members.size, node.host.text("/etc/k0s/k0s.yaml")]).toEqual([[], 0, undefined]);
+    expect([node.destroyed, node.inventory.arrays.length, node.host.text("/etc/k0s/k0s.yaml")]).toEqual([
+      [],
+      0,
+      undefined,
+    ]);
   },
 );
 

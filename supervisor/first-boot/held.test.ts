@@ -69,13 +69,12 @@ describe("a node on hold after a reset", () => {
 
     const node = createHeldNode(wiping);
     // A reset leaves the disks untouched and keeps the record that they belong to this node.
-    for (const [serial, uuid] of first.members) node.members.set(serial, uuid);
-    node.filesystem = first.filesystem;
+    node.inventory = first.inventory;
     for (const each of first.state.owned.list()) node.state.owned.put(each);
     claim(node);
     node.host.put(firstBootPaths.config, wiping);
     expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
-    expect([node.destroyed, node.isMounted, node.filesystem]).toEqual([[], true, first.filesystem]);
+    expect([node.destroyed, node.isMounted, node.inventory]).toEqual([[], true, first.inventory]);
     expect(node.state.meta.get("held")).toBeUndefined();
     expect(node.state.baseline.get()).toBeDefined();
   });

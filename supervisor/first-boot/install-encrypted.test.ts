@@ -13,7 +13,12 @@ import type { InstallStep } from "../../provision/install/model.ts";
 import { createInstallExecutors } from "../../provision/install/run-steps.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { blankDisk } from "../../test/support/disks.ts";
-import { SECURE_BOOT_TPM_FILES, fakeRecoveryKey, fakeSystemLuks } from "../../test/support/fake-system-luks.ts";
+import {
+  SECURE_BOOT_TPM_FILES,
+  fakeRecoveryKey,
+  FakeSystemLuks,
+} from "../../test/support/fake-cryptsetup/system-volumes.ts";
+import { VolatileDisk } from "../../test/support/fake-disks/volatile-disk.ts";
 import { holdRecoveryKey } from "../encryption/recovery-key.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import { runBootstrap } from "./bootstrap.ts";
@@ -28,9 +33,15 @@ const key = fakeRecoveryKey(1);
 const temporary = mkdtempSync(`${tmpdir()}/install-encrypted-`);
 afterAll(() => rmSync(temporary, { recursive: true, force: true }));
 
+function listCreatedDevices(step: InstallStep): readonly string[] {
+  if (step.kind === "install:arrays") return step.arrays.map(({ uuid }) => `/dev/disk/by-id/md-uuid-${uuid}`);
+  if (step.kind !== "install:partition") return [];
+  return step.layout.partitions.map(({ partUuid }) => `/dev/disk/by-partuuid/${partUuid}`);
+}
+
 /** Encryption and the copy of the state are real. The other steps are only recorded. */
 function createLiveSystem(document: string, files: Record<string, string | Uint8Array> = SECURE_BOOT_TPM_FILES) {
-  const luks = fakeSystemLuks({
+  const luks = new FakeSystemLuks({
     keptEtc: null,
     files: {
       ...Object.fromEntries(["root.img", "vmlinuz", "initrd"].map((name) => [`${IMAGE}/${name}`, "x".repeat(8192)])),
@@ -66,6 +77,8 @@ function createLiveSystem(document: string, files: Record<string, string | Uint8
         check: async ({ id }) => ok(done.some(({ step }) => step.id === id) ? "done" : "todo"),
         async run(step) {
           done.push({ step, mappings: host.paths("/dev/mapper") });
+          for (const path of listCreatedDevices(step))
+            luks.machine.attach(new VolatileDisk(path, 1), path.slice("/dev/".length));
           return step.kind === "install:document" ? copier.copy(root, step) : ok(undefined);
         },
       };

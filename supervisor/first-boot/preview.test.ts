@@ -12,7 +12,7 @@ import { UNFINISHED_STATE_PARTITION_NAME } from "../../provision/install/table.t
 import { beginOperation } from "../../state/runner.ts";
 import { blankDisk } from "../../test/support/disks.ts";
 import { fakeApi, readFakeClaimCode } from "../../test/support/fake-api.ts";
-import { SECURE_BOOT_TPM_FILES } from "../../test/support/fake-system-luks.ts";
+import { SECURE_BOOT_TPM_FILES } from "../../test/support/fake-cryptsetup/system-volumes.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
 import { recordWipeOwnConsent } from "../node/wipe-own-consent.ts";
 import { createInstallPreflight } from "./installer.ts";

@@ -4,8 +4,9 @@ import { createInitialBootEnv, encodeBootEnv } from "../../boot/bootenv.ts";
 import { derivePartitionUuids, deriveSecondDiskId } from "../../boot/uuids.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
+import { MIRROR_INSTALLATION_ID as installation } from "../../test/support/fake-disks/system-disks.ts";
 import { addFakeFirmware, type FakeFirmware, formatFakeBootEntry } from "../../test/support/fake-firmware.ts";
-import { fakeMirror, MIRROR_INSTALLATION_ID as installation } from "../../test/support/fake-mirror.ts";
+import { fakeMirror } from "../../test/support/fake-mirror.ts";
 import { type DiskReplaceDependencies, startDiskReplacement } from "./disk-replace.ts";
 
 const NEW_DISK_ID = "fedcba9876543210fedcba9876543210";
@@ -14,8 +15,8 @@ const espOf = (diskId: string): string => derivePartitionUuids(diskId).esp;
 /** Runs the last step of a replacement whose new disk is in sync. The firmware still has the old disk's entry. */
 async function finishReplacement(fault?: FakeFirmware["fault"]) {
   const { host, disks, show } = fakeMirror(new TextDecoder().decode(encodeBootEnv(createInitialBootEnv(installation))));
-  for (const path of host.paths("/dev/disk/by-partuuid/")) host.drop(path);
-  Object.assign(disks[1], { name: "vdc", installation: NEW_DISK_ID, core: "" });
+  disks[1].replace("vdc", NEW_DISK_ID);
+  disks[1].state = "in_sync";
   show();
   const firmware = addFakeFirmware(host, (path) => espOf(path === "/dev/vdc" ? NEW_DISK_ID : installation));
   firmware.entries.set("0001", formatFakeBootEntry("Corium", espOf(installation)));

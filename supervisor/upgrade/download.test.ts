@@ -71,7 +71,7 @@ async function stageFromServer(behavior: ServerBehavior, path = "/b.raucb") {
   node.onCall = () => void broken?.socket?.end();
   node.running = { ...OLD_RELEASE, hashOffsetBytes: SHARED.length };
   node.show();
-  node.host.put(node.disks.device("root", "A"), SHARED);
+  node.host.put(node.disks.device("root", "A").path, SHARED);
   if (behavior.inbox !== undefined) node.host.put(INCOMING_BUNDLE_PATH, behavior.inbox);
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}?token=${SECRET}`;
   const started = await node.service().stage({ ...LOCAL_UPGRADE_REQUEST, url });

@@ -21,12 +21,12 @@ const BUNDLE = Buffer.concat([noise("head", 96), KERNEL, Buffer.alloc(2_000_000)
  */
 function nodeWith(image: Buffer) {
   const node = new TwoSlotMachine();
-  const root = node.disks.device("root", "A");
+  const root = node.disks.device("root", "A").path;
   node.running = { ...OLD_RELEASE, hashOffsetBytes: image.length };
   node.show();
   node.host.put(root, image);
   node.host.put("/dev/zero", Buffer.alloc(MAX_CHUNK_BYTES));
-  node.disks.slots.A.kernel = KERNEL;
+  node.disks.device("boot", "A").putFile("vmlinuz", KERNEL.toString("latin1"));
   const ports = node.ports();
   const send = async () => {
     let [readBytes, sentBytes] = [0, 0];

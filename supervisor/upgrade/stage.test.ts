@@ -1,7 +1,8 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { computeChunkDigests } from "../../lib/bundle/chunks.ts";
 import { beginOperation } from "../../state/runner.ts";
-import { buildFakeUpgradeBundle, FAKE_SLOT_BYTES } from "../../test/support/two-slots-tools.ts";
+import { FAKE_SLOT_BYTES } from "../../test/support/fake-disks/system-disks.ts";
+import { buildFakeUpgradeBundle } from "../../test/support/two-slots-tools.ts";
 import {
   LOCAL_UPGRADE_REQUEST,
   NEW_RELEASE,
@@ -101,7 +102,7 @@ test("stages a release again if its slot has lost its content", async () => {
   await node.stage(NEW_RELEASE);
   await node.stage(NEW_RELEASE);
   expect(node.state.operations.list()).toHaveLength(1);
-  node.disks.slots.B = {};
+  node.disks.putSlot("B");
   expect((await node.start())?.code).toBe("slot-changed");
   await node.upgrade(NEW_RELEASE);
   expect(node.running).toEqual(NEW_RELEASE);

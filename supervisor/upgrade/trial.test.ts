@@ -1,7 +1,7 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { createInitialBootEnv } from "../../boot/bootenv.ts";
 import type { ReleaseMetadata } from "../../lib/bundle/model.ts";
-import { MIRROR_INSTALLATION_ID } from "../../test/support/fake-mirror.ts";
+import { MIRROR_INSTALLATION_ID } from "../../test/support/fake-disks/system-disks.ts";
 import type { SimulatedNodeConditions } from "../../test/support/two-slots-node.ts";
 import {
   TWO_SLOT_DATASTORE_PATH,
@@ -383,7 +383,7 @@ describe("returning to the previous release later", () => {
 
   test("a renewal with the previous release is not mistaken for a boot from the menu", async () => {
     const node = await upgraded();
-    node.disks.esps.set("vda", createInitialBootEnv(MIRROR_INSTALLATION_ID));
+    node.disks.putBootEnv("vda", createInitialBootEnv(MIRROR_INSTALLATION_ID));
     await node.boot();
     const { running, kept, previous } = await statusOf(node);
     expect([running.version, kept, previous]).toEqual(["1.0.0", undefined, undefined]);
@@ -448,8 +448,8 @@ test.each([
       if (!startedReleaseVersions(node).includes("1.1.0")) return;
       node.onCall = undefined;
       node.host.dieAt(1);
-      node.disks.slots.A = { root: renewed, env: `\nroothash=${renewed.digest}\n` };
-      node.disks.esps.set("vda", createInitialBootEnv(MIRROR_INSTALLATION_ID));
+      node.disks.putSlot("A", renewed, `\nroothash=${renewed.digest}\n`);
+      node.disks.putBootEnv("vda", createInitialBootEnv(MIRROR_INSTALLATION_ID));
     };
     await node.upgrade(NEXT_K0S_MINOR_RELEASE);
     expect(node.state.operations.list().map(({ failureReason }) => failureReason)).toContain(

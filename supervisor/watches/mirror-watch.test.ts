@@ -4,9 +4,10 @@ import type { BootEnv } from "../../boot/bootenv.ts";
 import { runBootStateRequest } from "../../boot/run-bootstate.ts";
 import { derivePartitionUuids, deriveSecondDiskId } from "../../boot/uuids.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
+import { MIRROR_INSTALLATION_ID } from "../../test/support/fake-disks/system-disks.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import type { FakeMirrorDisk, FakeMirror } from "../../test/support/fake-mirror.ts";
-import { fakeMirror, MIRROR_INSTALLATION_ID } from "../../test/support/fake-mirror.ts";
+import { fakeMirror } from "../../test/support/fake-mirror.ts";
 import { createSystemMirrorReconciler, createSystemMirrorWatcher } from "./mirror-watch.ts";
 
 const encoded = (more: Partial<BootEnv> = {}): string =>
@@ -25,7 +26,7 @@ function machine() {
 }
 
 const generation = ({ esp }: FakeMirrorDisk): number => {
-  const env = decodeBootEnv(new TextEncoder().encode(esp.get("corium/env") ?? ""));
+  const env = decodeBootEnv(new TextEncoder().encode(esp.readFile("corium/env") ?? ""));
   return env.ok ? env.value.generation - createInitialBootEnv(MIRROR_INSTALLATION_ID).generation : -1;
 };
 /** Returns the boot facts for a boot from the given disk. */
@@ -138,15 +139,14 @@ describe("a mirrored system", () => {
     const { disks, tend, told, show, host } = mirror;
     const [, second] = disks;
     await tend();
-    second.isPresent = false;
+    second.pull();
     show();
     await tend();
     expect(told).toEqual(["warning: the system disk mirror is degraded: only /dev/vda is in sync"]);
     expect(second.state).toBe("out");
     await markSlotBad(mirror);
     // The disk returns under a new name, because the kernel does not reuse a name that is still held.
-    second.isPresent = true;
-    second.name = "vdc";
+    second.plugIn("vdc");
     show();
     await tend();
     expect(mirror.isCopying()).toBe(true);
@@ -177,8 +177,7 @@ describe("a mirrored system", () => {
   test("replaces a missing or different boot loader with the one from the disk with the newest environment", async () => {
     const { disks, tend } = machine();
     const [first, second] = disks;
-    first.esp.clear();
-    first.isFat = false;
+    first.esp.put("super", null);
     first.code = "";
     first.core = "older";
     // An unreadable environment may be the newest one, so it counts as lost only after several checks.
@@ -186,7 +185,7 @@ describe("a mirrored system", () => {
     expect([first.code, first.core]).toEqual(["", "older"]);
     await tend();
     expect([first.code, first.core]).toEqual(["boot code", "core"]);
-    expect([...first.esp.keys()].toSorted()).toEqual([...second.esp.keys()].toSorted());
+    expect([...first.esp.files().keys()].toSorted()).toEqual([...second.esp.files().keys()].toSorted());
     expect(disks.map(generation)).toEqual([0, 0]);
   });
 
@@ -197,9 +196,9 @@ describe("a mirrored system", () => {
       // The first disk has an older release's boot loader and an older environment.
       disks[0].core = "older";
       disks[0].code = "older";
-      disks[0].esp.set("EFI/BOOT/BOOTX64.EFI", "older");
-      disks[0].esp.set("corium/env", encoded({ generation: FIRST_BOOT_ENV_GENERATION }));
-      disks[1].esp.set("corium/env", encoded({ generation: FIRST_BOOT_ENV_GENERATION + 1 }));
+      disks[0].esp.putFile("EFI/BOOT/BOOTX64.EFI", "older");
+      disks[0].esp.putFile("corium/env", encoded({ generation: FIRST_BOOT_ENV_GENERATION }));
+      disks[1].esp.putFile("corium/env", encoded({ generation: FIRST_BOOT_ENV_GENERATION + 1 }));
       const before = host.calls.length;
       if (dieAt !== undefined) host.dieAt(before + dieAt, "before");
       try {
@@ -212,7 +211,7 @@ describe("a mirrored system", () => {
       const again = createSystemMirrorReconciler({ host, installation: MIRROR_INSTALLATION_ID, tell: () => undefined });
       for (let round = 0; round < 5; round++) await again();
       for (const { core, code, esp } of disks)
-        expect({ dieAt, core, code, shim: esp.get("EFI/BOOT/BOOTX64.EFI") }).toEqual({
+        expect({ dieAt, core, code, shim: esp.readFile("EFI/BOOT/BOOTX64.EFI") }).toEqual({
           dieAt,
           core: "core",
           code: "boot code",
@@ -251,7 +250,7 @@ describe("a mirrored system", () => {
   test("does not merge a disk that ran on its own, and reports it once", async () => {
     const { disks, tend, told, show, host } = machine();
     disks[1].state = "out";
-    disks[1].hasRunAlone = true;
+    disks[1].markAsRunAlone();
     show();
     await tend();
     await tend();

@@ -22,15 +22,15 @@ function createSubject(node: FakeBootloaderNode): CrashTestSubject {
       for (const disk of disks) {
         const { uefi, bios } = describeBootloaderOf(disk);
         if (uefi === "broken" || bios === "broken") violations.push(`${disk.name} does not boot`);
-        if (uefi === "new" && !disk.esp.get("EFI/versions.json")) violations.push(`${disk.name} could be downgraded`);
-        if (disk.esp.get("corium/env") !== node.env) violations.push(`${disk.name} has lost its boot environment`);
+        if (uefi === "new" && !disk.esp.readFile("EFI/versions.json"))
+          violations.push(`${disk.name} could be downgraded`);
+        if (disk.esp.readFile("corium/env") !== node.env) violations.push(`${disk.name} has lost its boot environment`);
       }
     },
     violations: () => violations,
     state: () => JSON.stringify(disks.map(describeBootloaderOf)),
     promises: () => [],
-    fingerprint: () =>
-      JSON.stringify([node.describePending(), disks.map(({ esp, code, core }) => [...esp, code, core])]),
+    fingerprint: () => JSON.stringify(node.mirror.machine.disks.map((disk) => disk.contents())),
   };
 }
 

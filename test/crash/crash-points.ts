@@ -6,7 +6,7 @@ import type { InjectedFault } from "../support/fake-call.ts";
 import type { FakeHost } from "../support/fake-host.ts";
 import { MachineDied } from "../support/fake-host.ts";
 import { createSeededFloatGenerator } from "../qemu/harness/write-log.ts";
-import type { UnflushedWriteFate } from "./volatile-disk.ts";
+import type { UnflushedWriteFate } from "../support/fake-disks/volatile-disk.ts";
 
 export interface CrashTestSubject {
   readonly host: FakeHost;

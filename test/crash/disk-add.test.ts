@@ -12,10 +12,10 @@ import type { DiskAddDependencies } from "../../supervisor/operations/disk-add/m
 import { fakeApi, operatorCaller } from "../support/fake-api.ts";
 import { fakeHost, type FakeProgram, MachineDied } from "../support/fake-host.ts";
 import { addStorageAndWait, DOCUMENT_WITHOUT_STORAGE, createDiskAddTestNode } from "../support/disk-add-node.ts";
-import { SimulatedBlockLayer, readFakeSuperblock } from "./block-machine.ts";
+import { SimulatedBlockLayer } from "../support/fake-disks/block-layer.ts";
+import { createDiskPrograms } from "../support/fake-disks/programs.ts";
+import { publishDevices } from "../support/fake-disks/publish.ts";
 import { POWER_LOSS_MODES, type CrashTestSubject, runAtEveryCrashPoint } from "./crash-points.ts";
-import { createFakeDiskTools } from "./disk-tools.ts";
-import { createFakeRaidTools } from "./raid-tools.ts";
 import {
   createSampleDataDisks,
   normalizeStorageIds,
@@ -37,17 +37,16 @@ function setUp(onCall?: () => void, running = DOCUMENT_WITHOUT_STORAGE) {
   const mountPointOf = (unit: string): string => `/${unit.replace(/\.mount$/, "").replaceAll("-", "/")}`;
   const host = fakeHost({
     ...(onCall === undefined ? {} : { onCall }),
-    programs: { ...createFakeDiskTools(machine), ...createFakeRaidTools(machine) },
+    programs: createDiskPrograms(machine),
     newUnits: (name) => ({
       onStart: (fake) => startFakeMountUnit(machine, name, fake),
       onStop: () => void (machine.mounts = machine.mounts.filter(({ point }) => point !== mountPointOf(name))),
     }),
   });
-  machine.publish(host);
+  publishDevices(machine, host);
   const node = createDiskAddTestNode({ host, inventory: () => readDiskInventory(host, { mode: "disk" }) }, running);
   const written = () => machine.disks.filter(({ writes }) => writes > 0).map(({ serial }) => serial);
-  const mounts = () =>
-    machine.mounts.map(({ point, device }) => `${point} ${readFakeSuperblock(device)?.label}`).toSorted();
+  const mounts = () => machine.mounts.map(({ point, device }) => `${point} ${device.filesystem?.label}`).toSorted();
   const reboot = (): void => {
     machine.powerCut(() => "lost");
     bootWithFakeStorage(host, machine);

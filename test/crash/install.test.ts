@@ -17,13 +17,14 @@ import { createInMemoryState } from "../../state/open.ts";
 import { createLiveStateCopier } from "../../supervisor/first-boot/carry-over.ts";
 import type { FakeProgram } from "../support/fake-host.ts";
 import { fakeHost } from "../support/fake-host.ts";
-import { SimulatedBlockLayer } from "./block-machine.ts";
 import type { CrashTestSubject, CrashMode } from "./crash-points.ts";
 import { POWER_LOSS_MODES, runAtEveryCrashPoint, ALL_CRASH_MODES } from "./crash-points.ts";
-import { createFakeDiskTools } from "./disk-tools.ts";
-import { createFakeInstallTools, mirrorFileWriteToDisk, createFakeSyncProgram } from "./install-tools.ts";
-import { VolatileDisk } from "./volatile-disk.ts";
+import { VolatileDisk } from "../support/fake-disks/volatile-disk.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
+import { SimulatedBlockLayer } from "../support/fake-disks/block-layer.ts";
+import { mirrorFileWriteToDisk } from "../support/fake-disks/mounts.ts";
+import { createDiskPrograms } from "../support/fake-disks/programs.ts";
+import { publishDevices } from "../support/fake-disks/publish.ts";
 
 const GIB = 1024 ** 3;
 const text = "role: single\ninstall: {disk: {serial: SYS}}\n";
@@ -44,7 +45,7 @@ const contents: Readonly<
     areas: {
       "0:pmbr": true,
       "0:table": old,
-      "end:table": old,
+      "0:backup-table": old,
       [`${1024 ** 2}:super`]: { type: "ext4", run: -1, uuid: "a" },
     },
   },
@@ -62,16 +63,12 @@ function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => 
   for (const [name, value] of Object.entries(areas)) system?.put(name, value);
   bystander?.put("0:super", { type: "ext4", run: -1, uuid: "e" });
   const machine = new SimulatedBlockLayer(disks);
-  const tools = { ...createFakeDiskTools(machine), ...createFakeInstallTools(machine) };
+  machine.tearsMbr = true;
   const host = fakeHost({
     ...(onCall === undefined ? {} : { onCall }),
     keptEtc: null,
     onWrite: (path, node) => mirrorFileWriteToDisk(machine, path, node),
-    programs: {
-      ...tools,
-      ...(tools["sync"] && { sync: createFakeSyncProgram(machine, tools["sync"]) }),
-      ...sabotage.programs,
-    },
+    programs: { ...createDiskPrograms(machine), ...sabotage.programs },
     files: {
       [`${medium}/root.img`]: "squashfs and its tree",
       [`${medium}/vmlinuz`]: "kernel",
@@ -86,7 +83,7 @@ function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => 
     },
   });
   sabotage.machine?.(machine);
-  machine.publish(host);
+  publishDevices(machine, host);
   let state: NodeStateStore = createInMemoryState();
   const inventory = () => readDiskInventory(host, { mode: "live" });
 
@@ -105,7 +102,7 @@ function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => 
         rmSync(tempDirectory, { recursive: true, force: true });
         mkdirSync(tempDirectory, { recursive: true });
         machine.mounts = machine.mounts.map((mount) =>
-          mount.point === root ? { ...mount, aliases: [tempDirectory] } : mount,
+          mount.point === root ? { ...mount, alias: tempDirectory } : mount,
         );
         return real.copy(tempDirectory, step);
       },
@@ -116,7 +113,7 @@ function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => 
   async function firstBoot(): Promise<string | undefined> {
     const uuid = machine
       .devices()
-      .map((device) => machine.partitionOf(device))
+      .map((device) => device.partition)
       .find((part) => part?.number === 7)?.uuid;
     const finished = await finishInterruptedInstall(host, `/dev/disk/by-partuuid/${uuid ?? ""}`);
     return finished.ok ? undefined : formatError(finished.error);
@@ -159,18 +156,15 @@ function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => 
       state.close();
       state = createInMemoryState();
       host.boot();
-      machine.publish(host);
+      publishDevices(machine, host);
     },
     violations: () =>
       disks.filter((disk) => disk !== system && disk.writes > 0).map(({ serial }) => `disk ${serial} was written`),
     state: () => normalizeIds(JSON.stringify(machine.visible(), null, 1)),
     promises: () => {
       // Once a partition table is readable, all later runs must keep it.
-      const table = machine
-        .devices()
-        .map((device) => machine.tableOf(device))
-        .find((each) => each?.partitions.length === 8);
-      return table === undefined ? [] : [table.guid];
+      const known = [...machine.attached.values()].find((devices) => devices.length === 1 + 8);
+      return [known?.[0]?.gpt?.guid ?? []].flat();
     },
     fingerprint: () =>
       JSON.stringify([machine.contents(), host.paths("/run/corium/install"), state.journal.intents().length]),

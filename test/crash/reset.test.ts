@@ -11,14 +11,15 @@ import type { ResetIntent } from "../../provision/reset/model.ts";
 import { createInMemoryErasableDatabase } from "../../state/erase.ts";
 import { executeReset } from "../../supervisor/operations/reset.ts";
 import { isResetInProgress } from "../../supervisor/node/reset-files.ts";
+import { SimulatedBlockLayer } from "../support/fake-disks/block-layer.ts";
+import { MD_DATA_OFFSET_BYTES } from "../support/fake-disks/device.ts";
+import { createDiskPrograms } from "../support/fake-disks/programs.ts";
+import { publishDevices } from "../support/fake-disks/publish.ts";
 import type { FakeHost, FakeProgram } from "../support/fake-host.ts";
 import { fakeHost } from "../support/fake-host.ts";
-import { SimulatedBlockLayer, MD_DATA_OFFSET_BYTES } from "./block-machine.ts";
 import type { CrashTestSubject } from "./crash-points.ts";
 import { POWER_LOSS_MODES, runAtEveryCrashPoint, ALL_CRASH_MODES } from "./crash-points.ts";
-import { createFakeDiskTools } from "./disk-tools.ts";
-import { assembleFakeArray, createFakeRaidTools } from "./raid-tools.ts";
-import { VolatileDisk } from "./volatile-disk.ts";
+import { VolatileDisk } from "../support/fake-disks/volatile-disk.ts";
 
 const paths = nodePaths();
 const MIB = 1024 ** 2;
@@ -61,10 +62,10 @@ function disks(): readonly VolatileDisk[] {
   const filesystem = { type: "ext4", run: -7, uuid: FILESYSTEM, label: "corium-data" };
   const member = (serial: string, role: number): VolatileDisk => {
     const memberDisk = new VolatileDisk(serial, 512 * MIB);
-    memberDisk.put("4096:md", { uuid: ARRAY, name: "any:data", level: "raid1", role, devices: 2 });
+    memberDisk.put("0:md", { uuid: ARRAY, name: "any:data", level: "raid1", role, devices: 2 });
     memberDisk.put(`${MD_DATA_OFFSET_BYTES}:super`, filesystem);
     memberDisk.put(`${MD_DATA_OFFSET_BYTES}:body`, -7);
-    memberDisk.put(`${MD_DATA_OFFSET_BYTES}:file:-7:/precious`, "data");
+    memberDisk.put(`${MD_DATA_OFFSET_BYTES}:file:-7:precious`, { content: "data" });
     return memberDisk;
   };
   const other = new VolatileDisk("BYSTANDER", 512 * MIB);
@@ -119,7 +120,6 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
   const isMounted = (path: string): boolean =>
     machine.mounts.some(({ point }) => path === point || path.startsWith(`${point}/`));
 
-  const disk = createFakeDiskTools(machine);
   const host = fakeHost({
     ...(onCall === undefined ? {} : { onCall }),
     files: { "/proc/sys/kernel/hostname": "node1\n" },
@@ -127,8 +127,7 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
       if (node === undefined && isMounted(path)) violations.push(`${path} was deleted through a mount`);
     },
     programs: {
-      ...disk,
-      ...createFakeRaidTools(machine),
+      ...createDiskPrograms(machine),
       umount: ({ argv }, fake) => {
         const point = argv.at(-1) ?? "";
         if (arePodsRunning && !argv.includes("--lazy"))
@@ -137,11 +136,6 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
         return "";
       },
       networkctl: () => "",
-      sync: (request, fake) => {
-        if (!request.argv.includes("--file-system")) return disk["sync"]?.(request, fake) ?? "";
-        if (!fake.isTearing) fake.sync();
-        return "";
-      },
       systemctl: ({ argv }) => {
         if (argv.includes("reboot")) isRebooting = true;
         return "";
@@ -180,7 +174,7 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
   function mountData(fake: FakeHost) {
     const device = machine.find(`/dev/disk/by-uuid/${FILESYSTEM}`);
     if (device === undefined) return err(appError("systemd", "the device is not there"));
-    machine.mounts = [{ device, point: "/var/lib/k0s", type: "ext4", aliases: [] }];
+    machine.mounts = [{ device, point: "/var/lib/k0s" }];
     publish(fake);
     return ok(undefined);
   }
@@ -230,13 +224,8 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
       if (unit !== undefined) unit.isEnabled = true;
     }
     host.boot();
-    if (host.text("/etc/mdadm/mdadm.conf.d/corium-data.conf") !== undefined)
-      assembleFakeArray(
-        machine,
-        ARRAY,
-        machine.devices().filter(({ type }) => type === "disk"),
-      );
-    machine.publish(host);
+    if (host.text("/etc/mdadm/mdadm.conf.d/corium-data.conf") !== undefined) machine.assemble(ARRAY);
+    publishDevices(machine, host);
     publish(host);
     for (const [name, link] of [
       ["var-lib-k0s.mount", `/etc/systemd/system/${WANTS}/var-lib-k0s.mount`],

@@ -1,26 +1,16 @@
 /** Provides simulated data disks and the part of systemd that assembles and mounts them. */
 import { appError } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
+import type { SimulatedBlockLayer } from "../support/fake-disks/block-layer.ts";
+import { publishDevices } from "../support/fake-disks/publish.ts";
 import type { FakeHost } from "../support/fake-host.ts";
-import {
-  type SimulatedBlockLayer,
-  listFakeFilesystemFiles,
-  isFilesystemIntact,
-  readFakeSuperblock,
-  writeDeviceArea,
-} from "./block-machine.ts";
-import { assembleFakeArray } from "./raid-tools.ts";
-import { VolatileDisk } from "./volatile-disk.ts";
+import { VolatileDisk } from "../support/fake-disks/volatile-disk.ts";
 
 const MIB = 1024 ** 2;
 
 /** Disks A, B, D and BYSTANDER hold data. Disks C and BLANK are empty. */
 export function createSampleDataDisks(): readonly VolatileDisk[] {
-  const disk = (serial: string, areas: Readonly<Record<string, unknown>> = {}): VolatileDisk => {
-    const created = new VolatileDisk(serial, 512 * MIB);
-    for (const [name, value] of Object.entries(areas)) created.put(name, value);
-    return created;
-  };
+  const disk = (serial: string, areas = {}) => new VolatileDisk(serial, 512 * MIB, areas);
   const table = (name: string) => ({
     guid: "99999999-0000-4000-8000-000000000001",
     partitions: [
@@ -38,7 +28,7 @@ export function createSampleDataDisks(): readonly VolatileDisk[] {
   const partitioned = {
     "0:pmbr": true,
     "0:table": table("old"),
-    "end:table": table("old"),
+    "0:backup-table": table("old"),
     [`${MIB}:super`]: old("a"),
     [`${MIB}:body`]: -1,
   };
@@ -51,7 +41,7 @@ export function createSampleDataDisks(): readonly VolatileDisk[] {
   };
   return [
     disk("A", partitioned),
-    disk("B", { "4096:md": member }),
+    disk("B", { "0:md": member }),
     disk("C"),
     disk("D", { "0:super": old("d"), "0:body": -1 }),
     disk("BYSTANDER", { "0:super": old("e"), "0:body": -1 }),
@@ -82,12 +72,11 @@ export function startFakeMountUnit(machine: SimulatedBlockLayer, unit: string, f
   const setting = (name: string): string => new RegExp(`^${name}=(.*)$`, "m").exec(text)?.[1] ?? "";
   const device = machine.find(setting("What"));
   if (device === undefined) return err(appError("systemd", `${setting("What")} is not there`));
-  if (!isFilesystemIntact(device)) return err(appError("systemd", `${device.path}: structure needs cleaning`));
-  machine.mounts = [...machine.mounts, { device, point: setting("Where"), type: setting("Type"), aliases: [] }];
-  const found = readFakeSuperblock(device);
-  if (found !== undefined && listFakeFilesystemFiles(device, found).length === 0) {
-    writeDeviceArea(device, `file:${found.run}:/precious`, { value: "data" });
-    for (const disk of device.disks) disk.flush();
+  if (!device.isFilesystemIntact) return err(appError("systemd", `${device.path}: structure needs cleaning`));
+  machine.mounts.push({ device, point: setting("Where") });
+  if (device.files().size === 0) {
+    device.write(device.fileArea("precious"), { value: { content: "data" } });
+    device.flush();
   }
   return ok(undefined);
 }
@@ -103,14 +92,9 @@ export function bootWithFakeStorage(host: FakeHost, machine: SimulatedBlockLayer
   host.boot();
   for (const path of host.paths("/etc/mdadm/mdadm.conf.d/")) {
     const uuid = /UUID=(\S+)/.exec(host.text(path) ?? "")?.[1];
-    if (uuid !== undefined)
-      assembleFakeArray(
-        machine,
-        uuid,
-        machine.devices().filter(({ type }) => type === "disk"),
-      );
+    if (uuid !== undefined) machine.assemble(uuid);
   }
-  machine.publish(host);
+  publishDevices(machine, host);
   for (const [name, unit] of unitTable) {
     unit.isEnabled = host.node(wantsLinkPath(name)) !== undefined;
     if (!unit.isEnabled || host.node(`/etc/systemd/system/${name}`) === undefined) continue;

@@ -13,13 +13,13 @@ import { planStorage } from "../../provision/storage/plan.ts";
 import { raidExecutors } from "../../raid/run-steps.ts";
 import type { StepIntent } from "../../state/model.ts";
 import { makeRaid1Spec, makeDiskSpec, makeStorageDocument } from "../machines/machines.ts";
+import { SimulatedBlockLayer } from "../support/fake-disks/block-layer.ts";
+import { createDiskPrograms } from "../support/fake-disks/programs.ts";
+import { publishDevices } from "../support/fake-disks/publish.ts";
 import type { FakeProgram } from "../support/fake-host.ts";
 import { fakeHost } from "../support/fake-host.ts";
-import { SimulatedBlockLayer, readFakeSuperblock } from "./block-machine.ts";
 import type { CrashTestSubject } from "./crash-points.ts";
 import { POWER_LOSS_MODES, runAtEveryCrashPoint } from "./crash-points.ts";
-import { createFakeDiskTools } from "./disk-tools.ts";
-import { createFakeRaidTools } from "./raid-tools.ts";
 import {
   createSampleDataDisks,
   normalizeStorageIds,
@@ -46,7 +46,7 @@ function createSubject(sabotage: Sabotage = {}, onCall?: () => void): CrashTestS
   const machine = new SimulatedBlockLayer(createSampleDataDisks());
   const host = fakeHost({
     ...(onCall === undefined ? {} : { onCall }),
-    programs: { ...createFakeDiskTools(machine), ...createFakeRaidTools(machine), ...sabotage.programs },
+    programs: { ...createDiskPrograms(machine), ...sabotage.programs },
     newUnits: (name) => (name.endsWith(".mount") ? { onStart: (fake) => startFakeMountUnit(machine, name, fake) } : {}),
   });
   sabotage.machine?.(machine);
@@ -60,7 +60,7 @@ function createSubject(sabotage: Sabotage = {}, onCall?: () => void): CrashTestS
     },
   };
   let owned: readonly OwnedStorage[] = [];
-  machine.publish(host);
+  publishDevices(machine, host);
   const untouched = machine.disks.filter(({ serial }) => !CONSENTED.includes(serial));
   const inventory = () => readDiskInventory(host, { mode: "disk" });
 
@@ -101,9 +101,7 @@ function createSubject(sabotage: Sabotage = {}, onCall?: () => void): CrashTestS
         JSON.stringify(
           {
             visible: machine.visible(),
-            mounts: machine.mounts
-              .map(({ point, device }) => `${point} ${readFakeSuperblock(device)?.label}`)
-              .toSorted(),
+            mounts: machine.mounts.map(({ point, device }) => `${point} ${device.filesystem?.label}`).toSorted(),
             kept: host.paths("/var/lib/corium/etc").map((path) => [path, host.text(path)]),
             open: journal.intents().filter(({ closedAtMs }) => closedAtMs === undefined).length,
             owned: owned.map(({ name, uuid, filesystemUuid }) => [name, uuid, filesystemUuid]),

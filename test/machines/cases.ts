@@ -9,7 +9,7 @@ import type { StoragePlan } from "../../provision/storage/plan.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
 import type { StoragePlanInput } from "../../provision/storage/entry-plan.ts";
 import type { StepIntent } from "../../state/model.ts";
-import { simulateStorageStep } from "./simulate-step.ts";
+import { simulateStorageStep } from "../support/fake-disks/simulate-step.ts";
 import type { EarlierRunState } from "./consent.ts";
 import type { RandomValueGenerator, StorageDocument } from "./generated.ts";
 import { generateStorageDocument } from "./generated.ts";

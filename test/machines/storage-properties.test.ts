@@ -12,7 +12,7 @@ import type { StoragePlan } from "../../provision/storage/plan.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
 import type { StoragePlanInput, StorageStep } from "../../provision/storage/entry-plan.ts";
 import type { StepIntent } from "../../state/model.ts";
-import { simulateStorageStep } from "./simulate-step.ts";
+import { simulateStorageStep } from "../support/fake-disks/simulate-step.ts";
 import {
   generatePlanningCase,
   createPrefixedUuidGenerator,

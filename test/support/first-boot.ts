@@ -3,9 +3,9 @@
  * files behave as on a node.
  */
 import type { DocumentSearchResult } from "../../config/source.ts";
-import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
+import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
-import type { StepExecutorsByKind, StepContext } from "../../lib/core/step.ts";
+import type { StepExecutorsByKind, StepExecutor } from "../../lib/core/step.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { FakeHost } from "./fake-host.ts";
 import type { BootstrapServices } from "../../supervisor/first-boot/bootstrap-services.ts";
@@ -25,13 +25,13 @@ import { getRecordedInventory } from "../machines/machines.ts";
 import { parseBootstrapStatus } from "../../supervisor/node/bootstrap-status.ts";
 import { createBootstrapReporter } from "../../supervisor/first-boot/reporter.ts";
 import { checkFilesUpToDate, writeFiles } from "../../lib/files/write.ts";
+import { simulateStorageStep } from "./fake-disks/simulate-step.ts";
 
-/** The fake machine and its disk state, which is reduced to array members and the filesystem on the array. */
 export interface FirstBootMachine {
   readonly host: FakeHost;
   readonly state: NodeStateStore;
-  readonly members: Map<string, string>;
-  filesystem: string | undefined;
+  inventory: DiskInventory;
+  /** The serial numbers of the disks that became array members. */
   readonly destroyed: string[];
   isMounted: boolean;
 }
@@ -60,8 +60,7 @@ export function createFirstBootMachine(
   const k0s = fakeK0s();
   const created: FirstBootMachine = {
     state,
-    members: new Map(),
-    filesystem: undefined,
+    inventory: getRecordedInventory("blank-pair"),
     destroyed: [],
     isMounted: false,
     host: fakeHost({
@@ -84,14 +83,12 @@ export function createFirstBootMachine(
           fake.put("/proc/sys/kernel/hostname", `${argv[1] ?? ""}\n`);
           return "";
         },
-        storage: ({ argv: [, verb, uuid = "", ...serials] }) => {
-          if (verb === "create") {
-            created.destroyed.push(...serials);
-            for (const serial of serials) created.members.set(serial, uuid);
-            created.filesystem = undefined;
-          }
-          if (verb === "mkfs") created.filesystem = uuid;
-          if (verb === "mount") created.isMounted = true;
+        storage: ({ stdinText }) => {
+          const step = JSON.parse(stdinText) as StorageStep;
+          created.inventory = simulateStorageStep(created.inventory, step, true);
+          if (step.kind === "raid:create")
+            created.destroyed.push(...step.members.map(({ identity }) => identity.serial ?? ""));
+          if (step.kind === "disk:mount") created.isMounted = true;
           return "";
         },
       },
@@ -102,80 +99,29 @@ export function createFirstBootMachine(
 
 /** Simulates each storage step with a single call. The storage modules have their own crash tests. */
 function storageExecutors(target: FirstBootMachine): StepExecutorsByKind<StorageStep> {
-  const runStorageCommand = async ({ host }: StepContext, ...argv: string[]) => {
-    await host.exec({ argv: ["storage", ...argv] });
-    return ok(undefined);
-  };
-  const state = (isDone: boolean) => ok(isDone ? ("done" as const) : ("todo" as const));
+  const simulate = <S extends StorageStep>(isDone: (step: S) => boolean): StepExecutor<S> => ({
+    argv: () => [],
+    check: async (step, { host }) => (isDone(step) ? checkFilesUpToDate(host, "files" in step ? step.files : []) : ok("todo")),
+    run: async (step, { host }) => {
+      await writeFiles(host, "files" in step ? step.files : []);
+      if (step.kind !== "raid:config") await host.exec({ argv: ["storage", step.kind], stdin: JSON.stringify(step) });
+      return ok(undefined);
+    },
+  });
   return {
-    "disk:wipe": {
-      argv: () => [],
-      check: async () => state(target.members.size === 0),
-      run: (_, context) => runStorageCommand(context, "wipe"),
-    },
-    "disk:filesystem": {
-      argv: () => [],
-      check: async ({ uuid }) => state(target.filesystem === uuid),
-      run: ({ uuid }, context) => runStorageCommand(context, "mkfs", uuid),
-    },
-    "disk:mount": {
-      argv: () => [],
-      check: async ({ files }, { host }) => (target.isMounted ? checkFilesUpToDate(host, files) : state(false)),
-      run: async ({ files }, context) => {
-        await writeFiles(context.host, files);
-        return runStorageCommand(context, "mount");
-      },
-    },
-    "disk:unmount": {
-      argv: () => [],
-      check: async () => state(true),
-      run: (_, context) => runStorageCommand(context, "unmount"),
-    },
-    "raid:create": {
-      argv: () => [],
-      check: async ({ uuid }) => state([..."AB"].every((serial) => target.members.get(serial) === uuid)),
-      run: ({ uuid, members }, context) =>
-        runStorageCommand(context, "create", uuid, ...members.map(({ identity }) => identity.serial ?? "")),
-    },
-    "raid:assemble": {
-      argv: () => [],
-      check: async () => state(true),
-      run: (_, context) => runStorageCommand(context, "assemble"),
-    },
-    "raid:config": {
-      argv: () => [],
-      check: async ({ files }, { host }) => checkFilesUpToDate(host, files),
-      run: async ({ files }, { host }) => {
-        await writeFiles(host, files);
-        return ok(undefined);
-      },
-    },
+    "disk:wipe": simulate(() => target.inventory.arrays.length === 0),
+    "disk:filesystem": simulate(
+      ({ uuid }) =>
+        target.inventory.arrays.some((each) => each.filesystemUuid === uuid) ||
+        target.inventory.disks.some(({ signatures }) => signatures[0]?.uuid === uuid),
+    ),
+    "disk:mount": simulate(() => target.isMounted),
+    "disk:unmount": simulate(() => true),
+    "raid:create": simulate(({ uuid }) => target.inventory.arrays.some((each) => each.uuid === uuid)),
+    "raid:assemble": simulate(() => true),
+    "raid:config": simulate(() => true),
     ...luksStepExecutors,
   };
-}
-
-function inventoryOf(target: FirstBootMachine): DiskInventory {
-  const blank = getRecordedInventory("blank-pair");
-  const uuids = [...new Set(target.members.values())];
-  const disks = blank.disks.map((disk): Disk => {
-    const uuid = target.members.get(disk.identity.serial ?? "");
-    if (uuid === undefined) return disk;
-    return {
-      ...disk,
-      signatures: [{ type: "linux_raid_member", device: disk.path, where: "whole disk", uuid, label: "any:data" }],
-    };
-  });
-  const arrays = uuids.map((uuid) => ({
-    uuid,
-    name: "data",
-    level: "raid1",
-    memberPaths: disks
-      .filter((disk) => target.members.get(disk.identity.serial ?? "") === uuid)
-      .map((disk) => disk.path),
-    expectedMembers: 2,
-    ...(target.filesystem === undefined ? {} : { filesystemUuid: target.filesystem }),
-  }));
-  return { disks, arrays, unknown: [] };
 }
 
 export function createFakeBootstrapServices(
@@ -203,7 +149,7 @@ export function createFakeBootstrapServices(
       },
     },
     findDocument: (): Promise<DocumentSearchResult> => findDocument(host, { paths: firstBootPaths, boot, cmdline: "" }),
-    readInventory: async () => ok(inventoryOf(target)),
+    readInventory: async () => ok(target.inventory),
     executors: (ports) => ({
       ...createNodeStepExecutors(ports),
       ...storageExecutors(target),
@@ -251,8 +197,7 @@ export const readFakeBootstrapStatus = ({ host }: FirstBootMachine) =>
 export function snapshotNodeState(target: FirstBootMachine): unknown {
   const names = new Map<string, string>();
   const node = {
-    members: [...target.members].toSorted(([a], [b]) => a.localeCompare(b)),
-    filesystem: target.filesystem,
+    arrays: target.inventory.arrays,
     kept: target.host.paths("/var/lib/corium/etc").map((path) => [path, target.host.text(path)]),
     k0s: target.host.unitTable.get("k0scontroller.service")?.activeState,
     marker: target.host.text(firstBootPaths.marker) !== undefined,

@@ -9,6 +9,7 @@ import { type BootEnv, findNewestBootEnv, type BootSlot } from "../../boot/boote
 import { k0sMinorOf, type ReleaseMetadata, RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
 import { computeChunkDigests } from "../../lib/bundle/chunks.ts";
 import type { StageUpgradeBody, TrialBootBody } from "../../api/upgrade.ts";
+import { derivePartitionUuids } from "../../boot/uuids.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { type BootFacts, nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
@@ -31,9 +32,10 @@ import type {
 import { trialFlagPath } from "../../supervisor/upgrade/records.ts";
 import { createUpgradeService } from "../../supervisor/upgrade/service.ts";
 import { runTrialBoot } from "../../supervisor/upgrade/trial.ts";
+import { mirrorFileWriteToDisk } from "./fake-disks/mounts.ts";
+import { MIRROR_INSTALLATION_ID } from "./fake-disks/system-disks.ts";
 import { type FakeHost, fakeHost, MachineDied } from "./fake-host.ts";
 import { recordBaseline } from "./in-service.ts";
-import { MIRROR_INSTALLATION_ID } from "./fake-mirror.ts";
 import {
   TWO_SLOT_DOCUMENTS,
   type SimulatedNodeConditions,
@@ -67,6 +69,7 @@ export const NEXT_K0S_MINOR_RELEASE = sampleRelease("1.1.0", { k0sVersion: "v1.3
 
 export const TWO_SLOT_DATASTORE_PATH = "/var/lib/k0s/db/state.db";
 export const LOCAL_UPGRADE_REQUEST = { requester: { kind: "local" }, isDryRun: false } as const;
+const ESP_UUID = derivePartitionUuids(MIRROR_INSTALLATION_ID).esp;
 const MAX_BOOTS = 8;
 const paths = nodePaths();
 export interface TwoSlotMachineOptions {
@@ -111,7 +114,6 @@ export class TwoSlotMachine {
     this.host = fakeHost({
       freeBytes: () => this.freeBytes,
       files: {
-        ...this.disks.sysfs(),
         "/var/lib/k0s/kubelet.conf": FAKE_KUBELET_KUBECONFIG,
         [TWO_SLOT_DATASTORE_PATH]: "36",
       },
@@ -130,7 +132,7 @@ export class TwoSlotMachine {
         atMs: computeBootTimeMs(this.host.clock),
       })),
       onCall: () => this.onCall?.(),
-      onWrite: (path, node) => this.disks.written(path, node?.content),
+      onWrite: (path, node) => mirrorFileWriteToDisk(this.disks.machine, path, node),
     });
     const { clock, systemd } = this.host;
     const [sleep, reload] = [clock.sleep.bind(clock), systemd.daemonReload.bind(systemd)];
@@ -198,7 +200,7 @@ export class TwoSlotMachine {
       slot: this.disks.booted,
       installation: MIRROR_INSTALLATION_ID,
       rootHash: running.digest,
-      partUuids: { esp: "esp", boot: "", root: "", state: "", data: "" },
+      partUuids: { esp: ESP_UUID, boot: "", root: "", state: "", data: "" },
       isMirrored: this.#options.isMirrored === true,
       problems: this.#health().problems,
     };
@@ -292,6 +294,7 @@ export class TwoSlotMachine {
    */
   async boot(chosen?: BootSlot): Promise<void> {
     for (let boots = 1; boots <= MAX_BOOTS; boots += 1) {
+      this.disks.machine.restart();
       const slot = this.#grub();
       if (chosen !== undefined && this.env().state[chosen] !== "good" && boots === 1)
         throw new Error("not in the menu");
@@ -309,17 +312,19 @@ export class TwoSlotMachine {
     const { good, try: trial } = this.env();
     if (trial === undefined || this.#options.flaw === "GRUB keeps the trial") return trial ?? good;
     for (const [disk, { try: _cleared, ...env }] of this.disks.esps)
-      this.disks.esps.set(disk, { ...env, tried: trial });
+      this.disks.putBootEnv(disk, { ...env, tried: trial });
     return trial;
   }
 
   #power(slot: BootSlot): void {
     const { root, env, hasNoBootFiles } = this.disks.slots[slot];
-    if (root === undefined || env?.includes(root.digest) !== true || hasNoBootFiles === true)
+    if (root === undefined || env?.includes(root.digest) !== true || hasNoBootFiles)
       throw new Error(`slot ${slot} boots, and is not whole`);
-    [this.running, this.disks.booted, this.#isRebooting] = [root, slot, false];
+    // Tests recognize the installed release by identity.
+    [this.running, this.#isRebooting] = [root.digest === OLD_RELEASE.digest ? OLD_RELEASE : root, false];
     this.boots += 1;
     this.host.boot();
+    this.disks.boot(slot, this.host);
     this.#loadedUnit = this.host.text(`/etc/systemd/system/${this.#unit}`);
     this.show();
   }

@@ -7,7 +7,8 @@ import {
   derivePartitionUuids,
 } from "../../../boot/uuids.ts";
 import type { StepContext } from "../../../lib/core/step.ts";
-import { fakeMirror, MIRROR_INSTALLATION_ID } from "../../../test/support/fake-mirror.ts";
+import { MIRROR_INSTALLATION_ID } from "../../../test/support/fake-disks/system-disks.ts";
+import { fakeMirror } from "../../../test/support/fake-mirror.ts";
 import { STATE_PARTITION_NAME, UNFINISHED_STATE_PARTITION_NAME } from "../../install/table.ts";
 import { systemDiskReplacementExecutors } from "./replace-disk.ts";
 import type { MirrorJoinStep, MirrorRebuildStep } from "./model.ts";
@@ -37,17 +38,7 @@ const rebuildStep: MirrorRebuildStep = {
 function createMachine() {
   const mirror = fakeMirror(new TextDecoder().decode(encodeBootEnv(createInitialBootEnv(MIRROR_INSTALLATION_ID))));
   const [, second] = mirror.disks;
-  Object.assign(second, {
-    name: "vdc",
-    installation: NEW_DISK_ID,
-    isBlank: true,
-    stateLabel: UNFINISHED_STATE_PARTITION_NAME,
-    isFat: false,
-    state: "out",
-    code: "",
-    core: "",
-  });
-  second.esp.clear();
+  second.replace("vdc", NEW_DISK_ID, UNFINISHED_STATE_PARTITION_NAME);
   mirror.show();
   const said: string[] = [];
   const context: StepContext = { host: mirror.host, secrets: new Map(), report: (message) => said.push(message) };
@@ -86,7 +77,7 @@ test("adds a blank disk to every array and makes it bootable after the rebuild",
 
 test("renames the state partition on resume if power was lost after the disk joined the last array", async () => {
   const { host, context, second } = createMachine();
-  Object.assign(second, { state: "spare", isBlank: false });
+  second.state = "spare";
   expect(await join.check(joinStep, context)).toEqual({ ok: true, value: "todo" });
   expect(await join.run(joinStep, context)).toEqual({ ok: true, value: undefined });
   expect(second.stateLabel).toBe(STATE_PARTITION_NAME);

@@ -7,12 +7,12 @@ import { fail } from "../../../lib/core/app-error.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { sha256Of } from "../../../lib/core/sha256.ts";
 import { fakeHost, MachineDied } from "../../../test/support/fake-host.ts";
-import { fakeLuks } from "../../../test/support/fake-luks.ts";
 import {
   addStorageAndWait,
   DOCUMENT_WITHOUT_STORAGE,
   createDiskAddTestNode,
 } from "../../../test/support/disk-add-node.ts";
+import { FakeDataVolume } from "../../../test/support/fake-cryptsetup/data-volume.ts";
 import { resumeDiskAddition } from "./execute.ts";
 
 setDefaultTimeout(120_000);
@@ -25,27 +25,24 @@ const DOCUMENT_WITH_VOLUME = `${DOCUMENT_WITHOUT_STORAGE}luks:
 `;
 
 function setUp({ hasSource = true, canMount = true } = {}) {
-  const luks = fakeLuks({ "/dev/vdb": { serial: "A" } });
-  const header = () => luks.disks.get("/dev/vdb")?.header;
+  const luks = new FakeDataVolume();
+  const header = () => luks.describe();
   const host = fakeHost({
     files: { "/dev/vdb": "", ...(hasSource ? { [SOURCE]: `${PASSPHRASE}\n` } : {}) },
     programs: luks.programs,
     units: {
       "systemd-cryptsetup@corium\\x2dluks\\x2dvault.service": {
         onStart: (fake) => luks.openByCrypttab("corium-luks-vault", fake),
-        onStop: () => luks.open.clear(),
+        onStop: () => luks.machine.mappings.clear(),
       },
       "srv-vault.mount": {
-        onStart: () => {
-          if (!canMount) return fail("unit-failed", "wrong fs type");
-          luks.mounted = { point: "/srv/vault", uuid: header()?.inside?.uuid ?? "" };
-          return ok(undefined);
-        },
+        onStart: () =>
+          canMount ? luks.mount("corium-luks-vault", "/srv/vault") : fail("unit-failed", "wrong fs type"),
       },
     },
   });
   const reboot = (): void => {
-    luks.powerOff();
+    luks.machine.restart();
     host.boot();
     if (header() !== undefined) host.put(`/dev/disk/by-uuid/${header()?.uuid}`, "", { kind: "block" });
     for (const unit of host.unitTable.values()) unit.activeState = "inactive";
@@ -63,7 +60,7 @@ test("creates, opens, mounts and records a volume despite a power loss at any po
     host.dieAt(call, "after");
     await expect(addStorageAndWait(node, DOCUMENT_WITH_VOLUME)).rejects.toBeInstanceOf(MachineDied);
     const hadStarted = state.meta.get("disk-add") !== undefined;
-    const wasMounted = luks.mounted !== undefined;
+    const wasMounted = luks.machine.mounts[0] !== undefined;
     reboot();
     await resumeDiskAddition(node);
     if (!hadStarted) expect(await addStorageAndWait(node, DOCUMENT_WITH_VOLUME)).toBeUndefined();

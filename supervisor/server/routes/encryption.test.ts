@@ -5,7 +5,11 @@ import { realRandom } from "../../../lib/host/random.ts";
 import { createOperatorCa } from "../../../lib/pki/issue.ts";
 import { createInMemoryState } from "../../../state/open.ts";
 import { type FakeApi, fakeApi, operatorCaller, readFakeClaimCode } from "../../../test/support/fake-api.ts";
-import { FAKE_SYSTEM_DEVICES, fakeEncryptedSystem, fakeRecoveryKey } from "../../../test/support/fake-system-luks.ts";
+import {
+  FAKE_SYSTEM_DEVICES,
+  fakeEncryptedSystem,
+  fakeRecoveryKey,
+} from "../../../test/support/fake-cryptsetup/system-volumes.ts";
 import { createSystemEncryptionService } from "../../encryption/service.ts";
 
 const PATH = "/v1/encryption/recovery-key";
@@ -63,7 +67,7 @@ describe("an encrypted node", () => {
 
   test("needs the current key if the TPM refuses", async () => {
     const { luks, api } = await createEncryptedNode(oldKey);
-    luks.tpm = "second";
+    luks.tpm = "tpm:second";
     expect(await putKey(api, newKey)).toMatchObject({ status: 409, json: { reason: "locked" } });
     expect(await putKey(api, newKey, fakeRecoveryKey(3))).toMatchObject({ status: 409, json: { reason: "wrong-key" } });
     expect((await putKey(api, newKey, oldKey)).status).toBe(200);

@@ -3,16 +3,15 @@ import { describe, expect, test } from "bun:test";
 import { createInMemoryState } from "../../../state/open.ts";
 import type { FakeApi } from "../../../test/support/fake-api.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
-import type { FakeLuks } from "../../../test/support/fake-luks.ts";
-import { fakeLuks } from "../../../test/support/fake-luks.ts";
+import { FakeDataVolume } from "../../../test/support/fake-cryptsetup/data-volume.ts";
 
 const uuid = "11111111-2222-4333-8444-555555555555";
 const unit = "systemd-cryptsetup@corium\\x2dluks\\x2dvault.service";
 const text = "role: single\nluks: [{name: vault, device: {serial: A}, mountPoint: /var/lib/k0s}]\n";
 
-async function createNode(): Promise<{ api: FakeApi; luks: FakeLuks }> {
+async function createNode(): Promise<{ api: FakeApi; luks: FakeDataVolume }> {
   const header = { uuid, label: "corium-vault", slots: [{ kind: "tpm2" as const, opens: "a:7" }] };
-  const luks = fakeLuks({ "/dev/vdb": { serial: "A", header } });
+  const luks = new FakeDataVolume(header);
   const state = createInMemoryState();
   state.documents.add({ text, atMs: 1, requester: { kind: "document" }, origin: "apply" });
   state.owned.put({ kind: "luks", name: "vault", uuid, disks: [] });

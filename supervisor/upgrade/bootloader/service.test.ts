@@ -10,7 +10,7 @@ import {
   describeBootloaderOf,
   fakeBootloaderNode,
 } from "../../../test/support/fake-bootloader.ts";
-import { MIRROR_INSTALLATION_ID } from "../../../test/support/fake-mirror.ts";
+import { MIRROR_INSTALLATION_ID } from "../../../test/support/fake-disks/system-disks.ts";
 import { sampleListedRelease } from "../../../test/support/releases.ts";
 import {
   SIGNATURE_LIST_TYPES,
@@ -39,19 +39,18 @@ async function runOnce(node: FakeBootloaderNode) {
 test("updates the disk once, records the versions, and keeps the files of other programs", async () => {
   const node = fakeBootloaderNode();
   const { esp } = node.mirror.disks[0];
-  esp.set("EFI/vendor/log", "kept");
+  esp.putFile("EFI/vendor/log", "kept");
   expect(await runOnce(node)).toEqual({ state: "updated" });
   node.powerCut(() => "kept");
   expect(loaders(node)).toEqual([NEW]);
-  expect(JSON.parse(esp.get("EFI/versions.json") ?? "")).toEqual({
+  expect(JSON.parse(esp.readFile("EFI/versions.json") ?? "")).toEqual({
     release: "0.2.0",
     shim: "1.51+16.1-2",
     grub: "2.12-9+deb13u4",
   });
-  expect([esp.get("EFI/vendor/log"), [...esp.keys()].filter((path) => path.startsWith("UPDATE"))]).toEqual([
-    "kept",
-    [],
-  ]);
+  expect([esp.readFile("EFI/vendor/log"), [...esp.files().keys()].filter((path) => path.startsWith("UPDATE"))]).toEqual(
+    ["kept", []],
+  );
 
   const written = writes(node);
   expect(await runOnce(node)).toEqual({ state: "current" });
@@ -72,7 +71,7 @@ test("waits until the upgrade has ended", async () => {
 test("writes nothing from a slot that is not the good one", async () => {
   const node = fakeBootloaderNode();
   const env = encodeBootEnv({ ...createInitialBootEnv(MIRROR_INSTALLATION_ID), good: "B" });
-  node.mirror.disks[0].esp.set("corium/env", Buffer.from(env).toString());
+  node.mirror.disks[0].esp.putFile("corium/env", Buffer.from(env).toString());
   expect(await node.start().update({ acceptsPcrChange: true })).toMatchObject({ error: { code: "not-good-slot" } });
   expect(writes(node)).toEqual([]);
 });
@@ -81,7 +80,7 @@ test.each([{ release: "0.3.0" }, { release: "0.1.5", shim: "1.52+16.2-1" }])(
   "never replaces the newer %j",
   async (versions) => {
     const node = fakeBootloaderNode();
-    node.mirror.disks[0].esp.set("EFI/versions.json", JSON.stringify(versions));
+    node.mirror.disks[0].esp.putFile("EFI/versions.json", JSON.stringify(versions));
     expect(await node.start().update({ acceptsPcrChange: true })).toEqual({ ok: true, value: { state: "newer" } });
     expect(writes(node)).toEqual([]);
   },
@@ -234,7 +233,7 @@ describe("on a mirrored system", () => {
 
   test("what a power loss left behind is neither reused nor a reason to rewrite the other disk", async () => {
     const node = fakeBootloaderNode({ isMirrored: true });
-    node.mirror.disks[0].esp.set("UPDATE.1/BOOT/grubx64.efi", "half");
+    node.mirror.disks[0].esp.putFile("UPDATE.1/BOOT/grubx64.efi", "half");
     await runOnce(node);
     const written = writes(node);
     await syncMirror(node);

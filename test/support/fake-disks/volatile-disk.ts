@@ -31,11 +31,12 @@ export class VolatileDisk {
   readonly sizeBytes: number;
   /** If true, the disk acknowledges flushes but ignores them, as some real disks do. Negative controls use this. */
   isLying = false;
-  #durable = new Map<string, unknown>();
+  readonly #durable: Map<string, unknown>;
   #cached: CachedWrite[] = [];
   #writes = 0;
 
-  constructor(serial: string, sizeBytes: number) {
+  constructor(serial: string, sizeBytes: number, areas: Readonly<Record<string, unknown>> = {}) {
+    this.#durable = new Map(Object.entries(areas));
     this.serial = serial;
     this.sizeBytes = sizeBytes;
   }
@@ -50,10 +51,13 @@ export class VolatileDisk {
     return (cached === undefined ? this.#durable.get(name) : cached.value) ?? undefined;
   }
 
-  /** Returns the names of all non-empty areas. */
-  names(): readonly string[] {
-    const all = new Set([...this.#durable.keys(), ...this.#cached.map(({ name }) => name)]);
-    return [...all].filter((name) => this.read(name) !== undefined).toSorted();
+  /** Returns the non-empty areas whose names start with `prefix`, sorted and without that prefix. */
+  list(prefix: string): [string, unknown][] {
+    const names = new Set<string>();
+    for (const name of this.#durable.keys()) if (name.startsWith(prefix)) names.add(name);
+    for (const { name } of this.#cached) if (name.startsWith(prefix)) names.add(name);
+    const areas = [...names].sort().map((name): [string, unknown] => [name.slice(prefix.length), this.read(name)]);
+    return areas.filter(([, value]) => value !== undefined);
   }
 
   /**

@@ -1,11 +1,10 @@
-/** Simulates the inventory that follows a storage step, either completed or interrupted by a power loss. */
-import type { Disk, DiskInventory, MdArray, Signature } from "../../lib/core/disk.ts";
-import type { StorageStep } from "../../provision/storage/entry-plan.ts";
-
-const toDashedUuid = (uuid: string): string => {
-  const hex = uuid.replace(/[^0-9a-f]/g, "");
-  return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join("-");
-};
+/**
+ * Computes the inventory that follows a storage step, either completed or interrupted by a power loss. It runs no
+ * programs, so it also works on recorded machines with devices that the block layer lacks, such as multipath and LVM.
+ */
+import type { Disk, DiskInventory, MdArray, Signature } from "../../../lib/core/disk.ts";
+import type { StorageStep } from "../../../provision/storage/entry-plan.ts";
+import { formatMdUuidAsGuid } from "./publish.ts";
 
 const updateDisks = (
   inventory: DiskInventory,
@@ -31,30 +30,7 @@ const updateArray = (inventory: DiskInventory, uuid: string, edit: (array: MdArr
 
 const arrayUuidFromPath = (path: string): string | undefined => /md-uuid-(.*)$/.exec(path)?.[1];
 
-/** The inventory shows only the new LUKS header, and nothing of the volume's contents. */
-function afterFormat(inventory: DiskInventory, step: FormatStep, isCompleted: boolean): DiskInventory {
-  const array = arrayUuidFromPath(step.device.path);
-  if (array !== undefined)
-    return updateArray(inventory, array, (each) => ({
-      ...each,
-      filesystemUuid: step.uuid,
-      filesystemType: "crypto_LUKS",
-    }));
-  return updateDisks(inventory, [step.device.path], (disk) => ({
-    ...disk,
-    signatures: [signature(disk, "crypto_LUKS", step.uuid, isCompleted ? step.label : undefined)],
-  }));
-}
-
-interface FormatStep {
-  readonly device: { readonly path: string };
-  readonly uuid: string;
-  readonly label: string;
-}
-
 export function simulateStorageStep(inventory: DiskInventory, step: StorageStep, isCompleted: boolean): DiskInventory {
-  if ((step.kind as string) === "luks:format")
-    return afterFormat(inventory, step as unknown as FormatStep, isCompleted);
   switch (step.kind) {
     case "disk:wipe": {
       if (!isCompleted) return inventory;
@@ -79,7 +55,7 @@ export function simulateStorageStep(inventory: DiskInventory, step: StorageStep,
       const label = `any:${step.name}`;
       const marked = updateDisks(inventory, written, (disk) => ({
         ...disk,
-        signatures: [signature(disk, "linux_raid_member", toDashedUuid(step.uuid), label)],
+        signatures: [signature(disk, "linux_raid_member", formatMdUuidAsGuid(step.uuid), label)],
         users: isCompleted ? [{ kind: "md", name: "md127", isBusy: false }] : [],
       }));
       const array: MdArray = {
@@ -92,20 +68,23 @@ export function simulateStorageStep(inventory: DiskInventory, step: StorageStep,
       };
       return { ...marked, arrays: [...marked.arrays.filter((each) => each.uuid !== step.uuid), array] };
     }
+    case "luks:format":
     case "disk:filesystem": {
+      // The inventory shows only a LUKS header, and nothing of the volume's contents.
+      const type = step.kind === "luks:format" ? "crypto_LUKS" : step.filesystem;
       const array = arrayUuidFromPath(step.device.path);
       // The label is set last, so an interrupted step has none.
-      const label = isCompleted ? { label: step.label } : {};
+      const label = isCompleted && type !== "crypto_LUKS" ? { label: step.label } : {};
       if (array !== undefined)
         return updateArray(inventory, array, (each) => ({
           ...each,
           filesystemUuid: step.uuid,
-          filesystemType: step.filesystem,
+          filesystemType: type,
           ...label,
         }));
       return updateDisks(inventory, [step.device.path], (disk) => ({
         ...disk,
-        signatures: [signature(disk, step.filesystem, step.uuid, isCompleted ? step.label : undefined)],
+        signatures: [signature(disk, type, step.uuid, isCompleted ? step.label : undefined)],
       }));
     }
     default:
