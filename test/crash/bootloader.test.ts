@@ -2,7 +2,10 @@
 import { expect, test } from "bun:test";
 import { formatError } from "../../lib/core/app-error.ts";
 import { type FakeBootloaderNode, describeBootloaderOf, fakeBootloaderNode } from "../support/fake-bootloader.ts";
+import { cacheParsedDocuments } from "./cached-documents.ts";
 import { ALL_CRASH_MODES, type CrashTestSubject, POWER_LOSS_MODES, runAtEveryCrashPoint } from "./crash-points.ts";
+
+cacheParsedDocuments();
 
 const LOCK_EXPIRY_MS = 600_000;
 

@@ -16,6 +16,9 @@ import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import { MachineDied } from "../support/fake-host.ts";
 import { fakeK0s } from "../support/fake-k0s.ts";
 import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../support/apply-test-node.ts";
+import { cacheParsedDocuments } from "./cached-documents.ts";
+
+cacheParsedDocuments();
 
 const TIMEOUT_MS = 250_000;
 const requester = { kind: "local" } as const;

@@ -71,6 +71,45 @@ export interface CrashTestReport {
   readonly flaws: readonly CrashTestFailure[];
 }
 
+type ReadCache = Map<string, { readonly result: unknown; readonly calls: readonly string[] }>;
+
+/** The hosts of disturbed runs. `point` is set until the recovery starts. */
+const disturbedRuns = new WeakMap<FakeHost, { readonly reads: ReadCache; readonly point?: CrashPoint }>();
+
+function injectFault(host: FakeHost, { call, fate }: CrashPoint): void {
+  if (fate === "fails") host.failAt(call - host.calls.length);
+  else host.dieAt(call - host.calls.length, fate);
+}
+
+/**
+ * Runs `read`, or reuses its result from an earlier run of the same sweep and only counts its calls. `key` must hold
+ * everything that the result depends on. A read that contains the crash point always runs, and is never reused.
+ */
+export async function reuseRead<T>(
+  host: FakeHost,
+  key: string,
+  read: () => Promise<T>,
+  onReuse: () => void,
+): Promise<T> {
+  const { reads, point } = disturbedRuns.get(host) ?? {};
+  const start = host.calls.length;
+  const isAhead = point !== undefined && point.call > start;
+  const containsFault = (calls: readonly string[]): boolean => isAhead && point.call <= start + calls.length;
+  // Calls of the dead process may still arrive during a recovery, so its call counts must not be used to place a fault.
+  const cacheKey = `${isAhead} ${key}`;
+  const known = reads?.get(cacheKey);
+  if (known !== undefined && !containsFault(known.calls)) {
+    (host.calls as string[]).push(...known.calls);
+    if (isAhead) injectFault(host, point);
+    onReuse();
+    return known.result as T;
+  }
+  const result = await read();
+  const calls = host.calls.slice(start);
+  if (!containsFault(calls)) reads?.set(cacheKey, { result, calls });
+  return result;
+}
+
 function createCacheFateChooser(cache: CrashPoint["cache"], seed: number): () => UnflushedWriteFate {
   if (cache !== "mixed") return () => (cache === "kept" ? "kept" : "lost");
   const random = createSeededFloatGenerator(seed);
@@ -102,6 +141,7 @@ export async function runAtEveryCrashPoint(
   const expected = reference.state();
   if (reference.violations().length > 0) throw new Error(`undisturbed: ${reference.violations().join("; ")}`);
   const flaws: CrashTestFailure[] = [];
+  const reads: ReadCache = new Map();
   let deaths = 0;
   for (let call = 1; call <= calls; call += 1) {
     // Most calls only read. A crash before, during or after such a call leaves the same state as the previous one, so
@@ -113,8 +153,18 @@ export async function runAtEveryCrashPoint(
       if (mode.fate !== "fails") deaths += 1;
       const point = { call, ...mode };
       const subject = createSubject();
-      for (const problem of await crashAndRecover(subject, point, expected, call * ALL_CRASH_MODES.length + index))
+      for (const problem of await crashAndRecover(
+        subject,
+        point,
+        expected,
+        call * ALL_CRASH_MODES.length + index,
+        reads,
+      ))
         flaws.push({ ...point, name: subject.host.calls[call - 1] ?? "", problem });
+      if (subject.host.calls[call - 1] !== reference.host.calls[call - 1])
+        throw new Error(
+          `call ${call} is ${subject.host.calls[call - 1]}, but was ${reference.host.calls[call - 1]} in the undisturbed run`,
+        );
       if (isControl && flaws.length > 0) return { calls, deaths, flaws };
     }
   }
@@ -126,12 +176,13 @@ async function crashAndRecover(
   point: CrashPoint,
   expected: string,
   seed: number,
+  reads: ReadCache,
 ): Promise<readonly string[]> {
   const { host } = subject;
   const problems: string[] = [];
   if (point.stage !== undefined) subject.tear?.(point.stage);
-  if (point.fate === "fails") host.failAt(point.call);
-  else host.dieAt(point.call, point.fate);
+  disturbedRuns.set(host, { reads, point });
+  injectFault(host, point);
   let isDead = false;
   try {
     const failure = await subject.run();
@@ -140,6 +191,7 @@ async function crashAndRecover(
     if (!(thrown instanceof MachineDied)) throw thrown;
     isDead = true;
   }
+  disturbedRuns.set(host, { reads });
   const promised = subject.promises();
   // After a failed call or a process crash, the retry happens in the same boot.
   if (isDead && point.cache === "alive") host.respawn();

@@ -4,7 +4,6 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { renderExpectedFilesAndUnits } from "../../apply/expected.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import type { AddStorageAnswer } from "../../api/arrays.ts";
-import { readDiskInventory } from "../../disks/read-inventory.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { startDiskAddition, resumeDiskAddition } from "../../supervisor/operations/disk-add/execute.ts";
 import { previewDiskAddition } from "../../supervisor/operations/disk-add/inspect.ts";
@@ -15,6 +14,8 @@ import { addStorageAndWait, DOCUMENT_WITHOUT_STORAGE, createDiskAddTestNode } fr
 import { SimulatedBlockLayer } from "../support/fake-disks/block-layer.ts";
 import { createDiskPrograms } from "../support/fake-disks/programs.ts";
 import { publishDevices } from "../support/fake-disks/publish.ts";
+import { cacheParsedDocuments } from "./cached-documents.ts";
+import { readCachedInventory } from "./cached-inventory.ts";
 import { POWER_LOSS_MODES, type CrashTestSubject, runAtEveryCrashPoint } from "./crash-points.ts";
 import {
   createSampleDataDisks,
@@ -22,6 +23,8 @@ import {
   startFakeMountUnit,
   bootWithFakeStorage,
 } from "./storage-fixture.ts";
+
+cacheParsedDocuments();
 
 setDefaultTimeout(600_000);
 
@@ -44,7 +47,7 @@ function setUp(onCall?: () => void, running = DOCUMENT_WITHOUT_STORAGE) {
     }),
   });
   publishDevices(machine, host);
-  const node = createDiskAddTestNode({ host, inventory: () => readDiskInventory(host, { mode: "disk" }) }, running);
+  const node = createDiskAddTestNode({ host, inventory: () => readCachedInventory(host, machine) }, running);
   const written = () => machine.disks.filter(({ writes }) => writes > 0).map(({ serial }) => serial);
   const mounts = () => machine.mounts.map(({ point, device }) => `${point} ${device.filesystem?.label}`).toSorted();
   const reboot = (): void => {

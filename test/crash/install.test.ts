@@ -2,7 +2,6 @@
 // budget: 900 s
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
-import { readDiskInventory } from "../../disks/read-inventory.ts";
 import { diskStepExecutors } from "../../disks/run-steps.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
@@ -13,7 +12,7 @@ import { finishInterruptedInstall } from "../../provision/install/write-table.ts
 import { readInstallMarkers, unmountInstallLeftovers } from "../../provision/install/interrupted-install.ts";
 import { planInstall } from "../../provision/install/plan.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import { createInMemoryState } from "../../state/open.ts";
+import { createStateStore } from "../../state/open.ts";
 import { createLiveStateCopier } from "../../supervisor/first-boot/carry-over.ts";
 import type { FakeProgram } from "../support/fake-host.ts";
 import { fakeHost } from "../support/fake-host.ts";
@@ -21,10 +20,12 @@ import type { CrashTestSubject, CrashMode } from "./crash-points.ts";
 import { POWER_LOSS_MODES, runAtEveryCrashPoint, ALL_CRASH_MODES } from "./crash-points.ts";
 import { VolatileDisk } from "../support/fake-disks/volatile-disk.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
+import { copyDatabase } from "../support/copied-database.ts";
 import { SimulatedBlockLayer } from "../support/fake-disks/block-layer.ts";
 import { mirrorFileWriteToDisk } from "../support/fake-disks/mounts.ts";
 import { createDiskPrograms } from "../support/fake-disks/programs.ts";
 import { publishDevices } from "../support/fake-disks/publish.ts";
+import { readCachedInventory } from "./cached-inventory.ts";
 
 const GIB = 1024 ** 3;
 const text = "role: single\ninstall: {disk: {serial: SYS}}\n";
@@ -84,15 +85,16 @@ function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => 
   });
   sabotage.machine?.(machine);
   publishDevices(machine, host);
-  let state: NodeStateStore = createInMemoryState();
-  const inventory = () => readDiskInventory(host, { mode: "live" });
+  let openState: NodeStateStore | undefined;
+  const state = () => (openState ??= createStateStore(copyDatabase()));
+  const inventory = () => readCachedInventory(host, machine, "live");
 
   /** Wraps the real state copier so that the database is written to a real directory. */
   function carryOver(operation: string): InstallStateCopier {
     const real = createLiveStateCopier({
       host,
       stateDir: "/var/lib/corium",
-      snapshotTo: (path) => state.snapshotTo(path),
+      snapshotTo: (path) => state().snapshotTo(path),
       documentText: text,
       operation,
     });
@@ -133,28 +135,29 @@ function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => 
         version: "0.1.0",
         args: "console=ttyS0",
         uuid: () => host.random.uuid(),
-        intents: state.journal.intents(),
+        intents: state().journal.intents(),
         marks: await readInstallMarkers(host, found.value),
       });
       const errors = plan.findings.filter(({ severity }) => severity === "error");
       if (errors.some(({ code }) => code === "installed")) return firstBoot();
       if (errors.length > 0) return errors.map(formatFinding).join("\n");
-      const running = state.operations.running();
+      const running = state().operations.running();
       const started =
-        running ?? state.operations.begin({ kind: "install", requester: { kind: "document" }, version: "0", atMs: 1 });
+        running ??
+        state().operations.begin({ kind: "install", requester: { kind: "document" }, version: "0", atMs: 1 });
       const operation = "id" in started ? started.id : started.ok ? started.value.id : "";
       const done = await executeSteps(
         plan.steps,
         { ...createInstallExecutors(carryOver(operation), bootFiles), ...diskStepExecutors },
-        { host, secrets: new Map(), journal: state.journal, inventory },
+        { host, secrets: new Map(), journal: state().journal, inventory },
       );
       return done.ok ? undefined : formatError(done.error);
     },
     tear: (stage) => void (machine.tearStage = stage),
     powerCut(remains) {
       machine.powerCut(remains);
-      state.close();
-      state = createInMemoryState();
+      openState?.close();
+      openState = undefined;
       host.boot();
       publishDevices(machine, host);
     },
@@ -167,7 +170,7 @@ function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => 
       return [known?.[0]?.gpt?.guid ?? []].flat();
     },
     fingerprint: () =>
-      JSON.stringify([machine.contents(), host.paths("/run/corium/install"), state.journal.intents().length]),
+      JSON.stringify([machine.contents(), host.paths("/run/corium/install"), state().journal.intents().length]),
   };
 }
 

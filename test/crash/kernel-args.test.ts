@@ -20,13 +20,14 @@ interface Scenario extends TwoSlotMachineOptions {
   readonly panics?: true;
 }
 
-const createRunner =
-  (scenario: Scenario): ScenarioRunner =>
-  async (onCall) => {
-    const node = new TwoSlotMachine({ leastSleepMs: 60_000, ...scenario });
-    await node.upgrade(NEW_RELEASE);
-    if (scenario.isStaged === true) await node.stage(sampleRelease("1.2.0"));
-    node.applyKernelArgs([ARGUMENT]);
+async function createRunner(scenario: Scenario): Promise<ScenarioRunner> {
+  const options = { leastSleepMs: 60_000, ...scenario };
+  const upgraded = new TwoSlotMachine(options);
+  await upgraded.upgrade(NEW_RELEASE);
+  if (scenario.isStaged === true) await upgraded.stage(sampleRelease("1.2.0"));
+  upgraded.applyKernelArgs([ARGUMENT]);
+  return async (onCall) => {
+    const node = new TwoSlotMachine(options, upgraded);
     node.ails = () => ({ panics: scenario.panics === true && node.disks.bootedArgs().includes(ARGUMENT) });
     let calls = 0;
     node.onCall = () => onCall(node, (calls += 1));
@@ -35,6 +36,7 @@ const createRunner =
     node.ails = () => ({});
     return node;
   };
+}
 
 async function findProblems(node: TwoSlotMachine): Promise<readonly string[]> {
   const { state, disks } = node;
@@ -65,7 +67,7 @@ test.each([
   [{}, ["failed", "rolled-back", "succeeded"]],
   [{ isMirrored: true, isStaged: true, panics: true }, ["failed", "rolled-back"]],
 ] as const)("a change of kernel arguments survives a crash at any call (%j)", async (scenario, expectedPhases) => {
-  const run = createRunner(scenario);
+  const run = await createRunner(scenario);
   const [flaws, phases, retried] = [[] as string[], new Set<string | undefined>(), new Set<string>()];
   for (const crash of await listCrashes(run, (node) => node.disks.booted === "B")) {
     const { node, name } = await injectCrash(run, crash);

@@ -14,6 +14,9 @@ import {
   OLD_NODE_ADDRESS,
 } from "../support/moving-node.ts";
 import { applyAndConfirm } from "./apply-and-confirm.ts";
+import { cacheParsedDocuments } from "./cached-documents.ts";
+
+cacheParsedDocuments();
 
 const textAt = (address: string): string =>
   `role: controller+worker\nnode: { name: n1 }\n${linksYamlForAddress(address)}\n`;

@@ -2,7 +2,6 @@
 // budget: 900 s
 import { describe, expect, test } from "bun:test";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import { readDiskInventory } from "../../disks/read-inventory.ts";
 import { appError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { err, ok } from "../../lib/core/result.ts";
@@ -20,6 +19,10 @@ import { fakeHost } from "../support/fake-host.ts";
 import type { CrashTestSubject } from "./crash-points.ts";
 import { POWER_LOSS_MODES, runAtEveryCrashPoint, ALL_CRASH_MODES } from "./crash-points.ts";
 import { VolatileDisk } from "../support/fake-disks/volatile-disk.ts";
+import { cacheParsedDocuments } from "./cached-documents.ts";
+import { readCachedInventory } from "./cached-inventory.ts";
+
+cacheParsedDocuments();
 
 const paths = nodePaths();
 const MIB = 1024 ** 2;
@@ -308,7 +311,7 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
       host,
       paths,
       version: "1",
-      readInventory: () => readDiskInventory(host, { mode: "disk" }),
+      readInventory: () => readCachedInventory(host, machine),
       // A crash does not close the database here, because it is in memory and its transactions are atomic.
       openErasable: () => ({ ...records, close: () => undefined }),
       emit: () => undefined,

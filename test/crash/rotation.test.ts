@@ -7,6 +7,9 @@ import { recoverInterruptedApplies } from "../../apply/recover.ts";
 import { fakeK0s } from "../support/fake-k0s.ts";
 import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../support/apply-test-node.ts";
 import { applyAndConfirm } from "./apply-and-confirm.ts";
+import { cacheParsedDocuments } from "./cached-documents.ts";
+
+cacheParsedDocuments();
 
 const [SOURCE, CONFIG] = ["/etc/corium/secrets/vrrp", "/etc/k0s/k0s.yaml"];
 const text = `role: controller

@@ -1,7 +1,6 @@
 /** Crashes the storage setup of a first boot (disks, array, filesystems, mounts) at every host call. */
 // budget: 900 s
 import { describe, expect, test } from "bun:test";
-import { readDiskInventory } from "../../disks/read-inventory.ts";
 import { diskStepExecutors } from "../../disks/run-steps.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { OwnedStorage } from "../../lib/core/disk.ts";
@@ -18,6 +17,7 @@ import { createDiskPrograms } from "../support/fake-disks/programs.ts";
 import { publishDevices } from "../support/fake-disks/publish.ts";
 import type { FakeProgram } from "../support/fake-host.ts";
 import { fakeHost } from "../support/fake-host.ts";
+import { readCachedInventory } from "./cached-inventory.ts";
 import type { CrashTestSubject } from "./crash-points.ts";
 import { POWER_LOSS_MODES, runAtEveryCrashPoint } from "./crash-points.ts";
 import {
@@ -62,7 +62,7 @@ function createSubject(sabotage: Sabotage = {}, onCall?: () => void): CrashTestS
   let owned: readonly OwnedStorage[] = [];
   publishDevices(machine, host);
   const untouched = machine.disks.filter(({ serial }) => !CONSENTED.includes(serial));
-  const inventory = () => readDiskInventory(host, { mode: "disk" });
+  const inventory = () => readCachedInventory(host, machine);
 
   return {
     host,

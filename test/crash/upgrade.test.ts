@@ -13,7 +13,10 @@ import {
   TwoSlotMachine,
   type TwoSlotMachineOptions,
 } from "../support/two-slots.ts";
+import { cacheParsedDocuments } from "./cached-documents.ts";
 import { injectCrash, listCrashes } from "./two-slot-crashes.ts";
+
+cacheParsedDocuments();
 
 setDefaultTimeout(250_000);
 
@@ -34,8 +37,10 @@ const requester = { kind: "local" } as const;
 async function runScenario(
   scenario: Scenario,
   onCall: (node: TwoSlotMachine, call: number) => void,
+  staged?: TwoSlotMachine,
 ): Promise<TwoSlotMachine> {
-  const node = new TwoSlotMachine({ leastSleepMs: 60_000, ...scenario });
+  const node = new TwoSlotMachine({ leastSleepMs: 60_000, ...scenario }, staged);
+  const earlierBoots = node.boots - 1;
   node.state.claim.record(CLAIM);
   let calls = 0;
   let isAudited = false;
@@ -46,10 +51,11 @@ async function runScenario(
     return { apiRestarts: scenario.goesBack === true && release !== OLD_RELEASE && node.isK0sUp() ? 5 : 0 };
   };
   const count = (): void => {
-    if (node.boots >= (scenario.goesBack === true ? 3 : scenario.from === "trial" ? 2 : 1)) onCall(node, (calls += 1));
+    if (node.boots - earlierBoots >= (scenario.goesBack === true ? 3 : scenario.from === "trial" ? 2 : 1))
+      onCall(node, (calls += 1));
   };
   node.onCall = count;
-  const refusal = await node.stage(scenario.release, { kubernetes: true });
+  const refusal = staged ? undefined : await node.stage(scenario.release, { kubernetes: true });
   if (refusal === undefined) await node.start();
   node.onCall = undefined;
   node.ails = () => ({});
@@ -107,12 +113,15 @@ async function runAtEveryCrash(
   expect(captureState(after).files).not.toBe(captureState(before).files);
   const [flaws, ends] = [[] as string[], new Set<string>()];
   const retried = new Set<string>();
+  // If no crash is injected during staging, the release is staged only once.
+  const staged = scenario.goesBack || scenario.from ? new TwoSlotMachine(intactScenario) : undefined;
+  await staged?.stage(scenario.release, { kubernetes: true });
   const crashes = await listCrashes(
-    (onCall) => runScenario(intactScenario, onCall),
+    (onCall) => runScenario(intactScenario, onCall, staged),
     (node) => node.running === OLD_RELEASE,
   );
   for (const crash of crashes) {
-    const { node, name } = await injectCrash((onCall) => runScenario(scenario, onCall), crash);
+    const { node, name } = await injectCrash((onCall) => runScenario(scenario, onCall, staged), crash);
     const problems = [...findProblems(node, shapes)];
     ends.add(`${node.last()?.kind} ${node.last()?.phase}`);
     // Retry the upgrade once from each distinct state that a crash leaves.

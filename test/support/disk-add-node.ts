@@ -2,10 +2,11 @@
 import { parseDocument } from "../../config/load.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import { createInMemoryState } from "../../state/open.ts";
+import { createStateStore } from "../../state/open.ts";
 import { startDiskAddition } from "../../supervisor/operations/disk-add/execute.ts";
 import { previewDiskAddition } from "../../supervisor/operations/disk-add/inspect.ts";
 import type { DiskAddDependencies } from "../../supervisor/operations/disk-add/model.ts";
+import { copyDatabase } from "./copied-database.ts";
 import { recordBaseline } from "./in-service.ts";
 
 export const DOCUMENT_WITHOUT_STORAGE = "role: single\nnode: { name: n1 }\n";
@@ -14,7 +15,7 @@ export function createDiskAddTestNode(
   machine: Pick<DiskAddDependencies, "host" | "inventory">,
   text = DOCUMENT_WITHOUT_STORAGE,
 ): DiskAddDependencies {
-  const state = createInMemoryState();
+  const state = createStateStore(copyDatabase());
   recordBaseline(state, text);
   // Every simulated process is this one, so treat any running operation as left by a dead process.
   const abandoned = () => [state.operations.running()].filter((each) => each !== undefined);

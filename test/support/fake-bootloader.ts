@@ -3,8 +3,9 @@ import { createInitialBootEnv, encodeBootEnv } from "../../boot/bootenv.ts";
 import { patchBiosBootImages } from "../../boot/loader.ts";
 import { derivePartitionUuids } from "../../boot/uuids.ts";
 import { type BootFacts, nodePaths } from "../../lib/core/paths.ts";
-import { createInMemoryState } from "../../state/open.ts";
+import { createStateStore } from "../../state/open.ts";
 import { createBootloaderService } from "../../supervisor/upgrade/bootloader/service.ts";
+import { copyDatabase } from "./copied-database.ts";
 import { toLatin1 } from "./fake-disks/mounts.ts";
 import { MIRROR_INSTALLATION_ID } from "./fake-disks/system-disks.ts";
 import { type FakeMirrorDisk, fakeMirror } from "./fake-mirror.ts";
@@ -66,7 +67,7 @@ export function fakeBootloaderNode(options: FakeBootloaderOptions = {}) {
   host.put("/sys/firmware/efi/fw_platform_size", "64\n");
   host.sync();
 
-  const state = createInMemoryState();
+  const state = createStateStore(copyDatabase());
   recordBaseline(state, document);
   state.meta.set("in-service-at-ms", "1");
   const uuids = derivePartitionUuids(MIRROR_INSTALLATION_ID);

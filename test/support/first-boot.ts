@@ -101,7 +101,8 @@ export function createFirstBootMachine(
 function storageExecutors(target: FirstBootMachine): StepExecutorsByKind<StorageStep> {
   const simulate = <S extends StorageStep>(isDone: (step: S) => boolean): StepExecutor<S> => ({
     argv: () => [],
-    check: async (step, { host }) => (isDone(step) ? checkFilesUpToDate(host, "files" in step ? step.files : []) : ok("todo")),
+    check: async (step, { host }) =>
+      isDone(step) ? checkFilesUpToDate(host, "files" in step ? step.files : []) : ok("todo"),
     run: async (step, { host }) => {
       await writeFiles(host, "files" in step ? step.files : []);
       if (step.kind !== "raid:config") await host.exec({ argv: ["storage", step.kind], stdin: JSON.stringify(step) });

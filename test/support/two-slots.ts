@@ -15,10 +15,9 @@ import { type BootFacts, nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { createHistoryEntryRepository } from "../../state/entries.ts";
-import { migrateDatabase } from "../../state/migrate.ts";
 import { type NodeStateStore, createStateStore } from "../../state/open.ts";
 import { createOperationRepository } from "../../state/operations.ts";
-import { openDatabase } from "../../state/sqlite.ts";
+import type { Database } from "../../state/sqlite.ts";
 import type { BackupDependencies } from "../../supervisor/backup/model.ts";
 import { k0sStartBlockerPath } from "../../supervisor/node/k0s-hold.ts";
 import { recoverInterruptedChanges } from "../../supervisor/operations/startup-recovery.ts";
@@ -32,6 +31,7 @@ import type {
 import { trialFlagPath } from "../../supervisor/upgrade/records.ts";
 import { createUpgradeService } from "../../supervisor/upgrade/service.ts";
 import { runTrialBoot } from "../../supervisor/upgrade/trial.ts";
+import { copyDatabase } from "./copied-database.ts";
 import { mirrorFileWriteToDisk } from "./fake-disks/mounts.ts";
 import { MIRROR_INSTALLATION_ID } from "./fake-disks/system-disks.ts";
 import { type FakeHost, fakeHost, MachineDied } from "./fake-host.ts";
@@ -86,7 +86,7 @@ export class TwoSlotMachine {
   readonly host: FakeHost;
   readonly state: NodeStateStore;
   readonly disks: FakeSlotDisks;
-  readonly database = openDatabase(":memory:");
+  readonly database: Database;
   /** The invariants that were violated during the test. */
   readonly violations: string[] = [];
   /** Every start of k0s, with the output of `files()` at that moment. */
@@ -106,7 +106,9 @@ export class TwoSlotMachine {
   #isRebooting = false;
   #loadedUnit: string | undefined;
 
-  constructor(options: TwoSlotMachineOptions = {}) {
+  /** With `original`, the machine starts as a copy of that idle machine, with its disks, /var and uptime. */
+  constructor(options: TwoSlotMachineOptions = {}, original?: TwoSlotMachine) {
+    this.database = copyDatabase(original?.database);
     this.#options = options;
     this.#unit = options.kind === "worker" ? "k0sworker.service" : "k0scontroller.service";
     this.disks = new FakeSlotDisks(OLD_RELEASE, options.isMirrored === true);
@@ -146,7 +148,6 @@ export class TwoSlotMachine {
       if (done.ok) this.#loadedUnit = this.host.text(`/etc/systemd/system/${this.#unit}`);
       return done;
     };
-    migrateDatabase(this.database);
     const owners = { self: "", isAlive: (owner: string) => owner === owners.self };
     Object.defineProperty(owners, "self", { get: () => String(this.#owner) });
     const operations = createOperationRepository(
@@ -161,9 +162,22 @@ export class TwoSlotMachine {
     };
     Object.defineProperty(this.state, "bootId", { get: () => `boot-${this.boots}` });
     const document = TWO_SLOT_DOCUMENTS[options.kind ?? "sqlite"];
-    installOldRelease(this.host, this.state, options.editDocument?.(document) ?? document, this.#unit);
-    this.#power("A");
+    if (original !== undefined) this.#copyFrom(original);
+    else installOldRelease(this.host, this.state, options.editDocument?.(document) ?? document, this.#unit);
+    this.#power(original?.disks.booted ?? "A");
     this.#startK0s();
+    if (original !== undefined) void sleep(original.host.clock.monotonicMs() - clock.monotonicMs());
+  }
+
+  #copyFrom(original: TwoSlotMachine): void {
+    const { host, disks } = original;
+    disks.machine.disks.forEach((disk, at) => this.disks.machine.disks[at]?.copyFrom(disk));
+    for (const path of host.paths("/var/")) this.host.put(path, "", host.node(path));
+    this.host.sync();
+    this.host.setNow(host.clock.nowMs() - host.clock.monotonicMs() + this.host.clock.monotonicMs());
+    for (const [name, unit] of host.unitTable) this.host.unitTable.getOrInsert(name, { ...unit, journal: [] });
+    this.violations.push(...original.violations);
+    [this.boots, this.#owner] = [original.boots, original.#owner];
   }
 
   #health = (): SimulatedNodeConditions => ({
@@ -283,6 +297,8 @@ export class TwoSlotMachine {
     } catch (thrown) {
       if (!(thrown instanceof MachineDied)) throw thrown;
       this.host.respawn();
+      // This is kinder than a real node, where a dead process's mounts stay and make mkfs refuse their devices.
+      this.disks.machine.mounts = [];
       this.#isRebooting ||= this.dies === "power";
       return false;
     }

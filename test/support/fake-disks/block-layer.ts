@@ -134,7 +134,8 @@ export class SimulatedBlockLayer {
     const prefix = `${device.base}:`;
     for (const other of others) {
       for (const [area] of [...first.list(prefix), ...other.list(prefix)])
-        other.write(prefix + area, { value: device.read(area) ?? null });
+        if (!Bun.deepEquals(other.read(prefix + area), device.read(area)))
+          other.write(prefix + area, { value: device.read(area) ?? null });
       other.flush();
     }
     const members = new Map(found.map(({ kernelName }) => [kernelName, "in_sync" as const]));
@@ -150,7 +151,14 @@ export class SimulatedBlockLayer {
     ]);
     const filesystems = this.devices()
       .filter((each) => each.filesystem !== undefined && this.holderOf(each) === undefined)
-      .map((each) => [each.filesystem?.label ?? "", each.isFilesystemIntact, [...each.files()]] as const);
+      .map(
+        (each) =>
+          [
+            each.filesystem?.label ?? "",
+            each.isFilesystemIntact,
+            [...each.files()].map(([path, file]) => [`/${path}`, file]),
+          ] as const,
+      );
     return { areas, filesystems: filesystems.toSorted(([a], [b]) => (a < b ? -1 : 1)) };
   }
 

@@ -44,6 +44,7 @@ export function createCopyTools(machine: SimulatedBlockLayer): Record<string, Fa
       // Only a write in place is atomic, and only its fsync is trusted to flush the disk.
       if (!operand("conv")?.includes("notrunc")) return write(fake, to, fromLatin1(content));
       if (fake.node(to) === undefined) writeMountedFile(file, { content }, "disk");
+      else if (fake.isTearing) return "";
       else file.device.write(file.device.fileArea(file.inside), { value: { content } });
       fake.put(to, fromLatin1(content));
       return flushAtExit(machine, file.device, fake);

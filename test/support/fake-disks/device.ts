@@ -39,8 +39,6 @@ export interface FakeDiskFile {
 export const MD_DATA_OFFSET_BYTES = 1024 * 1024;
 export const TORN_WRITE = "torn";
 
-let mkfsRuns = 0;
-
 /** A region on one disk, or the same region on each member of an array. */
 export class FakeBlockDevice {
   readonly path: string;
@@ -128,7 +126,7 @@ export class FakeBlockDevice {
 
   /** The superblock is one sector and is written atomically, but the rest spans many and can be torn. */
   makeFilesystem(signature: FakeSignature): void {
-    const run = (mkfsRuns += 1);
+    const run = 1 + Math.max(...this.disks.map(({ writes }) => writes));
     this.write("body", { value: run, torn: TORN_WRITE });
     this.write("super", { value: { ...signature, run } });
   }

@@ -31,7 +31,7 @@ export class VolatileDisk {
   readonly sizeBytes: number;
   /** If true, the disk acknowledges flushes but ignores them, as some real disks do. Negative controls use this. */
   isLying = false;
-  readonly #durable: Map<string, unknown>;
+  #durable: Map<string, unknown>;
   #cached: CachedWrite[] = [];
   #writes = 0;
 
@@ -98,6 +98,12 @@ export class VolatileDisk {
   /** Sets durable initial content, as if the disk came from the factory or from another machine. */
   put(name: string, value: unknown): void {
     this.#durable.set(name, value);
+  }
+
+  copyFrom(original: VolatileDisk): void {
+    this.#durable = new Map(original.#durable);
+    this.#cached = original.#cached.map((write) => ({ ...write }));
+    this.#writes = original.#writes;
   }
 
   /** Returns all state that the next boot can depend on. */
