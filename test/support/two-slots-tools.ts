@@ -43,7 +43,8 @@ export class FakeSlotDisks {
   booted: BootSlot = "A";
 
   constructor(installed: ReleaseMetadata, isMirrored: boolean) {
-    this.machine = createSystemDisks(isMirrored);
+    // Each array has the number of its partition.
+    this.machine = createSystemDisks(isMirrored, 3);
     for (const { serial } of this.machine.disks) {
       this.#esp(serial).putFilesystem({ type: "vfat" });
       this.putBootEnv(serial, createInitialBootEnv(MIRROR_INSTALLATION_ID));

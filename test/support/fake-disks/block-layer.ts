@@ -124,11 +124,11 @@ export class SimulatedBlockLayer {
   }
 
   /** Starts an array with the members that are present. A lagging member is brought up to date, as in a resync. */
-  assemble(uuid: string, candidates = this.devices()): FakeRunningArray | undefined {
+  assemble(uuid: string, candidates = this.devices(), number = 127 - this.arrays.length): FakeRunningArray | undefined {
     const found = candidates
       .filter(({ md }) => md?.uuid === uuid)
       .sort((a, b) => (a.md?.role ?? 0) - (b.md?.role ?? 0));
-    const device = new FakeBlockDevice(`md${120 + this.arrays.length}`, "raid1", found, MD_DATA_OFFSET_BYTES);
+    const device = new FakeBlockDevice(`md${number}`, "raid1", found, MD_DATA_OFFSET_BYTES);
     const [first, ...others] = device.disks;
     if (first === undefined) return undefined;
     const prefix = `${device.base}:`;

@@ -37,7 +37,7 @@ export function getSystemPartition(machine: SimulatedBlockLayer, disk: string, r
   return device;
 }
 
-export function createSystemDisks(isMirrored: boolean): SimulatedBlockLayer {
+export function createSystemDisks(isMirrored: boolean, firstArrayNumber = 120): SimulatedBlockLayer {
   const names = isMirrored ? ["vda", "vdb"] : ["vda"];
   const disks = names.map(
     (name, at) => new VolatileDisk(name, 6 * 1024 ** 3, { "0:pmbr": true, "0:table": TABLES[at] }),
@@ -46,7 +46,7 @@ export function createSystemDisks(isMirrored: boolean): SimulatedBlockLayer {
   for (const [name, uuid] of isMirrored ? ARRAYS : []) {
     const members = names.map((disk) => getSystemPartition(machine, disk, name));
     members.forEach((member, role) => member.put("md", { uuid, name, level: "raid1", role, devices: 2 }));
-    const array = machine.assemble(uuid, members);
+    const array = machine.assemble(uuid, members, firstArrayNumber + machine.arrays.length);
     // State and data are written from their first mount.
     if (array !== undefined) array.isAutoReadOnly = name !== "state" && name !== "data";
   }
