@@ -9,11 +9,12 @@ import type { OwnedStorage } from "../../lib/core/disk.ts";
 import { ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import type { TpmFacts } from "../../luks/model.ts";
-import { createInMemoryState } from "../../state/open.ts";
+import { createStateStore } from "../../state/open.ts";
 import { MachineDied } from "../../test/support/fake-call.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { makeStorageDocument } from "../../test/machines/machines.ts";
+import { copyDatabase } from "../../test/support/copied-database.ts";
 import { FakeDataVolume, type FakeVolumeDescription } from "../../test/support/fake-cryptsetup/data-volume.ts";
 import { executeSteps } from "../machine/execute.ts";
 import { planStorage } from "./plan.ts";
@@ -35,7 +36,7 @@ const trusted: TpmFacts = { versionMajor: 2, isEfi: true, isSecureBoot: true, is
 interface TestNode {
   readonly luks: FakeDataVolume;
   readonly host: FakeHost;
-  readonly state: ReturnType<typeof createInMemoryState>;
+  readonly state: ReturnType<typeof createStateStore>;
   readonly owned: OwnedStorage[];
 }
 
@@ -60,7 +61,12 @@ function createNode(disk: { readonly header?: FakeVolumeDescription } = {}): Tes
     host.put(`/etc/systemd/system/local-fs.target.wants/${name}`, "");
     return systemd.enable(name);
   };
-  return { luks, host: { ...host, systemd: { ...systemd, enable } }, state: createInMemoryState(), owned: [] };
+  return {
+    luks,
+    host: { ...host, systemd: { ...systemd, enable } },
+    state: createStateStore(copyDatabase()),
+    owned: [],
+  };
 }
 
 async function provision(node: TestNode, spec: LuksSpec = vault(), ownLossSinceMs?: number): Promise<string[]> {

@@ -54,8 +54,11 @@ export type FakeBootloaderNode = ReturnType<typeof fakeBootloaderNode>;
 export function fakeBootloaderNode(options: FakeBootloaderOptions = {}) {
   const { isMirrored = false, isEncrypted = false, document = "role: single\n" } = options;
   const env = Buffer.from(encodeBootEnv(createInitialBootEnv(MIRROR_INSTALLATION_ID))).toString();
-  const mirror = fakeMirror(env, options.onCall, isMirrored);
-  const { host, disks } = mirror;
+  const mirror = fakeMirror(env, options.onCall);
+  const { host } = mirror;
+  if (!isMirrored) mirror.disks[1].pull();
+  mirror.show();
+  const disks = mirror.disks.slice(0, isMirrored ? 2 : 1);
   for (const disk of disks) {
     [disk.code, disk.core] = renderBiosImages("old", 0);
     for (const [name, path] of Object.entries(ESP_FILES)) disk.esp.putFile(path, `old ${name}`);

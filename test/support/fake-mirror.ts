@@ -79,8 +79,8 @@ function setUpDisk(machine: SimulatedBlockLayer, disk: VolatileDisk, env: string
   };
 }
 
-export function fakeMirror(env: string, onCall?: () => void, isMirrored = true) {
-  const machine = createSystemDisks(isMirrored);
+export function fakeMirror(env: string, onCall?: () => void) {
+  const machine = createSystemDisks(true);
   const host = fakeHost({ keptEtc: null, ...(onCall && { onCall }), programs: createDiskPrograms(machine) });
   const show = (): void => publishDevices(machine, host);
   show();

@@ -18,13 +18,14 @@ import { luksStepExecutors } from "../../luks/run-steps.ts";
 import { createNodeStepExecutors } from "../../provision/first-boot/steps.ts";
 import type { StorageStep } from "../../provision/storage/entry-plan.ts";
 import { wireguardExecutors } from "../../wireguard/run-steps.ts";
-import { createInMemoryState } from "../../state/open.ts";
+import { createStateStore } from "../../state/open.ts";
 import { fakeHost } from "./fake-host.ts";
 import { fakeK0s } from "./fake-k0s.ts";
 import { getRecordedInventory } from "../machines/machines.ts";
 import { parseBootstrapStatus } from "../../supervisor/node/bootstrap-status.ts";
 import { createBootstrapReporter } from "../../supervisor/first-boot/reporter.ts";
 import { checkFilesUpToDate, writeFiles } from "../../lib/files/write.ts";
+import { copyDatabase } from "./copied-database.ts";
 import { simulateStorageStep } from "./fake-disks/simulate-step.ts";
 
 export interface FirstBootMachine {
@@ -56,7 +57,7 @@ export function createFirstBootMachine(
   document: string | undefined,
   more: Readonly<Record<string, string>> = {},
 ): FirstBootMachine {
-  const state = createInMemoryState();
+  const state = createStateStore(copyDatabase());
   const k0s = fakeK0s();
   const created: FirstBootMachine = {
     state,

@@ -90,6 +90,7 @@ export class SimulatedBlockLayer {
   /** Finds a device by any of its paths. */
   find(path = ""): FakeBlockDevice | undefined {
     if (!path.startsWith("/dev/")) return undefined;
+    for (const devices of this.attached.values()) for (const device of devices) if (device.path === path) return device;
     const all = this.devices();
     const named = all.find((device) => device.path === path);
     if (named !== undefined) return named;

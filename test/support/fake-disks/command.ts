@@ -6,9 +6,11 @@ import type { FakeBlockDevice } from "./device.ts";
 export const failWith = (stderr: string, exitCode = 1) => ({ exitCode, stderr: `${stderr}\n` });
 
 /** Returns the value of `NAME=VALUE` or `NAME VALUE`. */
-export const optionOf = (argv: readonly string[], name: string): string | undefined =>
-  argv.find((word) => word.startsWith(`${name}=`))?.slice(name.length + 1) ??
-  (argv.includes(name) ? argv[argv.indexOf(name) + 1] : undefined);
+export function optionOf(argv: readonly string[], name: string): string | undefined {
+  const at = argv.findIndex((word) => word === name || (word[name.length] === "=" && word.startsWith(name)));
+  if (at === -1) return undefined;
+  return argv[at] === name ? argv[at + 1] : argv[at]?.slice(name.length + 1);
+}
 
 /** Creates a program that works on the last device on its command line, and fails if that device does not exist. */
 export const createDeviceTool =
