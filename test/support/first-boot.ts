@@ -100,12 +100,12 @@ export function createFirstBootMachine(
 
 /** Simulates each storage step with a single call. The storage modules have their own crash tests. */
 function storageExecutors(target: FirstBootMachine): StepExecutorsByKind<StorageStep> {
+  const filesOf = (step: StorageStep) => (step.kind === "disk:mount" || step.kind === "raid:config" ? step.files : []);
   const simulate = <S extends StorageStep>(isDone: (step: S) => boolean): StepExecutor<S> => ({
     argv: () => [],
-    check: async (step, { host }) =>
-      isDone(step) ? checkFilesUpToDate(host, "files" in step ? step.files : []) : ok("todo"),
+    check: async (step, { host }) => (isDone(step) ? checkFilesUpToDate(host, filesOf(step)) : ok("todo")),
     run: async (step, { host }) => {
-      await writeFiles(host, "files" in step ? step.files : []);
+      await writeFiles(host, filesOf(step));
       if (step.kind !== "raid:config") await host.exec({ argv: ["storage", step.kind], stdin: JSON.stringify(step) });
       return ok(undefined);
     },
