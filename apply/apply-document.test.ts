@@ -348,11 +348,9 @@ describe("helm", () => {
 
   test("waits for a pending Helm upgrade before restarting k0s", async () => {
     const one = new Node();
-    const originalProgram = one.fake.programs.get("k0s");
     let pollCount = 0;
-    one.fake.programs.set("k0s", (request, fake) => {
-      if (request.argv.includes("secrets") && (pollCount += 1) === 3) one.k0s.charts.pending.clear();
-      return originalProgram?.(request, fake) ?? "";
+    one.k0s.on("kubectl get secrets", () => {
+      if ((pollCount += 1) === 3) one.k0s.charts.pending.clear();
     });
     const from = single({ addons: [{ ...ingress, version: "1.0.0" }] });
     expect(await one.apply(from, { from: single() })).toMatchObject({ status: "reconciled" });

@@ -4,7 +4,7 @@ import { Secret } from "../lib/core/secret.ts";
 import type { StepContext } from "../lib/core/step.ts";
 import { fakeHost, type FakeHost, MachineDied } from "../test/support/fake-host.ts";
 import { type FakeCluster, NEWER_CLUSTER, ORIGINAL_CLUSTER, serveClusters } from "../test/support/fake-clusters.ts";
-import { type FakeK0s, fakeK0s } from "../test/support/fake-k0s.ts";
+import { type FakeK0s, fakeK0s, k0sError } from "../test/support/fake-k0s.ts";
 import { withDocumentOverrides, makeDocument } from "../test/support/document-fixture.ts";
 import { k0sStepExecutors } from "./run-steps.ts";
 import type { K0sStep } from "./model.ts";
@@ -203,12 +203,13 @@ describe("k0s exits and systemd restarts it", () => {
 
 test("a hanging k0s status times out and is reported", async () => {
   const hanging = fakeK0s();
-  const { fake, context, messages } = machine(hanging);
-  fake.programs.set("k0s", (request, host) =>
-    request.argv[1] === "status"
-      ? { exitCode: null, signal: "SIGTERM", timedOut: true, durationMs: request.timeoutMs ?? 0 }
-      : hanging.program(request, host),
-  );
+  const { context, messages } = machine(hanging);
+  hanging.on("status", ({ timeoutMs = 0 }) => ({
+    exitCode: null,
+    signal: "SIGTERM",
+    timedOut: true,
+    durationMs: timeoutMs,
+  }));
   expect(await run(stepsOf(controller), context)).toStartWith(
     "k0s:ready: timed out after 15 min waiting for k0s to respond",
   );
@@ -217,12 +218,11 @@ test("a hanging k0s status times out and is reported", async () => {
 
 test("k0s counts as ready after one response, even if the next query times out", async () => {
   const flaky = fakeK0s();
-  const { fake, context } = machine(flaky);
+  const { context } = machine(flaky);
   let answers = 0;
-  fake.programs.set("k0s", async (request, host) => {
-    const answer = await flaky.program(request, host);
-    const isAnswer = typeof answer === "string" || (answer.exitCode ?? 0) === 0;
-    if (request.argv[1] !== "status" || !isAnswer) return answer;
+  flaky.on("status", (_, runStatus) => {
+    const answer = runStatus();
+    if (typeof answer !== "string") return answer;
     answers += 1;
     return answers === 1 ? answer : { exitCode: null, signal: "SIGTERM", timedOut: true, durationMs: 10_000 };
   });
@@ -252,8 +252,7 @@ describe("a join token that the cluster refuses", () => {
     const k0s = fakeK0s();
     const { fake, context, messages } = machine(k0s);
     let read = 0;
-    fake.programs.set("k0s", (request, host) => {
-      if (request.argv[1] !== "status") return k0s.program(request, host);
+    k0s.on("status", () => {
       const unit = fake.unitTable.get("k0sworker.service");
       if (unit !== undefined) unit.journal = [...(unit.journal ?? []), `time=${++read} ${line}`].slice(-20);
       return { exitCode: 1, stderr: "Error: status: not running\n" };
@@ -364,10 +363,7 @@ describe("a joining controller", () => {
   });
 
   test("finishes k0s:ready while k0s status still blocks, and waits for the status in the next step", async () => {
-    const k0s = fakeK0s();
-    const program: FakeK0s["program"] = (request, host) =>
-      request.argv[1] === "status" ? { exitCode: 1, stderr: "Error: no kubelet yet" } : k0s.program(request, host);
-    const { context, fake } = machine({ ...k0s, program });
+    const { context, fake } = machine(fakeK0s({ on: { status: k0sError("no kubelet yet") } }));
     serveClusters(fake, () => ({ own: ORIGINAL_CLUSTER }));
     expect(await run(stepsOf(joining), { ...context, secrets: joinSecrets })).toBe(
       "k0s:status: timed out after 15 min waiting for k0s to respond: k0s status: no kubelet yet",

@@ -1,7 +1,7 @@
 /** Tests the handover on a fake host: what is moved, in which order, and what remains after an interruption. */
 import { afterEach, describe, expect, test } from "bun:test";
 import { MachineDied } from "../../test/support/fake-host.ts";
-import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
+import { type FakeK0s, fakeK0s, k0sError } from "../../test/support/fake-k0s.ts";
 import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { startCniHandover, recoverCniHandover } from "./hand-over.ts";
 import {
@@ -135,12 +135,7 @@ test("moves the stack back, starts k0s and reports its last log message if k0s f
   if (unit === undefined) throw new Error("no unit");
   // This k0s runs only while the stack is in place.
   unit.ends = (_, fake) => (fake.text(FILE) === undefined ? { afterMs: 1_000, says: "no CNI" } : undefined);
-  const { program } = k0s;
-  node.fake.programs.set("k0s", (request, fake) =>
-    request.argv[1] === "status" && fake.text(FILE) === undefined
-      ? { exitCode: 1, stderr: "Error: not running\n" }
-      : program(request, fake),
-  );
+  k0s.on("status", ({ host }) => (host.text(FILE) === undefined ? k0sError("not running") : undefined));
   await handOver(node.dependencies);
   expect([stackLocation(node), unit.activeState]).toEqual(["in", "active"]);
   expect(node.state().operations.list()[0]).toMatchObject({
@@ -268,10 +263,10 @@ describe("the handover condition", () => {
     const k0s = fakeK0s({ slowness: 0 });
     setArgoApplication(k0s);
     const node = await refreshWith(AUTOMATIC, k0s);
-    k0s.kubectlFails = { exitCode: null, timedOut: true };
+    k0s.kube.failure = { exitCode: null, timedOut: true };
     await refreshCniHandoverCondition(node.dependencies);
     expect(node.state().handover.condition()?.status).toBe("True");
-    delete k0s.kubectlFails;
+    delete k0s.kube.failure;
     setArgoApplication(k0s, "OutOfSync");
     await refreshCniHandoverCondition(node.dependencies);
     expect(node.state().handover.condition()).toMatchObject({ status: "False", reason: "NotSynced" });

@@ -2,6 +2,7 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { K0S_CONFIG_PATH } from "../../k0s/paths.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
+import { fakeKube } from "../../test/support/fake-k0s/kube.ts";
 import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import {
   linksYamlForAddress,
@@ -192,7 +193,7 @@ describe("a node whose DHCP lease has changed", () => {
 
   test("moves to the new address despite its workers, and stops waiting for the old one", async () => {
     const one = await createNodeWithChangedLease(LONE_CONTROLLER);
-    one.workers = ["w1"];
+    one.k0s.kube = fakeKube("n1", "w1");
     const outcome = await one.move("");
     expect(outcome).toMatchObject({
       answer: { consequences: expect.arrayContaining([expect.stringContaining("is a DHCP lease")]) },
@@ -245,7 +246,7 @@ test.each<readonly [string, Refusal]>([
   ["cannot update the peer address in etcd", { head: LONE_CONTROLLER, prepare: ({ etcd }) => (etcd.refuses = "list") }],
   [
     `these workers can reach this controller only at ${OLD_NODE_ADDRESS}: w1`,
-    { head: LONE_CONTROLLER, prepare: (one) => (one.workers = ["w1"]) },
+    { head: LONE_CONTROLLER, prepare: (one) => (one.k0s.kube = fakeKube("n1", "w1")) },
   ],
   ["is cluster.endpoint", { head: `${LONE_CONTROLLER}\ncluster: {endpoint: ${OLD_NODE_ADDRESS}}` }],
   ["has a virtual IP", { head: `${LONE_CONTROLLER}\n${HA}` }],
@@ -273,7 +274,7 @@ test.each<readonly [string, Refusal]>([
 
 test("allows the move if workers connect by DNS name, and the plan says to update the name", async () => {
   const one = createMovableNode(`${LONE_CONTROLLER}\ncluster: {endpoint: k8s.example.net}`);
-  one.workers = ["w1"];
+  one.k0s.kube = fakeKube("n1", "w1");
   const planned = await one.move(linksYamlForAddress(NEW_NODE_ADDRESS), { isDryRun: true });
   expect(JSON.stringify(planned)).toContain(`k8s.example.net must point to ${NEW_NODE_ADDRESS}`);
   expect(one.naming(NEW_NODE_ADDRESS)).toEqual([]);

@@ -6,6 +6,7 @@ import { isSameUnitCommand, unitCommandFromInstallArgv } from "../../k0s/unit.ts
 import type { AppliedConfigBaseline } from "../../state/model.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
+import { k0sError, k0sOf } from "../../test/support/fake-k0s.ts";
 import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { recoverInterruptedApplies } from "../recover.ts";
 import { RENDER_VERSION } from "../render-version.ts";
@@ -217,10 +218,7 @@ test("saves a hand-edited file before replacing it, and leaves one whose renderi
 
 test("changes nothing and fails the operation if k0s rejects the new config", async () => {
   const node = createUpgradedNode([CONFIG]);
-  const k0s = node.fake.programs.get("k0s");
-  node.fake.programs.set("k0s", (request, fake) =>
-    request.argv.includes("validate") ? { exitCode: 1, stderr: "Error: spec.x\n" } : (k0s?.(request, fake) ?? ""),
-  );
+  k0sOf(node.fake).on("config validate", k0sError("spec.x"));
   expect(await node.run()).toBe("failed");
   expect([node.fake.text(CONFIG), baselineOf(node).renderVersion]).toEqual([OLD, RENDER_VERSION - 1]);
   expect(operations(node)).toEqual(["render failed"]);

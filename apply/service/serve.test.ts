@@ -261,10 +261,8 @@ test("marks the operation as failed if the daemon died while waiting for Helm", 
   const k0s = fakeK0s({ slowness: 0 });
   k0s.badChart = "ingress";
   const node = service(k0s);
-  node.fake.programs.set("k0s", (request, fake) => {
-    const isHelmAtWork = node.state().baseline.get()?.document.text === ADDON;
-    if (isHelmAtWork && request.argv.includes("charts.helm.k0sproject.io")) throw new MachineDied("helm");
-    return k0s.program(request, fake);
+  k0s.on("kubectl get charts.helm.k0sproject.io", () => {
+    if (node.state().baseline.get()?.document.text === ADDON) throw new MachineDied("helm");
   });
   const died = await post(node, ADDON).catch((error: unknown) => error);
   expect(died).toBeInstanceOf(MachineDied);
@@ -312,10 +310,10 @@ describe("an add-on that was dropped from the document", () => {
       "the Chart resource type is unknown",
       { exitCode: 1, stderr: `error: the server doesn't have a resource type "charts"\n` },
     ],
-  ])("is refused as not known to be uninstalled when %s", async (_, kubectlFails) => {
+  ])("is refused as not known to be uninstalled when %s", async (_, failure) => {
     const k0s = fakeK0s({ slowness: 0 });
     const node = createApplyTestNode(WITH_ADDON, k0s);
-    Object.assign(k0s, { kubectlFails });
+    k0s.kube.failure = failure;
     const refused = await post(node, BEFORE);
     expect(refused).toMatchObject({ status: 409, body: { reason: "immutable" } });
     expect(JSON.stringify(refused)).toContain("cannot tell whether the add-on is uninstalled");

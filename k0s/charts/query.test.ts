@@ -98,9 +98,8 @@ describe("waiting for Helm after an apply", () => {
     const chart = node.k0s.charts.objects.get("web");
     if (chart === undefined) throw new Error("no chart");
     chart.spec = { ...chart.spec, values: "\na: 2\n\n" };
-    node.fake.programs.set("k0s", ({ argv }) =>
-      argv.includes("get") ? JSON.stringify({ items: node.k0s.charts.list() }) : "",
-    );
+    node.k0s.on("kubectl", "");
+    node.k0s.on("kubectl get", JSON.stringify({ items: node.k0s.charts.list() }));
     const waited = await waitForCharts(node.context, { names: ["web"], before });
     expect(!waited.ok && waited.error.message).toContain("web is pending");
   });

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { fakeStacks } from "../../test/support/fake-stacks.ts";
+import { fakeK0s } from "../../test/support/fake-k0s.ts";
+import { fakeStacks } from "../../test/support/fake-k0s/stacks.ts";
 import { waitForManifestStacks } from "./query.ts";
 
 const FILE = "/var/lib/k0s/manifests/site/a.yaml";
@@ -10,7 +11,8 @@ const POOL = "{apiVersion: widgets.example.org/v1, kind: Widget, metadata: {name
 
 async function writeStack(text: string, prepare: (stacks: ReturnType<typeof fakeStacks>) => void = () => undefined) {
   const stacks = fakeStacks();
-  const fake = fakeHost({ programs: { k0s: stacks.k0s, journalctl: stacks.journalctl } });
+  const k0s = fakeK0s({ isAlwaysUp: true, stacks });
+  const fake = fakeHost({ programs: { k0s: k0s.program, journalctl: stacks.journalctl } });
   prepare(stacks);
   const sinceMs = fake.clock.nowMs();
   await fake.files.write(FILE, text, { mode: 0o600 });

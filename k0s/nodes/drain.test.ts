@@ -4,7 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createRealExec } from "../../lib/host/exec.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { fakeKube } from "../../test/support/fake-kube.ts";
+import { fakeK0s } from "../../test/support/fake-k0s.ts";
+import { fakeKube } from "../../test/support/fake-k0s/kube.ts";
 import { drainNode, readClusterNodes } from "./drain.ts";
 
 test("draining a powered-off node suggests deleting it instead of blaming budgets", async () => {
@@ -13,7 +14,7 @@ test("draining a powered-off node suggests deleting it instead of blaming budget
   kube.pods = [{ namespace: "shop", name: "web-1", node: "w2", labels: { app: "web" } }];
   kube.budgets = [{ namespace: "shop", name: "web", selector: { matchLabels: { app: "web" } }, allowed: 0 }];
   const reports: string[] = [];
-  const host = fakeHost({ programs: { k0s: kube.program } });
+  const host = fakeHost({ programs: { k0s: fakeK0s({ isAlwaysUp: true, kube }).program } });
   const drained = await drainNode({ host, report: (message) => void reports.push(message) }, "w2", 60_000);
   expect(reports[0]).toContain("the kubelet of w2 is not ready");
   expect(drained).toMatchObject({

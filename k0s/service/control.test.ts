@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
+import { fakeK0s, k0sError } from "../../test/support/fake-k0s.ts";
 import { ADMIN_KUBECONFIG_PATH } from "../paths.ts";
 import {
   describeK0sFailure,
@@ -59,8 +60,7 @@ test("names only the failing checks of an API server that is not ready", async (
   ];
   const body = JSON.stringify([...checks, ...more].join("\n"));
   const stderr = `Error from server (InternalError): an error on the server (${body}) has prevented the request from succeeding\n`;
-  const k0s = ({ argv }: { readonly argv: readonly string[] }) =>
-    argv.includes("status") ? { stdout: status } : { exitCode: 1, stderr };
+  const k0s = fakeK0s({ on: { status, kubectl: { exitCode: 1, stderr } } }).program;
   expect(await explainK0sNotReady(fakeHost({ programs: { k0s } }))).toBe(
     "the API server is not ready: failing checks: etcd, rbac/bootstrap-roles",
   );
@@ -86,11 +86,13 @@ test("a wait probes again as soon as its quick check passes, and no more often u
 
 test("runs a k0s command only every ten seconds while the API server is not ready", async () => {
   const ranAtMs: number[] = [];
-  const k0s = () => {
+  const k0s = fakeK0s();
+  k0s.on("*", () => {
     ranAtMs.push(host.clock.monotonicMs());
-    return { exitCode: 1, stderr: "Error: not running" };
-  };
-  const host = fakeHost({ programs: { k0s }, units: { "k0scontroller.service": { activeState: "active" } } });
+    return k0sError("not running");
+  });
+  const units = { "k0scontroller.service": { activeState: "active" } };
+  const host = fakeHost({ programs: { k0s: k0s.program }, units });
   const waited = await waitUntilK0sReady(
     { host, report: () => undefined },
     { unit: "k0scontroller", timeoutMs: 25_000 },
@@ -101,7 +103,7 @@ test("runs a k0s command only every ten seconds while the API server is not read
 
 test("does not run k0s status while a starting k0s has not opened its socket", async () => {
   const status = await Bun.file(join(import.meta.dir, "../testdata/status-controller.json")).text();
-  const host = fakeHost({ programs: { k0s: ({ argv }) => (argv.includes("status") ? status : "ok") } });
+  const host = fakeHost({ programs: { k0s: fakeK0s({ isAlwaysUp: true, on: { status } }).program } });
   host.put("/run/k0s/k0s.yaml", "");
   expect(await explainK0sNotReady(host)).toBe("k0s status: k0s is not listening on its status socket");
   expect(host.calls.filter((call) => call.startsWith("exec"))).toEqual([]);
@@ -118,7 +120,7 @@ test.each([
   ["is not started yet", fail("refused", "connection refused"), "the API server is not ready: connection refused"],
   ["is too slow for a direct request", fail("timeout", "timed out"), undefined],
 ])("runs kubectl only if a direct request is inconclusive: the API server %s", async (name, response, expected) => {
-  const host = fakeHost({ programs: { k0s: () => "ok" } });
+  const host = fakeHost({ programs: { k0s: fakeK0s({ isAlwaysUp: true }).program } });
   host.put(name === "is not started yet" ? "/run/k0s/k0s.yaml" : "/run/k0s/status.sock", "");
   const pem = (type: string) => btoa(`-----BEGIN ${type}-----\nAA==\n-----END ${type}-----\n`);
   const cluster = { server: "https://localhost:6443", "certificate-authority-data": pem("CERTIFICATE") };

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
+import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { sampleListedRelease } from "../../test/support/releases.ts";
 import { readImageK0sVersion } from "./k0s-version.ts";
 
@@ -9,7 +10,7 @@ test.each([
   ["finds no version in an image without k0s", "none", undefined],
   ["runs k0s if the metadata is missing", undefined, "v1.35.0+k0s.0"],
 ])("%s", async (_name, k0sVersion, expected) => {
-  const host = fakeHost({ programs: { k0s: () => "v1.35.0+k0s.0\n" } });
+  const host = fakeHost({ programs: { k0s: fakeK0s({ version: "v1.35.0+k0s.0" }).program } });
   if (k0sVersion !== undefined)
     host.put(RELEASE_METADATA_FILE, JSON.stringify(sampleListedRelease("1.1.0", { k0sVersion })));
   expect(await readImageK0sVersion(host)).toBe(expected);

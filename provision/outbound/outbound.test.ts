@@ -14,6 +14,7 @@ import { ok } from "../../lib/core/result.ts";
 import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { TEST_CA_PEM, TEST_WORKER_JOIN_TOKEN } from "../../test/fuzz/secrets.ts";
 import { type FakeHost, MachineDied } from "../../test/support/fake-host.ts";
+import { k0sOf } from "../../test/support/fake-k0s.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
 import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { SAMPLE_WIREGUARD_KEY } from "../../test/support/rule-cases.ts";
@@ -198,7 +199,7 @@ test("changes nothing if a password is missing", async () => {
 
 test("refuses registries on k0s 1.35, which would ignore them", async () => {
   const { fake, apply } = createRunningNode();
-  fake.programs.set("k0s", () => "v1.35.8+k0s.1\n");
+  k0sOf(fake).version = "v1.35.8+k0s.1";
   const refusal = { error: expect.stringContaining("1.36 or later") };
   expect(await apply(withRegistry({}), { isDryRun: true })).toMatchObject(refusal);
   expect(await apply(withRegistry({}))).toMatchObject(refusal);

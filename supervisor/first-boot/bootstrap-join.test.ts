@@ -12,6 +12,7 @@ import {
   createFakeJoinToken,
   readFakeBootstrapStatus,
 } from "../../test/support/first-boot.ts";
+import { k0sOf } from "../../test/support/fake-k0s.ts";
 
 describe("first boot of a joining node", () => {
   test("stops a worker with an invalid join token before any change, and continues with a valid one", async () => {
@@ -53,11 +54,7 @@ join: {tokenFrom: {file: /var/lib/corium/token}}
       `role: worker\nnode: {name: w1}\ncluster: {endpoint: 192.0.2.10}\njoin: {tokenFrom: {file: ${source}}}\n`;
     const node = createFirstBootMachine(worker("/var/lib/corium/first"));
     node.host.setHttp(fakeCluster().http);
-    const k0s = node.host.programs.get("k0s");
-    if (k0s === undefined) throw new Error("no k0s");
-    node.host.programs.set("k0s", (request, host) =>
-      request.argv[1] === "install" ? { exitCode: 1, stderr: "no room" } : k0s(request, host),
-    );
+    const allowInstall = k0sOf(node.host).on("install", { exitCode: 1, stderr: "no room" });
     const nowMs = node.host.clock.nowMs();
     const ca = await createOperatorCa({ commonName: "cluster", nowMs, random: realRandom });
     const token = createFakeJoinToken("kubelet-bootstrap", ca.certificate);
@@ -77,7 +74,7 @@ join: {tokenFrom: {file: /var/lib/corium/token}}
       "/var/lib/corium/second",
       createFakeJoinToken("kubelet-bootstrap", ca.certificate, "https://192.0.2.11:6443"),
     );
-    node.host.programs.set("k0s", k0s);
+    allowInstall();
     expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
     expect(node.host.text("/etc/k0s/join-token")).not.toBe(`${token}\n`);
   });

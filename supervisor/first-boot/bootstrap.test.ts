@@ -5,7 +5,7 @@ import { findDocument } from "../../config/find-document.ts";
 import { appError } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
-import { fakeK0s } from "../../test/support/fake-k0s.ts";
+import { k0sOf } from "../../test/support/fake-k0s.ts";
 import { getRecordedInventory } from "../../test/machines/machines.ts";
 import { runBootstrap } from "./bootstrap.ts";
 import { readWipeOwnConsent, recordWipeOwnConsent } from "../node/wipe-own-consent.ts";
@@ -283,8 +283,8 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
 
   test("fails with the last log lines of a crash-looping unit, and a retry does not wipe the disks again", async () => {
     const node = createFirstBootMachine(RAID_NODE_DOCUMENT);
-    const k0s = fakeK0s({ poison: "corium" });
-    node.host.programs.set("k0s", k0s.program);
+    const k0s = k0sOf(node.host);
+    k0s.poison = "corium";
     expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
     expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toContain("APIServer health-check timed out");
     const destroyed = node.destroyed.length;

@@ -10,6 +10,8 @@ import { recordUnfenceTime } from "../../state/restored.ts";
 import { getRecordedInventory } from "../../test/machines/machines.ts";
 import type { FakeHost, FakeProgram } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
+import { fakeK0s, k0sError, type K0sOverrides } from "../../test/support/fake-k0s.ts";
+import { controlPlaneOf } from "../../test/support/fake-k0s/control-plane.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { peerControllersFilePath, fenceFilePath } from "../restore/fence.ts";
 import { executeReset } from "./reset.ts";
@@ -19,17 +21,12 @@ const paths = nodePaths();
 const UNIT = "/etc/systemd/system/k0scontroller.service";
 const MEMBERS = { node1: "https://192.0.2.1:2380", node2: "https://192.0.2.2:2380", node3: "https://192.0.2.3:2380" };
 
-const nodeList = (isCordoned: boolean): string =>
-  JSON.stringify({
-    items: [{ kind: "Node", metadata: { name: "node1" }, spec: isCordoned ? { unschedulable: true } : {} }],
-  });
-
 interface Node {
   readonly role?: "single" | "controller" | "controller+worker";
   readonly mounts?: readonly string[];
   /** The node was already cordoned by someone else before the reset. */
   readonly isCordoned?: true;
-  readonly k0s?: (argv: string) => ReturnType<FakeProgram> | undefined;
+  readonly k0s?: K0sOverrides;
   readonly umount?: FakeProgram;
   /** With this program, the node is encrypted. */
   readonly cryptsetup?: FakeProgram;
@@ -40,20 +37,17 @@ interface Node {
 async function setUpReset(node: Node = {}, intentOverrides: Partial<ResetIntent> = {}) {
   const { role = "single" } = node;
   const mounted = new Set(node.mounts ?? []);
-  let isCordoned = node.isCordoned === true;
+  const controlPlane = controlPlaneOf(new Map(Object.entries(MEMBERS)));
+  // `k0s reset` deletes nothing here, so that the tests see what Corium itself deletes.
+  const k0s = fakeK0s({ controlPlane, on: { reset: "", ...node.k0s } });
+  const own = { isReady: true, annotations: {}, unschedulable: node.isCordoned === true };
+  k0s.kube.nodes.set("node1", own);
   const publish = (fake: FakeHost): void =>
     fake.put("/proc/self/mounts", [...mounted].map((mountPoint) => `/dev/x ${mountPoint} ext4 rw 0 0\n`).join(""));
   const host = fakeHost({
     files: { "/proc/sys/kernel/hostname": "node1\n" },
     programs: {
-      k0s: (request) => {
-        const argv = request.argv.slice(1).join(" ");
-        const own = node.k0s?.(argv);
-        if (own !== undefined) return own;
-        if (argv.startsWith("kubectl get nodes")) return nodeList(isCordoned);
-        if (argv.startsWith("kubectl patch node")) isCordoned = argv.includes('"unschedulable":true');
-        return argv === "etcd member-list" ? JSON.stringify({ members: MEMBERS }) : "";
-      },
+      k0s: k0s.program,
       umount:
         node.umount ??
         (({ argv }, fake) => {
@@ -108,7 +102,7 @@ async function setUpReset(node: Node = {}, intentOverrides: Partial<ResetIntent>
     });
   const programs = (): readonly string[] =>
     host.calls.filter((call) => call.startsWith("exec ")).map((call) => call.slice("exec ".length));
-  return { host, state, run, said, programs, operation: started.value.id, isCordoned: () => isCordoned };
+  return { host, state, run, said, programs, operation: started.value.id, isCordoned: () => own.unschedulable };
 }
 
 const isRebooted = (programs: readonly string[]): boolean => programs.at(-1) === "systemctl --no-block reboot";
@@ -142,7 +136,7 @@ describe("a reset", () => {
   });
 
   test("of a fenced controller works without a running k0s and removes the fence files", async () => {
-    const k0s = (argv: string) => (argv === "reset" ? "" : { exitCode: 1 });
+    const k0s = { reset: "", "*": { exitCode: 1 } };
     const { run, host, state } = await setUpReset({ role: "controller", k0s }, { mayDestroyCluster: true });
     await host.systemd.stop("k0scontroller.service");
     for (const path of [fenceFilePath(paths), peerControllersFilePath(paths)]) host.put(path, "");
@@ -162,7 +156,7 @@ describe("a reset", () => {
   });
 
   test("of one of three controllers drains it, deletes its Node and leaves etcd before stopping k0s", async () => {
-    const { run, programs, host } = await setUpReset({ role: "controller+worker", k0s: leavingCluster() });
+    const { run, programs, host } = await setUpReset({ role: "controller+worker" });
     expect(await run()).toBe(0);
     const order = ["kubectl drain node1", "kubectl delete node node1", "etcd leave", "k0s reset"];
     const at = order.map((part) => programs().findIndex((argv) => argv.includes(part)));
@@ -186,14 +180,9 @@ describe("a reset", () => {
   });
 
   test("reports a failed drain and continues", async () => {
-    const leaving = leavingCluster();
-    const { run, said } = await setUpReset({
-      role: "controller+worker",
-      k0s: (argv) =>
-        argv.startsWith("kubectl drain")
-          ? { exitCode: 1, stderr: "error: cannot delete Pods that declare no controller: default/db-0\n" }
-          : leaving(argv),
-    });
+    const stderr = "error: cannot delete Pods that declare no controller: default/db-0\n";
+    const k0s = { "kubectl drain": { exitCode: 1, stderr } };
+    const { run, said } = await setUpReset({ role: "controller+worker", k0s });
     expect(await run()).toBe(0);
     expect(said.join("\n")).toMatch(
       /cannot drain node1: .*db-0.*; the reset will stop any pods that still run on this node/,
@@ -204,19 +193,16 @@ describe("a reset", () => {
     ["succeeds when etcd has only just reconnected to a member", 2, 0],
     ["fails when etcd stays unhealthy", Infinity, 1],
   ])("%s", async (_, refusals, exitStatus) => {
-    const cluster = leavingCluster();
     let attempts = 0;
-    const k0s = (argv: string) =>
-      argv === "etcd leave" && (attempts += 1) <= refusals
-        ? { exitCode: 1, stderr: "Error: etcdserver: unhealthy cluster\n" }
-        : cluster(argv);
+    const unhealthy = k0sError("etcdserver: unhealthy cluster");
+    const k0s = { "etcd leave": () => ((attempts += 1) <= refusals ? unhealthy : undefined) };
     const { run } = await setUpReset({ role: "controller+worker", k0s });
     expect(await run()).toBe(exitStatus);
     expect(attempts).toBeGreaterThan(2);
   });
 
   test("that fails to leave etcd uncordons the node, fails the operation and erases nothing", async () => {
-    const k0s = (argv: string) => (argv === "etcd leave" ? { exitCode: 1, stderr: "Error: no leader\n" } : undefined);
+    const k0s = { "etcd leave": k0sError("no leader") };
     const failing = await setUpReset({ role: "controller+worker", k0s });
     const { run, state, host, operation } = failing;
     expect(await run()).toBe(1);
@@ -234,8 +220,7 @@ describe("a reset", () => {
   });
 
   test("that resumes with an unresponsive etcd assumes it has left only if it had already asked to leave", async () => {
-    const silent = (argv: string) =>
-      argv.startsWith("etcd") ? { exitCode: 1, stderr: "Error: context deadline exceeded\n" } : undefined;
+    const silent = { etcd: k0sError("context deadline exceeded") };
     const afterLeaveRequest = await setUpReset({ role: "controller", k0s: silent }, { isLeaving: true });
     expect(await afterLeaveRequest.run()).toBe(0);
     expect(afterLeaveRequest.said.join("\n")).toContain("etcd did not confirm the request to remove this node");
@@ -250,7 +235,7 @@ describe("a reset of a disk booted in a different machine", () => {
   const ID = `${paths.keptEtc}/machine-id`;
   const OVERLAY = `${paths.keptEtc}/systemd/network/50-corium-wg0.netdev`;
   async function clone(intentOverrides: Partial<ResetIntent> = {}, node: Node = {}) {
-    const fixture = await setUpReset({ role: "controller+worker", k0s: leavingCluster(), ...node }, intentOverrides);
+    const fixture = await setUpReset({ role: "controller+worker", ...node }, intentOverrides);
     for (const path of [ID, OVERLAY, paths.board, paths.diskMove, "/var/lib/k0s/pki/ca.key"])
       fixture.host.put(path, "x");
     fixture.host.sync();
@@ -396,33 +381,13 @@ test("removes all files of the CNI plugin", async () => {
 });
 
 test("fails instead of deleting k0s's data if k0s is still running after it was stopped", async () => {
-  const running = () => ({
-    exitCode: 1,
-    stderr: "Error: another k0s process is still running, please stop k0s before reset\n",
-  });
-  const { run, host, said } = await setUpReset(
-    { k0s: (argv) => (argv === "reset" ? running() : undefined) },
-    { restarts: 1 },
-  );
+  const reset = k0sError("another k0s process is still running, please stop k0s before reset");
+  const { run, host, said } = await setUpReset({ k0s: { reset } }, { restarts: 1 });
   host.put("/var/lib/k0s/pki/ca.key", "");
   expect(await run()).toBe(1);
   expect(said.join("\n")).toContain("still running");
   expect(host.node("/var/lib/k0s/pki/ca.key")).toBeDefined();
 });
-
-/** Fakes a cluster whose local etcd member stops responding once it has been told to leave. */
-function leavingCluster(): (argv: string) => ReturnType<FakeProgram> | undefined {
-  let hasLeft = false;
-  return (argv) => {
-    if (argv === "etcd leave") {
-      hasLeft = true;
-      return "";
-    }
-    return hasLeft && argv.startsWith("etcd")
-      ? { exitCode: 1, stderr: "Error: etcdserver: server stopped\n" }
-      : undefined;
-  };
-}
 
 describe("a reset of an encrypted node", () => {
   test.each([

@@ -3,6 +3,7 @@ import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { recordRestoreTime, writeRestoreRecord } from "../../state/restored.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
+import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { readClusterStateForBackup } from "../backup/cluster-facts.ts";
 import { readRestoreProgress } from "./progress.ts";
@@ -61,7 +62,7 @@ function setUpRestoredCluster(notRunning: readonly string[] = []) {
     "/var/lib/k0s/pki/admin.conf": ADMIN,
     "/k.pem": "-----BEGIN CERTIFICATE-----\nx\n-----END CERTIFICATE-----\n",
   };
-  const host = fakeHost({ nowMs: NOW_MS, files, programs: { k0s: () => ({ exitCode: 1 }) } });
+  const host = fakeHost({ nowMs: NOW_MS, files, programs: { k0s: fakeK0s().program } });
   host.setHttp(async ({ url }) => {
     const { pathname, searchParams } = new URL(url);
     const [all, at] = [lists[pathname.split("/").at(-1) ?? ""] ?? [], Number(searchParams.get("continue"))];

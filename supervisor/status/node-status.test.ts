@@ -9,6 +9,7 @@ import { createInMemoryState } from "../../state/open.ts";
 import { finishInterruptedOperations } from "../../state/runner.ts";
 import type { FakeHostOptions } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
+import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import {
   markBootstrapped,
   createStatusTestHost,
@@ -87,7 +88,7 @@ describe("status", () => {
     const state = createInMemoryState();
     markBootstrapped(state);
     const node = await createTestStatusService(state, {
-      host: createStatusTestHost({ programs: { k0s: () => `${STATUS_TEST_K0S_VERSION}-sim\n` } }),
+      host: createStatusTestHost({ programs: { k0s: fakeK0s({ version: `${STATUS_TEST_K0S_VERSION}-sim` }).program } }),
     }).node();
     expect(node.kubernetes?.standIn).toBe(true);
   });
@@ -176,7 +177,7 @@ describe("status", () => {
       ...emptyStatusCollectors,
       readiness: () => Promise.reject(new Error("too late")),
     };
-    const programs = { k0s: () => ({ exitCode: null, timedOut: true }) };
+    const programs = { k0s: fakeK0s({ on: { "*": { exitCode: null, timedOut: true } } }).program };
     const node = await createTestStatusService(state, { host: createStatusTestHost({ programs }), collectors }).node();
     expect(node.kubernetes).toEqual({
       version: STATUS_TEST_K0S_VERSION,

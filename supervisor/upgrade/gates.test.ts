@@ -11,6 +11,7 @@ import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { beginOperation } from "../../state/runner.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
+import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { markBootstrapped } from "../../test/support/status-fixture.ts";
 import { FAKE_KUBELET_KUBECONFIG, parseDocumentCached } from "../../test/support/two-slots-node.ts";
 import { waitForKubernetesHealthGate } from "./gates.ts";
@@ -38,7 +39,7 @@ async function portsAt(capture: Capture) {
     nowMs: Date.parse(capture.bootedAt) + 1000,
     files: { "/var/lib/k0s/kubelet.conf": FAKE_KUBELET_KUBECONFIG, "/proc/cmdline": "" },
     programs: {
-      k0s: ({ argv }) => (argv[1] === "status" ? JSON.stringify(k0sStatus) : "ok"),
+      k0s: fakeK0s({ isAlwaysUp: true, on: { status: JSON.stringify(k0sStatus) } }).program,
       ip: () => "[]",
     },
     http: async ({ url }) => {

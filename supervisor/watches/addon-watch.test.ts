@@ -71,7 +71,7 @@ describe("the state of add-ons", () => {
 
   test("reports an add-on that stays pending for too long", async () => {
     const node = await createWatchedNode([{ name: "web", version: "1.0.0" }]);
-    node.fake.programs.set("k0s", ({ argv }) => (argv.includes("get") ? JSON.stringify({ items: [] }) : ""));
+    node.k0s.on("kubectl get", JSON.stringify({ items: [] }));
     expect((await node.poll())?.[0]).toEqual({ name: "web", state: "pending" });
     for (let minute = 0; minute < 17; minute += 1) await node.poll();
     expect(node.watcher.addons()?.[0]?.problem).toContain("pending for 15 minutes with no progress from k0s");

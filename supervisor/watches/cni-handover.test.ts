@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
+import { type FakeK0s, fakeK0s, k0sOf } from "../../test/support/fake-k0s.ts";
 import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { createCniHandoverReconciler } from "./cni-handover.ts";
 
@@ -30,14 +30,9 @@ async function runWatch(
 ): Promise<readonly number[]> {
   const { fake } = service;
   const queries: number[] = [];
-  const program = fake.programs.get("k0s");
-  if (program === undefined) throw new Error("no k0s");
-  fake.programs.set("k0s", async (request, host) => {
-    if (request.argv.includes("applications.argoproj.io")) {
-      queries.push(fake.clock.monotonicMs());
-      await onQuery(queries.length);
-    }
-    return program(request, host);
+  k0sOf(fake).on("kubectl get applications.argoproj.io", async () => {
+    queries.push(fake.clock.monotonicMs());
+    await onQuery(queries.length);
   });
   const signal = new AbortController();
   const until = fake.clock.monotonicMs() + seconds * 1000;
@@ -101,11 +96,7 @@ test("sends one query at a time with a 20 s timeout, and blocks no other operati
     open -= 1;
   });
   const limits: (number | undefined)[] = [];
-  const program = service.fake.programs.get("k0s");
-  service.fake.programs.set("k0s", async (request, fake) => {
-    limits.push(request.timeoutMs);
-    return (await program?.(request, fake)) ?? "";
-  });
+  k0sOf(service.fake).on("*", ({ timeoutMs }) => void limits.push(timeoutMs));
   await service.fake.clock.sleep(300_000);
   expect(open).toBe(1);
   // Meanwhile the node can still start another operation.
@@ -122,7 +113,7 @@ test("stops immediately, even while a query is outstanding", async () => {
   const service = createApplyTestNode(AUTOMATIC, fakeK0s({ slowness: 0 }));
   const queries = Promise.withResolvers<void>();
   const never = Promise.withResolvers<string>();
-  service.fake.programs.set("k0s", () => {
+  k0sOf(service.fake).on("*", () => {
     queries.resolve();
     return never.promise;
   });
@@ -167,9 +158,8 @@ test("records a handover by an earlier release in the cluster, retrying until it
   const service = createApplyTestNode(AUTOMATIC.replace("role: single", "role: controller"), k0s);
   service.state().handover.finish({ stack: "cni", keptAt: "/var/lib/k0s/handed-over/cni", atMs: 1 });
   const created: unknown[] = [];
-  service.fake.programs.set("k0s", (request, fake) => {
-    if (!request.argv.includes("create")) return k0s.program(request, fake);
-    created.push(JSON.parse(request.stdinText));
+  k0s.on("kubectl create", ({ stdinText }) => {
+    created.push(JSON.parse(stdinText));
     return created.length === 1 ? { exitCode: 1, stderr: "connection refused" } : "";
   });
   await runWatch(service, 200);

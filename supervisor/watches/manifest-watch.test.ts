@@ -2,7 +2,8 @@ import { expect, test } from "bun:test";
 import { parseManifestObjects } from "../../k0s/objects/batch.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { fakeStacks } from "../../test/support/fake-stacks.ts";
+import { fakeK0s } from "../../test/support/fake-k0s.ts";
+import { fakeStacks } from "../../test/support/fake-k0s/stacks.ts";
 import { type Timeline, withTimeline } from "../../test/support/timeline.ts";
 import { createManifestStackReconciler } from "./manifest-watch.ts";
 
@@ -15,7 +16,7 @@ const running = { activeState: "active", subState: "running", loadState: "loaded
 function controller(text: string) {
   const stacks = fakeStacks();
   const host = fakeHost({
-    programs: { k0s: stacks.k0s, journalctl: stacks.journalctl },
+    programs: { k0s: fakeK0s({ isAlwaysUp: true, stacks }).program, journalctl: stacks.journalctl },
     units: { "k0scontroller.service": running },
   });
   if (text !== "") host.put(`${STACK_DIRECTORY}/a.yaml`, text);

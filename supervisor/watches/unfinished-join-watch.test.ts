@@ -2,6 +2,8 @@ import { expect, test } from "bun:test";
 import { readControlPlaneMembers } from "../../k0s/cluster/query.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
+import { fakeK0s } from "../../test/support/fake-k0s.ts";
+import { controlPlaneOf } from "../../test/support/fake-k0s/control-plane.ts";
 import { servePeerPort } from "../../test/support/fake-peer-port.ts";
 import { type Timeline, withTimeline } from "../../test/support/timeline.ts";
 import { createUnfinishedJoinWatcher } from "./unfinished-join-watch.ts";
@@ -13,20 +15,13 @@ function cluster() {
     ["n2", "https://192.0.2.2:2380"],
   ]);
   const left: string[] = [];
-  const host = fakeHost({
-    programs: {
-      k0s: ({ argv }) => {
-        if (argv[2] === "member-list") return JSON.stringify({ members: Object.fromEntries(members) });
-        if (argv[2] !== "leave") return { exitCode: 1, stderr: "Error: not in this test\n" };
-        const url = `https://${argv[4] ?? ""}:2380`;
-        const [name = "none"] = [...members].find(([, each]) => each === url) ?? [];
-        members.delete(name);
-        left.push(`${name} ${url}`);
-        return "";
-      },
-    },
+  const k0s = fakeK0s({ isAlwaysUp: true, controlPlane: controlPlaneOf(members) });
+  k0s.on("etcd leave", ({ flag }) => {
+    const url = `https://${flag("--peer-address")}:2380`;
+    const [name = "none"] = [...members].find(([, each]) => each === url) ?? [];
+    left.push(`${name} ${url}`);
   });
-  return { host, members, left };
+  return { host: fakeHost({ programs: { k0s: k0s.program } }), members, left };
 }
 
 async function runWatch({ host }: ReturnType<typeof cluster>, plan: Timeline, mayHavePeers = true) {

@@ -15,7 +15,7 @@ import { firstBootPaths } from "../support/first-boot.ts";
 import { recordBaseline } from "../support/in-service.ts";
 import {
   SAMPLE_CLUSTER_CA,
-  installFakeK0sRestore,
+  installRestoreTools,
   SQLITE_DATASTORE_PATH,
   stageSampleArchive,
 } from "../support/restoring.ts";
@@ -53,7 +53,7 @@ function createSubject(onCall: (() => void) | undefined, flaw?: "no-sync" | "no-
     units: { [UNIT]: { activeState: "active", isEnabled: true, onStart } },
     ...(onCall === undefined ? {} : { onCall }),
   });
-  installFakeK0sRestore(host);
+  installRestoreTools(host);
   if (flaw === "no-sync") host.programs.set("sync", () => "");
   const baseState = createInMemoryState();
   recordBaseline(baseState, "role: single\n");

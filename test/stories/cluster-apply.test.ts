@@ -8,7 +8,8 @@ import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { claimByBootMedia } from "../../supervisor/node/media-claim.ts";
 import { overlayPrivateKeyPath } from "../../wireguard/render.ts";
 import { createQuietCctlContext, loadMediaOverlay } from "../support/boot-media.ts";
-import { type ClusterSite, KUBECONFIG, KUBECONFIG_KEY, TOKEN_OF, createClusterSite } from "./cluster-site.ts";
+import { fakeJoinToken } from "../support/fake-k0s/access.ts";
+import { type ClusterSite, KUBECONFIG, KUBECONFIG_KEY, createClusterSite } from "./cluster-site.ts";
 import type { StoryNode } from "./story-node.ts";
 
 setDefaultTimeout(120_000);
@@ -392,7 +393,7 @@ test.each(["--yes", "--yes --output json"])("no secret is in the output of %s", 
     "first-pass",
     "second-pass",
     btoa("u:second-pass"),
-    TOKEN_OF("controller"),
+    fakeJoinToken("controller"),
     KUBECONFIG_KEY,
     ...stored,
   ])

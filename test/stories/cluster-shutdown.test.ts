@@ -73,7 +73,7 @@ beforeEach(async () => {
     node.bootstrap(
       `role: ${ROLES[name]}\nnode: { name: ${name} }\ncluster: { name: shop, endpoint: api.example.com }\n${join}\n`,
     );
-    node.machine.programs.set("k0s", cluster.k0sOf(node));
+    Object.assign(node.k0s, cluster);
     node.machine.programs.set("systemctl", ({ argv }) => {
       if (!argv.includes("poweroff")) return "";
       poweredOff.push(name);
@@ -130,7 +130,7 @@ describe("cluster shutdown", () => {
 
   test("finishes when Kubernetes no longer responds", async () => {
     for (const name of ["c1", "c3", "w1", "w2"] as const) await switchOff(name);
-    nodes.c2.machine.programs.set("k0s", () => ({ exitCode: 1, stderr: "etcdserver: no leader" }));
+    nodes.c2.k0s.on("*", { exitCode: 1, stderr: "etcdserver: no leader" });
     const result = await cctl(`${SHUTDOWN} --yes`);
     expect(result.err).toContain("no controller reported the cluster's state");
     expect([result.status, poweredOff]).toEqual([3, ["c2"]]);
@@ -144,13 +144,9 @@ describe("cluster shutdown", () => {
   });
 
   test("refuses if an operation starts while the question is open", async () => {
-    const { programs } = nodes.c1.machine;
-    const k0s = cluster.k0sOf(nodes.c1);
     // The cluster's Lease is the last thing that the plan reads.
-    programs.set("k0s", (request, ...rest) => {
-      if (request.argv.join(" ").includes("corium-upgrade") && nodes.w1.state.operations.running() === undefined)
-        startOperation("w1", "upgrade");
-      return k0s(request, ...rest);
+    nodes.c1.k0s.on("kubectl get lease corium-upgrade", () => {
+      if (nodes.w1.state.operations.running() === undefined) startOperation("w1", "upgrade");
     });
     const result = await cctl(SHUTDOWN, { answers: ["y"] });
     expect(result.err).toContain("[y/N] y\ncctl: an operation is running");
@@ -159,7 +155,7 @@ describe("cluster shutdown", () => {
 
   test("refuses between two nodes of a rolling upgrade", async () => {
     const renewTime = new Date(nodes.c1.machine.clock.nowMs()).toISOString();
-    cluster.lease = { holderIdentity: "bob 12345678", renewTime, leaseDurationSeconds: 3600 };
+    cluster.kube.lease = { holderIdentity: "bob 12345678", renewTime, leaseDurationSeconds: 3600 };
     const result = await cctl(`${SHUTDOWN} --yes`);
     expect(result.err).toContain("bob 12345678 holds the upgrade Lease");
     expect([result.status, poweredOff]).toEqual([1, []]);

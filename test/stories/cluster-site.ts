@@ -4,13 +4,11 @@ import type { Document } from "../../config/document.ts";
 import { parseDocument } from "../../config/load.ts";
 import { ok } from "../../lib/core/result.ts";
 import { realRandom } from "../../lib/host/random.ts";
-import { createFakeJoinToken } from "../support/first-boot.ts";
 import { fakeHost } from "../support/fake-host.ts";
+import { fakeKube } from "../support/fake-k0s/kube.ts";
 import { type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
-export const TOKEN_OF = (role: string): string =>
-  createFakeJoinToken(role === "worker" ? "kubelet-bootstrap" : "controller-bootstrap", "ca");
 export const KUBECONFIG_KEY = "a3ViZWNvbmZpZy1rZXk=";
 export const KUBECONFIG = `apiVersion: v1
 kind: Config
@@ -31,7 +29,7 @@ export function createClusterSite() {
   /** Entries such as `join c2`, `change w1` and `restart c1`, in order. */
   const log: string[] = [];
   const controlPlane = { members: [] as string[], leader: "c1" };
-  const kubernetesNodes = new Set<string>();
+  const kube = fakeKube();
   /** The first boots that stay running until the test calls them. */
   const paused = new Map<string, () => void>();
   const hooks = { shouldPause: (_name: string): boolean => false, kubeconfigOf: (_name: string): string => KUBECONFIG };
@@ -44,24 +42,16 @@ export function createClusterSite() {
       machine.text(field.startsWith("ha.") ? "/etc/corium/secrets/vrrp" : "")?.trim() ?? "x";
     node.bootstrap(text, { addresses: { unicastSourceIp: host }, secretOf });
     log.push(`join ${name}`);
-    if (document.role === "worker") kubernetesNodes.add(name);
+    if (document.role === "worker") kube.nodes.set(name, { isReady: true, annotations: {} });
     else controlPlane.members.push(name);
-    k0s.controlPlane = controlPlane;
+    Object.assign(k0s, { controlPlane, kube });
     const link = {
       ifname: "eth0",
       flags: ["UP", "LOWER_UP"],
       addr_info: [{ family: "inet", local: "10.0.0.1", prefixlen: 24, scope: "global" }],
     };
     machine.programs.set("ip", ({ argv }) => JSON.stringify(argv.includes("addr") ? [link] : []));
-    machine.programs.set("k0s", (request, fake) => {
-      const line = request.argv.slice(1).join(" ");
-      if (line.startsWith("token create")) return TOKEN_OF(line.includes("worker") ? "worker" : "controller");
-      if (line.startsWith("kubeconfig")) return hooks.kubeconfigOf(name);
-      if (line.startsWith("kubectl get lease ")) return { exitCode: 1, stderr: `"${request.argv[4]}" not found` };
-      if (!line.startsWith("kubectl get nodes")) return k0s.program(request, fake);
-      const status = { conditions: [{ type: "Ready", status: "True" }] };
-      return JSON.stringify({ items: [...kubernetesNodes].map((each) => ({ metadata: { name: each }, status })) });
-    });
+    k0s.on("kubeconfig", () => hooks.kubeconfigOf(name));
     const apply = services.apply.apply.bind(services.apply);
     services.apply.apply = (request) => {
       if (request.isDryRun !== true) log.push(`${request.isCoordinated === true ? "stage" : "change"} ${name}`);
@@ -121,7 +111,7 @@ export function createClusterSite() {
     log,
     hooks,
     paused,
-    kubernetesNodes,
+    kubernetesNodes: kube.nodes,
     cctl,
     boot,
     node,

@@ -2,9 +2,10 @@
  * Tests replacing a dead controller or worker with another machine. The test simulates the new machine's first boot.
  */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
-import { gunzipSync, gzipSync } from "node:zlib";
+import { gunzipSync } from "node:zlib";
 import { ok } from "../../lib/core/result.ts";
 import { vipControllerDocument, startVipTestCluster, type VipTestCluster } from "./vip-controllers.ts";
+import { TOKEN_SECRET } from "../support/fake-k0s/access.ts";
 
 setDefaultTimeout(60_000);
 
@@ -12,24 +13,13 @@ const JOIN = "join: { tokenFrom: { file: /etc/corium/secrets/join-token } }\n";
 const NEW = vipControllerDocument("n4", ["n1", "n2"]) + JOIN;
 const REPLACE = "cluster replace n3 n4 --via n1 --via n2 --file n4.yaml --secret vrrp=vrrp.txt --yes";
 
-const SECRET = "ab12cd.abcdefghijklmnop";
-const tokenOf = (user: string): string =>
-  gzipSync(`apiVersion: v1
-kind: Config
-clusters: [{name: k0s, cluster: {server: "https://10.0.0.1:9443", certificate-authority-data: eA==}}]
-contexts: [{name: k0s, context: {cluster: k0s, user: ${user}}}]
-current-context: k0s
-users: [{name: ${user}, user: {token: ${SECRET}}}]
-`).toString("base64");
-
 let site: VipTestCluster;
 /** The removal commands that k0s received. */
 let removed: string[];
-let workers: Record<string, "True" | "Unknown">;
 let doesJoinFail: boolean;
 
 beforeEach(async () => {
-  [removed, workers, doesJoinFail] = [[], { w1: "Unknown", w2: "True" }, false];
+  [removed, doesJoinFail] = [[], false];
   site = await startVipTestCluster(["n1", "n2", "n3"], "n1");
   const { controlPlane, operator } = site;
   controlPlane.silent = ["n3"];
@@ -37,23 +27,10 @@ beforeEach(async () => {
     await site.claim(name);
     site.serve(name, vipControllerDocument(name, ["n1", "n2", "n3"]));
   }
-  const { machine, k0s } = site.node("n1");
-  machine.programs.set("k0s", (request, fake) => {
-    const line = request.argv.slice(1).join(" ");
-    if (line.startsWith("token create"))
-      return tokenOf(line.includes("worker") ? "kubelet-bootstrap" : "controller-bootstrap");
-    if (line.startsWith("kubectl get nodes")) {
-      const node = ([name, status]: [string, string]) => ({
-        metadata: { name },
-        status: { conditions: [{ type: "Ready", status }] },
-      });
-      return JSON.stringify({ items: Object.entries(workers).map(node) });
-    }
-    if (!/^(?:kubectl delete|etcd leave)/.test(line)) return k0s.program(request, fake);
-    removed.push(line.replace(" --ignore-not-found --wait=false", ""));
-    controlPlane.members = controlPlane.members.filter((name) => line !== `etcd leave --peer-address ${name}`);
-    return "";
-  });
+  const { k0s } = site.node("n1");
+  k0s.kube.nodes.set("w1", { isReady: undefined, annotations: {} }).set("w2", { isReady: true, annotations: {} });
+  for (const command of ["kubectl delete", "etcd leave"])
+    k0s.on(command, ({ line }) => void removed.push(line.replace(" --ignore-not-found --wait=false", "")));
   const { services, state } = await site.claim("n4");
   Object.assign(services.bootstrap, {
     state: async () => (doesJoinFail && state.operations.list().length > 0 ? "failed" : "waiting"),
@@ -93,7 +70,7 @@ test("removes the dead controller from etcd, joins the new one without printing 
   expect([result.status, result.err]).toEqual([0, expect.not.stringContaining("cctl:")]);
   expect(removed).toEqual(["kubectl delete etcdmembers.etcd.k0sproject.io n3", "etcd leave --peer-address n3"]);
   const token = site.node("n4").machine.text("/etc/corium/secrets/join-token") ?? "";
-  expect(gunzipSync(Buffer.from(token, "base64")).toString()).toContain(SECRET);
+  expect(gunzipSync(Buffer.from(token, "base64")).toString()).toContain(`ab12cd.${TOKEN_SECRET}`);
   expect(result.out + result.err).not.toContain(token);
   expect(["n1", "n2", "n4"].map(peersOf)).toEqual([
     ["10.0.0.2", "10.0.0.4"],

@@ -134,9 +134,7 @@ describe("cctl apply N1 N2 N3", () => {
       JSON.stringify({ MESSAGE, __REALTIME_TIMESTAMP: String((clock.nowMs() + 1) * 1000) }),
     );
     const missing = { exitCode: 1, stderr: 'error: no matches for kind "Widget" in version "example.org/v1"\n' };
-    machine.programs.set("k0s", (request, fake) =>
-      request.argv.includes("-f") ? missing : k0s.program(request, fake),
-    );
+    k0s.on("kubectl get -f", missing);
     const result = await cctl("apply n1 n2 n3 --file site.yaml --yes");
     expect(result.status).toBe(1);
     expect(result.err).toContain(

@@ -5,13 +5,12 @@ import { join } from "node:path";
 import { hashChunk, totalChunkBytes } from "../../lib/bundle/chunks.ts";
 import type { Range, ReleaseAnswer, TrialBootBody, UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import type { ExecResult } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { formatOperationBusyMessage } from "../../state/model.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import type { OsUpgradeStartOptions, UpgradeStartResult, UpgradeService } from "../../supervisor/upgrade/model.ts";
-import type { FakeProgram } from "../support/fake-host.ts";
-import { type FakeKube, fakeKube } from "../support/fake-kube.ts";
+import type { FakeK0s } from "../support/fake-k0s.ts";
+import { fakeKube } from "../support/fake-k0s/kube.ts";
 import type { StoryNode } from "./story-node.ts";
 
 export const OLD_STORY_RELEASE: ReleaseAnswer = {
@@ -186,50 +185,10 @@ export function installFakeSlots({ services, state }: StoryNode): FakeSlots {
   return slots;
 }
 
-export interface StoryCluster {
-  readonly kube: FakeKube;
-  leader: string;
-  /** The controllers that no longer renew their lease. */
-  readonly dead: Set<string>;
-  /** The upgrade Lease. test/kubernetes/upgrades.test.ts covers how the API server handles two concurrent writers. */
-  lease: Readonly<Record<string, unknown>> | undefined;
-  /** Returns the fake `k0s` program for one of the cluster's controllers. */
-  readonly k0sOf: (node: StoryNode) => FakeProgram;
-}
+/** The state that the nodes of one cluster share. Assign it to the `k0s` of each. */
+export type StoryCluster = Pick<FakeK0s, "kube" | "controlPlane">;
 
-export function createStoryCluster(members: readonly string[], kubelets: readonly string[]): StoryCluster {
-  let leaseReads = 0;
-  const leases = (): string => {
-    leaseReads += 1;
-    const lease = (name: string, holder: string): object => ({
-      metadata: { name, resourceVersion: String(cluster.dead.has(holder) ? 0 : leaseReads) },
-      spec: { holderIdentity: holder },
-    });
-    const own = members.map((name) => lease(`k0s-ctrl-${name}`, name));
-    return JSON.stringify({ items: [...own, lease("k0s-endpoint-reconciler", cluster.leader)] });
-  };
-  const lease = (written: string | undefined): string | Partial<ExecResult> => {
-    if (written !== undefined) cluster.lease = { ...cluster.lease, ...(JSON.parse(written) as { spec: object }).spec };
-    return cluster.lease === undefined
-      ? { exitCode: 1, stderr: 'Error from server (NotFound): leases.coordination.k8s.io "corium-upgrade" not found\n' }
-      : JSON.stringify({ metadata: { resourceVersion: "1" }, spec: cluster.lease });
-  };
-  const cluster: StoryCluster = {
-    kube: fakeKube(...kubelets),
-    leader: members[0] ?? "",
-    dead: new Set(),
-    lease: undefined,
-    k0sOf: ({ k0s }) => {
-      k0s.controlPlane = { members };
-      return (request, fake) => {
-        const [, command, verb, resource] = request.argv;
-        if (command !== "kubectl") return k0s.program(request, fake);
-        if (cluster.kube.failure !== undefined) return cluster.kube.failure;
-        if (verb === "create") return lease(request.stdinText);
-        if (resource === "lease") return lease(verb === "patch" ? request.argv.at(-1) : undefined);
-        return resource === "leases" ? leases() : cluster.kube.program(request, fake);
-      };
-    },
-  };
-  return cluster;
-}
+export const createStoryCluster = (members: readonly string[], kubelets: readonly string[]): StoryCluster => ({
+  kube: fakeKube(...kubelets),
+  controlPlane: { members, leader: members[0] ?? "" },
+});

@@ -39,7 +39,7 @@ async function cctl(line: string, options: CctlRunOptions = {}): Promise<CctlRes
 }
 
 const cordoned = (): string[] => [...cluster.kube.nodes].filter(([, node]) => node.unschedulable).map(([name]) => name);
-const holder = (): unknown => cluster.lease?.["holderIdentity"];
+const holder = (): unknown => cluster.kube.lease?.["holderIdentity"];
 const touched = (): Name[] =>
   NAMES.filter((name) => nodes[name].state.operations.list().some(({ kind }) => kind === "stage"));
 
@@ -58,7 +58,7 @@ beforeEach(async () => {
     node.bootstrap(
       `role: ${role}\nnode: { name: ${name} }\ncluster: { name: shop, endpoint: api.example.com }\n${more}\n`,
     );
-    node.machine.programs.set("k0s", cluster.k0sOf(node));
+    Object.assign(node.k0s, cluster);
     const slots = installFakeSlots(node);
     slots.onTrial = async () => {
       boots.push([name, ...cordoned().map((one) => `-${one}`)].join(" "));
@@ -85,7 +85,7 @@ test("upgrades controllers first with the leader last, drains nodes that run pod
 });
 
 test("after an election the new leader is last", async () => {
-  duringReboot.c2 = () => void (cluster.leader = "c3");
+  duringReboot.c2 = () => void (cluster.controlPlane.leader = "c3");
   await cctl("upgrade c1 c2 c3 FILE --yes --no-drain");
   expect(boots).toEqual(["c2", "c1", "c3"]);
 });
@@ -132,7 +132,7 @@ test("a node that was already cordoned stays cordoned", async () => {
 });
 
 test("reboots no controller while another is dead, unless --ignore-cluster is given", async () => {
-  cluster.dead.add("c3");
+  cluster.controlPlane.silent = ["c3"];
   const result = await cctl("upgrade c1 c2 FILE --yes");
   expect(result.err).toContain("cannot safely take c2 down now: no heartbeat from c3");
   expect([result.status, touched()]).toEqual([1, []]);
@@ -142,7 +142,7 @@ test("reboots no controller while another is dead, unless --ignore-cluster is gi
 });
 
 test("stops before the next reboot if a controller dies midway", async () => {
-  duringReboot.c2 = () => void cluster.dead.add("c1");
+  duringReboot.c2 = () => void (cluster.controlPlane.silent = ["c1"]);
   const result = await cctl("upgrade c2 c3 FILE --yes");
   expect(result.err).toContain("cannot safely take c3 down now: no heartbeat from c1");
   expect([boots, cordoned(), holder()]).toEqual([["c2"], [], ""]);
@@ -230,8 +230,7 @@ test("the Lease blocks other upgrades even after Ctrl-C, and rerunning the comma
 });
 
 test("another controller renews and releases the Lease if the first one becomes unreachable", async () => {
-  duringReboot.w1 = () =>
-    void nodes.c1.machine.programs.set("k0s", () => ({ exitCode: 1, stderr: "connection refused\n" }));
+  duringReboot.w1 = () => void nodes.c1.k0s.on("*", { exitCode: 1, stderr: "connection refused\n" });
   const result = await cctl("upgrade w1 w2 FILE --via c1 --via c2 --yes");
   expect([result.status, boots, cordoned(), holder()]).toEqual([0, ["w1 -w1", "w2 -w2"], [], ""]);
 });

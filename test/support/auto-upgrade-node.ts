@@ -9,15 +9,15 @@ import type { AutomaticAnswer } from "../../api/auto-upgrade.ts";
 import type { UpgradeAnswer } from "../../api/upgrade.ts";
 import { ADMIN_KUBECONFIG_PATH, KUBELET_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import type { ExecResult } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import type { AutoUpgradeDependencies } from "../../supervisor/upgrade/auto/model.ts";
 import { buildAutoUpgradeStatus } from "../../supervisor/upgrade/auto/report.ts";
 import { createCurrentDocumentReader } from "../../supervisor/node/current-document.ts";
-import { fakeHost, type FakeProgram } from "./fake-host.ts";
-import { fakeKube } from "./fake-kube.ts";
+import { fakeHost } from "./fake-host.ts";
+import { type FakeK0s, fakeK0s } from "./fake-k0s.ts";
+import { fakeKube } from "./fake-k0s/kube.ts";
 import { fakeNodesApi, FAKE_KUBECONFIG } from "./fake-nodes-api.ts";
 import { recordBaseline } from "./in-service.ts";
 import { sampleReleaseIndex, sampleListedRelease, createReleaseSigningKey } from "./releases.ts";
@@ -30,43 +30,10 @@ export const autoUpgradeDocument = (upgrades: string, role = "single"): string =
   (role === "worker" ? "join: {tokenFrom: {file: /etc/corium/secrets/token}}\n" : "");
 
 /** Simulates the controllers n1, n2 and n3 and the upgrade Lease. */
-export function fakeControllers() {
+export function fakeControllers(): FakeK0s {
   const kube = fakeKube("n1", "n2", "n3");
-  const cluster = {
-    kube,
-    alive: ["n2", "n3"],
-    lease: undefined as Record<string, unknown> | undefined,
-    leaseNotes: {},
-  };
-  let beat = 0;
-  const program: FakeProgram = (request, fake): ReturnType<FakeProgram> => {
-    const { argv, stdinText } = request;
-    if (kube.failure !== undefined) return kube.failure;
-    if (argv[1] === "etcd") {
-      return JSON.stringify({ members: Object.fromEntries(["n1", "n2", "n3"].map((n) => [n, `https://${n}:2380`])) });
-    }
-    if (argv[3] === "leases") {
-      const resourceVersion = String((beat += 1));
-      const items = cluster.alive.map((name) => ({
-        metadata: { name: `k0s-ctrl-${name}`, resourceVersion },
-        spec: { holderIdentity: name },
-      }));
-      return JSON.stringify({ items });
-    }
-    if (argv[2] !== "create" && argv[3] !== "lease") return kube.program(request, fake);
-    if (argv[2] !== "get") {
-      const written = JSON.parse(stdinText || (argv.at(-1) ?? "")) as {
-        spec: object;
-        metadata: { annotations: object };
-      };
-      cluster.lease = { ...cluster.lease, ...written.spec };
-      Object.assign(cluster.leaseNotes, written.metadata.annotations);
-    }
-    const metadata = { resourceVersion: "1", annotations: cluster.leaseNotes };
-    const absent: Partial<ExecResult> = { exitCode: 1, stderr: 'leases "corium-upgrade" not found' };
-    return cluster.lease ? JSON.stringify({ metadata, spec: cluster.lease }) : absent;
-  };
-  return { cluster, program, api: fakeNodesApi(kube) };
+  const controlPlane = { members: ["n1", "n2", "n3"], withoutLease: ["n1"] };
+  return fakeK0s({ isAlwaysUp: true, kube, controlPlane, on: { etcd: () => kube.failure } });
 }
 
 interface Slots {
@@ -85,7 +52,7 @@ interface Slots {
 export function createAutoUpgradeNode(
   document: string,
   releases: readonly IndexedRelease[] = [sampleListedRelease("1.1.0")],
-  { cluster, program, api } = fakeControllers(),
+  cluster = fakeControllers(),
   hostname = "n1",
 ) {
   const host = fakeHost({
@@ -94,7 +61,7 @@ export function createAutoUpgradeNode(
       [KUBELET_KUBECONFIG_PATH]: FAKE_KUBECONFIG,
       [ADMIN_KUBECONFIG_PATH]: FAKE_KUBECONFIG,
     },
-    programs: { k0s: program },
+    programs: { k0s: cluster.program },
     units: { "corium-upgrade-finish.service": {}, "corium-upgrade-grant.service": {} },
   });
   const state = createInMemoryState();
@@ -142,7 +109,7 @@ export function createAutoUpgradeNode(
     host.setHttp(async (request) =>
       request.url.startsWith(TEST_RELEASE_SOURCE_URL)
         ? ok({ status: 200, body: new TextEncoder().encode(text), url: request.url })
-        : api(request),
+        : fakeNodesApi(cluster.kube)(request),
     );
   const publish = (offered: readonly IndexedRelease[]): void => {
     for (const release of offered) slots.bundles.set(`${TEST_RELEASE_SOURCE_URL}/${release.file}`, release);

@@ -16,6 +16,7 @@ import { renderNodeConfig } from "../../provision/parts/render.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { FakeHost } from "./fake-host.ts";
 import type { FakeK0s } from "./fake-k0s.ts";
+import { fakeKube } from "./fake-k0s/kube.ts";
 import { type FakeNetwork, fakeNetwork } from "./fake-network.ts";
 
 export const [OLD_NODE_ADDRESS, NEW_NODE_ADDRESS] = ["192.0.2.10", "192.0.2.11"];
@@ -30,7 +31,6 @@ export interface AddressChangeFixture {
   /** The address in the Node object. With `isStuck`, it never changes. */
   readonly node: { address: string | undefined; isStuck: boolean };
   readonly etcd: { peerUrl: string; refuses?: "list" | "update" | undefined };
-  workers: readonly string[];
 }
 
 const PEM = ["CERTIFICATE", "EC PRIVATE KEY"]
@@ -74,7 +74,6 @@ export function prepareAddressChange(
     unitPath,
     node: { address, isStuck: false },
     etcd: { peerUrl: `https://${address}:2380` },
-    workers: [],
   };
   const running = fake.unitTable.get("k0scontroller.service");
   if (running === undefined) throw new Error("k0s does not run");
@@ -87,11 +86,7 @@ export function prepareAddressChange(
   for (const each of [OLD_NODE_ADDRESS, NEW_NODE_ADDRESS]) {
     fake.unitTable.set(`corium-address@${each}.service`, { ...running, activeState: "inactive", isEnabled: false });
   }
-  fake.programs.set("k0s", (call, host) =>
-    call.argv.includes("nodes")
-      ? JSON.stringify({ kind: "List", items: ["n1", ...fixture.workers].map((name) => ({ metadata: { name } })) })
-      : k0s.program(call, host),
-  );
+  k0s.kube = fakeKube("n1");
   fake.setHttp(async ({ url, post = "{}" }) => {
     const respond = (json: object) => ok({ status: 200, url, body: new TextEncoder().encode(JSON.stringify(json)) });
     if (url.startsWith(server)) {

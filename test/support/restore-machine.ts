@@ -10,7 +10,7 @@ import { fakeApi } from "./fake-api.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "./first-boot.ts";
 import {
   SAMPLE_CLUSTER_CA,
-  installFakeK0sRestore,
+  installRestoreTools,
   SQLITE_DATASTORE_PATH,
   packK0sArchive,
   createTestRestoreService,
@@ -51,7 +51,7 @@ export const WITH_STACKS = packK0sArchive({
 export async function createMachine(document?: string, more: Partial<RestoreDependencies> = {}) {
   const of = createFirstBootMachine(document);
   const { host, state } = of;
-  installFakeK0sRestore(host);
+  installRestoreTools(host);
   const firstBoot = () => runBootstrap(createFakeBootstrapServices(of));
   if (document !== undefined) {
     expect(await firstBoot()).toBe(0);

@@ -1,7 +1,6 @@
 /**
  * Helpers for restore tests: an in-memory machine with the restore API, and backups whose datastore is a line of text.
  */
-import { gunzipSync } from "node:zlib";
 import { decryptAgeStream } from "../../lib/archive/age.ts";
 import { computeClusterId } from "../../lib/archive/archive.ts";
 import type { BackupMetadata } from "../../lib/archive/model.ts";
@@ -22,7 +21,8 @@ import { openDatabase } from "../../state/sqlite.ts";
 import type { RestoreDependencies, RestoreService } from "../../supervisor/restore/model.ts";
 import { createRestoreUploadReceiver } from "../../supervisor/restore/upload.ts";
 import type { FakeApiResponse, FakeApi } from "./fake-api.ts";
-import type { FakeHost, FakeProgram } from "./fake-host.ts";
+import type { FakeHost } from "./fake-host.ts";
+import { SQLITE_DATASTORE_PATH } from "./fake-k0s/data.ts";
 import { firstBootPaths } from "./first-boot.ts";
 import {
   packK0sArchive,
@@ -32,12 +32,10 @@ import {
   type SampleBackupContent,
   encryptSampleBackup,
 } from "./sample-backup.ts";
-import { unpackTar } from "./unpack-tar.ts";
 
 export const SAMPLE_CLUSTER_CA = "the cluster's CA\n";
-export const SQLITE_DATASTORE_PATH = "/var/lib/k0s/db/state.db";
 
-export { packK0sArchive };
+export { packK0sArchive, SQLITE_DATASTORE_PATH };
 
 const archiveOf = (datastore: string): Uint8Array =>
   packK0sArchive({
@@ -80,38 +78,8 @@ export async function createDecryptedBackup(
   return collectStream(decryptAgeStream(streamFromChunks(sealed.value.bytes), key));
 }
 
-function unpackGzipped(archive: Uint8Array): ReturnType<typeof unpackTar> {
-  try {
-    return unpackTar(gunzipSync(archive));
-  } catch {
-    return undefined;
-  }
-}
-
-/**
- * Adds `restore` to the host's fake k0s. Like real k0s, it syncs nothing, and a stale WAL file corrupts the SQLite
- * database.
- */
-export function installFakeK0sRestore(host: FakeHost): void {
-  const k0s = host.programs.get("k0s");
-  const program: FakeProgram = (request, fake) => {
-    const [, command, verb] = request.argv;
-    if (command === "kubectl" && verb === "delete") return "";
-    if (command !== "restore" || k0s === undefined) return k0s?.(request, fake) ?? "";
-    if (fake.unitTable.get("k0scontroller.service")?.activeState === "active") return { exitCode: 1 };
-    const members = unpackGzipped(request.stdin as Uint8Array);
-    if (members === undefined)
-      return { exitCode: 1, stderr: "Error: failed to unpack backup archive `-`: unexpected EOF" };
-    const temporary = `${request.env?.["TMPDIR"] ?? "/tmp"}/k0s-backup1`;
-    for (const { name, content } of members) fake.put(`${temporary}/${name}`, content);
-    for (const { name, content } of members.slice(0, fake.isTearing ? 1 : undefined)) {
-      if (name.endsWith(".db"))
-        fake.put(SQLITE_DATASTORE_PATH, fake.node(`${SQLITE_DATASTORE_PATH}-wal`) ? "malformed" : content);
-      else if (name !== "k0s.yaml") fake.put(`/var/lib/k0s/${name}`, content);
-    }
-    return "";
-  };
-  host.programs.set("k0s", program);
+/** Installs the programs that a restore runs besides k0s. */
+export function installRestoreTools(host: FakeHost): void {
   host.programs.set("systemctl", () => "");
   host.programs.set("sqlite3", () => "1\n");
   host.programs.set("sync", (_, fake) => {

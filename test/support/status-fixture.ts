@@ -9,6 +9,7 @@ import type { StatusCollectors, NodeStatusDependencies } from "../../supervisor/
 import { createNodeStatusService } from "../../supervisor/status/status.ts";
 import type { FakeHost, FakeHostOptions } from "./fake-host.ts";
 import { fakeHost } from "./fake-host.ts";
+import { fakeK0s } from "./fake-k0s.ts";
 
 export const statusTestPaths = nodePaths();
 export const K0S_YAML_PATH = "/etc/k0s/k0s.yaml";
@@ -45,7 +46,7 @@ export const createStatusTestHost = (more: FakeHostOptions = {}): FakeHost =>
       [K0S_YAML_PATH]: "k0s\n",
       ...more.files,
     },
-    programs: { k0s: () => `${STATUS_TEST_K0S_VERSION}\n`, ...more.programs },
+    programs: { k0s: fakeK0s({ version: STATUS_TEST_K0S_VERSION }).program, ...more.programs },
     units: {
       "k0scontroller.service": { activeState: "active", isEnabled: true },
       "corium-bootstrap.service": {},

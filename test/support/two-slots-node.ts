@@ -12,7 +12,7 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 import { renderNodeConfig } from "../../provision/parts/render.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
-import { fakeK0s } from "./fake-k0s.ts";
+import { fakeK0s, k0sError } from "./fake-k0s.ts";
 import { recordBaseline } from "./in-service.ts";
 
 const ADDRESS = "192.0.2.10";
@@ -100,17 +100,16 @@ export function createSimulatedNodePrograms(
   k0sVersion: () => string,
 ): Record<string, FakeProgram> {
   const k0s = fakeK0s({ slowness: 0 });
+  k0s.on("version", () => `${k0sVersion()}\n`);
+  k0s.on("kubectl", "ok");
+  k0s.on("config", () => (health().takesConfig ? "" : k0sError("spec.x is gone")));
+  k0s.on("*", () => {
+    const { k0sLoops, hasController, hasKubelet, hasLocalBalancer } = health();
+    k0s.isConnected = hasController && (hasKubelet || !hasLocalBalancer);
+    k0s.exits = Array.from({ length: k0sLoops ? 99 : 0 }, () => ({ afterMs: 2_000, says: "no such flag" }));
+  });
   return {
-    k0s: async (request, fake) => {
-      const { takesConfig, k0sLoops, hasController, hasKubelet, hasLocalBalancer } = health();
-      const isConnected = hasController && (hasKubelet || !hasLocalBalancer);
-      if (request.argv[1] === "kubectl") return "ok";
-      if (request.argv[1] === "version") return `${k0sVersion()}\n`;
-      if (request.argv[1] === "config") return takesConfig ? "" : { exitCode: 1, stderr: "Error: spec.x is gone\n" };
-      k0s.exits = Array.from({ length: k0sLoops ? 99 : 0 }, () => ({ afterMs: 2_000, says: "no such flag" }));
-      const output = await k0s.program(request, fake);
-      return typeof output === "string" ? output.replace('"Success":true', `"Success":${isConnected}`) : output;
-    },
+    k0s: k0s.program,
     ip: ({ argv }) => {
       const { address, hasRoute } = health();
       if (argv.includes("route")) return JSON.stringify(hasRoute ? [{ dst: "default", dev: "eth0" }] : []);

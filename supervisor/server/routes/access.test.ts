@@ -4,45 +4,18 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { parse } from "yaml";
 import { realRandom } from "../../../lib/host/random.ts";
 import { createLegacyServerCertificate } from "../../../test/support/mint-server.ts";
-import type { FakeProgram } from "../../../test/support/fake-host.ts";
+import { fakeK0s } from "../../../test/support/fake-k0s.ts";
+import { fakeKubeconfig, TOKEN_SECRET } from "../../../test/support/fake-k0s/access.ts";
 import type { FakeApi } from "../../../test/support/fake-api.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 
 const CONTROLLER = "role: controller\nnode: {name: n1}\ncluster: {name: shop, endpoint: api.example.com}\n";
-const SECRET = "abcdefghijklmnop";
 
-const kubeconfig = (server: string, user = "admin", token = SECRET): string => `apiVersion: v1
-kind: Config
-clusters: [{name: k0s, cluster: {server: ${server}, certificate-authority-data: eA==}}]
-contexts: [{name: k0s, context: {cluster: k0s, user: ${user}}}]
-current-context: k0s
-users: [{name: ${user}, user: {token: ${token}}}]
-`;
-
-interface K0sInvocation {
-  argv: readonly string[];
-  answer: ReturnType<FakeProgram> | undefined;
-}
-
-/** A fake k0s that prints a kubeconfig, or a join token (a gzipped kubeconfig in base64). */
-function k0s(asked: K0sInvocation): FakeProgram {
-  return ({ argv }) => {
-    asked.argv = argv;
-    if (asked.answer !== undefined) return asked.answer;
-    if (argv[1] === "kubeconfig") return kubeconfig("https://10.0.0.4:6443");
-    const user = argv.includes("worker") ? "kubelet-bootstrap" : "controller-bootstrap";
-    const plain = kubeconfig("https://api.example.com:6443", user, `ab12cd.${SECRET}`);
-    return `${gzipSync(plain).toString("base64")}\n`;
-  };
-}
-
-async function createNode(
-  text: string | undefined = CONTROLLER,
-  addresses = {},
-): Promise<{ api: FakeApi; asked: K0sInvocation }> {
-  const asked: K0sInvocation = { argv: [], answer: undefined };
-  const api = await fakeApi({ programs: { k0s: k0s(asked) } });
-  if (text === "") return { api, asked };
+async function createNode(text: string | undefined = CONTROLLER, addresses = {}) {
+  const asked: { argv: readonly string[] } = { argv: [] };
+  const k0s = fakeK0s({ on: { "*": ({ argv }) => void (asked.argv = argv) } });
+  const api = await fakeApi({ programs: { k0s: k0s.program } });
+  if (text === "") return { api, k0s, asked };
   const document = api.state.documents.add({ text, atMs: 1, requester: { kind: "document" }, origin: "apply" });
   api.state.baseline.set({
     document,
@@ -56,7 +29,7 @@ async function createNode(
     rendered: {},
     atMs: 1,
   });
-  return { api, asked };
+  return { api, k0s, asked };
 }
 
 /** Returns everything that someone could read later: the audit log, the events and the host calls. */
@@ -120,7 +93,7 @@ describe("GET /v1/kubeconfig", () => {
     const { api } = await createNode();
     await api.call("GET", "/v1/kubeconfig", { as: operatorCaller("admin") });
     expect(api.state.audit.last().at(-1)).toMatchObject({ route: "GET /v1/kubeconfig", requester: { name: "alice" } });
-    expect(recordedOutput(api)).not.toContain(SECRET);
+    expect(recordedOutput(api)).not.toContain(TOKEN_SECRET);
   });
 });
 
@@ -138,19 +111,19 @@ describe("POST /v1/join-token", () => {
         outcome: `${role} join token ab12cd, valid for 90m`,
       });
       expect(recordedOutput(api)).not.toContain(String(response.json["token"]));
-      expect(recordedOutput(api)).not.toContain(SECRET);
+      expect(recordedOutput(api)).not.toContain(TOKEN_SECRET);
     },
   );
 
   test("with HA, returns a valid token that points to the virtual IP instead of this controller", async () => {
     const ha = "ha: {enabled: true, virtualIP: 192.0.2.100/24, authPass: x}\n";
-    const { api, asked } = await createNode(`role: controller\ncluster: {endpoint: 192.0.2.100}\n${ha}`);
+    const { api, k0s } = await createNode(`role: controller\ncluster: {endpoint: 192.0.2.100}\n${ha}`);
     for (const [role, user, port] of [
       ["worker", "kubelet-bootstrap", 6443],
       ["controller", "controller-bootstrap", 9443],
     ] as const) {
-      const own = kubeconfig(`https://192.0.2.11:${port}`, user, `ab12cd.${SECRET}`);
-      asked.answer = `${gzipSync(own).toString("base64")}\n`;
+      const own = fakeKubeconfig(`https://192.0.2.11:${port}`, user);
+      k0s.on("token create", `${gzipSync(own).toString("base64")}\n`);
       const response = await api.call("POST", "/v1/join-token", { json: { role } });
       expect(response.json).toMatchObject({ id: "ab12cd", role, server: `https://192.0.2.100:${port}` });
       const token = gunzipSync(Buffer.from(String(response.json["token"]), "base64")).toString();
@@ -182,20 +155,20 @@ describe("POST /v1/join-token", () => {
     const refused = await single.api.call("POST", "/v1/join-token", { json: { role: "worker" } });
     expect([refused.status, refused.json["reason"], single.asked.argv]).toEqual([409, "not-joinable", []]);
     expect(refused.json["error"]).toContain("nodes cannot join a single-node cluster");
-    const { api, asked } = await createNode();
+    const { api, k0s } = await createNode();
     const stderr = "Error: refusing to create token: cannot join controller into current storage\n";
-    asked.answer = { exitCode: 1, stderr };
+    k0s.on("token create", { exitCode: 1, stderr });
     const kine = await api.call("POST", "/v1/join-token", { json: { role: "controller" } });
     expect([kine.status, kine.json["reason"]]).toEqual([409, "not-joinable"]);
     expect(kine.json["error"]).toContain("cannot join controller into current storage");
   });
 
   test("returns 503 when k0s is down or prints something unexpected, without leaking the output", async () => {
-    const { api, asked } = await createNode();
-    asked.answer = { exitCode: 1, stderr: 'Error: status: can\'t get "status"\n' };
+    const { api, k0s } = await createNode();
+    k0s.on("*", { exitCode: 1, stderr: 'Error: status: can\'t get "status"\n' });
     expect((await api.call("POST", "/v1/join-token", { json: { role: "worker" } })).status).toBe(503);
     expect((await api.call("GET", "/v1/kubeconfig")).status).toBe(503);
-    asked.answer = "not-a-token-but-secret";
+    k0s.on("token create", "not-a-token-but-secret");
     const odd = await api.call("POST", "/v1/join-token", { json: { role: "worker" } });
     expect([odd.status, odd.text.includes("not-a-token-but-secret")]).toEqual([503, false]);
   });

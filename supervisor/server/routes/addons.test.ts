@@ -3,7 +3,6 @@ import { runK0sCommand } from "../../../k0s/call.ts";
 import { readChartPresences } from "../../../k0s/objects/query.ts";
 import { isOperationFinished } from "../../../state/model.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
-import type { FakeProgram } from "../../../test/support/fake-host.ts";
 import { fakeK0s } from "../../../test/support/fake-k0s.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
 
@@ -25,15 +24,9 @@ const RETAINED = { metadata: { name: "logs" }, spec: { persistentVolumeReclaimPo
 async function controller(claims: object[] = [], isBroken = false) {
   const k0s = fakeK0s({ slowness: 0 });
   if (isBroken) k0s.charts.fails = () => "no matches for kind";
-  const program: FakeProgram = (request, fake) => {
-    const [, , verb, kind, name = ""] = request.argv;
-    if (kind === "persistentvolumeclaims") return JSON.stringify({ items: claims });
-    if (kind === "persistentvolumes") return JSON.stringify({ items: [RETAINED] });
-    if (verb !== "delete") return k0s.program(request, fake);
-    k0s.charts.remove(name.replace("k0s-addon-chart-", ""), fake.clock.nowMs());
-    return "";
-  };
-  const api = await fakeApi({ programs: { k0s: program } });
+  k0s.on("kubectl get persistentvolumeclaims", () => JSON.stringify({ items: claims }));
+  k0s.on("kubectl get persistentvolumes", JSON.stringify({ items: [RETAINED] }));
+  const api = await fakeApi({ programs: { k0s: k0s.program } });
   const { fake: host, state, call } = api;
   recordBaseline(state, "role: single\n");
   const charts = ["web", "db"].map((name) => ({ name, namespace: "apps", chartname: `r/${name}` }));

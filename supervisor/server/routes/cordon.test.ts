@@ -3,8 +3,9 @@ import { isOperationFinished } from "../../../state/model.ts";
 import type { Operation } from "../../../state/model.ts";
 import type { FakeApi } from "../../../test/support/fake-api.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
-import { type FakeKube, fakeKube } from "../../../test/support/fake-kube.ts";
+import { type FakeKube, fakeKube } from "../../../test/support/fake-k0s/kube.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
+import { fakeK0s } from "../../../test/support/fake-k0s.ts";
 
 const WEB = { namespace: "shop", name: "web-1", node: "w1", labels: { app: "web" } };
 const BUDGET = { namespace: "shop", name: "web", selector: { matchLabels: { app: "web" } }, allowed: 0 };
@@ -13,7 +14,7 @@ async function controller(
   text = "role: controller+worker\n",
   kube = fakeKube("n1", "w1"),
 ): Promise<{ api: FakeApi; kube: FakeKube }> {
-  const api = await fakeApi({ programs: { k0s: kube.program } });
+  const api = await fakeApi({ programs: { k0s: fakeK0s({ isAlwaysUp: true, kube }).program } });
   recordBaseline(api.state, text, { hostname: "N1" });
   return { api, kube };
 }

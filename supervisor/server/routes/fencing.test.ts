@@ -17,6 +17,7 @@ import { createControllerAddressWatcher } from "../../watches/controller-address
 import { createRestoreFenceWatcher } from "../../restore/fence-watch.ts";
 import { type FakeApi, fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
+import { fakeK0s } from "../../../test/support/fake-k0s.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
 
 const paths = nodePaths();
@@ -34,7 +35,8 @@ function createNetwork() {
   const sent: { readonly to: string; readonly json: unknown }[] = [];
 
   async function machine(index: number, { sinceMs = FOUNDED, key = "the CA's key", text = CONTROLLER } = {}) {
-    const etcd = { members: [1, 2, 3] };
+    const peerUrls = new Map([1, 2, 3, index].map((n) => [`c${n}`, `https://${addressOf(n)}:2380`]));
+    const etcd = { members: ["c1", "c2", "c3"], peerUrls };
     const link = {
       ifname: "eth0",
       flags: ["UP"],
@@ -45,10 +47,7 @@ function createNetwork() {
       units: { [UNIT]: { activeState: "active" }, "corium-pods.service": { activeState: "active" } },
       programs: {
         ip: ({ argv }) => JSON.stringify(argv.includes("addr") ? [link] : []),
-        k0s: () =>
-          JSON.stringify({
-            members: Object.fromEntries(etcd.members.map((n) => [`c${n}`, `https://${addressOf(n)}:2380`])),
-          }),
+        k0s: fakeK0s({ isAlwaysUp: true, controlPlane: etcd }).program,
         systemctl: () => "",
       },
       async http({ url, post = "" }) {
@@ -91,7 +90,7 @@ function createNetwork() {
     const datastore = text.includes("single") ? "sqlite" : "etcd";
     writeRestoreRecord(node.state.meta, { datastore, controllers: [], former, backupAtMs: BACKED_UP });
     recordRestoreTime(node.state.meta, atMs);
-    node.etcd.members = [index];
+    node.etcd.members = [`c${index}`];
     return node;
   }
   return { on, sent, machine, restoredOn };
@@ -202,7 +201,7 @@ describe("no controller is fenced", () => {
     const [stale, restored] = [await machine(2), await restoredOn(1)];
     await restored.watch.round();
     const rejoined = await machine(2, { sinceMs });
-    for (const members of [[1, 2], []]) {
+    for (const members of [["c1", "c2"], []]) {
       restored.etcd.members = members;
       await restored.watch.round();
       await rejoined.boot();
@@ -217,7 +216,7 @@ describe("no controller is fenced", () => {
   test("after rejoining at its old address with a clock from before the backup", async () => {
     const { machine, restoredOn } = createNetwork();
     const [rejoined, restored] = [await machine(2, { sinceMs: BACKED_UP - 1 }), await restoredOn(1)];
-    restored.etcd.members = [1, 2];
+    restored.etcd.members = ["c1", "c2"];
     await restored.watch.round();
     await rejoined.boot();
     expect(rejoined.isHeld()).toBe(false);
@@ -236,7 +235,7 @@ test.each(["first", "second"] as const)("the later of two restores wins when the
   const { machine, restoredOn } = createNetwork();
   const both = { first: await restoredOn(1), second: await restoredOn(2, RESTORED_AGAIN) };
   const memberOfFirst = await machine(3, { sinceMs: REJOINED });
-  both.first.etcd.members = [1, 3];
+  both.first.etcd.members = ["c1", "c3"];
   await both[who].watch.round();
   await memberOfFirst.boot();
   expect([both.first, memberOfFirst, both.second].map((each) => each.isHeld())).toEqual([true, true, false]);

@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { getRecordedInventory } from "../../../test/machines/machines.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
+import { fakeK0s, k0sError } from "../../../test/support/fake-k0s.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { nodePaths } from "../../../lib/core/paths.ts";
@@ -17,10 +18,7 @@ async function createNode(options: { readonly role?: string; readonly members?: 
   const { role = "single", members } = options;
   const host = fakeHost({
     files: { "/proc/sys/kernel/hostname": "node1\n", [unit]: "[Service]\n" },
-    programs: {
-      k0s: ({ argv }) =>
-        argv[1] === "etcd" && members !== undefined ? members : { exitCode: 1, stderr: "Error: etcd is away\n" },
-    },
+    programs: { k0s: fakeK0s({ on: { "etcd member-list": members ?? k0sError("etcd is away") } }).program },
     units: { "corium-reset.service": {} },
   });
   const state = createInMemoryState();

@@ -12,7 +12,7 @@ import { firstBootPaths, RAID_NODE_DOCUMENT, createFakeBootstrapServices } from 
 import {
   uploadAndRestoreBackup,
   SAMPLE_CLUSTER_CA,
-  installFakeK0sRestore,
+  installRestoreTools,
   SQLITE_DATASTORE_PATH,
   SAMPLE_K0S_ARCHIVE,
   packK0sArchive,
@@ -105,7 +105,7 @@ describe("a node in service", () => {
     host.programs.set("sync", () => ({ exitCode: 1 }));
     await uploadAndRestoreBackup(api, await createDecryptedBackup());
     expect([(await ended()).phase, await progress()]).toEqual(["rolled-back", "none"]);
-    installFakeK0sRestore(host);
+    installRestoreTools(host);
     await uploadAndRestoreBackup(api, await createDecryptedBackup());
     expect([(await ended()).phase, await progress()]).toEqual(["succeeded", "waiting"]);
   });

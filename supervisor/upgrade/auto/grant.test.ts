@@ -31,7 +31,7 @@ const NOTHING_HELD = { holder: undefined, cordoned: [], asking: [] };
  */
 function cluster(release: IndexedRelease = sampleListedRelease("1.1.0")) {
   const shared = fakeControllers();
-  const { kube } = shared.cluster;
+  const { kube } = shared;
   const controllers = ["n1", "n2", "n3"].map((name) => createAutoUpgradeNode("role: controller\n", [], shared, name));
   const [n1] = controllers as [AutoUpgradeNode];
   let nowMs = n1.host.clock.nowMs();
@@ -180,7 +180,7 @@ describe("a worker", () => {
     const world = cluster();
     const { cluster: shared } = world.n1;
     world.kube.onDrain = () =>
-      Object.assign(shared.lease ?? {}, { holderIdentity: "ann", leaseDurationSeconds: 86_400 });
+      Object.assign(shared.kube.lease ?? {}, { holderIdentity: "ann", leaseDurationSeconds: 86_400 });
     await runAutoUpgrade(world.w1.automatic);
     expect(world.w1.slots.trial).toBeUndefined();
     await world.look(86_400_000);
@@ -199,7 +199,7 @@ describe("a worker", () => {
       message: expect.stringContaining("on w1"),
     });
     const controller = createAutoUpgradeNode(autoUpgradeDocument("automatic: apply", "controller"));
-    Object.assign(controller.cluster, { lease: world.n1.cluster.lease, leaseNotes: world.n1.cluster.leaseNotes });
+    Object.assign(controller.cluster.kube, { lease: world.kube.lease, leaseNotes: world.kube.leaseNotes });
     await runAutoUpgrade(controller.automatic);
     expect(controller.slots.target?.state).toBe("trial");
   });
@@ -258,7 +258,7 @@ describe("the limits of a worker's upgrade lock", () => {
       const [labels, annotations] = [{ "corium/upgrade-turn": "asked" }, { "corium/upgrade-request": text }];
       world.kube.nodes.set("w1", { isReady: true, labels, annotations });
       await world.look();
-      expect([world.n1.cluster.lease, await world.held()]).toEqual([undefined, NOTHING_HELD]);
+      expect([world.kube.lease, await world.held()]).toEqual([undefined, NOTHING_HELD]);
     },
   );
 });

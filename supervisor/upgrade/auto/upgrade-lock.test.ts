@@ -23,7 +23,7 @@ function controller(): AutoUpgradeNode {
 }
 
 const readHeldResources = ({ cluster, host, automatic }: AutoUpgradeNode) => ({
-  holder: cluster.lease?.["holderIdentity"] || undefined,
+  holder: cluster.kube.lease?.["holderIdentity"] || undefined,
   isCordoned: cluster.kube.nodes.get("n1")?.unschedulable === true,
   hasFile: host.text(upgradeLockFilePath(automatic)) !== undefined,
 });
@@ -74,7 +74,7 @@ describe("a controller", () => {
 
   test("does not upgrade or keep the Lease while another controller is down", async () => {
     const node = controller();
-    node.cluster.alive = ["n2"];
+    node.cluster.controlPlane.withoutLease = ["n1", "n3"];
     await runWithUnit(node, () => expect(readHeldResources(node)).toEqual(NOTHING_HELD));
     expect([node.slots.trial, node.cluster.kube.drains, readHeldResources(node)]).toEqual([undefined, 0, NOTHING_HELD]);
     expect(node.report()?.postponed?.reason).toBe("cluster");
@@ -83,7 +83,7 @@ describe("a controller", () => {
 
   test("does not upgrade if another controller dies during the drain", async () => {
     const node = controller();
-    node.cluster.kube.onDrain = () => (node.cluster.alive = ["n3"]);
+    node.cluster.kube.onDrain = () => (node.cluster.controlPlane.withoutLease = ["n1", "n2"]);
     await runWithUnit(node);
     expect([node.slots.trial, readHeldResources(node)]).toEqual([undefined, NOTHING_HELD]);
   });
@@ -120,7 +120,7 @@ describe("a controller", () => {
     const node = controller();
     node.slots.refusal = "a disk is being replaced";
     await runWithUnit(node);
-    expect([node.cluster.kube.drains, node.cluster.lease]).toEqual([0, undefined]);
+    expect([node.cluster.kube.drains, node.cluster.kube.lease]).toEqual([0, undefined]);
   });
 
   test("is not drained if no other node could take its pods", async () => {
@@ -145,7 +145,7 @@ describe("a controller", () => {
 
   test("skips a release that failed on another controller but takes the next release", async () => {
     const shared = fakeControllers();
-    shared.cluster.alive = ["n1", "n2", "n3"];
+    shared.controlPlane.withoutLease = [];
     const document = autoUpgradeDocument("automatic: apply", "controller+worker");
     const [first, second] = [
       createAutoUpgradeNode(document, undefined, shared, "n2"),

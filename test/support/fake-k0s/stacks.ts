@@ -2,23 +2,24 @@
  * Simulates k0s's manifest applier as it was observed: it tries ten times in a minute, and then stops until a file
  * changes.
  */
-import { K0S_MANIFESTS_DIR } from "../../k0s/paths.ts";
+import { K0S_MANIFESTS_DIR } from "../../../k0s/paths.ts";
 import {
   apiKindKey,
   parseManifestObjects,
   type KubernetesObjectId,
   formatObjectName,
   type ManifestObject,
-} from "../../k0s/objects/batch.ts";
-import type { FakeHost, FakeProgram } from "./fake-host.ts";
+} from "../../../k0s/objects/batch.ts";
+import type { FakeHost, FakeProgram } from "../fake-host.ts";
+import { formatList, type K0sOutput } from "./call.ts";
 
 const SECOND = 1_000;
 /** The time of each attempt, measured from the first. */
 const TRIES_MS = [0, 1, 3, 6, 10, 15, 22, 30, 40, 55].map((seconds) => seconds * SECOND);
 
 export interface FakeStacks {
-  /** Handles `k0s kubectl get -f -`, whether or not the k0s unit is running. */
-  readonly k0s: FakeProgram;
+  /** Handles `k0s kubectl get -f -`. */
+  find(fake: FakeHost, query: string): K0sOutput;
   readonly journalctl: FakeProgram;
   /** The kinds that the cluster does not know, as `APIVERSION KIND`. */
   readonly unknownKinds: Set<string>;
@@ -29,7 +30,8 @@ export interface FakeStacks {
   readonly tries: () => number;
 }
 
-export function fakeStacks(): FakeStacks {
+/** `delayMs` is the time that k0s takes to notice a changed file. */
+export function fakeStacks({ delayMs = SECOND } = {}): FakeStacks {
   const unknownKinds = new Set<string>();
   const refused = new Map<string, string>();
   const there = new Map<string, ManifestObject>();
@@ -68,21 +70,24 @@ export function fakeStacks(): FakeStacks {
     for (const stack of new Set(paths.map((path) => path.split("/").at(-2) ?? ""))) {
       const files = paths.filter((path) => path.startsWith(`${K0S_MANIFESTS_DIR}/${stack}/`));
       const touchedMs = Math.max(...files.map((path) => fake.node(path)?.mtimeMs ?? 0));
-      const stamp = `${touchedMs} ${files.join(" ")}`;
+      // The fake clock may stand still between two writes, so the content counts too.
+      const texts = files.map((path) => fake.text(path) ?? "");
+      const stamp = [touchedMs, ...files, ...texts].join(" ");
       const known = runs.get(stack);
-      const run = known?.stamp === stamp ? known : { stamp, startedMs: touchedMs + SECOND, tried: 0 };
+      const run = known?.stamp === stamp ? known : { stamp, startedMs: touchedMs + delayMs, tried: 0 };
       runs.set(stack, run);
-      const wanted = files.flatMap((path) => parseManifestObjects(fake.text(path) ?? ""));
       for (const [index, afterMs] of TRIES_MS.entries()) {
         const atMs = run.startedMs + afterMs;
         if (index < run.tried || atMs > fake.clock.nowMs()) continue;
         run.tried = index + 1;
+        const wanted = texts.flatMap(parseManifestObjects);
         if (apply(stack, wanted, atMs, run.tried === TRIES_MS.length)) run.tried = TRIES_MS.length;
       }
     }
   }
 
-  function find(query: string): ReturnType<FakeProgram> {
+  function find(fake: FakeHost, query: string): K0sOutput {
+    catchUp(fake);
     const requested: readonly KubernetesObjectId[] = parseManifestObjects(query);
     const unknown = requested.filter((object) => unknownKinds.has(apiKindKey(object)));
     const items = requested.flatMap((object) => {
@@ -95,7 +100,7 @@ export function fakeStacks(): FakeStacks {
     const stderr = unknown
       .map(({ kind, apiVersion }) => `error: no matches for kind "${kind}" in version "${apiVersion}"\n`)
       .join("");
-    return { exitCode: unknown.length === 0 ? 0 : 1, stderr, stdout: JSON.stringify({ kind: "List", items }) };
+    return { exitCode: unknown.length === 0 ? 0 : 1, stderr, stdout: formatList(items) };
   }
 
   return {
@@ -103,10 +108,7 @@ export function fakeStacks(): FakeStacks {
     refused,
     there,
     tries: () => tries,
-    k0s: ({ stdinText }, fake) => {
-      catchUp(fake);
-      return find(stdinText);
-    },
+    find,
     journalctl: ({ argv }, fake) => {
       catchUp(fake);
       const sinceMs = Number(argv.find((each) => each.startsWith("--since=@"))?.slice("--since=@".length)) * SECOND;

@@ -3,9 +3,9 @@
  * growing delays, and gets stuck in certain states.
  */
 import { parse } from "yaml";
-import { sha256Of } from "../../lib/core/sha256.ts";
-import type { ExecResult } from "../../lib/core/ports.ts";
-import type { FakeHost } from "./fake-host.ts";
+import { sha256Of } from "../../../lib/core/sha256.ts";
+import type { FakeHost } from "../fake-host.ts";
+import { type K0sCall, type K0sOutput, notFound } from "./call.ts";
 
 interface Spec {
   releaseName: string;
@@ -45,15 +45,15 @@ export interface FakeCharts {
   releases: number;
   /** Reconciles the charts after k0s has restarted or time has passed. */
   look(fake: FakeHost, startedPid: number): void;
-  patch(fake: FakeHost, args: readonly string[]): string | Partial<ExecResult>;
+  patch(name: string, call: K0sCall): K0sOutput;
   /** Simulates `kubectl delete chart --wait=false`. */
   remove(name: string, atMs: number): void;
-  list(): readonly object[];
+  list(): readonly { readonly metadata: { readonly name: string } }[];
 }
 
 const BUSY = "another operation (install/upgrade/rollback) is in progress";
 
-export function fakeCharts(): FakeCharts {
+export function fakeCharts(fails: FakeCharts["fails"]): FakeCharts {
   let pid = 0;
   let isHelmRunning = false;
 
@@ -137,17 +137,16 @@ export function fakeCharts(): FakeCharts {
     objects: new Map(),
     pending: new Map(),
     releases: 0,
-    fails: () => undefined,
+    fails,
     look(fake, startedPid) {
       if (pid !== startedPid) start(fake);
       pid = startedPid;
       if (isHelmRunning) for (const [name, chart] of charts.objects) reconcile(name, chart, fake);
     },
-    patch(fake, args) {
-      const name = (args[2] ?? "").replace("k0s-addon-chart-", "");
+    patch(name, { host, args, flag, resource, name: object }) {
       const chart = charts.objects.get(name);
-      if (chart === undefined) return { exitCode: 1, stderr: `Error from server (NotFound): ${name} not found\n` };
-      const change = JSON.parse(args.at(-1) ?? "{}") as { spec?: Partial<Spec>; status?: Record<string, unknown> };
+      if (chart === undefined) return notFound(resource, object);
+      const change = JSON.parse(flag("-p") ?? "{}") as { spec?: Partial<Spec>; status?: Record<string, unknown> };
       // A patch to the status subresource changes only the status, and any other patch only the spec. The rest is
       // silently dropped.
       if (args.includes("--subresource=status")) Object.assign(chart.status, change.status);
@@ -156,8 +155,8 @@ export function fakeCharts(): FakeCharts {
         if (JSON.stringify(spec) !== JSON.stringify(chart.spec)) chart.generation += 1;
         chart.spec = spec;
       }
-      if (isHelmRunning) reconcile(name, chart, fake);
-      return `chart.helm.k0sproject.io/${args[2]} patched\n`;
+      if (isHelmRunning) reconcile(name, chart, host);
+      return `chart.helm.k0sproject.io/${object} patched\n`;
     },
     remove(name, atMs) {
       const chart = charts.objects.get(name);
