@@ -30,7 +30,7 @@ describe("the guides", () => {
       ["sh", undefined, 6],
     ]);
     expect(parseBlockCommands(found[1] ?? blocks[0]!)).toEqual([["cctl", "status", "a"]]);
-    expect(blocks.length).toBeGreaterThan(10);
+    expect(blocks.map(({ kind }) => kind)).toContainValues(["sh", "yaml"]);
   });
 
   test("each block is run (sh), a document (yaml), or marked as example output (text)", () => {

@@ -68,6 +68,7 @@ describe("commands, fields and routes that users are pointed to exist", () => {
         (each) => `${name}: ${each}`,
       ),
     );
+    expect(texts).not.toBeEmpty();
     expect(problems).toEqual([]);
   });
 });

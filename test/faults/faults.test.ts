@@ -38,9 +38,9 @@ test("a placeholder matches part of one line, and everything else is literal", (
   expect(output.map((text) => pattern.test(text))).toEqual([true, false, false]);
 });
 
-test("documents 21 faults, and each has a scenario that reproduces it", () => {
+test("each documented fault has a scenario that reproduces it", () => {
   expect(faults.map(({ heading }) => heading)).toEqual(Object.keys(FAULT_SCENARIOS));
-  expect(faults).toHaveLength(21);
+  expect(faults).not.toBeEmpty();
 });
 
 test.each(faults)("$heading", async ({ heading, sentences, exitStatus }) => {

@@ -21,6 +21,8 @@ export const examplesNowMs = Date.UTC(2027, 0, 1);
 /** Reads every example in the directory, so that all tests cover new ones automatically. */
 export function readExampleFiles(): readonly Omit<ExampleDocument, "parsed">[] {
   const names = readdirSync(examplesDirectory).filter((name) => name.endsWith(".yaml"));
+  // A table of tests without rows would pass.
+  if (names.length === 0) throw new Error(`no examples in ${examplesDirectory}`);
   return names.toSorted().map((name) => {
     const text = readFileSync(join(examplesDirectory, name), "utf8");
     return { name, text, situation: situationOf(text) };
