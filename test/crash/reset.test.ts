@@ -15,6 +15,9 @@ import { MD_DATA_OFFSET_BYTES } from "../support/fake-disks/device.ts";
 import { createDiskPrograms } from "../support/fake-disks/programs.ts";
 import { publishDevices } from "../support/fake-disks/publish.ts";
 import type { FakeHost, FakeProgram } from "../support/fake-host.ts";
+import { fakeK0s, k0sError } from "../support/fake-k0s.ts";
+import { controlPlaneOf } from "../support/fake-k0s/control-plane.ts";
+import { fakeKube } from "../support/fake-k0s/kube.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import type { CrashTestSubject } from "./crash-points.ts";
 import { POWER_LOSS_MODES, runAtEveryCrashPoint, ALL_CRASH_MODES } from "./crash-points.ts";
@@ -98,9 +101,8 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
   let leftovers: readonly string[] = [];
   let arePodsRunning = false;
   let isRebooting = false;
-  let isCordoned = false;
-  /** The names of the etcd members, as the other controllers see them. */
-  let members: readonly string[] = ["node1", "node2", "node3"];
+  const controlPlane = controlPlaneOf(new Map([1, 2, 3].map((n) => [`node${n}`, `https://192.0.2.1${n}:2380`])));
+  const k0s = fakeK0s({ controlPlane, kube: fakeKube("node1") });
 
   const publish = (host: FakeHost): void => {
     const lines = [
@@ -143,7 +145,7 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
         if (argv.includes("reboot")) isRebooting = true;
         return "";
       },
-      k0s: (request, fake) => k0s(request.argv.slice(1), fake),
+      k0s: k0s.program,
       ...sabotage.programs,
     },
     http: async ({ url }) =>
@@ -182,40 +184,13 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
     return ok(undefined);
   }
 
-  function k0s(
-    argv: readonly string[],
-    fake: FakeHost,
-  ): string | { readonly exitCode: number; readonly stderr: string } {
-    const isUp = fake.unitTable.get("k0scontroller.service")?.activeState === "active";
-    const k0sError = (stderr: string) => ({ exitCode: 1, stderr: `Error: ${stderr}\n` });
-    switch (argv.slice(0, 2).join(" ")) {
-      case "etcd member-list":
-        if (!isUp || !members.includes("node1")) return k0sError("etcdserver: server stopped");
-        return JSON.stringify({
-          members: Object.fromEntries(members.map((name) => [name, `https://192.0.2.1${name.slice(-1)}:2380`])),
-        });
-      case "kubectl get":
-        return JSON.stringify({
-          items: [{ kind: "Node", metadata: { name: "node1" }, spec: isCordoned ? { unschedulable: true } : {} }],
-        });
-      case "kubectl patch":
-        isCordoned = argv.join(" ").includes('"unschedulable":true');
-        return "";
-      case "etcd leave":
-        if (!isUp) return k0sError("not running");
-        members = members.filter((name) => name !== "node1");
-        return "";
-      case "reset":
-        if (isUp) return k0sError("another k0s process is still running, please stop k0s before reset");
-        for (const { point } of machine.mounts) violations.push(`k0s reset deleted through ${point}`);
-        for (const path of [...fake.paths("/var/lib/k0s/"), ...fake.paths("/run/k0s/")]) fake.drop(path);
-        if (testCase.isK0sResetFailing === true) return k0sError("failed to delete /run/k0s: device or resource busy");
-        fake.drop(`/etc/${K0S_UNIT}`);
-        return "";
-      default:
-        return "";
-    }
-  }
+  k0s.on("reset", (_, reset) => {
+    if (host.unitTable.get("k0scontroller.service")?.activeState === "active") return reset();
+    for (const { point } of machine.mounts) violations.push(`k0s reset deleted through ${point}`);
+    if (testCase.isK0sResetFailing !== true) return reset();
+    for (const path of [...host.paths("/var/lib/k0s/"), ...host.paths("/run/k0s/")]) host.drop(path);
+    return k0sError("failed to delete /run/k0s: device or resource busy");
+  });
 
   function powerOn(): void {
     leftovers = [];
@@ -344,7 +319,7 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
       ...(state.meta.get("held") === undefined ? ["it is not held"] : []),
       ...(state.claim.get() === undefined ? [] : ["it is claimed"]),
       ...remains().map((path) => `${path} is left`),
-      ...(testCase.role === "single" || !members.includes("node1") ? [] : ["etcd counts it still"]),
+      ...(testCase.role === "single" || !controlPlane.members.includes("node1") ? [] : ["etcd counts it still"]),
     ],
     state: () =>
       JSON.stringify(
@@ -368,8 +343,8 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
         host.text(paths.resetIntent),
         leftovers,
         arePodsRunning,
-        isCordoned,
-        members,
+        k0s.kube.nodes.get("node1")?.unschedulable === true,
+        controlPlane.members,
         state.meta.get("held"),
         [...host.unitTable].map(([name, { activeState }]) => [name, activeState]),
       ]),
