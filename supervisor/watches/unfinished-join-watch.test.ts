@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { readControlPlaneMembers } from "../../k0s/cluster/query.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { fakeK0s } from "../../test/support/fake-k0s.ts";
+import { fakeK0s, k0sError } from "../../test/support/fake-k0s.ts";
 import { controlPlaneOf } from "../../test/support/fake-k0s/control-plane.ts";
 import { servePeerPort } from "../../test/support/fake-peer-port.ts";
 import { type Timeline, withTimeline } from "../../test/support/timeline.ts";
@@ -16,6 +16,7 @@ function cluster() {
   ]);
   const left: string[] = [];
   const k0s = fakeK0s({ isAlwaysUp: true, controlPlane: controlPlaneOf(members) });
+  k0s.on("kubectl", k0sError("connection refused"));
   k0s.on("etcd leave", ({ flag }) => {
     const url = `https://${flag("--peer-address")}:2380`;
     const [name = "none"] = [...members].find(([, each]) => each === url) ?? [];

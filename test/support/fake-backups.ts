@@ -9,7 +9,7 @@ import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState, type NodeStateStore } from "../../state/open.ts";
 import type { BackupDependencies } from "../../supervisor/backup/model.ts";
 import { type FakeHost, fakeHost, type FakeHostOptions, type FakeUnit } from "./fake-host.ts";
-import { fakeK0s } from "./fake-k0s.ts";
+import { fakeK0s, k0sError } from "./fake-k0s.ts";
 import { recordBaseline } from "./in-service.ts";
 
 export const DAY_MS = 86_400_000;
@@ -103,8 +103,10 @@ export function installFakeBackups(host: FakeHost, state: NodeStateStore): FakeB
 
 /** Creates a bootstrapped fake node `n1` with this document and one secret, ready for backups. */
 export function createBackupTestNode(document: string, options: FakeHostOptions = {}): FakeBackups {
+  // A backup must succeed without the list of nodes.
+  const k0s = fakeK0s({ slowness: 0, on: { "kubectl get nodes": k0sError("connection refused") } });
   const host = fakeHost({
-    programs: { k0s: fakeK0s({ slowness: 0 }).program },
+    programs: { k0s: k0s.program },
     units: { "k0scontroller.service": { activeState: "active", isEnabled: true } },
     ...options,
   });

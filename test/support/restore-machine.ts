@@ -16,6 +16,7 @@ import {
   createTestRestoreService,
 } from "./restoring.ts";
 import { until } from "../../sandbox/until.ts";
+import { k0sError, k0sOf } from "./fake-k0s.ts";
 
 export const SINGLE = "role: single\ncluster: { name: shop }\nnode: { name: n1 }\n";
 export const CONTROLLER = SINGLE.replace("single", "controller");
@@ -52,6 +53,8 @@ export async function createMachine(document?: string, more: Partial<RestoreDepe
   const of = createFirstBootMachine(document);
   const { host, state } = of;
   installRestoreTools(host);
+  // A restore must not depend on the cluster that it replaces.
+  k0sOf(host).on("kubectl get nodes", k0sError("connection refused"));
   const firstBoot = () => runBootstrap(createFakeBootstrapServices(of));
   if (document !== undefined) {
     expect(await firstBoot()).toBe(0);
