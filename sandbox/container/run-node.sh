@@ -58,14 +58,7 @@ create_cgroups() {
   done
 }
 
-if is_cgroup_v2; then
-  # A cgroup that passes controllers to its children can't hold processes itself.
-  if [ -n "${CORIUM_IN_SCOPE:-}" ]; then
-    mkdir "$parents/launcher"
-    echo $$ >"$parents/launcher/cgroup.procs"
-  fi
-  sed 's/[^ ][^ ]*/+&/g' "$parents/cgroup.controllers" >"$parents/cgroup.subtree_control"
-fi
+if is_cgroup_v2; then "$(dirname "$0")/delegate-cgroup.sh" "$parents"; fi
 
 # Open sockets keep a network namespace alive after its processes exit, and the kernel keeps answering ARP in it.
 unplug() { ip link delete "vb-$(cat "$node/machine")" 2>/dev/null || true; }
