@@ -18,6 +18,13 @@ export interface TestClusterNodeSpec {
 }
 
 /**
+ * Returns the fields that a container node needs in its document's `node` block. Its kubelet measures the host's disk,
+ * and by default evicts pods once that is 85% full.
+ */
+export const getContainerNodeFields = (role: Role): object =>
+  role === "controller" ? {} : { kubelet: { eviction: { disk: "1%" } } };
+
+/**
  * Renders a member's node document. The first of `members` creates the cluster. The endpoint is a virtual IP if there
  * are several controllers, and otherwise the only controller's address.
  */
@@ -33,7 +40,7 @@ export function renderTestNodeDocument(
   const lines = [
     `role: ${role}`,
     role === "single" ? "cluster: { name: demo }" : `cluster: { name: demo, endpoint: ${endpoint} }`,
-    `node: { name: ${name} }`,
+    `node: ${JSON.stringify({ name, ...getContainerNodeFields(role) })}`,
     "api: { enabled: true }",
   ];
   if (isHighlyAvailable && role !== "worker")

@@ -2,13 +2,17 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { stringify } from "yaml";
-import { TEST_CLUSTER_VIP, type TestClusterNodeSpec } from "../../../sandbox/container/cluster.ts";
+import {
+  getContainerNodeFields,
+  TEST_CLUSTER_VIP,
+  type TestClusterNodeSpec,
+} from "../../../sandbox/container/cluster.ts";
 import type { ContainerLab } from "../../../sandbox/container/lab.ts";
 import { formatTestNetworkIp } from "../../../sandbox/container/network.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 
 export interface SiteMachine extends Omit<TestClusterNodeSpec, "fields"> {
-  readonly document?: object;
+  readonly document?: { readonly node: object };
 }
 
 export const SITE_CONTROLLERS: readonly SiteMachine[] = [
@@ -55,7 +59,11 @@ const renderClusterFile = (machines: readonly SiteMachine[], blocks: SharedBlock
     ...blocks,
     all: { cluster: { name: "demo", endpoint: TEST_CLUSTER_VIP }, ...blocks.all },
     controllers: { ha: { enabled: true, virtualIP: `${TEST_CLUSTER_VIP}/24` }, ...blocks.controllers },
-    machines: machines.map(({ number, ...machine }) => ({ ...machine, address: formatTestNetworkIp(number) })),
+    machines: machines.map(({ number, ...machine }) => ({
+      ...machine,
+      address: formatTestNetworkIp(number),
+      document: { node: { ...getContainerNodeFields(machine.role), ...machine.document?.node } },
+    })),
   });
 
 export function createSite(lab: ContainerLab): Site {

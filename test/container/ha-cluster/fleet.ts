@@ -10,7 +10,12 @@ import { startChartRepository } from "../../qemu/harness/chart-repository.ts";
 import { HANDOVER_BLOCKS } from "../../qemu/harness/documents.ts";
 import { createTestCa, startTestHttpServer } from "../../qemu/harness/http.ts";
 import type { TestCctlUser, CctlRunResult } from "../../../sandbox/qemu/node.ts";
-import { FIRST_BOOT_TIMEOUT_MS, type Role, TEST_CLUSTER_VIP } from "../../../sandbox/container/cluster.ts";
+import {
+  FIRST_BOOT_TIMEOUT_MS,
+  getContainerNodeFields,
+  type Role,
+  TEST_CLUSTER_VIP,
+} from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
 import { installFakeCni } from "../harness/gitops.ts";
 import { type ContainerLab, createContainerTestLab } from "../../../sandbox/container/lab.ts";
@@ -56,8 +61,9 @@ interface DocumentOptions {
 function renderDocument(name: FleetNodeName, controllers: readonly FleetNodeName[], tokenUrl: string): string {
   const peers = controllers.filter((each) => each !== name).map((each) => formatTestNetworkIp(parseNodeNumber(each)));
   const ha = `ha: { enabled: true, virtualIP: ${TEST_CLUSTER_VIP}/24, authPass: s3gm3nt1, unicastPeers: [${peers.join(", ")}] }\n`;
+  const node = JSON.stringify({ name, ...getContainerNodeFields(FLEET_ROLES[name]) });
   return [
-    `role: ${FLEET_ROLES[name]}\ncluster: { name: fleet, endpoint: ${TEST_CLUSTER_VIP} }\nnode: { name: ${name} }\napi: { enabled: true }\n`,
+    `role: ${FLEET_ROLES[name]}\ncluster: { name: fleet, endpoint: ${TEST_CLUSTER_VIP} }\nnode: ${node}\napi: { enabled: true }\n`,
     name === FLEET_WORKER ? "" : `${ha}${HANDOVER_BLOCKS}`,
     name === "n11" ? "" : `join: { tokenFrom: { url: "${tokenUrl}", waitFor: 1h } }\n`,
   ].join("");
