@@ -4,7 +4,7 @@
 # and the node's settings.
 set -e
 PATH=/usr/sbin:/usr/bin
-# shellcheck disable=SC1091 # This file sets address, mac, gateway, dns and installation.
+# shellcheck disable=SC1091 # This file sets address, mac, gateway, dns, installation and simulator_speed.
 . /run/container/settings
 
 # replace_file PATH TEXT shows the node a different value without changing the value on the host.
@@ -44,6 +44,7 @@ use_cgroup_v1() {
   systemd_arguments="SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1 systemd.unified_cgroup_hierarchy=0"
 }
 
+# shellcheck disable=SC2154 # The settings file sets these variables.
 configure_network() {
   ip link set host0 address "$mac"
   mkdir -p /run/systemd/network
@@ -63,7 +64,7 @@ run_boot_script() (
   sync() { :; }
   modprobe() { :; }
   corium_refuse() { echo "corium: $*" >&2 && exit 1; }
-  mkdir -p -m 0755 /run/corium
+  install -d -m 0755 /run/corium
   corium_seed_var
   corium_etc
   corium_binds
@@ -89,4 +90,4 @@ fi
 
 mount --make-rshared /
 # shellcheck disable=SC2086 # The list of arguments is split into words on purpose.
-exec /usr/lib/systemd/systemd $systemd_arguments
+exec /usr/lib/systemd/systemd $systemd_arguments "systemd.setenv=K0S_SIM_SPEED=${simulator_speed:-1}"

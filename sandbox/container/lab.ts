@@ -1,7 +1,8 @@
 /** A set of container nodes on one private bridge, with an operator whose cctl runs on that bridge. */
 import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { createTestCctlUser, type TestCctlUser } from "../qemu/node.ts";
+import { checkInotifyLimit } from "./host-limits.ts";
 import { buildContainerNodeRootfs } from "./image.ts";
 import { chooseTestK0s, type TestK0sChoice } from "./k0s.ts";
 import { type BridgeNetwork, createBridgeNetwork } from "./network.ts";
@@ -10,6 +11,10 @@ import { runProgramOrThrow } from "./process.ts";
 
 const out = join(import.meta.dir, "../../out");
 const ENROLL_TIMEOUT_MS = 180_000;
+/** The most nodes that run at once, when test files run side by side. */
+const MAX_TEST_NODES = 15;
+/** The simulator waits as long as the real k0s, for example a minute for a lease. A higher speed costs CPU time. */
+const SIMULATOR_SPEED = 4;
 
 export interface ContainerLab {
   readonly k0s: TestK0sChoice;
@@ -38,7 +43,8 @@ function createLabDirectory(): string {
 }
 
 async function saveLogs(node: ContainerNode): Promise<void> {
-  const logs = join(out, "container-logs");
+  // Test files that run side by side use the same node names.
+  const logs = join(out, "container-logs", basename(Bun.main).replace(/\..*/, ""));
   mkdirSync(logs, { recursive: true });
   const consoleLog = join(node.directory, "console.log");
   if (existsSync(consoleLog)) copyFileSync(consoleLog, join(logs, `${node.name}.console.log`));
@@ -47,8 +53,9 @@ async function saveLogs(node: ContainerNode): Promise<void> {
   await Bun.write(join(logs, `${node.name}.journal.log`), stdout);
 }
 
-export async function createContainerTestLab(): Promise<ContainerLab> {
+export async function createContainerTestLab({ simulatorSpeed = SIMULATOR_SPEED } = {}): Promise<ContainerLab> {
   const k0s = chooseTestK0s();
+  checkInotifyLimit(MAX_TEST_NODES, k0s);
   const built = process.env["CORIUM_CONTAINER_ROOT"] ?? (await buildContainerNodeRootfs(k0s));
   const directory = createLabDirectory();
   // The next build replaces the built directory, so the nodes run from hard links to it.
@@ -69,7 +76,7 @@ export async function createContainerTestLab(): Promise<ContainerLab> {
   };
   const create = (name: string, number: number): ContainerNode => {
     const paths = { directory: join(directory, name), root, images: k0s.images };
-    const node = createContainerNode({ name, number, ...paths, network, isDetached: false });
+    const node = createContainerNode({ name, number, ...paths, simulatorSpeed, network, isDetached: false });
     nodes.add(node);
     return node;
   };

@@ -1,7 +1,7 @@
 /** One node as a system container: the root image's contents under systemd-nspawn, with directories for its two partitions. */
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
 import { attachSerial, type SerialSession } from "../qemu/serial.ts";
@@ -73,11 +73,13 @@ export interface ContainerNodeOptions {
   readonly root: string;
   /** An image bundle that k0s finds at every boot. */
   readonly images?: string | undefined;
+  /** The factor by which the k0s simulator shortens its waits. Defaults to 1. */
+  readonly simulatorSpeed?: number;
   readonly network: BridgeNetwork;
   readonly isDetached: boolean;
 }
 
-function prepareDirectory({ directory, number }: ContainerNodeOptions, mac: string): void {
+function prepareDirectory({ directory, number, simulatorSpeed = 1 }: ContainerNodeOptions, mac: string): void {
   for (const name of ["var/lib/corium", "state", "boot"]) mkdirSync(join(directory, name), { recursive: true });
   const boot = join(directory, "boot");
   copyFileSync(join(import.meta.dir, "init.sh"), join(boot, "init"));
@@ -90,6 +92,7 @@ function prepareDirectory({ directory, number }: ContainerNodeOptions, mac: stri
     gateway: CONTAINER_LAB_GATEWAY_ADDRESS,
     dns: DNS_SERVER,
     installation,
+    simulator_speed: simulatorSpeed,
   };
   const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`);
   writeFileSync(join(boot, "settings"), lines.join(""));
@@ -162,10 +165,12 @@ export function createContainerNode(options: ContainerNodeOptions): ContainerNod
   const waitReady = async (limitMs: number): Promise<void> => {
     const isUp = async (): Promise<boolean> => {
       if (launcherPid() === undefined) throw new Error(`${name} failed to boot:\n${readFileOrEmpty(consoleLog)}`);
-      if (initPid() === undefined) return false;
+      // The socket appears right after sysinit.target, and checking for it starts no process.
+      const pid = initPid();
+      if (pid === undefined || !existsSync(`/proc/${pid}/root/run/dbus/system_bus_socket`)) return false;
       return (await runOnSandboxHost(inside(["systemctl", "is-active", "--quiet", "sysinit.target"]))).exitCode === 0;
     };
-    await until(`systemd to start on ${name}`, isUp, { limitMs, everyMs: 200 });
+    await until(`systemd to start on ${name}`, isUp, { limitMs, everyMs: 100 });
   };
   const shell = addRunOrThrowMethod(name, {
     waitReady,

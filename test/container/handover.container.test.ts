@@ -1,7 +1,7 @@
 // budget: 900 s
 /** A single node hands its CNI over to GitOps by itself, despite a power cut. Each test continues from the previous one. */
 import { afterAll, expect } from "bun:test";
-import { writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { Operation } from "../../state/model.ts";
@@ -86,6 +86,8 @@ step("a hand-over that loses power after it has moved the stack is completed on 
   // slowed down.
   if (!lab.k0s.isReal) await enableSimulatorFault(node.shell, "slow-start", "30000");
   await setArgoApplicationState(node, { sync: "Synced", health: "Healthy" });
+  const isStackMoved = async (): Promise<boolean> => existsSync(join(node.directory, CNI_HANDED_OVER_DIRECTORY));
+  await until("the stack to be moved", isStackMoved, { limitMs: FIRST_BOOT_TIMEOUT_MS });
   const isStartingK0s = async (): Promise<boolean | undefined> =>
     (await listHandovers())[0]?.steps.some(({ id, state }) => id === "handover:start" && state === "running");
   await until("k0s to start without the stack", isStartingK0s, { limitMs: FIRST_BOOT_TIMEOUT_MS, everyMs: 500 });

@@ -39,7 +39,7 @@ const N2: TestClusterNodeSpec = { name: "n2", number: 12, role: "controller", fi
 const CNI_FILE = "/etc/cni/net.d/10-site.conflist";
 const CNI = JSON.stringify({ cniVersion: "1.0.0", name: "site", plugins: [{ type: "bridge" }] });
 const IMAGE = "example.net/shop:1";
-const WAIT = { limitMs: 180_000, everyMs: 2000 };
+const WAIT = { limitMs: 180_000, everyMs: 1000 };
 let n1: ContainerNode;
 
 async function enroll(member: TestClusterNodeSpec, token?: string): Promise<ContainerNode> {

@@ -36,9 +36,12 @@ const SLOW_POLL = { limitMs: 300_000, everyMs: 1000 };
 let lab: ContainerLab;
 let charts: Awaited<ReturnType<typeof startChartRepository>>;
 
-function useLab(volumeNode: string): void {
+function useLab(volumeNode: string, options?: { readonly simulatorSpeed: number }): void {
   beforeAll(async () => {
-    [lab, charts] = await Promise.all([createContainerTestLab(), startChartRepository(renderVolumeChart(volumeNode))]);
+    [lab, charts] = await Promise.all([
+      createContainerTestLab(options),
+      startChartRepository(renderVolumeChart(volumeNode)),
+    ]);
   });
   afterAll(async () => {
     charts.stop();
@@ -141,7 +144,8 @@ const failedChecks = async (name: string): Promise<readonly unknown[] | undefine
   (await lab.operator.status(name))?.health.checks.filter(({ ok }) => !ok);
 
 describe("a single node", () => {
-  useLab("solo");
+  // k0s can prune restored objects in its first seconds. A faster simulator could miss that race on a busy host.
+  useLab("solo", { simulatorSpeed: 1 });
   const solo: TestClusterNodeSpec = { name: "solo", number: 11, role: "single" };
   let objects: readonly string[];
   let current: ContainerNode;

@@ -1,11 +1,11 @@
 /**
  * Times the simulator's waits, which by default last as long as those observed in the real k0s. A test that cannot
- * spend minutes sets the `speed` fault (simulator.ts) to a speed-up factor.
+ * spend minutes sets the `speed` fault (simulator.ts) to a speed-up factor, or K0S_SIM_SPEED, which leaves no file.
  */
 import { readSimFault } from "./simulator.ts";
 
 function readSpeedFactor(): number {
-  const factor = Number(readSimFault("speed") ?? "1");
+  const factor = Number(readSimFault("speed") ?? process.env["K0S_SIM_SPEED"] ?? "1");
   return factor > 0 ? factor : 1;
 }
 
