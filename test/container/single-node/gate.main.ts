@@ -5,18 +5,18 @@
  *   check TIMEOUT_SECONDS STEADY_SECONDS       after it: prints the gate's outcome for each format of that record
  */
 import { readFileSync, writeFileSync } from "node:fs";
-import { createRealHost } from "../../lib/host/real.ts";
-import { type AppError, formatError } from "../../lib/core/app-error.ts";
-import { nodePaths } from "../../lib/core/paths.ts";
-import type { Result } from "../../lib/core/result.ts";
-import { openState } from "../../state/open.ts";
-import { beginOperation } from "../../state/runner.ts";
-import { createCurrentDocumentReader } from "../../supervisor/node/current-document.ts";
-import { tryReadBootFacts } from "../../supervisor/node/machine.ts";
-import { waitForKubernetesHealthGate } from "../../supervisor/upgrade/gates.ts";
-import type { RecordedKubernetesHealth } from "../../supervisor/upgrade/regressions.ts";
-import { readPreStartHealth, captureKubernetesHealth } from "../../supervisor/upgrade/inspect.ts";
-import type { TrialBootRecord } from "../../supervisor/upgrade/records.ts";
+import { createRealHost } from "../../../lib/host/real.ts";
+import { type AppError, formatError } from "../../../lib/core/app-error.ts";
+import { nodePaths } from "../../../lib/core/paths.ts";
+import type { Result } from "../../../lib/core/result.ts";
+import { openState } from "../../../state/open.ts";
+import { beginOperation } from "../../../state/runner.ts";
+import { createCurrentDocumentReader } from "../../../supervisor/node/current-document.ts";
+import { tryReadBootFacts } from "../../../supervisor/node/machine.ts";
+import { waitForKubernetesHealthGate } from "../../../supervisor/upgrade/gates.ts";
+import type { RecordedKubernetesHealth } from "../../../supervisor/upgrade/regressions.ts";
+import { readPreStartHealth, captureKubernetesHealth } from "../../../supervisor/upgrade/inspect.ts";
+import type { TrialBootRecord } from "../../../supervisor/upgrade/records.ts";
 
 const RECORD = "/var/gate/record.json";
 

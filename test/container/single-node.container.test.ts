@@ -1,0 +1,28 @@
+// budget: 1800 s
+/** Tests a single node's isolation, backups and health gate. Each test continues from the previous one. */
+import { afterAll, beforeAll, setDefaultTimeout } from "bun:test";
+import { FIRST_BOOT_TIMEOUT_MS, renderTestNodeDocument } from "../../sandbox/container/cluster.ts";
+import { createContainerTestLab } from "../../sandbox/container/lab.ts";
+import { registerEtcdBackupCases, registerSqliteBackupCase } from "./single-node/backup.ts";
+import { registerGateCases } from "./single-node/gate.ts";
+import { listHostLinks, registerIsolationCases } from "./single-node/isolation.ts";
+
+setDefaultTimeout(FIRST_BOOT_TIMEOUT_MS);
+
+const SOLO = { name: "solo", number: 11, role: "single" } as const;
+const linksBefore = listHostLinks();
+const lab = await createContainerTestLab();
+const node = lab.create(SOLO.name, SOLO.number);
+
+beforeAll(async () => {
+  await node.start();
+  await lab.enroll(node, renderTestNodeDocument(SOLO, [SOLO]));
+  await lab.operator.waitInService(SOLO.name, FIRST_BOOT_TIMEOUT_MS);
+});
+afterAll(() => lab.close());
+
+registerIsolationCases(lab, node, linksBefore);
+// A restore waits for the workload, so it comes before the gate's cases, which leave broken pods behind.
+registerSqliteBackupCase(lab, node);
+registerGateCases(lab, node);
+registerEtcdBackupCases(lab);
