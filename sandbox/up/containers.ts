@@ -1,22 +1,28 @@
 /** `./dev up --container`: a cluster of container nodes that keeps running after this program has ended. */
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { chownToSudoUser } from "../../iso/build/sudo-user.ts";
 import { CLAIM_LINE_PATTERN } from "../qemu/node.ts";
-import { followFirstBoot } from "./in-service.ts";
+import { chooseContainerK0s } from "./choose-k0s.ts";
+import { followConsole, IN_SERVICE_PATTERN } from "./follow-console.ts";
 import { DEV_UP_KUBECONFIG } from "./kubernetes.ts";
 import { DEV_UP_DIRECTORY } from "./machine.ts";
-import { DEV_UP_CCTL_PATH, runDevCommandOrThrow, printDevUpProgress, DEV_UP_CCTL_DIRECTORY } from "./progress.ts";
-import { until } from "../until.ts";
+import {
+  DEV_UP_CCTL_PATH,
+  runDevCommandOrThrow,
+  printDevUpProgress,
+  DEV_UP_CCTL_DIRECTORY,
+  devUpMonitor,
+  waitForPrograms,
+} from "./progress.ts";
 import {
   renderTestNodeDocument,
-  FIRST_BOOT_TIMEOUT_MS,
   cctlJoinTokenArguments,
   type TestClusterNodeSpec,
   TEST_CLUSTER_VIP,
 } from "../container/cluster.ts";
 import { buildContainerNodeRootfs } from "../container/image.ts";
-import { chooseTestK0s, type TestK0sOptions, type TestK0sChoice } from "../container/k0s.ts";
+import type { TestK0sOptions, TestK0sChoice } from "../container/k0s.ts";
 import { type BridgeNetwork, createBridgeNetwork } from "../container/network.ts";
 import { type ContainerNode, createContainerNode, cutContainerPower } from "../container/node.ts";
 import { killIfPresent, runProgramOrThrow, readFileOrEmpty } from "../container/process.ts";
@@ -89,18 +95,30 @@ function planMembers(count: number): readonly TestClusterNodeSpec[] {
   }));
 }
 
+/** A failure deletes the node's directory, so its console log gets a second name outside of it. */
+function keepConsoleLog(node: ContainerNode): string {
+  const path = join(DEV_UP_DIRECTORY, `console-${node.name}.log`);
+  rmSync(path, { force: true });
+  linkSync(join(node.directory, "console.log"), path);
+  return path;
+}
+
 async function enroll(network: BridgeNetwork, node: ContainerNode, document: string): Promise<void> {
   const file = join(node.directory, "node.yaml");
   writeFileSync(file, document, { mode: 0o600 });
   chownToSudoUser([file], { isRecursive: false });
-  const [, code = "", fingerprint = ""] = await node.console.expect(CLAIM_LINE_PATTERN, 120_000);
+  const waitFor = followConsole(devUpMonitor, {
+    name: node.name,
+    log: keepConsoleLog(node),
+    readConsole: () => node.console.text(),
+    hasStopped: () => node.launcherPid() === undefined,
+  });
+  const claimLine = await waitFor(`the claim code of ${node.name}`, (text) => CLAIM_LINE_PATTERN.exec(text));
+  const [, code = "", fingerprint = ""] = claimLine;
   const address = `127.0.0.1:${await network.forward(node.address, 7443)}`;
   const claim = ["--code", code, "--fingerprint", fingerprint, "--name", node.name, "--yes"];
   await runDevCommandOrThrow([DEV_UP_CCTL_PATH, "enroll", address, ...claim, "--config", file]);
-  const check = (): void => {
-    if (node.launcherPid() === undefined) throw new Error(`${node.name} has stopped:\n${node.console.tail(20)}`);
-  };
-  await followFirstBoot(node.name, FIRST_BOOT_TIMEOUT_MS / 1000, { everyMs: 1000, check });
+  await waitFor(`the first boot of ${node.name}`, (text) => IN_SERVICE_PATTERN.exec(text));
   printDevUpProgress(`${node.name}: in service`);
 }
 
@@ -125,12 +143,21 @@ async function provision(
 
 /** Returns the output of `kubectl get nodes` once it lists every node as Ready. */
 async function waitUntilReady(founder: ContainerNode, count: number): Promise<string> {
-  printDevUpProgress("waiting for Kubernetes to report every node as Ready");
-  const listReady = async (): Promise<string | undefined> => {
-    const table = await founder.kubectl(["get", "nodes"]).catch(() => "");
-    return table.match(/^\S+ +Ready /gm)?.length === count ? table : undefined;
-  };
-  return await until("every node is Ready", listReady, { limitMs: FIRST_BOOT_TIMEOUT_MS, everyMs: 1000 });
+  const what = "Kubernetes to report every node as Ready";
+  printDevUpProgress(`waiting for ${what}`);
+  let mostReady = 0;
+  return devUpMonitor.waitFor({
+    what,
+    logHint: `the console logs are in ${DEV_UP_DIRECTORY}`,
+    async poll() {
+      const table = await founder.kubectl(["get", "nodes"]).catch(() => "");
+      const ready = table.match(/^\S+ +Ready /gm)?.length ?? 0;
+      mostReady = Math.max(mostReady, ready);
+      return ready === count ? table : undefined;
+    },
+    readProgress: () => mostReady,
+    readActivity: () => `${mostReady} of ${count} are Ready`,
+  });
 }
 
 function formatSummary(k0s: TestK0sChoice, table: string): string {
@@ -154,13 +181,13 @@ Each node's document and console log are in ${short(directory)}/NAME.
 }
 
 export async function startDevContainers(count: number, k0sOptions: TestK0sOptions): Promise<void> {
-  const k0s = chooseTestK0s(k0sOptions, printDevUpProgress);
+  const k0s = await waitForPrograms("the download of k0s", chooseContainerK0s(k0sOptions, printDevUpProgress));
   printDevUpProgress(`building the image with ${k0s.name}`);
-  await runDevCommandOrThrow([process.execPath, "iso/compile.ts"]);
-  const built = await buildContainerNodeRootfs(k0s, "shown");
+  await waitForPrograms("the compiler", runDevCommandOrThrow([process.execPath, "iso/compile.ts"]));
+  const built = await waitForPrograms("the image build", buildContainerNodeRootfs(k0s, "shown"));
   mkdirSync(directory, { recursive: true });
   const root = join(directory, "root");
-  await runProgramOrThrow(["cp", "-al", built, root]);
+  await waitForPrograms("the copy of the image", runDevCommandOrThrow(["cp", "-al", built, root]));
   printDevUpProgress(`the image is built; starting ${count === 1 ? "one node" : `${count} nodes`}`);
   const hasInternet = k0s.isReal && k0s.images === undefined;
   const network = await createBridgeNetwork({ log: join(directory, "network.log"), hasInternet, isDetached: true });

@@ -1,10 +1,12 @@
 /** Queries Kubernetes on the `./dev up` VM from the host, with the kubectl that is built into the real k0s. */
 import { join } from "node:path";
 import { DEV_UP_DIRECTORY, type DevVm } from "./machine.ts";
-import { DEV_UP_CCTL_PATH, runDevCommand, waitWithProgress } from "./progress.ts";
+import { StalledError } from "./monitor.ts";
+import { DEV_UP_CCTL_PATH, runDevCommand, devUpMonitor } from "./progress.ts";
 
 export const DEV_UP_KUBECONFIG = join(DEV_UP_DIRECTORY, "kubeconfig");
-const LIMIT_SECONDS = 900;
+/** Each request takes CPU time from the starting node. */
+const RETRY_MS = 10_000;
 
 /**
  * Returns the output of `kubectl get nodes`, or the reason why it failed; a failure does not stop the VM. Returns
@@ -25,19 +27,23 @@ export async function runKubectlGetNodes({ k0s, kubePort }: DevVm): Promise<stri
     "--force",
   ]);
   if (exported.status !== 0) return `failed to get a kubeconfig: cctl exited with ${exported.status}`;
-  const deadlineMs = performance.now() + LIMIT_SECONDS * 1000;
-  const waitForRegistration = async (): Promise<string> => {
-    for (;;) {
-      const result = await runDevCommand(
-        [program, "kubectl", "--kubeconfig", DEV_UP_KUBECONFIG, "get", "nodes"],
-        "quiet",
-      );
-      // Until a node has registered, kubectl prints nothing, not even the table header.
-      if (result.status === 0 && result.out.trim() !== "") return result.out;
-      if (performance.now() > deadlineMs)
-        return `no node registered after ${LIMIT_SECONDS} s; kubectl exited with ${result.status}`;
-      await Bun.sleep(4_000);
-    }
+  const argv = [program, "kubectl", "--kubeconfig", DEV_UP_KUBECONFIG, "--request-timeout=60s", "get", "nodes"];
+  const what = "the node to register with Kubernetes";
+  let hasResponded = false;
+  const poll = async (): Promise<string | undefined> => {
+    const { status, out } = await runDevCommand(argv, "quiet");
+    hasResponded ||= status === 0;
+    // Until a node has registered, kubectl prints nothing, not even the table header.
+    if (status === 0 && out.trim() !== "") return out;
+    await Bun.sleep(RETRY_MS);
+    return undefined;
   };
-  return waitWithProgress("the node to register with Kubernetes", LIMIT_SECONDS, waitForRegistration(), () => "");
+  devUpMonitor.print(`waiting for ${what}`);
+  const logHint = "see the log with `cctl logs node1 --unit k0scontroller`";
+  return devUpMonitor
+    .waitFor({ what, logHint, poll, readProgress: () => String(hasResponded) })
+    .catch((error: unknown) => {
+      if (error instanceof StalledError) return error.message;
+      throw error;
+    });
 }

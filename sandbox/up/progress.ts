@@ -1,42 +1,50 @@
 /** Prints the progress of `./dev up` and runs its subprocesses. */
 import { join } from "node:path";
+import { realClock } from "../../lib/host/clock.ts";
+import { killIfPresent, readChildPids, readFileOrEmpty } from "../container/process.ts";
 import { DEV_UP_DIRECTORY } from "./machine.ts";
+import { createProgressMonitor, StalledError } from "./monitor.ts";
 
 export const REPOSITORY_ROOT = join(import.meta.dir, "../..");
 export const DEV_UP_CCTL_DIRECTORY = join(DEV_UP_DIRECTORY, "cctl");
 export const DEV_UP_CCTL_PATH = join(REPOSITORY_ROOT, "out/cctl");
-const startedMs = performance.now();
 
-export function printDevUpProgress(text: string): void {
-  const seconds = Math.round((performance.now() - startedMs) / 1000);
-  process.stderr.write(
-    `${process.stderr.isTTY === true ? "\r\u001b[K" : ""}${String(seconds).padStart(4)}s  ${text}\n`,
-  );
-}
+export const devUpMonitor = createProgressMonitor(realClock, (line) => void process.stderr.write(line));
+export const printDevUpProgress = devUpMonitor.print;
+
+const listDescendants = (pid: number): readonly number[] =>
+  readChildPids(pid).flatMap((child) => [child, ...listDescendants(child)]);
+
+/** An idle program still writes a few bytes to wake its own threads, so only whole blocks count. */
+const readWrittenBlocks = (pid: number): number =>
+  Math.floor(Number(/^wchar: (\d+)/m.exec(readFileOrEmpty(`/proc/${pid}/io`))?.[1] ?? 0) / 65_536);
 
 /**
- * Awaits `work` and prints once what it is waiting for. On a terminal it also shows the elapsed time and the VM's last
- * console line.
+ * Awaits work that child processes do before any node runs. A build stage may print nothing for a long time, so it
+ * makes progress whenever a program starts, exits or writes data. Stalled programs are killed.
  */
-export async function waitWithProgress<T>(
-  what: string,
-  limitSeconds: number,
-  work: Promise<T>,
-  lastLine: () => string,
-): Promise<T> {
-  printDevUpProgress(`waiting for ${what} (at most ${limitSeconds} s)`);
-  const startMs = performance.now();
-  const ticker = setInterval(() => {
-    if (process.stderr.isTTY !== true) return;
-    const waited = Math.round((performance.now() - startMs) / 1000);
-    const line = `      ${waited}s  ${lastLine()}`.slice(0, (process.stderr.columns ?? 80) - 1);
-    process.stderr.write(`\r\u001b[K${line}`);
-  }, 1_000);
+export async function waitForPrograms<T>(what: string, work: Promise<T>): Promise<T> {
+  let isSettled: true | undefined;
+  void Promise.allSettled([work]).then(() => (isSettled = true));
   try {
-    return await work;
-  } finally {
-    clearInterval(ticker);
+    await devUpMonitor.waitFor({
+      what,
+      logHint: "its output is above",
+      poll: () => isSettled,
+      readProgress: () =>
+        listDescendants(process.pid)
+          .map((pid) => `${pid}:${readWrittenBlocks(pid)}`)
+          .join(" "),
+      readActivity() {
+        const name = readFileOrEmpty(`/proc/${listDescendants(process.pid).at(-1)}/comm`).trim();
+        return name === "" ? undefined : `running ${name}`;
+      },
+    });
+  } catch (error) {
+    if (error instanceof StalledError) for (const pid of listDescendants(process.pid)) killIfPresent(pid);
+    throw error;
   }
+  return work;
 }
 
 export interface DevCommandResult {

@@ -2,7 +2,7 @@
  * `./dev up`: a VM boots the ISO, installs itself, reboots, is claimed with the code from its serial console, and
  * becomes a node. Every step is one that a user would take; nothing accesses the VM's internals.
  */
-import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
+import { mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { freemem } from "node:os";
 import { join, relative } from "node:path";
 import { parseArgs } from "node:util";
@@ -25,8 +25,10 @@ import { DISABLE_ASLR_ARGUMENT } from "../qemu/options.ts";
 import { EmulatorFaultError, retryOnEmulatorFault, type QemuProcess } from "../qemu/qemu.ts";
 import { startNtpServer, NTP_SERVER_KERNEL_ARGUMENT } from "../qemu/ntp-server.ts";
 import { formatDevUpSummary } from "./summary.ts";
-import { followFirstBoot } from "./in-service.ts";
-import { type ChosenK0s, chooseK0s } from "./k0s.ts";
+import { chooseVmK0s } from "./choose-k0s.ts";
+import { type ConsoleWait, followConsole, IN_SERVICE_PATTERN } from "./follow-console.ts";
+import { STALL_MINUTES } from "./monitor.ts";
+import type { ChosenK0s } from "./k0s.ts";
 import { DEV_UP_KUBECONFIG, runKubectlGetNodes } from "./kubernetes.ts";
 import {
   type DevImage,
@@ -46,8 +48,12 @@ import {
   runDevCommand,
   printDevUpProgress,
   DEV_UP_CCTL_DIRECTORY,
-  waitWithProgress,
+  devUpMonitor,
+  waitForPrograms,
 } from "./progress.ts";
+
+const STALL_NOTICE = `starting; this command gives up only if nothing progresses for ${STALL_MINUTES} minutes`;
+const CCTL_EXIT_UNREACHABLE = 3;
 
 const nodeDocument = `# The node of ./dev up.
 role: single
@@ -101,11 +107,10 @@ async function up(architecture: Architecture, k0sOption: string | undefined): Pr
     return printSummary(runningVm);
   }
   destroyDevVm();
-  const k0s = chooseK0s(
-    { architecture, given: k0sOption, memoryMiB: Math.floor(freemem() / 1024 / 1024) },
-    printDevUpProgress,
-  );
-  const iso = await buildIso(architecture, k0s);
+  printDevUpProgress(STALL_NOTICE);
+  const k0sOptions = { architecture, given: k0sOption, memoryMiB: Math.floor(freemem() / 1024 / 1024) };
+  const k0s = await waitForPrograms("the download of k0s", chooseVmK0s(k0sOptions, printDevUpProgress));
+  const iso = await waitForPrograms("the image build", buildIso(architecture, k0s));
   const accelerator = await chooseAcceleratorFor(architecture, join(DEV_UP_DIRECTORY, "pxe/vmlinuz"));
   printDevUpProgress(formatAcceleratorChoice(accelerator));
   if (k0s.program !== undefined && accelerator.accel !== "kvm") {
@@ -131,17 +136,18 @@ async function up(architecture: Architecture, k0sOption: string | undefined): Pr
   await printSummary(machine);
 }
 
-/**
- * Runs `work` and prints the last console lines if it fails. It then disconnects, because the console allows only one
- * reader and `./dev console` needs it.
- */
-async function withConsole<T>({ qemu }: StartedDevVm, work: (lastLine: () => string) => Promise<T>): Promise<T> {
+/** Runs `work` and then disconnects, because the console allows only one reader and `./dev console` needs it. */
+async function withConsole<T>({ machine, qemu }: StartedDevVm, work: (waitFor: ConsoleWait) => Promise<T>): Promise<T> {
+  const node = {
+    name: "node1",
+    log: machine.consoleLog,
+    readConsole: () => qemu.console.text(),
+    hasStopped: () => qemu.isGone(),
+  };
   try {
-    return await work(() => qemu.console.tail(1).trim());
+    return await work(followConsole(devUpMonitor, node));
   } catch (error) {
-    if (await qemu.wasBroken()) throw new EmulatorFaultError();
-    process.stderr.write(`\nlast lines of the VM's console:\n${qemu.console.tail(30)}\n\n`);
-    throw error;
+    throw (await qemu.wasBroken()) ? new EmulatorFaultError() : error;
   } finally {
     qemu.console.close();
     qemu.qmp.close();
@@ -150,54 +156,30 @@ async function withConsole<T>({ qemu }: StartedDevVm, work: (lastLine: () => str
 
 async function bringUp(image: DevImage): Promise<DevVm> {
   const installing = await startDevVm(image, "install");
-  await withConsole(installing, async (lastLine) => {
-    const { console: serial, qmp } = installing.qemu;
-    const reboot = qmp.waitEvent(
-      ({ event, data }) => event === "SHUTDOWN" && data["reason"] === "guest-reset",
-      1_200_000,
-    );
-    // The console shows a failure immediately. Without this check, the wait would run until its timeout.
-    const failed = serial.expect(/^error: (.*)/m, 1_200_000).then(([line]) => Promise.reject(new Error(line)));
-    const installed = Promise.race([reboot, failed]);
-    await waitWithProgress("the VM to install to its system disk and reboot", 1200, installed, lastLine);
-    failed.catch(() => undefined);
-  });
+  const findReboot = () =>
+    installing.qemu.qmp.events().find(({ event, data }) => event === "SHUTDOWN" && data["reason"] === "guest-reset");
+  await withConsole(installing, (waitFor) => waitFor("the VM to install to its system disk and reboot", findReboot));
   printDevUpProgress("installed; booting from the system disk");
   await waitForDevVmExitAndCleanUp(installing.machine);
   const started = await startDevVm(image, "run");
   const { machine, qemu } = started;
-  await withConsole(started, async (lastLine) => {
-    const limitMs = 600_000;
-    const what = "an address and the claim code on the serial console";
-    const claimLine = await waitWithProgress(
-      what,
-      limitMs / 1000,
-      qemu.console.expect(CLAIM_LINE_PATTERN, limitMs),
-      lastLine,
-    );
+  await withConsole(started, async (waitFor) => {
+    const claimLine = await waitFor("the VM to boot and show its claim code", (text) => CLAIM_LINE_PATTERN.exec(text));
     const [, code = "", fingerprint = ""] = claimLine;
     printDevUpProgress(`read the claim code and fingerprint from the console: ${code}, ${fingerprint}`);
     await claim(machine, qemu, code, fingerprint);
-    const poll = {
-      // Each request takes time from the emulated machine's own work.
-      everyMs: 4_000,
-      check: () => {
-        if (qemu.isGone()) throw new Error(`QEMU exited; see ${join(DEV_UP_DIRECTORY, "qemu.log")}`);
-      },
-    };
-    const seconds = image.k0s.program === undefined ? 1200 : 3600;
-    await waitWithProgress(
-      "the bootstrap: disks, RAID, WireGuard, k0s",
-      seconds,
-      followFirstBoot("node1", seconds, poll),
-      lastLine,
-    );
+    await waitFor("the first boot to set up RAID, WireGuard and k0s", (text) => IN_SERVICE_PATTERN.exec(text));
   });
   printDevUpProgress("the node is in service");
   return machine;
 }
 
-async function claim({ apiPort }: DevVm, qemu: QemuProcess, code: string, fingerprint: string): Promise<void> {
+async function claim(
+  { apiPort, consoleLog }: DevVm,
+  qemu: QemuProcess,
+  code: string,
+  fingerprint: string,
+): Promise<void> {
   const address = `127.0.0.1:${apiPort}`;
   await runDevCommandOrThrow([DEV_UP_CCTL_PATH, "pki", "init", "--name", "dev"]);
   printDevUpProgress(`claiming the node: cctl enroll ${address}`);
@@ -213,13 +195,17 @@ async function claim({ apiPort }: DevVm, qemu: QemuProcess, code: string, finger
     "node1",
     "--yes",
   ];
-  for (let tries = 1; ; tries += 1) {
+  const logHint = `the console log is in ${consoleLog}`;
+  const poll = async (): Promise<true | undefined> => {
     const { status } = await runDevCommand(argv);
-    if (status === 0) return;
-    // Exit code 3 means unreachable. It is retried because a VM without KVM can be that slow on a busy host.
-    if (status !== 3 || tries === 5 || qemu.isGone()) throw new Error(`cctl enroll exited with ${status}`);
+    if (status === 0) return true;
+    // A VM without KVM can be slower than cctl's timeout on a busy host.
+    if (status !== CCTL_EXIT_UNREACHABLE || qemu.isGone())
+      throw new Error(`cctl enroll exited with ${status}; ${logHint}`);
     printDevUpProgress("the node is not reachable yet; retrying");
-  }
+    return undefined;
+  };
+  await devUpMonitor.waitFor({ what: "the node to accept the claim", logHint, poll, readProgress: () => 0 });
 }
 
 async function printSummary(machine: DevVm): Promise<void> {
@@ -284,6 +270,7 @@ async function upInContainers({ arch, k0s, images, nodes = "1" }: Options): Prom
   destroyDevVm();
   await destroyDevContainers();
   try {
+    printDevUpProgress(STALL_NOTICE);
     await startDevContainers(Number(nodes), { k0s, images });
     return 0;
   } catch (error) {
@@ -306,8 +293,6 @@ async function upInVirtualMachine({ arch, k0s, images, nodes }: Options): Promis
     return 0;
   } catch (error) {
     printDevUpProgress(`failed: ${messageOf(error)}`);
-    if (existsSync(join(DEV_UP_DIRECTORY, "console.log")))
-      printDevUpProgress(`full console log: ${join(DEV_UP_DIRECTORY, "console.log")}`);
     destroyDevVm();
     rmSync(DEV_UP_CCTL_DIRECTORY, { recursive: true, force: true });
     return 1;
@@ -335,6 +320,7 @@ async function main(argv: readonly string[]): Promise<number> {
     await attachConsole(machine);
     return 0;
   }
+  setInterval(devUpMonitor.breakSilence, 1_000);
   const status = await (options.container === true ? upInContainers(options) : upInVirtualMachine(options));
   // The commands in the summary are typed without sudo, and these files are readable only by their owner.
   chownToSudoUser([DEV_UP_CCTL_DIRECTORY, DEV_UP_KUBECONFIG], { isRecursive: true });

@@ -1,0 +1,37 @@
+/** Chooses k0s in a child process, because the download blocks its process, which could then report no progress. */
+import { chooseTestK0s, type TestK0sChoice, type TestK0sOptions } from "../container/k0s.ts";
+import { type ChosenK0s, chooseK0s, type DevK0sBinaryOptions } from "./k0s.ts";
+
+type Request = { readonly vm: DevK0sBinaryOptions } | { readonly container: TestK0sOptions };
+type Response<T> = { readonly chosen: T; readonly notices: readonly string[] } | { readonly error: string };
+type Emit = (text: string) => void;
+
+async function chooseInChild<T>(request: Request, emit: Emit): Promise<T> {
+  const { promise, resolve } = Promise.withResolvers<Response<T>>();
+  const child = Bun.spawn([process.execPath, import.meta.path, JSON.stringify(request)], {
+    stdio: ["ignore", "inherit", "inherit"],
+    ipc: (message: Response<T>) => resolve(message),
+    onDisconnect: () => resolve({ error: "the process that downloads k0s exited without a result" }),
+  });
+  const [response] = await Promise.all([promise, child.exited]);
+  if ("error" in response) throw new Error(response.error);
+  for (const notice of response.notices) emit(notice);
+  return response.chosen;
+}
+
+export const chooseVmK0s = (vm: DevK0sBinaryOptions, emit: Emit): Promise<ChosenK0s> => chooseInChild({ vm }, emit);
+
+export const chooseContainerK0s = (container: TestK0sOptions, emit: Emit): Promise<TestK0sChoice> =>
+  chooseInChild({ container }, emit);
+
+function handleRequest(request: Request): Response<ChosenK0s> {
+  const notices: string[] = [];
+  const emit: Emit = (text) => void notices.push(text);
+  try {
+    return { chosen: "vm" in request ? chooseK0s(request.vm, emit) : chooseTestK0s(request.container, emit), notices };
+  } catch (error) {
+    return { error: error instanceof Error ? error.message : String(error) };
+  }
+}
+
+if (import.meta.main) process.send?.(handleRequest(JSON.parse(process.argv[2] ?? "") as Request));
