@@ -127,6 +127,12 @@ describe("readInventory on eighteen foreign disks", () => {
     expect(inventory.arrays.every((array) => array.path === undefined)).toBe(true);
   });
 
+  test("starts four programs for a partition", async () => {
+    const { calls } = await readCapturedInventory("lsblk-json-b-O-foreign-disks-idle.txt");
+    const programs = calls.filter((call) => /^exec .*\/dev\/sdj1\b/.test(call)).map((call) => call.split(" ")[1]);
+    expect(programs).toEqual(["dd", "dd", "wipefs", "blkid"]);
+  });
+
   test("runs only read-only commands, and skips mdadm for a disk without a superblock", async () => {
     const { calls } = await readCapturedInventory("lsblk-json-b-O-foreign-disks-idle.txt");
     const programs = calls.filter((call) => call.startsWith("exec "));
@@ -378,7 +384,7 @@ describe("readInventory", () => {
     const host = fakeHost({
       programs: {
         udevadm: () => "",
-        lsblk: () => JSON.stringify({ blockdevices: [blockNode("/dev/sda")] }),
+        lsblk: () => JSON.stringify({ blockdevices: [blockNode("/dev/sda", { size: 2 ** 30 })] }),
         wipefs: () => ({ stdout: '{"signatures": []}', stderr: wipefs }),
         blkid: () => ({ exitCode: 2, stderr: blkid }),
         dd: ({ argv }) => read(argv.includes("skip=0") ? first : last),

@@ -34,9 +34,12 @@ export async function probeDiskSignatures(
   });
 }
 
-/** Collects every signature on a block device. It runs both wipefs and blkid, because each misses some. */
-export async function probeBlockDevice(host: Host, path: string): Promise<DeviceProbeResult> {
-  const readError = await findReadError(host, path);
+/**
+ * Collects every signature on a block device. It runs both wipefs and blkid, because each misses some. A caller that
+ * has just read the device's size passes it, which saves a program run.
+ */
+export async function probeBlockDevice(host: Host, path: string, sizeBytes = 0): Promise<DeviceProbeResult> {
+  const readError = await (sizeBytes > 0 ? findReadError(host, path, sizeBytes) : measureAndFindReadError(host, path));
   const [wipefs, blkid] = await Promise.all([
     host.exec({ argv: ["wipefs", "-J", path], env: libblkidTraceEnv, timeoutMs }).then(extractTraceError),
     host
@@ -70,15 +73,19 @@ const extractTraceError = (result: ExecResult): ExecResult & { readonly unfinish
   unfinished: parseLibblkidProbeError(result.stderr),
 });
 
-/** Checks that the first and last MiB are fully readable, because partition tables and superblocks are stored there. */
-async function findReadError(host: Host, path: string): Promise<string | undefined> {
+async function measureAndFindReadError(host: Host, path: string): Promise<string | undefined> {
   const measured = await host.exec({ argv: ["blockdev", "--getsize64", path], timeoutMs });
   const size = Number(measured.stdout.trim());
   if (measured.exitCode !== 0 || !Number.isSafeInteger(size) || size <= 0)
     return `failed to read the device size: ${describeExecFailure(measured)}`;
+  return findReadError(host, path, size);
+}
+
+/** Checks that the first and last MiB are fully readable, because partition tables and superblocks are stored there. */
+async function findReadError(host: Host, path: string, sizeBytes: number): Promise<string | undefined> {
   for (const [where, from] of [
     ["first", 0],
-    ["last", Math.max(0, size - MIB)],
+    ["last", Math.max(0, sizeBytes - MIB)],
   ] as const) {
     const argv = ["dd", `if=${path}`, "of=/dev/null", "bs=1M", "count=1", `skip=${from}`, "iflag=direct,skip_bytes"];
     const read = await host.exec({ argv, timeoutMs });

@@ -41,7 +41,7 @@ export const readDiskInventory = (
   options: DiskInventoryOptions = {},
 ): Promise<Result<DiskInventory, AppError>> => readDisks(host, boot, options, listDiskAndPartitions);
 
-/** Reads which disks are in use without opening any of them, which saves five program runs per disk and partition. */
+/** Reads which disks are in use without opening any of them, which saves four program runs per disk and partition. */
 export const readDisksInUse = (
   host: Host,
   boot: BootFacts,
@@ -64,14 +64,14 @@ async function readDisks(
   for (const node of all.value) if (!(await isNvmePodVolume(host, node))) tree.push(node);
 
   // Scan for open devices now, before our own probes open every disk.
-  const openers = await readOpeners(host);
+  const openers = await readOpeners(host, tree);
   const unknown: string[] = [];
   const tops = findPhysicalDisks({ tree, diskTypes });
   const probed = tops.flatMap(({ top }) => nodesToProbe(top));
-  const known = [...new Set([...tops.flatMap(({ top, paths }) => [top, ...paths]), ...probed])];
+  const wholeDisks = [...new Set(tops.flatMap(({ top, paths }) => [top, ...paths]))];
   const [probes, udev, holders, mappings, medium] = await Promise.all([
     mapNodes(probed, (node) => probe(host, node, unknown)),
-    mapNodes(known, async ({ path }) => (await readUdev(host, path)) ?? new Map<string, string>()),
+    mapNodes(wholeDisks, async ({ path }) => (await readUdev(host, path)) ?? new Map<string, string>()),
     readHolders(host, tree),
     readMappings(host, tree),
     readBootMediaPaths(host, boot),
@@ -129,8 +129,8 @@ async function mapNodes<T>(
   return found;
 }
 
-async function probe(host: Host, { path }: LsblkDevice, unknown: string[]): Promise<DeviceProbeResult> {
-  const probed = await probeBlockDevice(host, path);
+async function probe(host: Host, { path, sizeBytes }: LsblkDevice, unknown: string[]): Promise<DeviceProbeResult> {
+  const probed = await probeBlockDevice(host, path, sizeBytes);
   if (probed.uncertainty !== undefined) unknown.push(`${path}: ${probed.uncertainty}`);
   return probed;
 }
@@ -174,12 +174,13 @@ async function readMappings(host: Host, tree: readonly LsblkDevice[]): Promise<R
  * Finds the programs that have a block device open, from /proc. Holders and mounts do not reveal a qemu or ceph-osd on
  * a raw disk.
  */
-async function readOpeners(host: Host): Promise<ReadonlyMap<string, readonly string[]>> {
-  const first = await scanOpeners(host);
+async function readOpeners(host: Host, tree: readonly LsblkDevice[]): Promise<ReadonlyMap<string, readonly string[]>> {
+  const paths = new Set([...indexDevicesByKernelName(tree).values()].map(({ path }) => path));
+  const first = await scanOpeners(host, paths);
   if (first.size === 0) return first;
   // Scan twice: a passing probe closes the device within moments, while a real user keeps it open.
   await host.clock.sleep(500);
-  const second = await scanOpeners(host);
+  const second = await scanOpeners(host, paths);
   return new Map(
     [...first]
       .map(([device, programs]) => [device, programs.filter((each) => second.get(device)?.includes(each))] as const)
@@ -187,7 +188,7 @@ async function readOpeners(host: Host): Promise<ReadonlyMap<string, readonly str
   );
 }
 
-async function scanOpeners(host: Host): Promise<ReadonlyMap<string, readonly string[]>> {
+async function scanOpeners(host: Host, paths: ReadonlySet<string>): Promise<ReadonlyMap<string, readonly string[]>> {
   const openers = new Map<string, string[]>();
   const listed = await host.files.list("/proc");
   const pids = (listed.ok ? listed.value : []).filter((name) => /^\d+$/.test(name));
@@ -197,7 +198,7 @@ async function scanOpeners(host: Host): Promise<ReadonlyMap<string, readonly str
       if (!fds.ok || fds.value.length === 0) return;
       const targets = await Promise.all(fds.value.map((fd) => host.files.readlink(`/proc/${pid}/fd/${fd}`)));
       const devices = new Set(
-        targets.flatMap((target) => (target.ok && target.value.startsWith("/dev/") ? [target.value] : [])),
+        targets.flatMap((target) => (target.ok && paths.has(target.value) ? [target.value] : [])),
       );
       if (devices.size === 0) return;
       const name = await host.files.readText(`/proc/${pid}/comm`);

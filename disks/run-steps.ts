@@ -21,6 +21,7 @@ import type {
   DiskWipeStep,
   StepTargetDevice,
 } from "./model.ts";
+import { needsSystemdReload } from "../lib/files/reload.ts";
 import { checkFilesUpToDate, writeOutdatedFiles } from "../lib/files/write.ts";
 import { pathExists, waitForDevice } from "../lib/wait/device.ts";
 import { pollUntil } from "../lib/wait/poll.ts";
@@ -255,6 +256,7 @@ async function mount(step: DiskMountStep, { host, report }: StepContext): Promis
     return fail("point-taken", `a different filesystem is already mounted at ${step.point}`, {
       hint: "unmount that filesystem first",
     });
+  const needsReload = await needsSystemdReload(host, step.files);
   const written = await writeOutdatedFiles(host, step.files);
   if (!written.ok) return written;
   if (mounted === "nothing") {
@@ -262,7 +264,7 @@ async function mount(step: DiskMountStep, { host, report }: StepContext): Promis
     if (!ready.ok) return ready;
   }
   await host.exec({ argv: ["udevadm", "settle", "--timeout=30"], timeoutMs: 40_000 });
-  const reloaded = await host.systemd.daemonReload();
+  const reloaded = needsReload ? await host.systemd.daemonReload() : ok(undefined);
   if (!reloaded.ok) return reloaded;
   report(`waiting for ${step.point} to be mounted`);
   const started = await host.systemd.start(step.unit);

@@ -24,6 +24,7 @@ import type { OverlayReport } from "./report.ts";
 import { isLinkUpWithAddresses, buildOverlayReport } from "./report.ts";
 import type { OverlayWatchState, WatchedOverlay } from "./watch.ts";
 import { readWireguardInterfaces } from "./probe-peers.ts";
+import { needsSystemdReload } from "../lib/files/reload.ts";
 import { checkFilesUpToDate, findOutdatedRenderedFiles, writeFiles } from "../lib/files/write.ts";
 import { pollUntil } from "../lib/wait/poll.ts";
 
@@ -186,9 +187,10 @@ async function bringUp(step: WireguardInterfaceStep, { host, report }: StepConte
   const changed = step.files.filter(
     (file) => unwritten.value.includes(file) || (!hasKeys && file.path === step.netdevPath),
   );
+  const needsReload = await needsSystemdReload(host, changed);
   const written = await writeFiles(host, changed);
   if (!written.ok) return written;
-  if (changed.some(({ path }) => path.startsWith("/etc/systemd/system/"))) {
+  if (needsReload) {
     const reloaded = await host.systemd.daemonReload();
     if (!reloaded.ok) return reloaded;
   }

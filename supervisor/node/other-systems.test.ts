@@ -20,10 +20,11 @@ const other: Disk = {
 async function reportedMessages(
   disks: readonly Disk[],
   boot: BootFacts = { mode: "disk", partUuids },
+  host = fakeHost(),
 ): Promise<readonly string[]> {
   const state = createInMemoryState();
   const ports = {
-    host: fakeHost(),
+    host,
     state,
     boot,
     inventory: async () => ok({ disks, arrays: [], unknown: [] }),
@@ -47,4 +48,17 @@ test("warns about a second Corium disk and about a clone of the system disk", as
 test("does not warn about the node's own disks or data disks, or on a live system", async () => {
   expect(await reportedMessages([own, installedMirrorDisk("second-half"), blankMirrorDisk("data")])).toEqual([]);
   expect(await reportedMessages([own, other], { mode: "live" })).toEqual([]);
+});
+
+test.each([
+  [["sda"], 0],
+  [["sda", "sdb"], 1],
+])("takes an inventory only if several disks have partitions: %p", async (partitioned, warnings) => {
+  const device = (name: string, type: string) => ({ name, kname: name, path: `/dev/${name}`, type, size: 2 ** 30 });
+  const blockdevices = ["sda", "sdb"].map((name) => ({
+    ...device(name, "disk"),
+    children: partitioned.some((each) => each === name) ? [device(`${name}1`, "part")] : [],
+  }));
+  const host = fakeHost({ programs: { lsblk: () => JSON.stringify({ blockdevices }) } });
+  expect(await reportedMessages([own, other], undefined, host)).toHaveLength(warnings);
 });

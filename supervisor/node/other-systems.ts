@@ -3,6 +3,8 @@
  * surprise whoever attached it. A disk with the same partition UUIDs as the system disk is a clone and is dangerous.
  */
 import { describeDisk } from "../../disks/describe.ts";
+import { findPhysicalDisks, listDiskAndPartitions } from "../../disks/inventory.ts";
+import { readBlockDeviceTree } from "../../disks/read-inventory.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
@@ -13,7 +15,7 @@ import { getDiskInstallState } from "../../provision/install/ownership.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
 export interface InstallationScanDependencies {
-  readonly host: Pick<Host, "clock">;
+  readonly host: Pick<Host, "clock" | "exec">;
   readonly state: Pick<NodeStateStore, "events" | "meta" | "bootId">;
   readonly boot: BootFacts;
   readonly inventory: () => Promise<Result<DiskInventory, AppError>>;
@@ -29,7 +31,7 @@ export async function warnAboutOtherInstallations(ports: InstallationScanDepende
   const { host, state, boot, emit, signal } = ports;
   if (boot.mode !== "disk" || state.meta.get(REPORTED_BOOT_KEY) === state.bootId) return;
   await host.clock.sleep(SCAN_DELAY_MS, signal);
-  if (signal.aborted) return;
+  if (signal.aborted || (await isOnlyOneDiskPartitioned(host))) return;
   const inventory = await ports.inventory();
   if (signal.aborted) return;
   if (!inventory.ok) return emit(formatError(inventory.error));
@@ -39,6 +41,13 @@ export async function warnAboutOtherInstallations(ports: InstallationScanDepende
     if (message !== undefined)
       state.events.add({ atMs: host.clock.nowMs(), kind: "other-system", severity: "warning", message });
   }
+}
+
+/** That disk is the system disk, so the inventory, which starts dozens of programs, could find no other installation. */
+async function isOnlyOneDiskPartitioned(host: Pick<Host, "exec">): Promise<boolean> {
+  const tree = await readBlockDeviceTree(host);
+  const disks = tree.ok ? findPhysicalDisks({ tree: tree.value, diskTypes: ["disk"] }) : [];
+  return disks.filter(({ top }) => listDiskAndPartitions(top).length > 1).length === 1;
 }
 
 function describeOtherInstallation(disk: Disk, { partUuids }: BootFacts): string | undefined {
