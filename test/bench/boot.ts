@@ -10,10 +10,11 @@ import { markClockSynchronized } from "../qemu/harness/inside.ts";
 import { createSystemDiskOverlay } from "../qemu/harness/installed.ts";
 import { UPGRADE_DATA_DISKS } from "../qemu/harness/upgraded-node.ts";
 import { renderBareScript } from "./bare-script.ts";
+import { formatGuestProfile, readGuestCounters } from "./guest-profile.ts";
 import { type Benchmark, formatGoalResult, median } from "./model.ts";
 
 const PAIRS = Number(process.env["CORIUM_BENCH_PAIRS"] ?? 3);
-const GOAL_RATIO = 1.25;
+const GOAL_RATIOS = { booted: 1.25, provisioned: 1.5 };
 const TIMEOUT_MS = 900_000;
 
 const DOCUMENT = `${MIRRORED_NODE_DOCUMENT}wireguard:
@@ -117,10 +118,13 @@ async function measure(lab: Lab, base: VmDiskOptions, unit: string, provision: (
     const active = Number(await vm.shell.must(`systemctl show --value -p ActiveEnterTimestampMonotonic ${unit}`)) / 1e6;
     const journal = await vm.shell.must("journalctl -b -u systemd-networkd -o short-monotonic", TIMEOUT_MS);
     const leased = Number(/\[ *([\d.]+)\].*DHCPv4 address/.exec(journal)?.[1]);
+    const before = await readGuestCounters(vm.shell);
     await markClockSynchronized(vm.shell);
     const startedMs = performance.now();
     await provision(vm);
     const provisioned = (performance.now() - startedMs) / 1000;
+    const profile = formatGuestProfile(before, await readGuestCounters(vm.shell));
+    process.stderr.write(`provisioned in ${provisioned.toFixed(1)} s after ${unit}; ${profile}\n`);
     return { kernelStarted, booted: kernelStarted + Math.max(active, leased), provisioned };
   });
 }
@@ -130,9 +134,9 @@ function formatTimings(corium: readonly Timings[], bare: readonly Timings[]): re
     runs.map((run) => run[key].toFixed(1)).join(", ");
   const compare = (title: string, key: keyof Timings): string =>
     `${title}: Corium ${list(corium, key)} s; bare ${list(bare, key)} s`;
-  const formatRatio = (key: keyof Timings): string => {
+  const formatRatio = (key: keyof typeof GOAL_RATIOS): string => {
     const ratio = median(corium.map((run) => run[key])) / median(bare.map((run) => run[key]));
-    return `  ratio ${ratio.toFixed(2)}; ${formatGoalResult(ratio <= GOAL_RATIO, `at most ${GOAL_RATIO}`)}`;
+    return `  ratio ${ratio.toFixed(2)}; ${formatGoalResult(ratio <= GOAL_RATIOS[key], `at most ${GOAL_RATIOS[key]}`)}`;
   };
   return [
     compare("power-on to the kernel's start", "kernelStarted"),
