@@ -40,9 +40,19 @@ const commands: Readonly<Record<string, () => Promise<CliCommandHandler>>> = {
 const binaryAliases: readonly string[] = ["cctl"];
 
 /**
- * These commands delay JIT compilation: interactive ones to start faster, and the daemon to leave more memory for pods.
+ * These commands delay JIT compilation: interactive ones to start faster, the daemon to leave more memory for pods, and
+ * bootstrap because most of its code runs only once.
  */
-const delayedJitCommands: readonly string[] = ["cctl", "diff", "explain", "render", "schema", "serve", "validate"];
+const delayedJitCommands: readonly string[] = [
+  "bootstrap",
+  "cctl",
+  "diff",
+  "explain",
+  "render",
+  "schema",
+  "serve",
+  "validate",
+];
 
 const printVersion: CliCommandHandler = async (argv, io) => {
   const isJson = argv.join(" ") === "--output json" || argv.join(" ") === "--output=json";

@@ -8,7 +8,10 @@ import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { reconnectTimeoutMs, reconnectIntervalMs, streamIdleTimeoutMs } from "./read-stream.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import { pollUntil } from "../../lib/wait/poll.ts";
+import { choosePauseMs, pollUntil } from "../../lib/wait/poll.ts";
+
+/** A node that responds slowly is polled less often, because each request takes CPU time from its work. */
+export const MAX_NODE_POLL_INTERVAL_MS = 15_000;
 
 /** Follows an operation until it finishes. Returns an error with the reason if it failed or was rolled back. */
 export async function followOperation(
@@ -171,7 +174,11 @@ export async function waitForNewBootstrap(
 ): Promise<string | undefined> {
   const isNew = ({ id, kind }: Operation): boolean => kind === "bootstrap" && !knownIds.includes(id);
   const findId = () => listOperations(client).then((listed) => (listed.ok ? listed.value.find(isNew)?.id : undefined));
-  return pollUntil(clock, { timeoutMs, intervalMs: reconnectIntervalMs, signal: io.signal }, findId);
+  return pollUntil(
+    clock,
+    { timeoutMs, intervalMs: reconnectIntervalMs, maxIntervalMs: MAX_NODE_POLL_INTERVAL_MS, signal: io.signal },
+    findId,
+  );
 }
 
 const interruptedError = (client: NodeClient, kind: Operation["kind"]): Result<never, AppError> =>
@@ -210,10 +217,13 @@ async function showRunningOperation(
 ): Promise<void> {
   if (!isInteractive(context)) return;
   const show = createProgressLine(context);
+  let tookMs = 0;
   for (;;) {
-    await context.clock.sleep(reconnectIntervalMs, signal);
+    await context.clock.sleep(choosePauseMs(tookMs, reconnectIntervalMs, MAX_NODE_POLL_INTERVAL_MS), signal);
     if (signal.aborted) break;
+    const startedMs = context.clock.monotonicMs();
     const operations = await listOperations(client);
+    tookMs = context.clock.monotonicMs() - startedMs;
     if (!operations.ok) continue;
     const running = operations.value.find(
       (operation) => operation.kind === kind && !isOperationFinished(operation.phase),

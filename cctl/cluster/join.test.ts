@@ -86,3 +86,15 @@ test("gives up on an operation that reports the same activity for an hour", asyn
   const result = await followFirstBoot(context, client, { report: () => undefined });
   expect(result).toMatchObject({ error: { message: "no progress for an hour: starting k0s" } });
 });
+
+test("requests the status of a slowly installing node less often", async () => {
+  const host = fakeHost();
+  const seconds: number[] = [];
+  const get = async () => {
+    seconds.push(host.clock.monotonicMs() / 1000);
+    await host.clock.sleep(3_000);
+    return ok({ json: { bootstrapped: seconds.length === 3, setup: { isLive: true, state: "running" } } });
+  };
+  await followFirstBoot(createQuietCctlContext(host), { get } as unknown as NodeClient, { report: () => undefined });
+  expect(seconds).toEqual([1, 16, 31]);
+});

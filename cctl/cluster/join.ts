@@ -3,11 +3,11 @@ import type { NodeAnswer } from "../../api/wire.ts";
 import { K0S_READY_STEP_ID } from "../../k0s/model.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { pollUntil } from "../../lib/wait/poll.ts";
+import { choosePauseMs, pollUntil } from "../../lib/wait/poll.ts";
 import type { Operation } from "../../state/model.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
-import { parseOperation } from "../client/follow.ts";
+import { MAX_NODE_POLL_INTERVAL_MS, parseOperation } from "../client/follow.ts";
 import { streamIdleTimeoutMs } from "../client/read-stream.ts";
 
 /** A node fails once it has reported the same activity for this long. Encrypting or pulling images can be slow. */
@@ -74,6 +74,7 @@ export async function followFirstBoot(
   };
 
   const poll = async (): Promise<Result<NodeClient, AppError> | undefined> => {
+    const requestedMs = clock.monotonicMs();
     const response = await client.get("/v1/node");
     if (!response.ok) {
       const moved = await relocate?.();
@@ -90,7 +91,10 @@ export async function followFirstBoot(
       if (hasFailed) return err(toSetupError(client, status));
       note(describeActivity(status));
       const { operation } = status;
-      return operation?.kind === "bootstrap" && (await followBriefly(operation.id)) ? ok(client) : undefined;
+      if (operation?.kind === "bootstrap") return (await followBriefly(operation.id)) ? ok(client) : undefined;
+      const pauseMs = choosePauseMs(clock.monotonicMs() - requestedMs, intervalMs, MAX_NODE_POLL_INTERVAL_MS);
+      if (pauseMs > intervalMs) await clock.sleep(pauseMs - intervalMs, signal);
+      return undefined;
     }
     const { findPredecessor } = unsent;
     const predecessor = findPredecessor();

@@ -129,3 +129,18 @@ test.each([
   expect(await explainApiServerNotReady({ ...host, http: async () => response })).toBe(expected);
   expect(host.calls.some((call) => call.includes("kubectl"))).toBe(expected === undefined);
 });
+
+test("repeats a quick check less often on a machine where it is slow", async () => {
+  const host = fakeHost();
+  let checks = 0;
+  const quickCheck = async (): Promise<boolean> => {
+    checks += 1;
+    await host.clock.sleep(2_000);
+    return false;
+  };
+  await waitForCondition(
+    { host, report: () => undefined },
+    { what: "k0s", timeoutMs: 100_000, quickCheck, probe: async () => ok("starting") },
+  );
+  expect(checks).toBe(16);
+});

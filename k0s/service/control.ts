@@ -6,7 +6,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ExecResult, Host, UnitStatus } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { StepContext } from "../../lib/core/step.ts";
-import { pollUntil } from "../../lib/wait/poll.ts";
+import { choosePauseMs, pollUntil } from "../../lib/wait/poll.ts";
 import type { K0sStatus } from "../model.ts";
 import { parseK0sStatus, parseK0sVersion } from "../parse.ts";
 import { runK0sCommand } from "../call.ts";
@@ -25,6 +25,9 @@ import { explainJoinError, findJoinProblem } from "../join-problem.ts";
 export const K0S_PROBE_TIMEOUT_MS = 10_000;
 const POLL_MS = 2_000;
 const QUICK_POLL_MS = 500;
+/** Slow probes lengthen the pauses up to this limit, because they compete with k0s for the CPU. */
+const MAX_PAUSE_MS = 8_000;
+const MAX_K0S_COMMAND_PAUSE_MS = 40_000;
 /** With a quick check, a probe only has to detect failures. systemd restarts a failed k0s after twice this time. */
 const FAILURE_POLL_MS = 5_000;
 /** Each `k0s` command takes CPU time from the starting node, so they run only this often until the API is ready. */
@@ -121,6 +124,7 @@ export async function waitForCondition(
   const { clock } = context.host;
   const until = clock.monotonicMs() + wait.timeoutMs;
   for (;;) {
+    const startedMs = clock.monotonicMs();
     const state = await wait.probe();
     if (!state.ok) return state;
     if (state.value === undefined) return ok(undefined);
@@ -130,14 +134,12 @@ export async function waitForCondition(
       const message = `timed out after ${minutes} min waiting for ${wait.what}: ${state.value}`;
       return fail("timeout", message, wait.unit === undefined ? {} : { hint: logsHint(wait.unit) });
     }
-    if (wait.quickCheck === undefined) await clock.sleep(POLL_MS);
+    const tookMs = clock.monotonicMs() - startedMs;
+    if (wait.quickCheck === undefined) await clock.sleep(choosePauseMs(tookMs, POLL_MS, MAX_PAUSE_MS));
     else {
       await clock.sleep(QUICK_POLL_MS);
-      await pollUntil(
-        clock,
-        { intervalMs: QUICK_POLL_MS, timeoutMs: FAILURE_POLL_MS - QUICK_POLL_MS },
-        wait.quickCheck,
-      );
+      const timeoutMs = choosePauseMs(tookMs, FAILURE_POLL_MS, MAX_PAUSE_MS) - QUICK_POLL_MS;
+      await pollUntil(clock, { intervalMs: QUICK_POLL_MS, maxIntervalMs: MAX_PAUSE_MS, timeoutMs }, wait.quickCheck);
     }
   }
 }
@@ -251,7 +253,8 @@ export async function waitUntilK0sReady(
   let reason: string | undefined;
   let missing: string | undefined;
   let nextCommandAtMs = 0;
-  const quickCheck = (): Promise<boolean> => readiness.quickCheck(host, unit);
+  let hasQuickCheckPassed = false;
+  const quickCheck = async (): Promise<boolean> => (hasQuickCheckPassed = await readiness.quickCheck(host, unit));
   return waitForCondition(context, {
     what: "k0s to respond",
     unit,
@@ -282,9 +285,10 @@ export async function waitUntilK0sReady(
       if (isBetween)
         return ok(`k0s exited and is being restarted${reason === undefined ? "" : ` (${explain(reason)})`}`);
       if (!isUnitActiveOrStarting(now.value)) return ok(`${unit} is ${now.value.activeState}`);
-      if (atMs >= nextCommandAtMs || (await quickCheck())) {
-        nextCommandAtMs = atMs + K0S_COMMAND_POLL_MS;
+      if (atMs >= nextCommandAtMs || hasQuickCheckPassed) {
         missing = await readiness.explainNotReady(host);
+        const endedMs = host.clock.monotonicMs();
+        nextCommandAtMs = endedMs + choosePauseMs(endedMs - atMs, K0S_COMMAND_POLL_MS, MAX_K0S_COMMAND_PAUSE_MS);
       }
       if (missing === undefined) return ok(undefined);
       const before = exits.count === 0 || reason === undefined ? "" : `; k0s exited earlier (${explain(reason)})`;

@@ -17,3 +17,23 @@ export function createConcurrencyLimiter(limit: number): ConcurrencyLimiter {
     }
   };
 }
+
+/**
+ * Wraps a probe so that its runs never overlap. All calls that arrive during a run share the next one, which gets the
+ * newest arguments. No caller gets a result from before its call, and no backlog builds up behind a slow run.
+ */
+export function withoutOverlap<Args extends readonly unknown[], T>(
+  probe: (...args: Args) => Promise<T>,
+): (...args: Args) => Promise<T> {
+  let running: Promise<T> | undefined;
+  let next: Promise<T> | undefined;
+  let newestArgs: Args;
+  const start = (): Promise<T> => {
+    next = undefined;
+    return (running = probe(...newestArgs).finally(() => (running = undefined)));
+  };
+  return (...args) => {
+    newestArgs = args;
+    return next ?? (running === undefined ? start() : (next = running.then(start, start)));
+  };
+}

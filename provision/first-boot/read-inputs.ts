@@ -14,7 +14,7 @@ import { appError, fail } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { redactUrl } from "../../lib/core/redact-url.ts";
-import { pollUntil } from "../../lib/wait/poll.ts";
+import { choosePauseMs, pollUntil } from "../../lib/wait/poll.ts";
 import { parseDuration } from "../../config/duration.ts";
 import { evaluateClock } from "./clock.ts";
 import { parseMemTotalBytes, parseNameservers } from "../machine/facts.ts";
@@ -30,6 +30,7 @@ import { readNetwork } from "../network/read.ts";
 
 /** The poll interval is long enough for a slow console and short enough to feel responsive. */
 const pollMs = 1_000;
+const maxPollMs = 5_000;
 
 export async function readMachineFacts(host: Host): Promise<Result<MachineFacts, AppError>> {
   const network = await readNetwork(host);
@@ -116,6 +117,7 @@ export async function waitForClock(
   const sinceMs = shouldRestartWait ? host.clock.monotonicMs() : 0;
   let lastMessage = "";
   for (;;) {
+    const startedMs = host.clock.monotonicMs();
     const verdict = evaluateClock({
       nowMs: host.clock.nowMs(),
       floor: typeof floor === "function" ? await floor() : floor,
@@ -126,7 +128,7 @@ export async function waitForClock(
     if (verdict.kind === "warn") return ok(verdict.message);
     if (verdict.message !== lastMessage) report(verdict.message);
     lastMessage = verdict.message;
-    await host.clock.sleep(pollMs, signal);
+    await host.clock.sleep(choosePauseMs(host.clock.monotonicMs() - startedMs, pollMs, maxPollMs), signal);
     if (signal?.aborted === true) return fail("stopped", "interrupted while waiting for the clock to be set");
   }
 }

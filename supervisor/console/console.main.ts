@@ -2,15 +2,27 @@
  * `corium console TTY` shows the node's status screen on one terminal. The screen holds only what anyone at the machine
  * may see. Changes go through the API, after the operator has typed a name to confirm.
  */
-import { isDeepStrictEqual } from "node:util";
 import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
 import { createRealHost } from "../../lib/host/real.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
+import { choosePauseMs } from "../../lib/wait/poll.ts";
 import { runConsoleAction } from "./actions.ts";
 import { createMovedOrCloneDecisionHandler } from "./moved-or-clone-request.ts";
-import { fillInLastNodeStatus, renderKeyHelpLine, renderStatusLines, renderStatusScreen } from "./frame.ts";
-import { isNodeIdle, waitForConsoleRefresh, waitForFirstBootProgress, readDatabaseChangeStamp } from "./idle.ts";
+import {
+  fillInLastNodeStatus,
+  renderKeyHelpLine,
+  renderMissedSteps,
+  renderStatusLines,
+  renderStatusScreen,
+} from "./frame.ts";
+import {
+  isNodeIdle,
+  waitForConsoleRefresh,
+  followFirstBootProgress,
+  readAccessChangeStamp,
+  readDatabaseChangeStamp,
+} from "./idle.ts";
 import type { ConsoleView } from "./model.ts";
 import {
   createNodeAddressReader,
@@ -18,7 +30,6 @@ import {
   collectConsoleView,
   createSocketApiCaller,
   createLocalApiGetter,
-  readBootstrapStatus,
   withCachedFirstBootStatus,
 } from "./gather.ts";
 import { createLineBufferedTerminal } from "./terminal.ts";
@@ -32,7 +43,6 @@ const pollMs = 2_000;
  * The console polls a slow machine less often, because polling takes resources from the machine's real work. The pause
  * is capped so that a waiting operator sees the work finish.
  */
-const pauseToPollDurationRatio = 4;
 const maxPauseMs = 10_000;
 
 export const consoleCommand: CliCommandHandler = async (argv, io) => {
@@ -70,6 +80,17 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
   const ports = { host, terminal, signal: io.signal, get, call, decideMovedOrClone, collectView };
   let getCached = withCachedFirstBootStatus(get, host, paths);
   let view: ConsoleView | undefined;
+  const draw = async (next: ConsoleView): Promise<void> => {
+    const lines = tty.isScreen
+      ? renderStatusScreen(next)
+      : [...renderMissedSteps(view, next), ...renderStatusLines(next), renderKeyHelpLine(next)];
+    const [renderAll, renderChanges] = tty.isScreen
+      ? [renderFullRepaint, renderChangedRows]
+      : [renderSerialOutput, renderSerialChanges];
+    const text = displayedLines === undefined ? renderAll(lines) : renderChanges(displayedLines, lines);
+    if (text !== "") await tty.write(text);
+    [view, displayedLines] = [next, lines];
+  };
   while (!io.signal.aborted) {
     const line = await terminal.nextLine(0);
     if (line !== undefined) {
@@ -81,29 +102,30 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
       getCached = withCachedFirstBootStatus(get, host, paths);
     }
     const stamp = await readDatabaseChangeStamp(host, paths);
+    const accessStamp = isNodeIdle(lastNode) ? "" : await readAccessChangeStamp(host, paths);
     const startedMs = host.clock.monotonicMs();
     const fresh = await collectConsoleView({ ...sources, get: getCached });
-    const tookMs = host.clock.monotonicMs() - startedMs;
-    view = fillInLastNodeStatus(fresh, lastNode, misses);
+    const minPauseMs = choosePauseMs(host.clock.monotonicMs() - startedMs, pollMs, maxPauseMs);
+    const current = fillInLastNodeStatus(fresh, lastNode, misses);
     misses = fresh.node === undefined ? misses + 1 : 0;
     lastNode = fresh.node ?? lastNode;
-    const next = tty.isScreen ? renderStatusScreen(view) : [...renderStatusLines(view), renderKeyHelpLine(view)];
-    if (displayedLines === undefined)
-      await tty.write(tty.isScreen ? renderFullRepaint(next) : renderSerialOutput(next));
-    else {
-      const text = tty.isScreen ? renderChangedRows(displayedLines, next) : renderSerialChanges(displayedLines, next);
-      if (text !== "") await tty.write(text);
-    }
-    displayedLines = next;
+    await draw(current);
     const isHealthy = fresh.node?.health.verdict === "healthy" && fresh.node.kubernetes?.nodeStarting !== true;
     const isUnchanged = async (): Promise<boolean> =>
       isHealthy && !io.signal.aborted && (await readDatabaseChangeStamp(host, paths)) === stamp;
-    if (isNodeIdle(view.node)) await waitForConsoleRefresh(terminal, host, isUnchanged);
-    else if (!terminal.hasLine())
-      await terminal.pause(Math.max(pollMs, Math.min(pauseToPollDurationRatio * tookMs, maxPauseMs)));
-    const hasProgress = async (): Promise<boolean> =>
-      io.signal.aborted || !isDeepStrictEqual(await readBootstrapStatus(host, paths), fresh.bootstrap);
-    if (fresh.node !== undefined && fresh.bootstrap?.state === "running")
-      await waitForFirstBootProgress(terminal, host, hasProgress);
+    const shown = fresh.bootstrap;
+    // A running first boot writes to the database at every step.
+    const isOutdated = async (): Promise<boolean> =>
+      fresh.node === undefined ||
+      (await readAccessChangeStamp(host, paths)) !== accessStamp ||
+      (shown?.state !== "running" && (await readDatabaseChangeStamp(host, paths)) !== stamp);
+    if (isNodeIdle(current.node)) await waitForConsoleRefresh(terminal, host, isUnchanged);
+    else if (shown !== undefined && shown.state !== "done") {
+      const display = { shown, isOutdated, minPauseMs, signal: io.signal };
+      await followFirstBootProgress(terminal, sources, {
+        ...display,
+        draw: (bootstrap) => draw({ ...current, bootstrap }),
+      });
+    } else if (!terminal.hasLine()) await terminal.pause(minPauseMs);
   }
 }

@@ -6,6 +6,7 @@ import {
   fillInLastNodeStatus,
   TERMINAL_COLUMNS,
   renderKeyHelpLine,
+  renderMissedSteps,
   renderStatusLines,
   renderStatusScreen,
   TERMINAL_ROWS,
@@ -366,4 +367,18 @@ test("prints the hint of a warning on its own line", () => {
     view({ bootstrap: { kind: "bootstrap", state: "running", warnings: ["a\n  hint: b"] } }),
   );
   expect(lines.join("\n")).toContain("warning: a\n  hint: b");
+});
+
+test("lists the steps between two polls, unless the node is encrypted", () => {
+  const after = (...startedSteps: string[]): ConsoleView =>
+    view({
+      bootstrap: {
+        kind: "install",
+        state: "running",
+        startedSteps,
+        step: { id: "", title: startedSteps.at(-1) ?? "" },
+      },
+    });
+  expect(renderMissedSteps(after("a"), after("a", "b", "c", "d"))).toEqual(["step: b", "step: c"]);
+  expect(renderMissedSteps(after("a"), { ...after("a", "b", "c"), isKeyRequired: true })).toEqual([]);
 });

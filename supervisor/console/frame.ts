@@ -168,13 +168,27 @@ function renderIdentity(view: ConsoleView, role: readonly string[]): string[] {
  */
 function renderWork({ bootstrap, node }: ConsoleView): string[] {
   const isOver = bootstrap === undefined || bootstrap.state === "done";
-  const step = isOver ? node?.operation?.step : bootstrap.step?.title;
-  const message = isOver ? node?.operation?.message : bootstrap.message;
+  // The node's status may be older than bootstrap's, and still name one of its steps.
+  const operation = node?.operation?.kind === bootstrap?.kind ? undefined : node?.operation;
+  const step = isOver ? operation?.step : bootstrap.step?.title;
+  const message = isOver ? operation?.message : bootstrap.message;
   return [
     ...(step === undefined ? [] : [`step: ${step}`]),
     ...(message === undefined || message === step ? [] : [formatProgressLine(message)]),
     ...(bootstrap?.error ?? []).map((line, at) => (at === 0 ? `error: ${line}` : `  ${line.trim()}`)),
   ];
+}
+
+/** Renders the steps that started and ended between two views, so that a serial log has every step. */
+export function renderMissedSteps(
+  before: ConsoleView | undefined,
+  { bootstrap, isKeyRequired }: ConsoleView,
+): string[] {
+  if (isKeyRequired === true || (before === undefined && bootstrap?.state === "done")) return [];
+  const shown = new Set([...(before?.bootstrap?.startedSteps ?? []), bootstrap?.step?.title]);
+  return (bootstrap?.startedSteps ?? [])
+    .filter((title) => !shown.has(title))
+    .map((title) => toPrintableAscii(`step: ${title}`));
 }
 
 /** Warnings go below the claim code, because the operator cannot continue if the code is pushed off the screen. */

@@ -128,9 +128,9 @@ export function withCachedFirstBootStatus(get: LocalApiGetter, host: Host, paths
   let cached: { readonly text: string; readonly atMs: number } | undefined;
   return async (path) => {
     if (path !== "/v1/node") return get(path);
-    // Bootstrap has no step while it looks for a document, which an operator may be about to send.
+    // Bootstrap reports nothing while it looks for a document, which an operator may be about to send.
     const bootstrap = await readBootstrapStatus(host, paths);
-    const isWorking = bootstrap?.state === "running" && bootstrap.step !== undefined;
+    const isWorking = bootstrap?.state === "running" && (bootstrap.step ?? bootstrap.message) !== undefined;
     const atMs = host.clock.monotonicMs();
     if (isWorking && cached !== undefined && atMs - cached.atMs < FIRST_BOOT_STATUS_MAX_AGE_MS) return cached;
     const response = await get(path);

@@ -1,7 +1,13 @@
 import { expect, test } from "bun:test";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { waitForConsoleRefresh, waitForFirstBootProgress, readDatabaseChangeStamp } from "./idle.ts";
+import { type BootstrapStatus, bootstrapStatusPath, serializeBootstrapStatus } from "../node/bootstrap-status.ts";
+import {
+  waitForConsoleRefresh,
+  followFirstBootProgress,
+  readAccessChangeStamp,
+  readDatabaseChangeStamp,
+} from "./idle.ts";
 
 /** Returns the second since the boot at which a pause that begins at `fromSecond` ends. */
 async function wakeSecond(fromSecond: number, { changesAt = Infinity, typesAt = Infinity } = {}): Promise<number> {
@@ -35,16 +41,56 @@ test("changes the stamp when the database's write-ahead log is written", async (
   expect(await readDatabaseChangeStamp(host, paths)).not.toBe(before);
 });
 
-test.each([
-  ["at once after progress", { progressAtMs: 0 }, 0],
-  ["within two seconds of later progress", { progressAtMs: 5_000 }, 6_000],
-  ["on input", { inputAtMs: 4_000 }, 4_000],
-  ["after a quarter of a minute without either", {}, 16_000],
-])("refreshes during a first boot %s", async (_name, events: { progressAtMs?: number; inputAtMs?: number }, wakeMs) => {
-  const { clock } = fakeHost();
-  const startMs = clock.monotonicMs();
-  const isPast = (atMs = Infinity): boolean => clock.monotonicMs() - startMs >= atMs;
-  const terminal = { hasLine: () => isPast(events.inputAtMs), pause: (ms: number) => clock.sleep(ms) };
-  await waitForFirstBootProgress(terminal, { clock }, async () => isPast(events.progressAtMs));
-  expect(clock.monotonicMs() - startMs).toBe(wakeMs);
+/** Follows a first boot whose message changes every ten seconds. The fake clock starts at one second. */
+async function follow({ typesAt = Infinity, endsAt = Infinity, isOutdated = false }) {
+  const [host, paths] = [fakeHost(), nodePaths()];
+  const second = (): number => host.clock.monotonicMs() / 1000;
+  const status = (): BootstrapStatus => ({
+    kind: "bootstrap",
+    state: second() < endsAt ? "running" : "done",
+    message: `part ${Math.floor(second() / 10)}`,
+  });
+  const pause = async (ms: number): Promise<void> => {
+    await host.clock.sleep(ms);
+    host.put(bootstrapStatusPath(paths.runDir), serializeBootstrapStatus(status()));
+  };
+  const drawn: string[] = [];
+  await followFirstBootProgress(
+    { pause, hasLine: () => second() >= typesAt },
+    { host, paths },
+    {
+      shown: status(),
+      draw: async ({ message }) => void drawn.push(`${second()} s: ${message}`),
+      isOutdated: async () => isOutdated,
+      minPauseMs: 8_000,
+      signal: new AbortController().signal,
+    },
+  );
+  return { drawn, wakeSecond: second(), programs: host.calls.filter((call) => call.startsWith("exec")) };
+}
+
+test("draws a first boot's progress without starting a program, until the next half minute", async () => {
+  expect(await follow({})).toEqual({
+    drawn: ["11 s: part 1", "21 s: part 2", "31 s: part 3"],
+    wakeSecond: 31,
+    programs: [],
+  });
 });
+
+test.each([
+  ["on input", { typesAt: 3 }, 3],
+  ["when it ends", { endsAt: 5 }, 5],
+  ["after the minimum pause if the screen is outdated", { isOutdated: true }, 9],
+])("refreshes everything during a first boot %s", async (_name, events, expected) => {
+  expect((await follow(events)).wakeSecond).toBe(expected);
+});
+
+test.each(["/proc/net/fib_trie", "/proc/net/if_inet6", nodePaths().enrollment])(
+  "notices a change in %s",
+  async (path) => {
+    const host = fakeHost();
+    const before = await readAccessChangeStamp(host, nodePaths());
+    host.put(path, "new");
+    expect(await readAccessChangeStamp(host, nodePaths())).not.toBe(before);
+  },
+);

@@ -2,14 +2,18 @@
  * Decides when a console requests the node's status again. Each status request runs programs and costs more than all
  * watches together.
  */
+import { isDeepStrictEqual } from "node:util";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
+import type { BootstrapStatus } from "../node/bootstrap-status.ts";
+import { readBootstrapStatus } from "./gather.ts";
 import type { LineBufferedTerminal } from "./terminal.ts";
 
 const CHECK_MS = 15_000;
 const REFRESH_MS = 60_000;
 const FIRST_BOOT_CHECK_MS = 2_000;
+const FIRST_BOOT_REFRESH_MS = 30_000;
 
 export const isNodeIdle = (node: NodeAnswer | undefined): boolean =>
   node?.phase === "in-service" && node.operation === undefined;
@@ -39,16 +43,41 @@ export async function waitForConsoleRefresh(
   } while (wakeAtMs % REFRESH_MS !== 0 && !terminal.hasLine() && (await isUnchanged()));
 }
 
+/** Returns a value that changes with the addresses and the claim code, which an operator needs to reach a new node. */
+export async function readAccessChangeStamp({ files }: Pick<Host, "files">, paths: NodePaths): Promise<string> {
+  const sources = ["/proc/net/fib_trie", "/proc/net/if_inet6", paths.enrollment];
+  const texts = await Promise.all(sources.map((path) => files.readText(path)));
+  return texts.map((text) => (text.ok ? text.value : "")).join("\0");
+}
+
+export interface FirstBootDisplay {
+  readonly shown: BootstrapStatus;
+  readonly draw: (status: BootstrapStatus) => Promise<void>;
+  /** Returns true if the rest of the screen needs a refresh. It is not called before `minPauseMs` have passed. */
+  readonly isOutdated: () => Promise<boolean>;
+  readonly minPauseMs: number;
+  readonly signal: AbortSignal;
+}
+
 /**
- * Pauses while a first boot reports no progress, for at most a quarter of a minute, which leaves the CPU to k0s. A typed
- * line ends the pause.
+ * Draws a first boot's progress from its status file, without any request or program. Returns when the whole screen
+ * needs a refresh: on input, when bootstrap changes its state, and at the next half minute, for all consoles together.
  */
-export async function waitForFirstBootProgress(
+export async function followFirstBootProgress(
   terminal: Pick<LineBufferedTerminal, "pause" | "hasLine">,
-  { clock }: Pick<Host, "clock">,
-  hasProgress: () => Promise<boolean>,
+  { host, paths }: { readonly host: Host; readonly paths: NodePaths },
+  { shown, draw, isOutdated, minPauseMs, signal }: FirstBootDisplay,
 ): Promise<void> {
-  const untilMs = clock.monotonicMs() + CHECK_MS;
-  while (!terminal.hasLine() && clock.monotonicMs() < untilMs && !(await hasProgress()))
+  const earliestMs = host.clock.monotonicMs() + minPauseMs;
+  const latestMs = Math.ceil(earliestMs / FIRST_BOOT_REFRESH_MS) * FIRST_BOOT_REFRESH_MS;
+  let last = shown;
+  while (!terminal.hasLine() && !signal.aborted) {
     await terminal.pause(FIRST_BOOT_CHECK_MS);
+    const status = await readBootstrapStatus(host, paths);
+    if (status === undefined) return;
+    if (!isDeepStrictEqual(status, last)) await draw(status);
+    last = status;
+    const nowMs = host.clock.monotonicMs();
+    if (status.state !== shown.state || nowMs >= latestMs || (nowMs >= earliestMs && (await isOutdated()))) return;
+  }
 }

@@ -7,8 +7,8 @@ import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { bootstrapStatusPath, serializeBootstrapStatus, formatWarningLine } from "../node/bootstrap-status.ts";
 
 export interface BootstrapReporter {
-  /** Replaces the current status. Earlier warnings are kept. */
-  emit(status: Omit<BootstrapStatus, "kind" | "warnings">): void;
+  /** Replaces the current status. Earlier warnings and step titles are kept. */
+  emit(status: Omit<BootstrapStatus, "kind" | "warnings" | "startedSteps">): void;
   warn(message: string): void;
   /** Waits until all queued status writes have finished. */
   flush(): Promise<void>;
@@ -21,6 +21,7 @@ export function createBootstrapReporter(
   log: (line: string) => void,
 ): BootstrapReporter {
   const warnings: string[] = [];
+  const titlesByStepId = new Map<string, string>();
   let last = "";
   let status: BootstrapStatus = { state: "running", kind };
   let pending: Promise<unknown> = Promise.resolve();
@@ -38,7 +39,13 @@ export function createBootstrapReporter(
       const line = next.error?.join("\n") ?? next.message;
       if (line !== undefined && line !== status.message) log(line);
       for (const location of next.looked ?? []) log(`no document: ${location}`);
-      status = { ...next, kind, ...(warnings.length === 0 ? {} : { warnings: [...warnings] }) };
+      if (next.step !== undefined) titlesByStepId.set(next.step.id, next.step.title);
+      status = {
+        ...next,
+        kind,
+        ...(titlesByStepId.size > 0 && { startedSteps: [...titlesByStepId.values()] }),
+        ...(warnings.length === 0 ? {} : { warnings: [...warnings] }),
+      };
       publish();
     },
     warn(message) {

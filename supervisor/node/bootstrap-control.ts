@@ -12,6 +12,7 @@ export const BOOTSTRAP_UNIT = "corium-bootstrap.service";
 
 const SETTLE_MS = 120_000;
 const POLL_MS = 500;
+const MAX_POLL_MS = 2_000;
 /** How long a slow machine may take from starting the unit to the first sign of the process. */
 const START_TIMEOUT_MS = 10_000;
 const START_POLL_MS = 100;
@@ -87,7 +88,11 @@ export function createBootstrapControl(host: Host, paths: NodePaths): BootstrapC
     state,
     async settled() {
       const isSettled = async () => (await read()) !== undefined || !(await isActivating());
-      await pollUntil(host.clock, { timeoutMs: FIRST_STATUS_TIMEOUT_MS, intervalMs: POLL_MS }, isSettled);
+      await pollUntil(
+        host.clock,
+        { timeoutMs: FIRST_STATUS_TIMEOUT_MS, intervalMs: POLL_MS, maxIntervalMs: MAX_POLL_MS },
+        isSettled,
+      );
       return state();
     },
     async startUnlessRunning() {

@@ -13,6 +13,8 @@ const schema = z.object({
   /** The kind is `install` on a live system and `bootstrap` when booted from disk. */
   kind: z.enum(["install", "bootstrap"]),
   step: z.object({ id: z.string(), title: z.string() }).optional(),
+  /** The titles of the steps that this run has started, so that a console can also show those between two polls. */
+  startedSteps: z.array(z.string()).optional(),
   /** Describes what bootstrap is doing or waiting for. */
   message: z.string().optional(),
   /** The failure as lines of text: first the error chain, then details and hints. */

@@ -5,6 +5,7 @@ import { combineSystemArrayReports, listExpectedSystemArrays } from "../../boot/
 import type { VipWatchState } from "../../k0s/vip/watch.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
+import { withoutOverlap } from "../../lib/wait/concurrency.ts";
 import { readFirewallStatus } from "../../provision/firewall/load.ts";
 import { FIREWALL_RULES_FILE } from "../../provision/firewall/model.ts";
 import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
@@ -44,7 +45,7 @@ export function createStatusCollectors(
   },
 ): StatusCollectors {
   const system = boot?.isMirrored === true ? listExpectedSystemArrays(boot.installation ?? "") : [];
-  return {
+  return withoutOverlappingProbes({
     async arrays(document) {
       const levels = new Map(document?.raid.map((raid) => [raid.name, raid]));
       const wanted = listActiveOwnedStorage(state)
@@ -88,5 +89,18 @@ export function createStatusCollectors(
     },
     hardware,
     readiness: (document) => pollAndRecordOwnReadiness(host, state, document?.role),
-  };
+  });
 }
+
+/** A status stops waiting for a slow collector, but its programs keep running, and the next status must not add more. */
+const withoutOverlappingProbes = (collectors: StatusCollectors): StatusCollectors => ({
+  ...collectors,
+  arrays: withoutOverlap((document) => collectors.arrays(document)),
+  mounts: withoutOverlap((document) => collectors.mounts(document)),
+  volumes: withoutOverlap((document) => collectors.volumes(document)),
+  overlay: withoutOverlap((document) => collectors.overlay(document)),
+  firewall: withoutOverlap((document) => collectors.firewall(document)),
+  ha: withoutOverlap((document) => collectors.ha(document)),
+  readiness: withoutOverlap((document) => collectors.readiness(document)),
+  addresses: withoutOverlap(() => collectors.addresses()),
+});

@@ -326,6 +326,8 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       };
     },
     async config() {
+      // Without a baseline there is nothing to compare the machine with.
+      if (state.baseline.get() === undefined) return { state: "unconfigured", reasons: [] };
       const document = readKnown()?.document;
       const [{ hostname }, arrays, mounts, links, firewall, addresses] = await Promise.all([
         readHostnameAndOsInfo(host),

@@ -39,7 +39,9 @@ export function createArrayWatcher(watch: ArrayWatchDependencies): Watcher {
     const arrays = listActiveOwnedStorage(watch.state).filter(({ kind }) => kind === "raid");
     if (arrays.length === 0) return;
     const now = await readRaidStateFingerprint(host);
-    if (now === seen && host.clock.monotonicMs() - inspectedAtMs < FULL_INSPECTION_INTERVAL_MS) return;
+    // A new array changes constantly while it syncs, and the first boot needs the CPU.
+    const canWait = now === seen || (seen !== undefined && isProvisioning(watch.state));
+    if (canWait && host.clock.monotonicMs() - inspectedAtMs < FULL_INSPECTION_INTERVAL_MS) return;
     inspectedAtMs = host.clock.monotonicMs();
     await inspectAndRepairArrays(watch, arrays, memory);
     // If it was too early to decide anything, the next poll inspects again.

@@ -15,6 +15,8 @@ import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 const POLL_MS = 200;
+/** The pause grows to this length while an operation stays in one step. */
+const MAX_POLL_MS = 1_000;
 const MAX_LIMIT = 1_000;
 
 export const OPERATION_ROUTES: readonly Route[] = [
@@ -129,6 +131,7 @@ async function* followOperation(
 ): AsyncGenerator<LogBatch<Operation>> {
   const { operations } = services.state;
   let sentRevision: number | undefined;
+  let pauseMs = POLL_MS;
   while (!requestContext.signal().aborted) {
     const revision = operations.revision(id);
     const changed = revision === sentRevision ? [] : [operations.get(id)];
@@ -138,7 +141,8 @@ async function* followOperation(
       lines,
       isLast: changed.some((operation) => operation === undefined || isOperationFinished(operation.phase)),
     };
-    await services.host.clock.sleep(POLL_MS, requestContext.signal());
+    pauseMs = changed.length > 0 ? POLL_MS : Math.min(pauseMs * 1.25, MAX_POLL_MS);
+    await services.host.clock.sleep(pauseMs, requestContext.signal());
   }
 }
 
