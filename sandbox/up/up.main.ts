@@ -12,6 +12,8 @@ import {
   HOST_ARCHITECTURE,
   parseArchitecture,
 } from "../../lib/core/architecture.ts";
+import { realClock } from "../../lib/host/clock.ts";
+import { pollUntil } from "../../lib/wait/poll.ts";
 import {
   areDevContainersRunning,
   MAX_CONTAINER_NODES,
@@ -209,7 +211,13 @@ async function claim(
 }
 
 async function printSummary(machine: DevVm): Promise<void> {
-  const { out: status } = await runDevCommand([DEV_UP_CCTL_PATH, "status", "node1"]);
+  // An emulated node that has just started k0s may be too busy to collect its whole status in time.
+  const { out: status } = await pollUntil(
+    realClock,
+    { intervalMs: 15_000, maxAttempts: 4 },
+    () => runDevCommand([DEV_UP_CCTL_PATH, "status", "node1"]),
+    ({ out }) => !out.includes("could not be read"),
+  );
   const nodes = await runKubectlGetNodes(machine);
   const short = (path: string): string => relative(process.cwd(), path);
   const paths = {
