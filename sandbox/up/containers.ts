@@ -21,6 +21,7 @@ import {
   type TestClusterNodeSpec,
   TEST_CLUSTER_VIP,
 } from "../container/cluster.ts";
+import { checkInotifyLimit } from "../container/host-limits.ts";
 import { buildContainerNodeRootfs } from "../container/image.ts";
 import type { TestK0sOptions, TestK0sChoice } from "../container/k0s.ts";
 import { type BridgeNetwork, createBridgeNetwork } from "../container/network.ts";
@@ -182,6 +183,7 @@ Each node's document and console log are in ${short(directory)}/NAME.
 
 export async function startDevContainers(count: number, k0sOptions: TestK0sOptions): Promise<void> {
   const k0s = await waitForPrograms("the download of k0s", chooseContainerK0s(k0sOptions, printDevUpProgress));
+  checkInotifyLimit(count, k0s);
   printDevUpProgress(`building the image with ${k0s.name}`);
   await waitForPrograms("the compiler", runDevCommandOrThrow([process.execPath, "iso/compile.ts"]));
   const built = await waitForPrograms("the image build", buildContainerNodeRootfs(k0s, "shown"));
