@@ -15,5 +15,9 @@ test("a node gains a data disk: no packet is lost, and each power loss leaves ei
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
   const disks = SERIALS.map((serial) => ({ serial, path: createRawImage(join(directory, serial), 128) }));
   const node = await openSingleVmNode(await getTestImage(), { name: "gain-disk", disks });
-  await runGrowthWithPowerLosses(node, GROWTH).finally(() => node.close());
+  try {
+    await runGrowthWithPowerLosses(node, GROWTH);
+  } finally {
+    await node.close();
+  }
 }, 5_400_000);

@@ -8,5 +8,9 @@ import { GROWTH } from "./site/gain-peer.ts";
 
 test("a hub gains a peer: no packet is lost, and each power loss leaves either the old or the new state", async () => {
   const node = await openSingleVmNode(await getTestImage(), { name: "gain-peer", disks: [] });
-  await runGrowthWithPowerLosses(node, GROWTH).finally(() => node.close());
+  try {
+    await runGrowthWithPowerLosses(node, GROWTH);
+  } finally {
+    await node.close();
+  }
 }, 5_400_000);
