@@ -42,7 +42,14 @@ async function observe(selected: readonly TestFile[], options: Partial<TestSched
 test("system files run beside the main job and the containers, while loop files and VM clusters run alone", async () => {
   const { started, together } = await observe(findFiles());
   expect(new Set(started).size).toBe(Object.keys(FILES).length + 2);
-  expect(together).toEqual(["container+system", "job+system", "root+system", "system+system", "vm+vm"]);
+  expect(together).toEqual([
+    "container+container+system",
+    "container+system",
+    "job+system",
+    "root+system",
+    "system+system",
+    "vm+vm",
+  ]);
 });
 
 test("container tests on a real k0s run alone", async () => {

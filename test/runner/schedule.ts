@@ -4,8 +4,11 @@ import { MAIN_JOB_TEST_PATH, type TestFile } from "./files.ts";
 /** Each of these machines has one CPU. */
 const VMS_AT_ONCE = 2;
 
+/** Nodes with the simulator wait for about 60 % of the time. */
+const CONTAINER_FILES_AT_ONCE = 3;
+
 /** Larger batches repeat less loading and compiling, but report later and balance worse between the workers. */
-const FILES_PER_BATCH = 30;
+const FILES_PER_BATCH = 60;
 
 /** Divides the files into batches that do not depend on timing or on the number of jobs, so that a run can be repeated. */
 function divideIntoBatches(files: readonly TestFile[]): (readonly TestFile[])[] {
@@ -45,12 +48,13 @@ export async function runTestSchedule(files: readonly TestFile[], options: TestS
   const drain = (queue: TestFile[], workers = 1): Promise<void> => drainQueue(queue, workers, options.run);
   const runContainers = async (): Promise<void> => {
     const queue = queueOf(({ kind }) => kind === "container");
-    if (queue.length > 0 && (await options.buildContainerNodeRootfs())) await drain(queue);
+    const workers = options.isK0sReal || options.jobs === 1 ? 1 : CONTAINER_FILES_AT_ONCE;
+    if (queue.length > 0 && (await options.buildContainerNodeRootfs())) await drain(queue, workers);
   };
 
   await drainQueue(divideIntoBatches(queueOf(({ kind }) => kind === "fast")), options.jobs, options.runShared);
 
-  // One worker takes the files that must run one after another, and then helps the others with the system files.
+  // Containers would starve the VM, so one worker runs them after it, and then helps with the system files.
   const system = queueOf(({ kind }) => kind === "system");
   const firstWorker = async (): Promise<void> => {
     await drain(queueOf(({ path }) => path === MAIN_JOB_TEST_PATH));
