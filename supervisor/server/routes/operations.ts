@@ -141,7 +141,7 @@ async function* followOperation(
       lines,
       isLast: changed.some((operation) => operation === undefined || isOperationFinished(operation.phase)),
     };
-    pauseMs = changed.length > 0 ? POLL_MS : Math.min(pauseMs * 1.25, MAX_POLL_MS);
+    pauseMs = changed.length > 0 ? POLL_MS : Math.min(Math.ceil(pauseMs * 1.25), MAX_POLL_MS);
     await services.host.clock.sleep(pauseMs, requestContext.signal());
   }
 }
