@@ -103,6 +103,7 @@ test("returns distinct error codes for a missing file, an oversized file and a d
 
 test("creates, replaces, renames and removes symlinks", async () => {
   const path = join(directory, "link");
+  await fs.writeFile(join(directory, "old"), "old");
   await files.symlink("/dev/null", path);
   await files.symlink("old", path);
   expect(await files.readlink(path)).toEqual({ ok: true, value: "old" });

@@ -12,8 +12,8 @@ export type Environment = Readonly<Record<string, string | undefined>>;
  */
 const BASE_PROGRAMS = `
   awk base64 basename bash cat chmod cksum cmp cp cut date dd diff dirname echo env expr false find flock git grep gzip
-  head id ln ls mkdir mkfifo mktemp mv od openssl printf readlink realpath rm rmdir sed seq sh sha256sum sleep sort stat
-  sync tail tar tee timeout touch tr true truncate uname uniq wc xargs yes`
+  head id ln ls mkdir mkfifo mktemp mv od openssl printf readlink realpath rm rmdir script sed seq sh sha256sum sleep
+  sort stat stty sync tail tar tee timeout touch tr true truncate uname uniq wc xargs yes`
   .trim()
   .split(/\s+/);
 

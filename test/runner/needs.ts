@@ -34,7 +34,7 @@ const customChecks: Readonly<Record<string, () => boolean>> = {
     if (process.getuid?.() !== 0 || Bun.which("ip", { PATH }) === null) return false;
     const name = `corium-${process.pid}`;
     const ip = (verb: string): number | null =>
-      Bun.spawnSync(["ip", "netns", verb, name], { stdout: "ignore", stderr: "ignore" }).exitCode;
+      Bun.spawnSync(["ip", "netns", verb, name], { env: { PATH }, stdout: "ignore", stderr: "ignore" }).exitCode;
     return ip("add") === 0 && ip("del") === 0;
   },
   "Node 20": () => existsSync(join(nodeJsBinDirectory, "node")),
