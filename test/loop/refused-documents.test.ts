@@ -68,7 +68,12 @@ async function boot(
   const usual = createFakeBootstrapServices(machine, more);
   await runBootstrap({
     ...usual,
-    readInventory: () => readLoopInventory([device]),
+    async readInventory() {
+      const inventory = await readLoopInventory([device]);
+      // The steps after the wipe are simulated on this inventory.
+      if (inventory.ok) machine.inventory = inventory.value;
+      return inventory;
+    },
     executors: (ports) => ({ ...usual.executors(ports), ...wipe }),
     installExecutors: (carryOver) => {
       const all = createInstallExecutors(carryOver);
