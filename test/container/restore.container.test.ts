@@ -319,7 +319,7 @@ describe("an HA cluster", () => {
         FIRST_BOOT_TIMEOUT_MS,
       );
     for (const node of returning) {
-      await node.console.expect(/this node was reset/, SLOW_POLL.limitMs);
+      await node.console.expect(/reset complete/, SLOW_POLL.limitMs);
       const member = { name: node.name, number: 0, role: "controller+worker" } as const;
       write(
         `${node.name}.yaml`,
@@ -329,6 +329,8 @@ describe("an HA cluster", () => {
         /--code (\S+) --fingerprint (\S{50})/,
         SLOW_POLL.limitMs,
       );
+      // The console prints this before or after the claim line, depending on whether the daemon or bootstrap is first.
+      await node.console.expect(/waiting: .*this node was reset/, SLOW_POLL.limitMs, { fromStart: true });
       const claim = ["--code", code, "--fingerprint", fingerprint, "--name", node.name, "--yes"];
       await lab.operator.must([...command(`enroll ${node.address}`), ...claim], FIRST_BOOT_TIMEOUT_MS);
       await lab.operator.waitInService(node.name, FIRST_BOOT_TIMEOUT_MS);
