@@ -144,6 +144,8 @@ export interface ApplyBody {
    * after it is applied.
    */
   readonly confirmWithin?: string;
+  /** The `firstBoot.confirmation` of a dry run. The node refuses if its document or its disks have changed since. */
+  readonly confirmation?: string;
   /** Acknowledges that `k0s.patch` overrides settings that Corium manages. */
   readonly acknowledge?: boolean;
   /**
@@ -189,6 +191,8 @@ export interface ApplyAnswer {
    * when a live system accepts a document without `install`.
    */
   readonly firstBoot?: FirstBootPlan;
+  /** A description of each disk that the accepted document selects. The node erases no other disk for it. */
+  readonly boundDisks?: readonly string[];
 }
 
 export interface HandoverAnswer {

@@ -1,4 +1,5 @@
 /** API types for claiming a node, installing it and preparing its first boot. Import them through wire.ts. */
+import type { DiskSnapshot } from "../lib/core/disk.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { DeviceRef } from "../config/document.ts";
 
@@ -20,6 +21,10 @@ export interface InstallOffer {
   readonly content: string;
   /** Explains why the disk cannot be used. Empty if it is accepted. */
   readonly reason: string;
+  /** Present if the disk holds data, and the live system's document selects it as a data disk with `wipe: true`. */
+  readonly isWipedByDocument?: true;
+  /** Identifies this disk with its current contents, for `confirmations` in `POST /v1/install`. */
+  readonly confirmation?: string;
 }
 
 /** A disk that the installation or the first boot would use. */
@@ -40,6 +45,10 @@ export interface FirstBootDisk {
   readonly effect: "blank" | "erased" | "reused" | "refused";
   /** A description of what the disk holds now. Empty for a blank disk. */
   readonly content: string;
+  /** The document field that selects the disk, such as `raid[0].devices[1]`. Older nodes omit it. */
+  readonly field?: string;
+  /** What the node compares before it writes to the disk. Older nodes omit it. */
+  readonly snapshot?: DiskSnapshot;
 }
 
 /** What a document would do to a machine that is not in service yet. */
@@ -63,6 +72,8 @@ export interface FirstBootPlan {
   readonly availableDisks?: readonly InstallOffer[];
   /** A line to add to the document, such as `install: { disk: { serial: S1 } }`. Absent if no disk is blank. */
   readonly installHint?: string;
+  /** In a dry run, identifies the state that this plan assumes. Send it with the document. Older nodes omit it. */
+  readonly confirmation?: string;
 }
 
 export interface OverlayKeyAnswer {
@@ -93,6 +104,8 @@ export interface EnrollAnswer {
   readonly operation?: string;
   /** Present if the machine is live and the document has no `install`, so that nothing will be installed. */
   readonly firstBoot?: FirstBootPlan;
+  /** A description of each disk that the accepted document selects. The node erases no other disk for it. */
+  readonly boundDisks?: readonly string[];
 }
 
 export interface InstallOffersAnswer {
@@ -110,6 +123,11 @@ export interface InstallBody {
   readonly encrypt?: "tpm2";
   readonly wipe?: boolean;
   readonly wipeOwn?: boolean;
+  /**
+   * The `confirmation` of each chosen offer, and of each with `isWipedByDocument`. The node refuses if it would install
+   * on or erase any other disk, or one whose contents have changed.
+   */
+  readonly confirmations?: readonly string[];
 }
 
 export interface InstallAnswer {

@@ -18,6 +18,8 @@ export type StateMetadataKey =
    * A one-time consent to erase data that Corium created, with who gave it and when (supervisor/node/wipe-own-consent.ts).
    */
   | "wipe-own"
+  /** The disks that each document selected when an operator sent it (supervisor/first-boot/confirmed-disks.ts). */
+  | "confirmed-disks"
   /** The random key for secret fingerprints. It is never shown. */
   | "fingerprint-key"
   /** A keyed fingerprint of the last join token and its source (supervisor/first-boot/join-token.ts). */

@@ -45,7 +45,8 @@ export interface NodeClient {
   readonly pin: PinnedNode;
   /** The fingerprint of the operator's client certificate, which the node records as the requester of an operation. */
   readonly own: string | undefined;
-  readonly get: (path: string) => Promise<Result<ApiResponse, AppError>>;
+  /** With `isQuiet`, a refusal that the caller expects stays out of the JSON or YAML output. */
+  readonly get: (path: string, options?: { readonly isQuiet: boolean }) => Promise<Result<ApiResponse, AppError>>;
   readonly post: (
     path: string,
     body: unknown,
@@ -98,7 +99,11 @@ export async function createNodeClient(
   const catchUp = createRevocationSyncHook(context, pinned, (quiet) =>
     createNodeClient(quiet, node, { isUpgrading: true }),
   );
-  const call = async (request: NodeHttpRequest, signal = context.io.signal): Promise<Result<ApiResponse, AppError>> => {
+  const call = async (
+    request: NodeHttpRequest,
+    signal = context.io.signal,
+    isQuiet = false,
+  ): Promise<Result<ApiResponse, AppError>> => {
     const caughtUp = await catchUp(request.path);
     if (!caughtUp.ok) return caughtUp;
     const opened = await openNodeConnection({
@@ -114,11 +119,12 @@ export async function createNodeClient(
       return err(opened.error.code === "locked" ? lockedNodeError(label, name) : withAddressChangeHint(opened.error));
     const response = await opened.value.call(request);
     if (!response.ok) return { ok: false, error: explainInterruptedWrite(response.error, request, name) };
-    const parsed = parseResponse(context, name, response.value);
+    const parsed = parseResponse(isQuiet ? { ...context, output: "text" } : context, name, response.value);
     const isBooting = isUpgrading && request.method === "GET" && response.value.status === 503;
     return !parsed.ok && isBooting ? { ok: false, error: { ...parsed.error, code: "unreachable" } } : parsed;
   };
-  const get: NodeClient["get"] = (path) => call({ method: "GET", path, idleTimeoutMs: 60_000 });
+  const get: NodeClient["get"] = (path, options) =>
+    call({ method: "GET", path, idleTimeoutMs: 60_000 }, context.io.signal, options?.isQuiet);
   return ok({
     label,
     name,

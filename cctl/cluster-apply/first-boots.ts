@@ -7,6 +7,7 @@ import { secretFilePath } from "../../config/secret-files.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { NodeClient } from "../client/client.ts";
+import { sendFirstDocument } from "../client/first-document.ts";
 import { sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
 import { type JoinRole, createSharedJoinTokens } from "../cluster/join-tokens.ts";
 import { type DeferredToken, POLL_INTERVAL_MS, followFirstBoot } from "../cluster/join.ts";
@@ -85,10 +86,10 @@ async function sendDocuments(session: ApplySession, plan: ClusterPlan): Promise<
   const machines = plan.machines.filter(({ action }) => action === "set-up");
   const failures = new Map<PlannedMachine, AppError>();
   const send = async (one: PlannedMachine): Promise<void> => {
-    const { machine, client, text, secrets, current } = one;
+    const { machine, client, text, secrets, current, answer } = one;
     const body = { document: text, secrets, ...(plan.acknowledgesPatch ? { acknowledge: true } : {}) };
     const keySent = await sendRecoveryKeyIfNeeded(session.context, client, text);
-    const response = keySent.ok ? await client.post("/v1/config", body) : keySent;
+    const response = keySent.ok ? await sendFirstDocument(client, body, answer) : keySent;
     // A machine that has just rebooted from its disk may have started on the same document by itself.
     const hasStarted = !response.ok && response.error.code === "busy" && current?.text === text;
     if (!response.ok && !hasStarted) return void failures.set(one, response.error);

@@ -3,7 +3,7 @@
  * and updates the VRRP peers.
  */
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
-import type { ApplyAnswer, FirstBootPlan, NodeAnswer, RemoveNodeAnswer } from "../../api/wire.ts";
+import type { ApplyAnswer, NodeAnswer, RemoveNodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -16,6 +16,7 @@ import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
 import { createProgressLine, followOperation, listOperations, waitForNewBootstrap } from "../client/follow.ts";
+import { sendFirstDocument } from "../client/first-document.ts";
 import { sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -52,7 +53,7 @@ interface NewNodePlan {
   readonly role: JoinRole;
   /** False for a node of an older release, which shows its first boot only as an operation. */
   readonly reportsSetup: boolean;
-  readonly firstBoot: FirstBootPlan | undefined;
+  readonly plan: ApplyAnswer;
 }
 
 interface Replacement extends NewNodePlan {
@@ -72,7 +73,8 @@ interface Replacement extends NewNodePlan {
 async function replaceNode(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const planned = await planReplacement(context, args);
   if (!planned.ok) return planned;
-  const { old, client, steps, hasPeers, firstBoot } = planned.value;
+  const { old, client, steps, hasPeers } = planned.value;
+  const { firstBoot } = planned.value.plan;
   const isDryRun = args.flags.has("dry-run");
   const disks =
     firstBoot === undefined || firstBoot.disks.length === 0 ? [] : formatFirstBootPlan(firstBoot, context.paint);
@@ -168,7 +170,8 @@ async function checkNewNode(
   }
   const planned = await client.post("/v1/config?dryRun=true", { document: text, ...(setup && { secrets }) });
   if (!planned.ok) return planned;
-  const { role, missingSecrets = [], firstBoot } = planned.value.json as ApplyAnswer;
+  const plan = planned.value.json as ApplyAnswer;
+  const { role, missingSecrets = [], firstBoot } = plan;
   const missing = missingSecrets.filter((name) => name !== tokenName && !Object.hasOwn(secrets, name));
   if (missing.length === 0 && firstBoot !== undefined && firstBoot.problems.length > 0) {
     return fail("refused", `the first boot of ${client.label} would refuse the document; nothing was changed`, {
@@ -176,7 +179,7 @@ async function checkNewNode(
     });
   }
   if (missing.length === 0)
-    return ok({ role: role === "worker" ? "worker" : "controller", reportsSetup: setup !== undefined, firstBoot });
+    return ok({ role: role === "worker" ? "worker" : "controller", reportsSetup: setup !== undefined, plan });
   return fail("secret", `${client.label} is missing these secrets: ${missing.join(", ")}`, {
     hint: "pass each one with --secret NAME=FILE",
   });
@@ -196,10 +199,8 @@ async function removeOldAndJoinNew(context: CctlContext, replacement: Replacemen
   const [token, before] = [await createJoinToken(context, issuers, role), await listOperations(client)];
   if (!token.ok) return partialFailure(token.error);
   if (!before.ok) return partialFailure(before.error);
-  const applied = await client.post("/v1/config", {
-    document: document.text,
-    secrets: { ...secrets, [tokenName]: token.value },
-  });
+  const body = { document: document.text, secrets: { ...secrets, [tokenName]: token.value } };
+  const applied = await sendFirstDocument(client, body, replacement.plan);
   const finishedIds = before.value.filter(({ phase }) => isOperationFinished(phase)).map(({ id }) => id);
   if (!applied.ok) return partialFailure(applied.error);
   const show = createProgressLine(context);

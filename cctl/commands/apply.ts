@@ -12,6 +12,7 @@ import { type ApiResponse, type NodeClient, createNodeClient } from "../client/c
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
 import { promptToKeepChange, refuseIfChangePending, waitForApplyPendingOrDone } from "../client/confirm.ts";
+import { sendFirstDocument } from "../client/first-document.ts";
 import { followOperation, sendWriteWithProgress } from "../client/follow.ts";
 import { sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
 import {
@@ -145,7 +146,10 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (keySent?.ok === false) return keySent;
   const etag = quoteEtag(args.flags.get("if-match")) ?? planned.value.headers.get("etag") ?? plan.etag;
   const headers: Readonly<Record<string, string>> = etag === undefined ? {} : { "If-Match": etag };
-  const write = () => client.value.post("/v1/config", withSecrets(secrets), headers);
+  const write = () =>
+    plan.firstBoot !== undefined
+      ? sendFirstDocument(client.value, withSecrets(secrets), plan, headers)
+      : client.value.post("/v1/config", withSecrets(secrets), headers);
   const follow = confirmWithin === undefined ? followOperation : waitForApplyPendingOrDone;
   const result = await sendWriteWithProgress(context, client.value, { kind: "apply", write, follow });
   if (!result.ok) return result;

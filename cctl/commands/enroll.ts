@@ -113,11 +113,15 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   const body =
     applied === undefined
       ? answer.body
-      : JSON.stringify({ ...(parseJson(answer.body) as object), firstBoot: applied.value.firstBoot });
+      : JSON.stringify({
+          ...(parseJson(answer.body) as object),
+          firstBoot: applied.value.firstBoot,
+          boundDisks: applied.value.boundDisks,
+        });
   const result: ApiResponse = { ...answer, body, json: parseJson(body) };
   const { firstBoot } = (result.json ?? {}) as Partial<EnrollAnswer>;
   context.io.err(formatMissingInstallWarning(firstBoot, context.paint));
-  printResponse<EnrollAnswer>(context, result, ({ operation }) => {
+  printResponse<EnrollAnswer>(context, result, ({ operation, boundDisks = [] }) => {
     const node = nodeNameOrAddress(claimed);
     const next = isInstallMissing(firstBoot)
       ? `add install to the document, then run: cctl apply ${node} -f ${escapeControlChars(file ?? "FILE")}`
@@ -128,7 +132,8 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
       file === undefined
         ? ""
         : `the node accepted the document from ${file === "-" ? "standard input" : escapeControlChars(file)}\n`;
-    return `claimed ${formattedAddress} with fingerprint ${fingerprint.value}\n${sent}Next: ${next}\n`;
+    const disks = boundDisks.map((line) => `  ${escapeControlChars(line)}\n`).join("");
+    return `claimed ${formattedAddress} with fingerprint ${fingerprint.value}\n${sent}${disks}Next: ${next}\n`;
   });
   return ok(cctlExitCodes.done);
 }

@@ -24,6 +24,7 @@ import type { UiApplyResult, UiRpcMethods, UiApplyPlan } from "./model.ts";
 import type { UiNodeRequestContext } from "./read-node.ts";
 import { attachSourceLines } from "./views/findings.ts";
 import { ansiToStyledLines } from "./views/lines.ts";
+import { sendFirstDocument } from "../client/first-document.ts";
 
 type ChangeHandlers = {
   readonly [Name in "plan" | "apply" | "keep" | "undo"]: (
@@ -114,7 +115,10 @@ async function applyShownPlan(
   { context, client }: UiNodeRequestContext,
   { body, answer }: ShownPlan,
 ): Promise<Result<UiApplyResult, AppError>> {
-  const write = () => client.post("/v1/config", body, answer.etag === undefined ? {} : { "If-Match": answer.etag });
+  const write = () =>
+    answer.firstBoot !== undefined
+      ? sendFirstDocument(client, body, answer)
+      : client.post("/v1/config", body, answer.etag === undefined ? {} : { "If-Match": answer.etag });
   const follow = body.confirmWithin === undefined ? followOperation : waitForApplyPendingOrDone;
   const written = await sendWriteWithProgress(context, client, { kind: "apply", write, follow });
   if (!written.ok) {

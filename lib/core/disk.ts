@@ -27,6 +27,20 @@ export interface Signature {
   readonly label?: string;
 }
 
+/** A signature or a partition, without the device name, which can change at a reboot. */
+export interface StableSignature {
+  /** A signature type such as `ext4`, or a partition such as `partition 2`. */
+  readonly type: string;
+  readonly uuid?: string;
+  readonly label?: string;
+}
+
+/** A disk's identity and contents, in a form that can be compared after a reboot. */
+export interface DiskSnapshot {
+  readonly identity: DiskIdentity;
+  readonly signatures: readonly StableSignature[];
+}
+
 /**
  * Something that currently uses a disk, such as a mount, swap, a RAID array, a device-mapper target or an open file.
  */

@@ -5,11 +5,13 @@ import { parseRaidArrayName } from "../../config/device.ts";
 import { formatInstallLine } from "../../config/with-install.ts";
 import { describeDisk, describeDiskContent, diskHoldsData } from "../../disks/describe.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
+import { takeDiskSnapshot } from "../../disks/snapshot.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import { isSameDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { systemMappingName } from "../../luks/system/model.ts";
 import { type DiskInstallState, getDiskInstallState } from "../install/ownership.ts";
+import type { PlannedDisk } from "./confirmed-lint.ts";
 import type { BootstrapPlan } from "./plan.ts";
 
 export interface InstallTarget {
@@ -53,9 +55,9 @@ export function predictInventoryAfterInstall(
   };
 }
 
-export const listSystemDisks = (targets: readonly InstallTarget[], findings: readonly Finding[]): FirstBootDisk[] =>
+export const listSystemDisks = (targets: readonly InstallTarget[], findings: readonly Finding[]): PlannedDisk[] =>
   targets.map(({ field, disk }) =>
-    toFirstBootDisk(disk, field === "install.disk" ? "system" : "system mirror", {
+    toPlannedDisk(disk, field, field === "install.disk" ? "system" : "system mirror", {
       isRefused: isFieldRefused(field, findings),
       isReused: false,
     }),
@@ -63,12 +65,12 @@ export const listSystemDisks = (targets: readonly InstallTarget[], findings: rea
 
 export function listDataDisks(
   document: Document,
-  { claims, findings, steps }: Pick<BootstrapPlan, "claims" | "findings" | "steps">,
-): FirstBootDisk[] {
+  { claims, findings, storageSteps }: Pick<BootstrapPlan, "claims" | "findings" | "storageSteps">,
+): PlannedDisk[] {
   // An array that is kept may still get a new volume or filesystem.
-  const destroyed = steps.flatMap((step) => step.destroys ?? []);
+  const destroyed = storageSteps.flatMap((step) => step.destroys ?? []);
   return claims.map(({ disk, field, isOurs }) =>
-    toFirstBootDisk(disk, describeDataUse(document, field), {
+    toPlannedDisk(disk, field, describeDataUse(document, field), {
       isRefused: isFieldRefused(field, findings),
       isReused: isOurs && !destroyed.some((identity) => isSameDisk(identity, disk.identity)),
     }),
@@ -87,11 +89,12 @@ const INSTALLATION_CONTENT: Partial<Record<DiskInstallState, string>> = {
   "half-made": "an unfinished Corium installation",
 };
 
-function toFirstBootDisk(
+function toPlannedDisk(
   disk: Disk,
+  field: string,
   use: string,
   { isRefused, isReused }: { readonly isRefused: boolean; readonly isReused: boolean },
-): FirstBootDisk {
+): PlannedDisk {
   const { model, serial } = disk.identity;
   const overwritten = diskHoldsData(disk) || disk.users.length > 0 ? "erased" : "blank";
   return {
@@ -103,6 +106,8 @@ function toFirstBootDisk(
     use,
     effect: isRefused ? "refused" : isReused ? "reused" : overwritten,
     content: INSTALLATION_CONTENT[getDiskInstallState(disk)] ?? describeDiskContent(disk),
+    field,
+    snapshot: takeDiskSnapshot(disk),
   };
 }
 

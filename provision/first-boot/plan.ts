@@ -99,6 +99,8 @@ export interface BootstrapPlan {
   readonly owned: readonly OwnedStorage[];
   /** The data disks that the document selects, even if the plan is refused. */
   readonly claims: readonly DiskClaim[];
+  /** The steps for those disks, even if the plan is refused for a reason other than storage. */
+  readonly storageSteps: readonly StorageStep[];
 }
 
 export function planBootstrap(input: BootstrapInput): BootstrapPlan {
@@ -130,7 +132,14 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
     ...leftovers.findings,
     ...rendered.findings,
   ];
-  const base = { findings, rendered, addresses, owned: storage.owned, claims: storage.claims };
+  const base = {
+    findings,
+    rendered,
+    addresses,
+    owned: storage.owned,
+    claims: storage.claims,
+    storageSteps: storage.steps,
+  };
   if (hasErrors(findings)) return { ...base, steps: [], owned: [] };
   const [direct, behindOverlay] = splitSecrets(input);
   const clusterChecks = [...joinSteps(input, rendered.hostname, addresses), ...existingClusterCheckSteps(input)];

@@ -2,10 +2,11 @@
  * Lists the disks that a live system could install to, with a reason for each one that it cannot use. The operator
  * chooses from this list. These functions are pure.
  */
-import type { DeviceRef } from "../../config/document.ts";
+import type { DeviceRef, Document } from "../../config/document.ts";
 import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import { describeDiskContent, describeDisk, diskHoldsData } from "../../disks/describe.ts";
-import { resolveDiskRef } from "../../disks/select.ts";
+import { diskMatchesRef, resolveDiskRef } from "../../disks/select.ts";
+import { digestDiskSnapshot, takeDiskSnapshot } from "../../disks/snapshot.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import { lintSystemTpmBinding } from "../../luks/lint.ts";
 import type { InstallInput } from "./plan.ts";
@@ -19,13 +20,23 @@ export type InstallOfferInput = Pick<
 >;
 
 /** Evaluates each disk by running the real install planner on it, with every consent given. */
-export function listInstallOffers(input: InstallOfferInput): InstallOffersAnswer {
+export function listInstallOffers(input: InstallOfferInput, document?: Document): InstallOffersAnswer {
   const { inventory } = input;
-  const disks = inventory.disks.map((disk) => evaluateDisk(disk, input));
+  const wiped = document === undefined ? [] : listWipedDataDevices(document);
+  const disks = inventory.disks.map((disk): InstallOffer => {
+    const isWipedByDocument =
+      (diskHoldsData(disk) || disk.users.length > 0) && wiped.some((ref) => diskMatchesRef(ref, disk, inventory));
+    return { ...evaluateDisk(disk, input), ...(isWipedByDocument && { isWipedByDocument }) };
+  });
   const canMirror = disks.filter(({ ref, isAccepted }) => isAccepted && ref !== undefined).length > 1;
   const canEncrypt = input.tpm !== undefined && !hasErrors(lintSystemTpmBinding(input.tpm));
   return { disks, canMirror, ...(canEncrypt && { canEncrypt }) };
 }
+
+const listWipedDataDevices = ({ disks, luks, raid }: Document): readonly DeviceRef[] => [
+  ...[...disks, ...luks].flatMap(({ wipe, device }) => (wipe ? [device] : [])),
+  ...raid.flatMap(({ wipe, devices, spares }) => (wipe ? [...devices, ...spares] : [])),
+];
 
 function evaluateDisk(disk: Disk, input: InstallOfferInput): InstallOffer {
   const { model, serial, wwn } = disk.identity;
@@ -45,6 +56,7 @@ function evaluateDisk(disk: Disk, input: InstallOfferInput): InstallOffer {
     consent: getRequiredWipeConsent(disk),
     content: describeDiskContent(disk),
     reason: reasons.join("; "),
+    confirmation: digestDiskSnapshot(takeDiskSnapshot(disk)),
   };
 }
 

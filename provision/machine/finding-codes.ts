@@ -11,6 +11,10 @@ export const PLANNING_FINDING_CODES = {
     meaning: "several disks match where exactly one is required",
     hint: "narrow the selector: a serial or wwn identifies one disk",
   },
+  "disk-not-confirmed": {
+    meaning: "the document now selects another disk, or a disk with other contents, than when it was confirmed",
+    hint: "select the disk by its serial or wwn, then apply the document again and review the plan",
+  },
   "claimed-twice": {
     meaning: "two entries in the document refer to the same disk",
     hint: "choose another disk for one of the entries",

@@ -60,7 +60,7 @@ export function findStorageCreationIntent(
   intents: readonly StepIntent[],
 ): StorageCreationIntent | undefined {
   const intent = intents.find((each) => each.stepId === stepId && areSameDisks(each.disks, disks));
-  const uuid = intent === undefined ? undefined : chosenUuid(intent);
+  const uuid = intent === undefined ? undefined : getChosenUuid(intent);
   if (intent === undefined || uuid === undefined) return undefined;
   const [filesystem, unlock] = [getStepString(intent, "filesystem"), getStepString(intent, "unlock")];
   return {
@@ -77,7 +77,7 @@ function getStepString({ step }: StepIntent, key: string): string | undefined {
   return typeof value === "string" ? value : undefined;
 }
 
-const chosenUuid = (intent: StepIntent): string | undefined => getStepString(intent, "uuid");
+export const getChosenUuid = (intent: StepIntent): string | undefined => getStepString(intent, "uuid");
 
 /**
  * Returns the intent for a filesystem inside an array or volume, unless it is stale. If the array or volume was
@@ -314,7 +314,7 @@ function wholeFilesystem(disk: Disk): Signature | undefined {
 export const listOwnedStorageUuids = (records: Pick<StorageOwnershipInput, "owned" | "intents">): readonly string[] =>
   [
     ...records.owned.flatMap((each) => [each.uuid, each.filesystemUuid ?? each.uuid]),
-    ...records.intents.filter((each) => each.closedAtMs !== undefined).flatMap((each) => chosenUuid(each) ?? []),
+    ...records.intents.filter((each) => each.closedAtMs !== undefined).flatMap((each) => getChosenUuid(each) ?? []),
   ].map(toMdadmUuid);
 
 /** The hint names both `wipe: true` and `--wipe-own`, so that an operator who gave one learns about the other. */

@@ -250,3 +250,23 @@ describe("installing an encrypted system", () => {
     expect(parts.map((part) => part.includes(RECOVERY_KEY))).toEqual([true, false]);
   });
 });
+
+test("the request carries the confirmation of each disk as it was shown", () => {
+  const disks = [
+    { ...blank, confirmation: "one" },
+    { ...full, confirmation: "two" },
+  ];
+  const { requests } = playDialogue(["2", "1", "wipe FULL2 BLANK1"], offersResponse({ disks, canMirror: true }));
+  expect(requests.at(-1)?.body).toMatchObject({ confirmations: ["two", "one"] });
+});
+
+test("a data disk that the existing document wipes is shown and confirmed too", () => {
+  const disks = [
+    { ...blank, confirmation: "one" },
+    { ...full, confirmation: "two", isWipedByDocument: true as const },
+  ];
+  const { requests, frames } = playDialogue(["1", "wipe BLANK1"], offersResponse({ disks, canMirror: false }));
+  expect(frames.at(-2)?.join("\n")).toMatch(/erase these disks:.*FULL2.*photos/s);
+  expect(frames.flat()).not.toContain("no data will be lost");
+  expect(requests.at(-1)?.body).toEqual({ disk: { serial: "BLANK1" }, confirmations: ["one", "two"] });
+});

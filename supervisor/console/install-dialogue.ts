@@ -22,6 +22,8 @@ import type { ConsoleApiRequest } from "./request.ts";
 interface ChosenDisks {
   readonly disk: InstallOffer;
   readonly mirror?: InstallOffer;
+  /** The other disks with data that the live system's document allows the first boot to erase. */
+  readonly dataDisks?: readonly InstallOffer[];
 }
 
 interface DiskList {
@@ -93,7 +95,9 @@ const sendInstallRequest = (body: InstallBody): InstallDialogueStep => ({
 });
 
 /** If the document needs encryption that the machine cannot provide, the API refuses the installation and says why. */
-function continueWithDisks({ offers, newKey }: DiskList, disks: ChosenDisks): InstallDialogueStep {
+function continueWithDisks({ offers, newKey }: DiskList, chosen: ChosenDisks): InstallDialogueStep {
+  const others = offers.disks.filter((offer) => offer !== chosen.disk && offer !== chosen.mirror);
+  const disks = { ...chosen, dataDisks: others.filter(({ isWipedByDocument }) => isWipedByDocument) };
   if (offers.canEncrypt !== true) return promptForConfirmation({ at: "confirm", ...disks });
   return offers.mustEncrypt === true ? showRecoveryKey(disks, newKey) : promptForEncryption(disks, newKey);
 }
@@ -220,14 +224,18 @@ function wrapAndTruncate(text: string, maxLines: number, indent = ""): readonly 
 
 function promptForConfirmation(state: InstallDialogueState & { readonly at: "confirm" }): InstallDialogueStep {
   const disks = [state.disk, ...(state.mirror === undefined ? [] : [state.mirror])];
+  const { dataDisks = [] } = state;
   const lost = disks.filter(({ consent }) => consent !== "none");
   return {
     state,
     lines: formatForTerminal([
       `install Corium on ${disks.length === 1 ? "this disk" : "these two disks as a mirror"}:`,
       ...disks.map((disk) => `  ${describeInstallDisk(disk)}`),
-      ...(lost.length === 0 ? ["no data will be lost"] : ["all of this data will be lost:"]),
+      ...(lost.length + dataDisks.length === 0 ? ["no data will be lost"] : []),
+      ...(lost.length === 0 ? [] : ["all of this data will be lost:"]),
       ...lost.map((disk) => `  ${disk.path}: ${describeDiskContents(disk)}`),
+      ...(dataDisks.length === 0 ? [] : ["this machine's document lets the first boot erase these disks:"]),
+      ...dataDisks.map((disk) => `  ${describeInstallDisk(disk)}: ${disk.content}`),
       ...(state.savedKey === undefined ? [] : ["the system's state and data will be encrypted"]),
       "the machine then reboots into the installed system",
       formatConfirmationPrompt(installConfirmationPhrase(state)),
@@ -240,20 +248,26 @@ function promptForConfirmation(state: InstallDialogueState & { readonly at: "con
  * Returns the phrase that confirms an installation: the document's own word for the data loss (`wipe` or `wipe-own`),
  * then the serial or WWN printed on each disk.
  */
-export function installConfirmationPhrase({ disk, mirror }: ChosenDisks): string {
+export function installConfirmationPhrase({ disk, mirror, dataDisks = [] }: ChosenDisks): string {
   const disks = [disk, ...(mirror === undefined ? [] : [mirror])];
   const names = disks.map(({ serial, wwn, path }) => serial ?? wwn ?? path.replace(/^\/dev\//, ""));
   const verb = disks.some(({ consent }) => consent === "wipe-own")
     ? ["wipe-own"]
-    : disks.some(({ consent }) => consent === "wipe")
+    : dataDisks.length > 0 || disks.some(({ consent }) => consent === "wipe")
       ? ["wipe"]
       : [];
   return [...verb, ...names].join(" ").replace(/\s+/g, " ");
 }
 
-function buildInstallBody({ disk, mirror, savedKey }: InstallDialogueState & { readonly at: "confirm" }): InstallBody {
+function buildInstallBody({
+  disk,
+  mirror,
+  dataDisks = [],
+  savedKey,
+}: InstallDialogueState & { readonly at: "confirm" }): InstallBody {
   const consents = [disk.consent, mirror?.consent];
   const isWipe = consents.some((consent) => consent === "wipe" || consent === "wipe-own");
+  const confirmations = [disk, mirror, ...dataDisks].flatMap((offer) => offer?.confirmation ?? []);
   return {
     // Only a disk with a `ref` can be chosen, so the fallback is never used.
     disk: disk.ref ?? disk.path,
@@ -261,5 +275,6 @@ function buildInstallBody({ disk, mirror, savedKey }: InstallDialogueState & { r
     ...(savedKey === undefined ? {} : { encrypt: "tpm2" }),
     ...(isWipe ? { wipe: true } : {}),
     ...(consents.includes("wipe-own") ? { wipeOwn: true } : {}),
+    ...(confirmations.length === 0 ? {} : { confirmations }),
   };
 }

@@ -70,6 +70,8 @@ import {
 import { checkStagedBackupAvailable, createRestoreExecutors } from "../restore/datastore/first-boot.ts";
 import { readRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
 import type { OperationHandle } from "../../state/runner.ts";
+import { listDataDisks } from "../../provision/first-boot/disk-plan.ts";
+import { checkConfirmedDisks } from "./confirmed-disks.ts";
 
 /**
  * Runs first boot, installation or renewal, and returns the process exit code. Any failure has already been reported on
@@ -163,6 +165,9 @@ async function provision(
   if (!planned.ok) return planned;
   const { plan, k0sVersion } = planned.value;
   for (const finding of plan.findings) if (finding.severity === "warning") reporter.warn(formatFinding(finding));
+  const disks = listDataDisks(document, plan);
+  const confirmed = checkConfirmedDisks(state, found.sha256, disks, plan.findings);
+  if (!confirmed.ok) return confirmed;
   if (hasErrors(plan.findings))
     return { ok: false, error: planFindingsToError(plan.findings, hasNetworkSettings(document)) };
   const storedAtMs = recordActiveDocument(services, found);
@@ -174,6 +179,7 @@ async function provision(
   const done = await runBootstrapSteps(services, {
     run,
     steps: plan.steps,
+    disks,
     executors: { ...services.executors(ports), ...createRestoreExecutors(services, ports.warn) },
     secrets: resolvedSecrets,
     isSuperseded: (intent) =>
@@ -202,7 +208,7 @@ export async function inspectAndPlanBootstrap(
   document: Document,
   documentSha256: string,
   secrets: readonly SecretField[],
-  options: { readonly isDry?: boolean; readonly restored?: RestoreRecord } = {},
+  options: { readonly isDry?: boolean; readonly skipsNetworkProbes?: boolean; readonly restored?: RestoreRecord } = {},
 ): Promise<Result<{ readonly plan: BootstrapPlan; readonly k0sVersion: string }, AppError>> {
   const { host, state, paths } = services;
   const facts = await readMachineFacts(host);
@@ -224,7 +230,10 @@ export async function inspectAndPlanBootstrap(
     document,
     documentSha256,
     facts: options.isDry === true ? { ...facts.value, ...predictNetworkState(document, facts.value) } : facts.value,
-    probes: await probeNetwork(host, document, facts.value, document.join === undefined && !hasRecord),
+    probes:
+      options.skipsNetworkProbes === true
+        ? { responding: [] }
+        : await probeNetwork(host, document, facts.value, document.join === undefined && !hasRecord),
     ...records,
     replaced: state.replacements.done(),
     ...(volumes === undefined ? {} : { volumes: volumes.value }),

@@ -43,6 +43,9 @@ import {
   runBootstrapSteps,
 } from "./run-operation.ts";
 import type { OperationHandle } from "../../state/runner.ts";
+import type { PlannedDisk } from "../../provision/first-boot/confirmed-lint.ts";
+import { findInstallTargets, listSystemDisks } from "../../provision/first-boot/disk-plan.ts";
+import { checkConfirmedDisks } from "./confirmed-disks.ts";
 
 export async function installFromLive(services: BootstrapServices): Promise<BootstrapOutcome> {
   const { reporter } = services;
@@ -110,6 +113,8 @@ async function install(
   if (!planned.ok) return planned;
   const plan = planned.value;
   for (const finding of plan.findings) if (finding.severity === "warning") reporter.warn(formatFinding(finding));
+  const confirmed = checkConfirmedDisks(state, obtained.found.sha256, plan.disks, plan.findings);
+  if (!confirmed.ok) return confirmed;
   if (hasErrors(plan.findings)) return { ok: false, error: planFindingsToError(plan.findings) };
   const recoveryKey = await findRecoveryKey(services, obtained.document);
   if (!recoveryKey.ok) return recoveryKey;
@@ -132,6 +137,7 @@ async function install(
   const executed = await runBootstrapSteps(services, {
     run,
     steps: plan.steps,
+    disks: plan.disks,
     executors: services.installExecutors(carryOver, recoveryKey.value),
     secrets: new Map(),
     isSuperseded: (intent) => isStepIntentSuperseded(intent, storedAtMs),
@@ -190,7 +196,7 @@ async function persistSiteCa({ host, boot, cmdline }: BootstrapServices): Promis
 export async function inspectAndPlanInstall(
   services: Pick<BootstrapServices, "host" | "state" | "version" | "cmdline" | "boot" | "readInventory">,
   { document, found }: { readonly document: Document; readonly found: { readonly sha256: string } },
-): Promise<Result<InstallPlan, AppError>> {
+): Promise<Result<InstallPlan & { readonly disks: readonly PlannedDisk[] }, AppError>> {
   const { host, state, version, cmdline } = services;
   const image = await readLiveImage(services);
   if (!image.ok) return image;
@@ -211,7 +217,7 @@ export async function inspectAndPlanInstall(
     firmware: await detectFirmwareType(host),
     ...(document.install?.encrypt !== undefined && { tpm: await readTpmFacts(host) }),
   });
-  return ok(plan);
+  return ok({ ...plan, disks: listSystemDisks(findInstallTargets(document, inventory.value), plan.findings) });
 }
 
 export async function detectFirmwareType(host: Pick<Host, "files">): Promise<FirmwareType> {

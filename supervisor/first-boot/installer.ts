@@ -6,6 +6,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Disk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { Result } from "../../lib/core/result.ts";
+import type { Document } from "../../config/document.ts";
 import type { InstallBlock } from "../../config/with-install.ts";
 import type { InstallOffersAnswer } from "../../api/wire.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
@@ -26,7 +27,8 @@ export interface InstallValidation {
 }
 
 export interface InstallPreflight {
-  offers(): Promise<Result<InstallOffersAnswer, AppError>>;
+  /** `document` is the one that the live system already has. */
+  offers(document?: Document): Promise<Result<InstallOffersAnswer, AppError>>;
   validate(install: InstallBlock, isOwnGivenUp: boolean): Promise<Result<InstallValidation, AppError>>;
 }
 
@@ -53,9 +55,9 @@ export function createInstallPreflight(
     });
   };
   return {
-    async offers() {
+    async offers(document) {
       const inspection = await inspectMachine();
-      return inspection.ok ? ok(listInstallOffers(inspection.value)) : inspection;
+      return inspection.ok ? ok(listInstallOffers(inspection.value, document)) : inspection;
     },
     async validate(install, isOwnGivenUp) {
       const inspection = await inspectMachine();

@@ -10,11 +10,11 @@ import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
+import type { PlannedDisk } from "../../provision/first-boot/confirmed-lint.ts";
 import {
   findInstallTargets,
   lintOtherInstallations,
   listDataDisks,
-  listSystemDisks,
   predictInventoryAfterInstall,
   suggestInstallLine,
 } from "../../provision/first-boot/disk-plan.ts";
@@ -26,22 +26,32 @@ import { createInstallPreflight } from "./installer.ts";
 type PreviewServices = Pick<BootstrapServices, "host" | "state" | "paths" | "version" | "boot" | "readInventory">;
 type SecretsByName = Readonly<Record<string, string>>;
 
-/** `secrets` are those that come with the document. The plan treats them as stored. */
-export type FirstBootPlanner = (document: Document, secrets: SecretsByName) => Promise<FirstBootPlan>;
+interface PreviewOptions {
+  /** Saves several seconds for a caller that needs only the disks. */
+  readonly skipsNetworkProbes?: boolean;
+}
 
-interface Preview extends Pick<FirstBootPlan, "disks" | "availableDisks" | "installHint"> {
+/** `secrets` are those that come with the document. The plan treats them as stored. */
+export type FirstBootPlanner = (
+  document: Document,
+  secrets: SecretsByName,
+  options?: PreviewOptions,
+) => Promise<Omit<FirstBootPlan, "disks"> & Pick<Preview, "disks">>;
+
+interface Preview extends Pick<FirstBootPlan, "availableDisks" | "installHint"> {
+  readonly disks: readonly PlannedDisk[];
   readonly findings: readonly Finding[];
 }
 
 export function createFirstBootPlanner(services: PreviewServices): FirstBootPlanner {
   const isLive = services.boot.mode === "live";
-  return async (document, secrets) => {
+  return async (document, secrets, options = {}) => {
     const willInstall = isLive && document.install !== undefined;
     const previewed = await (willInstall
-      ? previewInstall(services, document, secrets)
+      ? previewInstall(services, document, secrets, options)
       : isLive
         ? previewAvailableDisks(services)
-        : previewBootstrap(services, document, secrets));
+        : previewBootstrap(services, document, secrets, options));
     const { findings, ...disks } = previewed.ok ? previewed.value : toFailedPreview(previewed.error);
     return {
       isLive,
@@ -72,6 +82,7 @@ async function previewInstall(
   services: PreviewServices,
   document: Document,
   secrets: SecretsByName,
+  options: PreviewOptions,
 ): Promise<Result<Preview, AppError>> {
   const inventory = await services.readInventory();
   if (!inventory.ok) return inventory;
@@ -84,10 +95,10 @@ async function previewInstall(
   const targets = findInstallTargets(document, inventory.value);
   const isEncrypted = document.install?.encrypt !== undefined;
   const readInventory = async () => ok(predictInventoryAfterInstall(inventory.value, targets, { isEncrypted }));
-  const bootstrap = await previewBootstrap({ ...services, readInventory }, document, secrets);
+  const bootstrap = await previewBootstrap({ ...services, readInventory }, document, secrets, options);
   if (!bootstrap.ok) return bootstrap;
   const { findings } = install.value;
-  const disks = [...listSystemDisks(targets, findings), ...bootstrap.value.disks];
+  const disks = [...install.value.disks, ...bootstrap.value.disks];
   // The installer's finding about a field is the cause, and the first boot's finding about it would only be the effect.
   const later = bootstrap.value.findings.filter(({ path }) => !findings.some((earlier) => earlier.path === path));
   return ok({ disks, findings: [...findings, ...lintOtherInstallations(inventory.value, disks), ...later] });
@@ -97,12 +108,13 @@ async function previewBootstrap(
   services: PreviewServices,
   document: Document,
   given: SecretsByName,
+  options: PreviewOptions,
 ): Promise<Result<Preview, AppError>> {
   // Without a role the node only waits, and touches no data disk.
   if (document.role === undefined) return ok({ disks: [], findings: [] });
   const fields = listSecretFields(document);
   const secrets = await Promise.all(fields.map((field) => withLocalValue(services, field, given)));
-  const planned = await inspectAndPlanBootstrap(services, document, "", secrets, { isDry: true });
+  const planned = await inspectAndPlanBootstrap(services, document, "", secrets, { ...options, isDry: true });
   if (!planned.ok) return planned;
   const { plan } = planned.value;
   const invalidSecrets = fields.flatMap((field) => lintGivenSecret(services, document, field, given));

@@ -16,6 +16,8 @@ import type { BootstrapServices, FoundDocument } from "./bootstrap-services.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { executeSteps } from "../../provision/machine/execute.ts";
+import type { PlannedDisk } from "../../provision/first-boot/confirmed-lint.ts";
+import { checkDisksUnchanged } from "./confirmed-disks.ts";
 
 const pollMs = 1_000;
 
@@ -76,6 +78,8 @@ export function closeFinishedBootstrapOperation(ports: OperationRunnerDependenci
 interface PlannedSteps<S extends StepBase> {
   readonly run: OperationHandle;
   readonly steps: readonly S[];
+  /** The disks as the planner saw them. */
+  readonly disks: readonly PlannedDisk[];
   readonly executors: StepExecutorsByKind<S>;
   readonly secrets: ReadonlyMap<string, Secret>;
   readonly isSuperseded: (intent: StepIntent) => boolean;
@@ -84,16 +88,25 @@ interface PlannedSteps<S extends StepBase> {
 
 export async function runBootstrapSteps<S extends StepBase>(
   services: BootstrapServices,
-  { run, steps, executors, secrets, isSuperseded, onStep }: PlannedSteps<S>,
+  { run, steps, disks, executors, secrets, isSuperseded, onStep }: PlannedSteps<S>,
 ): Promise<Result<void, AppError>> {
   const { host, state, reporter, signal } = services;
   run.plan(steps);
   let current: StepBase | undefined;
+  let areDisksChecked = false;
+  // Hours may pass between the plan and the first write, for example while the node waits for its join token.
+  const readDisksBeforeWrite = async () => {
+    if (areDisksChecked) return (services.readDiskUse ?? services.readInventory)();
+    areDisksChecked = true;
+    const inventory = await services.readInventory();
+    const unchanged = inventory.ok ? checkDisksUnchanged(disks, inventory.value) : inventory;
+    return unchanged.ok ? inventory : unchanged;
+  };
   return executeSteps(steps, executors, {
     host,
     secrets,
     journal: state.journal,
-    inventory: services.readDiskUse ?? services.readInventory,
+    inventory: readDisksBeforeWrite,
     isSuperseded,
     ...(signal === undefined ? {} : { signal }),
     onStep: (step, stepState) => {

@@ -1,6 +1,12 @@
 /** Handles a document that arrives before the first boot. */
-import { type SecretChange, storeSecrets } from "../../provision/machine/store-secrets.ts";
+import type { Document } from "../../config/document.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
+import type { PlannedDisk } from "../../provision/first-boot/confirmed-lint.ts";
+import { storeSecrets } from "../../provision/machine/store-secrets.ts";
 import type { Requester } from "../../state/model.ts";
+import { recordConfirmedDisks } from "../first-boot/confirmed-disks.ts";
+import { type WipeOwnConsent, recordWipeOwnConsent } from "../node/wipe-own-consent.ts";
+import { STALE_PLAN_RESPONSE, inspectSelectedDisks } from "./plan-confirmation.ts";
 import { problem, type ErrorResponse, formatErrorForResponse } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 
@@ -13,26 +19,52 @@ export async function isProvisioning({ bootstrap, install }: ApiServices): Promi
   return state === "running" || (state === "done" && install !== undefined);
 }
 
-/**
- * Writes the document where bootstrap looks first, and starts bootstrap. Returns the error response, or undefined on
- * success.
- */
+interface FirstBootDocument {
+  readonly text: string;
+  readonly document: Document;
+  readonly requester: Requester;
+  readonly origin: "apply" | "install";
+  readonly secrets?: Readonly<Record<string, string>>;
+  /** Returns false if the sender confirmed something other than the disks that the document selects now. */
+  readonly isConfirmed?: (disks: readonly PlannedDisk[]) => boolean;
+  readonly wipeOwnConsent?: WipeOwnConsent | undefined;
+}
+
+async function refuseIfProvisioned(services: ApiServices, hasSecrets: boolean): Promise<ErrorResponse | undefined> {
+  const { state } = services;
+  if (!(await isProvisioning(services))) return state.baseline.get() === undefined ? undefined : STALE_PLAN_RESPONSE;
+  const operation = state.operations.running()?.id;
+  const hint = hasSecrets ? "; to send only secrets now, omit the document" : "";
+  return problem(409, `the node is being provisioned; wait until provisioning finishes or fails${hint}`, {
+    reason: "busy",
+    ...(operation === undefined ? {} : { operation }),
+  });
+}
+
+/** Binds the document to its disks, writes it where bootstrap looks first, and starts bootstrap. Returns those disks. */
 export async function acceptFirstBootDocument(
   services: ApiServices,
-  text: string,
-  requester: Requester,
-  origin: "apply" | "install",
-  secrets: SecretChange = {},
+  sent: FirstBootDocument,
+): Promise<Result<readonly PlannedDisk[], ErrorResponse>> {
+  const hasSecrets = Object.keys(sent.secrets ?? {}).length > 0;
+  const refusal = await refuseIfProvisioned(services, hasSecrets);
+  if (refusal !== undefined) return err(refusal);
+  const disks = await inspectSelectedDisks(services, sent.document, sent.secrets);
+  // The inspection takes seconds, in which a waiting bootstrap may have started on its own document.
+  const lateRefusal = await refuseIfProvisioned(services, hasSecrets);
+  if (lateRefusal !== undefined) return err(lateRefusal);
+  if (sent.isConfirmed?.(disks) === false) return err(STALE_PLAN_RESPONSE);
+  // Both records come before the document, so that whoever reads the document also finds them.
+  recordConfirmedDisks(services.state, sent.text, disks);
+  if (sent.wipeOwnConsent !== undefined) recordWipeOwnConsent(services.state, sent.wipeOwnConsent);
+  const failure = await saveAndStart(services, sent);
+  return failure === undefined ? ok(disks) : err(failure);
+}
+
+async function saveAndStart(
+  { state, host, paths, bootstrap }: ApiServices,
+  { text, requester, origin, secrets = {} }: FirstBootDocument,
 ): Promise<ErrorResponse | undefined> {
-  const { state, host, paths, bootstrap } = services;
-  if (await isProvisioning(services)) {
-    const operation = state.operations.running()?.id;
-    const hint = Object.keys(secrets).length === 0 ? "" : "; to send only secrets now, omit the document";
-    return problem(409, `the node is being provisioned; wait until provisioning finishes or fails${hint}`, {
-      reason: "busy",
-      ...(operation === undefined ? {} : { operation }),
-    });
-  }
   const stored = await storeSecrets(host, secrets);
   if (!stored.ok) return problem(503, formatErrorForResponse(stored.error), { reason: "not-written" });
   const written = await host.files.write(paths.config, text, { mode: 0o600 });

@@ -2,6 +2,8 @@
 import type { FirstBootPlan } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { isProvisioning } from "./accept-document.ts";
+import { currentEtag } from "./config-etag.ts";
+import { computePlanConfirmation } from "./plan-confirmation.ts";
 import type { ApiServices } from "./services.ts";
 
 interface WithFirstBootPlan {
@@ -20,18 +22,27 @@ export function describeFirstBootConsequence(services: ApiServices, document: Do
 
 export async function previewFirstBoot(
   services: ApiServices,
+  text: string,
   document: Document,
   secrets: Readonly<Record<string, string>>,
 ): Promise<WithFirstBootPlan> {
   const { planFirstBoot, install, state } = services;
   if (planFirstBoot === undefined) return {};
+  // The ETag is read first, so that a document that arrives during the inspection makes this plan stale.
+  const etag = currentEtag(state);
   // Half-written disks would be misreported, and inspecting them could disturb the step that writes them. Bootstrap
   // also reports "running" while it only looks for a document, but it has no operation then.
   const hasStarted = state.operations.running() !== undefined || (await services.bootstrap.state()) === "done";
-  if (!hasStarted || !(await isProvisioning(services))) return { firstBoot: await planFirstBoot(document, secrets) };
+  if (!hasStarted || !(await isProvisioning(services))) {
+    const plan = await planFirstBoot(document, secrets);
+    return { firstBoot: { ...plan, confirmation: computePlanConfirmation(etag, text, plan.disks) } };
+  }
   const isLive = install !== undefined;
   const willInstall = isLive && document.install !== undefined;
-  return { firstBoot: { isLive, willInstall, disks: [], problems: [], warnings: [], isProvisioning: true } };
+  const confirmation = computePlanConfirmation(etag, text, []);
+  return {
+    firstBoot: { isLive, willInstall, disks: [], problems: [], warnings: [], isProvisioning: true, confirmation },
+  };
 }
 
 /** Lists the disks to choose from if a live system was given a document that installs nothing. */

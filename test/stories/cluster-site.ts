@@ -32,7 +32,11 @@ export function createClusterSite() {
   const kube = fakeKube();
   /** The first boots that stay running until the test calls them. */
   const paused = new Map<string, () => void>();
-  const hooks = { shouldPause: (_name: string): boolean => false, kubeconfigOf: (_name: string): string => KUBECONFIG };
+  const hooks = {
+    diskSerialOf: (name: string): string => name,
+    shouldPause: (_name: string): boolean => false,
+    kubeconfigOf: (_name: string): string => KUBECONFIG,
+  };
   const cctl = (line: string, options?: CctlRunOptions) => runCctl(operator, line.split(" "), options);
 
   function putInService(name: string, node: StoryNode, text: string, document: Document): void {
@@ -85,11 +89,12 @@ export function createClusterSite() {
     Object.assign(services.bootstrap, { state: stage, settled: stage, startUnlessRunning: async () => ok(advance()) });
     const planFirstBoot = async ({ install }: Document): Promise<FirstBootPlan> => {
       const disk = { device: "/dev/vda", description: "/dev/vda", sizeBytes: 1, use: "system", content: "ext4" };
+      const snapshot = { identity: { serial: hooks.diskSerialOf(name), sizeBytes: 1 }, signatures: [] };
       const willInstall = isLive && install !== undefined;
       return {
         isLive,
         willInstall,
-        disks: willInstall ? [{ ...disk, effect: "erased" }] : [],
+        disks: willInstall ? [{ ...disk, effect: "erased", field: "install.disk", snapshot }] : [],
         problems: [],
         warnings: [],
       };

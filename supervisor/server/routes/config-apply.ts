@@ -25,6 +25,7 @@ import {
   storeSecretsWithoutDocument,
 } from "../secrets.ts";
 import { baselineEtag, currentEtag, redactedEtag } from "../config-etag.ts";
+import { STALE_PLAN_RESPONSE, computePlanConfirmation, describeBoundDisks } from "../plan-confirmation.ts";
 
 export const applyRequestBodySchema = z.strictObject({
   document: z.string().optional(),
@@ -59,6 +60,9 @@ export const applyRequestBodySchema = z.strictObject({
     .meta({
       description: `roll the change back unless the operation is confirmed within this time after it is applied: ${CONFIRM_WITHIN_RANGE.words}`,
     }),
+  confirmation: z.string().optional().meta({
+    description: "firstBoot.confirmation from a dry run; the node refuses if its document or disks have changed since",
+  }),
   acknowledge: z
     .boolean()
     .optional()
@@ -123,6 +127,8 @@ export async function handleApplyConfig(
       async () => checkPreconditions(context) ?? (await acceptBeforeBootstrap(context, text.value, isDryRun)),
     );
   }
+  // Only the plan of a first boot has a confirmation, so the node has entered service since that plan.
+  if (body.confirmation !== undefined) return STALE_PLAN_RESPONSE;
   const stale = checkPreconditions(context);
   if (stale !== undefined) return stale;
 
@@ -207,19 +213,28 @@ async function acceptBeforeBootstrap(
     consequences: [describeFirstBootConsequence(services, document)],
     warnings: findings,
   };
-  const { secrets = {} } = context.body;
+  const { secrets = {}, confirmation } = context.body;
   if (isDryRun)
     return jsonResponse(200, {
       ...response,
       ...(await findMissingSecretsForApply(services, document)),
-      ...(await previewFirstBoot(services, document, secrets)),
+      ...(await previewFirstBoot(services, text, document, secrets)),
     });
-  const refused = await acceptFirstBootDocument(services, text, requester, "apply", secrets);
-  if (refused !== undefined) return refused;
+  const accepted = await acceptFirstBootDocument(services, {
+    text,
+    document,
+    requester,
+    origin: "apply",
+    secrets,
+    isConfirmed: (disks) =>
+      confirmation === undefined || confirmation === computePlanConfirmation(currentEtag(services.state), text, disks),
+  });
+  if (!accepted.ok) return accepted.error;
   const names = Object.keys(secrets);
   return jsonResponse(200, {
     ...response,
     ...(names.length === 0 ? {} : { secrets: names }),
+    ...describeBoundDisks(accepted.value),
     ...(await explainMissingInstall(services, document)),
   });
 }

@@ -62,7 +62,9 @@ export const CONFIG_ROUTES: readonly Route[] = [
     path: "/v1/config",
     role: "admin",
     summary: "Apply a document: the initial configuration before bootstrap, a gated change afterward",
-    refuses: { 412: "the If-Match or If-None-Match precondition failed: another document was applied in the meantime" },
+    refuses: {
+      412: "If-Match, If-None-Match or the confirmation does not hold: the document or the disks have changed",
+    },
     hasEtag: true,
     query: [{ name: "dryRun", type: "boolean", description: "if true, return the plan without changing anything" }],
     schema: applyRequestBodySchema,

@@ -13,6 +13,7 @@ import { validateNewOperatorCa } from "../../../lib/pki/authority.ts";
 import { storeSecrets } from "../../../provision/machine/store-secrets.ts";
 import type { Requester } from "../../../state/model.ts";
 import { describeRequester } from "../../../state/requester.ts";
+import { recordConfirmedDisks } from "../../first-boot/confirmed-disks.ts";
 import { recordWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import { isAwaitingClaimAfterReKey } from "../../node/re-key.ts";
 import { isProvisioning } from "../accept-document.ts";
@@ -23,6 +24,7 @@ import type { ClaimCodeVerifier } from "../enrollment.ts";
 import { explainMissingInstall } from "../first-boot-plan.ts";
 import type { RequestContext } from "../http-server.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
+import { describeBoundDisks, inspectSelectedDisks } from "../plan-confirmation.ts";
 import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut, refuseIfFirewallBlocksCaller } from "../address-filter.ts";
 import { refuseIfRecoveryKeyMissing } from "../require-recovery-key.ts";
@@ -37,6 +39,12 @@ export const ALREADY_CLAIMED_RESPONSE = problem(
   409,
   "this node is already claimed; if you claimed it and the response was lost, run `cctl trust ADDR` to add it to your node list",
   { reason: "claimed" },
+);
+
+const PROVISIONING_RESPONSE = problem(
+  409,
+  "this node is being provisioned; claim it without a document, or wait until provisioning finishes or fails",
+  { reason: "busy" },
 );
 
 const codeSchema = z.object({ code: z.string().optional() });
@@ -170,13 +178,7 @@ async function claimNode(
     };
     return problem(400, formatErrorForResponse(authority.error), { reason: code, problems: [finding] });
   }
-  if (body.document !== undefined && (await isProvisioning(services))) {
-    return problem(
-      409,
-      "this node is being provisioned; claim it without a document, or wait until provisioning finishes or fails",
-      { reason: "busy" },
-    );
-  }
+  if (body.document !== undefined && (await isProvisioning(services))) return PROVISIONING_RESPONSE;
   const isReclaimed = isClusterMember(state);
   if (isReclaimed && (body.document !== undefined || body.wipeOwn === true || body.secrets !== undefined)) {
     return problem(
@@ -200,6 +202,10 @@ async function claimNode(
   if (!sentDocument.ok) return sentDocument.error;
   const lockOut = refuseIfCallerLockedOut(sentDocument.value, requestContext);
   if (lockOut !== undefined) return lockOut;
+  const disks =
+    sentDocument.value === undefined ? [] : await inspectSelectedDisks(services, sentDocument.value, body.secrets);
+  // The inspection takes seconds, in which a waiting bootstrap may have started on its own document.
+  if (disks.length > 0 && (await isProvisioning(services))) return PROVISIONING_RESPONSE;
 
   const { pem, fingerprint } = authority.value;
   const requester: Requester = {
@@ -213,6 +219,7 @@ async function claimNode(
   const stored = await storeSecrets(host, body.secrets ?? {});
   if (!stored.ok) return problem(503, formatErrorForResponse(stored.error), { reason: "not-written" });
   if (body.document !== undefined) {
+    recordConfirmedDisks(state, body.document, disks);
     const written = await host.files.write(services.paths.config, body.document, { mode: 0o600 });
     if (!written.ok) return problem(503, formatErrorForResponse(written.error), { reason: "not-written" });
   }
@@ -248,6 +255,7 @@ async function claimNode(
     enrolled: true,
     operatorCA: fingerprint,
     ...(operation === undefined ? {} : { operation }),
+    ...describeBoundDisks(disks),
     ...(sentDocument.value === undefined ? {} : await explainMissingInstall(services, sentDocument.value)),
   };
   return jsonResponse(200, response);

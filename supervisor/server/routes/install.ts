@@ -3,12 +3,13 @@
  */
 import { z } from "zod";
 
+import type { Document } from "../../../config/document.ts";
 import { withInstallBlock } from "../../../config/with-install.ts";
+import { digestDiskSnapshot } from "../../../disks/snapshot.ts";
 import { hasErrors } from "../../../lib/core/finding.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import { err, ok } from "../../../lib/core/result.ts";
 import { describeRequester } from "../../../state/requester.ts";
-import { recordWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import { acceptFirstBootDocument } from "../accept-document.ts";
 import type { InstallAnswer, InstallOffersAnswer } from "../../../api/wire.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
@@ -36,6 +37,10 @@ const installSchema = z.strictObject({
   }),
   wipe: z.boolean().optional(),
   wipeOwn: z.boolean().optional(),
+  confirmations: z
+    .array(z.string())
+    .optional()
+    .meta({ description: "the confirmation of each chosen offer, and of each with isWipedByDocument" }),
 });
 type InstallRequest = z.output<typeof installSchema>;
 
@@ -55,6 +60,7 @@ export const INSTALL_ROUTES: readonly Route[] = [
     path: "/v1/install",
     role: "admin",
     summary: "Install to a disk, and add the install block to the existing document, if any (live system only)",
+    refuses: { 412: "a disk or its contents differ from the confirmed offer" },
     schema: installSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: (context) => runApiChangeExclusively(context.services, () => handleInstall(context)),
@@ -66,10 +72,11 @@ const notLive = (): ErrorResponse =>
 
 async function handleListInstallOffers({ services }: RouteContext): Promise<RouteResult<"listInstallOffers">> {
   if (services.install === undefined) return notLive();
-  const offers = await services.install.offers();
-  if (!offers.ok) return problem(503, formatErrorForResponse(offers.error), { reason: offers.error.code });
   const existing = await readExistingDocument(services);
-  const mustEncrypt = existing.ok && existing.value.encrypt !== undefined;
+  const document = existing.ok ? existing.value.document : undefined;
+  const offers = await services.install.offers(document);
+  if (!offers.ok) return problem(503, formatErrorForResponse(offers.error), { reason: offers.error.code });
+  const mustEncrypt = document?.install?.encrypt !== undefined;
   return jsonResponse(200, { ...offers.value, ...(mustEncrypt && { mustEncrypt }) } satisfies InstallOffersAnswer);
 }
 
@@ -78,12 +85,12 @@ async function handleInstall({
   body,
   requester,
 }: RouteContext<InstallRequest>): Promise<RouteResult<"install">> {
-  const { install: installer, state, host } = services;
+  const { install: installer, host } = services;
   if (installer === undefined) return notLive();
-  const { disk, mirror, wipe = false, wipeOwn = false } = body;
+  const { disk, mirror, wipe = false, wipeOwn = false, confirmations } = body;
   const existing = await readExistingDocument(services);
   // Choosing a disk must not turn off the encryption that the document asks for.
-  const encrypt = body.encrypt ?? (existing.ok ? existing.value.encrypt : undefined);
+  const encrypt = body.encrypt ?? (existing.ok ? existing.value.document?.install?.encrypt : undefined);
   const block = { disk, ...(mirror === undefined ? {} : { mirror }), ...(encrypt && { encrypt }), wipe };
   const checked = await installer.validate(block, wipeOwn);
   if (!checked.ok) return problem(503, formatErrorForResponse(checked.error), { reason: checked.error.code });
@@ -104,21 +111,29 @@ async function handleInstall({
       problems: composed.findings,
     });
   }
-  // Record the consent before the document, so that whoever reads the document also finds the consent.
-  if (wipeOwn && installedDisksToErase.length > 0) {
-    recordWipeOwnConsent(state, {
-      atMs: host.clock.nowMs(),
-      by: describeRequester(requester),
-      disks: installedDisksToErase.map(({ identity }) => identity),
-    });
-  }
-  const refused = await acceptFirstBootDocument(services, text.value, requester, "install");
-  return refused ?? jsonResponse(200, { installing: true, warnings: findings } satisfies InstallAnswer);
+  const ownDisks = wipeOwn ? installedDisksToErase.map(({ identity }) => identity) : [];
+  const accepted = await acceptFirstBootDocument(services, {
+    text: text.value,
+    document: composed.document,
+    requester,
+    origin: "install",
+    isConfirmed: (disks) =>
+      confirmations === undefined ||
+      disks
+        .filter(({ field, effect }) => field.startsWith("install.") || effect === "erased")
+        .every(({ snapshot }) => confirmations.includes(digestDiskSnapshot(snapshot))),
+    wipeOwnConsent:
+      ownDisks.length === 0
+        ? undefined
+        : { atMs: host.clock.nowMs(), by: describeRequester(requester), disks: ownDisks },
+  });
+  if (!accepted.ok) return accepted.error;
+  return jsonResponse(200, { installing: true, warnings: findings } satisfies InstallAnswer);
 }
 
 interface ExistingDocument {
   readonly text: string;
-  readonly encrypt?: "tpm2" | undefined;
+  readonly document?: Document;
 }
 
 /** Fails if a document exists but is unreadable or invalid, so that it is not silently replaced. */
@@ -128,7 +143,7 @@ async function readExistingDocument({ config }: ApiServices): Promise<Result<Exi
   if (existing.kind === "failed")
     return err(problem(409, formatErrorForResponse(existing.error), { reason: existing.error.code }));
   const { document, findings } = config.parse(existing.text);
-  if (document !== undefined) return ok({ text: existing.text, encrypt: document.install?.encrypt });
+  if (document !== undefined) return ok({ text: existing.text, document });
   return err(
     problem(409, `the document from ${existing.origin} is invalid; fix or remove it, then install again`, {
       reason: "invalid-document",

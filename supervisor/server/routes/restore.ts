@@ -141,9 +141,9 @@ async function handleRestore({
   if (description.onto === "first-boot") {
     const staged = await stageRestoreForFirstBoot(ports, planned.value);
     if (!staged.ok) return problem(503, formatError(staged.error), { reason: "not-written" });
-    return (
-      (await acceptFirstBootDocument(services, planned.value.text, requester, "apply")) ?? jsonResponse(202, restoring)
-    );
+    const { text, document } = planned.value;
+    const saved = await acceptFirstBootDocument(services, { text, document, requester, origin: "apply" });
+    return saved.ok ? jsonResponse(202, restoring) : saved.error;
   }
   const started = startInServiceRestore(ports, planned.value, requester);
   if (started.kind === "busy") return problem(409, started.message, { reason: "busy", operation: started.operation });
