@@ -28,6 +28,8 @@ const ignoredPrograms = /^\(?(systemd-udevd?|udev-worker|sd-udev|multipathd|smar
  */
 const PROBE_CONCURRENCY = 16;
 
+type NamesByDevice = ReadonlyMap<string, readonly string[]>;
+
 const raidMember = /_raid_member$/;
 
 export interface DiskInventoryOptions {
@@ -65,6 +67,7 @@ async function readDisks(
 
   // Scan for open devices now, before our own probes open every disk.
   const openers = await readOpeners(host, tree);
+  if (!openers.ok) return openers;
   const unknown: string[] = [];
   const tops = findPhysicalDisks({ tree, diskTypes });
   const probed = tops.flatMap(({ top }) => nodesToProbe(top));
@@ -76,17 +79,18 @@ async function readDisks(
     readMappings(host, tree),
     readBootMediaPaths(host, boot),
   ]);
+  if (!holders.ok) return holders;
   const signatures = new Map([...probes].map(([path, each]) => [path, each.signatures] as const));
-  const arrays = await readMembers(host, probed, signatures, holders, unknown);
+  const arrays = await readMembers(host, probed, signatures, holders.value, unknown);
   return ok(
     buildDiskInventory({
       tree,
       signatures,
       entries: new Map([...probes].map(([path, each]) => [path, each.entry] as const)),
       udev,
-      holders,
+      holders: holders.value,
       mappings,
-      openers,
+      openers: openers.value,
       arrays,
       mediumPaths: medium,
       ...(boot.medium === undefined ? {} : { mediumMountPoint: boot.medium.mountPoint }),
@@ -144,17 +148,18 @@ async function readUdev(host: Host, path: string): Promise<ReadonlyMap<string, s
  * Reads holders from sysfs, which lists every in-kernel user of a device, including those that lsblk omits because
  * their size is 0.
  */
-async function readHolders(host: Host, tree: readonly LsblkDevice[]): Promise<ReadonlyMap<string, readonly string[]>> {
+async function readHolders(host: Host, tree: readonly LsblkDevice[]): Promise<Result<NamesByDevice, AppError>> {
   const holders = new Map<string, readonly string[]>();
   const waiting = [...indexDevicesByKernelName(tree).keys()];
   for (let name = waiting.pop(); name !== undefined; name = waiting.pop()) {
     if (holders.has(name)) continue;
     const listed = await host.files.list(`/sys/class/block/${name}/holders`);
-    if (!listed.ok) continue;
+    if (!listed.ok && listed.error.code === "ENOENT") continue;
+    if (!listed.ok) return listed;
     holders.set(name, listed.value);
     waiting.push(...listed.value);
   }
-  return holders;
+  return ok(holders);
 }
 
 async function readMappings(host: Host, tree: readonly LsblkDevice[]): Promise<RawDiskInventory["mappings"]> {
@@ -174,23 +179,30 @@ async function readMappings(host: Host, tree: readonly LsblkDevice[]): Promise<R
  * Finds the programs that have a block device open, from /proc. Holders and mounts do not reveal a qemu or ceph-osd on
  * a raw disk.
  */
-async function readOpeners(host: Host, tree: readonly LsblkDevice[]): Promise<ReadonlyMap<string, readonly string[]>> {
+async function readOpeners(host: Host, tree: readonly LsblkDevice[]): Promise<Result<NamesByDevice, AppError>> {
   const paths = new Set([...indexDevicesByKernelName(tree).values()].map(({ path }) => path));
   const first = await scanOpeners(host, paths);
-  if (first.size === 0) return first;
+  if (!first.ok || first.value.size === 0) return first;
   // Scan twice: a passing probe closes the device within moments, while a real user keeps it open.
   await host.clock.sleep(500);
   const second = await scanOpeners(host, paths);
-  return new Map(
-    [...first]
-      .map(([device, programs]) => [device, programs.filter((each) => second.get(device)?.includes(each))] as const)
-      .filter(([, programs]) => programs.length > 0),
+  if (!second.ok) return second;
+  return ok(
+    new Map(
+      [...first.value]
+        .map(
+          ([device, programs]) =>
+            [device, programs.filter((each) => second.value.get(device)?.includes(each))] as const,
+        )
+        .filter(([, programs]) => programs.length > 0),
+    ),
   );
 }
 
-async function scanOpeners(host: Host, paths: ReadonlySet<string>): Promise<ReadonlyMap<string, readonly string[]>> {
+async function scanOpeners(host: Host, paths: ReadonlySet<string>): Promise<Result<NamesByDevice, AppError>> {
   const openers = new Map<string, string[]>();
   const listed = await host.files.list("/proc");
+  if (!listed.ok && listed.error.code !== "ENOENT") return listed;
   const pids = (listed.ok ? listed.value : []).filter((name) => /^\d+$/.test(name));
   await Promise.all(
     pids.map(async (pid) => {
@@ -209,7 +221,7 @@ async function scanOpeners(host: Host, paths: ReadonlySet<string>): Promise<Read
       for (const device of devices) openers.set(device, [...(openers.get(device) ?? []), `${program} (pid ${pid})`]);
     }),
   );
-  return new Map([...openers].map(([device, programs]) => [device, programs.toSorted()]));
+  return ok(new Map([...openers].map(([device, programs]) => [device, programs.toSorted()])));
 }
 
 async function readBootMediaPaths(host: Host, boot: BootFacts): Promise<readonly string[]> {
@@ -230,17 +242,17 @@ async function readMembers(
     if (!(signatures.get(node.path) ?? []).some((each) => raidMember.test(each.type))) continue;
     const examined = await host.exec({ argv: ["mdadm", "--examine", "--export", node.path] });
     const superblock = examined.exitCode === 0 ? parseMdadmExamineExport(examined.stdout) : undefined;
+    const isNative = (signatures.get(node.path) ?? []).some((each) => each.type === "linux_raid_member");
     if (superblock === undefined) {
       // Exit code 1 means that mdadm does not know the superblock format, such as another vendor's firmware RAID. Any
       // other failure is a read error, and the unread array could be ours. Firmware RAID is never ours, so its errors
       // are ignored; mdadm crashes on some corrupt firmware metadata.
-      const isNative = (signatures.get(node.path) ?? []).some((each) => each.type === "linux_raid_member");
       if (isNative && examined.exitCode !== 1 && examined.exitCode !== 0)
         unknown.push(`${node.path}: mdadm failed: ${describeExecFailure(examined)}`);
       continue;
     }
     const holder = (holders.get(node.kernelName) ?? []).find((name) => name.startsWith("md"));
-    const inside = await readArrayFilesystem(host, node.path, holder, unknown);
+    const inside = await readArrayFilesystem(host, node.path, holder, isNative ? unknown : []);
     members.push({ path: node.path, ...superblock, ...inside });
   }
   return members;
@@ -259,12 +271,17 @@ async function readArrayFilesystem(
   let argv = ["blkid", "-p", "-o", "export", `/dev/${holder}`];
   if (holder === undefined) {
     const examined = await host.exec({ argv: ["mdadm", "--examine", path] });
+    if (examined.exitCode !== 0) unknown.push(`${path}: mdadm failed: ${describeExecFailure(examined)}`);
     const start = examined.exitCode === 0 ? parseArrayDataOffset(examined.stdout) : undefined;
     if (start === undefined) return {};
     argv = ["blkid", "-p", "-O", String(start), "-o", "export", path];
   }
   const result = await host.exec({ argv, env: libblkidTraceEnv });
-  const unfinished = parseLibblkidProbeError(result.stderr);
+  // blkid exits with 2 if it finds nothing, and with 8 if it finds several things.
+  const failure = [0, 2, 8].includes(result.exitCode ?? -1)
+    ? undefined
+    : `blkid failed: ${describeExecFailure(result)}`;
+  const unfinished = parseLibblkidProbeError(result.stderr) ?? failure;
   // The filesystem identifies an array as this node's own. If a read error made it look empty, it could be wiped as a
   // foreign array.
   if (unfinished !== undefined) unknown.push(`${path}: in the RAID array on this device, ${unfinished}`);
@@ -280,8 +297,16 @@ export async function readMountReports(host: Host, points: readonly string[]): P
   return points.length === 0 ? [] : buildMountReports(points, await listMountedFilesystems(host));
 }
 
+/** Returns no mounts if they cannot be read. Use it only where a missing mount leads to a report or a refusal. */
 export async function listMountedFilesystems(host: Host): Promise<readonly MountedFilesystem[]> {
+  const mounts = await readMountedFilesystems(host);
+  return mounts.ok ? mounts.value : [];
+}
+
+export async function readMountedFilesystems(host: Host): Promise<Result<readonly MountedFilesystem[], AppError>> {
   const argv = ["findmnt", "--json", "-b", "--list", "--real", "-o", "TARGET,SOURCE,FSTYPE,UUID,SIZE,AVAIL,OPTIONS"];
   const result = await host.exec({ argv, timeoutMs: 20_000 });
-  return result.exitCode === 0 ? parseFindmnt(result.stdout) : [];
+  // findmnt exits with 1 and prints nothing if no mount matches.
+  if (result.exitCode === 0 || (result.exitCode === 1 && result.stderr === "")) return ok(parseFindmnt(result.stdout));
+  return err(appError("tool-failed", `failed to list the mounted filesystems: ${describeExecFailure(result)}`));
 }

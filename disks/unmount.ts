@@ -5,7 +5,7 @@ import type { Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
 import type { StepContext, StepExecutor } from "../lib/core/step.ts";
-import { listMountedFilesystems } from "./read-inventory.ts";
+import { readMountedFilesystems } from "./read-inventory.ts";
 import type { DiskUnmountStep } from "./model.ts";
 
 export const unmountExecutor: StepExecutor<DiskUnmountStep> = {
@@ -21,8 +21,11 @@ export const unmountExecutor: StepExecutor<DiskUnmountStep> = {
   run: (step, context) => unmount(step, context),
 };
 
-const isMounted = async (host: Host, point: string): Promise<boolean> =>
-  (await listMountedFilesystems(host)).some((mount) => mount.point === point);
+/** A mount that cannot be ruled out counts as present, so that its unit is not removed from under it. */
+async function isMounted(host: Host, point: string): Promise<boolean> {
+  const mounts = await readMountedFilesystems(host);
+  return !mounts.ok || mounts.value.some((mount) => mount.point === point);
+}
 
 async function unmount(
   { unit, point, files, unitPath }: DiskUnmountStep,

@@ -154,13 +154,24 @@ export async function probeLuksVolume(
     ...(key === "tpm2" ? {} : { stdin: key.reveal().trim() }),
     timeoutMs: toolTimeoutMs,
   });
-  if (opened.exitCode !== 0) return ok(undefined);
+  // cryptsetup exits with 2 for a wrong key, and with 1 if no keyslot or token fits. Any other failure, such as a lack of
+  // memory, does not show that the volume is someone else's.
+  if (opened.exitCode === 1 || opened.exitCode === 2) return ok(undefined);
+  if (opened.exitCode !== 0) return err(luksCommandError(`failed to test the key of the volume on ${path}`, opened));
+  // blkid reports a device that it cannot read as blank, and a blank volume gets a new filesystem.
+  const read = await host.exec({
+    argv: ["dd", `if=/dev/mapper/${mapping}`, "of=/dev/null", "bs=1M", "count=1"],
+    timeoutMs: 60_000,
+  });
   const inside = await host.exec({
     argv: ["blkid", "-p", "-o", "export", `/dev/mapper/${mapping}`],
     timeoutMs: 60_000,
   });
   const closed = await host.exec({ argv: luksCloseArgv(mapping), timeoutMs: 60_000 });
   if (closed.exitCode !== 0) return err(luksCommandError(`failed to close the temporary mapping ${mapping}`, closed));
+  if (read.exitCode !== 0) return err(luksCommandError(`failed to read the volume on ${path}`, read));
+  if (inside.exitCode !== 0 && inside.exitCode !== 2)
+    return err(luksCommandError(`failed to inspect the volume on ${path}`, inside));
   const found = (name: string): string | undefined => new RegExp(`^${name}=(.+)$`, "m").exec(inside.stdout)?.[1];
   const [type, filesystemUuid, label] = [found("TYPE"), found("UUID"), found("LABEL")];
   if (type === undefined) return ok({ uuid });

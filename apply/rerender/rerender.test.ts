@@ -12,6 +12,8 @@ import { recoverInterruptedApplies } from "../recover.ts";
 import { RENDER_VERSION } from "../render-version.ts";
 import { rerenderIfNeeded } from "./rerender.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
+import { makePathUnreadable } from "../../test/support/unreadable-path.ts";
+import { undoDirectory } from "../undo/model.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -284,4 +286,10 @@ describe("a power loss", () => {
     }
     expect(powerLosses).toBeGreaterThan(30);
   });
+});
+
+test("rewrites nothing if it cannot tell whether a rollback is unfinished", async () => {
+  const node = createUpgradedNode([CONFIG]);
+  makePathUnreadable(node.fake, undoDirectory("/var/lib/corium"));
+  expect([await node.run(), operations(node)]).toEqual([undefined, []]);
 });

@@ -81,7 +81,7 @@ export async function rerenderIfNeeded(
   if (!k0s.ok || isUnitActiveOrStarting(k0s.value)) return undefined;
   // Wait for any unfinished rollback, which would otherwise overwrite the new files with older ones.
   const records = await readUndoRecords(host, dependencies.paths.stateDir);
-  if (records.ok && records.value.some((record) => record.state === "open")) return undefined;
+  if (!records.ok || records.value.some((record) => record.state === "open")) return undefined;
   if (isDone) {
     const planned = await prepareRerender({ dependencies, baseline, document });
     if (!planned.ok || planned.value.write.length === 0) return undefined;

@@ -31,7 +31,7 @@ export async function syncBootloader(
   if (!(await isLoaderEqual(host, from, to))) {
     // The boot code goes last: a BIOS that finds none tries the other disk, but one that finds it hangs in GRUB if the
     // rest is missing.
-    for (const step of [formatEsp, copyEspFiles, copyCoreImage, copyBootCode]) {
+    for (const step of [checkSourceReadable, formatEsp, copyEspFiles, copyCoreImage, copyBootCode]) {
       const result = await step(host, from, to);
       if (!result.ok) return result;
     }
@@ -80,6 +80,31 @@ async function isLoaderEqual(host: BootloaderHost, from: MirrorDisk, to: MirrorD
 async function haveSameBytes(host: BootloaderHost, from: string, to: string, bytes?: number): Promise<boolean> {
   const limit = bytes === undefined ? [] : [`--bytes=${bytes}`];
   return (await host.exec({ argv: ["cmp", "--silent", ...limit, from, to], timeoutMs: 60_000 })).exitCode === 0;
+}
+
+/** A read error on the source also looks like a difference, and the target may then hold the only working loader. */
+async function checkSourceReadable(host: BootloaderHost, from: MirrorDisk): Promise<Result<void, AppError>> {
+  const read = (path: string, ...size: string[]) =>
+    runBootloaderTool(
+      host,
+      ["dd", `if=${path}`, "of=/dev/null", ...size, "status=none"],
+      `failed to read the boot loader on ${from.path}, so it was not copied`,
+    );
+  const readTree = async (path: string): Promise<Result<void, AppError>> => {
+    const stat = await host.files.stat(path);
+    if (!stat.ok) return stat;
+    if (stat.value?.kind !== "directory") return read(path, "bs=1M");
+    const names = await host.files.list(path);
+    if (!names.ok) return names;
+    for (const name of names.value.filter((each) => !each.startsWith(STAGING_PREFIX))) {
+      const result = await readTree(`${path}/${name}`);
+      if (!result.ok) return result;
+    }
+    return ok(undefined);
+  };
+  const bootCode = await read(from.path, `bs=${MBR_BOOT_CODE_BYTES}`, "count=1");
+  const coreImage = bootCode.ok ? await read(getBiosBootPath(from), "bs=1M") : bootCode;
+  return coreImage.ok ? withMountedEsp(host, getEspPath(from), "ro", readTree, SOURCE_MOUNT) : coreImage;
 }
 
 /** Reformats the ESP, which guarantees that its old contents are gone, including the boot environment. */

@@ -35,6 +35,8 @@ const maxPollMs = 5_000;
 export async function readMachineFacts(host: Host): Promise<Result<MachineFacts, AppError>> {
   const network = await readNetwork(host);
   if (!network.ok) return network;
+  const oldK0s = await findOldK0sData(host);
+  if (!oldK0s.ok) return oldK0s;
   const cgroups = await host.files.stat("/sys/fs/cgroup/cgroup.controllers");
   const k0sVersion = await readImageK0sVersion(host);
   const systemUuid = (await readTextOrEmpty(host, "/sys/class/dmi/id/product_uuid")).trim();
@@ -47,7 +49,7 @@ export async function readMachineFacts(host: Host): Promise<Result<MachineFacts,
     memoryBytes: parseMemTotalBytes(await readTextOrEmpty(host, "/proc/meminfo")),
     kernel: (await readTextOrEmpty(host, "/proc/sys/kernel/osrelease")).trim(),
     hasCgroup2: cgroups.ok && cgroups.value !== null,
-    oldK0s: await findOldK0sData(host),
+    oldK0s: oldK0s.value,
     ...(k0sVersion === undefined ? {} : { k0sVersion }),
   });
 }
@@ -63,16 +65,17 @@ export async function readNameservers(host: Host): Promise<readonly string[]> {
   return upstream.length > 0 ? upstream : parseNameservers(await readTextOrEmpty(host, "/etc/resolv.conf"));
 }
 
-async function findOldK0sData(host: Host): Promise<readonly string[]> {
+async function findOldK0sData(host: Host): Promise<Result<readonly string[], AppError>> {
   const found: string[] = [];
   for (const name of ["pki", "etcd", "db", "kubelet.conf", "kubelet"]) {
     const stat = await host.files.stat(`/var/lib/k0s/${name}`);
-    if (!stat.ok || stat.value === null) continue;
+    if (!stat.ok) return stat;
+    if (stat.value === null) continue;
     // Empty directories do not count, because the image (tmpfiles) and mount points create them.
     const entries = stat.value.kind === "directory" ? await host.files.list(`/var/lib/k0s/${name}`) : undefined;
     if (entries?.ok !== true || entries.value.length > 0) found.push(name);
   }
-  return found;
+  return ok(found);
 }
 
 /**

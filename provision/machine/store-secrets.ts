@@ -70,6 +70,7 @@ export async function importSeedSecrets(
 ): Promise<Result<void, AppError>> {
   if (secrets.size === 0) return ok(undefined);
   const known = await host.files.readText(SEED_HASHES_FILE);
+  if (!known.ok && known.error.code !== "ENOENT") return known;
   const imported = new Set(known.ok ? known.value.split("\n") : []);
   const missing = await findMissingSecrets(host, [...secrets.keys()]);
   const isNew = ([name, secret]: readonly [string, Secret]): boolean =>

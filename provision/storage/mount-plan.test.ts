@@ -83,7 +83,9 @@ test("refuses a mount point that is not empty before any disk is wiped", async (
       findmnt: () => JSON.stringify({ filesystems: [{ target: "/srv/mounted", source: "/dev/md127", uuid: "u" }] }),
     },
   });
-  const hidden = await listFilesHiddenByMounts(host, document);
+  const listed = await listFilesHiddenByMounts(host, document);
+  if (!listed.ok) throw new Error(listed.error.message);
+  const hidden = listed.value;
   // The contents of a filesystem that is already mounted would not be hidden.
   expect([...hidden]).toEqual([["/var/lib/systemd", ["random-seed", "timers"]]]);
   const input = { document, inventory, owned: [], intents: [], uuid: createSequentialUuidGenerator() };

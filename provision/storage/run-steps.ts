@@ -1,4 +1,4 @@
-import type { AppError } from "../../lib/core/app-error.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind, StepBase, StepContext, StepExecutor } from "../../lib/core/step.ts";
 import type { StepTargetDevice } from "../../disks/model.ts";
@@ -67,14 +67,26 @@ export async function probeLuksVolumes(
   host: Host,
   document: Pick<Document, "luks">,
   records: StorageOwnershipInput,
-  keyOf: (spec: LuksSpec) => Promise<Secret | undefined>,
+  keyOf: (spec: LuksSpec) => Promise<Result<Secret | undefined, AppError>>,
 ): Promise<Result<LuksVolumeProbeResults, AppError>> {
   const tpm = await readTpmFacts(host);
   const probed = new Map<string, ProbedLuksVolume>();
   for (const spec of document.luks) {
     const path = findUnrecordedHeader(spec, records.inventory, listOwnedStorageUuids(records));
     if (path === undefined) continue;
-    const key = spec.unlock === "tpm2" ? "tpm2" : await keyOf(spec);
+    const resolved = spec.unlock === "tpm2" ? ok("tpm2" as const) : await keyOf(spec);
+    // Without wipe, the planner refuses the disk anyway.
+    if (!resolved.ok && spec.wipe) {
+      return fail(
+        "secret",
+        `cannot tell whether to keep or erase the encrypted volume on ${path} without its passphrase`,
+        {
+          cause: resolved.error,
+          hint: "make the passphrase available, then try again; the volume is erased only if the passphrase does not open it",
+        },
+      );
+    }
+    const key = resolved.ok ? resolved.value : undefined;
     if (key === undefined || (key === "tpm2" && tpm.versionMajor !== 2)) continue;
     const found = await probeLuksVolume(host, path, key);
     if (!found.ok) return found;
@@ -84,31 +96,34 @@ export async function probeLuksVolumes(
 }
 
 /** Reads the mount units that this document, or an earlier one in an unfinished first boot, created. */
-export async function readInstalledMountUnits(host: Host): Promise<readonly InstalledMountUnit[]> {
+export async function readInstalledMountUnits(host: Host): Promise<Result<readonly InstalledMountUnit[], AppError>> {
   const listed = await host.files.list(systemdUnitDirectory);
+  if (!listed.ok && listed.error.code !== "ENOENT") return listed;
   const written: InstalledMountUnit[] = [];
   for (const unit of listed.ok ? listed.value.filter((name) => name.endsWith(".mount")).toSorted() : []) {
     const text = await host.files.readText(`${systemdUnitDirectory}/${unit}`);
+    if (!text.ok && text.error.code !== "ENOENT") return text;
     const mount = text.ok ? parseInstalledMountUnit(unit, text.value) : undefined;
     if (mount !== undefined) written.push(mount);
   }
-  return written;
+  return ok(written);
 }
 
 /** Lists the contents of each of the document's mount points that is not mounted yet, which a mount would hide. */
 export async function listFilesHiddenByMounts(
   host: Host,
   { disks, raid, luks }: Pick<Document, "disks" | "raid" | "luks">,
-): Promise<ReadonlyMap<string, readonly string[]>> {
+): Promise<Result<ReadonlyMap<string, readonly string[]>, AppError>> {
   const points = [...disks, ...raid, ...luks].flatMap(({ mountPoint }) => mountPoint ?? []);
   const hidden = new Map<string, readonly string[]>();
-  if (points.length === 0) return hidden;
+  if (points.length === 0) return ok(hidden);
   const mounted = new Set((await listMountedFilesystems(host)).map(({ point }) => point));
   for (const point of points.filter((each) => !mounted.has(each))) {
     const listed = await host.files.list(point);
+    if (!listed.ok && !["ENOENT", "ENOTDIR"].includes(listed.error.code)) return listed;
     if (listed.ok && listed.value.length > 0) hidden.set(point, listed.value.toSorted());
   }
-  return hidden;
+  return ok(hidden);
 }
 
 /** Returns the path of a disk that holds only a LUKS volume that the node has no record of. */

@@ -135,7 +135,9 @@ describe("the unmount step", () => {
   }
 
   async function planned(host: FakeHost) {
-    const written = await readInstalledMountUnits(host);
+    const units = await readInstalledMountUnits(host);
+    if (!units.ok) throw new Error(units.error.message);
+    const written = units.value;
     return planStorage({
       document: makeStorageDocument({}),
       inventory: getRecordedInventory("blank-pair"),

@@ -74,7 +74,7 @@ async function provision(node: TestNode, spec: LuksSpec = vault(), ownLossSinceM
   const document = makeStorageDocument({ luks: [spec] });
   const records = { inventory: luks.inventory(), owned: node.owned, intents: state.journal.intents() };
   const secret = spec.passphrase === undefined ? undefined : new Secret(KEY, spec.passphrase);
-  const volumes = await probeLuksVolumes(host, document, records, async () => secret);
+  const volumes = await probeLuksVolumes(host, document, records, async () => ok(secret));
   if (!volumes.ok) throw new Error(formatError(volumes.error));
   const plan = planStorage({
     document,
@@ -180,6 +180,24 @@ describe("a volume unlocked by the TPM", () => {
       expect.stringMatching(/^holds-data luks\[0\]\.device: disk \/dev\/vdb .*crypto_LUKS "corium-vault"/),
     ]);
     expect(headerOf(elsewhere)).toEqual(header);
+  });
+
+  test.each([
+    ["cryptsetup", "failed to test the key"],
+    ["dd", "failed to read the volume"],
+    ["blkid", "failed to inspect the volume"],
+  ])("is not formatted if %s fails while it is probed", async (name, message) => {
+    const earlier = createNode();
+    await provision(earlier);
+    const header = structuredClone(headerOf(earlier));
+    if (header === undefined) throw new Error("nothing was made");
+    const again = createNode({ header });
+    const program = again.host.programs.get(name);
+    again.host.programs.set(name, (request, fake) =>
+      request.argv.join(" ").includes("corium-probe") ? { exitCode: 3 } : (program?.(request, fake) ?? ""),
+    );
+    await expect(provision(again, vault({ wipe: true }))).rejects.toThrow(message);
+    expect([headerOf(again), again.luks.open.size]).toEqual([header, 0]);
   });
 
   test("is refused if it opens but holds other data, unless wipe: true is set", async () => {

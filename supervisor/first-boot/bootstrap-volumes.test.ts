@@ -7,7 +7,7 @@ import { ok } from "../../lib/core/result.ts";
 import { k0sStepExecutors } from "../../k0s/run-steps.ts";
 import { createNodeStepExecutors } from "../../provision/first-boot/steps.ts";
 import { storageStepExecutors } from "../../provision/storage/run-steps.ts";
-import { FakeDataVolume } from "../../test/support/fake-cryptsetup/data-volume.ts";
+import { FakeDataVolume, type FakeVolumeDescription } from "../../test/support/fake-cryptsetup/data-volume.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
 import type { FirstBootMachine } from "../../test/support/first-boot.ts";
 import { wireguardExecutors } from "../../wireguard/run-steps.ts";
@@ -24,8 +24,11 @@ luks:
     filesystem: none
 `;
 
-function setUpMachine(text = document): { of: FirstBootMachine; luks: FakeDataVolume; given: BootstrapServices } {
-  const luks = new FakeDataVolume();
+function setUpMachine(
+  text = document,
+  header?: FakeVolumeDescription,
+): { of: FirstBootMachine; luks: FakeDataVolume; given: BootstrapServices } {
+  const luks = new FakeDataVolume(header);
   const of = createFirstBootMachine(text, { "/media/key/vault": `${PASSPHRASE}\n`, "/dev/vdb": "" });
   for (const [name, program] of Object.entries(luks.programs)) of.host.programs.set(name, program);
   of.host.unitTable.set("systemd-cryptsetup@corium\\x2dluks\\x2dvault.service", {
@@ -83,4 +86,15 @@ test("reuses the stored passphrase after a failure when the source no longer pro
   Object.assign(unit ?? {}, { onStart, activeState: "inactive" });
   expect(await runBootstrap(given)).toBe(0);
   expect(luks.describe()?.slots).toEqual([{ kind: "password", opens: PASSPHRASE }]);
+});
+
+test("does not plan to wipe an existing volume because its passphrase has not arrived yet", async () => {
+  const earlier = setUpMachine();
+  await runBootstrap(earlier.given);
+  const { of, given } = setUpMachine(`${document}    wipe: true\n`, earlier.luks.describe());
+  of.host.drop("/media/key/vault");
+  expect(await runBootstrap(given)).toBe(1);
+  expect(of.state.operations.list()).toMatchObject([
+    { steps: [], failureReason: expect.stringContaining("keep or erase") },
+  ]);
 });

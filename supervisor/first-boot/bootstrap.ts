@@ -224,6 +224,10 @@ export async function inspectAndPlanBootstrap(
           resolvePassphraseWithoutWaiting(host, document, spec, secrets, options.isDry),
         );
   if (volumes?.ok === false) return volumes;
+  const hidden = await listFilesHiddenByMounts(host, document);
+  if (!hidden.ok) return hidden;
+  const written = await readInstalledMountUnits(host);
+  if (!written.ok) return written;
   const hasRecord = hasStartedK0sInstall(services);
   const restored = options.restored ?? readRestoreRecord(state.meta);
   const plan = planBootstrap({
@@ -237,8 +241,8 @@ export async function inspectAndPlanBootstrap(
     ...records,
     replaced: state.replacements.done(),
     ...(volumes === undefined ? {} : { volumes: volumes.value }),
-    hidden: await listFilesHiddenByMounts(host, document),
-    written: await readInstalledMountUnits(host),
+    hidden: hidden.value,
+    written: written.value,
     earlier: await findEarlierDocumentLeftovers(services, document, facts.value),
     secrets: listSecretsWithSource(secrets),
     hasK0sRecord: hasRecord,
@@ -278,14 +282,14 @@ async function resolvePassphraseWithoutWaiting(
   { name }: LuksSpec,
   secrets: readonly SecretField[],
   isDry = false,
-): Promise<Secret | undefined> {
+): Promise<Result<Secret | undefined, AppError>> {
   const field = secrets.find(
     ({ path }) => path === `luks[${name}].passphrase` || path === `luks[${name}].passphraseFrom`,
   );
-  if (field?.source === undefined || isDry) return field?.inline;
+  if (field?.source === undefined || isDry) return ok(field?.inline);
   const { waitFor: _, ...source } = field.source;
   const resolved = await resolveSecrets(host, [{ path: field.path, source }], { report: () => undefined, document });
-  return resolved.ok ? resolved.value.get(field.path) : undefined;
+  return resolved.ok ? ok(resolved.value.get(field.path)) : resolved;
 }
 
 /**

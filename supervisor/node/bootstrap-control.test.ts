@@ -33,3 +33,10 @@ test("a bootstrap has not failed only because systemd does not respond", async (
   Object.assign(host.systemd, { status: async () => fail("timeout", "systemctl timed out") });
   expect(await control.state()).toBe("running");
 });
+
+test("a bootstrap is not stopped if systemd cannot tell whether it is running", async () => {
+  const { host, control } = createInstallingHost();
+  Object.assign(host.systemd, { status: async () => fail("systemd", "timed out") });
+  expect((await control.startUnlessRunning()).ok).toBe(false);
+  expect(host.calls.filter((call) => call.includes("stop"))).toEqual([]);
+});

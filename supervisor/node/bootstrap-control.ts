@@ -96,7 +96,10 @@ export function createBootstrapControl(host: Host, paths: NodePaths): BootstrapC
       return state();
     },
     async startUnlessRunning() {
-      if (!(await isActivating())) return restart();
+      // A restart would interrupt a bootstrap that is writing disks, so systemd must confirm that none is running.
+      const unit = await host.systemd.status(BOOTSTRAP_UNIT);
+      if (!unit.ok) return unit;
+      if (!isProcessRunning(unit)) return restart();
       void restartIfInputMissed();
       return ok(undefined);
     },

@@ -1,6 +1,6 @@
 /** Finds the filesystems of the node's document for the rescue menu, and runs the repair tool of a filesystem. */
 import { describeExecFailure } from "../../disks/probe.ts";
-import { listMountedFilesystems } from "../../disks/read-inventory.ts";
+import { readMountedFilesystems } from "../../disks/read-inventory.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
@@ -31,12 +31,14 @@ export async function readDocumentFilesystems(
   inventory: DiskInventory,
 ): Promise<readonly DocumentFilesystem[]> {
   const units = await readInstalledMountUnits(host);
-  const mounted = units.length === 0 ? [] : await listMountedFilesystems(host);
+  // The rest of the menu must still work, and a filesystem that is not listed cannot be repaired by mistake.
+  if (!units.ok || units.value.length === 0) return [];
+  const mounted = await readMountedFilesystems(host);
   return Promise.all(
-    units.map(async ({ unit, point, uuid, filesystem }) => {
+    units.value.map(async ({ unit, point, uuid, filesystem }) => {
       const link = `/dev/disk/by-uuid/${uuid}`;
       const device = await host.files.realpath(link);
-      const isMounted = mounted.some((each) => each.uuid === uuid || each.point === point);
+      const isMounted = !mounted.ok || mounted.value.some((each) => each.uuid === uuid || each.point === point);
       const problem = device.ok ? findDuplicateUuidProblem(inventory, uuid) : NOT_FOUND;
       const found = { what: "storage", unit, mountPoint: point, type: filesystem, isMounted } as const;
       return { ...found, device: device.ok ? device.value : link, ...(problem !== undefined && { problem }) };
@@ -49,7 +51,8 @@ export async function readDocumentFilesystems(
  */
 export async function requireNoRunningCheck(host: Host, programs: readonly string[]): Promise<Result<void, AppError>> {
   const listed = await host.files.list("/proc");
-  for (const pid of listed.ok ? listed.value.filter((name) => /^\d+$/.test(name)) : []) {
+  if (!listed.ok) return listed;
+  for (const pid of listed.value.filter((name) => /^\d+$/.test(name))) {
     const name = await host.files.readText(`/proc/${pid}/comm`);
     if (name.ok && programs.includes(name.value.trim()))
       return fail("busy", `${name.value.trim()} is still checking a filesystem; try again when it has finished`);

@@ -14,6 +14,7 @@ import { getRecordedInventory } from "../../test/machines/machines.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { isAwaitingClaimAfterReKey, unpinOperatorCa } from "../node/re-key.ts";
 import { createRescueService } from "./rescue.ts";
+import { makePathUnreadable } from "../../test/support/unreadable-path.ts";
 
 const uuids = derivePartitionUuids("ab".repeat(16));
 const folder = "/run/corium/rescue";
@@ -341,4 +342,10 @@ describe("on an encrypted system", () => {
     unpinOperatorCa(state, 2);
     expect(await rescue.isBlank()).toBe(false);
   });
+});
+
+test("offers no filesystem as unmounted if the mounts are unreadable", async () => {
+  const { host, rescue } = setUpRescue({ mode: "live" }, [installed("/dev/vda")]);
+  makePathUnreadable(host, "/proc/self/mounts");
+  expect(await rescue.look()).toMatchObject({ error: { code: "EIO" } });
 });

@@ -110,10 +110,11 @@ export function createRescueService(input: RescueDependencies): RescueService {
       host.files.readText("/proc/sys/kernel/hostname"),
       readAddresses(),
     ]);
-    const found = listSystemFilesystems(inventory.value, boot, mounts.ok ? mounts.value : "");
+    if (!mounts.ok) return mounts;
+    const found = listSystemFilesystems(inventory.value, boot, mounts.value);
     const isEncrypted = boot.encryption !== undefined;
     const replaceDevices = isEncrypted ? replaceWithMappings : replaceWithArrays;
-    const filesystems = isLive ? found : await replaceDevices(found, mounts.ok ? mounts.value : "");
+    const filesystems = isLive ? found : await replaceDevices(found, mounts.value);
     const name = hostname.ok ? hostname.value.trim() : "";
     const systems: RescueTargetSystem[] = [];
     for (const { device, disk, problem } of filesystems.filter(({ what }) => what === "state")) {

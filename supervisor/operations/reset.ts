@@ -23,7 +23,6 @@ import { checkMayLeaveCluster } from "../../provision/reset/check-leave.ts";
 import type { ErasableStateDatabase } from "../../state/erase.ts";
 import { isOperationFinished } from "../../state/model.ts";
 import { beginOperation, type OperationHandle, takeOperationOwnership } from "../../state/runner.ts";
-import { readDiskMoveMarker } from "../node/machine-change.ts";
 import {
   isResetErasing,
   markResetErasing,
@@ -67,7 +66,12 @@ export async function executeReset(ports: ResetExecutionDependencies): Promise<n
   if (read.value === undefined) return 0;
   // A disk in a different machine is always reset as a clone, even if the reset was requested at the rescue menu or on
   // the original before its disk was copied.
-  const isHeld = (await readDiskMoveMarker(host, paths)) !== undefined;
+  const moveMarker = await host.files.stat(paths.diskMove);
+  if (!moveMarker.ok) {
+    emit(`cannot tell whether this disk is a clone; reboot to try the reset again: ${formatError(moveMarker.error)}`);
+    return 1;
+  }
+  const isHeld = moveMarker.value !== null;
   const intent: ResetIntent = isHeld ? { ...read.value, isClone: true } : read.value;
   const records = ports.openErasable();
   try {

@@ -95,6 +95,12 @@ async function inspectInService(
   const mounted = await checkK0sDataMounted(host, document);
   if (!mounted.ok) return mounted;
   const ca = await host.files.readText(`${K0S_DATA_DIR}/pki/ca.crt`);
+  if (!ca.ok && ca.error.code !== "ENOENT") {
+    return fail("other-cluster", "cannot tell whether the backup is from this node's cluster", {
+      cause: ca.error,
+      hint: "try again; if the error stays, run `cctl reset`, then `cctl enroll` without a document, then restore again",
+    });
+  }
   // If the node has lost its certificates, only the cluster name can be compared.
   if (ca.ok ? computeClusterId(ca.value) !== manifest.cluster.id : document.cluster.name !== manifest.cluster.name) {
     const backupCluster = `${manifest.cluster.name}, taken on ${manifest.hostname}`;

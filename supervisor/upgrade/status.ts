@@ -93,10 +93,22 @@ export const findDatastoreK0sVersion = ({ document, baseline, releases }: NodeSl
  */
 export async function checkK0sNotOlderThanDatastore(ports: UpgradeNodeDependencies): Promise<Result<void, AppError>> {
   const [baseline, booted] = [ports.state.baseline.get(), await readBootedRelease(ports)];
-  if (baseline === undefined || !booted.ok || k0sMinorDistance(baseline, booted.value.release) >= 0)
+  if (baseline === undefined) return ok(undefined);
+  // A system that is not installed from an image has no release to compare.
+  if (
+    booted.ok
+      ? k0sMinorDistance(baseline, booted.value.release) >= 0
+      : ["not-installed", "ENOENT"].includes(booted.error.code)
+  )
     return ok(undefined);
   const node = readAppliedConfig(ports);
   if (node.ok && node.value.document.role === "worker") return ok(undefined);
+  if (!booted.ok) {
+    return fail("k0s-older", "refusing to start k0s: cannot tell whether it is older than the datastore", {
+      cause: booted.error,
+      hint: "reboot the machine; if the error stays, renew the system from boot media",
+    });
+  }
   const message = `refusing to start k0s ${booted.value.release.k0sVersion} on a datastore written by the newer k0s ${baseline.k0sVersion}`;
   return fail("k0s-older", message, { hint: "boot the newer release: reboot the machine, or upgrade it" });
 }

@@ -33,7 +33,7 @@ export interface RecordedMachine {
   readonly udev?: Readonly<Record<string, readonly string[]>>;
   /** The output of `mdadm --examine --export DEVICE`. An unlisted device has no superblock (exit status 1). */
   readonly examineExport?: Readonly<Record<string, RecordedCommandOutput>>;
-  /** The output of `mdadm --examine DEVICE`. */
+  /** The output of `mdadm --examine DEVICE`. It is empty for an array member that is not listed. */
   readonly examine?: Readonly<Record<string, RecordedCommandOutput>>;
   /** The output of `blkid -p -O START -o export DEVICE`, which shows the contents of an array that is not running. */
   readonly inside?: Readonly<Record<string, RecordedCommandOutput>>;
@@ -84,7 +84,7 @@ export function createReplayHost(recorded: RecordedMachine): FakeHost {
       mdadm: (request) =>
         toExecResult(
           (request.argv.includes("--export") ? recorded.examineExport : recorded.examine)?.[device(request)],
-          1,
+          recorded.examineExport?.[device(request)] === undefined ? 1 : 0,
         ),
     },
   });

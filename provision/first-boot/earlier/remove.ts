@@ -11,7 +11,7 @@ import type { RemoveStaleConfigStep } from "../model.ts";
 import type { StaleConfigArtifacts } from "./plan.ts";
 import { applyConfigPartFiles } from "../../parts/change.ts";
 
-/** Checks which of the files and crypttab entries that an earlier document may have written exist on this machine. */
+/** Checks which of the files and crypttab entries that an earlier document may have written may still exist. */
 export async function findStaleConfigArtifacts(
   host: Pick<Host, "files">,
   candidates: StaleConfigArtifacts,
@@ -19,16 +19,18 @@ export async function findStaleConfigArtifacts(
   const files: string[] = [];
   for (const path of candidates.files) {
     const stat = await host.files.stat(path);
-    if (stat.ok && stat.value !== null) files.push(path);
+    if (!stat.ok || stat.value !== null) files.push(path);
   }
   if (candidates.volumes.length === 0) return { files, volumes: [] };
-  const names = listManagedCrypttabNames(await readCrypttab(host));
+  const crypttab = await readCrypttab(host);
+  if (!crypttab.ok) return { files, volumes: candidates.volumes };
+  const names = listManagedCrypttabNames(crypttab.value);
   return { files, volumes: candidates.volumes.filter((name) => names.includes(luksMappingName(name))) };
 }
 
-async function readCrypttab(host: Pick<Host, "files">): Promise<string> {
+async function readCrypttab(host: Pick<Host, "files">): Promise<Result<string, AppError>> {
   const text = await host.files.readText(CRYPTTAB_PATH, { maxBytes: 1_048_576 });
-  return text.ok ? text.value : "";
+  return !text.ok && text.error.code === "ENOENT" ? ok("") : text;
 }
 
 /** The executor of the `node:earlier` step, which removes what earlier documents wrote. */
@@ -43,7 +45,9 @@ export const staleConfigCleanupExecutor = {
       if (!stat.ok) return stat;
       if (stat.value !== null) return ok("todo");
     }
-    const names = step.mappings.length === 0 ? [] : listManagedCrypttabNames(await readCrypttab(host));
+    const crypttab = step.mappings.length === 0 ? ok("") : await readCrypttab(host);
+    if (!crypttab.ok) return crypttab;
+    const names = listManagedCrypttabNames(crypttab.value);
     return ok(step.mappings.some((name) => names.includes(name)) ? "todo" : "done");
   },
   run: async (
@@ -56,7 +60,9 @@ export const staleConfigCleanupExecutor = {
     const removed = await applyConfigPartFiles({ host, reason: "first-boot", warn: report }, removals);
     if (!removed.ok) return removed;
     if (mappings.length > 0) {
-      const text = withoutCrypttabLines(await readCrypttab(host), mappings);
+      const crypttab = await readCrypttab(host);
+      if (!crypttab.ok) return crypttab;
+      const text = withoutCrypttabLines(crypttab.value, mappings);
       const written = await host.files.write(CRYPTTAB_PATH, text, { mode: 0o644 });
       if (!written.ok) return written;
     }

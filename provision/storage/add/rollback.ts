@@ -32,7 +32,9 @@ export async function rollBackStorageAddition(
   context: StepContext,
 ): AsyncResult {
   const points = listDocumentMountPoints(added);
-  const written = (await readInstalledMountUnits(context.host)).filter(({ point }) => points.includes(point));
+  const units = await readInstalledMountUnits(context.host);
+  if (!units.ok) return units;
+  const written = units.value.filter(({ point }) => points.includes(point));
   const actions = [
     ...planUnmountSteps(written).map((step) => () => unmountExecutor.run(step, context)),
     ...plannedRecords.filter(({ kind }) => kind === "luks").map((volume) => () => closeVolume(volume, context)),

@@ -87,3 +87,13 @@ test("closes a volume that cannot be mounted and removes its crypttab line and k
   expect(state.operations.list()).toMatchObject([{ phase: "rolled-back" }]);
   expect([luks.open.size, host.text(KEY), host.paths("/var/lib/corium/etc")]).toEqual([0, undefined, []]);
 });
+
+test("adds no storage if the mounts cannot be listed", async () => {
+  const { host, node, state } = setUp();
+  host.programs.set("findmnt", () => ({ exitCode: 1, stderr: "Input/output error\n" }));
+  const outcome = await addStorageAndWait(node, DOCUMENT_WITH_VOLUME).catch(String);
+  expect([JSON.stringify(outcome), state.journal.intents()]).toEqual([
+    expect.stringContaining("failed to list the mounted"),
+    [],
+  ]);
+});

@@ -12,7 +12,7 @@ import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
 import { listDocumentMountPoints } from "../../../config/mount-points.ts";
 import { collectInlineSecrets, listSecretFields } from "../../../config/secrets.ts";
 import type { AddStorageAnswer } from "../../../api/arrays.ts";
-import { listMountedFilesystems } from "../../../disks/read-inventory.ts";
+import { readMountedFilesystems } from "../../../disks/read-inventory.ts";
 import { type AppError, formatError } from "../../../lib/core/app-error.ts";
 import { hasErrors } from "../../../lib/core/finding.ts";
 import type { Host } from "../../../lib/core/ports.ts";
@@ -112,6 +112,12 @@ export async function inspectDisksAndPlanAddition(
       ? undefined
       : await probeLuksVolumes(host, added, records, ({ name }) => readLocalPassphrase(host, added, name));
   if (volumes?.ok === false) return volumes;
+  const hidden = await listFilesHiddenByMounts(host, added);
+  if (!hidden.ok) return hidden;
+  const written = await readInstalledMountUnits(host);
+  if (!written.ok) return written;
+  const mounts = await readMountedFilesystems(host);
+  if (!mounts.ok) return mounts;
   const nonDirectories: string[] = [];
   for (const point of listDocumentMountPoints(added)) {
     const isDirectory = await canBeDirectory(host, point);
@@ -126,9 +132,9 @@ export async function inspectDisksAndPlanAddition(
       // No timestamp is needed: every journal intent for the new entries was created under this consent, and no other
       // intent was.
       ...(options.isOwnLost ? { ownLossSinceMs: 0 } : {}),
-      hidden: await listFilesHiddenByMounts(host, added),
-      written: await readInstalledMountUnits(host),
-      mounted: (await listMountedFilesystems(host)).map(({ point }) => point),
+      hidden: hidden.value,
+      written: written.value,
+      mounted: mounts.value.map(({ point }) => point),
       nonDirectories,
       uuid: () => host.random.uuid(),
     }),
@@ -156,12 +162,16 @@ export const listPassphraseSources = (document: Document): readonly SecretSource
  * Returns the passphrase if it is inline or in a local file. Planning never contacts a server, which may provide a
  * secret only once, and never waits for a file.
  */
-async function readLocalPassphrase(host: Host, document: Document, volume: string): Promise<Secret | undefined> {
+async function readLocalPassphrase(
+  host: Host,
+  document: Document,
+  volume: string,
+): Promise<Result<Secret | undefined, AppError>> {
   const path = `luks[${volume}].passphraseFrom`;
   const file = listPassphraseSources(document).find((each) => each.path === path)?.source.file;
-  if (file === undefined) return collectInlineSecrets(document).get(`luks[${volume}].passphrase`);
+  if (file === undefined) return ok(collectInlineSecrets(document).get(`luks[${volume}].passphrase`));
   const resolved = await resolveSecrets(host, [{ path, source: { file } }], { report: () => undefined });
-  return resolved.ok ? resolved.value.get(path) : undefined;
+  return resolved.ok ? ok(resolved.value.get(path)) : resolved;
 }
 
 /**

@@ -27,6 +27,7 @@ import {
   WITH_STACKS,
   createMachine,
 } from "../../../test/support/restore-machine.ts";
+import { makePathUnreadable } from "../../../test/support/unreadable-path.ts";
 
 describe("a node in service", () => {
   test("replaces the SQLite datastore, drops its old WAL, and leaves no plaintext copies", async () => {
@@ -223,6 +224,13 @@ describe("a node in service", () => {
       error: expect.stringContaining(expectedText),
     });
     expect(snapshot()).toBe(before);
+  });
+
+  test("refuses a backup of a cluster with the same name if the node's CA is unreadable", async () => {
+    const { api, host } = await createMachine(SINGLE);
+    makePathUnreadable(host, "/var/lib/k0s/pki/ca.crt");
+    const backup = await createDecryptedBackup({ cluster: { name: "shop", id: "0" } });
+    expect((await uploadAndRestoreBackup(api, backup)).json["error"]).toContain("cannot tell whether");
   });
 
   test("refuses a document, a wrong hash or offset, a non-admin, a lack of space and a concurrent operation", async () => {
