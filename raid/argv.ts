@@ -14,16 +14,13 @@ export const arrayDevicePath = (uuid: string): string => `/dev/disk/by-id/md-uui
 
 export const mdadmConfigPath = "/etc/mdadm/mdadm.conf";
 
-/** The kernel supports a partial parity log only for RAID 5 with at most 64 members (raid5-ppl.c, ppl_init_log). */
-export const supportsParityLog = (level: number, memberCount: number): boolean => level === 5 && memberCount <= 64;
-
 /**
- * With a parity log, md can start an array that is both dirty and degraded. The log cannot be combined with a bitmap,
- * and RAID 0 supports neither.
+ * RAID 5 gets no partial parity log, because md then ignores flushes. Without `--force`, mdadm creates it degraded, and
+ * it would not start after a power loss during the initial build. RAID 0 cannot have a bitmap.
  */
-function consistencyArgv(level: number, memberCount: number): string[] {
-  if (supportsParityLog(level, memberCount)) return ["--bitmap=none", "--consistency-policy=ppl"];
-  return level === 0 ? [] : ["--bitmap=internal"];
+function consistencyArgv(level: number): string[] {
+  if (level === 0) return [];
+  return level === 5 ? ["--bitmap=internal", "--force"] : ["--bitmap=internal"];
 }
 
 /**
@@ -45,7 +42,7 @@ export function mdadmCreateArgv(
     `--uuid=${step.uuid}`,
     `--level=${step.level}`,
     `--raid-devices=${step.members.length}`,
-    ...consistencyArgv(step.level, step.members.length),
+    ...consistencyArgv(step.level),
     ...(step.spares.length === 0 ? [] : [`--spare-devices=${step.spares.length}`]),
     "--run",
     ...step.members.map((member) => member.path),

@@ -1,7 +1,6 @@
 import type { RaidSpec } from "../config/document.ts";
 import type { Disk } from "../lib/core/disk.ts";
 import type { Finding } from "../lib/core/finding.ts";
-import { supportsParityLog } from "./argv.ts";
 
 /**
  * Reports errors and wasted capacity when these disks form one array. `members` is in declared order and excludes the
@@ -52,7 +51,7 @@ export function lintRaidArray(
       hint: "use a spare at least as large as the smallest member; mdadm refuses a smaller one",
     });
   }
-  if ((spec.level === 5 || spec.level === 6) && !supportsParityLog(spec.level, members.length)) {
+  if (spec.level === 5 || spec.level === 6) {
     findings.push({
       severity: "warning",
       code: "write-hole",

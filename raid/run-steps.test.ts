@@ -154,14 +154,17 @@ describe("raid:assemble and raid:config", () => {
 
 describe("argv", () => {
   test.each([
-    [5, 3, "--bitmap=none --consistency-policy=ppl"],
-    [5, 64, "--bitmap=none --consistency-policy=ppl"],
-    [5, 65, "--bitmap=internal"],
+    [5, 3, "--bitmap=internal --force"],
     [6, 4, "--bitmap=internal"],
-  ] as const)("chooses a parity log or a bitmap: level %d with %d members gets %s", (level, length, flags) => {
-    const members = Array.from({ length }, (_, at) => ({ path: `/dev/d${at}`, identity: { sizeBytes: 1 } }));
-    expect(mdadmCreateArgv({ ...step, level, members }).join(" ")).toContain(`--raid-devices=${length} ${flags} --run`);
-  });
+  ] as const)(
+    "creates parity arrays complete and with a bitmap: level %d with %d members gets %s",
+    (level, length, flags) => {
+      const members = Array.from({ length }, (_, at) => ({ path: `/dev/d${at}`, identity: { sizeBytes: 1 } }));
+      expect(mdadmCreateArgv({ ...step, level, members }).join(" ")).toContain(
+        `--raid-devices=${length} ${flags} --run`,
+      );
+    },
+  );
 
   test("gives a mirror a bitmap and no homehost, gives a stripe no bitmap, and never assumes clean members", () => {
     expect(mdadmCreateArgv(step)).toEqual([

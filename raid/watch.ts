@@ -124,7 +124,7 @@ function planUpkeep(current: WatchedArray): RaidMaintenanceAction[] {
 function initialEvents(current: WatchedArray): RaidArrayEvent[] {
   if (DOWN_STATES.has(current.state)) return [failedEvent(current)];
   const missing = current.members.filter(({ state }) => !WORKING_MEMBER_STATES.has(state));
-  // md creates a RAID 5 one member short and then rebuilds that member. It is not reported as degraded, because no disk
+  // Earlier releases created a RAID 5 one member short. It is not reported as degraded meanwhile, because no disk
   // is missing and no data is at risk.
   const isNew = current.state === "rebuilding" && missing.length === 0;
   if (current.active < current.expected && !isNew)

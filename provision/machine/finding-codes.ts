@@ -149,7 +149,7 @@ export const PLANNING_FINDING_CODES = {
     hint: "use a spare at least as large as the smallest member",
   },
   "write-hole": {
-    meaning: "RAID 6, and RAID 5 with more than 64 disks, can lose data if power fails while the array is degraded",
+    meaning: "RAID 5 and 6 can lose data if power fails while the array is degraded",
     hint: "use RAID 1 or 10, or a UPS",
   },
   "sector-size": {

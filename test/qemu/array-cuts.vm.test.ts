@@ -20,8 +20,8 @@ const LIMIT_MS = 700_000;
 setDefaultTimeout(4 * LIMIT_MS);
 
 /**
- * The member count of each array. `native` has 4096-byte sectors. `older` later gets the bitmap that earlier releases
- * gave a RAID 5.
+ * The member count of each array. `native` has 4096-byte sectors, and later gets the partial parity log that the
+ * previous release gave a RAID 5.
  */
 const MEMBERS = { native: 3, older: 3, double: 4 } as const;
 type ArrayName = keyof typeof MEMBERS;
@@ -131,14 +131,13 @@ test("RAID 5 starts again after a power loss during its initial build", async ()
   await until("systemctl is-active k0scontroller | grep -q activating || systemctl -q is-failed corium-bootstrap");
   await sh(`mountpoint ${MOUNT_POINTS.double} || { journalctl --no-pager -n 60; false; }`);
   await failMember("double", 3);
-  expect((await sh("cat /proc/mdstat")).match(/\[3\/2\]/g)).toHaveLength(2);
+  expect(await sh(`cat ${md("native")}/sync_action ${md("older")}/sync_action`)).toBe("resync\nresync");
   await sh("test ! -e /var/lib/corium/bootstrapped");
   await writeAndCut("first");
   expectedHashes.set("double", hashMembers("double"));
 
   await boot("second");
   await expectContent("native", "older");
-  expect(await countPplStarts()).toBe(2);
 });
 
 test("a first boot interrupted with a degraded RAID 6 names the command to run, and continues after it", async () => {
@@ -152,13 +151,13 @@ test("a first boot interrupted with a degraded RAID 6 names the command to run, 
   await expectContent(...NAMES);
 });
 
-test("replaces a working disk in an array with a partial parity log", async () => {
+test("replaces a working disk in a RAID 5 array", async () => {
   await cctl("disk", "replace", "node1", "older", "--old", "older-2", "--new", "fresh", "--yes");
   await waitUntilHealthy("older");
 });
 
-test("RAID 5 starts again after a power loss while degraded", async () => {
-  await sh("mdadm --grow /dev/md/older --consistency-policy=resync && mdadm --grow /dev/md/older --bitmap=internal");
+test("RAID 5 with a partial parity log starts again after a power loss while degraded", async () => {
+  await sh("mdadm --grow /dev/md/native --bitmap=none && mdadm --grow /dev/md/native --consistency-policy=ppl");
   // From here on, the first member's data is reconstructed from the parity that the builds wrote.
   for (const name of NAMES) await failMember(name, 0);
   await writeAndCut("second");
