@@ -87,6 +87,8 @@ export interface DiskMountStep extends StepBase {
   readonly wantsLink: string;
   /** If true, the mount point directory is immutable, so it rejects writes while nothing is mounted. */
   readonly isPointImmutable: boolean;
+  /** True if the filesystem is directly on an md array, which must be mapped before it is mounted. */
+  readonly isOnArray?: boolean;
 }
 
 /**
@@ -96,6 +98,8 @@ export interface DiskMountStep extends StepBase {
 export interface DiskUnmountStep extends StepBase {
   readonly kind: "disk:unmount";
   readonly point: string;
+  /** The UUID of the filesystem. */
+  readonly uuid: string;
   readonly unit: string;
   /** The unit's drop-ins and symlinks. The unit file itself is removed last. */
   readonly files: readonly string[];

@@ -26,6 +26,7 @@ import { checkFilesUpToDate, writeOutdatedFiles } from "../lib/files/write.ts";
 import { pathExists, waitForDevice } from "../lib/wait/device.ts";
 import { pollUntil } from "../lib/wait/poll.ts";
 import { isDeviceBusyFailure } from "./tool.ts";
+import { MAP_MOUNTED_ARRAYS_ARGV, mapMountedArrays } from "../lib/block/array-mapping.ts";
 
 const mkfsTimeoutMs = 60 * 60_000;
 
@@ -43,6 +44,7 @@ export const diskStepExecutors: StepExecutorsByKind<DiskStep> = {
   "disk:mount": {
     argv: (step) => [
       ...(step.isPointImmutable ? [["chattr", "+i", step.point]] : []),
+      ...(step.isOnArray === true ? [MAP_MOUNTED_ARRAYS_ARGV] : []),
       ["systemctl", "start", step.unit],
       ["ln", "-s", unitPath(step), step.wantsLink],
     ],
@@ -264,6 +266,8 @@ async function mount(step: DiskMountStep, { host, report }: StepContext): Promis
     if (!ready.ok) return ready;
   }
   await host.exec({ argv: ["udevadm", "settle", "--timeout=30"], timeoutMs: 40_000 });
+  const mapped = step.isOnArray === true ? await mapMountedArrays(host) : ok(undefined);
+  if (!mapped.ok) return mapped;
   const reloaded = needsReload ? await host.systemd.daemonReload() : ok(undefined);
   if (!reloaded.ok) return reloaded;
   report(`waiting for ${step.point} to be mounted`);

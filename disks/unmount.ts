@@ -7,6 +7,7 @@ import { ok } from "../lib/core/result.ts";
 import type { StepContext, StepExecutor } from "../lib/core/step.ts";
 import { readMountedFilesystems } from "./read-inventory.ts";
 import type { DiskUnmountStep } from "./model.ts";
+import { removeArrayMapping } from "../lib/block/array-mapping.ts";
 
 export const unmountExecutor: StepExecutor<DiskUnmountStep> = {
   argv: ({ unit, point }) => [
@@ -28,7 +29,7 @@ async function isMounted(host: Host, point: string): Promise<boolean> {
 }
 
 async function unmount(
-  { unit, point, files, unitPath }: DiskUnmountStep,
+  { unit, point, uuid, files, unitPath }: DiskUnmountStep,
   { host, report }: StepContext,
 ): Promise<Result<void, AppError>> {
   if (await isMounted(host, point)) {
@@ -40,6 +41,8 @@ async function unmount(
         hint: "the filesystem is still in use; reboot the machine, and setup continues automatically",
       });
   }
+  const unmapped = await removeArrayMapping(host, `/dev/disk/by-uuid/${uuid}`);
+  if (!unmapped.ok) return unmapped;
   // Nothing will be mounted here again, so the directory no longer needs to be immutable.
   await host.exec({ argv: ["chattr", "-i", point] });
   // Remove the unit last, because after a power loss it is how the remaining files are found.

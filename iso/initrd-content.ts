@@ -33,6 +33,7 @@ export function checkInitrdContents(contents: ReadonlyMap<string, number>, mdadm
     "/blkid",
     "/mdadm",
     "dm-verity.ko",
+    "dm-delay.ko",
     "raid1.ko",
     "squashfs.ko",
     "isofs.ko",

@@ -37,6 +37,8 @@ function machine(options: {
   running?: boolean;
   /** The number of members that the kernel reports missing once the array runs. It is 0 if only a spare is absent. */
   degraded?: number;
+  /** Further files, by their path in the root. */
+  files?: Record<string, string>;
 }) {
   const root = mkdtempSync(join(tmpdir(), "corium-arrays-"));
   directories.push(root);
@@ -67,8 +69,12 @@ function machine(options: {
     `#!/bin/sh\nn=$(cat ${root}/members)\ni=0\nwhile [ $i -lt $n ]; do echo "/dev/vd$i ${dashed}"; i=$((i+1)); done\necho "/dev/vdz 11111111-881b-e2de-bc5f-369b49d8761f"\n${more}\n`,
     0o755,
   );
+  put("sys/block/md127/size", "2048\n");
+  put("bin/blkid", "#!/bin/sh\necho 0123-abcd\n", 0o755);
+  put("bin/dmsetup", `#!/bin/sh\necho "dmsetup $*" >> ${root}/log\n`, 0o755);
+  for (const [path, text] of Object.entries(options.files ?? {})) put(path, text, 0o755);
   return (verb: string, wait = "1") => {
-    const result = spawnSync(join(tree, "usr/lib/corium/arrays"), [verb], {
+    const result = spawnSync(join(tree, "usr/lib/corium/arrays"), verb.split(" "), {
       encoding: "utf8",
       env: { PATH: `${root}/bin:/usr/bin:/bin`, CORIUM_ROOT: root, CORIUM_WAIT: wait },
     });
@@ -132,6 +138,55 @@ describe("arrays assemble", () => {
     expect(machine({ members: 2, running: true })("assemble").mdadm).toEqual([]);
   });
 });
+
+describe("the mapping of an array", () => {
+  const unit = { "etc/systemd/system/srv.mount": "[Mount]\nWhat=/dev/disk/by-uuid/0123-abcd\n" };
+
+  test.each([
+    ["assemble", false],
+    ["assemble", true],
+    ["map", true],
+  ])("is created for a filesystem with a mount unit: %s, already running: %p", (verb, running) => {
+    const { status, mdadm } = machine({ members: 2, running, files: unit })(verb);
+    expect([status, mdadm.at(-1)]).toEqual([0, "dmsetup create corium-md-data --table 0 2048 delay /dev/md127 0 0"]);
+  });
+
+  test.each([
+    ["that a workload uses", {}],
+    ["that has one", { ...unit, "dev/mapper/corium-md-data": "" }],
+  ])("is not created for an array %s", (_, files) => {
+    expect(machine({ members: 2, running: true, files })("map")).toMatchObject({ status: 0, mdadm: [] });
+  });
+
+  test("is reported if it cannot be created", () => {
+    const result = machine({ members: 2, files: { ...unit, "bin/dmsetup": "#!/bin/sh\nexit 1\n" } })("assemble");
+    expect(result).toMatchObject({ status: 1, stdout: "failed to map array data, so its filesystem is not mounted\n" });
+  });
+
+  test("takes the by-uuid link only from a filesystem with a mount unit", () => {
+    const run = machine({ members: 2, files: unit });
+    expect([run("has-unit 0123-abcd").status, run("has-unit 0123").status]).toEqual([0, 1]);
+  });
+});
+
+test.each([
+  ["ppl", 0, "write back", ["--consistency-policy=resync", "--bitmap=internal"]],
+  ["resync", 0, "write back", ["--bitmap=internal"]],
+  ["ppl", 1, "write back", []],
+  ["ppl", 0, "write through", []],
+  ["bitmap", 0, "write back", []],
+])(
+  "a RAID 5 array with the policy %s, %d missing members and a %s cache gets %j",
+  (policy, degraded, cache, changes) => {
+    const files = {
+      "sys/block/md127/md/level": "raid5\n",
+      "sys/block/md127/md/consistency_policy": `${policy}\n`,
+      "sys/block/md127/slaves/vd0/queue/write_cache": `${cache}\n`,
+    };
+    const { status, mdadm } = machine({ members: 2, degraded, files })("assemble");
+    expect([status, ...mdadm.slice(1)]).toEqual([0, ...changes.map((change) => `--grow /dev/md127 ${change}`)]);
+  },
+);
 
 test("arrays detached: fails a pulled disk in a running array, and ignores a stopped array", () => {
   expect(machine({ members: 2, running: true })("detached").mdadm).toEqual([

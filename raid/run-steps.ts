@@ -13,6 +13,7 @@ import type { ExaminedRaidMember } from "./start.ts";
 import { parseParitySuperblock, planArrayStart, formatArrayStartHint } from "./start.ts";
 import { checkFilesUpToDate, writeFiles } from "../lib/files/write.ts";
 import { pathExists, waitForDevice } from "../lib/wait/device.ts";
+import { removeArrayMapping } from "../lib/block/array-mapping.ts";
 
 export const raidExecutors: StepExecutorsByKind<RaidStep> = {
   "raid:create": {
@@ -167,6 +168,8 @@ async function stopInactive(host: Host, uuid: string): Promise<Result<void, AppE
         ? await Promise.all(mdstat.members.map((member) => readArrayUuid(host, `/dev/${member.device}`)))
         : [detail.uuid];
     if (!owners.includes(uuid)) continue;
+    const unmapped = await removeArrayMapping(host, `/dev/${mdstat.device}`);
+    if (!unmapped.ok) return unmapped;
     const result = await host.exec({ argv: ["mdadm", "--stop", `/dev/${mdstat.device}`], timeoutMs: 60_000 });
     if (result.exitCode !== 0) return err(mdadmError(`failed to stop incomplete array ${mdstat.device}`, result));
   }

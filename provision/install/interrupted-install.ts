@@ -1,5 +1,5 @@
 /** Deals with what an interrupted installation left behind: markers on disks and mounts in the running system. */
-import { temporaryMountDirectory } from "../../disks/with-mount.ts";
+import { removeTemporaryMappings, temporaryMountDirectory } from "../../disks/with-mount.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { listMountedFilesystems } from "../../disks/read-inventory.ts";
@@ -28,4 +28,5 @@ export async function unmountInstallLeftovers(host: Host): Promise<void> {
     if (point === ESP_MOUNT_POINT || point.startsWith(`${temporaryMountDirectory}/`))
       await host.exec({ argv: ["umount", point], timeoutMs: 10 * ONE_MINUTE_MS });
   }
+  await removeTemporaryMappings(host);
 }

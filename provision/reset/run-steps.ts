@@ -22,6 +22,7 @@ import type { ResetErasePhaseStep, ResetStepDependencies, ResetWipeHeadersStep }
 import { listFilesToRemoveOnReset, removeNodeFilesForReset } from "./remove-files.ts";
 import { checkK0sFilesRemoved, removeK0s } from "./remove-k0s.ts";
 import { findMountsToUnmount, unmountAll } from "./unmount.ts";
+import { removeArrayMapping } from "../../lib/block/array-mapping.ts";
 
 const PODS_UNIT = "corium-pods.service";
 /**
@@ -158,6 +159,8 @@ async function scrub(host: Host, { path, volume }: ResetWipeHeadersStep): Promis
         hint: "the volume is still in use; a reboot releases it",
       });
   }
+  const unmapped = await removeArrayMapping(host, path);
+  if (!unmapped.ok) return unmapped;
   for (const argv of scrubArgv(path, volume !== undefined)) {
     const result = await host.exec({ argv, timeoutMs: TOOL_TIMEOUT_MS });
     if (result.exitCode !== 0) return fail("scrub", `${argv[0]} on ${path} failed: ${describeK0sFailure(result)}`);

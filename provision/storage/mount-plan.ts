@@ -129,11 +129,12 @@ export const findStaleMounts = (
 export const planUnmountSteps = (stale: readonly InstalledMountUnit[]): readonly DiskUnmountStep[] =>
   stale
     .toSorted((a, b) => compareMountDepth(b.point, a.point))
-    .map(({ unit, point }) => ({
+    .map(({ unit, point, uuid }) => ({
       kind: "disk:unmount",
       id: `unmount:${unit.replace(/\.mount$/, "")}`,
       title: `unmount ${point}, which an earlier document mounted`,
       point,
+      uuid,
       unit,
       files: [
         wantsLink(unit),

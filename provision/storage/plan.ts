@@ -262,7 +262,10 @@ function planArray(spec: RaidSpec, field: string, input: StoragePlanInput): Stor
     wipes,
     arrays,
     filesystems: ownership.hasFilesystem ? [] : [mkfsStep],
-    mounts: planMount(spec, `mount:${spec.name}`, filesystemUuid, filesystem, input),
+    mounts: planMount(spec, `mount:${spec.name}`, filesystemUuid, filesystem, input).map((step) => ({
+      ...step,
+      isOnArray: true,
+    })),
     owned: [{ ...record, filesystemUuid }],
   };
 }

@@ -27,6 +27,7 @@ import type { StoppedArray } from "../node/array-stopped.ts";
 import { examineStoppedArray, isRaidAssemblyRunning, isArrayStopped } from "../node/array-stopped.ts";
 import type { DiskReplaceDependencies } from "./disk-replace.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
+import { mapMountedArrays } from "../../lib/block/array-mapping.ts";
 
 export interface ArrayStartService {
   /** Lists the stopped arrays without changing anything. */
@@ -139,7 +140,8 @@ async function startConfirmed(
     const next = "to continue the first boot, run `cctl retry` or press t on the console";
     return ok({ array: name, message, next, problems: [] });
   }
-  const problems = await startDependentUnits(host, document, name);
+  const mapped = await mapMountedArrays(host);
+  const problems = [...(mapped.ok ? [] : [mapped.error.message]), ...(await startDependentUnits(host, document, name))];
   return ok({ array: name, message, next: "starting the mounts and services that depend on the array", problems });
 }
 

@@ -138,6 +138,15 @@ describe("on the rescue boot of the disk itself", () => {
     expect(fixture.ran("e2fsck")).toEqual(["exec e2fsck -f -y /dev/md/corium-data"]);
   });
 
+  test("sees a mount on an array's mapping, and repairs through the mapping", async () => {
+    const [state, data] = ["/dev/mapper/corium-md-corium-state", "/dev/mapper/corium-md-corium-data"];
+    const files = { "/dev/md/corium-state": "", "/dev/md/corium-data": "", [state]: "", [data]: "" };
+    const mounts = `${state} /var/lib/corium ext4 rw 0 0\n`;
+    const fixture = setUpRescue(fromDisk, [installed("/dev/vda", "linux_raid_member")], { mounts, files });
+    expect([(await fixture.rescue.repair(state)).ok, (await fixture.rescue.repair(data)).ok]).toEqual([false, true]);
+    expect(fixture.ran("e2fsck")).toEqual([`exec e2fsck -f -y ${data}`]);
+  });
+
   test("unlocks a volume with its key and records an event, but not when booted from live media", async () => {
     const files = { "/var/lib/corium/corium.db": "db" };
     const fixture = setUpRescue(fromDisk, [installed("/dev/vda")], { mounts: mounted, files });

@@ -35,6 +35,8 @@ import {
   repairXfs,
   requireNoRunningCheck,
 } from "./rescue-repair.ts";
+import { arrayMappingPath } from "../../lib/block/array-mapping.ts";
+import { pathExists } from "../../lib/wait/device.ts";
 
 /** A Corium installation that the rescue menu can re-key or reset. */
 export interface RescueTargetSystem {
@@ -159,7 +161,7 @@ export function createRescueService(input: RescueDependencies): RescueService {
 
   /**
    * Replaces mirror members with their arrays. A mirrored system's filesystems are on arrays that the initramfs has
-   * started.
+   * started and mapped.
    */
   async function replaceWithArrays(
     own: readonly SystemFilesystem[],
@@ -171,7 +173,9 @@ export function createRescueService(input: RescueDependencies): RescueService {
       const { what, disk } = each;
       if (!array.ok) resolved.push(each);
       else if (resolved.every((other) => other.what !== what)) {
-        resolved.push({ device: array.value, what, disk, isMounted: isMountedIn(mounts, array.value) });
+        const mapping = arrayMappingPath(`corium-${what}`);
+        const device = (await pathExists(host, mapping)) ? mapping : array.value;
+        resolved.push({ device, what, disk, isMounted: isMountedIn(mounts, device) });
       }
     }
     return resolved;

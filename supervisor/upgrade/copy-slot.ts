@@ -7,7 +7,7 @@ import { otherSlot } from "../../boot/bootenv.ts";
 import { GRUB_COMPATIBLE_EXT4_OPTIONS } from "../../boot/layout.ts";
 import { runBootStateRequest } from "../../boot/run-bootstate.ts";
 import { ONE_MINUTE_MS, runOrFail } from "../../disks/tool.ts";
-import { withTemporaryMount } from "../../disks/with-mount.ts";
+import { releaseTemporaryMount, withTemporaryMount } from "../../disks/with-mount.ts";
 import { verifyRootPartition } from "../../lib/bundle/rauc.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -48,7 +48,8 @@ export async function copyRunningSlot(
 /** Creates a new filesystem, which also removes the old `slot.env`, and copies the kernel and the initramfs into it. */
 async function copyBootFiles(host: Host, source: string, target: string): Promise<Result<unknown, AppError>> {
   const argv = ["mkfs.ext4", "-q", "-F", ...GRUB_COMPATIBLE_EXT4_OPTIONS, "-L", "corium-boot", target];
-  const formatted = await runOrFail(host, argv, COPY_TIMEOUT);
+  const released = await releaseTemporaryMount(host, target);
+  const formatted = released.ok ? await runOrFail(host, argv, COPY_TIMEOUT) : released;
   if (!formatted.ok) return formatted;
   return withTemporaryMount(host, source, "ext4", "ro", (from) =>
     withTemporaryMount(host, target, "ext4", "rw", (to) =>

@@ -27,6 +27,7 @@ import {
   type NodeSlotState,
   readNodeSlotState,
 } from "./status.ts";
+import { releaseTemporaryMount } from "../../disks/with-mount.ts";
 
 const STEPS = {
   download: { id: "stage:download", title: "download the bundle" },
@@ -136,7 +137,8 @@ async function writeToSlot(
   const written = await run.step(STEPS.write, async () => {
     writeSlotReleases(state, withReleaseStagedInSlot(node.releases, slot, undefined));
     run.report(`writing ${formatSize(release.rootBytes + release.bootBytes)} into slot ${slot}`);
-    const linked = await createSlotSymlinks(ports, slots);
+    const released = await releaseTemporaryMount(host, slots[slot].boot.path);
+    const linked = released.ok ? await createSlotSymlinks(ports, slots) : released;
     return linked.ok ? installUpgradeBundle(host, INCOMING_BUNDLE_PATH) : linked;
   });
   if (!written.ok) return failOperation(run, written.error);

@@ -13,7 +13,6 @@ import { isResetInProgress } from "../../supervisor/node/reset-files.ts";
 import { SimulatedBlockLayer } from "../support/fake-disks/block-layer.ts";
 import { MD_DATA_OFFSET_BYTES } from "../support/fake-disks/device.ts";
 import { createDiskPrograms } from "../support/fake-disks/programs.ts";
-import { publishDevices } from "../support/fake-disks/publish.ts";
 import type { FakeHost, FakeProgram } from "../support/fake-host.ts";
 import { fakeK0s, k0sError } from "../support/fake-k0s.ts";
 import { controlPlaneOf } from "../support/fake-k0s/control-plane.ts";
@@ -24,6 +23,7 @@ import { POWER_LOSS_MODES, runAtEveryCrashPoint, ALL_CRASH_MODES } from "./crash
 import { VolatileDisk } from "../support/fake-disks/volatile-disk.ts";
 import { cacheParsedDocuments } from "./cached-documents.ts";
 import { readCachedInventory } from "./cached-inventory.ts";
+import { mapFakeArrays } from "../support/fake-disks/array-mappings.ts";
 
 cacheParsedDocuments();
 
@@ -203,7 +203,7 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
     }
     host.boot();
     if (host.text("/etc/mdadm/mdadm.conf.d/corium-data.conf") !== undefined) machine.assemble(ARRAY);
-    publishDevices(machine, host);
+    mapFakeArrays(machine, host);
     publish(host);
     for (const [name, link] of [
       ["var-lib-k0s.mount", `/etc/systemd/system/${WANTS}/var-lib-k0s.mount`],

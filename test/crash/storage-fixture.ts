@@ -2,7 +2,7 @@
 import { appError } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import type { SimulatedBlockLayer } from "../support/fake-disks/block-layer.ts";
-import { publishDevices } from "../support/fake-disks/publish.ts";
+import { mapFakeArrays } from "../support/fake-disks/array-mappings.ts";
 import type { FakeHost } from "../support/fake-host.ts";
 import { VolatileDisk } from "../support/fake-disks/volatile-disk.ts";
 
@@ -73,6 +73,7 @@ export function startFakeMountUnit(machine: SimulatedBlockLayer, unit: string, f
   const device = machine.find(setting("What"));
   if (device === undefined) return err(appError("systemd", `${setting("What")} is not there`));
   if (!device.isFilesystemIntact) return err(appError("systemd", `${device.path}: structure needs cleaning`));
+  if (device.type === "raid1") machine.violations.push(`${device.path} was mounted without its mapping`);
   machine.mounts.push({ device, point: setting("Where") });
   if (device.files().size === 0) {
     device.write(device.fileArea("precious"), { value: { content: "data" } });
@@ -94,7 +95,7 @@ export function bootWithFakeStorage(host: FakeHost, machine: SimulatedBlockLayer
     const uuid = /UUID=(\S+)/.exec(host.text(path) ?? "")?.[1];
     if (uuid !== undefined) machine.assemble(uuid);
   }
-  publishDevices(machine, host);
+  mapFakeArrays(machine, host);
   for (const [name, unit] of unitTable) {
     unit.isEnabled = host.node(wantsLinkPath(name)) !== undefined;
     if (!unit.isEnabled || host.node(`/etc/systemd/system/${name}`) === undefined) continue;

@@ -6,9 +6,15 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { createRaidTestMachine, isArrayFullyHealthy, findArrayMemberState } from "./harness/arrays.ts";
+import {
+  createRaidTestMachine,
+  isArrayFullyHealthy,
+  findArrayMemberState,
+  TEST_ARRAY_NAMES,
+} from "./harness/arrays.ts";
 import { getTestImage } from "./harness/image.ts";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
+import { countArrayFlushes } from "./harness/commit-order.ts";
 
 const operator = await createTestCctlUser();
 const machine = await createRaidTestMachine(await getTestImage(), operator);
@@ -41,8 +47,9 @@ describe("arrays", () => {
       const details = await shell.must(`for array in /dev/md/*; do mdadm --detail $array; done`, 120_000);
       expect(details.match(/Version : 1\.2/g)).toHaveLength(5);
       expect(details.match(/Name : any:/g)).toHaveLength(5);
-      expect(details.match(/Intent Bitmap : Internal/g)).toHaveLength(3);
-      expect(details.match(/Consistency Policy : ppl/g)).toHaveLength(1);
+      expect(details.match(/Intent Bitmap : Internal/g)).toHaveLength(4);
+      for (const name of TEST_ARRAY_NAMES)
+        expect((await countArrayFlushes((script) => shell.must(script, 120_000), `/srv/${name}`)).withData).toBe(0);
       await machine.write();
     },
     LIMIT_MS,

@@ -159,7 +159,9 @@ async function expectFullyProvisioned(vm: Vm): Promise<void> {
   await shell.must("until k0s kubectl get nodes | grep -q '^node1  *Ready'; do sleep 1; done", WAIT_MS);
   await waitHealthy();
   expect(await shell.must("mdadm --detail --export /dev/md/data | sed -n s/^MD_UUID=//p")).toBe(arrayUuid);
-  expect(await shell.must("findmnt -no SOURCE,FSTYPE,LABEL /var/lib/k0s")).toMatch(/^\/dev\/md\S+ +ext4 +corium-data$/);
+  expect(await shell.must("findmnt -no SOURCE,FSTYPE,LABEL /var/lib/k0s")).toMatch(
+    /^\/dev\/mapper\/corium-md-data +ext4 +corium-data$/,
+  );
   expect(await shell.must("systemctl list-unit-files --no-legend 'k0s*' | awk '{print $1}'")).toBe(K0S_UNIT);
   expect(await readUnitRunState(shell, K0S_UNIT)).toMatchObject({ activeState: "active", restarts: 0 });
   expect(await shell.must(`ls ${MARKER}`)).toBe(MARKER);

@@ -41,7 +41,7 @@ async function reboot(): Promise<void> {
 /** Repairs the filesystem whose line in the list matches, and returns what the menu printed. */
 async function repair(line: RegExp): Promise<string> {
   const [list] = await type("f", /filesystems of[^]*q to go back:/);
-  const [, number = ""] = new RegExp(`(\\d) +/dev/\\w+ +${line.source}`).exec(list) ?? [];
+  const [, number = ""] = new RegExp(`(\\d) +/dev/[\\w-]+ +${line.source}`).exec(list) ?? [];
   expect(number, list).not.toBe("");
   const [, name = ""] = await type(number, /type: (\S+)\n/);
   return (await type(name, new RegExp(`[^]*${MENU.source}`)))[0];

@@ -95,8 +95,6 @@ describe("an installation", () => {
   }, 900_000);
 });
 
-// Invalid journal checksums on a mirror member come from the kernel: md_flush_request() does not wait for the flush
-// before it sends a commit block. Some recordings have a power-loss point in that gap. See docs/concepts/storage.md.
 describe("the storage of a first boot", () => {
   test("resumes with the same UUIDs after any power loss, and fails the check if flushes are ignored", async () => {
     const logged = await recordFirstBootWrites(image, directory);

@@ -297,8 +297,6 @@ export class TwoSlotMachine {
     } catch (thrown) {
       if (!(thrown instanceof MachineDied)) throw thrown;
       this.host.respawn();
-      // This is kinder than a real node, where a dead process's mounts stay and make mkfs refuse their devices.
-      this.disks.machine.mounts = [];
       this.#isRebooting ||= this.dies === "power";
       return false;
     }

@@ -9,6 +9,7 @@ import type { FakeBlockDevice } from "../fake-disks/device.ts";
 import { createDiskPrograms } from "../fake-disks/programs.ts";
 import type { FakeProgram } from "../fake-host.ts";
 import { addKeySlot, type FakeLuksState, INITRAMFS_ONLY, listKeySlots, opensWithKey } from "./model.ts";
+import { createDmsetup } from "../fake-disks/array-mappings.ts";
 
 type Call = Parameters<FakeProgram>;
 
@@ -110,7 +111,9 @@ export const createLuksPrograms = (luks: FakeLuksState): Record<string, FakeProg
   ...createDiskPrograms(luks.machine),
   cryptsetup: (request, fake) => cryptsetup(luks, request, fake),
   "systemd-cryptenroll": createCryptenroll(luks),
-  dmsetup: ({ argv }) => {
+  dmsetup: (request, fake) => {
+    const { argv } = request;
+    if (argv[1] === "create" || argv[1] === "remove") return createDmsetup(luks.machine)(request, fake);
     const mapping = argv.at(-1) ?? "";
     if (argv[1] !== "info") return (luks.open.has(mapping) && luks.tables.get(mapping)) || failWith("No such device");
     const uuidOf = (path = "") => luks.headers.get(path)?.uuid?.replaceAll("-", "");

@@ -18,6 +18,7 @@ export interface FakeRunningArray {
   readonly members: Map<string, FakeMemberState>;
   /** True until the first write. Such an array does not resync. */
   isAutoReadOnly: boolean;
+  mapping?: FakeBlockDevice;
 }
 
 export class SimulatedBlockLayer {
@@ -63,6 +64,7 @@ export class SimulatedBlockLayer {
   restart(remains: () => UnflushedWriteFate = () => "lost"): void {
     for (const disk of this.disks) disk.powerCut(remains);
     this.mappings.clear();
+    for (const array of this.arrays) delete array.mapping;
     this.mounts = [];
   }
 
@@ -78,7 +80,8 @@ export class SimulatedBlockLayer {
   devices(): readonly FakeBlockDevice[] {
     const all: FakeBlockDevice[] = [];
     for (const devices of this.attached.values()) all.push(...devices);
-    for (const { device } of this.arrays) all.push(device);
+    // A mapping precedes its array, so that a search by filesystem UUID finds the mapping.
+    for (const { device, mapping } of this.arrays) all.push(...(mapping ? [mapping] : []), device);
     for (const device of this.mappings.values()) all.push(device);
     return all;
   }

@@ -43,7 +43,7 @@ export const TORN_WRITE = "torn";
 export class FakeBlockDevice {
   readonly path: string;
   readonly kernelName: string;
-  readonly type: "disk" | "part" | "raid1" | "crypt";
+  readonly type: "disk" | "part" | "raid1" | "crypt" | "dm";
   /** The devices that this one is made of. */
   readonly parents: readonly FakeBlockDevice[];
   readonly disks: readonly VolatileDisk[];
@@ -58,10 +58,10 @@ export class FakeBlockDevice {
     offsetBytes = 0,
     partition?: FakePartition,
   ) {
-    this.path = type === "crypt" ? `/dev/mapper/${name}` : `/dev/${name}`;
-    this.kernelName = name;
+    this.path = type === "crypt" || type === "dm" ? `/dev/mapper/${name}` : `/dev/${name}`;
     this.type = type;
     this.parents = Array.isArray(on) ? on : [];
+    this.kernelName = type === "dm" ? `dm-${this.parents[0]?.kernelName.slice("md".length)}` : name;
     this.disks = Array.isArray(on) ? on.flatMap(({ disks }) => disks) : [on];
     this.base = (this.parents[0]?.base ?? 0) + offsetBytes;
     this.sizeBytes = partition?.sizeBytes ?? ((this.parents[0] ?? this.disks[0])?.sizeBytes ?? 0) - offsetBytes;

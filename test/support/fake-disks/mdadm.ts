@@ -43,6 +43,7 @@ function runOnArray(machine: SimulatedBlockLayer, argv: readonly string[]) {
   const [path = "", memberPath] = argv.filter((word) => word.startsWith("/dev/"));
   const [device, member] = [machine.find(path), machine.find(memberPath)];
   const array = machine.arrays.find((each) => each.device === device);
+  if (argv[1] === "--stop" && array?.mapping) return failWith(`mdadm: Cannot get exclusive access to ${path}`);
   if (argv[1] === "--stop") return ((machine.arrays = machine.arrays.filter((each) => each !== array)), "");
   const superblock = device?.parents[0]?.md;
   if (array === undefined || superblock === undefined) return failWith(`mdadm: cannot open ${path}`);

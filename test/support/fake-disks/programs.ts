@@ -7,6 +7,7 @@ import { createMdadm } from "./mdadm.ts";
 import { createMountTools } from "./mounts.ts";
 import { createProbeTools } from "./probe-tools.ts";
 import { createSfdisk } from "./sfdisk.ts";
+import { createDmsetup, mapFakeArrays } from "./array-mappings.ts";
 
 export const createDiskPrograms = (machine: SimulatedBlockLayer): Record<string, FakeProgram> => ({
   ...createProbeTools(machine),
@@ -15,6 +16,8 @@ export const createDiskPrograms = (machine: SimulatedBlockLayer): Record<string,
   ...createCopyTools(machine),
   sfdisk: createSfdisk(machine),
   mdadm: createMdadm(machine),
+  dmsetup: createDmsetup(machine),
+  arrays: (_, fake) => mapFakeArrays(machine, fake),
   mkdir: () => "",
   chattr: () => "",
 });

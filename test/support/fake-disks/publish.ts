@@ -15,6 +15,14 @@ export function publishDevices(machine: SimulatedBlockLayer, host: FakeHost): vo
     if (partition !== undefined) shown.set(`/dev/disk/by-partuuid/${partition.uuid}`, path);
   }
   for (const [path, { uuid }] of machine.luksHeaders) if (uuid) shown.set(`/dev/disk/by-uuid/${uuid}`, path);
+  for (const { device, mapping } of machine.arrays) {
+    shown.set(`/sys/class/block/${device.kernelName}/size`, `${device.sizeBytes / 512}\n`);
+    if (mapping === undefined) continue;
+    const node = `/dev/${mapping.kernelName}`;
+    shown.set(node, "").set(mapping.path, node).set(`/dev/disk/by-uuid/${mapping.filesystem?.uuid}`, node);
+    shown.set(`/sys/class/block/${device.kernelName}/holders/${mapping.kernelName}`, "");
+    shown.set(`/sys/class/block/${mapping.kernelName}/dm/name`, `${mapping.path.slice("/dev/mapper/".length)}\n`);
+  }
   const mdstat = machine.arrays.map(({ device: { path, kernelName }, uuid, members, isAutoReadOnly }) => {
     shown.set(`/dev/disk/by-id/md-uuid-${uuid}`, path);
     shown.set(`/sys/block/${kernelName}/md/array_state`, isAutoReadOnly ? "read-auto\n" : "clean\n");
