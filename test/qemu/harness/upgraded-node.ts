@@ -34,8 +34,8 @@ const JOURNALS =
 
 export interface UpgradeTestNode {
   readonly node: SingleVmNode;
-  /** Brings the node into service and creates its test data. `extra` is appended to the document. */
-  readonly start: (extra?: string) => Promise<void>;
+  /** Brings the node into service and creates its test data. `extra` is appended to the document, `arrays` to its RAID list. */
+  readonly start: (extra?: string, arrays?: string) => Promise<void>;
   /** Runs a script as root, first waiting for the shell in case the node has rebooted. */
   readonly run: (script: string) => Promise<string>;
   readonly cctl: (verb: string, ...extra: readonly string[]) => Promise<CctlRunResult>;
@@ -89,8 +89,8 @@ export function wrapUpgradeTestNode(node: SingleVmNode): UpgradeTestNode {
     node,
     run,
     cctl,
-    async start(extra = "") {
-      await node.switchOn(DOCUMENT + extra);
+    async start(extra = "", arrays = "") {
+      await node.switchOn(DOCUMENT.replace("wireguard:", `${arrays}wireguard:`) + extra);
       await healthy();
       await run(`printf %s '${OBJECT}' | k0s kubectl apply -f - && echo stock >/var/lib/k0s/data && sync`);
     },
