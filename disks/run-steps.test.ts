@@ -192,6 +192,21 @@ describe("disk:mount", () => {
     expect(host.calls.filter((call) => call.startsWith("systemd.start"))).toEqual([]);
   });
 
+  test("refuses a mount point that cannot be listed", async () => {
+    const step = planMountStep({ ...order, point: "/srv/data" });
+    const host = machine(step.point, step.unit);
+    Object.assign(host.files, { list: async () => ({ ok: false, error: { code: "EIO", message: "I/O error" } }) });
+    expect(await executor.run(step, context(host))).toMatchObject({ error: { code: "EIO" } });
+  });
+
+  test("does not mount an array that could not be mapped", async () => {
+    const step = { ...planMountStep({ ...order, point: "/srv/data" }), isOnArray: true };
+    const host = machine(step.point, step.unit);
+    host.programs.set("arrays", () => ({ exitCode: 1 }));
+    expect(await executor.run(step, context(host))).toMatchObject({ error: { code: "array-mapping" } });
+    expect(host.calls.filter((call) => call.startsWith("systemd.start"))).toEqual([]);
+  });
+
   test("refuses an occupied mount point, and includes the journal when mounting fails", async () => {
     const step = planMountStep({ ...order, point: "/srv/data" });
     const taken = machine(step.point, step.unit);

@@ -298,6 +298,7 @@ async function prepareMountPoint(
 ): Promise<Result<void, AppError>> {
   const listed = await host.files.list(step.point);
   if (!listed.ok) {
+    if (listed.error.code !== "ENOENT") return listed;
     const created = await host.files.mkdir(step.point, { mode: 0o755 });
     if (!created.ok) return created;
   } else if (listed.value.length > 0) {

@@ -8,8 +8,7 @@ import type { StepExecutorsByKind, StepContext, StepState } from "../lib/core/st
 import { pollUntil } from "../lib/wait/poll.ts";
 import { readRunningArrays } from "./run-steps.ts";
 import type { RaidAddStep, RaidRebuildStep, RaidReplaceStep, RaidZeroSuperblockStep } from "./model.ts";
-import { runMdadm } from "./mdadm.ts";
-import { parseMemberArrayUuid } from "./parse.ts";
+import { countArrayMembers, runMdadm } from "./mdadm.ts";
 import type { RunningArray } from "./report.ts";
 import { isArrayWorking } from "./report.ts";
 import { stopRaidScrub } from "./scrub/control.ts";
@@ -75,7 +74,9 @@ async function add(step: RaidAddStep, host: Host): Promise<Result<void, AppError
   }
   // If power was lost after the superblock was written, mdadm would treat the disk as a former member that it cannot
   // re-add.
-  if ((await readArrayUuid(host, member.path)) === step.uuid) {
+  const superblocks = await countArrayMembers(host, step.uuid, [member.path]);
+  if (!superblocks.ok) return superblocks;
+  if (superblocks.value > 0) {
     const cleared = await runMdadm(host, ["--zero-superblock", member.path]);
     if (!cleared.ok) return cleared;
   }
@@ -164,10 +165,6 @@ async function retire(step: RaidZeroSuperblockStep, host: Host): Promise<Result<
 }
 
 async function checkRetired(step: RaidZeroSuperblockStep, host: Host): Promise<Result<StepState, AppError>> {
-  return ok((await readArrayUuid(host, step.member.path)) === step.uuid ? "todo" : "done");
-}
-
-async function readArrayUuid(host: Host, path: string): Promise<string | undefined> {
-  const examined = await host.exec({ argv: ["mdadm", "--examine", "--export", path] });
-  return examined.exitCode === 0 ? parseMemberArrayUuid(examined.stdout) : undefined;
+  const superblocks = await countArrayMembers(host, step.uuid, [step.member.path]);
+  return superblocks.ok ? ok(superblocks.value > 0 ? "todo" : "done") : superblocks;
 }

@@ -9,6 +9,7 @@ import { mdadmAssembleArgv, mdadmCreateArgv, toMdadmUuid } from "./argv.ts";
 import { raidExecutors } from "./run-steps.ts";
 import type { RaidCreateStep } from "./model.ts";
 import { planRaidAssembleStep, planRaidConfigStep } from "./plan.ts";
+import { raidReplaceExecutors } from "./replace-disk.ts";
 
 const uuid = "00000000:00004000:80000000:00000001";
 
@@ -149,6 +150,22 @@ describe("raid:assemble and raid:config", () => {
     expect(host.text("/etc/mdadm/mdadm.conf.d/corium-data.conf")).toContain(
       `# corium-members=2\nARRAY /dev/md/data metadata=1.2 UUID=${uuid}\n`,
     );
+  });
+});
+
+describe("a superblock that cannot be read", () => {
+  const createHost = () => fakeHost({ programs: { mdadm: () => ({ exitCode: null, timedOut: true }) } });
+  const refusal = { error: { message: "failed to read the RAID superblock of /dev/vdb" } };
+
+  test("does not lead to a new array", async () => {
+    const host = createHost();
+    expect(await raidExecutors["raid:create"].run(step, context(host))).toMatchObject(refusal);
+    expect(mdadmCalls(host)).toEqual([]);
+  });
+
+  test("does not count as erased", async () => {
+    const retire = { ...step, kind: "raid:retire", member: { path: "/dev/vdb", identity: { sizeBytes: 1 } } } as const;
+    expect(await raidReplaceExecutors["raid:retire"].check(retire, context(createHost()))).toMatchObject(refusal);
   });
 });
 

@@ -6,7 +6,7 @@ import { err, ok } from "../lib/core/result.ts";
 import type { StepExecutorsByKind, StepContext, StepState } from "../lib/core/step.ts";
 import { arrayDevicePath, mdadmAssembleArgv, mdadmCreateArgv } from "./argv.ts";
 import type { RaidAssembleStep, RaidCreateStep, RaidStep } from "./model.ts";
-import { parseMdadmDetailExport, parseMemberArrayUuid, parseMdstat } from "./parse.ts";
+import { parseMdadmDetailExport, parseMdstat } from "./parse.ts";
 import type { RaidArrayStatus, DiskIdentitiesByKernelName, RunningArray, ExpectedArray } from "./report.ts";
 import { isArrayWorking, buildArrayReports } from "./report.ts";
 import type { ExaminedRaidMember } from "./start.ts";
@@ -14,6 +14,7 @@ import { parseParitySuperblock, planArrayStart, formatArrayStartHint } from "./s
 import { checkFilesUpToDate, writeFiles } from "../lib/files/write.ts";
 import { pathExists, waitForDevice } from "../lib/wait/device.ts";
 import { removeArrayMapping } from "../lib/block/array-mapping.ts";
+import { countArrayMembers } from "./mdadm.ts";
 
 export const raidExecutors: StepExecutorsByKind<RaidStep> = {
   "raid:create": {
@@ -87,19 +88,15 @@ async function checkRunning(host: Host, uuid: string): Promise<Result<StepState,
 }
 
 async function create(step: RaidCreateStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
-  const allMembers = [...step.members, ...step.spares];
+  const paths = [...step.members, ...step.spares].map(({ path }) => path);
   const stopped = await stopInactive(host, step.uuid);
   if (!stopped.ok) return stopped;
   if ((await isRunning(host, step.uuid)) === false) {
     // If power was lost after mdadm wrote all the superblocks, the array already exists and only needs to be assembled.
-    const owners = await Promise.all(allMembers.map((member) => readArrayUuid(host, member.path)));
-    const argv = owners.every((uuid) => uuid === step.uuid)
-      ? mdadmAssembleArgv(
-          step.name,
-          step.uuid,
-          allMembers.map((member) => member.path),
-        )
-      : mdadmCreateArgv(step);
+    const superblocks = await countArrayMembers(host, step.uuid, paths);
+    if (!superblocks.ok) return superblocks;
+    const argv =
+      superblocks.value === paths.length ? mdadmAssembleArgv(step.name, step.uuid, paths) : mdadmCreateArgv(step);
     const result = await host.exec({ argv, timeoutMs: 5 * 60_000 });
     if (result.exitCode !== 0)
       return err(await addStartHint(host, step, mdadmError(`failed to create array ${step.name}`, result)));
@@ -163,22 +160,16 @@ async function stopInactive(host: Host, uuid: string): Promise<Result<void, AppE
     if (isArrayWorking(running)) continue;
     const { mdstat, detail } = running;
     // An inactive array does not always report its UUID, but its members do.
-    const owners =
-      detail.uuid === undefined
-        ? await Promise.all(mdstat.members.map((member) => readArrayUuid(host, `/dev/${member.device}`)))
-        : [detail.uuid];
-    if (!owners.includes(uuid)) continue;
+    const paths = detail.uuid === undefined ? mdstat.members.map(({ device }) => `/dev/${device}`) : [];
+    const superblocks = await countArrayMembers(host, uuid, paths);
+    if (!superblocks.ok) return superblocks;
+    if (detail.uuid !== uuid && superblocks.value === 0) continue;
     const unmapped = await removeArrayMapping(host, `/dev/${mdstat.device}`);
     if (!unmapped.ok) return unmapped;
     const result = await host.exec({ argv: ["mdadm", "--stop", `/dev/${mdstat.device}`], timeoutMs: 60_000 });
     if (result.exitCode !== 0) return err(mdadmError(`failed to stop incomplete array ${mdstat.device}`, result));
   }
   return ok(undefined);
-}
-
-async function readArrayUuid(host: Host, path: string): Promise<string | undefined> {
-  const examined = await host.exec({ argv: ["mdadm", "--examine", "--export", path] });
-  return examined.exitCode === 0 ? parseMemberArrayUuid(examined.stdout) : undefined;
 }
 
 function mdadmError(message: string, result: ExecResult): AppError {

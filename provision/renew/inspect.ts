@@ -26,6 +26,7 @@ import { parseMemberSuperblock } from "./parse.ts";
 import { planSlotWriteOnDisk } from "./plan.ts";
 import { checkSlotWrittenOnAllDisks } from "./run-steps.ts";
 import { selectUpToDateDisks, formatDiskList, findInstallationId, getSystemPartition } from "./select.ts";
+import { examineMember } from "../../raid/mdadm.ts";
 
 export interface InstallationInspectorOptions {
   readonly host: Host;
@@ -41,8 +42,11 @@ export async function inspectInstallation(
   const { host, image } = options;
   const isMirrored = installation.stateArray !== undefined;
   const halves: DiskWithRaidMembers[] = [];
-  for (const disk of installation.disks)
-    halves.push({ disk, members: isMirrored ? await readMembers(host, disk) : {} });
+  for (const disk of installation.disks) {
+    const members = isMirrored ? await readMembers(host, disk) : ok({});
+    if (!members.ok) return members;
+    halves.push({ disk, members: members.value });
+  }
   const current = selectUpToDateDisks(halves);
   if (!current.ok) return current;
   const node = await options.readNode(getSystemPartition(current.value[0] ?? installation.disks[0], "state").path);
@@ -70,15 +74,16 @@ export async function inspectInstallation(
   return ok({ id, isMirrored, disks, slots, fresh, node: node.value });
 }
 
-async function readMembers(host: Host, disk: Disk): Promise<DiskWithRaidMembers["members"]> {
+/** A member that cannot be read is an error, because its disk would count as stale although it may be the newer one. */
+async function readMembers(host: Host, disk: Disk): Promise<Result<DiskWithRaidMembers["members"], AppError>> {
   const members: Partial<Record<MirroredPartitionRole, RaidMemberSuperblock>> = {};
   for (const role of MIRRORED_PARTITION_ROLES) {
-    const member = parseMemberSuperblock(
-      (await host.exec({ argv: ["mdadm", "--examine", getSystemPartition(disk, role).path] })).stdout,
-    );
+    const examined = await examineMember(host, getSystemPartition(disk, role).path);
+    if (!examined.ok) return examined;
+    const member = parseMemberSuperblock(examined.value);
     if (member !== undefined) members[role] = member;
   }
-  return members;
+  return ok(members);
 }
 
 /** Reads `slot.env` with debugfs, so that the kernel does not have to mount a filesystem that may be corrupt. */

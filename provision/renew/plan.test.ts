@@ -33,6 +33,8 @@ import {
   findInstallationId,
   selectInstallation,
 } from "./select.ts";
+import { inspectInstallation } from "./inspect.ts";
+import { fakeHost } from "../../test/support/fake-host.ts";
 
 const ID = "0123456789abcdef0123456789abcdef";
 const NOW_MS = Date.UTC(2026, 11, 1);
@@ -66,6 +68,13 @@ const diskWithMembers = (systemDisk: Disk, overrides: DiskWithRaidMembers["membe
 });
 
 describe("the disks of a mirrored system", () => {
+  test("are not renewed if a superblock cannot be read", async () => {
+    const host = fakeHost({ programs: { mdadm: () => ({ exitCode: null, timedOut: true }) } });
+    const options = { host, image: undefined as never, readNode: () => Promise.reject(new Error("not expected")) };
+    const inspections = findInstallations(mirrorOf(first, second)).map((each) => inspectInstallation(options, each));
+    expect(await Promise.all(inspections)).toMatchObject([{ error: { code: "mdadm" } }]);
+  });
+
   test("form one installation, identified by either disk, or by the state if both were replaced", () => {
     const idsOf = (recorded: string | undefined, ...disks: readonly Disk[]) =>
       findInstallations(mirrorOf(...disks)).map((each) => findInstallationId(each, recorded));
