@@ -25,13 +25,25 @@ export interface DevVm {
   readonly kubePort: number;
   readonly k0s: ChosenK0s;
   readonly consoleLog: string;
+  /** Set once the node is in service. From then on only `--stop` deletes the VM. */
+  readonly installedFrom?: DevImage;
 }
+
+const readDevVmRecord = (): DevVm | undefined =>
+  existsSync(recordFile) ? (JSON.parse(readFileSync(recordFile, "utf8")) as DevVm) : undefined;
+
+export const writeDevVmRecord = (machine: DevVm): void => writeFileSync(recordFile, `${JSON.stringify(machine)}\n`);
 
 /** Returns the recorded VM if its QEMU process is still running. */
 export function findRunningDevVm(): DevVm | undefined {
-  if (!existsSync(recordFile)) return undefined;
-  const machine = JSON.parse(readFileSync(recordFile, "utf8")) as DevVm;
-  return isRecordedProcessAlive(machine) ? machine : undefined;
+  const machine = readDevVmRecord();
+  return machine !== undefined && isRecordedProcessAlive(machine) ? machine : undefined;
+}
+
+/** Returns the recorded VM if a new run must not replace it, because it is running or has been in service. */
+export function findKeptDevVm(): DevVm | undefined {
+  const machine = readDevVmRecord();
+  return machine?.installedFrom === undefined ? findRunningDevVm() : machine;
 }
 
 /** Checks the command line too, because another process may have reused the PID. */
@@ -62,13 +74,14 @@ const SIZES = {
 
 /**
  * Starts the VM. In the `install` phase the disks are empty and QEMU exits when the guest reboots. The `run` phase
- * boots the installed disks.
+ * boots the installed disks. With `earlier`, it keeps the ports under which cctl knows that VM.
  * A new QEMU process is used instead of a reboot because QEMU keeps its translated code across reboots. Each byte
  * written over that code then costs a microsecond, so loading a kernel takes forty seconds instead of five.
  */
 export async function startDevVm(
   { iso, architecture, k0s }: DevImage,
   phase: "install" | "run",
+  earlier?: DevVm,
 ): Promise<StartedDevVm> {
   mkdirSync(DEV_UP_DIRECTORY, { recursive: true });
   const directory = mkdtempSync(join(tmpdir(), "corium-up-"));
@@ -99,7 +112,7 @@ export async function startDevVm(
     shell: false,
     isRebootExit: phase === "install",
   };
-  const [apiPort, kubePort] = [await findFreePort(), await findFreePort()];
+  const { apiPort, kubePort } = earlier ?? { apiPort: await findFreePort(), kubePort: await findFreePort() };
   const { accel } = await chooseAcceleratorFor(architecture);
   const ports = new Map([
     [7443, apiPort],
@@ -107,7 +120,7 @@ export async function startDevVm(
   ]);
   const firmware = prepareFirmware(options, directory);
   const argv = buildQemuArgv(options, { accel, directory, consoleLog, diskPaths, ports, ...firmware });
-  const describeVm = (pid: number): DevVm => ({ pid, directory, apiPort, kubePort, k0s, consoleLog });
+  const describeVm = (pid: number): DevVm => ({ ...earlier, pid, directory, apiPort, kubePort, k0s, consoleLog });
   const qemu = await launchQemu({
     name: options.name,
     argv,
@@ -115,7 +128,7 @@ export async function startDevVm(
     log: join(DEV_UP_DIRECTORY, "qemu.log"),
     accel,
     isDetached: true,
-    onStarted: (pid) => writeFileSync(recordFile, `${JSON.stringify(describeVm(pid))}\n`),
+    onStarted: (pid) => writeDevVmRecord(describeVm(pid)),
   });
   // This lets `./dev console` work without sudo.
   chownToSudoUser([directory, join(directory, "tty0")], { isRecursive: false });
@@ -128,17 +141,16 @@ export async function waitForDevVmExitAndCleanUp(machine: DevVm): Promise<void> 
   rmSync(machine.directory, { recursive: true, force: true });
 }
 
-/** Kills the VM and deletes its disks and credentials. Returns whether it was running. */
+/** Kills the VM and deletes its disks and credentials. Returns whether there was one. */
 export function destroyDevVm(): boolean {
-  if (!existsSync(recordFile)) return false;
-  const machine = JSON.parse(readFileSync(recordFile, "utf8")) as DevVm;
-  const isRunning = isRecordedProcessAlive(machine);
-  if (isRunning) process.kill(machine.pid, "SIGKILL");
+  const machine = readDevVmRecord();
+  if (machine === undefined) return false;
+  if (isRecordedProcessAlive(machine)) process.kill(machine.pid, "SIGKILL");
   rmSync(machine.directory, { recursive: true, force: true });
   for (const name of ["machine.json", "system.raw", "data-a.raw", "data-b.raw", "vars.fd", "cctl", "kubeconfig"]) {
     rmSync(join(DEV_UP_DIRECTORY, name), { recursive: true, force: true });
   }
-  return isRunning;
+  return true;
 }
 
 /** Connects the terminal to the VM's serial console until ctrl-] is pressed. */

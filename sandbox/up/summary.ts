@@ -25,7 +25,7 @@ Next:
   ${cctl} operations node1
   ${cctl} diff node1 --file ${document}
 ${pods}  ./dev console          open the serial console (ctrl-] to exit)
-  sudo ./dev up --stop   stop the VM
+  sudo ./dev up --stop   stop and delete the VM
 
 The node's API is at 127.0.0.1:${machine.apiPort}; QEMU runs as process ${machine.pid}.
 `;

@@ -42,6 +42,8 @@ import {
   findRunningDevVm,
   startDevVm,
   destroyDevVm,
+  findKeptDevVm,
+  writeDevVmRecord,
 } from "./machine.ts";
 import {
   DEV_UP_CCTL_PATH,
@@ -55,6 +57,7 @@ import {
 } from "./progress.ts";
 
 const STALL_NOTICE = `starting; this command gives up only if nothing progresses for ${STALL_MINUTES} minutes`;
+const START_OVER_HINT = "to delete it and start over, run `sudo ./dev up --stop`";
 const CCTL_EXIT_UNREACHABLE = 3;
 
 const nodeDocument = `# The node of ./dev up.
@@ -103,11 +106,6 @@ async function buildIso(architecture: Architecture, k0s: ChosenK0s): Promise<str
 }
 
 async function up(architecture: Architecture, k0sOption: string | undefined): Promise<void> {
-  const runningVm = findRunningDevVm();
-  if (runningVm !== undefined) {
-    printDevUpProgress("the VM is already running; `sudo ./dev up --stop` stops it");
-    return printSummary(runningVm);
-  }
   destroyDevVm();
   printDevUpProgress(STALL_NOTICE);
   const k0sOptions = { architecture, given: k0sOption, memoryMiB: Math.floor(freemem() / 1024 / 1024) };
@@ -136,6 +134,29 @@ async function up(architecture: Architecture, k0sOption: string | undefined): Pr
   });
   if (machine instanceof EmulatorFaultError) throw machine;
   await printSummary(machine);
+}
+
+/** Reports on the VM of an earlier run, and first boots it if it is off. A failure leaves its disks alone. */
+async function resume(earlier: DevVm): Promise<number> {
+  try {
+    if (earlier.installedFrom === undefined)
+      throw new Error("the VM is running, but the `./dev up` that started it has not finished or was interrupted");
+    const isRunning = findRunningDevVm() !== undefined;
+    printDevUpProgress(`${isRunning ? "the VM is already running" : "booting the existing VM"}; ${START_OVER_HINT}`);
+    await printSummary(isRunning ? earlier : await bootAgain(earlier, earlier.installedFrom));
+    return 0;
+  } catch (error) {
+    printDevUpProgress(`failed: ${messageOf(error)}; ${START_OVER_HINT}`);
+    return 1;
+  }
+}
+
+async function bootAgain(earlier: DevVm, image: DevImage): Promise<DevVm> {
+  await waitForDevVmExitAndCleanUp(earlier);
+  await startNtpServer();
+  const started = await startDevVm(image, "run", earlier);
+  await withConsole(started, (waitFor) => waitFor("the VM to boot", (text) => IN_SERVICE_PATTERN.exec(text)));
+  return started.machine;
 }
 
 /** Runs `work` and then disconnects, because the console allows only one reader and `./dev console` needs it. */
@@ -172,6 +193,7 @@ async function bringUp(image: DevImage): Promise<DevVm> {
     await claim(machine, qemu, code, fingerprint);
     await waitFor("the first boot to set up RAID, WireGuard and k0s", (text) => IN_SERVICE_PATTERN.exec(text));
   });
+  writeDevVmRecord({ ...machine, installedFrom: image });
   printDevUpProgress("the node is in service");
   return machine;
 }
@@ -211,12 +233,12 @@ async function claim(
 }
 
 async function printSummary(machine: DevVm): Promise<void> {
-  // An emulated node that has just started k0s may be too busy to collect its whole status in time.
+  // An emulated node that has just booted may still be starting k0s, or be too busy to collect its whole status.
   const { out: status } = await pollUntil(
     realClock,
     { intervalMs: 15_000, maxAttempts: 4 },
     () => runDevCommand([DEV_UP_CCTL_PATH, "status", "node1"]),
-    ({ out }) => !out.includes("could not be read"),
+    ({ out }) => /^health +healthy/m.test(out),
   );
   const nodes = await runKubectlGetNodes(machine);
   const short = (path: string): string => relative(process.cwd(), path);
@@ -271,8 +293,8 @@ async function upInContainers({ arch, k0s, images, nodes = "1" }: Options): Prom
     refuseUsage("containers can only have the architecture of this machine");
   if (!/^[1-9]\d*$/.test(nodes) || Number(nodes) > MAX_CONTAINER_NODES)
     refuseUsage(`invalid --nodes ${JSON.stringify(nodes)}: expected a number from 1 to ${MAX_CONTAINER_NODES}`);
-  if (areDevContainersRunning() || findRunningDevVm() !== undefined) {
-    printDevUpProgress("nodes are already running; `sudo ./dev up --stop` stops them");
+  if (areDevContainersRunning() || findKeptDevVm() !== undefined) {
+    printDevUpProgress("nodes already exist; `sudo ./dev up --stop` deletes them");
     return 1;
   }
   destroyDevVm();
@@ -292,9 +314,11 @@ async function upInVirtualMachine({ arch, k0s, images, nodes }: Options): Promis
   const architecture = parseArchOption(arch);
   if (nodes !== undefined || images !== undefined) refuseUsage("--nodes and --images need --container");
   if (areDevContainersRunning()) {
-    printDevUpProgress("container nodes are already running; `sudo ./dev up --stop` stops them");
+    printDevUpProgress("container nodes are already running; `sudo ./dev up --stop` deletes them");
     return 1;
   }
+  const earlier = findKeptDevVm();
+  if (earlier !== undefined) return resume(earlier);
   await destroyDevContainers();
   try {
     await up(architecture, k0s);
@@ -311,12 +335,12 @@ async function main(argv: readonly string[]): Promise<number> {
   const options = parse(argv);
   if (options.stop === true) {
     if (process.getuid?.() !== 0) {
-      const isRunning = findRunningDevVm() !== undefined || areDevContainersRunning();
+      const isRunning = findKeptDevVm() !== undefined || areDevContainersRunning();
       process.stderr.write(isRunning ? "the nodes run as root; run: sudo ./dev up --stop\n" : "nothing is running\n");
       return isRunning ? 1 : 0;
     }
     const wasRunning = [destroyDevVm(), await destroyDevContainers()].includes(true);
-    process.stderr.write(wasRunning ? "stopped\n" : "nothing is running\n");
+    process.stderr.write(wasRunning ? "stopped; the disks and credentials are deleted\n" : "nothing is running\n");
     return 0;
   }
   if (options.console === true) {
