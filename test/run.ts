@@ -45,7 +45,8 @@ async function main(argv: readonly string[]): Promise<number> {
         print,
       );
   } catch (error) {
-    process.stderr.write(`dev test: ${(error as Error).message}\n\n${TEST_RUNNER_USAGE}\n`);
+    const message = (error as Error).message.replace(/\. To specify a positional.*/, "");
+    process.stderr.write(`dev test: ${message}\n\n${TEST_RUNNER_USAGE}\n`);
     return 2;
   }
   if (choice.listing === "needs") {

@@ -40,6 +40,7 @@ test.each([
   ["--only slow", "--only takes one of"],
   ["--shard 3/2", "--shard takes K/N"],
   ["--shard 0/2", "--shard takes K/N"],
+  ["--release --shard 99/99", "shard 99/99 has no test file"],
   ["--shard 2", "--shard takes K/N"],
   ["--release raid/", "among the selected tiers"],
   ["--fresh", "--fresh needs --all"],

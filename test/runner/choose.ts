@@ -129,6 +129,12 @@ export function parseTestSelection(repository: string, argv: readonly string[]):
   }
   const matching = found.filter(({ path }) => parts.length === 0 || parts.some((part) => path.includes(part)));
   const files = values.shard === undefined ? matching : selectShard(matching, parseShard(values.shard));
+  if (files.length === 0)
+    throw new Error(
+      matching.length === 0
+        ? "these options select no test file"
+        : `shard ${values.shard} has no test file; use fewer shards`,
+    );
   const needs = new Set(files.flatMap((file) => file.needs));
   if (parts.length === 0 && tiers.includes("fast")) needs.add("checks");
   return {
