@@ -230,3 +230,13 @@ describe("a refusal leaves no file behind", () => {
     expect([text, listFiles()]).toEqual([expect.stringContaining("apt install xorriso"), before]);
   });
 });
+
+test.each([
+  ["single", "", "backup.recipients"],
+  ["worker", "join: { tokenFrom: { file: /token } }\n", "a worker cannot install itself encrypted"],
+])("says first that an encrypted %s waits for its recovery key", async (role, more, advice) => {
+  const file = put("encrypted.yaml", `role: ${role}\n${more}install: { disk: { serial: A }, encrypt: tpm2 }\n`);
+  const { text } = await customize(released, `encrypted-${role}.iso`, "--config", file);
+  expect(text).toMatch(new RegExp(`needs a recovery key[^]*${advice}[^]*wrote [^]*cctl enroll`));
+  expect(text).not.toContain("WITHOUT ASKING");
+});

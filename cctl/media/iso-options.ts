@@ -9,6 +9,7 @@ import { checkDocumentOffline } from "../../supervisor/offline/check-document.ts
 import type { CctlContext } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
 import { readSecretFlags } from "../client/secrets.ts";
+import { formatRecoveryKeyWarning, waitsForRecoveryKey } from "./iso-summary.ts";
 import { findDocumentSourceArg, validateMediaKernelArgs } from "./kernel-args.ts";
 import type { IsoAdditions, IsoDocument } from "./model.ts";
 import { readStoreOperatorCa } from "./overlay.ts";
@@ -58,6 +59,7 @@ async function readIsoDocument(
   }
   const { document: parsed } = checkDocumentOffline(text, { file, nowMs: context.clock.nowMs() });
   if (parsed === undefined) return fail("document", `${file} is invalid`);
+  if (waitsForRecoveryKey(parsed)) context.io.err(formatRecoveryKeyWarning(parsed));
   return ok({ file: file === "-" ? "standard input" : file, text, parsed, secrets: secrets.value });
 }
 

@@ -1,10 +1,24 @@
 /** Tells the operator what a customized ISO holds, what it does to a machine's disks, and what to do next. */
 import { stringify } from "yaml";
+import { usableAgeRecipients } from "../../config/age-key.ts";
+import type { Document } from "../../config/document.ts";
 import { redactUrl } from "../../lib/core/redact-url.ts";
 import { type CustomizedIso, isIsoPrivate, type IsoAdditions } from "./model.ts";
 
 /** Hides the password and the query of a URL in a kernel argument. */
 export const redactKernelArg = (argument: string): string => argument.replace(/(?<==)https?:.*/, redactUrl);
+
+/** Returns true if the installer will wait, because nobody would receive the encrypted system's recovery key. */
+export const waitsForRecoveryKey = ({ install, backup }: Document): boolean =>
+  install?.encrypt !== undefined && usableAgeRecipients(backup?.recipients).length === 0;
+
+export function formatRecoveryKeyWarning({ role }: Document): string {
+  const unattended =
+    role === "worker"
+      ? "a worker cannot install itself encrypted without that, but `cctl cluster apply` sends the keys for you"
+      : "to install unattended, enable backups and add the key that `cctl backup key` prints to backup.recipients";
+  return `cctl: warning: install.encrypt needs a recovery key, so a machine that boots this ISO does not install until it gets one\n  hint: claim each machine and run \`cctl recovery-key NODE\`; ${unattended}\n`;
+}
 
 export function describeDiskEffect({ document, documentSource, authority }: IsoAdditions): string {
   if (documentSource !== undefined)
@@ -17,7 +31,10 @@ export function describeDiskEffect({ document, documentSource, authority }: IsoA
   if (install === undefined)
     return "The document has no install section, so a machine that boots this ISO writes to no disk until you send it another document.";
   const settings = stringify(install, { collectionStyle: "flow", lineWidth: 0 }).trim();
-  return `A machine that boots this ISO installs Corium WITHOUT ASKING, and then sets up any storage in the document. A disk that holds data is erased only where the document says wipe.\n  install: ${settings}`;
+  const when = waitsForRecoveryKey(document.parsed)
+    ? "once `cctl recovery-key NODE` has sent it a key"
+    : "WITHOUT ASKING";
+  return `A machine that boots this ISO installs Corium ${when}, and then sets up any storage in the document. A disk that holds data is erased only where the document says wipe.\n  install: ${settings}`;
 }
 
 function describeNextStep({ authority, document }: IsoAdditions): string {
@@ -25,7 +42,8 @@ function describeNextStep({ authority, document }: IsoAdditions): string {
   const api = document?.parsed.api;
   if (api?.enabled === false) return "follow its console, because the document disables the API";
   if (api?.operatorCA !== undefined || api?.operatorCAFrom !== undefined) return "cctl trust ADDR";
-  const isInServiceAtOnce = api === undefined && document?.parsed.role && document.parsed.install;
+  const isInServiceAtOnce =
+    api === undefined && document?.parsed.role && document.parsed.install && !waitsForRecoveryKey(document.parsed);
   return isInServiceAtOnce
     ? "follow its console; it goes into service unclaimed, so add --operator-ca if you want to manage it with cctl"
     : "cctl enroll ADDR, with the claim code from its console";
