@@ -138,10 +138,12 @@ export const luksOpenWithTpmArgv = (path: string, mapping: string, extraOptions:
 
 export const luksCloseArgv = (mapping: string): string[] => ["cryptsetup", "close", mapping];
 
+export const SECURE_BOOT_PCRS = "7";
+export const NO_PCRS = "";
 /** PCR 15 is zero until the initramfs of a verified boot extends it, so this policy holds only in the initramfs. */
 export const INITRAMFS_ONLY_PCRS = `7:sha256+15:sha256=${"0".repeat(64)}`;
 
-export const luksEnrollTpmArgv = (path: string, keyFile: string, pcrs = "7"): string[] => [
+export const luksEnrollTpmArgv = (path: string, keyFile: string, pcrs = SECURE_BOOT_PCRS): string[] => [
   "systemd-cryptenroll",
   `--unlock-key-file=${keyFile}`,
   "--tpm2-device=auto",

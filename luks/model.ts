@@ -1,3 +1,4 @@
+import type { AppError } from "../lib/core/app-error.ts";
 import type { DiskIdentity } from "../lib/core/disk.ts";
 import type { StepBase } from "../lib/core/step.ts";
 
@@ -85,6 +86,8 @@ export interface TpmFacts {
   readonly isSecureBoot: boolean;
   /** True if the kernel command line has `corium.luks-pcr7=acknowledged`. */
   readonly isAcknowledged: boolean;
+  /** Why a test key could not be bound to the TPM, if that was tried. */
+  readonly probeError?: AppError;
 }
 
 /**

@@ -4,7 +4,6 @@ import type { Host } from "../../lib/core/ports.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import {
-  INITRAMFS_ONLY_PCRS,
   RANDOM_KEY_DERIVATION_OPTIONS,
   luksCloseArgv,
   luksEnrollTpmArgv,
@@ -27,6 +26,7 @@ import {
   systemMappingPath,
   systemVolumeLabel,
 } from "./model.ts";
+import { chooseSystemPcrs } from "./pcrs.ts";
 import { generateRecoveryKey } from "./recovery-key.ts";
 
 type LuksHost = Pick<Host, "exec" | "files" | "random">;
@@ -51,7 +51,7 @@ export interface NewRecoveryKey {
 const HEADER_METADATA_SIZE = "512k";
 const KEY_SLOT_COUNT = 32;
 
-async function runAll(host: LuksHost, failure: string, commands: readonly (readonly string[])[]): Done {
+export async function runLuksCommands(host: LuksHost, failure: string, commands: readonly (readonly string[])[]): Done {
   for (const argv of commands) {
     const result = await runLuksTool(host, failure, { argv });
     if (!result.ok) return result;
@@ -60,7 +60,7 @@ async function runAll(host: LuksHost, failure: string, commands: readonly (reado
 }
 
 /** systemd-cryptenroll reads a key only from a file. /run is in memory, so the key never reaches a disk. */
-async function withKeyFile(host: LuksHost, key: Secret | Uint8Array, work: (file: string) => Done): Done {
+export async function withKeyFile(host: LuksHost, key: Secret | Uint8Array, work: (file: string) => Done): Done {
   const file = `/run/corium/luks-${host.random.uuid()}.key`;
   const written = await host.files.write(file, key instanceof Uint8Array ? key : key.reveal(), { mode: 0o600 });
   if (!written.ok) return written;
@@ -124,14 +124,21 @@ export async function openSystemVolume(
 /** Closes a volume, and succeeds if it is not open. */
 export async function closeSystemVolume(host: LuksHost, volume: SystemVolume): Done {
   if (!(await isOpen(host, volume))) return ok(undefined);
-  return runAll(host, `failed to close the ${volume.role} partition`, [luksCloseArgv(systemMappingName(volume.role))]);
+  return runLuksCommands(host, `failed to close the ${volume.role} partition`, [
+    luksCloseArgv(systemMappingName(volume.role)),
+  ]);
 }
 
 /**
  * Formats a device as a closed system volume that is bound to the TPM, which destroys its contents. The label is set
  * last, so a header that has it is complete.
  */
-export async function createSystemVolume(host: LuksHost, volume: SystemVolume, recoveryKey?: NewRecoveryKey): Done {
+export async function createSystemVolume(
+  host: LuksHost,
+  volume: SystemVolume,
+  recoveryKey?: NewRecoveryKey,
+  pcrs?: string,
+): Done {
   const { role, path } = volume;
   const failure = `failed to encrypt the ${role} partition`;
   const temporaryKey = generateRecoveryKey(host.random);
@@ -141,11 +148,11 @@ export async function createSystemVolume(host: LuksHost, volume: SystemVolume, r
   const argv = ["cryptsetup", "-q", "luksFormat", ...options, "--key-file", "-", path];
   const formatted = await runLuksTool(host, failure, { argv, stdin: temporaryKey });
   if (!formatted.ok) return formatted;
-  const bound = await bindSystemVolumeToTpm(host, volume, temporaryKey);
+  const bound = await bindSystemVolumeToTpm(host, volume, temporaryKey, pcrs);
   if (!bound.ok) return bound;
   const added = recoveryKey === undefined ? bound : await addRecoveryKey(host, volume, recoveryKey, temporaryKey);
   if (!added.ok) return added;
-  return runAll(host, failure, [
+  return runLuksCommands(host, failure, [
     luksWipePasswordSlotsArgv(path),
     syncDeviceArgv(path),
     luksSetLabelArgv(path, systemVolumeLabel(role)),
@@ -157,13 +164,13 @@ export async function createSystemVolume(host: LuksHost, volume: SystemVolume, r
  * Binds a volume to the TPM's current measurements in place of any earlier ones. The result is tested, except with
  * verified boot, where only the next boot can do that.
  */
-export async function bindSystemVolumeToTpm(host: LuksHost, volume: SystemVolume, key: Secret): Done {
+export async function bindSystemVolumeToTpm(host: LuksHost, volume: SystemVolume, key: Secret, pcrs?: string): Done {
   const { role, path } = volume;
   const isVerified = await isVerifiedBoot(host);
-  const bound = await withKeyFile(host, key, (file) =>
-    runAll(host, `failed to bind the ${role} partition to the TPM`, [
+  const bound = await withKeyFile(host, key, async (file) =>
+    runLuksCommands(host, `failed to bind the ${role} partition to the TPM`, [
       luksWipeTpmSlotsArgv(path, file),
-      luksEnrollTpmArgv(path, file, isVerified ? INITRAMFS_ONLY_PCRS : undefined),
+      luksEnrollTpmArgv(path, file, pcrs ?? (await chooseSystemPcrs(host))),
     ]),
   );
   return bound.ok && !isVerified ? testSystemCredential(host, volume, "tpm2") : bound;
@@ -183,7 +190,7 @@ async function runAuthorized(
   const key = await readVolumeKey(host, volume.role);
   if (!key.ok) return key;
   return withKeyFile(host, Buffer.from(key.value.reveal(), "hex"), (file) =>
-    runAll(host, `failed to add a key to the ${volume.role} partition`, [toArgv(["--volume-key-file", file])]),
+    runLuksCommands(host, `failed to add a key to the ${volume.role} partition`, [toArgv(["--volume-key-file", file])]),
   );
 }
 
@@ -232,5 +239,5 @@ export async function replaceSystemRecoveryKey(
     if (!added.ok) return added;
   }
   const commands = volumes.map(({ path }) => luksWipePasswordSlotsArgv(path));
-  return runAll(host, "failed to remove the old recovery key", commands);
+  return runLuksCommands(host, "failed to remove the old recovery key", commands);
 }

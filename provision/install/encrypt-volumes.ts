@@ -17,6 +17,7 @@ import {
   systemMappingPath,
   systemVolumeLabel,
 } from "../../luks/system/model.ts";
+import { chooseInstallerPcrs } from "../../luks/system/pcrs.ts";
 import {
   type NewRecoveryKey,
   closeSystemVolume,
@@ -47,8 +48,9 @@ export const createEncryptVolumesExecutor = (recoveryKey?: NewRecoveryKey): Step
     const isResumed = await areUsable(host, volumes, recoveryKey.key);
     for (const volume of volumes) {
       report(`${isResumed ? "unlocking" : "encrypting"} the ${volume.role} partition`);
-      const prepare = isResumed ? updateEncryptedKey : createSystemVolume;
-      const prepared = await prepare(host, volume, recoveryKey);
+      const prepared = isResumed
+        ? await updateEncryptedKey(host, volume, recoveryKey)
+        : await createSystemVolume(host, volume, recoveryKey, await chooseInstallerPcrs(host));
       const opened = prepared.ok ? await openSystemVolume(host, volume, recoveryKey.key) : prepared;
       const settled = opened.ok ? await flushAndSettleDevice(host, volume.path) : opened;
       if (!settled.ok) return settled;

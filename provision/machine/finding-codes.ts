@@ -196,10 +196,14 @@ export const PLANNING_FINDING_CODES = {
     meaning: "a volume or the system is set to unlock with a TPM 2.0, but this machine has none",
     hint: "enable the TPM in the firmware setup; otherwise use unlock: passphrase for a volume, or remove install.encrypt",
   },
+  "tpm-unusable": {
+    meaning: "a test key could not be bound to the TPM, which may have an owner password or no SHA-256 PCR bank",
+    hint: "in the firmware setup, enable the SHA-256 bank, or clear the TPM, which destroys every key that it holds",
+  },
   "pcr7-unmeasured": {
     meaning:
       "the TPM has no boot measurement to bind a volume to, because Secure Boot is off or the machine booted in BIOS mode",
-    hint: "enable Secure Boot, or add the kernel argument corium.luks-pcr7=acknowledged if you only need to protect disks that leave the machine",
+    hint: "enable Secure Boot, or add the kernel argument corium.luks-pcr7=acknowledged (with --netboot: --acknowledge-pcr7) if you only need to protect disks that leave the machine",
   },
   "secret-too-late": {
     meaning: "a volume's passphrase is reachable only through the overlay, which starts after volumes are unlocked",

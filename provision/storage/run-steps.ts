@@ -10,6 +10,8 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { ok } from "../../lib/core/result.ts";
+import { SECURE_BOOT_PCRS } from "../../luks/argv.ts";
+import { readAndProbeTpm } from "../../luks/system/probe-tpm.ts";
 import { probeLuksVolume, readTpmFacts } from "../../luks/volumes.ts";
 import type { ProbedLuksVolume } from "../../luks/model.ts";
 import { luksStepExecutors } from "../../luks/run-steps.ts";
@@ -69,7 +71,8 @@ export async function probeLuksVolumes(
   records: StorageOwnershipInput,
   keyOf: (spec: LuksSpec) => Promise<Result<Secret | undefined, AppError>>,
 ): Promise<Result<LuksVolumeProbeResults, AppError>> {
-  const tpm = await readTpmFacts(host);
+  const needsTpm = document.luks.some(({ unlock }) => unlock === "tpm2");
+  const tpm = await (needsTpm ? readAndProbeTpm(host, SECURE_BOOT_PCRS) : readTpmFacts(host));
   const probed = new Map<string, ProbedLuksVolume>();
   for (const spec of document.luks) {
     const path = findUnrecordedHeader(spec, records.inventory, listOwnedStorageUuids(records));

@@ -108,8 +108,10 @@ function reboot({ luks, host }: TestNode): void {
 
 const headerOf = ({ luks }: TestNode) => luks.describe();
 const slotKinds = (node: TestNode): string[] => headerOf(node)?.slots.map(({ kind }) => kind) ?? [];
+/** Planning tests the TPM with a volume and a key in memory. */
+const isTpmTest = (call: string): boolean => /\/run\/corium\/(?:tpm-test|luks)-[0-9a-f-]{36}\./.test(call);
 const executed = ({ host }: TestNode, program: string): string[] =>
-  host.calls.filter((call) => call.startsWith(`exec ${program} `)).map((call) => call.slice(5));
+  host.calls.filter((call) => call.startsWith(`exec ${program} `) && !isTpmTest(call)).map((call) => call.slice(5));
 
 describe("a volume unlocked by the TPM", () => {
   test("is formatted, bound, opened and mounted, with only the TPM key slot left", async () => {
@@ -161,7 +163,7 @@ describe("a volume unlocked by the TPM", () => {
     expect(await provision(node)).toEqual([]);
     expect(headerOf(node)).toEqual(before);
     const since = node.host.calls.slice(count).filter((call) => /luksFormat|cryptenroll|files\.write|mkfs/.test(call));
-    expect(since).toEqual([]);
+    expect(since.filter((call) => !isTpmTest(call))).toEqual([]);
   });
 
   test("is adopted from an earlier installation if the TPM opens it, and refused as data if not", async () => {
@@ -334,6 +336,15 @@ describe("checks during planning, before anything is changed", () => {
       expect(refusals(weak)).toEqual(["error pcr7-unmeasured luks[0].unlock"]);
       expect(refusals({ ...weak, isAcknowledged: true })).toEqual(["warning pcr7-unmeasured luks[0].unlock"]);
     }
+  });
+
+  test("does not wipe a disk for a TPM that cannot hold a key", async () => {
+    const node = createNode({ header: { uuid: "f", label: "photos", slots: [{ kind: "password", opens: "x" }] } });
+    node.luks.isEnrolmentBroken = true;
+    expect(await provision(node, { ...vault(), wipe: true })).toEqual([
+      expect.stringContaining("tpm-unusable luks[0].unlock"),
+    ]);
+    expect(node.luks.describe()?.label).toBe("photos");
   });
 
   test("refuses a foreign volume as data", async () => {

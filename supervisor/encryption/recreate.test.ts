@@ -116,6 +116,13 @@ describe("finishSystemReset", () => {
     expect(system.host.calls.filter((call) => !/luksDump|^files\.(read|stat)/.test(call))).toEqual([]);
   });
 
+  test("formats nothing if the TPM cannot hold a key", async () => {
+    const system = setUp(FINISHED_RESET);
+    system.isEnrolmentBroken = true;
+    expect(await finish(system)).toMatchObject({ error: { code: "tpm-unusable" } });
+    expect(system.host.calls.filter((call) => /luksFormat.*\/dev\//.test(call))).toEqual([]);
+  });
+
   test("restores only files on the allow-list, with their usual modes, and removes the archive", async () => {
     const others = [
       "api/key.pem",

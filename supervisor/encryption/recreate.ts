@@ -19,6 +19,8 @@ import {
   listSystemVolumes,
   systemMappingPath,
 } from "../../luks/system/model.ts";
+import { chooseSystemPcrs } from "../../luks/system/pcrs.ts";
+import { probeTpm } from "../../luks/system/probe-tpm.ts";
 import { closeSystemVolume, createSystemVolume, openSystemVolume } from "../../luks/system/volumes.ts";
 import { readTpmFacts } from "../../luks/volumes.ts";
 import { systemFilesystemsExecutor } from "../../provision/install/create-filesystems.ts";
@@ -45,6 +47,8 @@ export async function finishSystemReset(host: Host, devices: SystemVolumeDevices
     return fail("no-tpm2", "no TPM 2 was found to bind the new encryption keys to, so nothing was formatted", {
       hint: "enable the TPM in the firmware setup and reboot, or install the node again without encryption",
     });
+  const probed = await probeTpm(host, await chooseSystemPcrs(host));
+  if (!probed.ok) return probed;
 
   const found = await findKeptFiles(host, marked);
   const kept = found?.files;

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { findDocument } from "../../config/find-document.ts";
 import { decryptAgeStream, deriveAgeRecipients, generateAgeIdentity } from "../../lib/archive/age.ts";
 import { collectStream, streamFromChunks } from "../../lib/archive/stream.ts";
-import { type BootFacts, nodePaths } from "../../lib/core/paths.ts";
+import { type BootFacts, nodePaths, VERIFIED_BOOT_FLAG_PATH } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import type { StepExecutor, StepExecutorsByKind } from "../../lib/core/step.ts";
@@ -152,4 +152,31 @@ test.each([
   expect(await runBootstrap(services)).toBe(exitCode);
   expect(log.join()).toContain(message);
   expect(done.length === 0).toBe(exitCode === 1);
+});
+
+test.each(["accept", "release"])("writes no disk if the TPM does not %s a test key", async (verb) => {
+  const { luks, host, services, done, log } = createLiveSystem(DOCUMENT);
+  if (verb === "accept") luks.isEnrolmentBroken = true;
+  else luks.opensWithTpm = () => false;
+  await holdRecoveryKey(services, key);
+  expect(await runBootstrap(services)).toBe(1);
+  expect(done).toEqual([]);
+  expect(log.join()).toMatch(/failed to bind a test key[^]*clear the TPM/);
+  expect(host.paths("/run").filter((path) => /tpm-test|\.key$/.test(path))).toEqual([]);
+});
+
+test.each([
+  ["only to the TPM without Secure Boot", { ...TPM_ONLY, "/sys/firmware/efi/systab": "" }, true],
+  ["to PCR 7 with Secure Boot, despite the consent", SECURE_BOOT_TPM_FILES, false],
+  ["to PCR 7 in an image for the owner's keys", { ...TPM_ONLY, [VERIFIED_BOOT_FLAG_PATH]: "" }, false],
+])("binds the system %s", async (_name, files, opensAfterChange) => {
+  const { luks, services } = createLiveSystem(DOCUMENT, { ...files, "/proc/cmdline": "corium.luks-pcr7=acknowledged" });
+  await holdRecoveryKey(services, key);
+  expect(await runBootstrap(services)).toBe(0);
+  const opensWith = (tpm: string): boolean[] => {
+    luks.tpm = tpm;
+    return [...luks.headers.values()].map((header) => luks.opensWithTpm(header));
+  };
+  expect(opensWith("tpm:after shim")).toEqual([opensAfterChange, opensAfterChange]);
+  expect(opensWith("another tpm:first")).toEqual([false, false]);
 });

@@ -26,7 +26,7 @@ import { closeLeftoverSystemVolumes } from "../../provision/install/encrypt-volu
 import { renderNetworkdFiles } from "../../provision/network/render.ts";
 import { writeUnlockRecord } from "../../luks/system/header.ts";
 import type { NewRecoveryKey } from "../../luks/system/volumes.ts";
-import { readTpmFacts } from "../../luks/volumes.ts";
+import { probeTpmForInstaller } from "../../luks/system/probe-tpm.ts";
 import { buildUnlockRecord } from "../encryption/record.ts";
 import { chooseInstallRecoveryKey } from "../encryption/recovery-key.ts";
 import type { BootMediaRelease } from "../../provision/renew/model.ts";
@@ -215,7 +215,7 @@ export async function inspectAndPlanInstall(
     mayGiveUp: createWipeConsentPredicate(state),
     marks: await readInstallMarkers(host, inventory.value),
     firmware: await detectFirmwareType(host),
-    ...(document.install?.encrypt !== undefined && { tpm: await readTpmFacts(host) }),
+    ...(document.install?.encrypt !== undefined && { tpm: await probeTpmForInstaller(host) }),
   });
   return ok({ ...plan, disks: listSystemDisks(findInstallTargets(document, inventory.value), plan.findings) });
 }

@@ -9,6 +9,7 @@ import type { Result } from "../../lib/core/result.ts";
 import type { Document } from "../../config/document.ts";
 import type { InstallBlock } from "../../config/with-install.ts";
 import type { InstallOffersAnswer } from "../../api/wire.ts";
+import { probeTpmForInstaller } from "../../luks/system/probe-tpm.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import { ok } from "../../lib/core/result.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
@@ -64,6 +65,7 @@ export function createInstallPreflight(
       if (!inspection.ok) return inspection;
       const { findings } = planInstall({
         ...inspection.value,
+        ...(install.encrypt !== undefined && { tpm: await probeTpmForInstaller(host) }),
         document: { install },
         documentSha256: "",
         uuid: () => host.random.uuid(),

@@ -12,7 +12,7 @@ import { UNFINISHED_STATE_PARTITION_NAME } from "../../provision/install/table.t
 import { beginOperation } from "../../state/runner.ts";
 import { blankDisk } from "../../test/support/disks.ts";
 import { fakeApi, readFakeClaimCode } from "../../test/support/fake-api.ts";
-import { SECURE_BOOT_TPM_FILES } from "../../test/support/fake-cryptsetup/system-volumes.ts";
+import { SECURE_BOOT_TPM_FILES, addFakeTpmPrograms } from "../../test/support/fake-cryptsetup/system-volumes.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
 import { recordWipeOwnConsent } from "../node/wipe-own-consent.ts";
 import { createInstallPreflight } from "./installer.ts";
@@ -74,11 +74,14 @@ const INSTALL_ON_A = "role: single\ninstall: {disk: {serial: A}}\n";
 describe("a dry run with install.encrypt", () => {
   const document = "role: single\ninstall: {disk: {serial: A}, encrypt: tpm2}\n";
 
-  test("needs a TPM on a live system, but no recovery key yet", async () => {
+  test("needs a working TPM on a live system, but no recovery key yet", async () => {
     const { machine, plan } = await machineWith("live", [disk("A")]);
     expect(problemsOf(await plan(document))).toEqual(["no-tpm2 install.encrypt"]);
     for (const [path, content] of Object.entries(SECURE_BOOT_TPM_FILES)) machine.host.put(path, content);
+    const tpm = addFakeTpmPrograms(machine.host);
     expect(problemsOf(await plan(document))).toEqual([]);
+    tpm.isEnrolmentBroken = true;
+    expect(problemsOf(await plan(document))).toEqual(["tpm-unusable install.encrypt"]);
   });
 
   test("is refused on a node that was installed without encryption", async () => {

@@ -4,6 +4,8 @@ import { fail } from "../../lib/core/app-error.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
+import { chooseSystemPcrs } from "../../luks/system/pcrs.ts";
+import { probeTpm } from "../../luks/system/probe-tpm.ts";
 import { readTpmFacts } from "../../luks/volumes.ts";
 import { checkMayLeaveCluster } from "../../provision/reset/check-leave.ts";
 import { formatOperationBusyMessage, type Requester } from "../../state/model.ts";
@@ -30,7 +32,7 @@ export interface ResetRequest {
 export interface ResetService {
   /**
    * Plans the reset. Fails with the same codes as the reset would: `last-controller`, `quorum`, `unreadable`,
-   * `other-board`, `same-board` or `no-tpm2`.
+   * `other-board`, `same-board`, `no-tpm2` or `tpm-unusable`.
    */
   plan(request: ResetRequest): Promise<Result<PlannedReset, AppError>>;
   /** Starts the reset. The request is on disk when this returns. A `busy` error names the operation that blocks it. */
@@ -60,6 +62,8 @@ export function createResetService(input: ResetServiceInput): ResetService {
         return fail("no-tpm2", "a reset of an encrypted node needs a TPM 2 for the new keys, but none was found", {
           hint: "enable the TPM in the firmware setup, or install the node again without encryption",
         });
+      const probed = encryption === undefined ? ok(undefined) : await probeTpm(host, await chooseSystemPcrs(host));
+      if (!probed.ok) return probed;
       const erasing = await isResetErasing(host, paths);
       if (!erasing.ok) return erasing;
       // A half-erased node is no longer a member of any cluster, so the only option is to continue.

@@ -5,6 +5,7 @@ import { ok } from "../../../lib/core/result.ts";
 import { SYSTEM_PARTITIONS } from "../../../boot/layout.ts";
 import { derivePartitionUuids } from "../../../boot/uuids.ts";
 import { createInMemoryState } from "../../../state/open.ts";
+import { addFakeTpmPrograms } from "../../../test/support/fake-cryptsetup/system-volumes.ts";
 import { createInstallPreflight } from "../../first-boot/installer.ts";
 import { readWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import { getRecordedInventory } from "../../../test/machines/machines.ts";
@@ -49,11 +50,12 @@ function disks(): DiskInventory {
   };
 }
 
-async function liveSystemApi(files: Readonly<Record<string, string>> = {}) {
+async function liveSystemApi(files: Readonly<Record<string, string>> = {}, { isTpmBroken = false } = {}) {
   const state = createInMemoryState();
   const host = fakeHost({
     files: { [`${image}/root.img`]: "x".repeat(8192), [`${image}/vmlinuz`]: "k", [`${image}/initrd`]: "i", ...files },
   });
+  addFakeTpmPrograms(host).isEnrolmentBroken = isTpmBroken;
   const boot = { mode: "live", rootHash: "a".repeat(64), image: { directory: image, hashOffsetBytes: 4096 } } as const;
   const install = createInstallPreflight({
     host,
@@ -186,6 +188,12 @@ describe("installing an encrypted system", () => {
     expect("canEncrypt" in (await call("GET", "/v1/install")).json).toBe(isAccepted);
     await call("POST", "/v1/install", post({ disk: { serial: "A" }, encrypt: "tpm2" }));
     expect(fake.text("/etc/corium/config.yaml")).toBe(isAccepted ? encrypted : undefined);
+  });
+
+  test("refuses a TPM that cannot hold a key", async () => {
+    const { call } = await liveSystemApi(acceptedTpm, { isTpmBroken: true });
+    const response = await call("POST", "/v1/install", post({ disk: { serial: "A" }, encrypt: "tpm2" }));
+    expect(response).toMatchObject({ status: 409, json: { problems: [{ code: "tpm-unusable" }] } });
   });
 
   test("keeps install.encrypt of the existing document", async () => {

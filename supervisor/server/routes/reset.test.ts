@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { getRecordedInventory } from "../../../test/machines/machines.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
+import { addFakeTpmPrograms } from "../../../test/support/fake-cryptsetup/system-volumes.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
 import { fakeK0s, k0sError } from "../../../test/support/fake-k0s.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
@@ -40,12 +41,15 @@ const readResetIntent = (host: { text(path: string): string | undefined }) =>
   parseResetIntent(host.text(paths.resetIntent) ?? "", paths.resetIntent);
 
 describe("POST /v1/lifecycle/reset", () => {
-  test("an encrypted node is reset only if it has a TPM 2, and its plan lists the keys", async () => {
+  test("an encrypted node is reset only if it has a working TPM 2, and its plan lists the keys", async () => {
     const { api, host } = await createNode();
     const plan = () => api.call("POST", `${route}?dryRun=true`, { json: { destroyCluster: true } });
     host.put(paths.bootFacts, JSON.stringify({ mode: "disk", encryption: { devices: {}, unlockedBy: "console" } }));
     expect(await plan()).toMatchObject({ status: 409, json: { reason: "no-tpm2" } });
     host.put("/sys/class/tpm/tpm0/tpm_version_major", "2\n");
+    addFakeTpmPrograms(host).isEnrolmentBroken = true;
+    expect(await plan()).toMatchObject({ status: 409, json: { reason: "tpm-unusable" } });
+    addFakeTpmPrograms(host);
     expect((await plan()).json["erased"]).toContainEqual(expect.stringContaining("the recovery key"));
   });
 

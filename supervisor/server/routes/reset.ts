@@ -42,7 +42,16 @@ export const RESET_ROUTES: readonly Route[] = [
 ];
 
 /** These errors mean that the machine, its cluster or the request must change before a reset can succeed. */
-const CONFLICT_CODES = ["last-controller", "quorum", "unreadable", "busy", "other-board", "same-board", "no-tpm2"];
+const CONFLICT_CODES = [
+  "last-controller",
+  "quorum",
+  "unreadable",
+  "busy",
+  "other-board",
+  "same-board",
+  "no-tpm2",
+  "tpm-unusable",
+];
 
 async function handleReset({
   services,

@@ -56,6 +56,8 @@ export class FakeLuksState {
   readonly machine: SimulatedBlockLayer;
   /** The headers by device path. */
   readonly headers = new Map<string, FakeLuksHeader>();
+  /** The headers of volumes that are regular files, by path. */
+  readonly fileHeaders = new Map<string, FakeLuksHeader>();
   /** The device-mapper table with which each mapping was last opened. */
   readonly tables = new Map<string, string>();
   /** The TPM as `IDENTITY:PCR7`. It is undefined if there is no TPM. */
@@ -95,8 +97,13 @@ export class FakeLuksState {
     return header;
   }
 
+  /** The key of a TPM slot that is bound to no PCR. */
+  get tpmIdentity(): string | undefined {
+    return this.tpm?.split(":")[0];
+  }
+
   opensWithTpm(header: FakeLuksHeader): boolean {
-    const released = [this.tpm, ...(this.hasLeftInitramfs ? [] : [`${this.tpm}${INITRAMFS_ONLY}`])];
+    const released = [this.tpm, this.tpmIdentity, ...(this.hasLeftInitramfs ? [] : [`${this.tpm}${INITRAMFS_ONLY}`])];
     return listKeySlots(header).some(({ kind, opens }) => kind === "tpm2" && released.includes(opens));
   }
 

@@ -3,7 +3,7 @@
  * volume, `open` accepts any key unless `--disable-external-tokens` is given. And if a slot is bound to the same
  * measurement, even by another TPM, enrolling succeeds without doing anything.
  */
-import { INITRAMFS_ONLY_PCRS } from "../../../luks/argv.ts";
+import { INITRAMFS_ONLY_PCRS, NO_PCRS } from "../../../luks/argv.ts";
 import { failWith, optionOf } from "../fake-disks/command.ts";
 import type { FakeBlockDevice } from "../fake-disks/device.ts";
 import { createDiskPrograms } from "../fake-disks/programs.ts";
@@ -33,6 +33,18 @@ function luksFormat(luks: FakeLuksState, device: FakeBlockDevice, ...[request, f
   return "";
 }
 
+/** A volume in a regular file can only be formatted, and tested with the TPM. */
+function cryptsetupOnFile(luks: FakeLuksState, path: string, ...[request, fake]: Call) {
+  if (fake.node(path) === undefined) return failWith("Device does not exist or access denied.", 4);
+  if (request.argv.includes("luksFormat")) {
+    const slots = { 0: readKey(optionOf(request.argv, "--key-file"), request, fake) ?? "" };
+    luks.fileHeaders.set(path, { uuid: undefined, volumeKey: "", cipher: "", slots, tokens: {} });
+    return "";
+  }
+  const header = luks.fileHeaders.get(path);
+  return header !== undefined && luks.opensWithTpm(header) ? "" : failWith("No usable token is available.");
+}
+
 function cryptsetup(luks: FakeLuksState, ...[request, fake]: Call): ReturnType<FakeProgram> {
   const argv = request.argv.filter((word) => word !== "-q");
   const [verb, mapping = ""] = [argv[1], argv.at(-1)];
@@ -42,6 +54,7 @@ function cryptsetup(luks: FakeLuksState, ...[request, fake]: Call): ReturnType<F
     if (open !== undefined && luks.machine.isBusy(open)) return failWith(`Device ${mapping} is still in use.`, 5);
     return (luks.unmap(mapping, fake), "");
   }
+  if (mapping.endsWith(".img")) return cryptsetupOnFile(luks, mapping, request, fake);
   const device = luks.machine.find(argv.find((word) => word.startsWith("/dev/")));
   if (device === undefined) return failWith("Device does not exist or access denied.", 4);
   if (verb === "luksFormat") return luksFormat(luks, device, request, fake);
@@ -79,7 +92,8 @@ function cryptsetup(luks: FakeLuksState, ...[request, fake]: Call): ReturnType<F
 function createCryptenroll(luks: FakeLuksState): FakeProgram {
   let recoveryCount = 0;
   return ({ argv }, fake) => {
-    const header = luks.headers.get(luks.machine.find(argv.at(-1))?.path ?? "");
+    const path = argv.at(-1) ?? "";
+    const header = luks.fileHeaders.get(path) ?? luks.headers.get(luks.machine.find(path)?.path ?? "");
     if (header === undefined) return failWith("Failed to load LUKS2 superblock");
     if (luks.isEnrolmentBroken) return failWith("Failed to open TPM2 token: No such file or directory");
     const [keyFile, pcrs] = [optionOf(argv, "--unlock-key-file"), optionOf(argv, "--tpm2-pcrs")];
@@ -90,7 +104,8 @@ function createCryptenroll(luks: FakeLuksState): FakeProgram {
       return failWith("Failed to unlock: Operation not permitted");
     if (pcrs !== undefined) {
       if (luks.tpm === undefined) return failWith("No TPM2 device found.");
-      const opens = luks.tpm + (pcrs === INITRAMFS_ONLY_PCRS ? INITRAMFS_ONLY : "");
+      const opens =
+        (pcrs === NO_PCRS ? luks.tpmIdentity : luks.tpm) + (pcrs === INITRAMFS_ONLY_PCRS ? INITRAMFS_ONLY : "");
       if (before.some((slot) => slot.kind === "tpm2" && slot.opens.split(":")[1] === opens.split(":")[1]))
         return { stderr: "This PCR set is already enrolled, executing no operation." };
       addKeySlot(header, { kind: "tpm2", opens });

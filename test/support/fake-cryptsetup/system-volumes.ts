@@ -57,3 +57,11 @@ export const SECURE_BOOT_TPM_FILES = {
   "/sys/class/tpm/tpm0/tpm_version_major": "2\n",
   "/sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c": new Uint8Array([6, 0, 0, 0, 1]),
 } as const;
+
+/** Gives another host the programs that test a TPM. The returned state decides whether the TPM works. */
+export function addFakeTpmPrograms(host: FakeHost): FakeLuksState {
+  const luks = new FakeSystemLuks();
+  for (const [name, program] of Object.entries(createLuksPrograms(luks)))
+    if (name === "cryptsetup" || name === "systemd-cryptenroll") host.programs.set(name, program);
+  return luks;
+}
