@@ -14,6 +14,7 @@ import { readSecretFlags, secretFlagSpec } from "../client/secrets.ts";
 import { DEFAULT_ROLLOUT_TIME_LIMIT } from "../cluster/rollout.ts";
 import { ensureOperatorCredentials } from "../commands/pki.ts";
 import { buildMediaOverlay } from "../media/overlay.ts";
+import { formatMissingConsentWarning, pcr7ConsentFlag } from "../netboot/consent.ts";
 import type { NetbootServer } from "../netboot/model.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readClusterRecord } from "../store/cluster-record.ts";
@@ -31,6 +32,7 @@ export const clusterApplyCommand: CctlCommand = {
     { name: "dry-run", help: "Claim the machines and show the plan, without applying it" },
     { name: "netboot", value: "IMAGE", help: "Boot the machines over the network from this PXE directory" },
     { name: "interface", value: "NAME", help: "Serve the network boot on this interface only" },
+    pcr7ConsentFlag,
     { name: "kubeconfig", value: "FILE", help: "Write the kubeconfig here (default: CLUSTER.kubeconfig)" },
     { name: "timeout", value: "DURATION", help: "Wait this long for machines (default 1m; 30m with --netboot)" },
     { name: "confirm-within", value: "DURATION", help: "Roll a change back unless it ends in time (default 30m)" },
@@ -47,6 +49,10 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
   if (flags.has("netboot") !== flags.has("interface"))
     return fail("usage", "--netboot and --interface must be used together", {
       hint: "--netboot pxe-amd64 --interface eth0",
+    });
+  if (flags.has(pcr7ConsentFlag.name) && !flags.has("netboot"))
+    return fail("usage", "--acknowledge-pcr7 needs --netboot", {
+      hint: "for an ISO, use: cctl iso customize --kernel-arg corium.luks-pcr7=acknowledged",
     });
   const waitMs = parseDuration(flags.get("timeout") ?? (flags.has("netboot") ? "30m" : "1m"));
   if (waitMs === undefined) return fail("usage", "invalid --timeout: expected a duration such as 90s, 10m or 1h");
@@ -130,11 +136,16 @@ async function startNetbootIfAsked(
       hint: 'add the MAC address of each machine, such as mac: "52:54:00:00:00:11"',
     });
   }
+  const acknowledgesPcr7 = flags.has(pcr7ConsentFlag.name);
+  const newMachines = cluster.machines.filter(({ mac }) => mac !== undefined && !installedMacs.has(mac));
+  const warning = acknowledgesPcr7 ? undefined : formatMissingConsentWarning(newMachines);
+  if (warning !== undefined) context.io.err(warning);
   const { startNetboot } = await import("../netboot/netboot.main.ts");
   return startNetboot(context, {
     image,
     interfaceName,
     machines,
+    acknowledgesPcr7,
     overlayFor: (mac) => buildMediaOverlay(context, { kind: "netboot", mac }),
     prefersDisk: (mac) => installedMacs.has(mac),
     report: (line) => context.io.err(`${escapeControlChars(line)}\n`),

@@ -40,6 +40,8 @@ export interface NetbootOptions {
   readonly image: string;
   readonly interfaceName: string;
   readonly machines: readonly NetbootMachine[];
+  /** True if the owner accepts TPM encryption without Secure Boot. The machines then get that as a kernel argument. */
+  readonly acknowledgesPcr7?: boolean;
   /** Returns the extra initrd for a machine. It is called for each download. */
   overlayFor(mac: string): Promise<Result<Uint8Array, AppError>>;
   /** Returns true if the machine should try its disks before the installer. It is called at each boot. */

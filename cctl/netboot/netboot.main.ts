@@ -12,6 +12,7 @@ import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { buildDnsmasqArgv, buildSetprivArgv } from "./argv.ts";
 import { NETBOOT_CONNECTION_LIMITS, limitConnections } from "./connections.ts";
+import { checkPxeFilesAcceptConsent } from "./consent.ts";
 import { findPxeDirectories } from "./image.ts";
 import {
   LOADER_DIRECTORY,
@@ -44,6 +45,10 @@ export async function startNetboot(
   const isDnsmasqRoot = process.geteuid?.() === 0;
   const directories = await findPxeDirectories(context.files, options.image, { isDnsmasqRoot });
   if (!directories.ok) return directories;
+  if (options.acknowledgesPcr7 === true) {
+    const accepted = await checkPxeFilesAcceptConsent(context.files, directories.value);
+    if (!accepted.ok) return accepted;
+  }
   const [firstDirectory = ""] = directories.value.values();
   const network = await findInterface(context, options.interfaceName);
   if (!network.ok) return network;

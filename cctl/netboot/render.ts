@@ -1,11 +1,13 @@
 /** Renders the iPXE script that a machine runs first. It ends in the image's own boot.ipxe. */
 import { type Architecture, ARCHITECTURES } from "../../lib/core/architecture.ts";
+import { PCR7_CONSENT } from "../../luks/lint.ts";
 import { BIOS_DISK_FINDER, LOADER_DIRECTORY, OVERLAY_FILE } from "./model.ts";
 
 export interface StartScriptOptions {
   readonly architecture: Architecture;
   readonly baseUrl: string;
   readonly prefersDisk: boolean;
+  readonly acknowledgesPcr7: boolean;
   /** True if the script runs in the iPXE of the PXE files, and false if it runs in the firmware's own. */
   readonly isOwnLoader: boolean;
 }
@@ -35,6 +37,7 @@ export function renderStartScript(options: StartScriptOptions): string {
     ...(options.prefersDisk ? renderDiskBoot(options) : []),
     `set base ${baseUrl}`,
     `set overlay ${baseUrl}${OVERLAY_FILE}`,
+    options.acknowledgesPcr7 ? `set extra-args ${PCR7_CONSENT}` : "clear extra-args",
     ":retry",
     `chain --autofree ${baseUrl}boot.ipxe ||`,
     "sleep 5",

@@ -36,7 +36,7 @@ export interface NetbootSite {
   readonly network: NetbootInterface;
   /** The listed machines, by MAC address. */
   readonly machines: ReadonlyMap<string, BootingMachine>;
-  readonly options: Pick<NetbootOptions, "overlayFor" | "prefersDisk">;
+  readonly options: Pick<NetbootOptions, "overlayFor" | "prefersDisk" | "acknowledgesPcr7">;
   /** Reports a line, unless it has been reported before. */
   readonly reportOnce: (line: string) => void;
 }
@@ -74,7 +74,12 @@ export async function handleNetbootRequest(
     const loader = join(directory, LOADER_DIRECTORY, ARCHITECTURES[architecture].ipxeUefiLoader);
     const isOwnLoader = await isShippedLoader(site.files, loader, request.headers["user-agent"] ?? "");
     const baseUrl = formatNetbootUrl(site.network, architecture);
-    return send(response, 200, renderStartScript({ architecture, baseUrl, prefersDisk, isOwnLoader }));
+    const { acknowledgesPcr7 = false } = site.options;
+    return send(
+      response,
+      200,
+      renderStartScript({ architecture, baseUrl, prefersDisk, isOwnLoader, acknowledgesPcr7 }),
+    );
   }
   if (name === OVERLAY_FILE) {
     const overlay = await site.options.overlayFor(machine.mac);

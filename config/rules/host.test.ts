@@ -71,6 +71,7 @@ test.each([
   ["kernelArgs: [intel_iommu=on iommu=pt]", "put each argument in an entry of its own"],
   ["modules: [{name: nbd, options: [max_part=8 nbds_max=4]}]", "put each argument in an entry of its own"],
   ["kernelArgs: [-console=ttyS0]", "write only -NAME"],
+  ["kernelArgs: [corium.luks-pcr7=acknowledged]", "add --acknowledge-pcr7 to --netboot"],
   ["kernelArgs: [rd.driver.blacklist=nouveau]", "use module_blacklist=NAME"],
   ["modules: [{name: nbd, options: ['']}]", "the value is empty"],
   ["modules: [{name: kvm-intel, options: [kvm_intel.nested=1]}]", "starts with the module's name"],

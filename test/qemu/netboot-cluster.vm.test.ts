@@ -5,15 +5,16 @@
  * and become a cluster. Each case continues from the previous one.
  */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { appendFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { cctlPath } from "../../sandbox/qemu/node.ts";
-import { VM_LOG_DIRECTORY, type Vm, startVm } from "../../sandbox/qemu/vm.ts";
+import { type Vm, startVm } from "../../sandbox/qemu/vm.ts";
 import { createTestLan } from "../netboot/lan.ts";
-import { pathWithKubernetesTools, testNeeding } from "../runner/needs.ts";
+import { testNeeding } from "../runner/needs.ts";
 import { parseBlockCommands, readGuideCodeBlocks } from "../support/guides.ts";
 import { createRawImage, hashDiskImage, makeFilesystemInPartition } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
+import { runOnLaptop } from "./harness/laptop.ts";
 
 setDefaultTimeout(1_500_000);
 
@@ -31,29 +32,14 @@ afterAll(async () => {
 });
 await lan.startRouter({ [MACS.controller]: "192.0.2.11" });
 symlinkSync(image.pxe, join(home, "pxe-amd64"));
-mkdirSync(VM_LOG_DIRECTORY, { recursive: true });
-const log = join(VM_LOG_DIRECTORY, `netboot-cluster-${process.pid}.cctl.log`);
 
 /** Runs the page's first command that begins with these words on the laptop, and returns its output if it succeeds. */
 async function runFromGuide(start: string, ...more: readonly string[]): Promise<string> {
   const [program, ...args] = commands.find((words) => words.join(" ").startsWith(start)) ?? [];
   if (program === undefined) throw new Error(`the page has no command that begins with: ${start}`);
   const argv = [program === "cctl" ? cctlPath : program, ...args, ...more];
-  appendFileSync(log, `$ ${argv.join(" ")}\n`);
-  const child = Bun.spawn([...lan.laptop, "setpriv", "--pdeathsig", "KILL", ...argv], {
-    cwd: home,
-    env: { HOME: home, PATH: pathWithKubernetesTools },
-    stderr: "pipe",
-  });
-  let output = "";
-  const record = async (stream: AsyncIterable<Uint8Array>): Promise<void> => {
-    for await (const chunk of stream) {
-      appendFileSync(log, chunk);
-      output += Buffer.from(chunk).toString();
-    }
-  };
-  await Promise.all([record(child.stdout), record(child.stderr)]);
-  if ((await child.exited) !== 0) throw new Error(`${argv.join(" ")} exited with ${child.exitCode}:\n${output}`);
+  const { exitCode, output } = await runOnLaptop(lan, "netboot-cluster", argv);
+  if (exitCode !== 0) throw new Error(`${argv.join(" ")} exited with ${exitCode}:\n${output}`);
   return output;
 }
 
