@@ -11,6 +11,8 @@ export interface SystemEncryptionStatus {
    * replaced.
    */
   readonly recoveryKey: "present" | "missing" | "exposed";
+  /** The SHA-256 of the current recovery key, in hex. It is absent if an older release enrolled the key. */
+  readonly recoveryKeyDigest?: string;
   readonly isSecureBoot: boolean;
 }
 

@@ -15,6 +15,7 @@ import {
   isHealthyAndInSync,
   formatNodeStatus,
 } from "../output/status.ts";
+import { warnIfRecoveryKeyNotStored } from "./encryption/check-stored-key.ts";
 
 const watchIntervalMs = 2_000;
 
@@ -66,6 +67,7 @@ async function showOnce(
   if (context.io.signal.aborted) return fail("interrupted", "interrupted");
   if (results.value.length === 0) return err(NO_KNOWN_NODES_ERROR);
   const differences = showDifferences(context, results.value);
+  for (const nodeResult of results.value) await warnIfRecoveryKeyNotStored(context, nodeResult);
   const failure = summarizeFailures(context, results.value);
   if (failure !== undefined) return err(failure);
   const isGood =
@@ -86,6 +88,9 @@ async function watch(context: CctlContext, selected: SelectedNodes): Promise<Res
     for (const [at, nodeResult] of results.value.entries())
       printNodeStatus(context, nodeResult, at, results.value.length);
     showDifferences(context, results.value);
+    // On a terminal, each round clears the previous warnings.
+    if (round === 0 || io.isTerminal)
+      for (const nodeResult of results.value) await warnIfRecoveryKeyNotStored(context, nodeResult);
     const failure = summarizeFailures(context, results.value);
     if (failure !== undefined) {
       if (results.value.every(({ status }) => !status.ok && status.error.code !== "unreachable")) return err(failure);

@@ -47,6 +47,8 @@ export interface UnlockApiSettings {
 export interface RecoveryKeyFacts {
   /** True once the key has been sent to a locked node, whose identity cannot be verified. */
   readonly isExposed: boolean;
+  /** The result of `digestRecoveryKey`. It is absent if an older release wrote the token. */
+  readonly digest?: string;
   /** The key as an age file in base64, if it was encrypted to the document's recipients. */
   readonly encryptedKey?: string;
 }

@@ -21,6 +21,7 @@ export const NETWORK_FILE_NAME_PATTERN = /^\w[\w.@:-]*\.(?:network|netdev|link)$
 const recoveryTokenSchema = z.object({
   keyslots: z.tuple([z.string()]),
   isExposed: z.boolean().default(false),
+  digest: z.string().optional(),
   encryptedKey: z.string().optional(),
 });
 
@@ -62,6 +63,7 @@ export function parseSystemVolumeHeader(stdout: string): Result<SystemVolumeHead
       recoveryKey: {
         slot: Number(recovery.keyslots[0]),
         isExposed: recovery.isExposed,
+        ...(recovery.digest !== undefined && { digest: recovery.digest }),
         ...(recovery.encryptedKey !== undefined && { encryptedKey: recovery.encryptedKey }),
       },
     }),

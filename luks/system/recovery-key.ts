@@ -6,6 +6,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { RandomSource } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
 
 const ALPHABET = "cbdefghijklnrtuv";
 const KEY_LETTERS = 64;
@@ -15,6 +16,9 @@ const toRecoveryKey = (letters: string): Secret => new Secret("recovery key", le
 
 export const generateRecoveryKey = (random: Pick<RandomSource, "bytes">): Secret =>
   toRecoveryKey([...random.bytes(KEY_LETTERS)].map((byte) => ALPHABET[byte % ALPHABET.length]).join(""));
+
+/** Identifies a key. The digest is not secret, because 256 random bits cannot be guessed. */
+export const digestRecoveryKey = (key: Secret): string => sha256Of(key.reveal());
 
 /** Accepts a key in any letter case, with or without dashes and white space. The error never quotes the text. */
 export function parseRecoveryKey(text: string): Result<Secret, AppError> {

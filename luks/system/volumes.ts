@@ -27,7 +27,7 @@ import {
   systemVolumeLabel,
 } from "./model.ts";
 import { chooseSystemPcrs } from "./pcrs.ts";
-import { generateRecoveryKey } from "./recovery-key.ts";
+import { generateRecoveryKey, digestRecoveryKey } from "./recovery-key.ts";
 
 type LuksHost = Pick<Host, "exec" | "files" | "random">;
 type Done = Promise<Result<void, AppError>>;
@@ -221,7 +221,9 @@ async function addRecoveryKey(
     ]),
   );
   const tested = added.ok ? await testSystemCredential(host, volume, key) : added;
-  return tested.ok ? writeRecoveryKeyToken(host, path, { slot, isExposed: false, ...copy }) : tested;
+  return tested.ok
+    ? writeRecoveryKeyToken(host, path, { slot, isExposed: false, digest: digestRecoveryKey(key), ...copy })
+    : tested;
 }
 
 /**

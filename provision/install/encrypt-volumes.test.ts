@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
 import { readSystemVolumeHeader } from "../../luks/system/header.ts";
+import { digestRecoveryKey } from "../../luks/system/recovery-key.ts";
 import type { NewRecoveryKey } from "../../luks/system/volumes.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
@@ -59,7 +60,7 @@ test("keeps complete volumes, and updates the copy for the recipients", async ()
   expect(await encryptAndClose(luks, { key, encryptedKey: "copy" })).toEqual(ok(undefined));
   expect(countFormats(luks)).toBe(2);
   expect(await readSystemVolumeHeader(luks.host, devices.state)).toMatchObject({
-    value: { recoveryKey: { encryptedKey: "copy" } },
+    value: { recoveryKey: { encryptedKey: "copy", digest: digestRecoveryKey(key) } },
   });
 });
 

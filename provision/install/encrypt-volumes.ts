@@ -18,6 +18,7 @@ import {
   systemVolumeLabel,
 } from "../../luks/system/model.ts";
 import { chooseInstallerPcrs } from "../../luks/system/pcrs.ts";
+import { digestRecoveryKey } from "../../luks/system/recovery-key.ts";
 import {
   type NewRecoveryKey,
   closeSystemVolume,
@@ -75,7 +76,11 @@ async function areUsable(host: Host, volumes: readonly SystemVolume[], key: Secr
 }
 
 /** The document of an earlier attempt may have had other recipients. */
-async function updateEncryptedKey(host: Host, { role, path }: SystemVolume, { encryptedKey }: NewRecoveryKey): Done {
+async function updateEncryptedKey(
+  host: Host,
+  { role, path }: SystemVolume,
+  { key, encryptedKey }: NewRecoveryKey,
+): Done {
   const header = await readSystemVolumeHeader(host, path);
   if (!header.ok) return header;
   const slot = header.value.recoveryKey?.slot;
@@ -83,6 +88,7 @@ async function updateEncryptedKey(host: Host, { role, path }: SystemVolume, { en
   return writeRecoveryKeyToken(host, path, {
     slot,
     isExposed: false,
+    digest: digestRecoveryKey(key),
     ...(encryptedKey !== undefined && { encryptedKey }),
   });
 }

@@ -28,6 +28,7 @@ import { withEncryptedCopy } from "./recovery-key.ts";
 import { BOUND_AT_UNLOCK_PATH } from "./unlock.ts";
 
 type RecoveryKeyState = SystemEncryptionStatus["recoveryKey"];
+type RecoveryKeyStatus = Pick<SystemEncryptionStatus, "recoveryKey" | "recoveryKeyDigest">;
 
 export interface SystemEncryptionService {
   readonly devices: SystemVolumeDevices;
@@ -50,30 +51,33 @@ export function createSystemEncryptionService(
   const withHeaderLock = createConcurrencyLimiter(1);
   const readDocument = createCurrentDocumentReader(state);
   // Only this service changes the keys of a running node, so both results stay valid until it does.
-  let keyState: Promise<Result<RecoveryKeyState, AppError>> | undefined;
+  let keyState: Promise<Result<RecoveryKeyStatus, AppError>> | undefined;
   let isBound = unlockedBy === "tpm" ? Promise.resolve(true) : undefined;
   // Reading an EFI variable stops every CPU on some firmware, and Secure Boot changes only with a reboot.
   let tpmFacts: ReturnType<typeof readTpmFacts> | undefined;
 
-  async function recoveryKeyState(): Promise<Result<RecoveryKeyState, AppError>> {
-    const result = await (keyState ??= readRecoveryKeyState(host, volumes));
+  async function readCachedKeyStatus(): Promise<Result<RecoveryKeyStatus, AppError>> {
+    const result = await (keyState ??= readRecoveryKeyStatus(host, volumes));
     if (!result.ok) keyState = undefined;
     return result;
   }
 
   async function status(): Promise<Result<SystemEncryptionStatus, AppError>> {
-    const recoveryKey = await recoveryKeyState();
+    const recoveryKey = await readCachedKeyStatus();
     if (!recoveryKey.ok) return recoveryKey;
     const isBoundToTpm = await (isBound ??= isBoundAfterUnlock(host, volumes));
     const { isSecureBoot } = await (tpmFacts ??= readTpmFacts(host));
-    return ok({ unlockedBy, isBoundToTpm, recoveryKey: recoveryKey.value, isSecureBoot });
+    return ok({ unlockedBy, isBoundToTpm, ...recoveryKey.value, isSecureBoot });
   }
 
   return {
     devices,
     withHeaderLock,
     status,
-    recoveryKeyState,
+    async recoveryKeyState() {
+      const current = await readCachedKeyStatus();
+      return current.ok ? ok(current.value.recoveryKey) : current;
+    },
     async replaceRecoveryKey(key, currentKey) {
       const newKey = await withEncryptedCopy(key, readDocument()?.document);
       if (!newKey.ok) return newKey;
@@ -98,22 +102,28 @@ export function createSystemEncryptionService(
   };
 }
 
-async function readRecoveryKeyState(
+async function readRecoveryKeyStatus(
   host: Host,
   volumes: readonly SystemVolume[],
-): Promise<Result<RecoveryKeyState, AppError>> {
+): Promise<Result<RecoveryKeyStatus, AppError>> {
   let isExposed = false;
+  let digest: string | undefined;
   for (const { path } of volumes) {
     const dump = await runLuksTool(host, `failed to read the LUKS header of ${path}`, { argv: luksDumpArgv(path) });
     if (!dump.ok) return dump;
     const [header, slots] = [parseSystemVolumeHeader(dump.value), parseLuksHeader(dump.value)];
     if (!header.ok) return header;
     if (!slots.ok) return slots;
-    if (header.value.recoveryKey === undefined) return ok("missing");
+    if (header.value.recoveryKey === undefined) return ok({ recoveryKey: "missing" });
     // An interrupted replacement leaves the old key in a password slot, and has already cleared its mark.
     isExposed ||= header.value.recoveryKey.isExposed || hasLuksKeySlot(slots.value, "password");
+    // A replacement reaches the last volume last, so that volume's key opens them all.
+    digest = header.value.recoveryKey.digest;
   }
-  return ok(isExposed ? "exposed" : "present");
+  return ok({
+    recoveryKey: isExposed ? "exposed" : "present",
+    ...(digest !== undefined && { recoveryKeyDigest: digest }),
+  });
 }
 
 async function unlocksAll(

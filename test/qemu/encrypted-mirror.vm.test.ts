@@ -41,7 +41,13 @@ afterAll(() => node.close());
 const step = createTestSequence(2 * BOOT_TIMEOUT_MS);
 const media = [{ path: image.iso, bootIndex: 2 }];
 const PLANTED = "planted-before-the-replacement-7f3a91c2";
-const UNLOCKED_BY_TPM = { unlockedBy: "tpm", isBoundToTpm: true, recoveryKey: "present", isSecureBoot: true } as const;
+const UNLOCKED_BY_TPM = {
+  unlockedBy: "tpm",
+  isBoundToTpm: true,
+  recoveryKey: "present",
+  recoveryKeyDigest: expect.any(String),
+  isSecureBoot: true,
+} as const;
 
 step("the installation resumes after a power cut between the two volumes", async () => {
   const interrupted = await node.boot({ disks, media });

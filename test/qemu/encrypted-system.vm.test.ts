@@ -29,7 +29,12 @@ const disks: VmDiskOptions[] = [{ serial: "system", path: systemPath, format: "q
 afterAll(() => node.close());
 
 const step = createTestSequence(2 * BOOT_TIMEOUT_MS);
-const UNLOCKED_BY_TPM = { unlockedBy: "tpm", isBoundToTpm: true, recoveryKey: "present" } as const;
+const UNLOCKED_BY_TPM = {
+  unlockedBy: "tpm",
+  isBoundToTpm: true,
+  recoveryKey: "present",
+  recoveryKeyDigest: expect.any(String),
+} as const;
 const readKey = (): string => node.readSavedKeys()[0] ?? "";
 const readData = (): Promise<string> => node.run("cat /srv/file /var/lib/k0s/file");
 const DATA = `${planted("srv")}\n${planted("k0s")}`;

@@ -85,7 +85,7 @@ step("the TPM unlocks the first boot, although its PCR 7 is not the installer's"
   const applied = { exitCode: 0, output: expect.stringContaining("cluster mill: applied") };
   expect(await apply("--acknowledge-pcr7")).toEqual(applied);
   const { encryption } = JSON.parse((await cctl("status", "mill-1", "-o", "json")).output) as NodeAnswer;
-  expect(encryption).toMatchObject({ unlockedBy: "tpm", isBoundToTpm: true, recoveryKey: "present" });
+  expect(encryption).toMatchObject({ unlockedBy: "tpm", isBoundToTpm: true, recoveryKeyDigest: expect.any(String) });
   expect(await run("findmnt -no SOURCE /var")).toBe("/dev/mapper/corium-data");
   expect(await readPcr7()).not.toBe(installerPcr7);
 });

@@ -49,7 +49,13 @@ const UPGRADE_TIMEOUT_MS = 2 * BOOT_TIMEOUT_MS;
 const step = createTestSequence(3 * BOOT_TIMEOUT_MS);
 const PROTECTED = {
   secureBoot: "owner-keys",
-  encryption: { unlockedBy: "tpm", isBoundToTpm: true, recoveryKey: "present", isSecureBoot: true },
+  encryption: {
+    unlockedBy: "tpm",
+    isBoundToTpm: true,
+    recoveryKey: "present",
+    recoveryKeyDigest: expect.any(String),
+    isSecureBoot: true,
+  },
 } as const;
 const readKey = (): string => node.readSavedKeys()[0] ?? "";
 
