@@ -14,6 +14,7 @@ import { type ApiResponse, type NodeClient, createNodeClient } from "../client/c
 import { refuseIfChangePending } from "../client/confirm.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { operationToResult } from "../client/follow.ts";
+import { copyKeysAndRecords } from "../store/copy-keys.ts";
 import { type KnownNode, sortNamedNodesFirst, stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import {
@@ -80,16 +81,15 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
   const isText = context.output === "text";
   const responses = new Map<KnownNode, ApiResponse>();
   let copying: Promise<Result<void, AppError>> | undefined;
-  const copyPinsOnce = () => (copying ??= copyPinsToNewStore(context, newCa.value, nodes.value));
+  const fillNewStoreOnce = () => (copying ??= fillNewStore(context, newCa.value, nodes.value));
   const changes = queried.value.there.map(({ node, found: { address, isDone } }): PlannedPerNodeAction => {
     const report = (when: string): void => {
       if (isText) context.io.out(`${escapeControlChars(node.label)} ${when} trusts the CA in ${directory}\n`);
     };
     if (isDone) report("already");
     const make = async (): Promise<Result<unknown, AppError>> => {
-      // Pin the nodes in the new store first, so the holder of the new certificate never has to trust an unverified
-      // fingerprint.
-      const pinned = await copyPinsOnce();
+      // The new store is filled first, so that it has the fingerprint and the keys of every node that trusts it.
+      const pinned = await fillNewStoreOnce();
       const result = pinned.ok ? await rotateOne(context, newCa.value, address) : pinned;
       if (!result.ok) return result;
       responses.set(node, result.value);
@@ -100,7 +100,7 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
   const question = (labels: string): string =>
     `Switch ${labels} to the CA in ${directory} and reject all certificates of the old CA`;
   const changed = await confirmAndChangeEachNode(context, { changes, away: queried.value.away }, question);
-  const pinned = changed.ok ? await copyPinsOnce() : changed;
+  const pinned = changed.ok ? await fillNewStoreOnce() : changed;
   if (!pinned.ok) return pinned;
   if (!isText) printRotated(context, args.positionals.length === 1, changes, responses);
   const allReached = checkAllNodesWereReached(
@@ -124,6 +124,25 @@ function printRotated(
     answer: responses.get(node)?.json ?? { status: "unchanged" },
   }));
   printJsonOrYaml(context, isSingleNode ? rows[0]?.answer : rows);
+}
+
+async function fillNewStore(
+  context: CctlContext,
+  newCa: NewCa,
+  nodes: readonly KnownNode[],
+): Promise<Result<void, AppError>> {
+  const pinned = await copyPinsToNewStore(context, newCa, nodes);
+  if (!pinned.ok) return pinned;
+  const { files, io, store } = context;
+  const to = newCa.store.dir;
+  const copied = await copyKeysAndRecords({ files, from: store.dir, to });
+  if (!copied.ok) return fail("store", `failed to copy the keys and records to ${to}`, { cause: copied.error });
+  const report = (line: string): void => io.err(`${escapeControlChars(line)}\n`);
+  const entries = new Set(copied.value.map(({ name }) => name.split("/")[0]));
+  if (entries.size > 0) report(`copied ${[...entries].join(", ")} to ${to}; back up that directory again`);
+  for (const { name, copyName } of copied.value.filter((file) => file.name !== file.copyName))
+    report(`cctl: warning: ${to} keeps its own, different ${name}; the old one is now ${to}/${copyName}`);
+  return ok(undefined);
 }
 
 /** Copies the nodes' pinned fingerprints and names to the new CA's store. */
