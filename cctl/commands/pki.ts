@@ -78,15 +78,25 @@ export async function ensureOperatorCredentials(context: CctlContext): Promise<R
     return request.ok ? issueInto(context, store, authority.value, request.value) : request;
   }
   if (!request.ok) return request;
-  // A key without a certificate, in a store that knows no node, was never used.
-  const removed = nodes.value.length === 0 ? await context.files.remove(store.path("caKey")) : ok(undefined);
+  const marker = await context.files.stat(unfinishedCaMarkerPath(store));
+  if (!marker.ok) return marker;
+  const isKeyUnused = marker.value !== null && nodes.value.length === 0;
+  const removed = isKeyUnused ? await context.files.remove(store.path("caKey")) : ok(undefined);
   const created = removed.ok ? await createAuthority(context, request.value) : removed;
   if (created.ok) io.err(`created an operator CA in ${store.dir}\n${formatBackupAdvice(store)}\n`);
   return created;
 }
 
 const formatBackupAdvice = (store: CctlContext["store"]): string =>
-  `Back up ${store.path("caKey")}. Anyone with this key has full control of your nodes. If you lose it, you need console access to each node.`;
+  `Back up the whole directory ${store.dir}, now and after you add nodes. Anyone with a copy has full control of your nodes. If you lose it, you need console access to each node.`;
+
+/** This file exists while a CA is being created. Without it, a key that has no certificate may be a restored backup. */
+const unfinishedCaMarkerPath = (store: CctlContext["store"]): string => `${store.dir}/operator-ca.unfinished`;
+
+const caCertificateMissingFailure = (code: string, store: CctlContext["store"]): Result<never, AppError> =>
+  fail(code, `an operator CA key already exists in ${store.dir}, but its certificate is missing`, {
+    hint: "copy operator-ca.pem from a backup, a colleague's store or a document's api.operatorCA, and run `cctl pki issue`; if there is no copy, move the key away, run `cctl pki init`, and re-key each node from its rescue menu",
+  });
 
 /** Creates the CA and a first certificate. Returns the CA's fingerprint and the certificate's expiry date. */
 async function createAuthority(
@@ -102,7 +112,8 @@ async function createAuthority(
     fail("exists", `an operator CA already exists in ${store.dir}`, {
       hint: "the CA is never overwritten, because nodes trust it; to create another CA, pass a different --dir",
     });
-  if (existingCa.value !== undefined || key.value !== undefined) return refuse();
+  if (existingCa.value !== undefined) return refuse();
+  if (key.value !== undefined) return caCertificateMissingFailure("exists", store);
   const authority = await createOperatorCa({
     commonName: "Corium operators",
     nowMs: context.clock.nowMs(),
@@ -110,8 +121,12 @@ async function createAuthority(
   });
   // Write the key first, because a CA certificate without its key would block the next attempt.
   const written = await writeAll([
+    store.checkOwnership,
+    () => context.files.mkdir(store.dir, { mode: 0o700 }),
+    () => context.files.write(unfinishedCaMarkerPath(store), "", { mode: 0o600 }),
     () => store.write("caKey", authority.privateKey, { isNew: true }),
     () => store.write("ca", authority.certificate),
+    () => context.files.remove(unfinishedCaMarkerPath(store)),
     () => updateCertificateLedger(context, () => ({ isWhole: true, certificates: [] })),
   ]);
   if (!written.ok) return written.error.code === "EEXIST" ? refuse() : written;
@@ -142,6 +157,7 @@ async function readAuthority(store: CctlContext["store"]): Promise<Result<Certif
   if (!certificate.ok) return certificate;
   const key = await store.readKey("caKey");
   if (!key.ok) return key;
+  if (certificate.value === undefined && key.value !== undefined) return caCertificateMissingFailure("no-ca", store);
   if (certificate.value === undefined || key.value === undefined) {
     return fail("no-ca", `the operator CA or its key is missing from ${store.dir}`, {
       hint:
