@@ -15,6 +15,7 @@ import { findKeysWithoutValue } from "./schema/empty-keys.ts";
 import { validateAgainstSchema } from "./shape.ts";
 import { findSplitKernelArgs } from "./split-kernel-args.ts";
 import { maskSecretKeysInPath } from "./displayed-keys.ts";
+import { explainEncryptedFile } from "./unfilled-secret.ts";
 import { decodeYamlDocument, type DecodedYaml, type DocumentProblem, type TextPosition } from "./yaml.ts";
 
 export interface ParseDocumentOptions {
@@ -67,7 +68,7 @@ export function parseDocument(text: string | Uint8Array, options: ParseDocumentO
   };
   if (decoded.root === undefined) {
     const placed = addPasteArtifactHints(toPositionedFindings(decoded, decoded.problems, options.file), text);
-    return { ...limitFindings(placed), positionOf };
+    return { ...limitFindings(explainEncryptedFile(placed, text)), positionOf };
   }
   const checked = validateAgainstSchema(documentSchema, decoded.root, decoded.places);
   const templates = decoded.problems
@@ -86,7 +87,7 @@ export function parseDocument(text: string | Uint8Array, options: ParseDocumentO
   });
   const reported = dropSupersededWarnings([...problems, ...found]);
   const all = addPasteArtifactHints(toPositionedFindings(decoded, reported, options.file), text);
-  const result = { ...limitFindings(all), raw: decoded.root, positionOf };
+  const result = { ...limitFindings(explainEncryptedFile(all, text)), raw: decoded.root, positionOf };
   if (all.some(({ severity }) => severity === "error")) return result;
   return { ...result, document: withDocumentDefaults(checked.value as DocumentBeforeDefaults) };
 }

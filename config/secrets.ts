@@ -11,6 +11,7 @@ import { decodeJoinToken, TOKEN_WITHOUT_CA_REASON, checkTokenServerMatchesEndpoi
 import { getValueAtPath } from "./path.ts";
 import { findListEntryName } from "./redact.ts";
 import { SECRET_FIELD_PATTERNS } from "./schema/table.ts";
+import { findUnfilledSecret } from "./unfilled-secret.ts";
 
 /** A secret in a document. Exactly one of `inline` and `source` is set. */
 export interface SecretField {
@@ -92,7 +93,9 @@ export function checkResolvedSecret(
       hint: "use the 44 characters that `wg genkey` prints",
     });
   }
-  return name === "token" ? checkToken(path, text, context) : ok(undefined);
+  if (name === "token") return checkToken(path, text, context);
+  const unfilled = findUnfilledSecret(text);
+  return ok(unfilled && `${path} ${unfilled.reason}; ${unfilled.hint}`);
 }
 
 const TOKEN_HINT = { hint: "use the single line that `cctl join-token` prints" };

@@ -1,4 +1,5 @@
 /** Executes the LUKS steps that are defined in luks/model.ts. */
+import { findNewPassphraseProblem } from "../config/unfilled-secret.ts";
 import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
@@ -106,6 +107,10 @@ async function storePassphrase(
       });
     if (tested.exitCode !== 0)
       return err(luksCommandError(`failed to test the passphrase of volume ${step.name}`, tested));
+  } else {
+    // The planner has not seen a passphrase that came from a URL or arrived late.
+    const problem = findNewPassphraseProblem(step.name, text);
+    if (problem !== undefined) return fail("unfilled-passphrase", problem.message, { hint: problem.hint });
   }
   return writeKey(host, step.keyFile, text);
 }

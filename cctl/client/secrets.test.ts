@@ -48,6 +48,13 @@ describe("enroll", () => {
   const secretsOf = (peer: ScriptedNode): unknown[] =>
     bodies(peer, "/v1/enroll").map((body) => (body as { secrets?: unknown }).secrets);
 
+  test("warns about a file that is still encrypted, without printing it", async () => {
+    const { host, argv } = await setUpUnclaimedNode(() => claimed, { "/safe/pass": "ENC[AES256_GCM,data:hidden]" });
+    const { all } = await runCctl(host, [...argv, "--secret", "vrrp=/safe/pass"]);
+    expect(all).toContain("warning: --secret vrrp=FILE: the secret is still encrypted with SOPS");
+    expect(all).not.toContain("hidden");
+  });
+
   test("--secret NAME=FILE sends the secret with the claim and never prints it", async () => {
     const { peer, host, argv } = await setUpUnclaimedNode(() => claimed, { "/safe/pass": "harbour1\n" });
     const result = await runCctl(host, [...argv, "--secret", "vrrp=/safe/pass"]);

@@ -11,6 +11,7 @@ import {
   secretFilePath,
   validateSecretFile,
 } from "../../config/secret-files.ts";
+import { findUnfilledSecret } from "../../config/unfilled-secret.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ErrorBody } from "../../api/wire.ts";
@@ -72,7 +73,7 @@ function unreferencedSecretError(name: string, { text, secretFiles }: DocumentFi
 }
 
 export async function readSecretFileToSend(
-  { files }: CctlContext,
+  { files, io }: CctlContext,
   name: string,
   file: string,
   label: string,
@@ -90,6 +91,9 @@ export async function readSecretFileToSend(
     });
   }
   if (read.value.includes("\uFFFD")) return fail("secret", `${label}: the file is not text; nothing was sent`);
+  const unfilled = findUnfilledSecret(read.value);
+  if (unfilled !== undefined)
+    io.err(`cctl: warning: ${label}: the secret ${unfilled.reason}\n  hint: ${unfilled.hint}\n`);
   const problem = validateSecretFile(name, read.value);
   return problem === undefined
     ? ok(read.value)

@@ -14,6 +14,7 @@ import { yamlErrorMessages } from "../messages/decode.ts";
 import { objectFromEntriesSafely } from "../schema/walk.ts";
 import { validateAgainstSchema } from "../shape.ts";
 import { findSplitKernelArgs } from "../split-kernel-args.ts";
+import { explainEncryptedFile } from "../unfilled-secret.ts";
 import { type DecodedYaml, decodeYamlDocument, type DocumentProblem } from "../yaml.ts";
 import { checkMachineList, checkMesh, checkSharedSettings, checkWorkerRanges } from "./checks.ts";
 import { CLUSTER_FILE_KEYS } from "./detect.ts";
@@ -56,7 +57,7 @@ export function parseClusterFile(
   const checked =
     outline && !hasErrors(findings) ? checkMachines(decoded, outline, readTree(text), checkDocument) : undefined;
   const all = finishFindings([...findings, ...(checked?.findings ?? [])], decoded, options.file);
-  const limited = limitFindings(addPasteArtifactHints(all, text));
+  const limited = limitFindings(explainEncryptedFile(addPasteArtifactHints(all, text), text));
   return checked === undefined || hasErrors(all)
     ? limited
     : { ...limited, cluster: { ...checked.cluster, ...(options.file && { file: options.file }) } };

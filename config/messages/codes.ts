@@ -15,6 +15,7 @@ export const DOCUMENT_FINDING_CODES = {
   },
   value: { severity: "error", meaning: "the value has the right type, but is invalid" },
   template: { severity: "error", meaning: "the value is an unrendered template placeholder" },
+  "encrypted-file": { severity: "error", meaning: "the file is still encrypted, for example with SOPS" },
   conflict: { severity: "error", meaning: "two settings in the document conflict" },
   reference: { severity: "error", meaning: "the value refers to something that the document does not declare" },
   role: { severity: "error", meaning: "the setting is not allowed for this node's role" },
@@ -57,6 +58,7 @@ export const DOCUMENT_FINDING_CODES = {
     severity: "warning",
     meaning: "backups are enabled, but there is no public key to encrypt them to",
   },
+  "unfilled-secret": { severity: "warning", meaning: "a secret is an unfilled variable or still encrypted" },
   encoding: { severity: "warning", meaning: "the file is UTF-16, which a node cannot read" },
   "no-value": { severity: "warning", meaning: "a key has no value and is ignored" },
   "node-refuses": {

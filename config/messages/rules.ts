@@ -1,4 +1,5 @@
 /** This file is one catalogue of the messages for rules that involve several fields, and holds no rule itself. */
+import type { UnfilledSecret } from "../unfilled-secret.ts";
 import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 import { valueTypeHints } from "./kinds.ts";
 
@@ -272,6 +273,8 @@ export const crossFieldValidationMessages = {
       `the array ${quoteUserText(name)} cannot be encrypted: it has its own filesystem`,
       "set filesystem: none on the array",
     ),
+  unfilledSecret: ({ reason, hint }: UnfilledSecret): ValidationProblem =>
+    problem("unfilled-secret", `the secret ${reason}`, hint),
   passphraseWithTpm: (): ValidationProblem =>
     problem(
       "conflict",

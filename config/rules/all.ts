@@ -22,6 +22,7 @@ import { validateRaidConfig } from "./raid.ts";
 import { checkIpRangeOverlaps, validateVipOutsideRanges } from "./ranges.ts";
 import { requireNodeRoleIfApiDisabled } from "./role.ts";
 import { type ValidationRule, checkUniqueNames } from "./rule.ts";
+import { checkUnfilledSecrets } from "./secrets.ts";
 import { checkDatastoreType } from "./storage.ts";
 import { checkTrustedCertificates } from "./trust.ts";
 import { validateWireguardAllowedIps } from "./tunnel.ts";
@@ -67,4 +68,5 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   validateWireguardConfig,
   validateWireguardAllowedIps,
   validateFirewallConfig,
+  checkUnfilledSecrets,
 ];

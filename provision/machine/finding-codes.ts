@@ -205,6 +205,10 @@ export const PLANNING_FINDING_CODES = {
       "the TPM has no boot measurement to bind a volume to, because Secure Boot is off or the machine booted in BIOS mode",
     hint: "enable Secure Boot, or add the kernel argument corium.luks-pcr7=acknowledged (with --netboot: --acknowledge-pcr7) if you only need to protect disks that leave the machine",
   },
+  "unfilled-passphrase": {
+    meaning: "the passphrase of a new volume is an unfilled variable or still encrypted",
+    hint: "fill in or decrypt the value first; Corium does neither",
+  },
   "secret-too-late": {
     meaning: "a volume's passphrase is reachable only through the overlay, which starts after volumes are unlocked",
     hint: "use a passphrase source that is reachable without the overlay",

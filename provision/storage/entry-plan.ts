@@ -13,6 +13,7 @@ import { isSameDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
+import type { Secret } from "../../lib/core/secret.ts";
 import type { LuksStep, ProbedLuksVolume, TpmFacts } from "../../luks/model.ts";
 import type { RaidStep } from "../../raid/model.ts";
 import type { StepIntent } from "../../state/model.ts";
@@ -50,6 +51,8 @@ export interface LuksVolumeProbeResults {
   readonly tpm: TpmFacts;
   /** The contents of unrecorded LUKS volumes that the declared unlock method could open, keyed by volume name. */
   readonly probed: ReadonlyMap<string, ProbedLuksVolume>;
+  /** The passphrases that are already on the node, keyed by volume name. */
+  readonly passphrases?: ReadonlyMap<string, Secret>;
 }
 
 /** The claims, findings and steps that one storage entry of the document adds to the plan, grouped by phase. */

@@ -74,10 +74,15 @@ export async function probeLuksVolumes(
   const needsTpm = document.luks.some(({ unlock }) => unlock === "tpm2");
   const tpm = await (needsTpm ? readAndProbeTpm(host, SECURE_BOOT_PCRS) : readTpmFacts(host));
   const probed = new Map<string, ProbedLuksVolume>();
+  const passphrases = new Map<string, Secret>();
   for (const spec of document.luks) {
+    // A URL is fetched only to open a volume, because a server may provide a secret only once.
+    const isLocal = spec.unlock === "passphrase" && spec.passphraseFrom?.url === undefined;
+    const local = isLocal ? await keyOf(spec) : undefined;
+    if (local?.ok === true && local.value !== undefined) passphrases.set(spec.name, local.value);
     const path = findUnrecordedHeader(spec, records.inventory, listOwnedStorageUuids(records));
     if (path === undefined) continue;
-    const resolved = spec.unlock === "tpm2" ? ok("tpm2" as const) : await keyOf(spec);
+    const resolved = spec.unlock === "tpm2" ? ok("tpm2" as const) : (local ?? (await keyOf(spec)));
     // Without wipe, the planner refuses the disk anyway.
     if (!resolved.ok && spec.wipe) {
       return fail(
@@ -95,7 +100,7 @@ export async function probeLuksVolumes(
     if (!found.ok) return found;
     if (found.value !== undefined) probed.set(spec.name, found.value);
   }
-  return ok({ tpm, probed });
+  return ok({ tpm, probed, passphrases });
 }
 
 /** Reads the mount units that this document, or an earlier one in an unfinished first boot, created. */

@@ -1,13 +1,14 @@
 /** Plans one encrypted volume, either on its own disk or on one of the document's arrays. */
 import { parseRaidArrayName } from "../../config/device.ts";
 import type { LuksSpec, RaidSpec } from "../../config/document.ts";
+import { findNewPassphraseProblem } from "../../config/unfilled-secret.ts";
 import { buildFilesystemLabel } from "../../disks/label.ts";
 import type { DiskMountStep } from "../../disks/model.ts";
 import { planFilesystemStep, diskToStepTargetDevice } from "../../disks/plan.ts";
 import { cryptsetupUnitName, luksMappingPath } from "../../luks/argv.ts";
 import { lintTpmBinding } from "../../luks/lint.ts";
 import type { Disk } from "../../lib/core/disk.ts";
-import type { Finding } from "../../lib/core/finding.ts";
+import { type Finding, errorFinding } from "../../lib/core/finding.ts";
 import type { TpmFacts } from "../../luks/model.ts";
 import type { LuksVolumeSpec } from "../../luks/plan.ts";
 import {
@@ -51,7 +52,12 @@ export function planLuksVolume(
     const location = arrayToLuksLocation(array);
     const ownership = determineLuksVolumeOwnership(spec, field, location, input);
     const device = { path: arrayDevicePath(array.uuid) };
-    const findings = [...tpm, ...ownership.findings, ...lintVolumeCapacity(spec, path, array.sizeBytes, ownership)];
+    const findings = [
+      ...tpm,
+      ...ownership.findings,
+      ...lintVolumeCapacity(spec, path, array.sizeBytes, ownership),
+      ...lintNewPassphrase(spec, field, ownership, input),
+    ];
     return { ...emptyStorageEntryPlan, findings, ...planVolumeSteps(spec, device, location, ownership, input) };
   }
   const resolved = resolveDeviceRefs([spec.device], path, () => path, input.inventory);
@@ -65,6 +71,7 @@ export function planLuksVolume(
       ...tpm,
       ...resolved.findings,
       ...lintVolumeCapacity(spec, path, disk.sizeBytes, ownership),
+      ...lintNewPassphrase(spec, field, ownership, input),
     ]),
     wipes: planWipeIfNeeded(`luks:${spec.name}:wipe`, disk, spec, ownership, input),
     ...planVolumeSteps(spec, diskToStepTargetDevice(disk), location, ownership, input),
@@ -103,6 +110,19 @@ const lintVolumeCapacity = (
   { isPresent }: LuksVolumeOwnership,
 ): readonly Finding[] =>
   isPresent ? [] : lintFilesystemCapacity(`volume ${name} will have`, path, sizeBytes - LUKS_HEADER_BYTES, filesystem);
+
+/** An existing volume keeps its passphrase, whatever that looks like. */
+function lintNewPassphrase(
+  spec: LuksSpec,
+  field: string,
+  { isPresent }: LuksVolumeOwnership,
+  { volumes }: StoragePlanInput,
+): readonly Finding[] {
+  const passphrase = isPresent ? undefined : volumes?.passphrases?.get(spec.name);
+  const problem = passphrase && findNewPassphraseProblem(spec.name, passphrase.reveal());
+  if (problem === undefined) return [];
+  return [errorFinding("unfilled-passphrase", `${field}.${keyField(spec)}`, problem.message, problem.hint)];
+}
 
 function planVolumeSteps(
   spec: LuksSpec,

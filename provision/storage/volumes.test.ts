@@ -361,3 +361,29 @@ async function countHostCalls(spec: LuksSpec): Promise<number> {
   await provision(node, spec);
   return node.host.calls.length;
 }
+
+describe("a passphrase that is an unfilled variable", () => {
+  const unfilled = vault({ unlock: "passphrase", passphrase: "${VAULT}" });
+
+  test("is refused before a disk is wiped", async () => {
+    const node = createNode({ header: { uuid: "f", label: "photos", slots: [{ kind: "password", opens: "x" }] } });
+    expect(await provision(node, { ...unfilled, wipe: true })).toEqual([
+      expect.stringContaining("unfilled-passphrase luks[0].passphrase"),
+    ]);
+    expect(node.luks.describe()?.label).toBe("photos");
+  });
+
+  test("is refused before the format if it comes from a URL", async () => {
+    const node = createNode();
+    const fetched = { ...unfilled, passphraseFrom: { url: "https://secrets.example/vault" } };
+    expect(await provision(node, fetched)).toEqual([expect.stringContaining("looks like an unfilled variable")]);
+    expect(node.luks.describe()).toBeUndefined();
+  });
+
+  test("still opens a volume that has it", async () => {
+    const earlier = createNode();
+    await provision(earlier, byPassphrase);
+    const header = { uuid: "", ...headerOf(earlier), slots: [{ kind: "password", opens: "${VAULT}" }] };
+    expect(await provision(createNode({ header }), unfilled)).toEqual([]);
+  });
+});

@@ -271,3 +271,11 @@ describe("a dry run on an installed node that has no document yet", () => {
     expect(planned.problems.map(({ code }) => code)).not.toContain("vip-off-subnet");
   });
 });
+
+test("refuses a new volume on an array whose passphrase file is still encrypted", async () => {
+  const { plan } = await machineWith("live", [disk("A"), disk("B"), disk("C")]);
+  const document = `${INSTALL_ON_A}raid: [{name: r, level: 1, devices: [{serial: B}, {serial: C}], filesystem: none}]
+luks: [{name: v, device: /dev/md/r, unlock: passphrase, passphraseFrom: {file: /etc/corium/secrets/v}}]\n`;
+  const planned = await plan(document, { v: '{"data": "ENC[AES256_GCM,data:abc]"}' });
+  expect(problemsOf(planned)).toEqual(["unfilled-passphrase luks[0].passphraseFrom"]);
+});

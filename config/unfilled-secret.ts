@@ -1,0 +1,73 @@
+/** Recognizes a secret that another tool should have filled in or decrypted. No message quotes the value. */
+import { type Finding, errorFinding } from "../lib/core/finding.ts";
+
+export interface UnfilledSecret {
+  /** The rest of a sentence whose subject is the secret. */
+  readonly reason: string;
+  readonly hint: string;
+}
+
+const SOPS_VALUE = /ENC\[AES256_GCM,/;
+const SOPS_METADATA_KEY = /^(?:sops|[ \t]*"sops"):/m;
+
+/** These tools encrypt a whole file, which then starts with a header. */
+const ENCRYPTED_FILES: readonly (readonly [pattern: RegExp, tool: string, command: string])[] = [
+  [/^\s*(?:!vault \|\s*)?\$ANSIBLE_VAULT;/, "Ansible Vault", "ansible-vault view"],
+  [/^\s*(?:-----BEGIN AGE ENCRYPTED FILE-----|age-encryption\.org\/v1\n)/, "age", "age -d -i KEY"],
+  [/^\s*-----BEGIN PGP MESSAGE-----/, "PGP", "gpg -d"],
+];
+
+/** The patterns are narrow, because a generated password may contain any of these characters. */
+const PLACEHOLDERS: readonly RegExp[] = [
+  /\$\{[A-Za-z_][\w.]{1,99}(?:[:?=-][^{}]{0,99})?\}/,
+  /\{\{-? [^{}]{1,200} -?\}\}/,
+  /^\$(?:[A-Z_][A-Z\d_]*|\{.+\}|\(.+\))$/,
+  /^(?:\{\{.+\}\}|\{%.+%\}|<%.+%>)$/,
+  // These are Corium's own redaction, and the references of Argo CD's Vault plugin, 1Password and vals.
+  /^(?:<(?:secret|path):.+>$|op:\/\/|ref\+\w+:\/\/)/,
+];
+
+function findEncryption(text: string): UnfilledSecret | undefined {
+  const [, tool, command] =
+    [[SOPS_VALUE, "SOPS", "sops -d"] as const, ...ENCRYPTED_FILES].find(([pattern]) => pattern.test(text)) ?? [];
+  if (tool === undefined) return undefined;
+  return {
+    reason: `is still encrypted with ${tool}`,
+    hint: `Corium decrypts nothing; use the output of \`${command} FILE\``,
+  };
+}
+
+export function findUnfilledSecret(text: string): UnfilledSecret | undefined {
+  if (!PLACEHOLDERS.some((pattern) => pattern.test(text.trim()))) return findEncryption(text);
+  return {
+    reason: "looks like an unfilled variable",
+    hint: "Corium fills in nothing; write the value, or render the file first with a tool such as envsubst",
+  };
+}
+
+/** Returns why a passphrase must not be given to a new volume, which would keep it for good. */
+export function findNewPassphraseProblem(
+  volumeName: string,
+  passphrase: string,
+): { readonly message: string; readonly hint: string } | undefined {
+  const unfilled = findUnfilledSecret(passphrase);
+  return (
+    unfilled && {
+      message: `the passphrase of the new volume ${volumeName} ${unfilled.reason}`,
+      hint: `${unfilled.hint}; if this is the real passphrase, choose another`,
+    }
+  );
+}
+
+/** Replaces the findings of a file that is invalid because it is encrypted with one error that says so. */
+export function explainEncryptedFile(findings: readonly Finding[], source: string | Uint8Array): readonly Finding[] {
+  const errors = findings.filter(({ severity }) => severity === "error");
+  if (errors.length === 0) return findings;
+  const text = typeof source === "string" ? source : new TextDecoder().decode(source);
+  const encryption = findEncryption(text);
+  // One pasted SOPS value does not make the file encrypted.
+  if (encryption === undefined || (SOPS_VALUE.test(text) && !SOPS_METADATA_KEY.test(text))) return findings;
+  const file = errors[0]?.file;
+  const position = { ...(file !== undefined && { file }), line: 1, column: 1 };
+  return [{ ...errorFinding("encrypted-file", "", `the file ${encryption.reason}`, encryption.hint), ...position }];
+}
