@@ -219,6 +219,7 @@ const ruleSamples: Samples<typeof crossFieldValidationMessages> = {
   luksUndeclared: [["data"]],
   luksFilesystem: [["data"]],
   passphraseWithTpm: [[]],
+  unfilledSecret: [[{ reason: "looks like an unfilled variable", hint: "write the value" }]],
   sizesCross: [["2TB", "1TB"]],
   kindOnBus: [["nvme", "mmc"]],
   unstableDevice: [["/dev/sda"]],
