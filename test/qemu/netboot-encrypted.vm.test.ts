@@ -5,7 +5,7 @@ import { afterAll, expect } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeAnswer } from "../../api/wire.ts";
-import { cctlPath } from "../../sandbox/qemu/node.ts";
+import { CLAIM_LINE_PATTERN, cctlPath } from "../../sandbox/qemu/node.ts";
 import { startVm } from "../../sandbox/qemu/vm.ts";
 import { createTestLan } from "../netboot/lan.ts";
 import { createTestSequence } from "../support/sequence.ts";
@@ -88,4 +88,15 @@ step("the TPM unlocks the first boot, although its PCR 7 is not the installer's"
   expect(encryption).toMatchObject({ unlockedBy: "tpm", isBoundToTpm: true, recoveryKeyDigest: expect.any(String) });
   expect(await run("findmnt -no SOURCE /var")).toBe("/dev/mapper/corium-data");
   expect(await readPcr7()).not.toBe(installerPcr7);
+});
+
+step("a reset tests the TPM in the initramfs, and binds the new volumes to PCR 7", async () => {
+  const readHeader = () => run("cryptsetup luksDump --dump-json-metadata /dev/nvme0n1p7 | tr -d ' \\n'");
+  expect(await readHeader()).toContain('"tpm2-pcrs":[]');
+  // Nothing serves the network boot any more, so the firmware would wait minutes for it.
+  await vm.qmp.execute("qom-set", { path: "nic0", property: "bootindex", value: -1 });
+  vm.console.skip();
+  expect(await cctl("reset", "mill-1", "--destroy-cluster", "--confirm", "mill-1")).toMatchObject({ exitCode: 0 });
+  await vm.console.expect(CLAIM_LINE_PATTERN, BOOT_TIMEOUT_MS, { unless: /this node is locked.*/ });
+  expect(await readHeader()).toContain('"tpm2-pcrs":[7]');
 });
