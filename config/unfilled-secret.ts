@@ -1,5 +1,6 @@
 /** Recognizes a secret that another tool should have filled in or decrypted. No message quotes the value. */
-import { type Finding, errorFinding } from "../lib/core/finding.ts";
+import type { Finding } from "../lib/core/finding.ts";
+import { yamlErrorMessages } from "./messages/decode.ts";
 
 export interface UnfilledSecret {
   /** The rest of a sentence whose subject is the secret. */
@@ -69,5 +70,7 @@ export function explainEncryptedFile(findings: readonly Finding[], source: strin
   if (encryption === undefined || (SOPS_VALUE.test(text) && !SOPS_METADATA_KEY.test(text))) return findings;
   const file = errors[0]?.file;
   const position = { ...(file !== undefined && { file }), line: 1, column: 1 };
-  return [{ ...errorFinding("encrypted-file", "", `the file ${encryption.reason}`, encryption.hint), ...position }];
+  return [
+    { severity: "error", path: "", ...yamlErrorMessages.encrypted(encryption.reason, encryption.hint), ...position },
+  ];
 }

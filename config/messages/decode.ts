@@ -27,6 +27,7 @@ export const yamlErrorMessages = {
     ),
   nul: (): ValidationProblem =>
     problem("not-yaml", "the document contains a NUL byte", "remove the byte and save the file as plain text"),
+  encrypted: (reason: string, hint: string): ValidationProblem => problem("encrypted-file", `the file ${reason}`, hint),
   notUtf8: (): ValidationProblem =>
     problem("not-yaml", "the document is not UTF-8 text", "save the file as UTF-8, not as UTF-16 or Latin-1"),
   utf16: (): ValidationProblem =>

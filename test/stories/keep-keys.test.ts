@@ -74,6 +74,21 @@ test("a store with only the CA key keeps that key, and says how to get access ba
   await succeed("status");
 });
 
+test("cluster apply replaces the unused key of an interrupted pki init", async () => {
+  const host = fakeHost({ nowMs: Date.now() });
+  const write: FakeHost["files"]["write"] = async (path, ...rest) =>
+    path.endsWith(".pem") ? fail("ENOSPC", "no space left") : host.files.write(path, ...rest);
+  operator = { ...host, files: { ...host.files, write } };
+  expect([(await cctl("pki init")).status, listFiles(STORE)]).toEqual([
+    1,
+    expect.arrayContaining([`${STORE}/operator-ca.key`]),
+  ]);
+  operator = host;
+  operator.put("cluster.yaml", `machines: [{ name: shop, role: single, address: "${node.address}" }]\n`);
+  expect((await cctl("cluster apply -f cluster.yaml --dry-run")).err).toContain("created an operator CA");
+  expect(listFiles(STORE)).not.toContain(`${STORE}/operator-ca.unfinished`);
+});
+
 describe("cctl status", () => {
   test("warns on standard error once a colleague has replaced the key", async () => {
     expect((await cctl("status")).err).toBe("");

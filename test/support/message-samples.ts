@@ -24,6 +24,7 @@ const KEY_FIELDS = ["name", "endpoint", "subjectAltNames"];
 const decodeSamples: Samples<typeof yamlErrorMessages> = {
   unreadable: [["ENOENT"], ["EACCES"]],
   tooLarge: [[]],
+  encrypted: [["is still encrypted with SOPS", "Corium decrypts nothing; use the output of `sops -d FILE`"]],
   notUtf8: [[]],
   utf16: [[]],
   nul: [[]],
@@ -219,7 +220,7 @@ const ruleSamples: Samples<typeof crossFieldValidationMessages> = {
   luksUndeclared: [["data"]],
   luksFilesystem: [["data"]],
   passphraseWithTpm: [[]],
-  unfilledSecret: [[{ reason: "looks like an unfilled variable", hint: "write the value" }]],
+  unfilledSecret: [[{ reason: "looks like an unfilled variable", hint: "Corium fills in nothing; write the value" }]],
   sizesCross: [["2TB", "1TB"]],
   kindOnBus: [["nvme", "mmc"]],
   unstableDevice: [["/dev/sda"]],
