@@ -22,7 +22,13 @@ export interface SetRecoveryKeyRequest {
   readonly recoveryKey: string;
   /** The key that is being replaced. It is needed only while the partitions are not bound to the TPM. */
   readonly currentKey?: string;
+  /** Lets a live system discard a different key that it already holds for the installation. */
+  readonly replaceHeld?: boolean;
 }
+
+/** Returns the `If-Match` value that names the recovery key in this status. A live system has no such status. */
+export const recoveryKeyEtag = (status: SystemEncryptionStatus | undefined): string =>
+  status === undefined || status.recoveryKey === "missing" ? '"missing"' : `"${status.recoveryKeyDigest ?? "unknown"}"`;
 
 export interface SetRecoveryKeyAnswer {
   /** `enrolled` on an encrypted node. `held` on a live system, which keeps the key in memory for the installation. */

@@ -52,7 +52,7 @@ export interface NodeClient {
     body: unknown,
     headers?: Readonly<Record<string, string>>,
   ) => Promise<Result<ApiResponse, AppError>>;
-  readonly putJson: (path: string, body: unknown) => Promise<Result<ApiResponse, AppError>>;
+  readonly putJson: NodeClient["post"];
   /** Uploads raw bytes. Send a few MiB at a time, because sending data does not reset the idle timeout. */
   readonly put: (path: string, bytes: Uint8Array) => Promise<Result<ApiResponse, AppError>>;
   /** Downloads a file as a stream. */
@@ -139,8 +139,8 @@ export async function createNodeClient(
         body,
         idleTimeoutMs: responseTimeoutMs,
       }),
-    putJson: (path, body) =>
-      call({ method: "PUT", path, body: JSON.stringify(body), idleTimeoutMs: responseTimeoutMs }),
+    putJson: (path, body, headers = {}) =>
+      call({ method: "PUT", path, headers, body: JSON.stringify(body), idleTimeoutMs: responseTimeoutMs }),
     download(path, limitBytes) {
       // The long timeout allows for the node having to fetch the file first.
       const body = streamHttpResponseBody((onStream) =>

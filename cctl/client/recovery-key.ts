@@ -1,5 +1,10 @@
 /** Gives an encrypted node its recovery key. The key is always saved in the store first, and is never printed. */
-import type { SetRecoveryKeyAnswer, SetRecoveryKeyRequest } from "../../api/encryption.ts";
+import {
+  type SetRecoveryKeyAnswer,
+  type SetRecoveryKeyRequest,
+  type SystemEncryptionStatus,
+  recoveryKeyEtag,
+} from "../../api/encryption.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
@@ -9,7 +14,12 @@ import { generateRecoveryKey } from "../../luks/system/recovery-key.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import type { PinnedNode } from "../store/pins.ts";
-import { type StoredRecoveryKey, listRecoveryKeys, saveRecoveryKey } from "../store/recovery-keys.ts";
+import {
+  type StoredRecoveryKey,
+  listRecoveryKeys,
+  retireRecoveryKeys,
+  saveRecoveryKey,
+} from "../store/recovery-keys.ts";
 import type { NodeClient } from "./client.ts";
 
 export const requestsEncryption = (documentText: string): boolean =>
@@ -47,6 +57,7 @@ export const isLiveSystem = ({ setup, phase }: NodeAnswer): boolean => setup?.is
 export async function sendFirstRecoveryKey(
   context: CctlContext,
   client: NodeClient,
+  { replacesHeld = false } = {},
 ): Promise<Result<string, AppError>> {
   const [earlier] = await readStoredRecoveryKeys(context, client.pin);
   const stored =
@@ -54,21 +65,45 @@ export async function sendFirstRecoveryKey(
       ? await saveRecoveryKey(context, client.pin, generateRecoveryKey(context.random))
       : ok(earlier);
   if (!stored.ok) return stored;
-  context.io.err(formatRecoveryKeyNotice(client.name, stored.value.path));
-  const sent = await putRecoveryKey(client, stored.value);
+  let sent = await putRecoveryKey(client, stored.value);
+  // An older node never refuses for this reason, and would reject the field.
+  if (replacesHeld && !sent.ok && sent.error.code === "recovery-key-held")
+    sent = await putRecoveryKey(client, stored.value, { replaceHeld: true });
+  if (!sent.ok && isKeyConflict(sent.error)) {
+    if (earlier === undefined) await retireKeysOrWarn(context, [stored.value]);
+    return sent;
+  }
+  // Unless the node was busy, the key may have arrived although the request failed.
+  if (sent.ok || sent.error.code !== "busy") context.io.err(formatRecoveryKeyNotice(client.name, stored.value.path));
   return sent.ok ? ok(stored.value.path) : sent;
+}
+
+/** Returns true if the node refused a key because it has someone else's. */
+export const isKeyConflict = ({ code }: AppError): boolean =>
+  code === "recovery-key-held" || code === "changed-in-between";
+
+export async function retireKeysOrWarn(context: CctlContext, keys: readonly StoredRecoveryKey[]): Promise<void> {
+  const retired = await retireRecoveryKeys(context, keys);
+  if (!retired.ok) warnAboutError(context, retired.error);
+}
+
+interface KeyChangeOptions extends Pick<SetRecoveryKeyRequest, "replaceHeld"> {
+  /** The status that shows the key to replace. Without it, the node must have no key. */
+  readonly assumed?: SystemEncryptionStatus;
+  readonly currentKey?: Secret | undefined;
 }
 
 export async function putRecoveryKey(
   client: NodeClient,
   { key }: StoredRecoveryKey,
-  currentKey?: Secret,
+  { assumed, currentKey, replaceHeld }: KeyChangeOptions = {},
 ): Promise<Result<SetRecoveryKeyAnswer, AppError>> {
   const body: SetRecoveryKeyRequest = {
     recoveryKey: key.reveal(),
     ...(currentKey !== undefined && { currentKey: currentKey.reveal() }),
+    ...(replaceHeld === true && { replaceHeld }),
   };
-  const response = await client.putJson("/v1/encryption/recovery-key", body);
+  const response = await client.putJson("/v1/encryption/recovery-key", body, { "If-Match": recoveryKeyEtag(assumed) });
   return response.ok ? ok(response.value.json as SetRecoveryKeyAnswer) : response;
 }
 

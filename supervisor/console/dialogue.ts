@@ -11,9 +11,14 @@ export type DialogueRequestResult =
   | { readonly ok: true; readonly json: unknown }
   /**
    * `lines` holds the error message, formatted for display. `isOperationStarted` is set if the change was completed
-   * or started, or may have been because the response was lost.
+   * or started, or may have been because the response was lost. `reason` is the API's reason code.
    */
-  | { readonly ok: false; readonly lines: readonly string[]; readonly isOperationStarted?: true };
+  | {
+      readonly ok: false;
+      readonly lines: readonly string[];
+      readonly isOperationStarted?: true;
+      readonly reason?: string | undefined;
+    };
 
 export const toDialogueResponse = (result: Result<unknown, AppError>): DialogueRequestResult =>
   result.ok ? { ok: true, json: result.value } : { ok: false, lines: formatError(result.error).split("\n") };

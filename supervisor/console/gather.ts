@@ -64,6 +64,7 @@ export const createSocketApiCaller =
       return {
         ok: false,
         lines: formatApiErrorLines(json, response.status),
+        reason: (json as { readonly reason?: string } | null)?.reason,
         ...(response.status >= 500 || didRequestStartOperation(json) ? { isOperationStarted: true } : {}),
       };
     };

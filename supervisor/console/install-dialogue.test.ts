@@ -229,6 +229,14 @@ describe("installing an encrypted system", () => {
     expect([postRequests(requests), last]).toEqual([[], ["refused: busy", "nothing was changed"]]);
   });
 
+  test("replaces a key that the machine already holds only if the operator types replace", () => {
+    const held: DialogueInput = { kind: "answer", answer: { ok: false, lines: [], reason: "recovery-key-held" } };
+    const reply = (word: string) =>
+      playDialogue(["1", "encrypt", RECOVERY_KEY, "BLANK1", held, word], withTpm).requests.slice(2);
+    expect(reply("yes")).toEqual([]);
+    expect(reply("replace")).toMatchObject([{ body: { recoveryKey: RECOVERY_KEY, replaceHeld: true } }]);
+  });
+
   test("installs without a key if the operator types plain", () => {
     expect(playDialogue(["1", "plain", "BLANK1"], withTpm).requests.slice(1)).toEqual([
       { method: "POST", path: "/v1/install", body: { disk: { serial: "BLANK1" } } },

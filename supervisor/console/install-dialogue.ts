@@ -39,7 +39,7 @@ export type InstallDialogueState =
   | ({ readonly at: "mirror"; readonly disk: InstallOffer } & DiskList)
   | { readonly at: "encrypt" | "key"; readonly disks: ChosenDisks; readonly newKey: Secret }
   | ({ readonly at: "confirm"; readonly savedKey?: Secret } & ChosenDisks)
-  | { readonly at: "key-sent"; readonly body: InstallBody }
+  | { readonly at: "key-sent" | "key-held"; readonly body: InstallBody; readonly key: Secret }
   | { readonly at: "sent" };
 
 export type InstallDialogueStep = DialogueStep<InstallDialogueState, ConsoleApiRequest>;
@@ -78,15 +78,24 @@ export function advanceInstallDialogue(state: InstallDialogueState, input: Dialo
       if (!matchesTypedPhrase(input, words))
         return endDialogue(`the input does not match "${words}"`, NOTHING_CHANGED_MESSAGE);
       const body = buildInstallBody(state);
-      if (state.savedKey === undefined) return sendInstallRequest(body);
-      return {
-        state: { at: "key-sent", body },
-        lines: ["setting the recovery key"],
-        request: { method: "PUT", path: "/v1/encryption/recovery-key", body: { recoveryKey: state.savedKey.reveal() } },
-      };
+      return state.savedKey === undefined ? sendInstallRequest(body) : sendRecoveryKey(body, state.savedKey);
     }
+    case "key-held":
+      return matchesTypedPhrase(input, "replace")
+        ? sendRecoveryKey(state.body, state.key, { replaceHeld: true })
+        : endDialogue(NOTHING_CHANGED_MESSAGE);
   }
 }
+
+const sendRecoveryKey = (
+  body: InstallBody,
+  key: Secret,
+  consent: { readonly replaceHeld?: true } = {},
+): InstallDialogueStep => ({
+  state: { at: "key-sent", body, key },
+  lines: ["setting the recovery key"],
+  request: { method: "PUT", path: "/v1/encryption/recovery-key", body: { recoveryKey: key.reveal(), ...consent } },
+});
 
 const sendInstallRequest = (body: InstallBody): InstallDialogueStep => ({
   state: { at: "sent" },
@@ -136,6 +145,14 @@ function handleResponse(
   input: DialogueInput & { readonly kind: "answer" },
 ): InstallDialogueStep {
   const { answer } = input;
+  if (!answer.ok && answer.reason === "recovery-key-held" && state.at === "key-sent") {
+    const lines = [
+      "this machine already holds a recovery key, from a client or an earlier attempt",
+      "if you replace it with yours, that key will not unlock the node",
+      "type replace, or q to go back:",
+    ];
+    return { state: { ...state, at: "key-held" }, lines };
+  }
   if (!answer.ok) return endDialogueAfterFailure(answer, state.at === "sent" ? HOW_TO_CHECK : undefined);
   if (state.at === "sent") return endDialogue("installation started; progress is shown on this console");
   if (state.at === "key-sent") return sendInstallRequest(state.body);

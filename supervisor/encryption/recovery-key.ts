@@ -22,6 +22,15 @@ const heldKeyPath = ({ runDir }: Dependencies["paths"]): string => `${runDir}/re
 export const holdRecoveryKey = ({ host, paths }: Dependencies, key: Secret): Promise<Result<void, AppError>> =>
   host.files.write(heldKeyPath(paths), key.reveal(), { mode: 0o600 });
 
+export async function isOtherRecoveryKeyHeld(
+  { host, paths }: Dependencies,
+  key: Secret,
+): Promise<Result<boolean, AppError>> {
+  const held = await host.files.readText(heldKeyPath(paths));
+  if (held.ok) return ok(held.value !== key.reveal());
+  return held.error.code === "ENOENT" ? ok(false) : held;
+}
+
 const listRecipients = (document: Pick<Document, "backup"> | undefined): readonly string[] =>
   usableAgeRecipients(document?.backup?.recipients);
 

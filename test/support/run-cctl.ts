@@ -18,6 +18,8 @@ export interface CctlResult {
 export interface CctlRunOptions {
   /** The user's replies, one per prompt. If it is absent, the session is not interactive. */
   readonly answers?: readonly string[];
+  /** Runs while a question is open. */
+  readonly beforeAnswer?: () => unknown;
   readonly stdin?: string;
   readonly home?: string;
   readonly isTerminal?: boolean;
@@ -50,6 +52,7 @@ export async function runCctl(
       ? {}
       : {
           ask: async (question: string) => {
+            await options.beforeAnswer?.();
             const answer = remainingAnswers.shift();
             printError(`${question}${answer ?? ""}\n`);
             return answer;

@@ -12,14 +12,15 @@ import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../../client/print-response.ts";
 import {
   formatRecoveryKeyNotice,
+  isKeyConflict,
   isLiveSystem,
   putRecoveryKey,
   readStoredRecoveryKeys,
+  retireKeysOrWarn,
   sendFirstRecoveryKey,
-  warnAboutError,
 } from "../../client/recovery-key.ts";
 import { escapeControlChars } from "../../output/printable.ts";
-import { type StoredRecoveryKey, retireRecoveryKeys, saveRecoveryKey } from "../../store/recovery-keys.ts";
+import { type StoredRecoveryKey, saveRecoveryKey } from "../../store/recovery-keys.ts";
 import { keyFileFlag, readKeyFileFlag, tryRecoveryKeys } from "./key-sources.ts";
 
 export const recoveryKeyCommand: CctlCommand = {
@@ -27,7 +28,7 @@ export const recoveryKeyCommand: CctlCommand = {
   operands: "ADDR",
   summary: "Replace the recovery key of an encrypted node, and save the new key",
   example: "cctl recovery-key node1",
-  flags: [keyFileFlag],
+  flags: [keyFileFlag, { name: "replace-held", help: "Discard another key that a live system holds" }],
   run: runRecoveryKeyCommand,
 };
 
@@ -49,7 +50,10 @@ async function runRecoveryKeyCommand(context: CctlContext, args: ParsedArguments
   };
   if (isLiveSystem(node)) {
     const held = `${name} keeps the key in memory for an installation with install.encrypt\nNext: cctl status ${name}\n`;
-    return report(await sendFirstRecoveryKey(context, client.value), held);
+    return report(
+      await sendFirstRecoveryKey(context, client.value, { replacesHeld: args.flags.has("replace-held") }),
+      held,
+    );
   }
   const { encryption } = node;
   if (encryption === undefined) {
@@ -75,7 +79,7 @@ export const formatKeyReplaced = (nodeName: string): string =>
 export async function replaceRecoveryKey(
   context: CctlContext,
   client: NodeClient,
-  { isBoundToTpm }: SystemEncryptionStatus,
+  assumed: SystemEncryptionStatus,
   given: Secret | undefined,
 ): Promise<Result<string, AppError>> {
   const { pin, name: nodeName } = client;
@@ -85,22 +89,25 @@ export async function replaceRecoveryKey(
   const enroll = async (currentKey?: Secret): Promise<Result<StoredRecoveryKey, AppError>> => {
     saved ??= await saveRecoveryKey(context, pin, generateRecoveryKey(context.random));
     if (!saved.ok) return saved;
-    const sent = await putRecoveryKey(client, saved.value, currentKey);
+    const sent = await putRecoveryKey(client, saved.value, { assumed, currentKey });
     return sent.ok ? saved : sent;
   };
-  const byTpm = isBoundToTpm ? await enroll() : undefined;
+  const byTpm = assumed.isBoundToTpm ? await enroll() : undefined;
   // The TPM may have stopped unlocking the partitions since the node booted.
   const needsCurrentKey = byTpm === undefined || (!byTpm.ok && byTpm.error.code === "locked");
   const enrolled = needsCurrentKey ? await tryRecoveryKeys(context, { nodeName, given, stored }, enroll) : byTpm;
   if (!enrolled.ok) {
     if (saved?.ok !== true || ["wrong-key", "no-key"].includes(enrolled.error.code)) return enrolled;
+    if (isKeyConflict(enrolled.error)) {
+      await retireKeysOrWarn(context, [saved.value]);
+      return enrolled;
+    }
     return fail(enrolled.error.code, `${nodeName} did not confirm its new recovery key`, {
       cause: enrolled.error,
       hint: `keep both the old key and ${saved.value.path}, because either may be valid; then run: cctl recovery-key ${nodeName}`,
     });
   }
-  const retired = await retireRecoveryKeys(context, stored);
-  if (!retired.ok) warnAboutError(context, retired.error);
+  await retireKeysOrWarn(context, stored);
   context.io.err(formatRecoveryKeyNotice(nodeName, enrolled.value.path));
   return ok(enrolled.value.path);
 }

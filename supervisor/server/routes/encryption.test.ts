@@ -99,6 +99,15 @@ describe("an encrypted node without a recovery key", () => {
     },
   );
 
+  test("keeps the first of two keys that both assume it has none, and accepts that one again", async () => {
+    const { luks, api } = await createEncryptedNode();
+    const headers = { "if-match": '"missing"' };
+    const put = async (key: Secret) =>
+      (await api.call("PUT", PATH, { json: { recoveryKey: key.reveal() }, headers })).status;
+    expect(await Promise.all([oldKey, newKey, oldKey].map(put))).toEqual([200, 412, 200]);
+    expect([luks.unlocksAll(oldKey), luks.unlocksAll(newKey)]).toEqual([true, false]);
+  });
+
   test("can be claimed only without a document", async () => {
     const { api } = await createEncryptedNode();
     const ca = await createOperatorCa({ commonName: "ops", nowMs: api.fake.clock.nowMs(), random: realRandom });
