@@ -92,7 +92,7 @@ async function changeSharedSettings(
 
 async function changeOneAtATime(
   { context }: ApplySession,
-  { machines, acknowledgesPatch }: ClusterPlan,
+  { machines, unlisted, acknowledgesPatch }: ClusterPlan,
   options: {
     readonly changed: readonly PlannedMachine[];
     /** The nodes that have a newer document than the plan saw, because their shared settings have changed. */
@@ -116,13 +116,13 @@ async function changeOneAtATime(
     if (!planned.ok) return planned;
     if (planned.value.status !== "unchanged") steps.push({ ...step, plan: planned.value });
   }
-  const hasSeveralControllers = machines.filter((one) => isController(one) && one.status.bootstrapped).length > 1;
+  const mayHaveSeveralControllers = unlisted === undefined || unlisted.some((member) => member.isController) || machines.filter((one) => isController(one) && one.status.bootstrapped).length > 1;
   const restarting = new Set(
     steps.flatMap(({ member, plan }) => (plan.restarted.includes("k0scontroller") ? member : [])),
   );
   const hooks = controllerRestartHooks([...restarting]);
   const before: NonNullable<typeof hooks.before> = async (member) =>
-    (hasSeveralControllers && restarting.has(member) ? await hooks.before?.(member) : undefined) ?? ok(undefined);
+    (mayHaveSeveralControllers && restarting.has(member) ? await hooks.before?.(member) : undefined) ?? ok(undefined);
   const next: NonNullable<typeof hooks.next> = async (remaining) =>
     hooks.next?.(remaining.filter(({ node }) => node.role !== "worker"));
   return executeRollout(context, steps, { ...hooks, before, next }, confirmWithin);

@@ -75,7 +75,9 @@ export async function planCluster(
   const hasNewVipController = rendered.value.some(
     ({ status, document }) => !status.bootstrapped && document.ha.enabled,
   );
-  const inUse = hasNewVipController ? await readVrrpPasswordInUse(inspected) : undefined;
+  const password = hasNewVipController ? await readVrrpPasswordInUse(inspected) : ok(undefined);
+  if (!password.ok) return password;
+  const inUse = password.value;
   // In an existing cluster the recorded password may have been rotated, and two passwords mean two holders of the VIP.
   const generated =
     hasNewVipController && founder !== undefined
@@ -193,8 +195,10 @@ function checkSharedChange(machines: readonly PlannedMachine[]): readonly string
 /** A controller that has left the file would not learn a new one as its mesh peer or VRRP peer. */
 function checkNewControllers(
   machines: readonly PlannedMachine[],
-  unlisted: readonly UnlistedMember[] = [],
+  unlisted: readonly UnlistedMember[] | undefined,
 ): readonly string[] {
+  // While the members are unknown, findMachineProblems refuses every new machine.
+  if (unlisted === undefined) return [];
   const missing = unlisted.flatMap((member) => (member.isController ? member.name : []));
   const joining = machines.filter((one) => {
     const hasPeers =

@@ -118,8 +118,15 @@ export function findMachineProblems(
       "  hint: boot it from a current image",
     ];
   }
-  const isStaleMember = current === undefined && members?.some((each) => each.isController && isNamed(one, each));
-  if (isStaleMember !== true) return [];
+  if (isBeingSetUp(one)) return [];
+  if (members === undefined) {
+    return [
+      `cannot add ${machine.name} while the cluster's members are unknown: no controller could list them`,
+      "  hint: run `cctl status` on the controllers to find the cause, then run this command again",
+    ];
+  }
+  const isStaleMember = current === undefined && members.some((each) => each.isController && isNamed(one, each));
+  if (!isStaleMember) return [];
   return [
     `the cluster still has a controller named ${machine.name}, but this machine is not that controller`,
     "  hint: if that controller is gone for good, use `cctl cluster replace`; otherwise correct the name or the address",

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import type { HaPasswordAnswer } from "../../api/wire.ts";
 import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef } from "../../config/secret-files.ts";
-import type { AppError } from "../../lib/core/app-error.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { type SecretsByName, readSecretFileToSend } from "../client/secrets.ts";
@@ -21,16 +21,22 @@ export interface SecretSources {
 
 /**
  * Returns the VRRP password that controllers already use, which wins over any other because two passwords would mean
- * two holders of the virtual IP.
+ * two holders of the virtual IP. Returns undefined if each of them has none, or is too old to report it.
  */
-export async function readVrrpPasswordInUse(machines: readonly InspectedMachine[]): Promise<string | undefined> {
+export async function readVrrpPasswordInUse(machines: readonly InspectedMachine[]): Promise<Result<string | undefined, AppError>> {
   const holders = machines.filter((one) => isController(one) && one.current?.document.ha.enabled === true);
   const inServiceFirst = holders.toSorted((a, b) => Number(b.status.bootstrapped) - Number(a.status.bootstrapped));
-  for (const { client } of inServiceFirst) {
+  let result: Result<undefined, AppError> = ok(undefined);
+  for (const { client, machine } of inServiceFirst) {
     const response = await client.get("/v1/ha/password");
-    if (response.ok) return (response.value.json as HaPasswordAnswer).password;
+    if (response.ok) return ok((response.value.json as HaPasswordAnswer).password);
+    if (["secret-missing", "no-ha", "http-404"].includes(response.error.code)) continue;
+    result = fail(response.error.code, `failed to read the VRRP password of ${machine.name}; nothing was changed`, {
+      cause: response.error,
+      hint: `cctl status ${client.name}`,
+    });
   }
-  return undefined;
+  return result;
 }
 
 export const generateVrrpPassword = ({ random }: CctlContext): string =>

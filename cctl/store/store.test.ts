@@ -148,6 +148,12 @@ describe("a store that Corium-OS wrote", () => {
     expect(snapshot()).toEqual(before);
   });
 
+  test("is not overwritten when the key that would identify it cannot be read", async () => {
+    const host = fakeHost({ files: { "/s/operator-ca.key/is-a-directory": "" } });
+    expect((await openCctlStore(host.files, "/s").write("certificate", "new")).ok).toBe(false);
+    expect(host.text("/s/client.crt")).toBeUndefined();
+  });
+
   test("is not confused with our own store, in which the keys came from OpenSSL", async () => {
     const header = "# Kept by cctl: the fingerprint each node is known by.\n";
     const host = createHost({ "operator-ca.key": key, "client.key": key, "config.yaml": header + config });

@@ -72,15 +72,14 @@ export function openCctlStore(files: Files, dir: string): CctlStore {
     return read;
   };
   const checkOwnership: CctlStore["checkOwnership"] = async () => {
-    const readOrEmpty = async (file: keyof typeof cctlStoreFileNames): Promise<string> => {
-      const text = await readText(file);
-      return text.ok ? (text.value ?? "") : "";
-    };
-    const config = await readOrEmpty("config");
-    if (config.includes(NODE_LIST_HEADER) || (await readOrEmpty("ledger")) !== "") return ok(undefined);
+    const [config, ledger] = [await readText("config"), await readText("ledger")];
+    if (!config.ok) return config;
+    if (config.value?.includes(NODE_LIST_HEADER) || (ledger.ok && ledger.value)) return ok(undefined);
+    const [caKey, key] = [await readText("caKey"), config.value ? await readText("key") : ok(undefined)];
+    if (!caKey.ok) return caKey;
+    if (!key.ok) return key;
     // Corium-OS uses the same directory and file names, but writes its keys in SEC 1 format. cctl writes PKCS #8.
-    const keys = [await readOrEmpty("caKey"), config === "" ? "" : await readOrEmpty("key")];
-    if (!keys.some((key) => key.includes("BEGIN EC PRIVATE KEY"))) return ok(undefined);
+    if (![caKey, key].some(({ value }) => value?.includes("BEGIN EC PRIVATE KEY"))) return ok(undefined);
     return fail("store", `${dir} was written by another program, probably the cctl of Corium-OS; it was not changed`, {
       hint: "set CORIUM_DIR or pass --dir to use another directory",
     });
