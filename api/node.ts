@@ -41,7 +41,14 @@ export interface NodeAnswer {
   readonly phase: "live" | "maintenance" | "provisioning" | "in-service" | "degraded";
   readonly role?: Role;
   readonly cluster?: string;
+  /**
+   * The SHA-256 of the cluster's CA certificate, which is the same on all of its nodes and survives a restore. Absent
+   * until the node is in service, and in older releases.
+   */
+  readonly clusterID?: string;
   readonly endpoint?: string;
+  /** The MAC addresses of the machine's network interfaces. Absent in older releases. */
+  readonly macAddresses?: readonly string[];
   readonly os: {
     readonly name: string;
     readonly kernel: string;

@@ -52,9 +52,6 @@ export interface EncryptedBackup extends SizedStream {
   readonly opener: AgeDecryptionKey;
 }
 
-/** Returns the cluster's ID, which is the SHA-256 of its CA certificate (`pki/ca.crt`). */
-export const computeClusterId = (caCertificate: string): string => sha256Of(caCertificate.trim());
-
 export const backupTooLargeFailure = (sizeBytes: number) =>
   fail("backup-too-large", `the backup is too large: it is ${sizeBytes} bytes, and the limit is ${MAX_BACKUP_BYTES}`);
 

@@ -4,7 +4,8 @@
  */
 import { createHash } from "node:crypto";
 import type { AgeDecryptionKey } from "../../lib/archive/age.ts";
-import { computeClusterId, createEncryptedBackup, verifyStoredBackup } from "../../lib/archive/archive.ts";
+import { createEncryptedBackup, verifyStoredBackup } from "../../lib/archive/archive.ts";
+import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import type { BackupContent, BackupMetadata } from "../../lib/archive/model.ts";
 import { formatBackupFileName, findBackupsToPrune } from "../../lib/archive/names.ts";
 import { tapStream } from "../../lib/archive/stream.ts";

@@ -1,6 +1,7 @@
 /** Checks whether a backup can be restored onto this node and what the result would be. This file changes nothing. */
 import { isIP } from "node:net";
-import { computeClusterId, prefixErrorWithFileName } from "../../lib/archive/archive.ts";
+import { prefixErrorWithFileName } from "../../lib/archive/archive.ts";
+import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import type { ValidatedBackup, BackupManifest } from "../../lib/archive/model.ts";
 import { collectStream } from "../../lib/archive/stream.ts";
 import type { Document } from "../../config/document.ts";

@@ -3,6 +3,7 @@ import type { NodeAnswer } from "../../api/wire.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { BootstrapControl } from "../node/bootstrap-control.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
+import { readMacAddresses } from "./identity.ts";
 
 interface SetupStatusSources {
   readonly host: Host;
@@ -23,17 +24,4 @@ export async function readSetupStatus(
     ...(error === undefined ? {} : { error }),
     macAddresses: await readMacAddresses(host),
   };
-}
-
-async function readMacAddresses({ files }: Host): Promise<readonly string[]> {
-  const names = await files.list("/sys/class/net");
-  const addresses = new Set<string>();
-  for (const name of names.ok ? names.value : []) {
-    // A bond gives all of its members one address, and keeps each member's own in `perm_hwaddr`.
-    for (const file of ["address", "bonding_slave/perm_hwaddr"]) {
-      const text = await files.readText(`/sys/class/net/${name}/${file}`, { maxBytes: 256 });
-      if (text.ok) addresses.add(text.value.trim());
-    }
-  }
-  return [...addresses].filter((mac) => /^(?!(?:00:){5}00)(?:[\da-f]{2}:){5}[\da-f]{2}$/.test(mac)).sort();
 }

@@ -12,6 +12,7 @@ import type { AppliedConfigBaseline, Operation } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { DiskMoveBetweenMachines } from "../node/machine-change-hold.ts";
 import type { BootstrapControl } from "../node/bootstrap-control.ts";
+import { readIdentityStatus } from "./identity.ts";
 import { readSetupStatus } from "./setup.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { toCertificateStatus, readCertificateExpiries, formatCertificateExpiries } from "../node/certificates.ts";
@@ -156,6 +157,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       return found ?? [];
     };
     const overlays = readPendingDocument().then((awaited) => collectors.overlay(awaited ?? document));
+    const pendingIdentity = readIdentityStatus(host, isInService() ? document?.role : undefined);
     const pendingUsage = awaitStatusPart(readUsage(), undefined);
     const pendingDiskHealth = awaitStatusPart(collectors.care(), null);
     const pendingFirewall = awaitStatusPart(collectors.firewall(document), null);
@@ -259,6 +261,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       bootstrapped: isInService(),
       phase,
       ...clusterIdentityOf(known, state.baseline.get()),
+      ...(await pendingIdentity),
       os: { name: machine.osName, kernel: machine.kernel, booted: bootedReleaseOf(input, variant) },
       ...(upgrade?.ok === true && { upgrade: upgrade.value }),
       ...(automatic && { automatic }),

@@ -8,7 +8,7 @@ import { Database } from "bun:sqlite";
 import { expect } from "bun:test";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { computeClusterId } from "../../lib/archive/archive.ts";
+import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import { createRealExec } from "../../lib/host/exec.ts";
 import { openS3Bucket } from "../../lib/host/s3.ts";
 import { K0S_BACKUP_UNIT } from "../../k0s/backup.ts";

@@ -6,7 +6,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { createApi } from "../../supervisor/server/app.ts";
 import { createAuthenticator } from "../../supervisor/server/caller.ts";
 import { type ApiListener, listenOnTls } from "../../supervisor/server/listener.ts";
-import { computeClusterId } from "../../lib/archive/archive.ts";
+import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import { API_PORT } from "../../api/wire.ts";
 import { isUnitActiveOrStarting } from "../../k0s/service/control.ts";
 import { nodePaths } from "../../lib/core/paths.ts";

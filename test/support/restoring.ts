@@ -2,7 +2,7 @@
  * Helpers for restore tests: an in-memory machine with the restore API, and backups whose datastore is a line of text.
  */
 import { decryptAgeStream } from "../../lib/archive/age.ts";
-import { computeClusterId } from "../../lib/archive/archive.ts";
+import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import type { BackupMetadata } from "../../lib/archive/model.ts";
 import { collectStream, streamFromChunks } from "../../lib/archive/stream.ts";
 import { parseDocument } from "../../config/load.ts";

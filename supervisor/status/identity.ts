@@ -1,0 +1,46 @@
+/** Reads the facts by which a client tells this machine and its cluster from others that have the same names. */
+import type { NodeAnswer } from "../../api/wire.ts";
+import type { Role } from "../../config/document.ts";
+import { parseKubeconfigCredentials } from "../../k0s/membership/parse.ts";
+import { K0S_DATA_DIR, KUBELET_KUBECONFIG_PATH } from "../../k0s/paths.ts";
+import { computeClusterId } from "../../lib/archive/cluster-id.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { awaitStatusPart } from "./status-timeout.ts";
+
+/** kube-router, Calico and Cilium create one such interface for each pod. */
+const POD_INTERFACE = /^(?:veth|cali|lxc)/;
+
+/** `role` is undefined for a node that is not in service. */
+export async function readIdentityStatus(
+  host: Host,
+  role: Role | undefined,
+): Promise<Pick<NodeAnswer, "clusterID" | "macAddresses">> {
+  const macAddresses = await readMacAddresses(host);
+  // k0s's directory may be on a data disk that hangs.
+  const authority = role && (await awaitStatusPart(readClusterCa(host, role), undefined));
+  return { macAddresses, ...(authority && { clusterID: computeClusterId(authority) }) };
+}
+
+/** A worker has the cluster's CA only in the kubelet's kubeconfig. */
+async function readClusterCa({ files }: Host, role: Role): Promise<string | undefined> {
+  const read = async (path: string): Promise<string | undefined> => {
+    const text = await files.readText(path, { maxBytes: 65_536 });
+    return text.ok ? text.value : undefined;
+  };
+  if (role !== "worker") return read(`${K0S_DATA_DIR}/pki/ca.crt`);
+  const source = parseKubeconfigCredentials((await read(KUBELET_KUBECONFIG_PATH)) ?? "")?.authority;
+  return source && ("text" in source ? source.text : read(source.path));
+}
+
+export async function readMacAddresses({ files }: Host): Promise<readonly string[]> {
+  const names = await files.list("/sys/class/net");
+  const addresses = new Set<string>();
+  for (const name of names.ok ? names.value.filter((each) => !POD_INTERFACE.test(each)) : []) {
+    // A bond gives all of its members one address, and keeps each member's own in `perm_hwaddr`.
+    for (const file of ["address", "bonding_slave/perm_hwaddr"]) {
+      const text = await files.readText(`/sys/class/net/${name}/${file}`, { maxBytes: 256 });
+      if (text.ok) addresses.add(text.value.trim());
+    }
+  }
+  return [...addresses].filter((mac) => /^(?!(?:00:){5}00)(?:[\da-f]{2}:){5}[\da-f]{2}$/.test(mac)).sort();
+}
