@@ -40,7 +40,7 @@ export interface ApiResponse {
 export interface NodeClient {
   /** The node's display label: its name, if known, and its address. */
   readonly label: string;
-  /** The argument that selects this node on the command line: its name, or else its address. */
+  /** The argument that selects this node on the command line: its name if that is unique, or else its address. */
   readonly name: string;
   readonly pin: PinnedNode;
   /** The fingerprint of the operator's client certificate, which the node records as the requester of an operation. */
@@ -93,7 +93,7 @@ export async function createNodeClient(
       : known;
   }
   const label = formatNodeNameAndAddress(pinned);
-  const name = nodeNameOrAddress(pinned);
+  const name = target.value.isNameShared ? pinned.address : nodeNameOrAddress(pinned);
   const credentials = await readCredentials(context);
   if (!credentials.ok) return credentials;
   const catchUp = createRevocationSyncHook(context, pinned, (quiet) =>

@@ -1,12 +1,10 @@
-/** Reads a cluster file for a command, and finds its machines in the local node list. */
-import { type ClusterFile, getMachineEndpoint, type MachineEntry } from "../../config/cluster/model.ts";
+/** Reads a cluster file for a command. */
+import type { ClusterFile } from "../../config/cluster/model.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
-import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { checkClusterFileOffline } from "../../supervisor/offline/check-cluster-file.ts";
 import { readCheckedFile } from "../cli/checked-file.ts";
 import type { CctlContext } from "../cli/context.ts";
-import type { PinnedNode } from "../store/pins.ts";
 
 /**
  * Reads and validates a cluster file (`-` for standard input) and prints its warnings. For "nodes in service", an expired
@@ -26,15 +24,4 @@ export async function readClusterFile(
     },
   });
   return read.ok ? ok(read.value.value) : read;
-}
-
-/** Returns the pin at the machine's address, or else the only pin that has the machine's name. */
-export function findPinnedMachine(
-  pins: readonly PinnedNode[],
-  machine: Pick<MachineEntry, "name" | "address">,
-): PinnedNode | undefined {
-  const endpoint = getMachineEndpoint(machine);
-  const address = endpoint && formatNodeAddress(endpoint);
-  const named = pins.filter(({ name }) => name === machine.name);
-  return pins.find((pin) => pin.address === address) ?? (named.length === 1 ? named[0] : undefined);
 }

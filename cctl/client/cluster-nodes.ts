@@ -2,14 +2,27 @@
 import type { ClusterMachine } from "../../config/cluster/model.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { PinnedNode } from "../store/pins.ts";
+import { type IdentityStatus, findWrongMachines } from "./identity.ts";
+import { IDENTITY_TIMEOUT_MS, type NodeStatusResult, queryNodeStatuses } from "./query-nodes.ts";
+
+/** Fails if one of these nodes is not the machine that the cluster file means. Call it before acting on any of them. */
+export type IdentityCheck = (
+  nodes: readonly { readonly address: string; readonly node: IdentityStatus }[],
+) => Result<void, AppError>;
+
+export const listRespondingNodes = (results: readonly NodeStatusResult[]): Parameters<IdentityCheck>[0] =>
+  results.flatMap(({ pinned, status }) =>
+    pinned && status.ok ? { address: pinned.address, node: status.value.node } : [],
+  );
 
 export interface ClusterFileNodes {
   readonly clusterName: string;
   /** The machines in the file's order. `pinned` is undefined if the machine is not in the local node list. */
   readonly machines: readonly { readonly machine: ClusterMachine; readonly pinned: PinnedNode | undefined }[];
+  readonly checkIdentities: IdentityCheck;
 }
 
 export async function readClusterFileNodes(
@@ -17,16 +30,27 @@ export async function readClusterFileNodes(
   path: string,
 ): Promise<Result<ClusterFileNodes, AppError>> {
   // The parser is imported on demand, because loading it takes longer than a `cctl status` without a file.
-  const { findPinnedMachine, readClusterFile } = await import("./cluster-file.ts");
+  const { readClusterFile } = await import("./cluster-file.ts");
   const cluster = await readClusterFile(context, path, "nodes in service");
   if (!cluster.ok) return cluster;
-  const pins = await context.store.nodes();
-  if (!pins.ok) return pins;
-  const machines = cluster.value.machines.map((machine) => ({
-    machine,
-    pinned: findPinnedMachine(pins.value, machine),
-  }));
-  return ok({ clusterName: cluster.value.name, machines });
+  const { findClusterPins } = await import("./cluster-pins.ts");
+  const found = await findClusterPins(context, cluster.value);
+  if (!found.ok) return found;
+  const { record, machines } = found.value;
+  const { name } = cluster.value;
+  return ok({
+    clusterName: name,
+    machines: machines.map(({ machine, pin }) => ({ machine, pinned: pin })),
+    checkIdentities(nodes) {
+      const statuses = new Map(nodes.map(({ address, node }) => [address, node]));
+      const responding = machines.flatMap(({ machine, pin }) => {
+        const status = pin && statuses.get(pin.address);
+        return pin && status ? { machine, pin, status } : [];
+      });
+      const [first, ...others] = findWrongMachines({ name, otherRecords: record.listOthers() }, responding).values();
+      return first === undefined ? ok(undefined) : err({ ...first, details: others.map(({ message }) => message) });
+    },
+  });
 }
 
 export const notEnrolledError = (names: readonly string[], path: string): AppError =>
@@ -37,6 +61,8 @@ export const notEnrolledError = (names: readonly string[], path: string): AppErr
 export interface SelectedNodes {
   /** The operands, or the addresses of the cluster file's enrolled machines. */
   readonly nodes: readonly string[];
+  /** Absent without a cluster file. */
+  readonly checkIdentities?: IdentityCheck;
   /** The cluster file's other machines. Absent if there are none. */
   readonly notEnrolled?: { readonly names: readonly string[]; readonly path: string };
 }
@@ -52,12 +78,23 @@ export async function selectNodes(
     return fail("usage", `give either the cluster file ${path} or a list of nodes, not both`);
   const read = await readClusterFileNodes(context, path);
   if (!read.ok) return read;
-  const { machines } = read.value;
+  const { machines, checkIdentities } = read.value;
   const names = machines.flatMap(({ machine, pinned }) => (pinned === undefined ? machine.name : []));
   return ok({
     nodes: machines.flatMap(({ pinned }) => pinned?.address ?? []),
+    checkIdentities,
     ...(names.length > 0 && { notEnrolled: { names, path } }),
   });
+}
+
+/** Queries a cluster file's machines and checks those that respond, for a command that does not start with a status. */
+export async function requireRightMachines(
+  context: CctlContext,
+  { nodes, checkIdentities }: SelectedNodes,
+): Promise<Result<void, AppError>> {
+  if (checkIdentities === undefined || nodes.length === 0) return ok(undefined);
+  const results = await queryNodeStatuses(context, { names: nodes, withinMs: IDENTITY_TIMEOUT_MS });
+  return results.ok ? checkIdentities(listRespondingNodes(results.value)) : results;
 }
 
 export const hasYamlExtension = (operand: string): boolean => /\.ya?ml$/.test(operand);

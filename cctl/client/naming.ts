@@ -9,6 +9,7 @@ import {
   type PinnedNode,
   type ResolvedNode,
   nodeHasName,
+  isNameShared,
   isValidLocalNodeName,
 } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -44,7 +45,8 @@ export async function pinAndNameNode(
     node.chosen ?? (previousPin !== undefined && nodeHasName(previousPin, node.typed) ? previousPin.name : undefined);
   const sameNodePins = known.value.filter((each) => each.fingerprint === fingerprint);
   const desiredName = chosen ?? node.suggested ?? (sameNodePins.length > 0 ? undefined : previousPin?.name);
-  const nameHolders = known.value.filter(
+  // A name that several clusters use is taken from none of them.
+  const nameHolders = (isNameShared(known.value, desiredName) ? [] : known.value).filter(
     (each) =>
       desiredName !== undefined &&
       each.name === desiredName &&

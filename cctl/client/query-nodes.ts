@@ -11,8 +11,11 @@ import { type PinnedNode, formatNodeNameAndAddress, listCurrentPinnedNodes } fro
 import { withNodeListReadOnce } from "../store/store.ts";
 import { MAX_CONCURRENT_NODES, queryWithDeadline } from "./many-nodes.ts";
 
+/** How long a command waits for a status that it needs only to identify a node. */
+export const IDENTITY_TIMEOUT_MS = 30_000;
+
 export interface NodeStatusResult {
-  /** The node's local name, or else its address. */
+  /** The node's local name if that is unique, or else its address. */
   readonly name: string;
   /** The node's entry in the cctl store. Absent if the store does not know the node. */
   readonly pinned?: PinnedNode;
@@ -72,8 +75,8 @@ async function queryNodeStatus(
 ): Promise<NodeStatusResult> {
   const target = await context.store.resolve(text);
   if (!target.ok) return { name: text, status: target };
-  const { pinned } = target.value;
-  const name = pinned?.name ?? pinned?.address ?? text;
+  const { pinned, isNameShared } = target.value;
+  const name = (isNameShared ? undefined : pinned?.name) ?? pinned?.address ?? text;
   const identity = { name, ...(pinned === undefined ? {} : { pinned }) };
   const label = pinned === undefined ? text : formatNodeNameAndAddress(pinned);
   const response = await queryWithDeadline(context, { label, withinMs }, async (nodeContext) => {

@@ -22,7 +22,7 @@ import type { ApplySession } from "./session.ts";
 export interface ApplyOptions extends PlanOptions {
   /** The cluster file's path, as the operator typed it. */
   readonly file: string;
-  readonly kubeconfig: string;
+  readonly kubeconfig: string | undefined;
   readonly confirmWithin: string;
   readonly isDryRun: boolean;
 }
@@ -63,11 +63,12 @@ export async function applyClusterFile(
   const executed = hasWork ? await confirmAndExecute(context, session, plan, options) : ok(undefined);
   if (!executed.ok) return executed;
   if (plan.isPartial) return applyClusterFile(context, session, options, true);
-  const written = await writeKubeconfig(session, plan, options.kubeconfig);
+  const kubeconfig = options.kubeconfig ?? `${session.record.localName()}.kubeconfig`;
+  const written = await writeKubeconfig(session, plan, kubeconfig);
   if (!written.ok) return written;
   const outcome = hasWork || hasApplied ? "applied" : "unchanged";
-  if (context.output === "text") print(formatResult(plan, outcome) + formatNextSteps(options));
-  printJson(outcome, { kubeconfig: options.kubeconfig });
+  if (context.output === "text") print(formatResult(plan, outcome) + formatNextSteps(options.file, kubeconfig));
+  printJson(outcome, { kubeconfig });
   return ok(cctlExitCodes.done);
 }
 
@@ -117,5 +118,5 @@ function formatResult(plan: ClusterPlan, outcome: Outcome): string {
   return `${[summary, ...formatUnlisted(plan)].join("\n")}\n`;
 }
 
-const formatNextSteps = ({ file, kubeconfig }: ApplyOptions): string =>
+const formatNextSteps = (file: string, kubeconfig: string): string =>
   `Next:\n  cctl status -f ${shellQuote(file)}\n  kubectl --kubeconfig ${shellQuote(kubeconfig)} get nodes\n`;

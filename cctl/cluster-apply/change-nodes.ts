@@ -116,7 +116,10 @@ async function changeOneAtATime(
     if (!planned.ok) return planned;
     if (planned.value.status !== "unchanged") steps.push({ ...step, plan: planned.value });
   }
-  const mayHaveSeveralControllers = unlisted === undefined || unlisted.some((member) => member.isController) || machines.filter((one) => isController(one) && one.status.bootstrapped).length > 1;
+  const mayHaveSeveralControllers =
+    unlisted === undefined ||
+    unlisted.some((member) => member.isController) ||
+    machines.filter((one) => isController(one) && one.status.bootstrapped).length > 1;
   const restarting = new Set(
     steps.flatMap(({ member, plan }) => (plan.restarted.includes("k0scontroller") ? member : [])),
   );

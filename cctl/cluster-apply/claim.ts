@@ -8,14 +8,16 @@ import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-er
 import { type NodeApiEndpoint, formatNodeAddress } from "../../lib/core/node-address.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
-import { findPinnedMachine } from "../client/cluster-file.ts";
+import { createNodeClient } from "../client/client.ts";
 import { obtainVerifiedFingerprint } from "../client/fingerprint.ts";
 import { POLL_INTERVAL_MS } from "../cluster/join.ts";
 import { claimNode, readOperatorCa } from "../commands/enroll.ts";
 import { sendRevocationsAfterClaim } from "../commands/revocation/revoke.ts";
 import { proveBootedFromMedia } from "../media/prove.ts";
+import { findRecordedPin } from "../store/cluster-select.ts";
 import type { PinnedNode } from "../store/pins.ts";
-import { type Responder, listCandidateAddresses, pinMachine, probeAddresses } from "./locate.ts";
+import { withUnsavedNode } from "../store/store.ts";
+import { type Responder, listCandidateAddresses, probeAddresses } from "./locate.ts";
 import type { FoundMachine, Trust } from "./model.ts";
 import { type ApplySession, interruptedFailure, mapConcurrently } from "./session.ts";
 
@@ -40,6 +42,7 @@ export async function findAndClaimMachines(session: ApplySession): Promise<Resul
   const untrusted = sightings.filter(({ trust }) => trust === undefined);
   if (untrusted.length > 0 && session.context.io.ask === undefined) return noTerminalFailure(untrusted);
 
+  session.record.select(sightings.map(({ machine, responder }) => ({ machine, pin: responder && toPin(responder) })));
   const found = new Map<string, FoundMachine>();
   for (const sighting of sightings) {
     const trusted = sighting.trust === undefined ? await trustByConsole(session, sighting) : ok(sighting);
@@ -53,22 +56,50 @@ export async function findAndClaimMachines(session: ApplySession): Promise<Resul
         hint: "correct their address or mac in the cluster file",
       });
     }
-    // The reason is saved before the pin, so that a later run can still say what was trusted.
-    const { fingerprint } = responder;
-    const isKnown =
-      trust.kind === "pin" || session.record.get().machines[machine.name]?.trust?.fingerprint === fingerprint;
-    const saved = isKnown
-      ? ok(undefined)
-      : await session.record.save([[machine.name, { trust: { ...trust, fingerprint } }]]);
-    const pinned = saved.ok ? await pinMachine(session, machine, responder) : saved;
-    if (!pinned.ok) return pinned;
-    const one = { machine, trust, ...pinned.value };
-    const claimed = await claimIfUnclaimed(session, one, responder.address);
+    const pin = toPin(responder);
+    const store = withUnsavedNode(session.context.store, {
+      address: responder.address,
+      pinned: { ...pin, name: machine.name },
+      isNameShared: true,
+    });
+    const context = { ...session.context, store };
+    const saved = await saveFirstTrust(session, machine, responder, trust);
+    const client = saved.ok ? await createNodeClient(context, pin.address) : saved;
+    if (!client.ok) return client;
+    const one = { machine, trust, pin, client: client.value };
+    const claimed = await claimIfUnclaimed({ ...session, context }, one, responder.address);
     if (!claimed.ok) return claimed;
-    if (trusted.value.isNewlyProven === true) await sendRevocationsAfterClaim(session.context, one.pin);
+    if (trusted.value.isNewlyProven === true) await sendRevocationsAfterClaim(context, pin);
     found.set(responder.fingerprint, one);
   }
+  // The operator may have typed the address of a known node.
+  session.record.select([...found.values()]);
   return ok([...found.values()]);
+}
+
+const toPin = ({ address, fingerprint }: Responder): PinnedNode => ({
+  address: formatNodeAddress(address),
+  fingerprint,
+});
+
+/**
+ * Saves a new fingerprint before the claim, so that a claim whose response is lost needs no second visit to the console.
+ * The machine may still be the wrong one, so it gets no name and replaces no pin.
+ */
+async function saveFirstTrust(
+  { context: { store, clock }, record }: ApplySession,
+  machine: ClusterMachine,
+  responder: Responder,
+  trust: Trust,
+): Promise<Result<unknown, AppError>> {
+  const { address, fingerprint } = toPin(responder);
+  const pins = await store.nodes();
+  if (!pins.ok || trust.kind === "pin" || pins.value.some((pin) => pin.fingerprint === fingerprint)) return pins;
+  const place = machine.address === undefined ? { host: responder.address.host } : { address: machine.address };
+  // The reason is saved before the pin, so that a later run can still say what was trusted.
+  const saved = await record.save([[machine.name, { ...place, trust: { ...trust, fingerprint } }]]);
+  const isAddressFree = pins.value.every((pin) => pin.address !== address);
+  return saved.ok && isAddressFree ? store.pin({ address, fingerprint }, clock) : saved;
 }
 
 /** Polls until every machine has been seen or the time is up. A machine that has been seen is not polled again. */
@@ -113,7 +144,7 @@ async function lookForMachine(session: ApplySession, machine: ClusterMachine): P
 
 /** Trusts a responder that is pinned or proves that it booted from our media. Any other is returned without `trust`. */
 async function recognizeResponder(
-  { context, record, report }: ApplySession,
+  { context, record, report, initialPins }: ApplySession,
   machine: ClusterMachine,
   responder: Responder,
 ): Promise<Result<Sighting, AppError>> {
@@ -137,7 +168,7 @@ async function recognizeResponder(
   }
   if (!proof.ok || proof.value === undefined) return ok(seen);
   // Anyone with a copy of the media can give the proof, and a new machine gets a join token.
-  const replaced = findPinnedMachine(pins.value, machine);
+  const replaced = findRecordedPin(pins.value, record.get(), { name: machine.name }) ?? initialPins.get(machine.name);
   if (replaced !== undefined && record.get().machines[machine.name]?.wasInService === true)
     return replacedNodeFailure(machine, responder, replaced);
   report(machine.name, `booted from your media, at ${where}`);
@@ -164,7 +195,6 @@ async function trustByConsole(session: ApplySession, sighting: Sighting): Promis
   return ok({ ...sighting, responder: { address, fingerprint: fingerprint.value }, trust: { kind: "console" } });
 }
 
-/** The fingerprint is saved before the claim, so that a claim whose response is lost needs no second visit. */
 async function claimIfUnclaimed(
   { context, report }: ApplySession,
   { machine, pin, client }: FoundMachine,

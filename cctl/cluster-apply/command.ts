@@ -9,7 +9,8 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { requireParentDirectory } from "../cli/output-file.ts";
 import { requireClusterFilePath, requiredClusterFileFlag } from "../cli/required-cluster-file.ts";
-import { findPinnedMachine, readClusterFile } from "../client/cluster-file.ts";
+import { readClusterFile } from "../client/cluster-file.ts";
+import { findClusterPins } from "../client/cluster-pins.ts";
 import { readSecretFlags, secretFlagSpec } from "../client/secrets.ts";
 import { DEFAULT_ROLLOUT_TIME_LIMIT } from "../cluster/rollout.ts";
 import { ensureOperatorCredentials } from "../commands/pki.ts";
@@ -17,10 +18,8 @@ import { buildMediaOverlay } from "../media/overlay.ts";
 import { formatMissingConsentWarning, pcr7ConsentFlag } from "../netboot/consent.ts";
 import type { NetbootServer } from "../netboot/model.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { readClusterRecord } from "../store/cluster-record.ts";
 import { type ApplyOptions, applyClusterFile } from "./apply-file.ts";
 import { createProgressReporter } from "./progress.ts";
-import { openRecord } from "./record.ts";
 
 export const clusterApplyCommand: CctlCommand = {
   words: ["cluster", "apply"],
@@ -58,33 +57,32 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
   if (waitMs === undefined) return fail("usage", "invalid --timeout: expected a duration such as 90s, 10m or 1h");
   const cluster = await readClusterFile(context, file.value);
   if (!cluster.ok) return cluster;
-  const options = await readOptions(context, args, cluster.value);
+  const options = await readOptions(context, args);
   if (!options.ok) return options;
   const credentials = await ensureOperatorCredentials(context);
   if (!credentials.ok) return credentials;
-  const [record, pins] = [await readClusterRecord(context, cluster.value.name), await context.store.nodes()];
-  if (!record.ok) return record;
-  if (!pins.ok) return pins;
+  const found = await findClusterPins(context, cluster.value);
+  if (!found.ok) return found;
 
-  const { machines } = cluster.value;
+  const { record, machines } = found.value;
   const installedMacs = new Set(
-    machines.flatMap((machine) => {
+    machines.flatMap(({ machine, pin }) =>
       // A colleague's store has the nodes' fingerprints, but no record of the cluster.
-      const isPinned = findPinnedMachine(pins.value, machine) !== undefined;
-      return (record.value.machines[machine.name]?.isDocumentSent ?? isPinned) ? (machine.mac ?? []) : [];
-    }),
+      (record.get().machines[machine.name]?.isDocumentSent ?? pin !== undefined) ? (machine.mac ?? []) : [],
+    ),
   );
   const quiet: CctlContext = { ...context, output: "text", io: { ...context.io, out: () => undefined } };
   const netboot = await startNetbootIfAsked(quiet, args, cluster.value, installedMacs);
   if (!netboot.ok) return netboot;
   const report = createProgressReporter(
     context,
-    machines.map(({ name }) => name),
+    machines.map(({ machine }) => machine.name),
   );
   const session = {
     context: quiet,
     cluster: cluster.value,
-    record: openRecord(context, cluster.value.name, record.value),
+    record,
+    initialPins: new Map(machines.map(({ machine, pin }) => [machine.name, pin])),
     installedMacs,
     waitMs,
     report,
@@ -96,18 +94,15 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
   }
 }
 
-async function readOptions(
-  context: CctlContext,
-  args: ParsedArguments,
-  cluster: ClusterFile,
-): Promise<Result<ApplyOptions, AppError>> {
+async function readOptions(context: CctlContext, args: ParsedArguments): Promise<Result<ApplyOptions, AppError>> {
   const { flags } = args;
   const file = flags.get("file") ?? "";
   const confirmWithin = flags.get("confirm-within") ?? DEFAULT_ROLLOUT_TIME_LIMIT;
   if (parseConfirmWithin(confirmWithin) === undefined)
     return fail("usage", `invalid --confirm-within: expected ${CONFIRM_WITHIN_RANGE.words}`);
-  const kubeconfig = flags.get("kubeconfig") ?? `${cluster.name}.kubeconfig`;
-  const writable = await requireParentDirectory(context, kubeconfig, "--kubeconfig");
+  const kubeconfig = flags.get("kubeconfig");
+  const writable =
+    kubeconfig === undefined ? ok(undefined) : await requireParentDirectory(context, kubeconfig, "--kubeconfig");
   if (!writable.ok) return writable;
   const explicit = await readSecretFlags(context, args);
   if (!explicit.ok) return explicit;

@@ -1,6 +1,7 @@
 /** Builds the plan for the whole cluster from each node's own dry run. */
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { canHaveMultipleControllers } from "../../apply/cluster-content.ts";
+import { type ClusterFile, isControllerMachine } from "../../config/cluster/model.ts";
 import { JOIN_TOKEN_SECRET } from "../../config/cluster/render.ts";
 import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef, listReferencedSecretFiles } from "../../config/secret-files.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
@@ -8,9 +9,11 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { NodeClient } from "../client/client.ts";
 import { checkAllControllersListed } from "../cluster/controllers.ts";
 import { isInstallMissing } from "../output/first-boot.ts";
-import { clusterRecordPath } from "../store/cluster-record.ts";
-import { stripNodeNameFromError } from "../store/pins.ts";
+import type { ClusterRecord } from "../store/cluster-record.ts";
+import { findRecordedPin } from "../store/cluster-select.ts";
+import { type PinnedNode, isNameShared, nodeNameOrAddress, stripNodeNameFromError } from "../store/pins.ts";
 import { type RenderedMachine, renderDocuments } from "./documents.ts";
+import { listMisidentifiedMachines } from "./identity.ts";
 import { listClusterMembers } from "./inspect.ts";
 import {
   type ClusterPlan,
@@ -24,11 +27,12 @@ import {
 import {
   checkFoundingMachineListed,
   chooseFounder,
-  findIdentityProblems,
+  filterRecordsOfEndpoint,
   findMachineProblems,
   findUnlistedMembers,
   isBeingSetUp,
 } from "./plan.ts";
+import { savePins } from "./save-pins.ts";
 import { type SecretSources, generateVrrpPassword, readSuppliedSecret, readVrrpPasswordInUse } from "./secrets.ts";
 import { type ApplySession, collectResults, interruptedFailure, mapConcurrently } from "./session.ts";
 
@@ -38,17 +42,14 @@ export interface PlanOptions extends SecretSources {
 
 export async function planCluster(
   session: ApplySession,
-  inspected: readonly InspectedMachine[],
+  found: readonly InspectedMachine[],
   options: PlanOptions,
 ): Promise<Result<ClusterPlan, AppError>> {
   const { context, cluster, record } = session;
-  // Nothing that a wrong machine reports may end up in the record or in another machine's plan.
-  const mismatches = new Map(inspected.map((one) => [one, findIdentityProblems(one)]));
-  const wrong = [...mismatches].flatMap(([one, problems]): PlannedMachine | [] =>
-    problems.length === 0
-      ? []
-      : { ...one, action: "none", text: "", document: one.machine.settings, secrets: {}, problems },
-  );
+  const pins = await context.store.nodes();
+  if (!pins.ok) return pins;
+  // Nothing that a wrong machine reports may end up in the store or in another machine's plan.
+  const wrong = listMisidentifiedMachines({ name: cluster.name, otherRecords: record.listOthers() }, found, pins.value);
   const { acknowledgesPatch } = options;
   const emptyPlan = {
     cluster,
@@ -60,14 +61,16 @@ export async function planCluster(
     acknowledgesPatch,
   };
   if (wrong.length > 0) return ok({ ...emptyPlan, machines: wrong });
-  const { founder, problems } = chooseFounder(inspected);
-  const secondCluster =
-    founder === undefined
-      ? []
-      : checkFoundingMachineListed(inspected, record.get().foundingMachine, clusterRecordPath(context, cluster.name));
+  const { founder, problems } = chooseFounder(found);
+  const secondCluster = founder === undefined ? [] : checkNoSecondCluster(session, found);
   if (secondCluster.length > 0) return ok({ ...emptyPlan, problems: [...problems, ...secondCluster] });
+  const pinned = await savePins(session, found);
+  if (!pinned.ok) return pinned;
+  const inspected = pinned.value;
   const members = await listClusterMembers(inspected);
-  const unlisted = findUnlistedMembers(cluster, members);
+  const unlisted = findUnlistedMembers(cluster, members)?.map((member) =>
+    withSelector(member, pins.value, record.get()),
+  );
   const rendered = await renderDocuments(session, inspected, { founder, unlisted });
   if (!rendered.ok) return rendered;
   const isPartial = rendered.value.some((one) => isBeingSetUp(one) && one.current?.text !== one.text);
@@ -110,8 +113,32 @@ export async function planCluster(
     unlisted,
     problems: [...problems, ...checkSharedChange(machines.value), ...checkNewControllers(machines.value, unlisted)],
     isPartial,
+    isNameShared: record
+      .listOthers()
+      .some((other) => Object.values(other.record.machines).some(({ wasInService }) => wasInService)),
     acknowledgesPatch,
   });
+}
+
+const findEndpoint = ({ machines }: ClusterFile): string | undefined =>
+  machines.find(isControllerMachine)?.settings.cluster.endpoint;
+
+function checkNoSecondCluster(
+  { cluster, record }: ApplySession,
+  machines: readonly InspectedMachine[],
+): readonly string[] {
+  const own = record.get().foundingMachine;
+  if (own !== undefined) return checkFoundingMachineListed(machines, own, record.path() ?? "");
+  return filterRecordsOfEndpoint(record.listOthers(), findEndpoint(cluster)).flatMap((other) =>
+    checkFoundingMachineListed(machines, other.record.foundingMachine, other.path),
+  );
+}
+
+/** In the local node list, a member's name may belong to a node of another cluster. */
+function withSelector(member: UnlistedMember, pins: readonly PinnedNode[], record: ClusterRecord): UnlistedMember {
+  const pin = findRecordedPin(pins, record, member);
+  if (pin === undefined) return member;
+  return { ...member, selector: isNameShared(pins, pin.name) ? pin.address : nodeNameOrAddress(pin) };
 }
 
 type ReadSecret = (file: SecretFileRef) => Promise<Result<string | undefined, AppError>>;
@@ -214,16 +241,19 @@ function checkNewControllers(
 
 /** Saves what cctl has generated or found out, before any of it is stored on a machine. */
 function saveRecord(
-  { record, installedMacs }: ApplySession,
+  { cluster, record, installedMacs }: ApplySession,
   machines: readonly RenderedMachine[],
   generated: { readonly founder: string | undefined; readonly vrrpPassword: string | undefined },
 ): Promise<Result<unknown, AppError>> {
   const entries = machines.map((one) => {
     const { host, meshAddress, meshPublicKey } = one.facts;
-    const { name, mac } = one.machine;
+    const { name, address, mac } = one.machine;
     const isDocumentSent = one.status.setup?.isLive !== true || isBeingSetUp(one);
     if (mac !== undefined) installedMacs[isDocumentSent ? "add" : "delete"](mac);
     const facts = {
+      fingerprint: one.pin.fingerprint,
+      address,
+      mac,
       ...(host && { host }),
       ...(meshAddress && { meshAddress }),
       ...(meshPublicKey && { meshPublicKey }),
@@ -233,5 +263,9 @@ function saveRecord(
   const founder =
     generated.founder ?? machines.find((one) => isController(one) && one.document.join === undefined)?.machine.name;
   const { vrrpPassword } = generated;
-  return record.save(entries, { ...(founder && { founder }), ...(vrrpPassword && { vrrpPassword }) });
+  return record.save(entries, {
+    endpoint: findEndpoint(cluster) ?? null,
+    ...(founder && { founder }),
+    ...(vrrpPassword && { vrrpPassword }),
+  });
 }

@@ -1,14 +1,11 @@
 /** Finds the address at which a machine of the file responds. */
 import { type ClusterMachine, getMachineEndpoint } from "../../config/cluster/model.ts";
 import { openNodeConnection } from "../../lib/client/connection.ts";
-import type { AppError } from "../../lib/core/app-error.ts";
 import { type NodeApiEndpoint, formatNodeAddress } from "../../lib/core/node-address.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
-import { createNodeClient } from "../client/client.ts";
-import { findPinnedMachine } from "../client/cluster-file.ts";
-import { pinAndNameNode } from "../client/naming.ts";
+import { findRecordedPin, hasOtherRecordedMac } from "../store/cluster-select.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import type { FoundMachine } from "./model.ts";
+import { savePins } from "./save-pins.ts";
 import type { ApplySession } from "./session.ts";
 
 const PROBE_TIMEOUT_MS = 5_000;
@@ -26,13 +23,16 @@ export interface Responder {
  * address until its document gives it another. Remembered addresses count only if the file gives none.
  */
 export function listCandidateAddresses(
-  { netboot, record }: ApplySession,
+  { netboot, record, initialPins }: ApplySession,
   machine: ClusterMachine,
   pins: readonly PinnedNode[],
 ): readonly NodeApiEndpoint[] {
   const booted = machine.mac === undefined ? undefined : netboot?.addressOf(machine.mac);
-  const remembered = [findPinnedMachine(pins, machine)?.address, record.get().machines[machine.name]?.host];
-  const texts = machine.address === undefined ? [booted, ...remembered] : [machine.address, booted];
+  const pinned = [initialPins.get(machine.name), findRecordedPin(pins, record.get(), machine)].map(
+    (pin) => pin?.address,
+  );
+  const host = hasOtherRecordedMac(record.get(), machine) ? undefined : record.get().machines[machine.name]?.host;
+  const texts = machine.address === undefined ? [booted, ...pinned, host] : [machine.address, booted];
   const addresses = texts.flatMap((address) => (address === undefined ? [] : (getMachineEndpoint({ address }) ?? [])));
   return [...new Map(addresses.map((address) => [formatNodeAddress(address), address])).values()];
 }
@@ -52,28 +52,6 @@ export async function probeAddresses(
   return (await Promise.all(probes)).flat().toSorted((a, b) => Number(a.isLocked) - Number(b.isLocked));
 }
 
-/** Saves a trusted responder in the local node list under the machine's name, and returns a client for it. */
-export async function pinMachine(
-  { context, cluster, record }: ApplySession,
-  machine: ClusterMachine,
-  { address, fingerprint }: Responder,
-): Promise<Result<Pick<FoundMachine, "pin" | "client">, AppError>> {
-  const typed = formatNodeAddress(address);
-  const target = await context.store.resolve(typed);
-  if (!target.ok) return target;
-  const { pinned } = target.value;
-  // The file may have given the machine another name since a dry run. `status -f` finds a machine by that name.
-  const earlier = record.get().machines[pinned?.name ?? ""];
-  const isRenamed = earlier?.isDocumentSent === false && !cluster.machines.some(({ name }) => name === pinned?.name);
-  if (pinned?.fingerprint !== fingerprint || pinned.name === undefined || isRenamed) {
-    const node = { typed, target: target.value, fingerprint, chosen: undefined, suggested: machine.name };
-    const saved = await pinAndNameNode(context, node);
-    if (!saved.ok) return saved;
-  }
-  const client = await createNodeClient(context, typed);
-  return client.ok ? ok({ pin: { address: typed, fingerprint }, client: client.value }) : client;
-}
-
 /** Looks for a machine that stopped responding at its other addresses. Its fingerprint identifies it there. */
 export async function followMovedMachine<T extends FoundMachine>(
   session: ApplySession,
@@ -85,6 +63,9 @@ export async function followMovedMachine<T extends FoundMachine>(
   const moved = (await probeAddresses(session, others)).find(
     ({ fingerprint }) => fingerprint === found.pin.fingerprint,
   );
-  const pinned = moved === undefined ? undefined : await pinMachine(session, found.machine, moved);
-  return pinned?.ok === true ? { ...found, ...pinned.value } : undefined;
+  if (moved === undefined) return undefined;
+  const saved = await savePins(session, [
+    { ...found, pin: { ...found.pin, address: formatNodeAddress(moved.address) } },
+  ]);
+  return saved.ok ? saved.value[0] : undefined;
 }

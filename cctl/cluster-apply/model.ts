@@ -51,6 +51,8 @@ export interface PlannedMachine extends InspectedMachine {
 export interface UnlistedMember {
   readonly name: string;
   readonly isController: boolean;
+  /** The argument that selects this node in a suggested command. Absent if the record does not identify the node. */
+  readonly selector?: string;
 }
 
 export interface ClusterPlan {
@@ -67,6 +69,8 @@ export interface ClusterPlan {
    * started, and another plan follows.
    */
   readonly isPartial: boolean;
+  /** True if the store knows another cluster of this name. */
+  readonly isNameShared?: boolean;
   readonly acknowledgesPatch: boolean;
 }
 

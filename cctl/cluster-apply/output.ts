@@ -2,6 +2,7 @@
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { changesClusterContent } from "../../apply/cluster-content.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
+import { formatClusterLabel } from "../output/cluster-label.ts";
 import { TWO_CONTROLLERS_NOTE } from "../cluster/controllers.ts";
 import { describeMediaTrust } from "../media/model.ts";
 import { formatFirstBootPlan } from "../output/first-boot.ts";
@@ -18,6 +19,12 @@ import {
   needsFirstBoot,
 } from "./model.ts";
 
+const SHARED_NAME_NOTE =
+  "you already have a cluster of this name, and this plan creates a separate one; to tell them apart, choose another name in cluster.name";
+
+const formatNamesAndAddresses = (machines: readonly PlannedMachine[]): string =>
+  machines.map(({ machine, pin }) => `${machine.name} (${escapeControlChars(pin.address)})`).join(", ");
+
 const indent = (lines: readonly string[]): readonly string[] => lines.map((line) => `  ${line}`);
 
 /** Returns the machines that refuse the plan. */
@@ -29,8 +36,14 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
   const { machines } = plan;
   const accepting = machines.filter((one) => !refusing.has(one));
   const unchanged = accepting.filter(({ action, pending }) => action === "none" && pending === undefined);
+  // The ID of a wrong machine would be that of another cluster.
+  const label = formatClusterLabel(
+    plan.cluster.name,
+    accepting.map(({ status }) => status),
+  );
   const sections = [
-    [paint(`plan for cluster ${escapeControlChars(plan.cluster.name)}`, "bold")],
+    [paint(`plan for cluster ${escapeControlChars(label)}`, "bold")],
+    plan.founder !== undefined && plan.isNameShared === true ? [SHARED_NAME_NOTE] : [],
     ...machines.flatMap((one) =>
       needsFirstBoot(one) || refusing.has(one) ? [formatMachine(one, plan, refusing.has(one), paint)] : [],
     ),
@@ -42,7 +55,7 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
     ),
     unchanged.length === 0
       ? []
-      : [`${plan.isPartial ? "left for the next plan" : "no change"}: ${formatMachineNames(unchanged)}`],
+      : [`${plan.isPartial ? "left for the next plan" : "no change"}: ${formatNamesAndAddresses(unchanged)}`],
     formatUnlisted(plan),
     plan.problems.map((line) => paint(escapeControlChars(line), "red")),
     refusing.size > 0 || plan.problems.length > 0 ? [] : formatOrder(plan),
@@ -97,7 +110,7 @@ function formatChanges(machines: readonly PlannedMachine[], paint: Colorizer): r
   return [...groups].map(([text, group]) => {
     const secrets = [...new Set(group.flatMap((one) => Object.keys(one.secrets)))].join(", ");
     return [
-      `${paint(formatMachineNames(group), "bold")}: change`,
+      `${paint(formatNamesAndAddresses(group), "bold")}: change`,
       ...text.trimEnd().split("\n").slice(1),
       ...(secrets === "" ? [] : [`  secrets: ${secrets}`]),
     ];
@@ -116,10 +129,11 @@ export const formatNodeWarnings = ({ machines }: ClusterPlan): readonly string[]
 
 export function formatUnlisted({ unlisted }: ClusterPlan): readonly string[] {
   if (unlisted === undefined) return ["warning: failed to list the cluster's members; see cctl status"];
-  return unlisted.map(({ name }) => {
-    const shown = escapeControlChars(name);
-    return `${shown} is in the cluster but not in the file, and is left as it is; to remove it: cctl reset ${shown}`;
-  });
+  return unlisted.map(({ name, selector = "ADDR" }) =>
+    escapeControlChars(
+      `${name} is in the cluster but not in the file, and is left as it is; to remove it: cctl reset ${selector}`,
+    ),
+  );
 }
 
 function formatOrder({ machines, founder, isPartial }: ClusterPlan): readonly string[] {
@@ -154,11 +168,12 @@ function formatOrder({ machines, founder, isPartial }: ClusterPlan): readonly st
 /** The plan for `--output json`. It has neither documents nor secrets. */
 export const toPlanJson = (plan: ClusterPlan) => ({
   cluster: plan.cluster.name,
-  machines: plan.machines.map(({ machine, pin, action, trust, answer, problems }) => ({
+  machines: plan.machines.map(({ machine, pin, action, trust, answer, problems, status }) => ({
     name: machine.name,
     role: machine.role,
     address: pin.address,
     fingerprint: pin.fingerprint,
+    ...(status.clusterID === undefined ? {} : { clusterID: status.clusterID }),
     trust: describeTrust(trust),
     action,
     ...(answer === undefined ? {} : { answer }),

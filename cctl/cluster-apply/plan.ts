@@ -1,6 +1,6 @@
 /** Decides what may happen to each machine, from the state that the machines report. */
 import type { ClusterFile } from "../../config/cluster/model.ts";
-import type { FoundingMachine } from "../store/cluster-record.ts";
+import type { FoundingMachine, StoredClusterRecord } from "../store/cluster-record.ts";
 import { type InspectedMachine, type UnlistedMember, formatMachineNames, isController } from "./model.ts";
 
 /** True if the machine's installation or first boot is under way, so that it accepts no other document. */
@@ -68,35 +68,20 @@ export function checkFoundingMachineListed(
   return [
     `refusing to create a second cluster: an earlier run told ${founding.name} (${founding.address ?? founding.mac}) to create this cluster, and that machine is not in the file`,
     "  hint: list it again, or list another controller that is in service",
+    "  hint: if this is another cluster, choose another name for it in cluster.name",
     `  hint: if you have wiped that cluster and want to start again, delete ${recordPath}`,
   ];
 }
 
-/** Returns the evidence that the machine at this address is not the one in the file, as lines of text. */
-export function findIdentityProblems(one: InspectedMachine): readonly string[] {
-  const { machine, status, current, pin } = one;
-  const hint = `  hint: correct the machine's entry in the cluster file${machine.address === undefined ? ", or give it an address there" : ""}`;
-  const macAddresses = status.setup?.macAddresses ?? [];
-  if (machine.mac !== undefined && macAddresses.length > 0 && !macAddresses.includes(machine.mac)) {
-    return [
-      `the machine at ${pin.address} has no network interface with the MAC address ${machine.mac}; it has ${macAddresses.join(", ")}`,
-      hint,
-    ];
-  }
-  // A machine that is being set up gets no dry run, so nothing else would keep it from getting a join token.
-  if (current === undefined || !(status.bootstrapped || isBeingSetUp(one))) return [];
-  const { role, node, cluster } = current.document;
-  const name = node.name ?? status.hostname;
-  // A node in service refuses another role itself, and a worker that was built by hand may not name its cluster.
-  const isOtherRole = !status.bootstrapped && role !== machine.role;
-  const isOtherCluster = cluster.name !== machine.settings.cluster.name && !(status.bootstrapped && role === "worker");
-  if (name.toLowerCase() === machine.name.toLowerCase() && !isOtherRole && !isOtherCluster) return [];
-  const state = status.bootstrapped ? "in service" : "being set up";
-  return [
-    `the machine at ${pin.address} is ${state} as ${role} ${name} of cluster ${cluster.name}`,
-    `${hint}; a node takes another name, role or cluster only after \`cctl reset\``,
-  ];
-}
+/**
+ * Returns the records that may describe the same cluster although they share no machine with the file. Two clusters of
+ * one name are separate for certain only if they do not share an endpoint.
+ */
+export const filterRecordsOfEndpoint = (
+  records: readonly StoredClusterRecord[],
+  endpoint: string | undefined,
+): readonly StoredClusterRecord[] =>
+  records.filter(({ record }) => record.endpoint === undefined || record.endpoint === endpoint);
 
 /** Returns the reasons for refusing a machine that do not depend on its new document, as lines of text. */
 export function findMachineProblems(

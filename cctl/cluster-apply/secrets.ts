@@ -23,7 +23,9 @@ export interface SecretSources {
  * Returns the VRRP password that controllers already use, which wins over any other because two passwords would mean
  * two holders of the virtual IP. Returns undefined if each of them has none, or is too old to report it.
  */
-export async function readVrrpPasswordInUse(machines: readonly InspectedMachine[]): Promise<Result<string | undefined, AppError>> {
+export async function readVrrpPasswordInUse(
+  machines: readonly InspectedMachine[],
+): Promise<Result<string | undefined, AppError>> {
   const holders = machines.filter((one) => isController(one) && one.current?.document.ha.enabled === true);
   const inServiceFirst = holders.toSorted((a, b) => Number(b.status.bootstrapped) - Number(a.status.bootstrapped));
   let result: Result<undefined, AppError> = ok(undefined);

@@ -6,14 +6,17 @@ import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
 import type { NetbootServer } from "../netboot/model.ts";
+import type { OpenRecord } from "../store/open-cluster-record.ts";
+import type { PinnedNode } from "../store/pins.ts";
 import type { ReportProgress } from "./progress.ts";
-import type { OpenRecord } from "./record.ts";
 
 export interface ApplySession {
   /** The output format is always text, so that a node's refusal never ends up in the command's own JSON. */
   readonly context: CctlContext;
   readonly cluster: ClusterFile;
   readonly record: OpenRecord;
+  /** The pin that each machine had when the run started, by its name in the file. */
+  readonly initialPins: ReadonlyMap<string, PinnedNode | undefined>;
   readonly netboot: NetbootServer | undefined;
   /** The MAC addresses of the machines that the network boot server sends to their disks. */
   readonly installedMacs: Set<string>;

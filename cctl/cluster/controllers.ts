@@ -2,6 +2,7 @@
 import type { ControlPlaneAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
+import { checkSameClusterId } from "../client/identity.ts";
 
 export const TWO_CONTROLLERS_NOTE =
   "with two controllers, etcd needs both for quorum: the Kubernetes API is down during each restart";
@@ -19,7 +20,10 @@ export interface ControllerWithStatus {
  * document file, if it has one.
  */
 export function checkControllersOfOneCluster(
-  nodes: readonly { readonly label: string; readonly node: Pick<NodeAnswer, "role" | "cluster" | "hostname"> }[],
+  nodes: readonly {
+    readonly label: string;
+    readonly node: Pick<NodeAnswer, "role" | "cluster" | "clusterID" | "hostname">;
+  }[],
   cluster: string | undefined,
 ): Result<void, AppError> {
   const [first] = nodes;
@@ -44,7 +48,7 @@ export function checkControllersOfOneCluster(
       `the document is for cluster ${cluster}, but the nodes belong to cluster ${first.node.cluster ?? "?"}`,
     );
   }
-  return ok(undefined);
+  return checkSameClusterId(nodes);
 }
 
 /**

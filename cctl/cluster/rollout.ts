@@ -82,7 +82,7 @@ export async function loadRolloutNodes(
     if (!status.ok) return nothingChangedError(label, "could not be queried", status.error);
     if (!config.ok) return nothingChangedError(label, "could not be queried", config.error);
     const node = status.value.json as NodeAnswer;
-    if (members.some((other) => other.node.hostname === node.hostname))
+    if (members.some((other) => other.client.pin.fingerprint === client.pin.fingerprint))
       return fail("usage", `node ${label} is listed twice`);
     if (!node.bootstrapped) return fail("not-in-service", `${label} is not in service yet`);
     const noPendingChange = await refuseIfChangePending(client);

@@ -10,7 +10,7 @@ import { requireClusterFilePath, requiredClusterFileFlag } from "../cli/required
 import { readClusterFile } from "../client/cluster-file.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { type ClusterRecord, readClusterRecord, writeClusterRecord } from "../store/cluster-record.ts";
+import { type OpenRecord, openClusterRecord } from "../store/open-cluster-record.ts";
 
 /** Marks the files that this command may overwrite. */
 const HEADER = "# Written by cctl cluster render. Edit the cluster file instead of this one.\n";
@@ -42,15 +42,18 @@ async function writeMachineDocuments(
     return fail("usage", "cluster render requires --out", { hint: `e.g. ${clusterRenderCommand.example}` });
   const cluster = await readClusterFile(context, file.value);
   if (!cluster.ok) return cluster;
-  const record = await readClusterRecord(context, cluster.value.name);
+  const record = await openClusterRecord(context, cluster.value);
   if (!record.ok) return record;
   // An address in the file is newer than the place where the machine was last found.
   const addressed = new Set(cluster.value.machines.flatMap(({ name, address }) => (address === undefined ? [] : name)));
-  const facts = Object.entries(record.value.machines).map(
+  const facts = Object.entries(record.value.get().machines).map(
     ([name, { host, meshAddress, meshPublicKey }]) =>
       [name, { meshAddress, meshPublicKey, host: addressed.has(name) ? undefined : host }] as const,
   );
-  const rendered = renderMachineDocuments(cluster.value, { founder: record.value.founder, machines: new Map(facts) });
+  const rendered = renderMachineDocuments(cluster.value, {
+    founder: record.value.get().founder,
+    machines: new Map(facts),
+  });
   if (!rendered.ok) return rendered;
   const outputs = rendered.value.map((each) => ({ ...each, path: join(directory, `${each.machine.name}.yaml`) }));
   const paths = outputs.map(({ path }) => path);
@@ -60,7 +63,7 @@ async function writeMachineDocuments(
     const written = await context.files.write(path, HEADER + text, { mode: 0o600 });
     if (!written.ok) return written;
   }
-  const saved = await saveMeshAddresses(context, cluster.value.name, record.value, outputs);
+  const saved = await saveMeshAddresses(context, record.value, outputs);
   if (!saved.ok) context.io.err(`cctl: warning: failed to save the mesh addresses: ${saved.error.message}\n`);
   printSummary(context, cluster.value.name, outputs);
   await warnAboutStaleDocuments(context, directory, new Set(paths));
@@ -116,20 +119,19 @@ async function requireReplaceableFiles(
 /** Saves the addresses of machines that have none recorded yet. It never creates a store. */
 async function saveMeshAddresses(
   context: CctlContext,
-  clusterName: string,
-  record: ClusterRecord,
+  record: OpenRecord,
   rendered: readonly RenderedMachine[],
 ): Promise<Result<void, AppError>> {
-  const known = new Map(Object.entries(record.machines));
-  const added = rendered.flatMap(({ machine: { name }, meshAddress }) =>
+  const known = new Map(Object.entries(record.get().machines));
+  const added = rendered.flatMap(({ machine: { name, address, mac }, meshAddress }) =>
     meshAddress === undefined || known.get(name)?.meshAddress !== undefined
       ? []
-      : [[name, { ...known.get(name), meshAddress }] as const],
+      : [[name, { address, mac, ...known.get(name), meshAddress }] as const],
   );
   const store = added.length === 0 || context.store.dir === "" ? ok(null) : await context.files.stat(context.store.dir);
   if (!store.ok) return store;
   if (store.value === null) return ok(undefined);
-  return writeClusterRecord(context, clusterName, { ...record, machines: Object.fromEntries([...known, ...added]) });
+  return record.save(added);
 }
 
 function printSummary(

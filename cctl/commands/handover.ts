@@ -11,6 +11,7 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
+import { checkSameClusterId } from "../client/identity.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import {
@@ -59,7 +60,7 @@ async function planAll(
   context: CctlContext,
   addresses: readonly string[],
 ): Promise<Result<readonly PlannedController[], AppError>> {
-  const nodes: PlannedController[] = [];
+  const nodes: (PlannedController & { readonly node: NodeAnswer })[] = [];
   for (const address of addresses) {
     const client = await createNodeClient(context, address);
     if (!client.ok) return client;
@@ -71,18 +72,20 @@ async function planAll(
     if (!answer.ok) return answer;
     const planned = answer.value.json as HandoverAnswer;
     const { controlPlane } = planned;
-    const { hostname } = node.value.json as NodeAnswer;
+    const status = node.value.json as NodeAnswer;
     nodes.push({
       label,
       client: client.value,
-      hostname,
+      node: status,
+      hostname: status.hostname,
       answer: planned,
       ...(controlPlane === undefined ? {} : { controlPlane }),
     });
   }
   // A single node with its own datastore has no other controllers to check.
   if (nodes.length === 1 && nodes[0]?.controlPlane === undefined) return ok(nodes);
-  const members = checkAllControllersListed(nodes);
+  const sameCluster = checkSameClusterId(nodes);
+  const members = sameCluster.ok ? checkAllControllersListed(nodes) : sameCluster;
   return members.ok ? ok(nodes) : members;
 }
 

@@ -25,6 +25,7 @@ import {
 } from "../client/follow.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import type { ResolvedNode } from "../store/pins.ts";
+import { withUnsavedNode } from "../store/store.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 import { reconnectTimeoutMs, reconnectIntervalMs } from "../client/read-stream.ts";
 
@@ -155,7 +156,7 @@ const clientAt = (
   signal = context.io.signal,
 ): Promise<Result<NodeClient, AppError>> =>
   createNodeClient(
-    { ...context, io: { ...context.io, signal }, store: { ...context.store, resolve: async () => ok(target) } },
+    { ...context, io: { ...context.io, signal }, store: withUnsavedNode(context.store, target) },
     formatNodeAddress(target.address),
   );
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { NodeAnswer } from "../../api/wire.ts";
 import { ansiColorizer, plainColorizer } from "./printable.ts";
-import { isHealthyAndInSync, formatNodeStatus } from "./status.ts";
+import { isHealthyAndInSync, describeControllerMismatches, formatNodeStatus } from "./status.ts";
 
 const node: NodeAnswer = {
   hostname: "node1",
@@ -247,4 +247,11 @@ describe("next-step hints", () => {
       expect(formatNodeStatus(other, plainColorizer, "n1")).not.toContain("no document");
     }
   });
+});
+
+test("compares the settings of controllers only within one cluster, even if another has the same name", () => {
+  const first = { ...node, clusterID: "a", config: { ...node.config, clusterDigest: "1" } };
+  const older = { ...node, config: { ...node.config, clusterDigest: "2" } };
+  expect(describeControllerMismatches([first, { ...older, clusterID: "b" }])).toEqual([]);
+  expect(describeControllerMismatches([first, older])).toHaveLength(1);
 });

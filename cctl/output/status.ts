@@ -10,6 +10,7 @@ import {
   formatPercent,
   withArrayLevelAndProgress,
 } from "./arrays.ts";
+import { formatClusterLabel } from "./cluster-label.ts";
 import { formatAutoUpgradeRows } from "./auto-upgrade.ts";
 import { formatBackupStatus } from "./backup.ts";
 import { formatBootloaderRows } from "./bootloader.ts";
@@ -57,7 +58,7 @@ export function buildStatusRows(
   };
   const identity = [
     node.role,
-    node.cluster === undefined ? undefined : `cluster ${escapeControlChars(node.cluster)}`,
+    node.cluster === undefined ? undefined : `cluster ${escapeControlChars(formatClusterLabel(node.cluster, [node]))}`,
     node.phase,
   ];
   const localNameNote = isAmongSeveral && localName !== node.hostname && `local name ${escapeControlChars(localName)}`;
@@ -316,8 +317,12 @@ export function isHealthyAndInSync(node: NodeAnswer): boolean {
 /** Returns a message for each cluster whose controllers have different cluster-wide settings. */
 export function describeControllerMismatches(nodes: readonly NodeAnswer[]): readonly string[] {
   const byCluster = new Map<string, Map<string, string[]>>();
-  for (const { cluster = "", hostname, config } of nodes) {
+  for (const node of nodes) {
+    const { hostname, config } = node;
     if (config.clusterDigest === undefined) continue;
+    // An older node reports no ID, so it is compared with a cluster of the same name and endpoint.
+    const alike = nodes.filter(({ cluster, endpoint }) => cluster === node.cluster && endpoint === node.endpoint);
+    const cluster = formatClusterLabel(node.cluster ?? "", [node, ...alike]);
     const digests = byCluster.get(cluster) ?? new Map<string, string[]>();
     digests.set(config.clusterDigest, [...(digests.get(config.clusterDigest) ?? []), escapeControlChars(hostname)]);
     byCluster.set(cluster, digests);

@@ -1,6 +1,6 @@
 /**
- * Keeps what cctl has generated for a cluster file, in `clusters/NAME.json` of the store. The nodes are the source of
- * truth: a lost record is rebuilt from them.
+ * Keeps what cctl has generated for a cluster file, in `clusters/NAME.json` of the store. Further clusters of the
+ * same name get `NAME@2.json` and so on. The nodes are the source of truth: a lost record is rebuilt from them.
  */
 import * as z from "zod";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -15,6 +15,10 @@ export type FirstTrust =
   { readonly kind: "console" } | { readonly kind: "iso" } | { readonly kind: "netboot"; readonly mac: string };
 
 export interface MachineRecord {
+  /** The machine that passed the identity check for this `address` and `mac` of the file. */
+  readonly fingerprint?: string;
+  readonly address?: string | undefined;
+  readonly mac?: string | undefined;
   /** An IP address without a prefix length. */
   readonly meshAddress?: string;
   readonly meshPublicKey?: string;
@@ -35,11 +39,18 @@ export interface FoundingMachine {
 }
 
 export interface ClusterRecord {
+  /** The file's `cluster.endpoint`, or null if it has none. Absent in the records of earlier releases. */
+  readonly endpoint?: string | null;
   /** The founder of the latest plan, which may have been a dry run. */
   readonly founder?: string;
   readonly foundingMachine?: FoundingMachine;
   readonly vrrpPassword?: string;
   readonly machines: Readonly<Record<string, MachineRecord>>;
+}
+
+export interface StoredClusterRecord {
+  readonly path: string;
+  readonly record: ClusterRecord;
 }
 
 interface StoreContext {
@@ -49,6 +60,7 @@ interface StoreContext {
 
 const optionalText = z.string().optional();
 const recordSchema = z.looseObject({
+  endpoint: z.string().nullish(),
   founder: optionalText,
   foundingMachine: z
     .looseObject({ name: z.string(), fingerprint: z.string(), address: optionalText, mac: optionalText })
@@ -57,6 +69,9 @@ const recordSchema = z.looseObject({
   machines: z.record(
     z.string(),
     z.looseObject({
+      fingerprint: optionalText,
+      address: optionalText,
+      mac: optionalText,
       meshAddress: optionalText,
       meshPublicKey: optionalText,
       host: optionalText,
@@ -72,18 +87,27 @@ const recordSchema = z.looseObject({
   ),
 });
 
-export const clusterRecordPath = ({ store }: Pick<StoreContext, "store">, clusterName: string): string =>
-  `${store.dir}/clusters/${clusterName}.json`;
-
-/** Reads a cluster's record, which is empty if the file or the store does not exist. Unknown fields are kept. */
-export async function readClusterRecord(
-  context: StoreContext,
+/** Reads the records of all clusters that have this name. Unknown fields are kept. */
+export async function readClusterRecords(
+  { files, store }: StoreContext,
   clusterName: string,
-): Promise<Result<ClusterRecord, AppError>> {
-  if (context.store.dir === "") return ok({ machines: {} });
-  const path = clusterRecordPath(context, clusterName);
-  const text = await readUserText(context.files, path);
-  if (!text.ok) return text.error.code === "ENOENT" ? ok({ machines: {} }) : text;
+): Promise<Result<readonly StoredClusterRecord[], AppError>> {
+  if (store.dir === "") return ok([]);
+  const names = await files.list(`${store.dir}/clusters`);
+  if (!names.ok) return names.error.code === "ENOENT" ? ok([]) : names;
+  const records: StoredClusterRecord[] = [];
+  for (const name of names.value.filter((each) => each.replace(/@\d+/, "") === `${clusterName}.json`).toSorted()) {
+    const path = `${store.dir}/clusters/${name}`;
+    const record = await readClusterRecord(files, path);
+    if (!record.ok) return record;
+    records.push({ path, record: record.value });
+  }
+  return ok(records);
+}
+
+async function readClusterRecord(files: Files, path: string): Promise<Result<ClusterRecord, AppError>> {
+  const text = await readUserText(files, path);
+  if (!text.ok) return text;
   const record = recordSchema.safeParse(parseJson(text.value.trim()));
   if (record.success) return ok(record.data as ClusterRecord);
   const field = record.error.issues[0]?.path.join(".") ?? "";
@@ -93,19 +117,24 @@ export async function readClusterRecord(
   });
 }
 
-/** Replaces a cluster's record. Build it from the one that was read, so that the fields of a newer cctl survive. */
+/** Writes a record and returns its path. One without a path gets the first free one, also if another cctl is running. */
 export async function writeClusterRecord(
   context: StoreContext,
   clusterName: string,
-  record: ClusterRecord,
-): Promise<Result<void, AppError>> {
+  { path, record }: { readonly path?: string; readonly record: ClusterRecord },
+): Promise<Result<string, AppError>> {
   const { files, store } = context;
   if (store.dir === "") return fail("store", "there is no store directory", { hint: "pass --dir, or set CORIUM_DIR" });
   for (const directory of [store.dir, `${store.dir}/clusters`]) {
     const created = await files.mkdir(directory, { mode: 0o700 });
     if (!created.ok) return created;
   }
-  return files.write(clusterRecordPath(context, clusterName), `${JSON.stringify(record, undefined, 2)}\n`, {
-    mode: 0o600,
-  });
+  const text = `${JSON.stringify(record, undefined, 2)}\n`;
+  const isNew = path === undefined;
+  for (let number = 1; ; number += 1) {
+    const target = path ?? `${store.dir}/clusters/${clusterName}${number === 1 ? "" : `@${number}`}.json`;
+    const written = await files.write(target, text, { mode: 0o600, ...(isNew && { isNew }) });
+    if (written.ok) return ok(target);
+    if (!isNew || written.error.code !== "EEXIST") return written;
+  }
 }

@@ -22,6 +22,8 @@ export const LOCAL_NODE_NAME_RULE = "letters, digits, '-', '_' and '.' (not an I
 export interface ResolvedNode {
   readonly address: NodeApiEndpoint;
   readonly pinned?: PinnedNode;
+  /** True if another node has the same name, so that only the address selects this one. */
+  readonly isNameShared?: true;
 }
 
 export const formatNodeNameAndAddress = ({ name, address }: PinnedNode): string =>
@@ -146,6 +148,10 @@ function indexPins(known: readonly PinnedNode[]): PinIndex {
   return index;
 }
 
+export const isNameShared = (known: readonly PinnedNode[], name: string | undefined): boolean =>
+  name !== undefined &&
+  (indexPins(known).byLowerCaseName.get(name.toLowerCase()) ?? []).filter((pin) => pin.name === name).length > 1;
+
 export function resolveNodeInPins(known: readonly PinnedNode[], text: string): Result<ResolvedNode, AppError> {
   const { byAddress, byLowerCaseName } = indexPins(known);
   const inAnyCase = byLowerCaseName.get(text.toLowerCase()) ?? [];
@@ -155,7 +161,7 @@ export function resolveNodeInPins(known: readonly PinnedNode[], text: string): R
   if (named.length > 1) {
     return fail("usage", `${named.length} nodes are named '${text}'`, {
       details: named.map(({ address }) => address),
-      hint: "use the address instead; give each node a unique name with `cctl rename ADDR NAME`, or remove an old one with `cctl forget ADDR`",
+      hint: "use the address instead (`cctl nodes` shows the clusters); give each node a unique name with `cctl rename ADDR NAME`, or remove an old one with `cctl forget ADDR`",
     });
   }
   const parsed = parseNodeAddress(named[0]?.address ?? text, API_PORT);
@@ -163,7 +169,8 @@ export function resolveNodeInPins(known: readonly PinnedNode[], text: string): R
     return fail("usage", parsed.error, text.includes(",") ? { hint: "separate nodes with spaces, not commas" } : {});
   }
   const pinned = byAddress.get(formatNodeAddress(parsed.value));
-  return ok({ address: parsed.value, ...(pinned === undefined ? {} : { pinned }) });
+  if (pinned === undefined) return ok({ address: parsed.value });
+  return ok({ address: parsed.value, pinned, ...(isNameShared(known, pinned.name) && { isNameShared: true }) });
 }
 
 /**

@@ -179,6 +179,12 @@ export function withNodeListReadOnce(store: CctlStore): CctlStore {
   return { ...store, nodes, resolve: createResolver(nodes) };
 }
 
+/** Returns a store in which every name and address means this node, for a client to a node that is not saved yet. */
+export const withUnsavedNode = (store: CctlStore, node: ResolvedNode): CctlStore => ({
+  ...store,
+  resolve: async () => ok(node),
+});
+
 const createResolver =
   (nodes: CctlStore["nodes"]): CctlStore["resolve"] =>
   async (text) => {

@@ -11,7 +11,7 @@ import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { notEnrolledError, selectNodes } from "../client/cluster-nodes.ts";
+import { notEnrolledError, requireRightMachines, selectNodes } from "../client/cluster-nodes.ts";
 import { createUiBackend } from "./calls.ts";
 import { type UiServerContext, handleUiRequest, sendJsonResponse } from "./handle-request.ts";
 import { createNodeStatusCache } from "./fleet.ts";
@@ -33,6 +33,8 @@ export async function serveUi(
     if (nodes.length === 0) return err(error);
     io.err(`cctl: warning: ${formatError(error)}\n`);
   }
+  const checked = await requireRightMachines(context, selected.value);
+  if (!checked.ok) return checked;
   const fleet = await createNodeStatusCache(context, nodes);
   if (!fleet.ok) return fleet;
   const server = createServer();

@@ -10,6 +10,7 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 import type { ApiResponse, NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { createProgressLine } from "../client/follow.ts";
+import { checkSameClusterId } from "../client/identity.ts";
 import { type ControllerWithStatus, checkAllControllersListed } from "../cluster/controllers.ts";
 import { fetchUpgradeStatus, printNodeMessage } from "./check.ts";
 import type { UpgradeNode, UpgradeCommandOptions } from "./model.ts";
@@ -55,6 +56,10 @@ export async function loadClusterUpgradeContext(
   const others = via.filter(({ client }) => !nodes.some((one) => one.client.label === client.label));
   const controllers = [...others, ...members.filter(isControllerNode)];
   if (options.isClusterIgnored || members.length === 0 || controllers.length === 0) return ok(undefined);
+  const sameCluster = checkSameClusterId(
+    [...controllers, ...members].map(({ client: { label }, node }) => ({ label, node })),
+  );
+  if (!sameCluster.ok) return sameCluster;
 
   const reports: ControllerWithStatus[] = [];
   let first: UpgradeClusterAnswer | undefined;

@@ -6,7 +6,13 @@ import { TRIAL_HEALTH_TIMEOUT_SECONDS } from "../../supervisor/upgrade/model.ts"
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
-import { hasYamlExtension, notEnrolledError, selectNodes } from "../client/cluster-nodes.ts";
+import {
+  type IdentityCheck,
+  hasYamlExtension,
+  notEnrolledError,
+  requireRightMachines,
+  selectNodes,
+} from "../client/cluster-nodes.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes, clusterFileFlag, globalFlagSpecs } from "../cli/context.ts";
 import { formatUpgradeStatus } from "./output.ts";
 import { fetchUpgradeStatus } from "./check.ts";
@@ -78,24 +84,28 @@ async function upgrade(context: CctlContext, given: ParsedArguments): Promise<Re
     positionals: positionals.slice(0, positionals.length - bundle.length),
   });
   if (!selected.ok) return selected;
-  const { nodes, notEnrolled } = selected.value;
+  const { nodes, notEnrolled, checkIdentities } = selected.value;
   const args = { ...given, positionals: [...nodes, ...bundle] };
   const missing = notEnrolled && notEnrolledError(notEnrolled.names, notEnrolled.path);
-  if (flags.has("status")) return printUpgradeStatus(context, args, missing);
+  if (flags.has("status")) {
+    const checked = await requireRightMachines(context, selected.value);
+    return checked.ok ? printUpgradeStatus(context, args, missing) : checked;
+  }
   if (missing !== undefined) {
     const hint = `${missing.hint}; or list the nodes to upgrade instead of the file`;
     return err({ ...missing, message: `${missing.message}; no node was changed`, hint });
   }
-  return changeRelease(context, args, flags.has("kernel-args") ? "kernelArgs" : "apply");
+  return changeRelease(context, args, flags.has("kernel-args") ? "kernelArgs" : "apply", checkIdentities);
 }
 
 async function changeRelease(
   context: CctlContext,
   args: ParsedArguments,
   way: UpgradeCommandOptions["way"],
+  checkIdentities?: IdentityCheck,
 ): Promise<Result<number, AppError>> {
   const options = parseUpgradeOptions(args, way);
-  const result = options.ok ? await runUpgradeRollout(context, options.value) : options;
+  const result = options.ok ? await runUpgradeRollout(context, { ...options.value, checkIdentities }) : options;
   return result.ok ? ok(cctlExitCodes.done) : result;
 }
 

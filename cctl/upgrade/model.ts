@@ -2,6 +2,7 @@
 import type { StageUpgradeBody, TrialBootBody, UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { NodeClient } from "../client/client.ts";
+import type { IdentityCheck } from "../client/cluster-nodes.ts";
 
 export const TRIAL_BOOT_ROUTES = {
   apply: "/v1/upgrade/apply",
@@ -12,6 +13,8 @@ export const TRIAL_BOOT_ROUTES = {
 export interface UpgradeCommandOptions {
   readonly way: keyof typeof TRIAL_BOOT_ROUTES;
   readonly addresses: readonly string[];
+  /** Present if the addresses come from a cluster file. */
+  readonly checkIdentities?: IdentityCheck | undefined;
   /** Additional controllers through which the cluster is reached. They are not upgraded themselves. */
   readonly via: readonly string[];
   /** The bundle's file path or URL. Absent if the release is already in the other slot. */

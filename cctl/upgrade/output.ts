@@ -1,7 +1,8 @@
 /** Formats upgrade plans and a node's releases. All values come from a node, so they must be escaped. */
 import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
-import type { UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
+import type { UpgradeAnswer } from "../../api/upgrade.ts";
 import { describeRelease, formatKernelArgsLines, formatReleaseLines } from "../../supervisor/status/upgrade-lines.ts";
+import { formatClusterLabel } from "../output/cluster-label.ts";
 import { type Colorizer, escapeControlChars } from "../output/printable.ts";
 import { isLeaderHostname } from "../cluster/controllers.ts";
 import type { PlannedUpgradeNode, UpgradeCommandOptions } from "./model.ts";
@@ -27,7 +28,7 @@ export function formatUpgradeRolloutPlan(
   },
 ): string {
   const groups = Map.groupBy(order, (one) =>
-    formatNodePlan(one.plan, options.isStageOnly ? [] : clusterLines(one, cluster, options), paint),
+    formatNodePlan(one, options.isStageOnly ? [] : clusterLines(one, cluster, options), paint),
   );
   const plans = [...groups].map(
     ([text, nodes]) => `plan for ${escapeControlChars(nodes.map(({ client }) => client.label).join(", "))}\n${text}`,
@@ -50,14 +51,12 @@ export function formatUpgradeRolloutPlan(
   return `${lines.join("")}${order.length === 1 ? "" : `one at a time: ${escapeControlChars(names.join(", "))}\n`}`;
 }
 
-function formatNodePlan(
-  { from, to, k0s, effects, oneWay }: UpgradePlan,
-  extraLines: readonly string[],
-  paint: Colorizer,
-): string {
+function formatNodePlan({ node, plan }: PlannedUpgradeNode, extraLines: readonly string[], paint: Colorizer): string {
+  const { from, to, k0s, effects, oneWay } = plan;
   const versions =
     k0s === "same" ? `${to.k0sVersion}, unchanged` : `${from.k0sVersion} → ${to.k0sVersion}, a ${k0s} version change`;
   const lines = [
+    ...(node.cluster === undefined ? [] : [`cluster ${formatClusterLabel(node.cluster, [node])}`]),
     `release ${describeRelease(from)}${from.digest === to.digest ? ", unchanged" : ` → ${describeRelease(to)}`}`,
     `k0s ${versions}`,
     ...effects,

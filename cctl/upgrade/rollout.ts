@@ -103,6 +103,10 @@ async function executeRollout(
   if (!selector.ok) return selector;
   const nodes = await loadUpgradeNodes(context, options.addresses);
   if (!nodes.ok) return nodes;
+  const checked = options.checkIdentities?.(
+    nodes.value.map(({ client, node }) => ({ address: client.pin.address, node })),
+  );
+  if (checked?.ok === false) return checked;
   progress.nodes = nodes.value;
   const via = await loadUpgradeNodes(context, options.via);
   if (!via.ok) return via;

@@ -21,6 +21,16 @@ users: [{name: user, user: {client-key-data: ${KUBECONFIG_KEY}}}]
 export const parseStoryDocument = (text: string | undefined): Document | undefined =>
   parseDocument(text ?? "", { nowMs: Date.now() }).document;
 
+const createCluster = () => ({
+  controlPlane: { members: [] as string[], leader: "c1" },
+  kube: fakeKube(),
+  authority: crypto.randomUUID(),
+});
+
+const renderKubeletConfig = (authority: string): string => `
+clusters: [{ cluster: { server: "https://10.0.0.1:6443", certificate-authority-data: ${btoa(authority)} } }]
+users: [{ user: { client-certificate: /kubelet.pem, client-key: /kubelet.pem } }]`;
+
 export type ClusterSite = ReturnType<typeof createClusterSite>;
 
 export function createClusterSite() {
@@ -28,8 +38,7 @@ export function createClusterSite() {
   const nodes = new Map<string, StoryNode>();
   /** Entries such as `join c2`, `change w1` and `restart c1`, in order. */
   const log: string[] = [];
-  const controlPlane = { members: [] as string[], leader: "c1" };
-  const kube = fakeKube();
+  let cluster = createCluster();
   /** The first boots that stay running until the test calls them. */
   const paused = new Map<string, () => void>();
   const hooks = {
@@ -46,8 +55,14 @@ export function createClusterSite() {
       machine.text(field.startsWith("ha.") ? "/etc/corium/secrets/vrrp" : "")?.trim() ?? "x";
     node.bootstrap(text, { addresses: { unicastSourceIp: host }, secretOf });
     log.push(`join ${name}`);
-    if (document.role === "worker") kube.nodes.set(name, { isReady: true, annotations: {} });
-    else controlPlane.members.push(name);
+    const { controlPlane, kube, authority } = cluster;
+    if (document.role === "worker") {
+      kube.nodes.set(document.node.name ?? name, { isReady: true, annotations: {} });
+      machine.put("/var/lib/k0s/kubelet.conf", renderKubeletConfig(authority));
+    } else {
+      controlPlane.members.push(document.node.name ?? name);
+      machine.put("/var/lib/k0s/pki/ca.crt", authority);
+    }
     Object.assign(k0s, { controlPlane, kube });
     const link = {
       ifname: "eth0",
@@ -116,7 +131,9 @@ export function createClusterSite() {
     log,
     hooks,
     paused,
-    kubernetesNodes: kube.nodes,
+    kubernetesNodes: cluster.kube.nodes,
+    /** The machines that go into service from now on form a new cluster. */
+    startAnotherCluster: () => void (cluster = createCluster()),
     cctl,
     boot,
     node,

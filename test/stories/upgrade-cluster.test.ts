@@ -75,7 +75,7 @@ test("upgrades controllers first with the leader last, drains nodes that run pod
   duringReboot.w1 = () => (cluster.kube.pods[0]?.node === "w1" ? "its pod is still there" : undefined);
   const result = await cctl("upgrade w1 c1 c2 c3 w2 FILE", { answers: ["y"] });
   expect(result.out).toContain("one at a time: c2, c3, c1 (leader), w1, w2\n");
-  expect(result.out).toMatch(/plan for c3, w1, w2\n(.*\n){3} {2}the node is drained first\n/);
+  expect(result.out).toMatch(/plan for c3, w1, w2\n {2}cluster shop\n(.*\n){3} {2}the node is drained first\n/);
   expect(result.err.match(/\[y\/N\]/g)).toHaveLength(1);
   expect(boots).toEqual(["c2", "c3 -c3", "c1", "w1 -w1", "w2 -w2"]);
   expect([result.status, cordoned(), holder()]).toEqual([0, [], ""]);

@@ -42,6 +42,7 @@ test("uploads, shows the plan, prompts and follows until the release is marked g
   const result = await cctl("upgrade n1 FILE", { answers: ["y"] });
   expect(result.out).toBe(`n1: sent 600000 of 600000 bytes (585.9 KiB, 100 %)
 plan for n1
+  cluster corium
   release 1.0.0 (aaaaaaaa) → 1.1.0 (bbbbbbbb)
   k0s v1.36.3+k0s.2, unchanged
   the node reboots

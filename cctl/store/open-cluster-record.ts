@@ -1,0 +1,69 @@
+/** Opens the record of the cluster that a file describes, and keeps it current while a command runs. */
+import { basename } from "node:path";
+import type { ClusterFile } from "../../config/cluster/model.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Files } from "../../lib/core/ports.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
+import {
+  type ClusterRecord,
+  type MachineRecord,
+  type StoredClusterRecord,
+  readClusterRecords,
+  writeClusterRecord,
+} from "./cluster-record.ts";
+import { type MachineWithPin, findPinAtAddress, selectClusterRecord } from "./cluster-select.ts";
+import type { CctlStore } from "./store.ts";
+
+export interface OpenRecord {
+  readonly get: () => ClusterRecord;
+  /** Returns undefined until a new record is first saved. */
+  readonly path: () => string | undefined;
+  /** Returns the name that only this cluster has in the store once it is saved, such as `shop` or `shop@2`. */
+  readonly localName: () => string;
+  /** Lists the records of the other clusters that have the same name. */
+  readonly listOthers: () => readonly StoredClusterRecord[];
+  /** Selects the record again, with the fingerprints that the machines have presented. */
+  readonly select: (machines: readonly MachineWithPin[]) => void;
+  /** Merges the given fields into the record, and writes it. Every other field keeps its value. */
+  readonly save: (
+    machines: readonly (readonly [name: string, fields: MachineRecord])[],
+    cluster?: Omit<ClusterRecord, "machines">,
+  ) => Promise<Result<void, AppError>>;
+}
+
+export async function openClusterRecord(
+  context: { readonly files: Files; readonly store: CctlStore },
+  { name, machines: listed }: Pick<ClusterFile, "name" | "machines">,
+): Promise<Result<OpenRecord, AppError>> {
+  const stored = await readClusterRecords(context, name);
+  if (!stored.ok) return stored;
+  const pins = stored.value.length === 0 ? ok([]) : await context.store.nodes();
+  if (!pins.ok) return pins;
+  const added: { path?: string; record: ClusterRecord } = { record: { machines: {} } };
+  let current = added;
+  const select: OpenRecord["select"] = (machines) => {
+    current = selectClusterRecord(stored.value, machines) ?? added;
+  };
+  select(listed.map((machine) => ({ machine, pin: findPinAtAddress(pins.value, machine) })));
+  // Machines finish in parallel, and an older record must not be written over a newer one.
+  const oneAtATime = createConcurrencyLimiter(1);
+  return ok({
+    get: () => current.record,
+    path: () => current.path,
+    localName: () => basename(current.path ?? name, ".json"),
+    listOthers: () => stored.value.filter((each) => each !== current),
+    select,
+    async save(machines, cluster) {
+      const { record } = current;
+      const merged = machines.map(([key, fields]) => [key, { ...record.machines[key], ...fields }]);
+      current.record = { ...record, ...cluster, machines: { ...record.machines, ...Object.fromEntries(merged) } };
+      return oneAtATime(async () => {
+        const written = await writeClusterRecord(context, name, current);
+        if (!written.ok) return written;
+        current.path = written.value;
+        return ok(undefined);
+      });
+    },
+  });
+}
