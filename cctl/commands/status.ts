@@ -7,7 +7,7 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes, clusterFileFlag } from "../cli/context.ts";
 import { NO_KNOWN_NODES_ERROR } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { type SelectedNodes, notEnrolledError, selectNodes } from "../client/cluster-nodes.ts";
+import { type SelectedNodes, listRespondingNodes, notEnrolledError, selectNodes } from "../client/cluster-nodes.ts";
 import { type NodeStatusResult, type StatusQueryOptions, queryNodeStatuses } from "../client/query-nodes.ts";
 import {
   formatStatusUnavailable,
@@ -39,19 +39,24 @@ export const statusCommand: CctlCommand = {
 /** Queries the selected nodes, and adds a failed result for each machine of a cluster file that is not enrolled. */
 async function querySelectedNodes(
   context: CctlContext,
-  { nodes, notEnrolled }: SelectedNodes,
+  { nodes, notEnrolled, checkIdentities }: SelectedNodes,
   options: Omit<StatusQueryOptions, "names">,
 ): ReturnType<typeof queryNodeStatuses> {
-  if (notEnrolled === undefined) return queryNodeStatuses(context, { ...options, names: nodes });
-  const missing = notEnrolled.names.map((name) => ({ name, status: err(notEnrolledError([name], notEnrolled.path)) }));
-  const onSighting = (nodeResult: NodeStatusResult, at: number): void =>
-    options.onSighting?.(nodeResult, at, nodes.length + missing.length);
+  if (checkIdentities === undefined) return queryNodeStatuses(context, { ...options, names: nodes });
+  const missing =
+    notEnrolled?.names.map((name) => ({ name, status: err(notEnrolledError([name], notEnrolled.path)) })) ?? [];
+  const onSighting = (nodeResult: NodeStatusResult, at: number): void => {
+    // The status of a wrong machine is not shown as if it were the right one.
+    const own = checkIdentities(listRespondingNodes([nodeResult]));
+    options.onSighting?.(own.ok ? nodeResult : { ...nodeResult, status: own }, at, nodes.length + missing.length);
+  };
   // An empty list of names would select every known node.
   const results =
     nodes.length === 0 ? ok([]) : await queryNodeStatuses(context, { ...options, names: nodes, onSighting });
   if (!results.ok) return results;
   for (const [at, nodeResult] of missing.entries()) onSighting(nodeResult, nodes.length + at);
-  return ok([...results.value, ...missing]);
+  const checked = checkIdentities(listRespondingNodes(results.value));
+  return checked.ok ? ok([...results.value, ...missing]) : checked;
 }
 
 async function showOnce(

@@ -95,10 +95,10 @@ describe("cluster shutdown", () => {
     onPowerOff = { w1: whenBothAreTold, w2: whenBothAreTold };
     const result = await cctl(SHUTDOWN, { answers: ["y"] });
     expect(result.out).toStartWith(`plan to shut down cluster shop
-  1. w1 (worker), w2 (worker)
-  2. c3 (controller+worker)
-  3. c1 (controller, leader)
-  4. c2 (controller, holds the virtual IP)
+  1. w1 (${nodes.w1.address}, worker), w2 (${nodes.w2.address}, worker)
+  2. c3 (${nodes.c3.address}, controller+worker)
+  3. c1 (${nodes.c1.address}, controller, leader)
+  4. c2 (${nodes.c2.address}, controller, holds the virtual IP)
 `);
     expect(result.out).toContain("c2: stopped responding\nthe power state is unknown");
     expect([result.status, result.err]).toEqual([0, "Shut down 5 machines of cluster shop? [y/N] y\n"]);
@@ -174,7 +174,9 @@ describe("cluster shutdown", () => {
     expect(outcomesOf(result)).toEqual(["c1 untouched", "c2 untouched", "c3 untouched", "w1 requested", "w2 stopped"]);
     expect(result.err).toContain("still responds 12 min after it accepted the shutdown");
     expect(result.status).toBe(1);
-    expect((await cctl(`${SHUTDOWN} --dry-run`)).out).toContain("1. w1 (worker, already shutting down)\n");
+    expect((await cctl(`${SHUTDOWN} --dry-run`)).out).toContain(
+      `1. w1 (${nodes.w1.address}, worker, already shutting down)\n`,
+    );
   });
 
   test("shuts down the others but fails if a machine is not enrolled", async () => {

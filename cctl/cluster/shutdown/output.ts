@@ -1,4 +1,5 @@
 /** Formats the plan and the outcomes of `cctl cluster shutdown`. */
+import { formatClusterLabel } from "../../output/cluster-label.ts";
 import { isLeaderHostname } from "../controllers.ts";
 import type { RunningMachine, ShutdownOutcome } from "./model.ts";
 import { isShuttingDown } from "./plan.ts";
@@ -17,6 +18,7 @@ export function formatShutdownPlan(clusterName: string, { machines, plan }: Shut
   const describe = (machine: RunningMachine): string => {
     const { hostname, role, ha } = machine.node;
     const notes = [
+      machine.address,
       role ?? "not in service",
       ...(isLeaderHostname(hostname, plan.leader) ? ["leader"] : []),
       ...(ha?.holder === true ? ["holds the virtual IP"] : []),
@@ -31,8 +33,9 @@ export function formatShutdownPlan(clusterName: string, { machines, plan }: Shut
   });
   if (plan.steps.length === 0)
     return [`no machine of cluster ${clusterName} responds; nothing was shut down`, ...skipped];
+  const nodes = plan.steps.flat().map(({ node }) => node);
   return [
-    `plan to shut down cluster ${clusterName}`,
+    `plan to shut down cluster ${formatClusterLabel(clusterName, nodes)}`,
     ...plan.steps.map((step, at) => `  ${at + 1}. ${step.map(describe).join(", ")}`),
     ...skipped,
     "  pods get their grace period; no node is cordoned or drained",

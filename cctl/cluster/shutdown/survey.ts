@@ -30,7 +30,10 @@ export async function surveyAndPlanShutdown(
     if (!result.ok) return result;
     machines.push(result.value);
   }
-  const controllers = machines.filter((machine) => machine.state === "running").filter(isClusterController);
+  const running = machines.filter((machine) => machine.state === "running");
+  const checked = file.checkIdentities(running);
+  if (!checked.ok) return checked;
+  const controllers = running.filter(isClusterController);
   const responses = await Promise.all(
     controllers.map(({ address }) => getWithDeadline(context, address, "/v1/upgrade/cluster")),
   );
