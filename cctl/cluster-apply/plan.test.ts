@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { InspectedMachine } from "./model.ts";
-import { checkFoundingMachineListed } from "./plan.ts";
+import { checkFoundingMachineListed, findMachineProblems } from "./plan.ts";
 
 const [address, mac] = ["192.0.2.11", "52:54:00:00:00:11"];
 
@@ -13,4 +13,14 @@ test.each([
   const machines = [{ machine, pin: { fingerprint } } as InspectedMachine];
   const problems = checkFoundingMachineListed(machines, { name: "c1", fingerprint: "old", ...recorded }, "shop.json");
   expect(problems.length === 0).toBe(isListed);
+});
+
+test("while the members are unknown, a failed first boot is retried only with the same document", () => {
+  const failed = {
+    machine: { name: "c2" },
+    status: { setup: { state: "failed" } },
+    current: { text: "first" },
+  } as InspectedMachine;
+  expect(findMachineProblems({ ...failed, text: "first" }, undefined)).toEqual([]);
+  expect(findMachineProblems({ ...failed, text: "edited" }, undefined)[0]).toContain("members are unknown");
 });

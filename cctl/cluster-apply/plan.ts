@@ -83,9 +83,9 @@ export const filterRecordsOfEndpoint = (
 ): readonly StoredClusterRecord[] =>
   records.filter(({ record }) => record.endpoint === undefined || record.endpoint === endpoint);
 
-/** Returns the reasons for refusing a machine that do not depend on its new document, as lines of text. */
+/** Returns the reasons for refusing a machine before its dry run, as lines of text. `text` is its new document. */
 export function findMachineProblems(
-  one: InspectedMachine,
+  one: InspectedMachine & { readonly text: string },
   members: readonly UnlistedMember[] | undefined,
 ): readonly string[] {
   const { machine, status, current, pending, client } = one;
@@ -103,7 +103,8 @@ export function findMachineProblems(
       "  hint: boot it from a current image",
     ];
   }
-  if (isBeingSetUp(one)) return [];
+  // A join that failed halfway can cost etcd its quorum, and only finishing it brings the member list back.
+  if (isBeingSetUp(one) || current?.text === one.text) return [];
   if (members === undefined) {
     return [
       `cannot add ${machine.name} while the cluster's members are unknown: no controller could list them`,
