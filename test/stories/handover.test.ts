@@ -147,3 +147,10 @@ describe("three controllers", () => {
     expect(started.filter((name) => name === "n1")).toHaveLength(1);
   });
 });
+
+test("refuses controllers of different clusters whose members have the same names", async () => {
+  await startNodes(["n1", "n2"], "controller");
+  for (const { machine, address } of nodes) machine.put("/var/lib/k0s/pki/ca.crt", `the CA of ${address}`);
+  expect((await cctl("handover n1 n2 --yes")).err).toContain("is not a member of the same cluster as n1");
+  expect(handedOver()).toEqual([false, false]);
+});
