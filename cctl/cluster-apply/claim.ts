@@ -57,6 +57,7 @@ export async function findAndClaimMachines(session: ApplySession): Promise<Resul
       });
     }
     const pin = toPin(responder);
+    // Until savePins has run, the name may belong to another node, so hints must use the address.
     const store = withUnsavedNode(session.context.store, {
       address: responder.address,
       pinned: { ...pin, name: machine.name },
