@@ -11,7 +11,7 @@ import { canonicalJson } from "./canonical.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
-const PINNED = { renderVersion: 5, fingerprint: "9643244b29dab051" };
+const PINNED = { renderVersion: 6, fingerprint: "90162f653fdb16b9" };
 
 interface Secrets {
   readonly authPass: string;
@@ -30,6 +30,7 @@ const secretsOf = (mark: string): Secrets => ({
 });
 
 const addon = { name: "a", chart: "oci://r.example.com/a", namespace: "default" };
+const mesh = { name: "wg0", address: ["10.9.0.2/24"], nodeAddress: true, generateKey: true, peers: [] };
 const disk = { filesystem: "ext4", wipe: false } as const;
 
 /** Returns a controller with every feature, a joining worker and a dual-stack single node. */
@@ -99,7 +100,7 @@ const documents = ({ authPass, privateKey, presharedKey, passphrase, token }: Se
     },
     k0s: { patch: { spec: { konnectivity: { agentPort: 8232 } } } },
   }),
-  makeDocument({ role: "worker", join: { token } }),
+  makeDocument({ role: "worker", join: { token }, wireguard: [mesh] }),
   makeDocument({
     role: "single",
     network: { podCIDR: "10.1.0.0/16,fd01::/108", serviceCIDR: "10.2.0.0/16,fd02::/112", cni: "kuberouter" },
@@ -165,6 +166,7 @@ test("the inputs cover every module that renders files", () => {
     "corium-upgrade.timer",
     "/etc/hosts",
     "firewall.nft",
+    "pod-mtu.conf",
   ]) {
     expect(paths).toContain(part);
   }

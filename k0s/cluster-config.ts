@@ -2,10 +2,10 @@ import type { Addon, Document } from "../config/document.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import { isDualStack, overlayNodeAddress } from "./addresses.ts";
 import { deepMergeK0sConfig, type PlainMap, valueAt } from "./merge.ts";
+import { computeKubeRouterPodMtu, findNodeOverlayMtu } from "./pod-network.ts";
 import { quoteYamlString, formatPortableYaml } from "./yaml.ts";
 
-/** WireGuard's default MTU. VXLAN adds 50 bytes to each IPv4 pod packet inside it. */
-const WIREGUARD_MTU = 1420;
+/** VXLAN adds this much to each IPv4 pod packet. */
 const VXLAN_BYTES = 50;
 
 const unique = <T>(items: readonly T[]): T[] => [...new Set(items)];
@@ -35,12 +35,15 @@ function apiSection(document: Document, addresses: RecordedNodeIps): PlainMap {
  * dropped.
  */
 function cniSection(document: Document): PlainMap {
-  const overlay = document.wireguard.find((link) => link.nodeAddress);
+  const overlayMtu = findNodeOverlayMtu(document);
   switch (document.network.cni) {
-    case "kuberouter":
-      return overlay === undefined ? {} : { kuberouter: { extraArgs: { "overlay-type": "full" } } };
+    case "kuberouter": {
+      if (overlayMtu === undefined) return {};
+      const mtu = computeKubeRouterPodMtu(document, overlayMtu);
+      return { kuberouter: { autoMTU: false, mtu, extraArgs: { "overlay-type": "full" } } };
+    }
     case "calico": {
-      const mtu = overlay === undefined ? undefined : (overlay.mtu ?? WIREGUARD_MTU) - VXLAN_BYTES;
+      const mtu = overlayMtu === undefined ? undefined : overlayMtu - VXLAN_BYTES;
       // Without this, Calico uses the first network interface that it finds.
       const method = "kubernetes-internal-ip";
       const ipV6AutodetectionMethod = isDualStack(document) ? method : undefined;

@@ -68,3 +68,27 @@ test("the order and spelling of the entries do not change the rules", () => {
     rulesOf("'2001:db8::7/128', 192.0.2.7/32", "{port: 53, protocol: udp}, {port: 80, protocol: tcp}"),
   );
 });
+
+const MESH = "wireguard: [{name: wg0, address: [10.9.0.1/24, 'fd09::1/64'], nodeAddress: true, generateKey: true}]";
+
+test("gives Service traffic in kube-router's tunnels the overlay address, and keeps pod traffic off the LAN", () => {
+  const sourcesOf = (rules: string) => rules.match(/(?<=oifname "tun-\*" .* snat ip6? to )\S+/g);
+  expect(sourcesOf(render(WORKER, MESH))).toEqual(["10.9.0.1"]);
+  expect(render(WORKER, MESH)).toContain("ip daddr 10.244.0.0/16 ct status dnat ct direction original drop");
+  const dualStack = "{enabled: true, IPv6podCIDR: 'fd01::/108', IPv6serviceCIDR: 'fd02::/112'}";
+  const rules = render("role: single", MESH, `k0s: {patch: {spec: {network: {dualStack: ${dualStack}}}}}`);
+  expect(sourcesOf(rules)).toEqual(["10.9.0.1", "fd09::1"]);
+  expect(rules).toContain("ip6 daddr fd01::/108 ip6 saddr fd01::/108 drop");
+});
+
+test("does not cut off a worker whose LAN is in the default pod range", () => {
+  expect(render(WORKER, MESH)).toContain("rt ip nexthop 10.244.0.0/16 accept\n    ip daddr 10.244.0.0/16");
+});
+
+test.each([
+  ["role: controller", MESH],
+  ["role: single\nnetwork: {cni: calico}", MESH],
+  ["role: single", MESH.replace("nodeAddress: true, ", "")],
+])("leaves outgoing traffic alone unless kube-router runs on the overlay: %j", (role, overlay) => {
+  expect(render(role, overlay)).not.toContain("postrouting");
+});

@@ -1,12 +1,13 @@
 /**
- * Renders Corium's nftables table, which protects the overlay addresses and implements the `firewall` block. The file
- * replaces that one table in one transaction and names no other (docs/adr/0309-firewall.md).
+ * Renders Corium's nftables table, which protects the overlay's addresses and traffic and implements the `firewall` block.
+ * The file replaces that one table in one transaction and names no other (docs/adr/0309-firewall.md).
  */
 import type { Document } from "../../config/document.ts";
 import { clearCidrHostBits, isIpv6LinkLocal, normalizeIp, parseCidr, parseIp } from "../../config/ip.ts";
 import { isFirewallGroup } from "../../config/schema/firewall.ts";
-import { getVirtualIp } from "../../k0s/addresses.ts";
+import { getVirtualIp, kubeletNodeIps } from "../../k0s/addresses.ts";
 import { valueAt } from "../../k0s/merge.ts";
+import { runsKubeRouter } from "../../k0s/pod-network.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { CONTAINER_NIC_NAME } from "../machine/facts.ts";
 import { FIREWALL_RULES_FILE, FIREWALL_TABLE, RECOVERY_SET } from "./model.ts";
@@ -21,6 +22,9 @@ const INPUT_CHAIN = "chain input";
 
 /** Returns true if the rules implement a `firewall` block, and false if they only protect overlay addresses. */
 export const filtersIncomingTraffic = (rules: string): boolean => rules.includes(INPUT_CHAIN);
+
+/** kube-proxy sets this mark on the packets that it is going to masquerade. */
+const MASQUERADE_MARK = "0x4000";
 
 const FAMILIES = [
   { version: 4, header: "ip" },
@@ -59,6 +63,11 @@ const declareGroup = (name: string, ranges: readonly string[]): readonly string[
 
 const accept = (matches: readonly string[]): readonly string[] => matches.map((match) => `${match} accept`);
 
+const acceptVirtualInterfaces = (side: "iif" | "oif"): readonly string[] => [
+  "# A physical interface has no kind, and so does not match this rule.",
+  `${side}name != "${CONTAINER_NIC_NAME}" meta ${side}kind != { "bond", "vlan", "dsa", "ipoib" } accept`,
+];
+
 export function renderFirewall(document: Document): readonly RenderedFile[] {
   const { firewall } = document;
   const overlayAddresses = listOverlayAddresses(document);
@@ -68,14 +77,54 @@ export function renderFirewall(document: Document): readonly RenderedFile[] {
     "# This chain runs before kube-proxy's DNAT, so it sees the address that the sender chose.",
     "type filter hook prerouting priority mangle; policy accept",
     "iif lo accept",
-    "# A physical interface has no kind, and so does not match this rule.",
-    `iifname != "${CONTAINER_NIC_NAME}" meta iifkind != { "bond", "vlan", "dsa", "ipoib" } accept`,
+    ...acceptVirtualInterfaces("iif"),
     ...matchAddresses("daddr", overlayAddresses).map((match) => `${match} drop`),
     ...(filter?.prerouting ?? []),
   ]);
-  const table = block(`table ${FIREWALL_TABLE}`, [...(filter?.sets ?? []), ...prerouting, ...(filter?.input ?? [])]);
+  const table = block(`table ${FIREWALL_TABLE}`, [
+    ...(filter?.sets ?? []),
+    ...prerouting,
+    ...(filter?.input ?? []),
+    ...renderPodTrafficChains(document),
+  ]);
   const content = `# Written by corium from the node's document.\n${DELETE_FIREWALL_TABLE}${table.join("\n")}\n`;
   return [{ path: FIREWALL_RULES_FILE, mode: 0o644, content }];
+}
+
+/**
+ * Keeps kube-router's traffic inside the overlay. Its tunnels have no address, so kube-proxy would masquerade to the LAN
+ * address, and the other node would reply over the LAN.
+ */
+function renderPodTrafficChains(document: Document): readonly string[] {
+  const overlayIps = kubeletNodeIps(document, {});
+  if (overlayIps.length === 0 || !runsKubeRouter(document)) return [];
+  const pods = listClusterRanges(readK0sSpec(document), "podCIDR");
+  const takeMarked = `oifname "tun-*" meta mark & ${MASQUERADE_MARK} != 0 meta mark set meta mark ^ ${MASQUERADE_MARK}`;
+  return [
+    ...block("chain pod_snat", [
+      "# This chain runs before kube-proxy's masquerading, and replaces it on kube-router's tunnels.",
+      "type nat hook postrouting priority srcnat - 1; policy accept",
+      ...FAMILIES.flatMap(({ version, header }) =>
+        inFamily(version, overlayIps).map(
+          (ip) => `meta nfproto ipv${version} ${takeMarked} snat ${header} to ${normalizeIp(ip)} fully-random`,
+        ),
+      ),
+    ]),
+    ...block("chain pod_leaks", [
+      "# While kube-router has no route to a node, packets for its pods would follow the default route.",
+      "type filter hook postrouting priority filter; policy accept",
+      "oif lo accept",
+      ...acceptVirtualInterfaces("oif"),
+      ...FAMILIES.flatMap(({ version, header }) =>
+        inFamily(version, pods).flatMap((range) => [
+          // A worker's document may have the default range although the cluster avoids it, because the LAN uses it.
+          `rt ${header} nexthop ${range} accept`,
+          `${header} daddr ${range} ${header} saddr ${range} drop`,
+          `${header} daddr ${range} ct status dnat ct direction original drop`,
+        ]),
+      ),
+    ]),
+  ];
 }
 
 /**

@@ -11,6 +11,7 @@ import {
   SYSTEMD_UNIT_DIRECTORY,
   K0S_VALIDATE_ARGS,
 } from "../../k0s/paths.ts";
+import { POD_MTU_DROP_IN_NAME, renderPodMtuDropIn } from "../../k0s/pod-network.ts";
 import type { RenderedK0sConfig } from "../../k0s/render.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
@@ -243,6 +244,13 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
     render: ({ document, addresses }) => renderKubeletDropIn(document, addresses),
     places: [`${SYSTEMD_UNIT_DIRECTORY}/k0s*.d/${KUBELET_DROP_IN_NAME}`],
     notice: "restart-k0s",
+  },
+  {
+    ...PART_DEFAULTS,
+    name: "pod-mtu",
+    shown: () => ({ title: "fit the pods' MTU to the overlay" }),
+    render: ({ document }) => renderPodMtuDropIn(document),
+    places: [`${SYSTEMD_UNIT_DIRECTORY}/k0s*.d/${POD_MTU_DROP_IN_NAME}`],
   },
   {
     ...PART_DEFAULTS,
