@@ -3,7 +3,7 @@ import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { GRACE_LIMIT_SECONDS } from "../k0s/pods/model.ts";
+import { GRACE_LIMIT_SECONDS, MIN_WORKLOAD_LIMIT_SECONDS, UNMOUNT_LIMIT_SECONDS } from "../k0s/pods/model.ts";
 import { testNeeding } from "../test/runner/needs.ts";
 
 // The script under test sleeps, so the timeout is generous.
@@ -59,7 +59,7 @@ async function runStopPods(
 }
 
 /** Runs the script on a node that has a container, and returns what the fake containerd and corium recorded. */
-async function runWithContainer(systemState: string): Promise<string> {
+async function runWithContainer(systemState: string, ...args: readonly string[]): Promise<string> {
   const root = mkdtempSync(join(tmpdir(), "corium-pods-"));
   directories.push(root);
   const [bin, log] = [join(root, "var/lib/k0s/bin"), join(root, "log")];
@@ -68,19 +68,31 @@ async function runWithContainer(systemState: string): Promise<string> {
   writeFileSync(log, "");
   const programs = {
     systemctl: `echo ${systemState}`,
-    containerd: `trap 'echo containerd stops >>${log}; exit' TERM; echo containerd starts >>${log}; while :; do sleep 0.05; done`,
+    containerd: `trap 'echo containerd stops >>${log}; exit' TERM; echo containerd starts >>${log}; while [ -e ${log} ]; do sleep 0.05; done`,
     corium: `until [ -s ${log} ]; do sleep 0.05; done; echo corium "$@" >>${log}`,
   };
   for (const [name, text] of Object.entries(programs))
     writeFileSync(join(bin, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
   const env = { PATH: `${bin}:/usr/bin:/bin`, CORIUM_ROOT: root };
-  expect(await Bun.spawn(["sh", script], { env, stderr: "ignore" }).exited).toBe(0);
+  expect(await Bun.spawn(["sh", script, ...args], { env, stdout: "ignore", stderr: "ignore" }).exited).toBe(0);
   return readFileSync(log, "utf8");
 }
 
 describe("stop-pods", () => {
   test("runs containerd at shutdown for as long as it takes to stop the containers", async () => {
     expect(await runWithContainer("stopping")).toBe("containerd starts\ncorium stop-containers\ncontainerd stops\n");
+  });
+
+  test("leaves containerd running after it has released the volumes", async () => {
+    const log = await runWithContainer("running", "--release-volumes");
+    expect(log).toBe("containerd starts\ncorium stop-containers --release-volumes\n");
+  });
+
+  test("releases volumes only while k0s is stopped, and before systemd unmounts them", () => {
+    const read = (name: string): string => readFileSync(join(tree, "systemd/system", name), "utf8");
+    for (const key of ["Conflicts", "Before"])
+      expect(read("corium-release-volumes.service")).toContain(`\n${key}=k0scontroller.service k0sworker.service\n`);
+    expect(read("var-lib-k0s-kubelet-.mount.d/50-corium.conf")).toContain("\nBefore=corium-pods.service\n");
   });
 
   test("does not wait for grace periods during a reset or a fence", async () => {
@@ -91,7 +103,9 @@ describe("stop-pods", () => {
     const unit = readFileSync(join(tree, "systemd/system/corium-pods.service"), "utf8");
     const numberAfter = (name: string): number =>
       Number(new RegExp(`${name}(\\d+)`).exec(unit + readFileSync(script, "utf8"))?.[1]);
-    expect(numberAfter("containers_limit=")).toBeGreaterThan(GRACE_LIMIT_SECONDS.workload + GRACE_LIMIT_SECONDS.system);
+    expect(numberAfter("containers_limit=")).toBeGreaterThan(
+      GRACE_LIMIT_SECONDS.workload + UNMOUNT_LIMIT_SECONDS + MIN_WORKLOAD_LIMIT_SECONDS + GRACE_LIMIT_SECONDS.system,
+    );
     expect(numberAfter("TimeoutStopSec=")).toBeGreaterThan(
       numberAfter("containers_limit=") + 2 * numberAfter("CORIUM_WAIT:-"),
     );

@@ -4,10 +4,14 @@
 export const DEFAULT_GRACE_SECONDS = 30;
 
 /**
- * The longest grace period for each of the two rounds of a shutdown. Their sum must stay below the time limit in
- * iso/rootfs/usr/lib/corium/stop-pods.
+ * The longest grace periods at shutdown. The workloads with volumes and those without share one limit. The sum of all
+ * limits in this file must stay below the one in iso/rootfs/usr/lib/corium/stop-pods.
  */
 export const GRACE_LIMIT_SECONDS = { workload: 300, system: 60 } as const;
+/** The workloads without volumes get this long even if those with volumes have used up the shared limit. */
+export const MIN_WORKLOAD_LIMIT_SECONDS = 30;
+/** The time for flushing and unmounting all volumes. */
+export const UNMOUNT_LIMIT_SECONDS = 60;
 
 export type PreStopHook =
   | { readonly kind: "exec"; readonly command: readonly string[] }
@@ -25,6 +29,7 @@ export type PreStopHook =
 export interface PodContainer {
   readonly id: string;
   readonly sandboxId: string;
+  readonly podUid: string;
   readonly namespace: string;
   /** The name for messages: NAMESPACE/POD/CONTAINER. */
   readonly name: string;

@@ -31,6 +31,7 @@ export const parseContainerList = (response: Uint8Array): readonly PodContainer[
       return {
         id: container.text(1),
         sandboxId: container.text(2),
+        podUid: label("pod.uid"),
         namespace: label("pod.namespace"),
         name: ["pod.namespace", "pod.name", "container.name"].map(label).join("/"),
         graceSeconds: /^\d+$/.test(grace) ? Number(grace) : DEFAULT_GRACE_SECONDS,

@@ -1,83 +1,53 @@
 /**
- * Stops a node's containers as the kubelet stops those of a deleted pod: the preStop hook, the stop signal, and SIGKILL
- * when the grace period is over. The kubelet must not be running, because it would start them again. No Kubernetes
- * object changes, so the same pods run again after the boot (docs/adr/0411-stopping-pods.md).
+ * Stops a node's containers in an order that keeps storage running until its volumes are unmounted. The kubelet must not
+ * be running, because it would start them again. No Kubernetes object changes, so the same pods run again after the boot
+ * (docs/adr/0411-stopping-pods.md).
  */
-import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
-import type { Clock, HttpClient } from "../../lib/core/ports.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { pollUntil } from "../../lib/wait/poll.ts";
-import type { ContainerRuntime } from "./cri.ts";
-import { GRACE_LIMIT_SECONDS, type PodContainer } from "./model.ts";
-
-/** containerd was started a moment ago, and responds once it has reconnected to every container. */
-const RUNTIME_START_TIMEOUT_MS = 60_000;
-/** As with the kubelet, a container gets this long after its stop signal even if its hook used up the grace period. */
-const MIN_STOP_SECONDS = 2;
-const MAX_HOOK_RESPONSE_BYTES = 1024 * 1024;
-
-export interface StopContainersPorts {
-  readonly runtime: ContainerRuntime;
-  readonly http: HttpClient;
-  readonly clock: Pick<Clock, "monotonicMs" | "sleep">;
-  readonly report: (line: string) => void;
-}
+import { GRACE_LIMIT_SECONDS, MIN_WORKLOAD_LIMIT_SECONDS, type PodContainer } from "./model.ts";
+import { listVolumeMounts, readMountTable } from "./mounts.ts";
+import { type StopContainersPorts, listContainersWhenReady, stopContainerGroup } from "./stop-container.ts";
+import { flushAndUnmountVolumes } from "./unmount.ts";
 
 /**
- * Workloads need DNS, the pod network and their storage drivers while they exit. CRI does not expose a pod's priority,
- * so such pods are recognized by the conventional name of their namespace.
+ * Workloads need DNS and the pod network while they exit. CRI does not expose a pod's priority, so such pods are
+ * recognized by the conventional name of their namespace.
  */
 const isSystemContainer = ({ namespace }: PodContainer): boolean => namespace.endsWith("-system");
 
+/** Stops the pods that use volumes, then flushes and unmounts the volumes. All other pods keep running. */
+export async function releaseVolumes(ports: StopContainersPorts): Promise<Result<void, AppError>> {
+  const table = await readMountTable(ports.host.files);
+  if (!table.ok) return table;
+  const mounts = listVolumeMounts(table.value);
+  if (mounts.length === 0) return ok(undefined);
+
+  const listed = await listContainersWhenReady(ports);
+  const usesVolume = ({ podUid }: PodContainer): boolean => mounts.some((mount) => mount.podUid === podUid);
+  const stopped = listed.ok
+    ? await stopContainerGroup(ports, "containers with volumes", listed.value.filter(usesVolume))
+    : listed;
+  // Even if a pod still runs, a flush saves what it has written so far.
+  const failures = await flushAndUnmountVolumes(ports.host, mounts);
+  if (failures.length > 0) return fail("volumes", "failed to release every volume", { details: failures });
+  ports.report("flushed and unmounted the volumes");
+  return stopped;
+}
+
+/** Stops every container. A failure does not stop the later rounds, because the machine powers off in any case. */
 export async function stopContainers(ports: StopContainersPorts): Promise<Result<void, AppError>> {
-  const { runtime, clock, report } = ports;
-  const wait = { intervalMs: 200, timeoutMs: RUNTIME_START_TIMEOUT_MS };
-  const listed = await pollUntil(clock, wait, runtime.listRunningContainers, (result) => result.ok);
-  if (!listed.ok) return fail("containerd", "failed to list the containers", { cause: listed.error });
+  const { clock } = ports.host;
+  const startedMs = clock.monotonicMs();
+  const released = await releaseVolumes(ports);
+  const remainingSeconds = GRACE_LIMIT_SECONDS.workload - Math.floor((clock.monotonicMs() - startedMs) / 1000);
+  const limits = { ...GRACE_LIMIT_SECONDS, workload: Math.max(remainingSeconds, MIN_WORKLOAD_LIMIT_SECONDS) };
+
+  const listed = await listContainersWhenReady(ports);
+  if (!listed.ok) return listed;
   for (const round of ["workload", "system"] as const) {
     const containers = listed.value.filter((container) => isSystemContainer(container) === (round === "system"));
-    if (containers.length > 0) report(`stopping ${round} containers: ${containers.length}`);
-    await Promise.all(containers.map((container) => stopContainer(ports, container, GRACE_LIMIT_SECONDS[round])));
+    await stopContainerGroup(ports, `${round} containers`, containers, limits[round]);
   }
-  return ok(undefined);
-}
-
-async function stopContainer(ports: StopContainersPorts, container: PodContainer, limitSeconds: number): Promise<void> {
-  const { runtime, clock, report } = ports;
-  const { id, name } = container;
-  const startedMs = clock.monotonicMs();
-  const elapsedSeconds = (): number => Math.floor((clock.monotonicMs() - startedMs) / 1000);
-  const graceSeconds = Math.min(container.graceSeconds, limitSeconds);
-  if (graceSeconds < container.graceSeconds)
-    report(`${name}: its grace period of ${container.graceSeconds} s is limited to ${limitSeconds} s`);
-
-  const hook = graceSeconds > 0 ? await runPreStopHook(ports, container, graceSeconds) : ok(undefined);
-  if (!hook.ok) report(`${name}: the preStop hook failed: ${formatErrorOnOneLine(hook.error)}`);
-  const stopped = await runtime.stop(id, Math.max(graceSeconds - elapsedSeconds(), MIN_STOP_SECONDS));
-  report(
-    stopped.ok
-      ? `${name}: stopped after ${elapsedSeconds()} s (grace period: ${graceSeconds} s)`
-      : `${name}: failed to stop: ${formatErrorOnOneLine(stopped.error)}`,
-  );
-}
-
-async function runPreStopHook(
-  { runtime, http, clock }: StopContainersPorts,
-  { id, sandboxId, preStop: hook }: PodContainer,
-  timeoutSeconds: number,
-): Promise<Result<unknown, AppError>> {
-  if (hook === undefined) return ok(undefined);
-  if (hook.kind === "exec") return runtime.exec(id, hook.command, timeoutSeconds);
-  if (hook.kind === "sleep") return ok(await clock.sleep(Math.min(hook.seconds, timeoutSeconds) * 1000));
-  const address = hook.host === undefined ? await runtime.readPodAddress(sandboxId) : ok(hook.host);
-  if (!address.ok) return address;
-  const host = address.value.includes(":") ? `[${address.value}]` : address.value || "127.0.0.1";
-  return http({
-    url: `${hook.scheme}://${host}:${hook.port}${hook.path}`,
-    headers: hook.headers,
-    timeoutMs: timeoutSeconds * 1000,
-    maxBytes: MAX_HOOK_RESPONSE_BYTES,
-    // The kubelet does not verify a hook's certificate either, and the response is not used.
-    isPinned: true,
-  });
+  return released;
 }

@@ -1,19 +1,27 @@
-/** Entry point of `corium stop-containers`, which /usr/lib/corium/stop-pods runs at shutdown after k0s has stopped. */
+/** Entry point of `corium stop-containers`, which stop-pods and wait-data-disks in /usr/lib/corium run. */
 import { CONTAINERD_SOCKET_PATH, createContainerRuntime } from "../../k0s/pods/cri.ts";
-import { stopContainers } from "../../k0s/pods/stop.ts";
+import { stopContainersMissingMount } from "../../k0s/pods/late-mount.ts";
+import { releaseVolumes, stopContainers } from "../../k0s/pods/stop.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { CliCommandHandler } from "../../lib/core/command.ts";
 import { createGrpcClient } from "../../lib/host/grpc.ts";
 import { createRealHost } from "../../lib/host/real.ts";
 
+function chooseAction([flag, point, ...rest]: readonly string[]): typeof stopContainers | undefined {
+  if (flag === undefined) return stopContainers;
+  if (flag === "--release-volumes" && point === undefined) return releaseVolumes;
+  if (flag !== "--missing-mount" || point === undefined || rest.length > 0) return undefined;
+  return (ports) => stopContainersMissingMount(ports, point);
+}
+
 export const stopContainersCommand: CliCommandHandler = async (argv, io) => {
-  if (argv.length > 0) {
-    io.err("usage: corium stop-containers\n");
+  const action = chooseAction(argv);
+  if (action === undefined) {
+    io.err("usage: corium stop-containers [--release-volumes | --missing-mount PATH]\n");
     return 2;
   }
-  const { http, clock } = createRealHost();
   const runtime = createContainerRuntime(createGrpcClient(CONTAINERD_SOCKET_PATH));
-  const stopped = await stopContainers({ runtime, http, clock, report: (line) => io.out(`${line}\n`) });
+  const stopped = await action({ runtime, host: createRealHost(), report: (line) => io.out(`${line}\n`) });
   if (!stopped.ok) io.err(`corium stop-containers: ${formatError(stopped.error)}\n`);
   return stopped.ok ? 0 : 1;
 };
