@@ -14,6 +14,7 @@ import type { GreetingAnswer, OverruleAnswer, RestoreAnswer, RestoreProgress, Up
 import type { RevokeAnswer, RevokedAnswer } from "./revocation.ts";
 import type { BootloaderAnswer, OfferAnswer, PartAnswer, UpgradeAnswer, UpgradeBegun } from "./upgrade.ts";
 import type { LeaseAnswer, UpgradeClusterAnswer } from "./upgrade-cluster.ts";
+import type { PodVolumesAnswer } from "./volumes.ts";
 import type * as requestContext from "./wire.ts";
 
 /** A JSON object whose structure is defined by an external standard, such as JSON Schema or OpenAPI. */
@@ -65,6 +66,8 @@ export interface ResponsesByOperation {
 
   reboot: { 202: requestContext.RebootAnswer };
   shutdown: { 202: requestContext.ShutdownAnswer };
+  getPodVolumes: { 200: PodVolumesAnswer };
+  releasePodVolumes: { 202: Done };
   recordMove: { 202: requestContext.RebootAnswer };
   reset: { 200: requestContext.ResetAnswer; 202: requestContext.ResetAnswer };
   cordon: { 200: requestContext.CordonAnswer };

@@ -7,7 +7,7 @@ import { type ApiResponse, type NodeClient, createNodeClient } from "./client.ts
 import { queryWithDeadline } from "./many-nodes.ts";
 
 /** This covers the time limits of k0s's unit and of corium-pods.service, after which the API stops. */
-const POWER_OFF_TIMEOUT_MS = 12 * 60_000;
+export const POWER_OFF_TIMEOUT_MS = 14 * 60_000;
 const PROBE_TIMEOUT_MS = 20_000;
 /** A machine that is off drops packets, so each probe of it takes this long. TCP resends a lost one within that time. */
 const PROBE_TCP_TIMEOUT_MS = 2_000;

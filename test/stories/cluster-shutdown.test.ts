@@ -1,8 +1,10 @@
 /** Tests shutting down the machines of a cluster file, and the commands that take the file in place of a list of nodes. */
 import { afterAll, afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { ok } from "../../lib/core/result.ts";
 import { beginOperation } from "../../state/runner.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
+import { startScriptedNode } from "../support/scripted-node.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 import {
   NEW_STORY_RELEASE,
@@ -172,7 +174,7 @@ describe("cluster shutdown", () => {
     onPowerOff.w1 = () => undefined;
     const result = await cctl(`${SHUTDOWN} --yes -o json`);
     expect(outcomesOf(result)).toEqual(["c1 untouched", "c2 untouched", "c3 untouched", "w1 requested", "w2 stopped"]);
-    expect(result.err).toContain("still responds 12 min after it accepted the shutdown");
+    expect(result.err).toContain("still responds 14 min after it accepted the shutdown");
     expect(result.status).toBe(1);
     expect((await cctl(`${SHUTDOWN} --dry-run`)).out).toContain(
       `1. w1 (${nodes.w1.address}, worker, already shutting down)\n`,
@@ -190,6 +192,79 @@ describe("cluster shutdown", () => {
     const result = await cctl("shutdown w1 --wait --yes");
     expect(result.out).toStartWith("request accepted\nthe node stopped responding\n");
     expect([result.status, [...closing.keys()]]).toEqual([0, ["w1"]]);
+  });
+});
+
+describe("cluster shutdown with volumes", () => {
+  const UNIT = "corium-release-volumes.service";
+  const MOUNT = "9 1 43:0 / /var/lib/k0s/kubelet/pods/1/volumes/kubernetes.io~csi/pv/mount rw - ext4 /dev/rbd0 rw\n";
+  const listReleasing = (): readonly Name[] =>
+    NAMES.filter((name) => nodes[name].machine.calls.includes(`systemd.start ${UNIT}`));
+
+  /** Makes c3 report the state that `next` returns for its release. */
+  function setReleaseState(next: () => string): void {
+    const { systemd } = nodes.c3.machine;
+    const status = systemd.status.bind(systemd);
+    systemd.status = async (unit) => {
+      const found = await status(unit);
+      return found.ok && unit === UNIT ? ok({ ...found.value, activeState: next() }) : found;
+    };
+  }
+
+  beforeEach(() => {
+    for (const name of NAMES) nodes[name].machine.put(`/usr/lib/systemd/system/${UNIT}`, "");
+    nodes.c3.machine.put("/proc/self/mountinfo", MOUNT);
+  });
+
+  test("powers off no worker until a controller has released its volumes", async () => {
+    const offAtEachPoll: number[] = [];
+    setReleaseState(() => (offAtEachPoll.push(poweredOff.length) < 4 ? "activating" : "active"));
+    const result = await cctl(`${SHUTDOWN} --yes`);
+    expect([result.status, result.err, poweredOff.length]).toEqual([0, "", 5]);
+    expect([offAtEachPoll, listReleasing()]).toEqual([[0, 0, 0, 0], NAMES]);
+  });
+
+  test("warns and continues if a volume cannot be released", async () => {
+    setReleaseState(() => "failed");
+    const result = await cctl(`${SHUTDOWN} --yes -o json`);
+    expect(JSON.parse(result.out)).toMatchObject({ warnings: [expect.stringContaining("c3 failed to release")] });
+    expect(poweredOff.length).toBe(5);
+  });
+
+  test("warns about a node of an older release, and shuts it down", async () => {
+    const old = await startScriptedNode(({ path }) => {
+      if (path === "/v1/lifecycle/shutdown") old.close();
+      return path.includes("volumes")
+        ? { status: 404, body: { error: "there is no such route" } }
+        : { body: { hostname: "old", role: "worker", cluster: "shop" } };
+    });
+    await cctl(`trust ${old.address} --fingerprint ${old.fingerprint} --name old`);
+    writeClusterFile({ more: `  - { name: old, role: worker, address: "${old.address}" }\n` });
+    const result = await cctl(`${SHUTDOWN} --yes -o json`);
+    expect(result.err).toContain("old runs an older release");
+    expect([result.status, outcomesOf(result).at(-1), listReleasing()]).toEqual([0, "old stopped", NAMES]);
+  });
+
+  test("powers off nothing if a release never finishes", async () => {
+    setReleaseState(() => "activating");
+    const result = await cctl(`${SHUTDOWN} --yes`);
+    expect(result.err).toContain("c3 has not finished after 14 min");
+    expect([result.status, poweredOff]).toEqual([1, []]);
+  });
+
+  test("powers off nothing if a node has started an operation in the meantime", async () => {
+    setReleaseState(() => {
+      if (nodes.w1.state.operations.running() === undefined) startOperation("w1", "apply");
+      return "active";
+    });
+    expect((await cctl(`${SHUTDOWN} --yes`)).err).toContain("no machine was powered off");
+    expect([listReleasing().includes("w1"), poweredOff]).toEqual([false, []]);
+  });
+
+  test("changes nothing if a node cannot list its volumes", async () => {
+    await nodes.w1.machine.files.remove("/proc/self/mountinfo");
+    expect((await cctl(`${SHUTDOWN} --yes`)).err).toContain("failed to list the volumes; nothing was shut down");
+    expect([listReleasing(), poweredOff]).toEqual([[], []]);
   });
 });
 

@@ -78,6 +78,7 @@ export async function startStoryNode(
     files: {
       "/etc/machine-id": `${machineId}\n`,
       "/etc/os-release": 'PRETTY_NAME="Debian GNU/Linux 13 (trixie)"\n',
+      "/proc/self/mountinfo": "",
       "/proc/sys/kernel/osrelease": "6.12.48\n",
       "/proc/sys/kernel/hostname": "corium\n",
     },

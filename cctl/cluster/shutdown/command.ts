@@ -16,10 +16,11 @@ import { POWER_OFF_CAVEAT, requestPowerOff, waitUntilNodeIsSilent } from "../../
 import { printJsonOrYaml } from "../../client/print-response.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import { withNodeListReadOnce } from "../../store/store.ts";
-import type { RunningMachine, ShutdownOutcome } from "./model.ts";
+import type { RunningMachine, ShutdownRun } from "./model.ts";
 import { SHUTDOWN_OUTCOME_LABELS, formatShutdownPlan } from "./output.ts";
 import { isShuttingDown } from "./plan.ts";
 import { type ShutdownSurvey, surveyAndPlanShutdown } from "./survey.ts";
+import { releaseClusterVolumes } from "./volumes.ts";
 
 export const clusterShutdownCommand: CctlCommand = {
   words: ["cluster", "shutdown"],
@@ -29,14 +30,6 @@ export const clusterShutdownCommand: CctlCommand = {
   flags: [requiredClusterFileFlag, { name: "dry-run", help: "Show the plan without executing it" }],
   run: shutDownCluster,
 };
-
-interface ShutdownRun {
-  /** The context for calls to nodes. It prints no refusals, because the command prints one JSON document of its own. */
-  readonly context: CctlContext;
-  readonly print: (line: string) => void;
-  /** The outcomes by machine name. A running machine that is missing here is untouched. */
-  readonly outcomes: Map<string, ShutdownOutcome>;
-}
 
 async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments): Promise<Result<number, AppError>> {
   const path = requireClusterFilePath(clusterShutdownCommand, flags);
@@ -51,7 +44,7 @@ async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments)
   if (!survey.ok) return survey;
   const { machines, plan } = survey.value;
   for (const line of formatShutdownPlan(file.value.clusterName, survey.value)) run.print(line);
-  for (const warning of plan.warnings) context.io.err(`cctl: warning: ${escapeControlChars(warning)}\n`);
+  for (const warning of plan.warnings) run.warn(warning);
 
   const isDryRun = flags.has("dry-run");
   const result =
@@ -67,7 +60,7 @@ async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments)
     };
   });
   if (context.output !== "text")
-    printJsonOrYaml(context, { cluster: file.value.clusterName, machines: rows, warnings: plan.warnings });
+    printJsonOrYaml(context, { cluster: file.value.clusterName, machines: rows, warnings: run.warnings });
 
   if (!result.ok) {
     if (run.outcomes.size === 0) return result;
@@ -93,14 +86,20 @@ async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments)
 
 function createShutdownRun(context: CctlContext): ShutdownRun {
   const { io, output } = context;
-  const warnings = new Set<string>();
+  const warnings: string[] = [];
+  const printed = new Set<string>();
   const warnOnce = (text: string): void => {
-    if (!warnings.has(text)) io.err(text);
-    warnings.add(text);
+    if (!printed.has(text)) io.err(text);
+    printed.add(text);
   };
   return {
     context: { ...context, output: "text", store: withNodeListReadOnce(context.store), io: { ...io, err: warnOnce } },
     print: (line) => void (output === "text" && io.out(`${escapeControlChars(line)}\n`)),
+    warn(warning) {
+      warnings.push(warning);
+      io.err(`cctl: warning: ${escapeControlChars(warning)}\n`);
+    },
+    warnings,
     outcomes: new Map(),
   };
 }
@@ -121,6 +120,8 @@ async function confirmAndExecute(
     const again = await surveyAndPlanShutdown(context, { ...file, machines });
     if (!again.ok) return again;
   }
+  const released = await releaseClusterVolumes(run, plan.steps.flat());
+  if (!released.ok) return released;
   const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
   for (const step of plan.steps) {
     run.print(`shutting down ${step.map(({ name }) => name).join(", ")}`);

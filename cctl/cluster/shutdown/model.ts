@@ -1,5 +1,6 @@
 /** The types of `cctl cluster shutdown`. */
 import type { NodeAnswer } from "../../../api/wire.ts";
+import type { CctlContext } from "../../cli/context.ts";
 
 /** A machine of the cluster file, as the command found it. */
 export type SurveyedMachine = { readonly name: string } & (
@@ -19,3 +20,14 @@ export interface ShutdownPlan {
 
 /** The values of `outcome` in the JSON output. docs/guides/shut-down.md explains them. */
 export type ShutdownOutcome = "stopped" | "requested" | "failed" | "untouched" | "unreachable" | "not-enrolled";
+
+export interface ShutdownRun {
+  /** The context for calls to nodes. It prints no refusals, because the command prints one JSON document of its own. */
+  readonly context: CctlContext;
+  readonly print: (line: string) => void;
+  /** Prints a warning and adds it to `warnings`. */
+  readonly warn: (warning: string) => void;
+  readonly warnings: readonly string[];
+  /** The outcomes by machine name. A running machine that is missing here is untouched. */
+  readonly outcomes: Map<string, ShutdownOutcome>;
+}

@@ -38,6 +38,7 @@ export function formatShutdownPlan(clusterName: string, { machines, plan }: Shut
     `plan to shut down cluster ${formatClusterLabel(clusterName, nodes)}`,
     ...plan.steps.map((step, at) => `  ${at + 1}. ${step.map(describe).join(", ")}`),
     ...skipped,
+    "  pods that use volumes stop first, on all machines",
     "  pods get their grace period; no node is cordoned or drained",
   ];
 }

@@ -20,6 +20,7 @@ import { HA_PASSWORD_ROUTES } from "./ha-password.ts";
 import { IMAGE_BUNDLE_ROUTES } from "./images.ts";
 import { INSTALL_ROUTES } from "./install.ts";
 import { POWER_ROUTES } from "./lifecycle.ts";
+import { POD_VOLUME_ROUTES } from "./pod-volumes.ts";
 import { LOG_ROUTES } from "./logs.ts";
 import { MEDIA_ROUTES } from "./media.ts";
 import { ETCD_JOIN_CLEANUP_ROUTES } from "./members.ts";
@@ -54,6 +55,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...LOG_ROUTES,
   ...SUPPORT_ARCHIVE_ROUTES,
   ...POWER_ROUTES,
+  ...POD_VOLUME_ROUTES,
   ...UPGRADE_ROUTES,
   ...BOOTLOADER_ROUTES,
   ...IMAGE_BUNDLE_ROUTES,
