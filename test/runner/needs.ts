@@ -10,9 +10,10 @@ const repository = join(import.meta.dir, "../..");
 
 /** `./dev test` installs the Kubernetes binaries in this directory if it can. */
 const kubernetes = join(repository, "out/kubernetes/bin");
+const kubeRouter = join(repository, "out/kube-router");
 
 /** A PATH that puts our Kubernetes binaries before any other kubectl on the machine. */
-export const pathWithKubernetesTools = `${kubernetes}:${process.env["PATH"] ?? ""}`;
+export const pathWithKubernetesTools = `${kubernetes}:${kubeRouter}:${process.env["PATH"] ?? ""}`;
 
 /** The directory where `./dev test` installs the oldest Node.js that cctl supports, with its npm. */
 export const nodeJsBinDirectory = join(repository, "out/node/bin");

@@ -22,7 +22,7 @@ export interface VmClusterLan {
   readonly network: string;
 }
 
-export interface VmClusterMemberOptions {
+export interface VmClusterMemberOptions extends Pick<VmOptions, "disks" | "extraArgs"> {
   readonly name: string;
   /** The last part of the node's IP address and MAC addresses, from 2 to 99. */
   readonly number: number;
@@ -100,7 +100,8 @@ export async function prepareVmClusterMember(
   const machine: VmOptions = {
     name: `member-${name}`,
     memoryMiB: options.memoryMiB ?? 1280,
-    disks: [system],
+    disks: [system, ...(options.disks ?? [])],
+    extraArgs: options.extraArgs ?? [],
     forwards: [7443],
     hostPorts,
     mac: macs[0],
