@@ -14,12 +14,16 @@ const LATE = [
 ];
 
 /** `job` is the shell code that reports the mount's job. The disk is mounted after k0s has started, at the latest. */
-async function run(job: string, { limitSeconds = 600, flags = "--enable-worker=true" } = {}): Promise<string[]> {
+async function run(
+  job: string,
+  { limitSeconds = 600, flags = "--enable-worker=true", hasContainers = true } = {},
+): Promise<string[]> {
   const root = mkdtempSync(join(tmpdir(), "corium-disks-"));
   const files = {
     "etc/systemd/system/k0scontroller.service": `ExecStart=/usr/bin/k0s controller ${flags}`,
     "etc/systemd/system/srv-data.mount": "",
     "etc/systemd/system/local-fs.target.wants/srv-data.mount": "",
+    ...(hasContainers && { "run/k0s/containerd/io.containerd.runtime.v2.task/k8s.io/c1": "" }),
     "bin/systemctl": `case $* in *is-active*) [ -e mounted ] ;; *Where*) echo /srv/data ;; *Job*) ${job} ;; esac`,
     "bin/systemd-notify": "echo ready; echo >mounted",
     "bin/corium": 'echo corium "$@"',
@@ -57,6 +61,10 @@ test("lets k0s start once systemd has given up on a disk, and restarts its conta
 
 test("lets k0s start at the time limit if a disk hangs", async () => {
   expect(await run("echo 57", { limitSeconds: 0 })).toEqual(LATE);
+});
+
+test("restarts nothing if the disk arrives before the first container", async () => {
+  expect(await run("echo", { hasContainers: false })).toEqual(LATE.slice(0, -1));
 });
 
 test("does not hold back a controller without pods", async () => {
