@@ -116,6 +116,8 @@ testNeeding(
   async () => {
     cluster = await startKubernetesTestCluster();
     await createNodesAndService(cluster);
+    // Masquerading falls back to the machine's first address. On a real node that is the LAN's, and not QEMU's own.
+    await runOn(n11, `ip address add ${n11.address}/32 dev lo`);
     await Promise.all([startPodNetwork(cluster, n11.vm().shell, 11), startPodNetwork(cluster, n12.vm().shell, 12)]);
     const { responses, all, clear } = await captureRequests(60);
     expect(responses).toEqual([SERVICE.response, SERVICE.response, SERVICE.response]);
