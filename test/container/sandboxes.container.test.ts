@@ -22,7 +22,7 @@ const EXPOSURES: Readonly<Record<string, readonly [score: number, reason: string
   backup: [4.1, "reads the keys of k0s, and writes to any directory or to S3"],
   bootstrap: [6.8, "partitions, formats and mounts disks, may load modules, and copies setgid directories"],
   "console@": [4, "checks the recovery key against the system partition, and starts a reset or a reboot"],
-  "data-disks": [4.1, "stops containers through containerd, and calls their HTTP hooks"],
+  "data-disks": [4.5, "stops containers through containerd, and calls their HTTP hooks"],
   "disk-care": [4, "sends raw commands to disks, and trims the machine's mounts"],
   "dns-routes": [2.9, "networkd and resolved accept its changes only from root"],
   firewall: [2.7, "changes the machine's nftables rules"],
