@@ -48,8 +48,11 @@ test("enroll and apply warn that nothing will be installed, with the disks and t
   const installHint = "install: { disk: { serial: A } }";
   const firstBoot = { ...LIVE, availableDisks: [offer("A", "none")], installHint };
   const answer = { fields: [], restarted: [], files: [], consequences: [], warnings: [], firstBoot };
-  node = await startScriptedNode(({ path }) => ({
-    body: { ...answer, enrolled: true, status: path.includes("dryRun") ? "planned" : "applied", operations: [] },
+  node = await startScriptedNode(({ method, path }) => ({
+    body:
+      method === "GET" && path === "/v1/config"
+        ? { etag: '"1"' }
+        : { ...answer, enrolled: true, status: path.includes("dryRun") ? "planned" : "applied", operations: [] },
   }));
   const host = fakeHost({ nowMs: Date.now(), files: { "/n.yaml": "role: single\n" } });
   const cctl = (line: string) => runCctl(host, line.split(" "));

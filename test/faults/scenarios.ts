@@ -27,6 +27,7 @@ import {
 } from "../support/first-boot.ts";
 import { runCctl } from "../support/run-cctl.ts";
 import { NEW_RELEASE, OLD_RELEASE, TwoSlotMachine } from "../support/two-slots.ts";
+import { recordConfirmedDisks } from "../../supervisor/first-boot/confirmed-disks.ts";
 
 const SINGLE = "role: single\ncluster: { name: shop }\nnode: { name: node1 }\n";
 const WITH_ADDON = `${SINGLE}addons: [{ name: web, chart: "oci://r.example.com/web", version: 1.0.0, namespace: web }]\n`;
@@ -143,6 +144,11 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
     runFirstBoot(createFirstBootMachine(RAID_NODE_DOCUMENT), {
       readInventory: async () => ok(getRecordedInventory("old-ext4-on-a-member")),
     }),
+  "The disks differ from the confirmed plan": () => {
+    const fixture = createFirstBootMachine(RAID_NODE_DOCUMENT);
+    recordConfirmedDisks(fixture.state, RAID_NODE_DOCUMENT, []);
+    return runFirstBoot(fixture, { readInventory: async () => ok(getRecordedInventory("old-ext4-on-a-member")) });
+  },
   "The claim code is rejected": () =>
     withUnclaimedNode(({ node, cctl }) =>
       runAll(...Array.from({ length: 7 }, () => () => cctl(claim(node, "0000-0000")))),
