@@ -92,8 +92,10 @@ export const findDatastoreK0sVersion = ({ document, baseline, releases }: NodeSl
  * renewal from live media bypass the usual upgrade checks.
  */
 export async function checkK0sNotOlderThanDatastore(ports: UpgradeNodeDependencies): Promise<Result<void, AppError>> {
-  const [baseline, booted] = [ports.state.baseline.get(), await readBootedRelease(ports)];
+  const [baseline, first] = [ports.state.baseline.get(), await readBootedRelease(ports)];
   if (baseline === undefined) return ok(undefined);
+  // A refusal keeps k0s down until the next boot, so one failed read is not enough for it.
+  const booted = first.ok ? first : await readBootedRelease(ports);
   // A system that is not installed from an image has no release to compare.
   if (
     booted.ok
