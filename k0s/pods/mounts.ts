@@ -2,6 +2,7 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Files } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
+import { decodeMountPoint } from "../../lib/core/mount-point.ts";
 
 export interface MountTableEntry {
   /** The filesystem's device number. Bind mounts share it. */
@@ -33,7 +34,7 @@ export async function readMountTable(files: Files): Promise<Result<readonly Moun
     [...text.value.matchAll(/^\d+ \d+ (\S+) \S+ (\S+) .*? - (\S+)/gm)].map(
       ([, device = "", point = "", type = ""]) => ({
         device,
-        point: point.replaceAll(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8))),
+        point: decodeMountPoint(point),
         type,
       }),
     ),

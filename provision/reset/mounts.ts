@@ -1,5 +1,6 @@
 /** Determines what to unmount before anything is deleted, because `k0s reset` deletes across mount points. */
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
+import { decodeMountPoint } from "../../lib/core/mount-point.ts";
 
 /** The directories in which k0s, its kubelet and its containers mount filesystems, and which `k0s reset` deletes. */
 export const K0S_MOUNT_DIRECTORIES = ["/run/k0s", K0S_DATA_DIR, "/var/lib/kubelet"] as const;
@@ -10,19 +11,12 @@ export interface DocumentMountUnit {
   readonly point: string;
 }
 
-/**
- * Parses the mount points from `/proc/self/mounts`, in mount order. It decodes the four characters that
- * proc_pid_mounts(5) escapes.
- */
+/** Parses the mount points from `/proc/self/mounts`, in mount order. */
 export const parseMountPoints = (mounts: string): readonly string[] =>
   mounts
     .split("\n")
     .filter((line) => line !== "")
-    .map((line) =>
-      (line.split(" ")[1] ?? "").replaceAll(/\\([0-7]{3})/g, (_, code: string) =>
-        String.fromCharCode(Number.parseInt(code, 8)),
-      ),
-    );
+    .map((line) => decodeMountPoint(line.split(" ")[1] ?? ""));
 
 const isWithin = (point: string, directory: string): boolean =>
   point === directory || point.startsWith(`${directory}/`);
