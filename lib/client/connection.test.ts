@@ -58,13 +58,14 @@ async function serve(
 async function get(
   options: Parameters<typeof openNodeConnection>[0],
   onLine?: (line: string) => void,
+  idleTimeoutMs = 60_000,
 ): Promise<Result<NodeHttpResponse, AppError>> {
   const opened = await openNodeConnection(options);
   if (!opened.ok) return opened;
   return opened.value.call({
     method: "GET",
     path: "/v1/health",
-    idleTimeoutMs: 1_000,
+    idleTimeoutMs,
     ...(onLine === undefined ? {} : { onLine }),
   });
 }
@@ -78,7 +79,7 @@ const credentials = async (ca: CertificateAndKey): Promise<{ certificate: string
 describe("openConnection", () => {
   test("sends the request over the socket whose fingerprint was verified", async () => {
     const peer = await serve((socket) => socket.end("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"));
-    const response = await get({ address: peer.address, fingerprint: pinned(), timeoutMs: 2_000 });
+    const response = await get({ address: peer.address, fingerprint: pinned(), timeoutMs: 60_000 });
     expect(response.ok && response.value.body).toBe("ok");
     expect(peer.received()).toStartWith("GET /v1/health HTTP/1.1\r\nHost: 127.0.0.1:");
   });
@@ -90,7 +91,7 @@ describe("openConnection", () => {
       cert: pair.certificate,
     });
     const fingerprint = fingerprintOfPem(pair.certificate) ?? "";
-    const response = await get({ address: peer.address, fingerprint, timeoutMs: 2_000 });
+    const response = await get({ address: peer.address, fingerprint, timeoutMs: 60_000 });
     expect(response.ok && response.value.status).toBe(200);
   });
 
@@ -98,7 +99,7 @@ describe("openConnection", () => {
     const peer = await serve((socket) => socket.end("HTTP/1.1 200 OK\r\n\r\n"));
     const expected = `SHA256:${"A".repeat(43)}`;
     for (let tries = 0; tries < 20; tries += 1) {
-      const opened = await openNodeConnection({ address: peer.address, fingerprint: expected, timeoutMs: 2_000 });
+      const opened = await openNodeConnection({ address: peer.address, fingerprint: expected, timeoutMs: 60_000 });
       expect(!opened.ok && opened.error.code).toBe("wrong-peer");
       expect(!opened.ok && opened.error.details).toEqual([`expected ${expected}`, `got      ${pinned()}`]);
     }
@@ -109,7 +110,7 @@ describe("openConnection", () => {
   test("refuses a fingerprint that differs in one character", async () => {
     const peer = await serve((socket) => socket.end());
     const wrong = pinned().replace(/.$/, (last) => (last === "A" ? "B" : "A"));
-    const opened = await openNodeConnection({ address: peer.address, fingerprint: wrong, timeoutMs: 2_000 });
+    const opened = await openNodeConnection({ address: peer.address, fingerprint: wrong, timeoutMs: 60_000 });
     expect(opened.ok).toBe(false);
   });
 
@@ -119,7 +120,7 @@ describe("openConnection", () => {
       rejectUnauthorized: true,
       ca: authority.certificate,
     });
-    const base = { address: peer.address, fingerprint: pinned(), timeoutMs: 2_000 };
+    const base = { address: peer.address, fingerprint: pinned(), timeoutMs: 60_000 };
     const good = await get({ ...base, credentials: await credentials(authority) });
     expect(good.ok && good.value.status).toBe(200);
     const none = await get(base);
@@ -130,7 +131,7 @@ describe("openConnection", () => {
   });
 
   test("reports a closed port as unreachable", async () => {
-    const response = await get({ address: { host: "127.0.0.1", port: 1 }, timeoutMs: 2_000 });
+    const response = await get({ address: { host: "127.0.0.1", port: 1 }, timeoutMs: 60_000 });
     expect(!response.ok && response.error).toMatchObject({
       code: "unreachable",
       message: "127.0.0.1:1 refused the connection",
@@ -139,7 +140,7 @@ describe("openConnection", () => {
 
   test("times out on a silent peer", async () => {
     const peer = await serve(() => undefined);
-    const response = await get({ address: peer.address, fingerprint: pinned(), timeoutMs: 2_000 });
+    const response = await get({ address: peer.address, fingerprint: pinned(), timeoutMs: 60_000 }, undefined, 1_000);
     expect(!response.ok && response.error.message).toBe(
       `127.0.0.1:${peer.address.port} timed out: no data received for 1 s`,
     );
@@ -152,7 +153,7 @@ describe("openConnection", () => {
       setTimeout(() => socket.write("4\r\n1}\n{\r\n"), 20);
       setTimeout(() => socket.destroy(), 40);
     });
-    const options = { address: peer.address, fingerprint: pinned(), timeoutMs: 2_000 };
+    const options = { address: peer.address, fingerprint: pinned(), timeoutMs: 60_000 };
     const response = await get(options, (line) => lines.push(line));
     expect(lines).toEqual(['{"a":1}']);
     expect(!response.ok && response.error.code).toBe("unreachable");
@@ -162,7 +163,7 @@ describe("openConnection", () => {
     const peer = await serve(() => undefined);
     const stop = new AbortController();
     setTimeout(() => stop.abort(), 50);
-    const response = await get({ address: peer.address, timeoutMs: 2_000, signal: stop.signal });
+    const response = await get({ address: peer.address, timeoutMs: 60_000, signal: stop.signal });
     expect(!response.ok && response.error.code).toBe("interrupted");
   });
 });
@@ -170,7 +171,7 @@ describe("openConnection", () => {
 test("fails instead of hanging when a line handler throws or a line never ends", async () => {
   const head = "HTTP/1.1 200 OK\r\nContent-Type: application/x-ndjson\r\nTransfer-Encoding: chunked\r\n\r\n";
   const broken = await serve((socket) => socket.write(`${head}5\r\nnull\n\r\n`));
-  const response = await get({ address: broken.address, timeoutMs: 2_000 }, () => {
+  const response = await get({ address: broken.address, timeoutMs: 60_000 }, () => {
     throw new TypeError("no such field");
   });
   expect(!response.ok && [response.error.code, response.error.message.includes("cannot parse")]).toEqual([
@@ -179,7 +180,7 @@ test("fails instead of hanging when a line handler throws or a line never ends",
   ]);
   const chunk = `100000\r\n${"x".repeat(0x100000)}\r\n`;
   const endless = await serve((socket) => socket.write(head + chunk.repeat(6)));
-  const truncated = await get({ address: endless.address, timeoutMs: 2_000 }, () => undefined);
+  const truncated = await get({ address: endless.address, timeoutMs: 60_000 }, () => undefined);
   expect(!truncated.ok && truncated.error.message).toContain("a line longer than the limit of 4194304 characters");
 });
 

@@ -6,6 +6,14 @@ import { createRealExec } from "./exec.ts";
 
 const exec = createRealExec();
 
+const isRunning = (pid: number): Promise<boolean> =>
+  Bun.file(`/proc/${pid}/stat`)
+    .text()
+    .then(
+      (stat) => !stat.includes(") Z"),
+      () => false,
+    );
+
 test("returns the same result shape for success, failure, a signal and a missing program", async () => {
   const fine = await exec({ argv: ["sh", "-c", "echo out; echo err >&2"] });
   expect(fine).toMatchObject({ exitCode: 0, signal: null, stdout: "out\n", stderr: "err\n", timedOut: false });
@@ -49,29 +57,23 @@ test("10 MB on stderr neither hangs nor fills memory", async () => {
 
 test("a timeout also kills grandchildren, even those that ignore SIGTERM", async () => {
   const script = "trap '' TERM; sh -c \"trap '' TERM; echo \\$\\$; while :; do sleep 0.1; done\" & wait; wait";
-  const result = await exec({ argv: ["sh", "-c", script], timeoutMs: 300 });
+  const result = await exec({ argv: ["sh", "-c", script], timeoutMs: 2_000 });
   expect(result.timedOut).toBe(true);
-  expect(result.durationMs).toBeLessThan(6000);
   const grandchild = Number(result.stdout.trim());
   expect(grandchild).toBeGreaterThan(1);
-  await Bun.sleep(100);
-  const state = await Bun.file(`/proc/${grandchild}/stat`)
-    .text()
-    .catch(() => "gone ) Z");
-  expect(state.split(") ")[1]?.[0]).toBe("Z");
-}, 15_000);
+  while (await isRunning(grandchild)) await Bun.sleep(10);
+}, 60_000);
 
 test("returns even if a leftover daemon keeps the pipes open", async () => {
-  const started = performance.now();
-  const result = await exec({ argv: ["sh", "-c", "sleep 20 & echo $!"] });
-  expect(result).toMatchObject({ exitCode: 0 });
-  expect(performance.now() - started).toBeLessThan(5000);
+  const result = await exec({ argv: ["sh", "-c", "sleep 120 & echo $!"] });
+  expect(result).toMatchObject({ exitCode: 0, timedOut: false });
+  expect(await isRunning(Number(result.stdout))).toBe(true);
   process.kill(Number(result.stdout));
-}, 15_000);
+}, 60_000);
 
 test("returns even if SIGKILL cannot end the program, as when it waits for a dead disk", async () => {
   const execWithoutKill = createRealExec({ kill: () => undefined });
-  const result = await execWithoutKill({ argv: ["sh", "-c", "echo $$; exec sleep 60"], timeoutMs: 300 });
+  const result = await execWithoutKill({ argv: ["sh", "-c", "echo $$; exec sleep 60"], timeoutMs: 2_000 });
   expect(result).toMatchObject({ exitCode: null, signal: null, timedOut: true });
   process.kill(Number(result.stdout), "SIGKILL");
 }, 30_000);

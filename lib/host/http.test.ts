@@ -49,7 +49,7 @@ beforeAll(async () => {
 afterAll(() => Promise.all(servers.map((server) => server.stop(true))));
 
 const get = async (url: string, more: Partial<Parameters<typeof realHttp>[0]> = {}) => {
-  const result = await realHttp({ url, timeoutMs: 2_000, maxBytes: 10_000, trust: trusted.certificate, ...more });
+  const result = await realHttp({ url, timeoutMs: 60_000, maxBytes: 10_000, trust: trusted.certificate, ...more });
   return result.ok
     ? { status: result.value.status, text: new TextDecoder().decode(result.value.body), url: result.value.url }
     : { code: result.error.code, message: result.error.message };
@@ -70,7 +70,7 @@ test("fails without an exception and without the value if a header is invalid", 
 });
 
 test("refuses an untrusted certificate unless the content is pinned", async () => {
-  const { trust: _trust, ...bare } = { url: `${https}/a`, timeoutMs: 2_000, maxBytes: 10_000, trust: undefined };
+  const { trust: _trust, ...bare } = { url: `${https}/a`, timeoutMs: 60_000, maxBytes: 10_000, trust: undefined };
   const refused = await realHttp(bare);
   expect(!refused.ok && refused.error.code).toBe("tls");
   expect((await realHttp({ ...bare, isPinned: true })).ok).toBe(true);

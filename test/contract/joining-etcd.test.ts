@@ -99,9 +99,11 @@ testNeeding(
     await other.stop();
     await until("no leader", async () => (await a.kubectl("get", "--raw", "/readyz")).exitCode === 1);
     for (const argv of [["member-list"], ["leave", "--peer-address", b.address]]) {
-      const result = await a.k0s.run(["etcd", ...argv], { timeoutMs: 3000 });
-      expect([result.exitCode, result.stdout]).toEqual([137, ""]);
-      expect(result.stderr).toContain("etcdserver: request timed out");
+      const command = a.k0s.start(["etcd", ...argv]);
+      await until("a second retry", async () => /(etcdserver: request timed out.*\n.*){2}/.test(await command.log()));
+      process.kill(command.pid, "SIGKILL");
+      expect(await command.exited).toBe(137);
+      expect(await command.log()).toMatch(/^(\{"level":"warn".*\n)+$/);
     }
     expect(await Promise.race([running.exited, Bun.sleep(0)])).toBeUndefined();
   },
