@@ -98,7 +98,8 @@ async function checkBlank(step: DiskWipeStep, { host }: StepContext): Promise<Re
   const node = await readBlockNode(host, step.device.path);
   if (!node.ok) return node;
   const holders = await listHolders(host, node.value.kernelName);
-  if (listDiskAndPartitions(node.value).length > 1 || holders.length > 0) return ok("todo");
+  if (!holders.ok) return holders;
+  if (listDiskAndPartitions(node.value).length > 1 || holders.value.length > 0) return ok("todo");
   const found = await probeDiskSignatures(host, step.device.path);
   if (!found.ok) return found;
   return ok(found.value.length === 0 ? "done" : "todo");
@@ -145,9 +146,9 @@ async function wipeNode(host: Host, path: string, report: StepContext["report"])
   });
 }
 
-async function listHolders(host: Host, kernelName: string): Promise<readonly string[]> {
+async function listHolders(host: Host, kernelName: string): Promise<Result<readonly string[], AppError>> {
   const listed = await host.files.list(`/sys/class/block/${kernelName}/holders`);
-  return listed.ok ? listed.value : [];
+  return !listed.ok && listed.error.code === "ENOENT" ? ok([]) : listed;
 }
 
 /** Stops the arrays and mappings on a device from the top down. It never stops one that is mounted or used as swap. */
@@ -156,7 +157,9 @@ async function stopHolders(
   kernelName: string,
   report: StepContext["report"],
 ): Promise<Result<void, AppError>> {
-  for (const holder of await listHolders(host, kernelName)) {
+  const holders = await listHolders(host, kernelName);
+  if (!holders.ok) return holders;
+  for (const holder of holders.value) {
     const tree = await readBlockDeviceTree(host);
     if (!tree.ok) return tree;
     const node = indexDevicesByKernelName(tree.value).get(holder);

@@ -23,6 +23,7 @@ import {
   readFakeBootstrapStatus,
 } from "./support/first-boot.ts";
 import { makePathUnreadable } from "./support/unreadable-path.ts";
+import { diskStepExecutors } from "../disks/run-steps.ts";
 
 const IO_ERROR = { exitCode: 4, stderr: "Input/output error\n" };
 const contextOf = (host: FakeHost) => ({ host, secrets: new Map(), report: () => undefined });
@@ -62,6 +63,20 @@ describe("the disk inventory", () => {
     makePathUnreadable(host, path);
     expect(await read(host)).toMatchObject({ error: { code: "EIO" } });
   });
+
+  test.each(["check", "run"] as const)(
+    "the %s of a wipe fails if the disk's holders are unreadable",
+    async (action) => {
+      const host = createHost();
+      makePathUnreadable(host, "/sys/class/block/sda/holders");
+      const identity = { serial: "A", sizeBytes: 2 ** 30 };
+      const device = { path: "/dev/sda", identity };
+      const step = { kind: "disk:wipe", id: "wipe", title: "wipe", device, destroys: [identity] } as const;
+      expect(await diskStepExecutors["disk:wipe"][action](step, contextOf(host))).toMatchObject({
+        error: { code: "EIO" },
+      });
+    },
+  );
 });
 
 test.each(["/var/lib/k0s", "/var/lib/k0s/etcd", "/etc/systemd/system", "/etc/systemd/system/srv.mount"])(
