@@ -20,7 +20,7 @@ const LIMIT_MS = 700_000;
 setDefaultTimeout(4 * LIMIT_MS);
 
 /**
- * The member count of each array. `native` has 4096-byte sectors, and later gets the partial parity log that the
+ * The member count of each array. `native` has 4096-byte sectors, and the partial parity log that the
  * previous release gave a RAID 5.
  */
 const MEMBERS = { native: 3, older: 3, double: 4 } as const;
@@ -39,6 +39,14 @@ raid:
 luks:
   - { name: vault, device: /dev/md/double, unlock: passphrase, passphrase: only-for-this-test, mountPoint: ${MOUNT_POINTS.double} }
 `;
+
+/** Until the next boot, mdadm creates `native` with the previous release's options. A bitmap leaves no space for a log. */
+const CREATE_NATIVE_WITH_LOG = `cp /usr/sbin/mdadm /var/lib/mdadm; cat >/var/lib/wrapper <<'END'
+#!/bin/sh
+[ "$1 $2" != "--create /dev/md/native" ] || set -- $(echo "$@" | sed 's/internal --force/none --consistency-policy=ppl/')
+exec /var/lib/mdadm "$@"
+END
+chmod +x /var/lib/wrapper; mount --bind /var/lib/wrapper /usr/sbin/mdadm; mdadm --version`;
 
 const directory = mkdtempSync(join(tmpdir(), "corium-array-cuts-"));
 const fileOf = (serial: string): string => join(directory, `${serial}.raw`);
@@ -123,6 +131,7 @@ const countPplStarts = async (): Promise<number> =>
 test("RAID 5 starts again after a power loss during its initial build", async () => {
   await boot("first");
   await markClockSynchronized(vm.shell);
+  await sh(CREATE_NATIVE_WITH_LOG);
   // Holds back the array builds and the first boot, so that neither finishes before the power loss.
   const held = "/run/systemd/system/k0scontroller.service.d";
   await sh(`modprobe md_mod; echo 1 | tee /proc/sys/dev/raid/speed_limit_min /proc/sys/dev/raid/speed_limit_max
@@ -131,13 +140,14 @@ test("RAID 5 starts again after a power loss during its initial build", async ()
   await until("systemctl is-active k0scontroller | grep -q activating || systemctl -q is-failed corium-bootstrap");
   await sh(`mountpoint ${MOUNT_POINTS.double} || { journalctl --no-pager -n 60; false; }`);
   await failMember("double", 3);
-  expect(await sh(`cat ${md("native")}/sync_action ${md("older")}/sync_action`)).toBe("resync\nresync");
+  expect(await sh(`cat ${md("native")}/sync_action ${md("older")}/sync_action`)).toBe("recover\nresync");
   await sh("test ! -e /var/lib/corium/bootstrapped");
   await writeAndCut("first");
   expectedHashes.set("double", hashMembers("double"));
 
   await boot("second");
   await expectContent("native", "older");
+  expect(await countPplStarts()).toBe(1);
 });
 
 test("a first boot interrupted with a degraded RAID 6 names the command to run, and continues after it", async () => {
@@ -157,7 +167,6 @@ test("replaces a working disk in a RAID 5 array", async () => {
 });
 
 test("RAID 5 with a partial parity log starts again after a power loss while degraded", async () => {
-  await sh("mdadm --grow /dev/md/native --bitmap=none && mdadm --grow /dev/md/native --consistency-policy=ppl");
   // From here on, the first member's data is reconstructed from the parity that the builds wrote.
   for (const name of NAMES) await failMember(name, 0);
   await writeAndCut("second");
