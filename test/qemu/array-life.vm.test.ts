@@ -14,7 +14,7 @@ import {
 } from "./harness/arrays.ts";
 import { getTestImage } from "./harness/image.ts";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
-import { countArrayFlushes } from "./harness/commit-order.ts";
+import { countFlushesWithData } from "./harness/commit-order.ts";
 
 const operator = await createTestCctlUser();
 const machine = await createRaidTestMachine(await getTestImage(), operator);
@@ -49,7 +49,7 @@ describe("arrays", () => {
       expect(details.match(/Name : any:/g)).toHaveLength(5);
       expect(details.match(/Intent Bitmap : Internal/g)).toHaveLength(4);
       for (const name of TEST_ARRAY_NAMES)
-        expect((await countArrayFlushes((script) => shell.must(script, 120_000), `/srv/${name}`)).withData).toBe(0);
+        expect(await countFlushesWithData((script) => shell.must(script, 120_000), `/srv/${name}`)).toBe(0);
       await machine.write();
     },
     LIMIT_MS,

@@ -4,7 +4,7 @@ import { afterAll, expect } from "bun:test";
 import { join } from "node:path";
 import { createTestCctlUser } from "../../sandbox/qemu/node.ts";
 import { createTestSequence } from "../support/sequence.ts";
-import { countArrayFlushes } from "./harness/commit-order.ts";
+import { countFlushesWithData } from "./harness/commit-order.ts";
 import { createRawImage } from "./harness/disk.ts";
 import { findEarlierReleaseImage } from "./harness/image.ts";
 import { createMirroredSystemOverlays } from "./harness/installed.ts";
@@ -49,8 +49,7 @@ async function expectIntact(): Promise<void> {
 
 async function listProtectedDirectories(): Promise<string[]> {
   const found = [];
-  for (const directory of DIRECTORIES)
-    if ((await countArrayFlushes(run, directory)).withData === 0) found.push(directory);
+  for (const directory of DIRECTORIES) if ((await countFlushesWithData(run, directory)) === 0) found.push(directory);
   return found;
 }
 

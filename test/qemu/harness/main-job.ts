@@ -12,7 +12,7 @@ import { DISABLE_ASLR_ARGUMENT, type VmDiskOptions } from "../../../sandbox/qemu
 import { buildTestRelease, NEXT_RELEASE_EDITS, NEXT_RELEASE_MARKER } from "./releases.ts";
 import { createUpgradeDataDisks, UPGRADE_TIMEOUT_MS, SYSCTL_FILE_PATH, wrapUpgradeTestNode } from "./upgraded-node.ts";
 import { withVm } from "../../../sandbox/qemu/vm.ts";
-import { countArrayFlushes } from "./commit-order.ts";
+import { countFlushesWithData } from "./commit-order.ts";
 
 export async function defineMainJobTests(name: string, architecture: Architecture): Promise<void> {
   const buildOptions = ["--arch", architecture];
@@ -61,7 +61,7 @@ export async function defineMainJobTests(name: string, architecture: Architectur
   });
 
   step("no journal commit reaches md together with its flush", async () => {
-    expect((await countArrayFlushes(run, "/var/lib/k0s")).withData).toBe(0);
+    expect(await countFlushesWithData(run, "/var/lib/k0s")).toBe(0);
   });
 
   step("the overlay is up with its address, port and peer", async () => {
@@ -85,7 +85,7 @@ export async function defineMainJobTests(name: string, architecture: Architectur
     await node.cut();
     await node.switchOn();
     expect(await belongings()).toEqual(afterApply);
-    expect((await countArrayFlushes(run, "/var/lib/k0s")).withData).toBe(0);
+    expect(await countFlushesWithData(run, "/var/lib/k0s")).toBe(0);
   });
 
   step("an upgrade boots the next release, marks it good and keeps the data", async () => {
