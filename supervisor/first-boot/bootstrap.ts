@@ -116,7 +116,7 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
   if (!first.ok) return bootstrapFailure(first.error);
   if (first.value.document === undefined) {
     const { looked } = first.value;
-    reporter.emit({ state: "idle", message: "waiting to be claimed and given a document", looked });
+    reporter.emit({ state: "idle", message: "waiting for a document", looked });
     return { ok: true };
   }
   const passed = await waitUntilProvisioningAllowed(services, first.value);

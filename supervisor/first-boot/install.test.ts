@@ -153,7 +153,7 @@ describe("a live system", () => {
 
   test("stays claimable and says why if there is no document or the document has no install section", async () => {
     for (const [document, message] of [
-      [undefined, /claimed and given a document with an install section/],
+      [undefined, /waiting for a document with an install section/],
       ["role: single\n", /has no install section, and a live system cannot run as a node/],
     ] as const) {
       const system = createLiveSystem(document);

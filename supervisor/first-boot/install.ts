@@ -55,7 +55,7 @@ export async function installFromLive(services: BootstrapServices): Promise<Boot
     const { looked } = obtained.value;
     reporter.emit({
       state: "idle",
-      message: "waiting to be claimed and given a document with an install section",
+      message: "waiting for a document with an install section",
       looked,
     });
     return { ok: true };
