@@ -7,6 +7,7 @@ import { createArrayStartService } from "../../operations/array-start.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
 import type { StoppedArrayAnswer } from "../../../api/wire.ts";
+import { markBootstrapped } from "../../../test/support/status-fixture.ts";
 
 const uuid = "557c5b94:881be2de:bc5f369b:49d8761f";
 const PARAMETER = "/sys/module/md_mod/parameters/start_dirty_degraded";
@@ -32,6 +33,7 @@ async function createNode(disks: Record<string, Fields>, isRefusing = false) {
   const host = fakeHost({
     files: { [PARAMETER]: "0" },
     programs: {
+      "/usr/lib/corium/arrays": () => ({ exitCode: 1 }),
       tee: ({ argv, stdin }, fake) => {
         fake.put(argv[1] ?? "", typeof stdin === "string" ? stdin : "");
         return "";
@@ -66,6 +68,14 @@ test("starts a confirmed RAID 6 without its stale member, and records that in th
   expect(assembled).toEqual(["1 --run /dev/vda /dev/vdb /dev/vdc"]);
   expect(host.text(PARAMETER)).toBe("0");
   expect((await api.call("GET", "/v1/audit")).text).toContain("started with 3 of 4 members, after an unclean shutdown");
+});
+
+test("maps the started array on a node in service, and reports a failure to do so", async () => {
+  const { state, start } = await createNode(threeMembers());
+  markBootstrapped(state, text);
+  expect((await start()).json["problems"]).toEqual([
+    expect.stringContaining("failed to prepare an array for mounting"),
+  ]);
 });
 
 test.each<[string, Record<string, Fields>, StoppedArrayAnswer["start"]]>([
