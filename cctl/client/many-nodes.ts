@@ -2,9 +2,16 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
+import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 
 /** This stays well below the 256 open files that macOS allows a process by default. */
 export const MAX_CONCURRENT_NODES = 128;
+
+/** Runs `work` for every item, a bounded number at a time, and returns the results in the same order. */
+export function mapConcurrently<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<R[]> {
+  const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
+  return Promise.all(items.map((item) => limit(() => work(item))));
+}
 
 /** The request timeouts are idle timeouts, so they alone never end a response that trickles in. */
 const DEFAULT_NODE_DEADLINE_MS = 300_000;

@@ -19,7 +19,8 @@ import type { PinnedNode } from "../store/pins.ts";
 import { withUnsavedNode } from "../store/store.ts";
 import { type Responder, listCandidateAddresses, probeAddresses } from "./locate.ts";
 import type { FoundMachine, Trust } from "./model.ts";
-import { type ApplySession, interruptedFailure, mapConcurrently } from "./session.ts";
+import { type ApplySession, interruptedFailure } from "./session.ts";
+import { mapConcurrently } from "../client/many-nodes.ts";
 
 interface Sighting {
   readonly machine: ClusterMachine;

@@ -8,9 +8,10 @@ import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts
 import { withDocumentField } from "../../config/with-field.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, collectResults, ok } from "../../lib/core/result.ts";
 import type { InspectedMachine, UnlistedMember } from "./model.ts";
-import { type ApplySession, collectResults, mapConcurrently } from "./session.ts";
+import type { ApplySession } from "./session.ts";
+import { mapConcurrently } from "../client/many-nodes.ts";
 
 export interface RenderedMachine extends InspectedMachine {
   readonly text: string;

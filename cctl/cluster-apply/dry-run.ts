@@ -5,7 +5,7 @@ import { type ClusterFile, isControllerMachine } from "../../config/cluster/mode
 import { JOIN_TOKEN_SECRET } from "../../config/cluster/render.ts";
 import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef, listReferencedSecretFiles } from "../../config/secret-files.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, collectResults, ok } from "../../lib/core/result.ts";
 import type { NodeClient } from "../client/client.ts";
 import { checkAllControllersListed } from "../cluster/controllers.ts";
 import { isInstallMissing } from "../output/first-boot.ts";
@@ -34,7 +34,8 @@ import {
 } from "./plan.ts";
 import { savePins } from "./save-pins.ts";
 import { type SecretSources, generateVrrpPassword, readSuppliedSecret, readVrrpPasswordInUse } from "./secrets.ts";
-import { type ApplySession, collectResults, interruptedFailure, mapConcurrently } from "./session.ts";
+import { type ApplySession, interruptedFailure } from "./session.ts";
+import { mapConcurrently } from "../client/many-nodes.ts";
 
 export interface PlanOptions extends SecretSources {
   readonly acknowledgesPatch: boolean;

@@ -15,7 +15,8 @@ import { forgetMediaKey } from "../media/keys.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { followMovedMachine } from "./locate.ts";
 import { type ClusterPlan, type PlannedMachine, formatMachineNames, isController, needsFirstBoot } from "./model.ts";
-import { type ApplySession, interruptedFailure, mapConcurrently } from "./session.ts";
+import { type ApplySession, interruptedFailure } from "./session.ts";
+import { mapConcurrently } from "../client/many-nodes.ts";
 
 /** With many machines, each is polled less often, so that the total rate of requests stays the same. */
 const MACHINES_AT_FULL_RATE = 20;

@@ -3,14 +3,15 @@ import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
 import type { ConfigAnswer, NodeAnswer } from "../../api/wire.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, collectResults, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import { isOperationFinished } from "../../state/model.ts";
 import { formatOperationProgress, listOperations } from "../client/follow.ts";
 import { POLL_INTERVAL_MS } from "../cluster/join.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { type FoundMachine, type InspectedMachine, type UnlistedMember, isController } from "./model.ts";
-import { type ApplySession, collectResults, interruptedFailure, mapConcurrently } from "./session.ts";
+import { type ApplySession, interruptedFailure } from "./session.ts";
+import { mapConcurrently } from "../client/many-nodes.ts";
 
 /** An apply may wait twelve minutes for Helm, after it has restarted k0s. */
 const MIN_OPERATION_WAIT_MS = 20 * 60_000;

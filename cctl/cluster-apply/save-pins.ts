@@ -1,12 +1,13 @@
 /** Saves the machines in the local node list, once their identities have been checked. */
 import type { AppError } from "../../lib/core/app-error.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, collectResults, ok } from "../../lib/core/result.ts";
 import { createNodeClient } from "../client/client.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { findRecordedPin } from "../store/cluster-select.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import type { FoundMachine } from "./model.ts";
-import { type ApplySession, collectResults, mapConcurrently } from "./session.ts";
+import type { ApplySession } from "./session.ts";
+import { mapConcurrently } from "../client/many-nodes.ts";
 
 /**
  * Returns the machines with clients that use their local names. All pins are written at once, because machines may have

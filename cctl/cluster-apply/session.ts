@@ -2,9 +2,7 @@
 import type { ClusterFile } from "../../config/cluster/model.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
 import type { NetbootServer } from "../netboot/model.ts";
 import type { OpenRecord } from "../store/open-cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
@@ -23,22 +21,6 @@ export interface ApplySession {
   /** How long to wait for a machine to respond, or to finish what it is doing. */
   readonly waitMs: number;
   readonly report: ReportProgress;
-}
-
-/** Runs `work` for every item, a bounded number at a time, and returns the results in the same order. */
-export function mapConcurrently<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<R[]> {
-  const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
-  return Promise.all(items.map((item) => limit(() => work(item))));
-}
-
-/** Returns all values, or the first error. */
-export function collectResults<T>(results: readonly Result<T, AppError>[]): Result<readonly T[], AppError> {
-  const values: T[] = [];
-  for (const result of results) {
-    if (!result.ok) return result;
-    values.push(result.value);
-  }
-  return { ok: true, value: values };
 }
 
 export const interruptedFailure = (): Result<never, AppError> =>

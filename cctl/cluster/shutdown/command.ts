@@ -5,13 +5,11 @@
 import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
-import { createConcurrencyLimiter } from "../../../lib/wait/concurrency.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { requireClusterFilePath, requiredClusterFileFlag } from "../../cli/required-cluster-file.ts";
 import { createNodeClient } from "../../client/client.ts";
 import { type ClusterFileNodes, notEnrolledError, readClusterFileNodes } from "../../client/cluster-nodes.ts";
 import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
-import { MAX_CONCURRENT_NODES } from "../../client/many-nodes.ts";
 import { POWER_OFF_CAVEAT, requestPowerOff, waitUntilNodeIsSilent } from "../../client/power-off.ts";
 import { printJsonOrYaml } from "../../client/print-response.ts";
 import { escapeControlChars } from "../../output/printable.ts";
@@ -21,6 +19,7 @@ import { SHUTDOWN_OUTCOME_LABELS, formatShutdownPlan } from "./output.ts";
 import { isShuttingDown } from "./plan.ts";
 import { type ShutdownSurvey, surveyAndPlanShutdown } from "./survey.ts";
 import { releaseClusterVolumes } from "./volumes.ts";
+import { mapConcurrently } from "../../client/many-nodes.ts";
 
 export const clusterShutdownCommand: CctlCommand = {
   words: ["cluster", "shutdown"],
@@ -122,10 +121,9 @@ async function confirmAndExecute(
   }
   const released = await releaseClusterVolumes(run, plan.steps.flat());
   if (!released.ok) return released;
-  const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
   for (const step of plan.steps) {
     run.print(`shutting down ${step.map(({ name }) => name).join(", ")}`);
-    const results = await Promise.all(step.map((machine) => limit(() => shutDownMachine(run, machine))));
+    const results = await mapConcurrently(step, (machine) => shutDownMachine(run, machine));
     const [first, ...others] = results.flatMap((result) => (result.ok ? [] : result.error));
     if (first !== undefined)
       return err({ ...first, details: [...(first.details ?? []), ...others.map(formatErrorOnOneLine)] });

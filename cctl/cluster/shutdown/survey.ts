@@ -2,15 +2,14 @@
 import type { UpgradeClusterAnswer } from "../../../api/upgrade-cluster.ts";
 import type { NodeAnswer } from "../../../api/wire.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
-import { type Result, ok } from "../../../lib/core/result.ts";
-import { createConcurrencyLimiter } from "../../../lib/wait/concurrency.ts";
+import { type Result, collectResults, ok } from "../../../lib/core/result.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import type { ClusterFileNodes } from "../../client/cluster-nodes.ts";
-import { MAX_CONCURRENT_NODES } from "../../client/many-nodes.ts";
 import { getWithDeadline } from "../../client/power-off.ts";
 import { formatNodeNameAndAddress, stripNodeNameFromError } from "../../store/pins.ts";
 import type { ShutdownPlan, SurveyedMachine } from "./model.ts";
 import { isClusterController, planClusterShutdown } from "./plan.ts";
+import { mapConcurrently } from "../../client/many-nodes.ts";
 
 /** A status can be slow on a controller whose etcd has no quorum. */
 const STATUS_TIMEOUT_MS = 90_000;
@@ -24,12 +23,9 @@ export async function surveyAndPlanShutdown(
   context: CctlContext,
   file: ClusterFileNodes,
 ): Promise<Result<ShutdownSurvey, AppError>> {
-  const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
-  const machines: SurveyedMachine[] = [];
-  for (const result of await Promise.all(file.machines.map((entry) => limit(() => surveyMachine(context, entry))))) {
-    if (!result.ok) return result;
-    machines.push(result.value);
-  }
+  const surveyed = collectResults(await mapConcurrently(file.machines, (entry) => surveyMachine(context, entry)));
+  if (!surveyed.ok) return surveyed;
+  const machines = surveyed.value;
   const running = machines.filter((machine) => machine.state === "running");
   const checked = file.checkIdentities(running);
   if (!checked.ok) return checked;

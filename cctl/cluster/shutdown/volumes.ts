@@ -2,14 +2,13 @@
 import { POD_VOLUMES_ROUTE, type PodVolumesAnswer, RELEASE_POD_VOLUMES_ROUTE } from "../../../api/volumes.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
-import { createConcurrencyLimiter } from "../../../lib/wait/concurrency.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import { createNodeClient } from "../../client/client.ts";
-import { MAX_CONCURRENT_NODES } from "../../client/many-nodes.ts";
 import { POWER_OFF_TIMEOUT_MS, getWithDeadline } from "../../client/power-off.ts";
 import type { RunningMachine, ShutdownRun } from "./model.ts";
 import { isShuttingDown } from "./plan.ts";
+import { mapConcurrently } from "../../client/many-nodes.ts";
 
 const POLL_INTERVAL_MS = 2_000;
 
@@ -97,7 +96,5 @@ async function runOnEach(
   machines: readonly RunningMachine[],
   task: (machine: RunningMachine) => Promise<Result<unknown, AppError>>,
 ): Promise<Result<void, AppError>> {
-  const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
-  const results = await Promise.all(machines.map((machine) => limit(() => task(machine))));
-  return results.find((result) => !result.ok) ?? ok(undefined);
+  return (await mapConcurrently(machines, task)).find((result) => !result.ok) ?? ok(undefined);
 }
