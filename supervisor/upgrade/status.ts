@@ -96,13 +96,9 @@ export async function checkK0sNotOlderThanDatastore(ports: UpgradeNodeDependenci
   if (baseline === undefined) return ok(undefined);
   // A refusal keeps k0s down until the next boot, so one failed read is not enough for it.
   const booted = first.ok ? first : await readBootedRelease(ports);
+  if (booted.ok && k0sMinorDistance(baseline, booted.value.release) >= 0) return ok(undefined);
   // A system that is not installed from an image has no release to compare.
-  if (
-    booted.ok
-      ? k0sMinorDistance(baseline, booted.value.release) >= 0
-      : ["not-installed", "ENOENT"].includes(booted.error.code)
-  )
-    return ok(undefined);
+  if (!booted.ok && ["not-installed", "ENOENT"].includes(booted.error.code)) return ok(undefined);
   const node = readAppliedConfig(ports);
   if (node.ok && node.value.document.role === "worker") return ok(undefined);
   if (!booted.ok) {
