@@ -77,11 +77,14 @@ export function hashDirectoryTrees(paths: readonly string[]): string {
 export const computeCacheKey = (input: unknown): string =>
   createHash("sha256").update(JSON.stringify(input)).digest("hex").slice(0, 16);
 
-const started = performance.now();
+const startedMs = Number(process.env["DEV_STARTED"]) * 1000 || Date.now();
+
+/** Prefixes the seconds since `./dev` started, so that all programs of one command show the same clock. */
+export const formatTimedLine = (text: string): string =>
+  `${String(Math.floor((Date.now() - startedMs) / 1000)).padStart(4)}s  ${text}\n`;
 
 export function logBuildProgress(text: string): void {
-  const seconds = ((performance.now() - started) / 1000).toFixed(1).padStart(6);
-  process.stdout.write(`[${seconds} s] ${text}\n`);
+  process.stdout.write(formatTimedLine(text));
 }
 
 /**
@@ -103,7 +106,7 @@ export function runCachedStage(
     return path;
   }
   const startMs = performance.now();
-  logBuildProgress(`${name}: building`);
+  logBuildProgress(`${name}: preparing`);
   const partial = join(directory, `.partial-${name}-${key}`);
   rmSync(partial, { recursive: true, force: true });
   try {
@@ -114,7 +117,7 @@ export function runCachedStage(
   }
   renameSync(partial, path);
   utimesSync(path, new Date(), new Date());
-  logBuildProgress(`${name}: built in ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
+  logBuildProgress(`${name}: ready in ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
   const entries = readdirSync(directory)
     .filter((entry) => /^[0-9a-f]{16}$/.test(entry.slice(name.length + 1)) && entry.startsWith(`${name}-`))
     .map((entry) => ({ entry, mtimeMs: statSync(join(directory, entry)).mtimeMs }))

@@ -16,7 +16,7 @@ async function follow(printAt: (second: number) => string | undefined, stopsAt =
   };
   const monitor = createProgressMonitor(
     { monotonicMs: () => second * 1000, sleep },
-    (line) => void lines.push(line.trim()),
+    (line) => void lines.push(`${second}s  ${line}`),
   );
   const node = { name: "node1", log: "console.log", readConsole: () => text, hasStopped: () => second >= stopsAt };
   const waiting = followConsole(monitor, node)("the first boot", (output) => IN_SERVICE_PATTERN.exec(output));

@@ -37,19 +37,18 @@ export function createProgressMonitor(
   clock: Pick<Clock, "monotonicMs" | "sleep">,
   write: (line: string) => void,
 ): ProgressMonitor {
-  const startedMs = clock.monotonicMs();
   const secondsSince = (ms: number): number => Math.round((clock.monotonicMs() - ms) / 1000);
   const lastProgressMs = new Map<MonitoredWait<unknown>, number>();
-  let printedMs = startedMs;
+  let printedMs = clock.monotonicMs();
   const print = (text: string): void => {
     printedMs = clock.monotonicMs();
-    write(`${String(secondsSince(startedMs)).padStart(4)}s  ${text}\n`);
+    write(text);
   };
   return {
     print,
     breakSilence() {
       if (clock.monotonicMs() - printedMs < MAX_SILENCE_MS) return;
-      if (lastProgressMs.size === 0) print("still working");
+      if (lastProgressMs.size === 0) print("still working on the step above");
       for (const [wait, atMs] of lastProgressMs)
         print(`still ${describeWait(wait)}; last progress ${secondsSince(atMs)} s ago`);
     },

@@ -4,12 +4,16 @@ import { realClock } from "../../lib/host/clock.ts";
 import { killIfPresent, readChildPids, readFileOrEmpty } from "../container/process.ts";
 import { DEV_UP_DIRECTORY } from "./machine.ts";
 import { createProgressMonitor, StalledError } from "./monitor.ts";
+import { formatTimedLine } from "../../iso/build/run.ts";
 
 export const REPOSITORY_ROOT = join(import.meta.dir, "../..");
 export const DEV_UP_CCTL_DIRECTORY = join(DEV_UP_DIRECTORY, "cctl");
 export const DEV_UP_CCTL_PATH = join(REPOSITORY_ROOT, "out/cctl");
 
-export const devUpMonitor = createProgressMonitor(realClock, (line) => void process.stderr.write(line));
+export const devUpMonitor = createProgressMonitor(
+  realClock,
+  (line) => void process.stderr.write(formatTimedLine(line)),
+);
 export const printDevUpProgress = devUpMonitor.print;
 
 const listDescendants = (pid: number): readonly number[] =>
