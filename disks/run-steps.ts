@@ -27,6 +27,7 @@ import { pathExists, waitForDevice } from "../lib/wait/device.ts";
 import { pollUntil } from "../lib/wait/poll.ts";
 import { isDeviceBusyFailure } from "./tool.ts";
 import { MAP_MOUNTED_ARRAYS_ARGV, mapMountedArrays } from "../lib/block/array-mapping.ts";
+import { listHolders } from "../lib/block/holders.ts";
 
 const mkfsTimeoutMs = 60 * 60_000;
 
@@ -144,11 +145,6 @@ async function wipeNode(host: Host, path: string, report: StepContext["report"])
       ? "the device is still in use, so wipefs did not erase it"
       : "see the error from wipefs",
   });
-}
-
-async function listHolders(host: Host, kernelName: string): Promise<Result<readonly string[], AppError>> {
-  const listed = await host.files.list(`/sys/class/block/${kernelName}/holders`);
-  return !listed.ok && listed.error.code === "ENOENT" ? ok([]) : listed;
 }
 
 /** Stops the arrays and mappings on a device from the top down. It never stops one that is mounted or used as swap. */

@@ -5,6 +5,7 @@
 import { type AppError, fail } from "../core/app-error.ts";
 import type { Host } from "../core/ports.ts";
 import { ok, type Result } from "../core/result.ts";
+import { listHolders } from "./holders.ts";
 
 /** The initramfs and /usr/lib/corium/arrays use the same prefix. */
 const MAPPING_PREFIX = "corium-md-";
@@ -41,9 +42,9 @@ export async function removeArrayMapping(host: Host, device: string): Promise<Re
   if (!kernelName.ok) return kernelName;
   if (kernelName.value === undefined) return ok(undefined);
   const candidates = kernelName.value.startsWith("md")
-    ? await host.files.list(`/sys/class/block/${kernelName.value}/holders`)
+    ? await listHolders(host, kernelName.value)
     : ok([kernelName.value]);
-  if (!candidates.ok) return candidates.error.code === "ENOENT" ? ok(undefined) : candidates;
+  if (!candidates.ok) return candidates;
   for (const candidate of candidates.value.filter((each) => each.startsWith("dm-"))) {
     const name = await host.files.readText(`/sys/class/block/${candidate}/dm/name`);
     if (!name.ok) return name;
