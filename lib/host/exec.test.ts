@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import type { ByteStream } from "../core/byte-stream.ts";
 import { Secret } from "../core/secret.ts";
 import { createRealExec } from "./exec.ts";
+import { until } from "../../sandbox/until.ts";
 
 const exec = createRealExec();
 
@@ -61,7 +62,7 @@ test("a timeout also kills grandchildren, even those that ignore SIGTERM", async
   expect(result.timedOut).toBe(true);
   const grandchild = Number(result.stdout.trim());
   expect(grandchild).toBeGreaterThan(1);
-  while (await isRunning(grandchild)) await Bun.sleep(10);
+  await until("the grandchild has exited", async () => !(await isRunning(grandchild)), { limitMs: 30_000 });
 }, 60_000);
 
 test("returns even if a leftover daemon keeps the pipes open", async () => {
