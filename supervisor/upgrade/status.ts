@@ -94,7 +94,7 @@ export const findDatastoreK0sVersion = ({ document, baseline, releases }: NodeSl
 export async function checkK0sNotOlderThanDatastore(ports: UpgradeNodeDependencies): Promise<Result<void, AppError>> {
   const [baseline, first] = [ports.state.baseline.get(), await readBootedRelease(ports)];
   if (baseline === undefined) return ok(undefined);
-  // A refusal keeps k0s down until the next boot, so one failed read is not enough for it.
+  // A failed read is retried once, because failing this check keeps k0s stopped until the next boot.
   const booted = first.ok ? first : await readBootedRelease(ports);
   if (booted.ok && k0sMinorDistance(baseline, booted.value.release) >= 0) return ok(undefined);
   // A system that is not installed from an image has no release to compare.

@@ -40,7 +40,10 @@ luks:
   - { name: vault, device: /dev/md/double, unlock: passphrase, passphrase: only-for-this-test, mountPoint: ${MOUNT_POINTS.double} }
 `;
 
-/** Until the next boot, mdadm creates `native` with the previous release's options. A bitmap leaves no space for a log. */
+/**
+ * Wraps mdadm until the next boot, so that it creates the array `native` with a partial parity log. The log cannot be
+ * added later, because an array that was created with a bitmap on these small disks has no space for it.
+ */
 const CREATE_NATIVE_WITH_LOG = `cp /usr/sbin/mdadm /var/lib/mdadm; cat >/var/lib/wrapper <<'END'
 #!/bin/sh
 [ "$1 $2" != "--create /dev/md/native" ] || set -- $(echo "$@" | sed 's/internal --force/none --consistency-policy=ppl/')

@@ -70,7 +70,7 @@ test("starts a confirmed RAID 6 without its stale member, and records that in th
   expect((await api.call("GET", "/v1/audit")).text).toContain("started with 3 of 4 members, after an unclean shutdown");
 });
 
-test("maps the started array on a node in service, and reports a failure to do so", async () => {
+test("reports a failure to create the device-mapper layer on a started array", async () => {
   const { state, start } = await createNode(threeMembers());
   markBootstrapped(state, text);
   expect((await start()).json["problems"]).toEqual([
