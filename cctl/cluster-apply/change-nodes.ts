@@ -47,14 +47,15 @@ export async function changeNodesInService(
 /** Rolls back what an interrupted run left unconfirmed, and stores the secrets that the change needs. */
 async function prepareNode(
   { context, report }: ApplySession,
-  { machine, client, pending, secrets }: PlannedMachine,
+  { machine, client, pending, secrets, answer }: PlannedMachine,
 ): Promise<Result<unknown, AppError>> {
   if (pending !== undefined) {
     report(machine.name, "rolling back the unconfirmed change");
     const rolledBack = await rollBackPendingChange(context, { client, id: pending.id });
     if (!rolledBack.ok) return rolledBack;
   }
-  return Object.keys(secrets).length === 0 ? ok(undefined) : client.post("/v1/config", { secrets });
+  if (Object.keys(secrets).length === 0) return ok(undefined);
+  return client.post("/v1/config", { secrets }, { "If-Match": answer?.etag ?? "*" });
 }
 
 const changedInBetweenFailure = ({ machine }: PlannedMachine): Result<never, AppError> =>

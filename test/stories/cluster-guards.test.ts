@@ -76,6 +76,17 @@ test("a document that was applied while the question was open is not overwritten
   expect(site.log).toEqual([]);
 });
 
+test("a secret that was applied while the question was open is not overwritten", async () => {
+  const path = "/etc/corium/secrets/registry";
+  await create(["c1", "w1"]);
+  site.write(["c1", "w1"], `workers: { ${REGISTRY.replace("password: one", `passwordFrom: { file: ${path} }`)} }`);
+  for (const name of ["stale", "current"]) site.operator.put(name, name, { mode: 0o600 });
+  const beforeAnswer = () => site.apply("--secret registry=current --yes");
+  const { err } = await site.apply("--secret registry=stale", { answers: ["y"], beforeAnswer });
+  expect(err).toContain("another document was applied");
+  expect(site.node("w1").machine.text(path)).toBe("current");
+});
+
 test("another operator's unconfirmed change is not rolled back", async () => {
   await create(["c1", "w1"]);
   await applyAsBob("--yes --confirm-within 10m");

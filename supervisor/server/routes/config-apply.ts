@@ -93,8 +93,9 @@ export async function handleApplyConfig(
   if (noRecoveryKey !== undefined) return noRecoveryKey;
   if (!isDryRun && Object.keys(secrets).length > 0) context.note(`secrets: ${Object.keys(secrets).join(", ")}`);
   if (isOnlySecrets(body)) {
-    const result = await runApiChangeExclusively(services, () =>
-      storeSecretsWithoutDocument(services, secrets, isDryRun),
+    const result = await runApiChangeExclusively(
+      services,
+      async () => checkPreconditions(context) ?? (await storeSecretsWithoutDocument(services, secrets, isDryRun)),
     );
     return result instanceof ErrorResponse ? result : jsonResponse(200, result);
   }
