@@ -117,11 +117,15 @@ async function readClusterRecord(files: Files, path: string): Promise<Result<Clu
   });
 }
 
-/** Writes a record and returns its path. One without a path gets the first free one, also if another cctl is running. */
+/**
+ * Writes a record and returns its path. One without a path gets the first free one, unless another cctl has created a
+ * record of the same cluster in the meantime.
+ */
 export async function writeClusterRecord(
   context: StoreContext,
   clusterName: string,
   { path, record }: { readonly path?: string; readonly record: ClusterRecord },
+  isSameCluster: (existing: ClusterRecord) => boolean,
 ): Promise<Result<string, AppError>> {
   const { files, store } = context;
   if (store.dir === "") return fail("store", "there is no store directory", { hint: "pass --dir, or set CORIUM_DIR" });
@@ -136,5 +140,9 @@ export async function writeClusterRecord(
     const written = await files.write(target, text, { mode: 0o600, ...(isNew && { isNew }) });
     if (written.ok) return ok(target);
     if (!isNew || written.error.code !== "EEXIST") return written;
+    const existing = await readClusterRecord(files, target);
+    if (!existing.ok) return existing;
+    if (isSameCluster(existing.value))
+      return writeClusterRecord(context, clusterName, { path: target, record }, isSameCluster);
   }
 }

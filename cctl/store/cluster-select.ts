@@ -61,6 +61,11 @@ export function selectClusterRecord(
     .find(({ score, isBlank }) => score > 0 || isBlank)?.stored;
 }
 
+export function sharesMachines(record: ClusterRecord, machines: readonly MachineWithPin[]): boolean {
+  const recorded = listRecordedMachines(record);
+  return machines.some((one) => scoreMachine(recorded, one) > 0);
+}
+
 /** A wiped machine has a new fingerprint, so its MAC address or address counts too, but less. */
 function scoreMachine(recorded: readonly RecordedMachine[], { machine, pin }: MachineWithPin): number {
   if (pin !== undefined && recorded.some(({ fingerprint }) => fingerprint === pin.fingerprint)) return 2;

@@ -12,7 +12,7 @@ import {
   readClusterRecords,
   writeClusterRecord,
 } from "./cluster-record.ts";
-import { type MachineWithPin, findPinAtAddress, selectClusterRecord } from "./cluster-select.ts";
+import { type MachineWithPin, findPinAtAddress, selectClusterRecord, sharesMachines } from "./cluster-select.ts";
 import type { CctlStore } from "./store.ts";
 
 export interface OpenRecord {
@@ -42,7 +42,9 @@ export async function openClusterRecord(
   if (!pins.ok) return pins;
   const added: { path?: string; record: ClusterRecord } = { record: { machines: {} } };
   let current = added;
+  let selected: readonly MachineWithPin[] = [];
   const select: OpenRecord["select"] = (machines) => {
+    selected = machines;
     current = selectClusterRecord(stored.value, machines) ?? added;
   };
   select(listed.map((machine) => ({ machine, pin: findPinAtAddress(pins.value, machine) })));
@@ -59,7 +61,7 @@ export async function openClusterRecord(
       const merged = machines.map(([key, fields]) => [key, { ...record.machines[key], ...fields }]);
       current.record = { ...record, ...cluster, machines: { ...record.machines, ...Object.fromEntries(merged) } };
       return oneAtATime(async () => {
-        const written = await writeClusterRecord(context, name, current);
+        const written = await writeClusterRecord(context, name, current, (other) => sharesMachines(other, selected));
         if (!written.ok) return written;
         current.path = written.value;
         return ok(undefined);

@@ -165,6 +165,14 @@ describe("of two clusters from one template", () => {
   });
 });
 
+test("two first runs of one file at the same time share one record", async () => {
+  await create("a.yaml", "shop", [11, 21]);
+  await run("pki issue --name bob --role admin --to /bob");
+  await Promise.all([1, 2].map(() => run("cluster apply -f a.yaml --dry-run --dir /bob")));
+  expect(hostsIn(await run("cluster shutdown -f a.yaml --dry-run --dir /bob"))).toEqual([21, 11]);
+  expect(site.operator.paths("/bob/clusters/")).toEqual(["/bob/clusters/shop.json"]);
+});
+
 test("a second cluster with the same name and endpoint is refused until it gets another name", async () => {
   await create("a.yaml", "shop, endpoint: 10.0.0.50", [11]);
   const refusal = await create("b.yaml", "shop, endpoint: 10.0.0.50", [12]).catch(String);
