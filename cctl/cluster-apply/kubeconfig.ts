@@ -49,7 +49,11 @@ async function fetchKubeconfig(
     // A machine may have taken another address during its first boot.
     const named = pins.value.find(({ fingerprint, name }) => fingerprint === pin.fingerprint && name !== undefined);
     const client = await createNodeClient(context, (named ?? pin).address);
-    const response = client.ok ? await client.value.get("/v1/kubeconfig") : client;
+    if (!client.ok) {
+      cause = client.error;
+      continue;
+    }
+    const response = await client.value.get("/v1/kubeconfig");
     if (!response.ok) {
       cause = response.error;
       continue;
@@ -59,7 +63,7 @@ async function fetchKubeconfig(
     if (checkKubeconfigCredentials(kubeconfig, readAuthority(kubeconfig), context.clock.nowMs()) !== "expired")
       return ok(answer);
     cause = appError("kubeconfig", `the admin certificate of ${machine.name} has expired`, {
-      hint: `check this computer's clock; k0s renews the certificate when it starts: cctl restart ${machine.name} k0scontroller`,
+      hint: `check this computer's clock; k0s renews the certificate when it starts: cctl restart ${client.value.name} k0scontroller`,
     });
   }
   return fail(cause.code, "all machines match the file, but no controller returned a working kubeconfig", { cause });

@@ -253,6 +253,8 @@ describe("the kubeconfig", () => {
       status: 1,
       err: expect.stringMatching(/c2 has expired[^]*cctl restart c2/),
     });
+    await site.cctl("rename c2 shop-c2");
+    expect((await site.apply()).err).toContain("cctl restart shop-c2 ");
     expect(site.operator.text(PATH)).toBeUndefined();
     site.hooks.kubeconfigOf = (name) => (name === "c1" ? expired : KUBECONFIG);
     await apply();

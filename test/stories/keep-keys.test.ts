@@ -1,5 +1,6 @@
 /** Tests that an operator can still unlock a node after replacing the CA or losing their computer. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { openCctlStore } from "../../cctl/store/store.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
@@ -96,6 +97,14 @@ describe("cctl status", () => {
     await succeed("recovery-key shop --yes --dir /bob");
     expect(await cctl("status -o json")).toMatchObject({ status: 0, err: expect.stringContaining(NOT_STORED) });
     expect((await cctl("status --dir /bob")).err).toBe("");
+  });
+
+  test("suggests a command that works if another site has a node of the same name", async () => {
+    const namesake = { address: "127.0.0.1:1", name: "shop", fingerprint: `SHA256:${"A".repeat(43)}` };
+    await openCctlStore(operator.files, STORE).pin(namesake, operator.clock);
+    for (const path of listFiles(`${STORE}/recovery-keys/`)) operator.drop(path);
+    const command = /`cctl (recovery-key .*)`/.exec(await succeed(`status ${node.address}`))?.[1];
+    await succeed(`${command} --yes`);
   });
 
   test("warns about an older node only if the store has no key for it", async () => {
