@@ -17,6 +17,7 @@ test.each([
   "site-${PASS:-x}",
   "${var.pass}",
   "$VAULT_PASS\n",
+  "$vault_pass",
   "$(pass show vault)",
   "{{pass}}",
   "a-{{ .Values.pass }}",

@@ -22,7 +22,7 @@ const ENCRYPTED_FILES: readonly (readonly [pattern: RegExp, tool: string, comman
 const PLACEHOLDERS: readonly RegExp[] = [
   /\$\{[A-Za-z_][\w.]{1,99}(?:[:?=-][^{}]{0,99})?\}/,
   /\{\{-? [^{}]{1,200} -?\}\}/,
-  /^\$(?:[A-Z_][A-Z\d_]*|\{.+\}|\(.+\))$/,
+  /^\$(?:[A-Z_][A-Z\d_]*|[a-z]+(?:_[a-z\d]+)+|\{.+\}|\(.+\))$/,
   /^(?:\{\{.+\}\}|\{%.+%\}|<%.+%>)$/,
   // These are Corium's own redaction, and the references of Argo CD's Vault plugin, 1Password and vals.
   /^(?:<(?:secret|path):.+>$|op:\/\/|ref\+\w+:\/\/)/,
