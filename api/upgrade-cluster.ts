@@ -10,7 +10,16 @@ export interface LeaseAnswer {
 export interface UpgradeClusterAnswer {
   readonly controlPlane: ControlPlaneAnswer;
   /** The nodes that run pods. `cordon` tells whether a node was cordoned by an upgrade or by someone else. */
-  readonly nodes: readonly { readonly name: string; readonly ready: boolean; readonly cordon?: "upgrade" | "other" }[];
+  readonly nodes: readonly {
+    readonly name: string;
+    readonly ready: boolean;
+    readonly cordon?: "upgrade" | "other";
+    /**
+     * The machine that holds this name, as `machineID` in `GET /v1/node`. Absent if no kubelet has reported under the
+     * name, and on older releases.
+     */
+    readonly machineID?: string;
+  }[];
   /** The upgrade lease. Absent while nobody holds it. */
   readonly lease?: LeaseAnswer;
 }

@@ -7,6 +7,8 @@ export interface ClusterNode {
   readonly isOurs: boolean;
   /** Set if Corium cordoned the node for an upgrade, which uncordons it when it ends. */
   readonly isForUpgrade?: true;
+  /** The `/etc/machine-id` of the machine whose kubelet last reported. Absent if none has. */
+  readonly machineId?: string;
 }
 
 export interface NamespacedName {

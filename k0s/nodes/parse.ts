@@ -43,12 +43,14 @@ export function isNodeReady(item: unknown): boolean {
 export function parseClusterNodes(stdout: string): readonly ClusterNode[] | undefined {
   return itemsOf(stdout)?.map((item) => {
     const cordonedBy = textAt(item, ["metadata", "annotations", CORDONED_BY_ANNOTATION]);
+    const machineId = textAt(item, ["status", "nodeInfo", "machineID"]);
     return {
       name: nameOf(item).name,
       isReady: isNodeReady(item),
       isCordoned: valueAt(item, ["spec", "unschedulable"]) === true,
       isOurs: cordonedBy !== "",
       ...(cordonedBy.endsWith(UPGRADE_CORDON_SUFFIX) ? { isForUpgrade: true } : {}),
+      ...(machineId === "" ? {} : { machineId }),
     };
   });
 }

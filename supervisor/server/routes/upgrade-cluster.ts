@@ -122,10 +122,11 @@ async function handleGetUpgradeCluster(
   if (!lease.ok) return toProblemResponse(lease.error);
   return jsonResponse(200, {
     controlPlane: controlPlane.value,
-    nodes: nodes.value.map(({ name, isReady, isCordoned, isForUpgrade }) => ({
+    nodes: nodes.value.map(({ name, isReady, isCordoned, isForUpgrade, machineId }) => ({
       name,
       ready: isReady,
       ...(isCordoned ? { cordon: isForUpgrade === true ? "upgrade" : "other" } : {}),
+      ...(machineId === undefined ? {} : { machineID: machineId }),
     })),
     ...(lease.value === undefined ? {} : { lease: toLeaseResponse(lease.value) }),
   } satisfies UpgradeClusterAnswer);

@@ -23,6 +23,7 @@ interface FakeNode {
   unschedulable?: boolean;
   annotations: Record<string, string>;
   labels?: Record<string, string>;
+  machineID?: string;
 }
 
 export interface FakeKube {
@@ -59,12 +60,15 @@ export function writeLease(kube: FakeKube, text: string): K0sOutput {
 }
 
 export function buildNodeObject([name, node]: readonly [string, FakeNode]) {
-  const { isReady, unschedulable, labels, annotations } = node;
+  const { isReady, unschedulable, labels, annotations, machineID } = node;
   return {
     kind: "Node",
     metadata: { name, labels, annotations, resourceVersion: String(Bun.hash(JSON.stringify(node))) },
     spec: unschedulable === true ? { unschedulable } : {},
-    status: { conditions: [{ type: "Ready", status: isReady === undefined ? "Unknown" : isReady ? "True" : "False" }] },
+    status: {
+      conditions: [{ type: "Ready", status: isReady === undefined ? "Unknown" : isReady ? "True" : "False" }],
+      ...(machineID === undefined ? {} : { nodeInfo: { machineID } }),
+    },
   };
 }
 
