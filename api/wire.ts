@@ -52,11 +52,18 @@ export interface ResetBody {
   readonly wipeDisks?: boolean;
   readonly destroyCluster?: boolean;
   readonly clone?: boolean;
+  /** Keeps the claim, the API key pair and the revocations where possible. Older releases reject this field. */
+  readonly keepClaim?: boolean;
 }
 
 export interface ResetAnswer {
   readonly status: "planned" | "resetting";
   readonly hostname: string;
+  /**
+   * True if the node comes back claimed by the same operator CA and with the same fingerprint. Otherwise it comes back
+   * unclaimed, even if `keepClaim` was requested. Absent on older releases.
+   */
+  readonly keepsClaim?: boolean;
   /** Human-readable descriptions of what the reset erases. `kept`, `left` and `skipped` have the same form. */
   readonly erased: readonly string[];
   readonly kept: readonly string[];

@@ -8,8 +8,8 @@ import type { ResetAnswer, ResetBody } from "../../api/wire.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { followOperationUntilGone } from "../client/follow.ts";
 import { printResponseUnlessText } from "../client/print-response.ts";
+import { resetNode } from "../client/reset-node.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
 
@@ -67,12 +67,10 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
       "declined",
       `the confirmation does not match the host name ${escapeControlChars(plan.hostname)}; nothing was done`,
     );
-  const response = await client.value.post("/v1/lifecycle/reset", { ...body, confirm: typed.trim() });
-  if (!response.ok) return response;
-  printResponseUnlessText(context, response.value);
-  const { operation } = response.value.json as ResetAnswer;
-  const followed = operation === undefined ? ok(undefined) : await followReset(context, client.value, operation);
-  if (!followed.ok) return followed;
+  const done = await resetNode(context, client.value, { ...body, confirm: typed.trim() }, (response) =>
+    printResponseUnlessText(context, response),
+  );
+  if (!done.ok) return done;
   if (isText)
     context.io.out(
       "reset: the node reboots unclaimed, with a new fingerprint; its console shows the claim code to claim it\n",
@@ -130,21 +128,4 @@ export function formatResetPlan(label: string, { erased, kept, left, skipped }: 
     ...formatPlanSection("skipped", skipped),
     "",
   ].join("\n");
-}
-
-/**
- * Follows a reset. The reset erases its own operation record, so it counts as successful once its last steps have
- * started.
- */
-async function followReset(context: CctlContext, client: NodeClient, id: string): Promise<Result<unknown, AppError>> {
-  return followOperationUntilGone(context, client, id, {
-    name: `the reset of ${client.label}`,
-    gone(last, streamed) {
-      const isErasingFiles =
-        last?.steps.some(({ id: step, state }) => step === "reset:files" && state !== "pending") ?? false;
-      // A different fingerprint means that the node has already restarted unclaimed.
-      const hasNewFingerprint = !streamed.ok && streamed.error.code === "wrong-peer";
-      return isErasingFiles || hasNewFingerprint ? "gone" : undefined;
-    },
-  });
 }

@@ -18,6 +18,10 @@ const resetSchema = z.strictObject({
     description:
       "reset a cloned disk that booted in a different machine: generate a new machine-id and leave the cluster unchanged",
   }),
+  keepClaim: z.boolean().optional().meta({
+    description:
+      "keep the claim, the API key pair and the revocations where possible; keepsClaim in the response says whether they are kept",
+  }),
 });
 type ResetRequestBody = z.output<typeof resetSchema>;
 
@@ -86,7 +90,7 @@ async function handleReset({
     });
   const { leave, erase, erased, kept, left, skipped } = planned.value.plan;
   const steps = [...leave, ...erase].map(({ id, title }) => ({ id, title }));
-  const response: ResetAnswer = { status: "planned", hostname, erased, kept, left, skipped, steps };
+  const response: ResetAnswer = { status: "planned", hostname, keepsClaim: false, erased, kept, left, skipped, steps };
   if (isDryRun) return jsonResponse(200, response);
   const started = await service.begin(request, planned.value, requester);
   if (started.ok)

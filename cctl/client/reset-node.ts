@@ -1,0 +1,53 @@
+/** Resets a node and follows the reset, for `cctl reset` and `cctl cluster apply`. */
+import type { ResetAnswer, ResetBody } from "../../api/wire.ts";
+import { type AppError, appError } from "../../lib/core/app-error.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
+import type { CctlContext } from "../cli/context.ts";
+import type { ApiResponse, NodeClient } from "./client.ts";
+import { followOperationUntilGone } from "./follow.ts";
+
+/**
+ * Sends a reset, whose `body.confirm` must be the node's host name, and follows it until the node erases itself. The
+ * node has yet to reboot when this returns.
+ */
+export async function resetNode(
+  context: CctlContext,
+  client: NodeClient,
+  body: ResetBody,
+  onAccepted?: (response: ApiResponse) => void,
+): Promise<Result<ResetAnswer, AppError>> {
+  const response = await client.post("/v1/lifecycle/reset", body);
+  if (!response.ok) return err(explainResetRefusal(response.error, client));
+  onAccepted?.(response.value);
+  const answer = response.value.json as ResetAnswer;
+  if (answer.operation === undefined) return ok(answer);
+  const followed = await followReset(context, client, answer.operation);
+  return followed.ok ? ok(answer) : followed;
+}
+
+/** Replaces an older node's "unrecognized key" error for `keepClaim` with `too-old`. Other errors stay as they are. */
+export function explainResetRefusal(error: AppError, client: NodeClient): AppError {
+  const isTooOld =
+    error.code === "invalid-body" && (error.details ?? []).some((line) => line.includes('key: "keepClaim"'));
+  if (!isTooOld) return error;
+  return appError("too-old", `${client.label} runs an older release that cannot keep its claim through a reset`, {
+    hint: `upgrade it first: cctl upgrade ${client.name} --file BUNDLE`,
+  });
+}
+
+/**
+ * Follows a reset. The reset erases its own operation record, so it counts as successful once its last steps have
+ * started.
+ */
+async function followReset(context: CctlContext, client: NodeClient, id: string): Promise<Result<unknown, AppError>> {
+  return followOperationUntilGone(context, client, id, {
+    name: `the reset of ${client.label}`,
+    gone(last, streamed) {
+      const isErasingFiles =
+        last?.steps.some(({ id: step, state }) => step === "reset:files" && state !== "pending") ?? false;
+      // A different fingerprint means that the node has already restarted unclaimed.
+      const hasNewFingerprint = !streamed.ok && streamed.error.code === "wrong-peer";
+      return isErasingFiles || hasNewFingerprint ? "gone" : undefined;
+    },
+  });
+}
