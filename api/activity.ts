@@ -1,5 +1,5 @@
 /** API types for a node's logs, events, audit records and operations. Import them through wire.ts. */
-import type { AuditRecord, EventRecord, Operation } from "../state/model.ts";
+import type { AuditRecord, EventRecord, Operation } from "./records.ts";
 
 export interface LogLine {
   readonly at: string;
@@ -41,3 +41,6 @@ export interface OperationAnswer extends Operation {
 export type OperationsAnswer = { readonly operations: readonly Operation[]; readonly next?: string };
 export type EventsLine = EventRecord;
 export type AuditLine = AuditRecord;
+
+/** The `unit` of the kernel's log lines. */
+export const KERNEL_LOG_SOURCE = "kernel";

@@ -10,7 +10,7 @@ import type { VipState } from "../k0s/vip/watch.ts";
 import type { Hardware } from "../lib/core/hardware.ts";
 import type { VolumeReport } from "../luks/model.ts";
 import type { ArrayMember, RaidArrayStatus } from "../raid/report.ts";
-import type { CniHandoverCondition } from "../state/model.ts";
+import type { CniHandoverCondition } from "./records.ts";
 import type { OverlayReport, WireguardPeerReport } from "../wireguard/report.ts";
 import type { AutomaticAnswer } from "./auto-upgrade.ts";
 import type { BackupStanding } from "./backup.ts";

@@ -6,7 +6,7 @@
  * A numeric key is an HTTP status with a JSON body. The other keys mean status 200 with NDJSON (`lines`), a file
  * (`bytes`) or Prometheus metrics (`text`).
  */
-import type { Operation } from "../state/model.ts";
+import type { Operation } from "./records.ts";
 import type { BackupBegun, BackupsAnswer, KeptAnswer, KeptBackupsAnswer } from "./backup.ts";
 import type { ImagesAnswer, PushAnswer } from "./images.ts";
 import type { MediaProofAnswer } from "./media.ts";

@@ -134,3 +134,6 @@ export interface UpgradeBegun {
   readonly plan?: UpgradePlan;
   readonly operation?: string;
 }
+
+/** The minimum, default and maximum time after boot within which a release must be as healthy as the previous one. */
+export const TRIAL_HEALTH_TIMEOUT_SECONDS = { least: 60, usual: 900, most: 86_400 } as const;

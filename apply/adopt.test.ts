@@ -2,7 +2,7 @@ import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../config/load.ts";
 import { k0sInstallArgv } from "../k0s/argv.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
-import { renderNodeConfig } from "../provision/parts/render.ts";
+import { renderNodeConfig } from "../render/node-config.ts";
 import type { AppliedConfigBaseline } from "../state/model.ts";
 import type { NodeStateStore } from "../state/open.ts";
 import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/apply-test-node.ts";

@@ -6,7 +6,7 @@ import { appError } from "../lib/core/app-error.ts";
 import { err, ok } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { fillK0sSecrets } from "../k0s/fill.ts";
-import { renderNodeConfig } from "../provision/parts/render.ts";
+import { renderNodeConfig } from "../render/node-config.ts";
 import { withDocumentOverrides, makeDocument } from "../test/support/document-fixture.ts";
 import { fakeHost, type FakeHost, MachineDied } from "../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../test/support/fake-k0s.ts";

@@ -14,7 +14,8 @@ import { readConfiguredCharts, readChartStates, waitForCharts, waitForHelmIdle }
 import type { ChartState } from "../k0s/charts/parse.ts";
 import { chartStatesBeforeChange } from "../k0s/charts/progress.ts";
 import { restartK0sAndWait, k0sServiceName } from "../k0s/service/control.ts";
-import type { OperationStep, RenderedFileDigests } from "../state/model.ts";
+import type { OperationStep } from "../api/records.ts";
+import type { RenderedFileDigests } from "../state/model.ts";
 import type { PlannedApply } from "./service/model.ts";
 import { backUpHandEditedFiles } from "./keep-hand-edits.ts";
 import type { ApplyPlan, PlannedFileChange } from "./plan.ts";

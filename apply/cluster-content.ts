@@ -2,27 +2,15 @@
  * Matches the document fields that must be identical on all controllers, because k0s applies only the leader's copy.
  */
 import { createHmac } from "node:crypto";
-import type { FieldChange } from "../api/wire.ts";
 import type { Document } from "../config/document.ts";
 import type { AppliedConfigBaseline } from "../state/model.ts";
-import { canonicalJson } from "./canonical.ts";
-import { diffFields, normalizeFieldValue } from "./fields.ts";
+import { canonicalJson } from "../lib/core/canonical-json.ts";
+import { diffFields, normalizeFieldValue } from "../diff/fields.ts";
 import { withSortedStackFiles } from "./input-hash.ts";
+import { CLUSTER_CONTENT_PATHS } from "../diff/cluster-content.ts";
 
-const CLUSTER_CONTENT_PATHS = /^(?:addons\[|manifests\[|k0s\.patch$)/;
 /** Matches the other document fields that must be identical on all controllers. */
 const CLUSTER_WIDE_PATHS = /^(?:cluster|network|storage)\./;
-
-/**
- * Returns true if any change affects add-ons, manifests or k0s.patch. The `handedOver` stack is ignored, because k0s no
- * longer reads it on any controller.
- */
-export const changesClusterContent = (fields: readonly FieldChange[], handedOver?: string): boolean =>
-  fields.some(({ path }) => CLUSTER_CONTENT_PATHS.test(path) && path !== `manifests[${handedOver}]`);
-
-/** Returns true for a controller that uses etcd, the only storage type that supports a second controller. */
-export const canHaveMultipleControllers = ({ role, storage }: Document): boolean =>
-  (role === "controller" || role === "controller+worker") && storage.type === "etcd";
 
 /**
  * Computes a hex HMAC-SHA-256 of the document's cluster-wide fields, with defaults filled in, so that controllers can

@@ -1,26 +1,9 @@
 /** Rules for changes that the node applies and then rolls back by itself unless an operator confirms them in time. */
 import { type AppError, appError } from "../lib/core/app-error.ts";
-import { parseDuration } from "../config/duration.ts";
-import { FIREWALL_RULES_FILE } from "../provision/firewall/model.ts";
-import { API_ACCESS_FILE } from "../provision/parts/host-files.ts";
+import { FIREWALL_RULES_FILE } from "../render/firewall/model.ts";
+import { API_ACCESS_FILE } from "../render/host-files.ts";
 import type { ApplyDecisionSender } from "./hold.ts";
 import type { UnconfirmedChange, UndoRecord } from "./undo/model.ts";
-
-/**
- * The allowed range of --confirm-within. With less time, a slow link alone would cause a rollback. With more, operators
- * forget that a change is pending.
- */
-export const CONFIRM_WITHIN_RANGE = {
-  minMs: 5_000,
-  maxMs: 3_600_000,
-  words: "between 5s and 1h, e.g. 30s, 2m, 1m30s",
-} as const;
-
-/** Parses a `confirmWithin` duration into milliseconds. Returns undefined if it is invalid or out of range. */
-export function parseConfirmWithin(text: string): number | undefined {
-  const ms = parseDuration(text);
-  return ms === undefined || ms < CONFIRM_WITHIN_RANGE.minMs || ms > CONFIRM_WITHIN_RANGE.maxMs ? undefined : ms;
-}
 
 /** The error code for a change that was not confirmed before its deadline. */
 export const CONFIRMATION_TIMEOUT_CODE = "not-confirmed";
@@ -56,17 +39,6 @@ export function formatAwaitingConfirmation(
     return `made; it is taken back at ${until} (automatic rollback) unless a client connects with a certificate of the new CA`;
   const how = newCa === undefined ? "over a new connection" : "with a certificate of the new CA";
   return `made; it is taken back at ${until} (automatic rollback) unless you confirm it ${how}: cctl confirm ADDR ${operation}`;
-}
-
-/**
- * Parses a message from `formatAwaitingConfirmation`, for nodes whose responses have no `confirmation` field. Returns
- * undefined for any other message.
- */
-export function parseAwaitingConfirmation(
-  message: string,
-): { readonly untilMs: number; readonly needsNewCa: boolean } | undefined {
-  const untilMs = Date.parse(/^made; it is taken back at (\S+) /.exec(message)?.[1] ?? "");
-  return Number.isNaN(untilMs) ? undefined : { untilMs, needsNewCa: message.includes("of the new CA") };
 }
 
 /**

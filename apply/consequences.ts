@@ -5,11 +5,11 @@ import type { Addon, Document } from "../config/document.ts";
 import { getKernelModuleName, listDocumentKernelArgs, listRemovedKernelArgNames } from "../config/kernel-args.ts";
 import { getAutoUpgradeAction } from "../config/auto-upgrade-action.ts";
 import { usableAgeRecipients } from "../config/age-key.ts";
-import type { DocumentDiff } from "./classify.ts";
-import { isSameJson } from "./canonical.ts";
-import { isSameFieldValue } from "./fields.ts";
-import { listImageBundlesToImport, isSameImageBundle } from "../provision/images/model.ts";
-import { listConfigPartsForFiles, type NodeConfigPart } from "../provision/parts/table.ts";
+import type { DocumentDiff } from "../diff/classify.ts";
+import { isSameJson } from "../lib/core/canonical-json.ts";
+import { isSameFieldValue } from "../diff/fields.ts";
+import { listImageBundlesToImport, isSameImageBundle } from "../lib/images/bundle.ts";
+import { listConfigPartsForFiles, type NodeConfigPart } from "../render/parts.ts";
 import { findPeerByKey } from "../wireguard/peer-changes.ts";
 
 const findByName = <T extends { readonly name: string }>(list: readonly T[], name: string): T | undefined =>

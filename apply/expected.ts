@@ -7,9 +7,9 @@ import { unitCommandFromInstallArgv } from "../k0s/unit.ts";
 import type { K0sUnitCommand } from "../k0s/model.ts";
 import type { OwnedStorage } from "../lib/core/disk.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
-import { renderNodeConfig } from "../provision/parts/render.ts";
+import { renderNodeConfig } from "../render/node-config.ts";
 import type { RecordedNodeIdentity } from "./plan.ts";
-import type { StorageUuidLookup } from "../provision/storage/render.ts";
+import type { StorageUuidLookup } from "../render/storage.ts";
 
 export interface ExpectedFilesAndUnits {
   readonly files: ReadonlyMap<string, RenderedFile>;

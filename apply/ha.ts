@@ -4,8 +4,8 @@
  */
 import type { Document } from "../config/document.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
-import { isSameIpAddress } from "../provision/machine/addresses.ts";
-import { isSameJson } from "./canonical.ts";
+import { isSameIpAddress } from "../config/ip.ts";
+import { isSameJson } from "../lib/core/canonical-json.ts";
 
 export function checkUnicastPeersChange(
   running: Document,

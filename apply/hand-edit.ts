@@ -5,8 +5,8 @@
 import { parse, parseAllDocuments } from "yaml";
 import { K0S_CONFIG_PATH, K0S_MANIFESTS_DIR } from "../k0s/paths.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
-import { fingerprintSecret } from "./fingerprint.ts";
-import { formatMaskedDiff } from "./diff.ts";
+import { fingerprintSecret } from "../diff/fingerprint.ts";
+import { formatMaskedDiff } from "../diff/files.ts";
 
 export interface HandEditDiffInput {
   /** The file as rendered, with each secret shown as `<secret:FIELD>`. */

@@ -5,9 +5,9 @@
 import type { Document } from "../config/document.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { Secret } from "../lib/core/secret.ts";
-import { canonicalJson } from "./canonical.ts";
-import { diffFields, normalizeFieldValue } from "./fields.ts";
-import { fingerprintSecret, maskSecretsForHashing } from "./fingerprint.ts";
+import { canonicalJson } from "../lib/core/canonical-json.ts";
+import { diffFields, normalizeFieldValue } from "../diff/fields.ts";
+import { fingerprintSecret, maskSecretsForHashing } from "../diff/fingerprint.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 

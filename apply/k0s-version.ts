@@ -2,7 +2,7 @@
 import type { CachedReleaseIndex } from "../lib/bundle/index-model.ts";
 import type { Document } from "../config/document.ts";
 import type { Finding } from "../lib/core/finding.ts";
-import { requestsOtherK0sVersion, stripSimulatorSuffix } from "./same-meaning.ts";
+import { requestsOtherK0sVersion, stripSimulatorSuffix } from "../diff/same-meaning.ts";
 
 /**
  * Returns a hint on how to get a k0s version, naming the releases that include it according to the last fetched index.

@@ -1,7 +1,7 @@
 /** Tests changes to `links`, `dns` and `time` on a bootstrapped node. */
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
-import { RESOLVED_CONFIG_FILE, TIMESYNCD_CONFIG_FILE, waitForTimeSyncDropInPath } from "../provision/network/render.ts";
+import { RESOLVED_CONFIG_FILE, TIMESYNCD_CONFIG_FILE, waitForTimeSyncDropInPath } from "../render/network.ts";
 import { FAKE_INTERFACE_MACS, fakeNetwork } from "../test/support/fake-network.ts";
 import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/apply-test-node.ts";
 import { recoverInterruptedApplies } from "./recover.ts";

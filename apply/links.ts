@@ -6,7 +6,7 @@ import { readNetwork } from "../provision/network/read.ts";
 import { lintOverlayAllowedIps } from "../provision/first-boot/lint.ts";
 import { predictNetworkState } from "../provision/network/predict.ts";
 import { lintNetworkInterfaces, lintNodeAddressesKept } from "../provision/network/lint.ts";
-import { isSameJson } from "./canonical.ts";
+import { isSameJson } from "../lib/core/canonical-json.ts";
 import { type ApplyRefusal, applyRefusal } from "./service/model.ts";
 
 export async function checkLinkChanges(

@@ -15,7 +15,7 @@ import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { resolveSecrets } from "../provision/first-boot/read-inputs.ts";
-import { passwordFileForField, isOutboundPasswordField } from "../provision/outbound/passwords.ts";
+import { passwordFileForField, isOutboundPasswordField } from "../render/outbound/passwords.ts";
 import { readOutboundPassword } from "../provision/outbound/read.ts";
 import type { AppliedConfigBaseline } from "../state/model.ts";
 import { wireguardPrivateKeyFromBytes } from "../wireguard/key.ts";
@@ -26,9 +26,10 @@ import {
   overlayPrivateKeyPath,
 } from "../wireguard/render.ts";
 import { withStoredVrrpPassword } from "./vrrp-password.ts";
-import { isSameJson } from "./canonical.ts";
-import { canHaveMultipleControllers, hostnameAndEtcdAddressOf } from "./cluster-content.ts";
-import { fingerprintSecret } from "./fingerprint.ts";
+import { isSameJson } from "../lib/core/canonical-json.ts";
+import { canHaveMultipleControllers } from "../diff/cluster-content.ts";
+import { hostnameAndEtcdAddressOf } from "./cluster-content.ts";
+import { fingerprintSecret } from "../diff/fingerprint.ts";
 import type { SecretUpdate } from "./plan.ts";
 import type { ApplyRequest } from "./service/model.ts";
 

@@ -11,7 +11,7 @@ import { readNetwork } from "../provision/network/read.ts";
 import { lintOverlayAllowedIps } from "../provision/first-boot/lint.ts";
 import { probeNetwork } from "../provision/first-boot/probe-network.ts";
 import { overlayKeyPathsByField } from "../wireguard/render.ts";
-import { isSameJson } from "./canonical.ts";
+import { isSameJson } from "../lib/core/canonical-json.ts";
 import type { PlannedFileChange } from "./plan.ts";
 
 /**

@@ -6,7 +6,7 @@ import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import { resolveSecrets } from "../provision/first-boot/read-inputs.ts";
-import { isPasswordFieldChanged, listOutboundPasswordFields } from "../provision/outbound/passwords.ts";
+import { isPasswordFieldChanged, listOutboundPasswordFields } from "../render/outbound/passwords.ts";
 import { readOutboundPassword } from "../provision/outbound/read.ts";
 
 /** Adds the node's stored copy of each proxy or registry password that comes from a source and is not in `known`. */

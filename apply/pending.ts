@@ -5,10 +5,10 @@
 import type { ConfigReason, EffectClass } from "../api/wire.ts";
 import { type Finding, formatFinding } from "../lib/core/finding.ts";
 import type { SecretField } from "../config/secrets.ts";
-import type { DocumentDiff } from "./classify.ts";
+import type { DocumentDiff } from "../diff/classify.ts";
 import { isTrackedSecretField } from "./input-hash.ts";
-import { findConfigPartForPath } from "../provision/parts/table.ts";
-import { passwordFileForField, isOutboundPasswordField } from "../provision/outbound/passwords.ts";
+import { findConfigPartForPath } from "../render/parts.ts";
+import { passwordFileForField, isOutboundPasswordField } from "../render/outbound/passwords.ts";
 
 /** The effect classes in order, from changes that an apply makes immediately to changes that no apply accepts. */
 const EFFECTS_BY_SEVERITY: readonly EffectClass[] = [

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { Document } from "../config/document.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
 import { planApply } from "./plan.ts";
-import { listConfigPartsForFiles } from "../provision/parts/table.ts";
+import { listConfigPartsForFiles } from "../render/parts.ts";
 
 const node = { hostname: "c1", machineId: "0123", addresses: {} };
 const plan = (running: Document, proposal: Document) => planApply({ running, proposal, node, fingerprintKey: "key" });

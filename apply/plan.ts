@@ -13,22 +13,22 @@ import type { RenderedFile } from "../lib/core/rendered.ts";
 import { k0sUnitNameOf } from "../k0s/argv.ts";
 import type { ChartPresence } from "../k0s/charts/parse.ts";
 import { K0S_CONFIG_PATH, type K0sUnitName } from "../k0s/paths.ts";
-import { renderNodeConfig, type RenderedNodeConfig } from "../provision/parts/render.ts";
+import { renderNodeConfig, type RenderedNodeConfig } from "../render/node-config.ts";
 import type { OverwrittenHandEdit } from "./keep-hand-edits.ts";
-import { diffDocuments, type DocumentDiff } from "./classify.ts";
+import { diffDocuments, type DocumentDiff } from "../diff/classify.ts";
 import { describeApplyEffects, describeLockoutRisks, describeApplyRollback, listLockoutParts } from "./consequences.ts";
 import { addressMoveToFieldChange, describeAddressMove, type AddressMove } from "./move/plan.ts";
-import { isEquivalentK0sConfig } from "./overrides.ts";
-import { formatMaskedDiff } from "./diff.ts";
-import { listConfigPartsForFiles } from "../provision/parts/table.ts";
+import { isEquivalentK0sConfig } from "../diff/overrides.ts";
+import { formatMaskedDiff } from "../diff/files.ts";
+import { listConfigPartsForFiles } from "../render/parts.ts";
 import { listSecretFields } from "../config/secrets.ts";
 import { findFieldForOverlayKeyFile } from "../wireguard/render.ts";
-import { isSameJson } from "./canonical.ts";
+import { isSameJson } from "../lib/core/canonical-json.ts";
 import {
   isPasswordFieldChanged,
   isOutboundPasswordField,
   listPasswordPlaceholders,
-} from "../provision/outbound/passwords.ts";
+} from "../render/outbound/passwords.ts";
 
 /** The node's identity and addresses as recorded in the baseline. They are never detected again. */
 export interface RecordedNodeIdentity {

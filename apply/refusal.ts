@@ -4,7 +4,7 @@
  */
 import type { CachedReleaseIndex } from "../lib/bundle/index-model.ts";
 import type { FieldChange } from "../api/wire.ts";
-import { CONFIRM_WITHIN_RANGE } from "./confirmation.ts";
+import { CONFIRM_WITHIN_RANGE } from "../api/confirmation.ts";
 import { formatK0sUpgradeHint } from "./k0s-version.ts";
 import type { ApplyPlan } from "./plan.ts";
 import { type ApplyRefusal, applyRefusal, type ApplyRequest } from "./service/model.ts";

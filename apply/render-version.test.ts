@@ -5,9 +5,9 @@
  */
 import { expect, test } from "bun:test";
 import type { Document } from "../config/document.ts";
-import { type RenderedNodeConfig, type NodeRenderInput, renderNodeConfig } from "../provision/parts/render.ts";
+import { type RenderedNodeConfig, type NodeRenderInput, renderNodeConfig } from "../render/node-config.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
-import { canonicalJson } from "./canonical.ts";
+import { canonicalJson } from "../lib/core/canonical-json.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 

@@ -1,6 +1,6 @@
 /** The steps that an apply operation reports. */
 import { K0S_MANIFESTS_DIR } from "../k0s/paths.ts";
-import type { OperationStep } from "../state/model.ts";
+import type { OperationStep } from "../api/records.ts";
 import type { ApplyPlan } from "./plan.ts";
 
 export const APPLY_STEPS = {

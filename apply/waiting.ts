@@ -1,6 +1,6 @@
 /** Tracks the apply that is waiting in this process for an operator's decision, and delivers that decision. */
 import type { ApplyAnswer, OperationAnswer } from "../api/wire.ts";
-import type { Operation } from "../state/model.ts";
+import type { Operation } from "../api/records.ts";
 import type { NodeStateStore } from "../state/open.ts";
 import type { OperationHandle } from "../state/runner.ts";
 import {

@@ -1,7 +1,7 @@
 /** Tests the requests that cctl sends and how it handles the responses. test/stories runs cctl against the real API. */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { ApplyAnswer } from "../api/wire.ts";
-import type { Operation } from "../state/model.ts";
+import type { Operation } from "../api/records.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { runCctl } from "../test/support/run-cctl.ts";
 import {

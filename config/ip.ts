@@ -128,3 +128,14 @@ export function isOutsideSubnets(router: string, subnets: readonly string[]): bo
   if (ip === undefined || isIpv6LinkLocal(ip)) return false;
   return !subnets.flatMap((subnet) => parseCidr(subnet) ?? []).some((subnet) => cidrContains(subnet, ip));
 }
+
+export const getIpFamily = (addressOrCidr: string): 4 | 6 => (addressOrCidr.includes(":") ? 6 : 4);
+
+/** Compares two IP addresses regardless of notation, so `fd00::1` equals `fd00:0::1`. */
+export function isSameIpAddress(a: string, b: string): boolean {
+  if (getIpFamily(a) !== getIpFamily(b)) return false;
+  const { Address4, Address6 } = loadIpLibrary();
+  return getIpFamily(a) === 4
+    ? new Address4(a).correctForm() === new Address4(b).correctForm()
+    : new Address6(a).correctForm() === new Address6(b).correctForm();
+}

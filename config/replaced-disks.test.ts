@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { diffDocuments } from "../apply/classify.ts";
+import { diffDocuments } from "../diff/classify.ts";
 import type { ReplacedDisk } from "../lib/core/disk.ts";
 import type { Document } from "./document.ts";
 import { parseDocument } from "./load.ts";

@@ -4,7 +4,7 @@ import { formatError } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
 import type { StepContext } from "../lib/core/step.ts";
-import { planMountStep } from "../provision/storage/mount-plan.ts";
+import { planMountStep } from "../render/mount-plan.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import type { DiskWipeStep } from "./model.ts";

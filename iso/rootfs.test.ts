@@ -7,7 +7,7 @@ import { EXIT_API_DISABLED, WATCHDOG_INTERVAL_MS } from "../supervisor/server/se
 import { DAEMON_GC_ENVIRONMENT } from "../lib/core/heap-environment.ts";
 import { ADMIN_KUBECONFIG_PATH } from "../k0s/paths.ts";
 import { LOCKED_REASON_PATH, nodePaths } from "../lib/core/paths.ts";
-import { FIREWALL_RULES_FILE, FIREWALL_UNIT } from "../provision/firewall/model.ts";
+import { FIREWALL_RULES_FILE, FIREWALL_UNIT } from "../render/firewall/model.ts";
 import { UPGRADE_LOCK_GRANT_TIMER_UNIT, UPGRADE_GRANT_UNIT } from "../supervisor/upgrade/auto/grant-watch.ts";
 import { renderInstalledGrubConfig, renderMediaGrubConfig } from "./grub.ts";
 import { MASKED_UNITS } from "./masks.ts";

@@ -2,7 +2,7 @@ import { afterEach, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { waitForTimeSyncDropInPath } from "../provision/network/render.ts";
+import { waitForTimeSyncDropInPath } from "../render/network.ts";
 
 const root = mkdtempSync(join(tmpdir(), "corium-time-"));
 afterEach(() => rmSync(root, { recursive: true, force: true }));

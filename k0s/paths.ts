@@ -46,3 +46,9 @@ export const K0S_BACKUP_STAGING_DIRECTORIES = [K0S_DATA_DIR, `${K0S_DATA_DIR}/et
  * too.
  */
 export const K0S_STAGING_DIRECTORIES = [K0S_RESTORE_STAGING_DIRECTORY, ...K0S_BACKUP_STAGING_DIRECTORIES];
+
+/**
+ * The directory for bundles that are still being transferred. It is on the same filesystem as k0s's images, so a rename
+ * moves a bundle into place, but k0s does not read it.
+ */
+export const INCOMING_IMAGES_DIRECTORY = `${K0S_DATA_DIR}/incoming-images`;

@@ -10,9 +10,9 @@ import { k0sStepExecutors } from "./run-steps.ts";
 import type { K0sStep } from "./model.ts";
 import { planK0sSteps } from "./plan.ts";
 import { renderK0sConfig } from "./render.ts";
-import type { ConfigPartStep } from "../provision/parts/model.ts";
+import type { ConfigPartStep } from "../render/part-step.ts";
 import { createConfigPartStepExecutor } from "../provision/parts/change.ts";
-import { listConfigPartsForFiles, planConfigPartStep } from "../provision/parts/table.ts";
+import { listConfigPartsForFiles, planConfigPartStep } from "../render/parts.ts";
 
 const UNIT = "/etc/systemd/system/k0scontroller.service";
 const PERSISTENT_UNITS = "/var/lib/corium/etc/systemd/system";

@@ -1,5 +1,5 @@
 import type { HistoryEntryRepository, HistoryLogRow } from "./entries.ts";
-import type { AuditRecord } from "./model.ts";
+import type { AuditRecord } from "../api/records.ts";
 import { type RefusalLimiter, createRefusalLimiter } from "./refusal-limit.ts";
 
 /** The audit log, which records who made each request and its outcome. It never stores request bodies. */

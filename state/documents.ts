@@ -1,4 +1,5 @@
-import type { Requester, StoredDocument } from "./model.ts";
+import type { Requester } from "../api/records.ts";
+import type { StoredDocument } from "./model.ts";
 import type { Database } from "./sqlite.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 

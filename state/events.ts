@@ -1,5 +1,5 @@
 import type { HistoryEntryRepository, HistoryLogRow } from "./entries.ts";
-import type { EventRecord } from "./model.ts";
+import type { EventRecord } from "../api/records.ts";
 
 export interface EventRepository {
   add(event: Pick<EventRecord, "atMs" | "kind" | "severity" | "message">): EventRecord;

@@ -1,4 +1,5 @@
-import type { CniHandoverCondition, CompletedCniHandover } from "./model.ts";
+import type { CniHandoverCondition } from "../api/records.ts";
+import type { CompletedCniHandover } from "./model.ts";
 import type { KeyValueRepository } from "./meta.ts";
 
 /**

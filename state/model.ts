@@ -1,74 +1,8 @@
 /** Defines the node's persistent records, as the rest of the program sees the database rows. */
+import type { EventRecord, Operation, Requester } from "../api/records.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { DiskIdentity } from "../lib/core/disk.ts";
-import type { OperatorRole } from "../lib/core/operator-role.ts";
 import type { StepBase } from "../lib/core/step.ts";
-
-/**
- * Identifies who made a request. `local` is root on the node's Unix socket, and `document` is the node's own document
- * at boot.
- */
-export type Requester =
-  | { readonly kind: "local" | "console" | "document" }
-  | {
-      readonly kind: "operator";
-      readonly name: string;
-      readonly role: OperatorRole;
-      /** The client certificate's fingerprint: `SHA256:` plus unpadded base64. */
-      readonly fingerprint: string;
-      readonly address: string;
-    };
-
-export type OperationKind =
-  | "install"
-  | "renew"
-  | "bootstrap"
-  | "apply"
-  | "reboot"
-  | "shutdown"
-  | "enroll"
-  | "baseline-adopt"
-  | "render"
-  | "disk-replace"
-  | "disk-add"
-  | "reset"
-  | "drain"
-  | "addon-remove"
-  | "handover"
-  | "restore"
-  | "backup"
-  | "stage"
-  | "upgrade";
-
-export type OperationPhase =
-  "pending" | "running" | "awaiting-confirmation" | "succeeded" | "failed" | "rolled-back" | "cancelled";
-
-export interface OperationStep {
-  readonly id: string;
-  readonly title: string;
-  readonly state: "pending" | "running" | "done" | "skipped" | "failed";
-  readonly startedAtMs?: number;
-  readonly endedAtMs?: number;
-}
-
-export interface Operation {
-  readonly id: string;
-  readonly kind: OperationKind;
-  readonly phase: OperationPhase;
-  readonly steps: readonly OperationStep[];
-  /** What the operation is currently doing or waiting for. Absent once it has finished. */
-  readonly message?: string;
-  readonly failureReason?: string;
-  readonly requester: Requester;
-  readonly inputHash?: string;
-  /** The Corium version that ran the operation. */
-  readonly version: string;
-  readonly createdAtMs: number;
-  readonly endedAtMs?: number;
-}
-
-export const isOperationFinished = (phase: OperationPhase): boolean =>
-  phase === "succeeded" || phase === "failed" || phase === "rolled-back" || phase === "cancelled";
 
 /** Formats the message for a client that tries to start an operation while this one is in progress. */
 export function formatOperationBusyMessage({ id, kind, phase }: Pick<Operation, "id" | "kind" | "phase">): string {
@@ -79,30 +13,7 @@ export function formatOperationBusyMessage({ id, kind, phase }: Pick<Operation, 
   return `operation ${id} (${kind}) ${what}`;
 }
 
-export interface EventRecord {
-  readonly seq: number;
-  readonly atMs: number;
-  readonly kind: string;
-  readonly severity: "info" | "warning" | "error";
-  readonly message: string;
-}
-
 export type NewEvent = Pick<EventRecord, "kind" | "severity" | "message">;
-
-export interface AuditRecord {
-  readonly seq: number;
-  readonly atMs: number;
-  readonly requester: Requester;
-  /** The request's method and path, such as `POST /v1/config`. The body is never recorded. */
-  readonly route: string;
-  readonly status: number;
-  readonly outcome: string;
-  /**
-   * Present if the caller exceeded the limit on recorded refusals. The record then stands for this many refused
-   * requests, and describes the last of them.
-   */
-  readonly count?: number;
-}
 
 /**
  * The journal record of a destructive step, written before it runs. The step may be repeated only on exactly these
@@ -148,28 +59,6 @@ export interface AppliedConfigBaseline {
    */
   readonly secretFingerprints: Readonly<Record<string, string>>;
   readonly rendered: RenderedFileDigests;
-  readonly atMs: number;
-}
-
-/** The progress of the CNI handover to GitOps, in the form of a Kubernetes condition. */
-export interface CniHandoverCondition {
-  /**
-   * `True` once GitOps manages the CNI or has shown that it can, so that the bootstrap stack is no longer needed on
-   * this node.
-   */
-  readonly status: "True" | "False";
-  readonly reason:
-    | "Disabled"
-    | "Manual"
-    | "NoAnswer"
-    | "WaitingForArgoCD"
-    | "WillNeverSync"
-    | "NotSynced"
-    | "NotHealthy"
-    | "Failed"
-    | "Synced"
-    | "HandedOver";
-  readonly message: string;
   readonly atMs: number;
 }
 

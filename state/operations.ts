@@ -3,8 +3,14 @@ import { randomBytes } from "node:crypto";
 import type { Result } from "../lib/core/result.ts";
 import { err, ok } from "../lib/core/result.ts";
 import type { HistoryEntryRepository, HistoryLogRow } from "./entries.ts";
-import type { Operation, OperationKind, OperationPhase, OperationStep, Requester } from "./model.ts";
-import { isOperationFinished } from "./model.ts";
+import {
+  type Operation,
+  type OperationKind,
+  type OperationPhase,
+  type OperationStep,
+  type Requester,
+  isOperationFinished,
+} from "../api/records.ts";
 import type { ProcessIdentityTracker } from "./owners.ts";
 import type { Database } from "./sqlite.ts";
 

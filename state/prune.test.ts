@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { createHistoryEntryRepository } from "./entries.ts";
 import { migrateDatabase } from "./migrate.ts";
-import type { OperationKind } from "./model.ts";
+import type { OperationKind } from "../api/records.ts";
 import { createStateStore } from "./open.ts";
 import {
   HISTORY_RETENTION_LIMITS,

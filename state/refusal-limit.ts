@@ -1,5 +1,5 @@
 /** Limits how many refused requests each caller can add to the audit log, and counts the rest. */
-import type { AuditRecord, Requester } from "./model.ts";
+import type { AuditRecord, Requester } from "../api/records.ts";
 
 type NewAuditRecord = Omit<AuditRecord, "seq">;
 

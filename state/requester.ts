@@ -1,4 +1,4 @@
-import type { Requester } from "./model.ts";
+import type { Requester } from "../api/records.ts";
 
 /** Describes who made a request, for events and the console. */
 export function describeRequester(requester: Requester): string {

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 
 import { err } from "../lib/core/result.ts";
-import type { OperationKind } from "./model.ts";
+import type { OperationKind } from "../api/records.ts";
 import { createInMemoryState } from "./open.ts";
 import { beginOperation, finishInterruptedOperations } from "./runner.ts";
 

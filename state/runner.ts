@@ -12,7 +12,8 @@
  */
 import type { Clock } from "../lib/core/ports.ts";
 import { err, ok, type Result } from "../lib/core/result.ts";
-import type { NewEvent, Operation, OperationKind, OperationStep, Requester } from "./model.ts";
+import type { NewEvent } from "./model.ts";
+import type { Operation, OperationKind, OperationStep, Requester } from "../api/records.ts";
 import { formatOperationBusyMessage } from "./model.ts";
 import type { NodeStateStore } from "./open.ts";
 import type { OperationOutcome } from "./operations.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 
 import { nodePaths } from "../lib/core/paths.ts";
 import type { NodePaths } from "../lib/core/paths.ts";
-import type { Requester } from "./model.ts";
+import type { Requester } from "../api/records.ts";
 import type { NodeStateStore } from "./open.ts";
 import { openState, openStateWithoutBaseline } from "./open.ts";
 import { openDatabase } from "./sqlite.ts";

@@ -1,5 +1,5 @@
 /**
- * Enforces docs/architecture.md. The table of layers is read from that page, so the page cannot drift from the code.
+ * Enforces docs/architecture.md. The table of zones is read from that page, so the page cannot drift from the code.
  * Each rule maps sources to violations, and is first tested against a deliberate violation that it must find.
  */
 import { describe, expect, test } from "bun:test";
@@ -56,64 +56,115 @@ function edgesOf(file: string, text: string): { readonly to: string; readonly is
     .map(({ specifier, isType }) => ({ to: join(file, "..", specifier), isType }));
 }
 
-/** Reads the table of layers: each row has a level and one or more directories. */
-function levelsOf(page: string): ReadonlyMap<string, number> {
-  const levels = new Map<string, number>();
-  for (const row of page.matchAll(/^\| (\d+) +\| ([^|]+)\|/gm)) {
-    for (const directory of (row[2] ?? "").matchAll(/[a-z0-9/-]+\//g)) levels.set(directory[0], Number(row[1]));
-  }
-  return levels;
+interface Zone {
+  readonly name: string;
+  readonly directories: readonly string[];
+  readonly mayImport: readonly string[];
 }
 
-/** Every subdirectory of these has its own row in the table, so that imports between them are checked too. */
-const LAYERED = /^(lib|provision|supervisor|cctl)\/[^/]+\//;
-const DOMAINS = /^(disks|raid|luks|wireguard|k0s|lib\/(bundle|archive|client))\//;
+/** Reads the table of zones: each row has a name in bold, its directories, and the zones that it may import. */
+const parseZones = (page: string): readonly Zone[] =>
+  [...page.matchAll(/^\| \*\*(\w+)\*\* +\|([^|]+)\|([^|]+)\|/gm)].map(
+    ([, name = "", directories = "", zones = ""]) => ({
+      name,
+      directories: directories.match(/[a-z0-9/-]+\//g) ?? [],
+      mayImport: zones.match(/\w+/g) ?? [],
+    }),
+  );
 
-function findLayerViolations(sources: Sources, levels: ReadonlyMap<string, number>): string[] {
+/** The longest matching directory decides, so `cctl/packaging/` can be in another zone than `cctl/`. */
+const zoneOf = (file: string, zones: readonly Zone[]): Zone | undefined =>
+  zones
+    .flatMap((zone) => zone.directories.filter((path) => file.startsWith(path)).map((path) => ({ zone, path })))
+    .toSorted((a, b) => b.path.length - a.path.length)[0]?.zone;
+
+function findZoneViolations(sources: Sources, zones: readonly Zone[]): string[] {
+  return [...sources]
+    .filter(([file]) => !isTest(file))
+    .flatMap(([file, text]) => {
+      const from = zoneOf(file, zones);
+      if (from === undefined && file !== "main.ts") return [`${file}: is in no zone of docs/architecture.md`];
+      return edgesOf(file, text).flatMap(({ to }) => {
+        if (to.startsWith("node_modules/") || to === "package.json") return [];
+        const zone = zoneOf(to, zones);
+        if (zone === undefined || isTest(to)) return [`${file}: imports ${to}, which is in no zone`];
+        if (from === undefined || zone === from || from.mayImport.includes(zone.name)) return [];
+        return [`${file}: imports ${to}, but ${from.name} may not import ${zone.name}`];
+      });
+    });
+}
+
+/**
+ * Follows every import of the client and of the shared zone, types included, and finds those that lead to the node or to
+ * a tool's file that acts.
+ */
+function findNodeCodeInClient(sources: Sources, zones: readonly Zone[]): string[] {
+  const isIn = (file: string, ...names: string[]): boolean => names.includes(zoneOf(file, zones)?.name ?? "");
+  const reached = new Set([...sources.keys()].filter((file) => !isTest(file) && isIn(file, "client", "shared")));
   const violations: string[] = [];
-  const longestFirst = [...levels.keys()].toSorted((a, b) => b.length - a.length);
-  const moduleOf = (file: string): string =>
-    longestFirst.find((path) => file.startsWith(path) && LAYERED.test(path) === LAYERED.test(file)) ?? "";
-  const levelOf = (file: string): number | undefined =>
-    file === "main.ts" ? Number.POSITIVE_INFINITY : levels.get(moduleOf(file));
+  for (const file of reached) {
+    for (const { to } of edgesOf(file, sources.get(file) ?? "")) {
+      const runsOnNode = isIn(to, "node") || (isIn(to, "tools") && hasEffects(sources.get(to) ?? ""));
+      if (runsOnNode) violations.push(`${file}: imports ${to}, which only a node may use`);
+      else reached.add(to);
+    }
+  }
+  return violations;
+}
+
+/** Finds files that import an implementation of the `Host` port although they should be given one. */
+const findHostImports = (sources: Sources): string[] =>
+  [...sources]
+    .filter(([file]) => !isTest(file) && !isRoot(file) && !isEffectful(file) && !file.startsWith("lib/host/"))
+    .filter(([file, text]) => edgesOf(file, text).some(({ to }) => to.startsWith("lib/host/")))
+    .map(([file]) => `${file}: only entry points import lib/host/; all other files take the port`);
+
+/** Maps each file or directory to those that it imports. */
+type Graph = ReadonlyMap<string, ReadonlySet<string>>;
+
+/** Builds the graph of imports between groups of files. By default each file is its own group. */
+function buildImportGraph(sources: Sources, groupOf = (file: string): string => file): Graph {
+  const graph = new Map<string, Set<string>>();
   for (const [file, text] of sources) {
-    if (isTest(file)) continue;
-    const from = levelOf(file);
-    if (from === undefined) {
-      violations.push(`${file}: its directory is not in the table of docs/architecture.md`);
-      continue;
-    }
-    for (const { to, isType } of edgesOf(file, text)) {
-      if (to.startsWith("node_modules/") || to === "package.json") continue;
-      const level = levelOf(to);
-      if (level === undefined || isTest(to)) violations.push(`${file}: imports ${to}, which is in no layer`);
-      else if (moduleOf(to) !== moduleOf(file) && level >= from)
-        violations.push(`${file}: imports ${to}, not below it`);
-      if (to.startsWith("lib/host/") && !file.startsWith("lib/host/") && !isRoot(file) && !isEffectful(file)) {
-        violations.push(`${file}: imports ${to}; only composition roots make a host, all else takes the port`);
-      }
-      const isRow = isType && to === "state/model.ts";
-      if (DOMAINS.test(file) && to.startsWith("state/") && !isRow) violations.push(`${file}: imports the state`);
-    }
+    const targets = graph.get(groupOf(file)) ?? new Set();
+    for (const { to } of edgesOf(file, text)) if (sources.has(to)) targets.add(groupOf(to));
+    graph.set(groupOf(file), targets);
   }
-  return violations;
+  return graph;
 }
 
-function findCycles(sources: Sources): string[] {
-  const violations: string[] = [];
-  const state = new Map<string, "open" | "closed">();
-  const visit = (file: string, trail: readonly string[]): void => {
-    if (state.get(file) === "closed") return;
-    if (state.get(file) === "open") {
-      violations.push([...trail.slice(trail.indexOf(file)), file].join(" → "));
-      return;
+function findCycles(graph: Graph): string[] {
+  const cycles: string[] = [];
+  const finished = new Set<string>();
+  const visit = (name: string, trail: readonly string[]): void => {
+    if (trail.includes(name)) cycles.push([...trail.slice(trail.indexOf(name)), name].join(" → "));
+    else if (!finished.has(name)) {
+      for (const next of graph.get(name) ?? []) visit(next, [...trail, name]);
+      finished.add(name);
     }
-    state.set(file, "open");
-    for (const { to } of edgesOf(file, sources.get(file) ?? "")) if (sources.has(to)) visit(to, [...trail, file]);
-    state.set(file, "closed");
   };
-  for (const file of sources.keys()) visit(file, []);
-  return violations;
+  for (const name of graph.keys()) visit(name, []);
+  return cycles;
+}
+
+/** Matches a subject, which is a subdirectory of one of these four, and optionally a directory inside the subject. */
+const SUBJECT = /^((?:lib|provision|supervisor|cctl)\/[^/]+\/)(?:[^/]+\/)?/;
+
+/**
+ * Finds cycles between top-level directories and subjects. A directory inside a subject is part of it if the two import
+ * each other, as `supervisor/server/` and its `routes/` do. Otherwise it stands alone, as `supervisor/upgrade/auto/` does.
+ */
+function findDirectoryCycles(sources: Sources): string[] {
+  const product = new Map([...sources].filter(([file]) => !isTest(file)));
+  const subjectOf = (file: string): string => SUBJECT.exec(file)?.[1] ?? file.replace(/\/.*/, "/");
+  const innerOf = (file: string): string => SUBJECT.exec(file)?.[0] ?? subjectOf(file);
+  const inner = buildImportGraph(product, innerOf);
+  const imports = (from: string, to: string): boolean => inner.get(from)?.has(to) === true;
+  const graph = buildImportGraph(product, (file) => {
+    const [subject, directory] = [subjectOf(file), innerOf(file)];
+    return imports(subject, directory) && imports(directory, subject) ? subject : directory;
+  });
+  return findCycles(new Map([...graph].map(([name, targets]) => [name, targets.difference(new Set([name]))])));
 }
 
 const effects: readonly (readonly [RegExp, string])[] = [
@@ -149,7 +200,8 @@ const hasEffects = (text: string): boolean =>
   );
 
 /** Matches the file names that are reserved for pure code. */
-const DECIDING = /(^|[/-])(argv|classify|judge|lint|model|parse|render|select)\.ts$|\/plan\.ts$|^(lib\/core|api)\//;
+const DECIDING =
+  /(^|[/-])(argv|classify|judge|lint|model|parse|render|select)\.ts$|\/plan\.ts$|^(lib\/core|api|render|diff)\//;
 
 /** These files only list functions that act, and call none of them. */
 const TABLES = ["supervisor/server/routes/all.ts", "lib/host/real.ts"];
@@ -248,35 +300,65 @@ async function readSources(): Promise<Sources> {
 }
 
 const sources = await readSources();
-const levels = levelsOf(await Bun.file(join(root, "docs/architecture.md")).text());
+const zones = parseZones(await Bun.file(join(root, "docs/architecture.md")).text());
 const fakeSources = (entries: Record<string, string>): Sources => new Map(Object.entries(entries));
 
 describe("architecture", () => {
-  test("parses the table of layers", () => {
-    expect(levels.get("lib/core/")).toBe(0);
-    expect(levels.get("wireguard/")).toBe(3);
-    expect(levels.get("supervisor/upgrade/auto/")).toBe(22);
+  test("parses the table of zones", () => {
+    expect(zones.map(({ name }) => name)).toEqual(["base", "tools", "shared", "node", "client", "build"]);
+    expect(zoneOf("cctl/packaging/a.ts", zones)?.name).toBe("build");
     expect(sources.size).toBeGreaterThan(15);
   });
 
-  test("imports only go down, never to a sibling", () => {
+  test("a zone imports only the zones that its row names", () => {
     const faults = fakeSources({
-      "lib/core/a.ts": 'import type { X } from "../../config/b.ts";\n',
-      "raid/a.ts": 'import { x } from "../disks/b.ts";\n',
-      "k0s/a.ts": 'import type { S } from "../state/open.ts";\nimport type { R } from "../state/model.ts";\n',
-      "apply/b.ts": 'import { readDisk } from "../lib/host/files.ts";\n',
+      "config/a.ts": 'import type { X } from "../k0s/b.ts";\nimport { y } from "../lib/core/y.ts";\n',
+      "raid/a.ts": 'import {\n  type X,\n  y,\n} from "../api/wire.ts";\n',
+      "api/a.ts": 'export type * from "../state/model.ts";\n',
+      "cctl/a.ts": 'await import("../supervisor/b.ts");\nimport { x } from "../render/b.ts";\n',
+      "cctl/b.ts": 'import { x } from "./packaging/b.ts";\n',
+      "supervisor/a.ts": 'import { x } from "../cctl/output/b.ts";\n',
+      "sandbox/a.ts": 'import { x } from "../test/support/x.ts";\nimport { y } from "../cctl/b.ts";\n',
+      "main.ts": 'import { x } from "./cctl/a.test.ts";\nimport { y } from "./supervisor/a.ts";\n',
       "elsewhere/a.ts": "",
-      "supervisor/elsewhere/a.ts": "",
-      "cctl/output/a.ts": 'import { x } from "../commands/b.ts";\n',
-      "supervisor/upgrade/a.ts": 'import { x } from "./auto/b.ts";\n',
-      "sandbox/a.ts": 'import { x } from "../test/support/x.ts";\n',
-      "config/a.ts": 'import { x } from "../test/support/x.ts";\nimport { y } from "./y.ts";\n',
-      "supervisor/status/a.ts": 'import type { N } from "../../api/wire.ts";\nimport { x } from "../server/app.ts";\n',
-      "raid/types.ts": 'import {\n  type X,\n  y,\n} from "../wireguard/plan.ts";\n',
-      "api/wire.ts": 'import type { X } from "../supervisor/server/app.ts";\n',
     });
-    expect(findLayerViolations(faults, levels)).toHaveLength(13);
-    expect(findLayerViolations(sources, levels)).toEqual([]);
+    const violations = findZoneViolations(faults, zones);
+    expect(violations.map((violation) => violation.split(":")[0])).toEqual([...faults.keys()]);
+    expect(findZoneViolations(sources, zones)).toEqual([]);
+  });
+
+  test("the client reaches no code of the node and only the pure files of the tools, even through types", () => {
+    const faults = fakeSources({
+      "cctl/a.ts": 'import { x } from "../k0s/parse.ts";\nimport type { Y } from "../apply/plan.ts";\n',
+      "api/a.ts": 'import type { X } from "../k0s/run.ts";\n',
+      "k0s/parse.ts": 'import type { X } from "./run.ts";\n',
+      "k0s/status.ts": 'import type { X } from "./run.ts";\n',
+      "k0s/run.ts": "export async function run() {}\n",
+    });
+    expect(findNodeCodeInClient(faults, zones)).toEqual([
+      "cctl/a.ts: imports apply/plan.ts, which only a node may use",
+      "api/a.ts: imports k0s/run.ts, which only a node may use",
+      "k0s/parse.ts: imports k0s/run.ts, which only a node may use",
+    ]);
+    expect(findNodeCodeInClient(sources, zones)).toEqual([]);
+  });
+
+  test("only entry points create a host", () => {
+    const text = 'import { readDisk } from "../lib/host/files.ts";\n';
+    expect(findHostImports(fakeSources({ "apply/a.ts": text, "apply/a.main.ts": text }))).toHaveLength(1);
+    expect(findHostImports(sources)).toEqual([]);
+  });
+
+  test("no cycles between directories", () => {
+    const faults = fakeSources({
+      "cctl/output/a.ts": 'import type { X } from "../commands/b.ts";\n',
+      "cctl/output/b.ts": "",
+      "cctl/commands/a.ts": 'import { x } from "../output/b.ts";\nimport { y } from "./ssh/a.ts";\n',
+      "cctl/commands/b.ts": "",
+      "cctl/commands/ssh/a.ts": 'import { x } from "../b.ts";\n',
+    });
+    expect(findDirectoryCycles(faults)).toEqual(["cctl/output/ → cctl/commands/ → cctl/output/"]);
+    expect(findDirectoryCycles(sources)).toEqual([]);
   });
 
   test("the cctl ui page imports only its model from the program, and nothing imports the page", () => {
@@ -294,14 +376,14 @@ describe("architecture", () => {
     expect(crossings(sources)).toEqual([]);
   });
 
-  test("no cycles", () => {
+  test("no cycles between files", () => {
     const faults = fakeSources({
       "config/a.ts": 'import { b } from "./b.ts";\n',
       "config/b.ts": 'export { c } from "./c.ts";\n',
       "config/c.ts": 'import { a } from "./a.ts";\n',
     });
-    expect(findCycles(faults)).toEqual(["config/a.ts → config/b.ts → config/c.ts → config/a.ts"]);
-    expect(findCycles(sources)).toEqual([]);
+    expect(findCycles(buildImportGraph(faults))).toEqual(["config/a.ts → config/b.ts → config/c.ts → config/a.ts"]);
+    expect(findCycles(buildImportGraph(sources))).toEqual([]);
   });
 
   test("only the edges touch files, processes, clock, randomness, argv and environment", () => {

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { CommandIo } from "../lib/core/command.ts";
-import { diffCommand } from "../supervisor/offline/diff.main.ts";
+import { diffCommand } from "../offline/diff.main.ts";
 import type { DiffCase } from "./support/diff-cases.ts";
 import { readCaseTable } from "./support/cases.ts";
 

@@ -4,7 +4,7 @@ import { parse } from "yaml";
 import { parseDocument } from "../config/load.ts";
 import { chooseAddressesToRecord } from "../k0s/addresses.ts";
 import { findClusterConfigViolations } from "../k0s/schema.ts";
-import { renderNodeConfig } from "../provision/parts/render.ts";
+import { renderNodeConfig } from "../render/node-config.ts";
 import { readCaseTable } from "./support/cases.ts";
 
 interface RenderCase {

@@ -1,5 +1,5 @@
 /** Generates the rows of docs/reference/ports.md from the table that the firewall's rules come from. */
-import { INCOMING_TRAFFIC, type IncomingTraffic } from "../provision/firewall/ports.ts";
+import { INCOMING_TRAFFIC, type IncomingTraffic } from "../render/firewall/ports.ts";
 
 function formatPort(traffic: IncomingTraffic): string {
   if (traffic.protocol === "any") return "everything";

@@ -13,7 +13,7 @@ import { getValueAtPath, isSecretFieldPath } from "../config/path.ts";
 import { documentSchema } from "../config/schema/root.ts";
 import { listSchemaFields } from "../config/schema/walk.ts";
 import { nodePaths } from "../lib/core/paths.ts";
-import { formatFieldExplanation } from "../supervisor/offline/explain-text.ts";
+import { formatFieldExplanation } from "../offline/explain-text.ts";
 import { getFieldChangeClass, SECRET_FIELD_PATTERNS } from "../config/schema/table.ts";
 import { findOutdatedReferencePages } from "./reference.ts";
 import { sampleProblems } from "./support/message-samples.ts";

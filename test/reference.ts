@@ -16,7 +16,7 @@ import { explainAllFields, type FieldDocumentation } from "../config/explain.ts"
 import { DOCUMENT_FINDING_CODES } from "../config/messages/codes.ts";
 import { PLANNING_FINDING_CODES } from "../provision/machine/finding-codes.ts";
 import { UNSUPPORTED_STORAGE_SECTIONS } from "../provision/storage/plan.ts";
-import { FIELD_CHANGE_EFFECT_DESCRIPTIONS, formatFieldType } from "../supervisor/offline/explain-text.ts";
+import { FIELD_CHANGE_EFFECT_DESCRIPTIONS, formatFieldType } from "../offline/explain-text.ts";
 import { renderPortsPage } from "./reference-ports.ts";
 import { buildExampleTableRows, readExampleClusterFiles } from "./support/examples.ts";
 import { sampleProblems } from "./support/message-samples.ts";

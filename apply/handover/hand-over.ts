@@ -11,7 +11,7 @@ import { waitForEtcdMembers } from "../../k0s/cluster/query.ts";
 import { createHandoverConfigMap } from "../../k0s/cluster/handover-record.ts";
 import { waitForHelmIdle } from "../../k0s/charts/query.ts";
 import { isUnitActiveOrStarting, k0sServiceName, waitUntilK0sReady } from "../../k0s/service/control.ts";
-import type { Requester } from "../../state/model.ts";
+import type { Requester } from "../../api/records.ts";
 import {
   type OperationStartResult,
   beginOperation,

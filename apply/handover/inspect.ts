@@ -8,7 +8,8 @@ import { readControlPlaneMembers } from "../../k0s/cluster/query.ts";
 import type { ControlPlaneMembers } from "../../k0s/cluster/model.ts";
 import { readClusterObject } from "../../k0s/objects/query.ts";
 import type { AppliedConfigBaseline, CompletedCniHandover } from "../../state/model.ts";
-import { canHaveMultipleControllers, hostnameAndEtcdAddressOf } from "../cluster-content.ts";
+import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
+import { hostnameAndEtcdAddressOf } from "../cluster-content.ts";
 import type { ApplyDependencies } from "../service/model.ts";
 import {
   evaluateArgoApplication,

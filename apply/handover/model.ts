@@ -6,7 +6,7 @@ import type { Document } from "../../config/document.ts";
 import { isMap, valueAt } from "../../k0s/merge.ts";
 import type { KubectlGetResult, KubernetesObjectRef } from "../../k0s/objects/parse.ts";
 import { K0S_DATA_DIR, K0S_MANIFESTS_DIR } from "../../k0s/paths.ts";
-import type { CniHandoverCondition } from "../../state/model.ts";
+import type { CniHandoverCondition } from "../../api/records.ts";
 
 export type CniHandoverConditionState = Pick<CniHandoverCondition, "status" | "reason" | "message">;
 

@@ -12,12 +12,12 @@ import { probeAddressOwners } from "../../k0s/vip/probe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { isSameIpAddress } from "../../provision/machine/addresses.ts";
+import { isSameIpAddress } from "../../config/ip.ts";
 import type { NetworkState } from "../../provision/machine/facts.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import { predictNetworkState } from "../../provision/network/predict.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
-import { canHaveMultipleControllers } from "../cluster-content.ts";
+import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import {
   CHANGE_IP_BY_REJOIN_HINT,
   CHANGE_IP_BY_RESTORE_HINT,

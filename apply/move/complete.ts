@@ -10,9 +10,9 @@ import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { isSameIpAddress } from "../../provision/machine/addresses.ts";
+import { isSameIpAddress } from "../../config/ip.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import { canHaveMultipleControllers } from "../cluster-content.ts";
+import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import type { UncommittedApply } from "../undo/model.ts";
 import { multiControllerIpChangeFailure } from "./check.ts";
 

@@ -1,6 +1,6 @@
 /** Pure planning of an address change: chooses the new address and runs the checks that need no queries. */
 import type { Document } from "../../config/document.ts";
-import { parseIp } from "../../config/ip.ts";
+import { parseIp, getIpFamily, isSameIpAddress } from "../../config/ip.ts";
 import type { FieldChange } from "../../api/wire.ts";
 import { isDualStack, overlayNodeAddress } from "../../k0s/addresses.ts";
 import { valueAt } from "../../k0s/merge.ts";
@@ -8,13 +8,7 @@ import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import {
-  deriveNodeAddresses,
-  getIpFamily,
-  isSameIpAddress,
-  ipRangesOverlap,
-  selectNodeAddresses,
-} from "../../provision/machine/addresses.ts";
+import { deriveNodeAddresses, ipRangesOverlap, selectNodeAddresses } from "../../provision/machine/addresses.ts";
 import {
   listGlobalAddresses,
   type LinkAddress,
@@ -23,8 +17,8 @@ import {
 } from "../../provision/machine/facts.ts";
 import { predictNetworkState } from "../../provision/network/predict.ts";
 import { findAddressChosenByK0s } from "../../provision/network/lint.ts";
-import { isSameJson } from "../canonical.ts";
-import { canHaveMultipleControllers } from "../cluster-content.ts";
+import { isSameJson } from "../../lib/core/canonical-json.ts";
+import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 
 export interface AddressMove {
   /** The address by which the cluster knows the node: the recorded one, or else the one that k0s would choose now. */

@@ -8,7 +8,7 @@ import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { readK0sVersion } from "../../k0s/service/control.ts";
 import { ensureFingerprintKey } from "../fingerprint-key.ts";
 import { hashRenderInputs } from "../input-hash.ts";
-import { stripSimulatorSuffix } from "../same-meaning.ts";
+import { stripSimulatorSuffix } from "../../diff/same-meaning.ts";
 import type { ApplyDependencies } from "../service/model.ts";
 import { runStateTransaction } from "../transaction.ts";
 

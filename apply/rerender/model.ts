@@ -6,8 +6,9 @@ import type { K0sUnitCommand } from "../../k0s/model.ts";
 import { parseK0sUnitCommand } from "../../k0s/parse.ts";
 import { includesAllK0sArguments, replaceUnitCommand } from "../../k0s/unit.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import type { Operation, RenderedFileDigests } from "../../state/model.ts";
-import { findConfigPartForPath } from "../../provision/parts/table.ts";
+import type { Operation } from "../../api/records.ts";
+import type { RenderedFileDigests } from "../../state/model.ts";
+import { findConfigPartForPath } from "../../render/parts.ts";
 
 export const RERENDER_STEPS = [
   { id: "render:check", title: "re-render and validate the configuration" },

@@ -4,12 +4,8 @@ import type { Document } from "../../config/document.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import {
-  type AppliedConfigBaseline,
-  formatOperationBusyMessage,
-  type Operation,
-  type Requester,
-} from "../../state/model.ts";
+import { type AppliedConfigBaseline, formatOperationBusyMessage } from "../../state/model.ts";
+import type { Operation, Requester } from "../../api/records.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { ApplyPlan } from "../plan.ts";
 import type { PendingOperatorCa } from "../undo/model.ts";

@@ -3,7 +3,7 @@ import { MachineDied } from "../../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
 import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import type { Operation } from "../../state/model.ts";
+import type { Operation } from "../../api/records.ts";
 import { findHandEdits, backUpHandEditedFiles } from "../keep-hand-edits.ts";
 import { recoverInterruptedApplies } from "../recover.ts";
 import { handleApplyRequest } from "./serve.ts";

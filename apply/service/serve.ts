@@ -10,7 +10,8 @@ import type { ControlPlaneMembers } from "../../k0s/cluster/model.ts";
 import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
 import { checkConfigPartsAgainstMachine } from "../../provision/parts/change.ts";
 import { resolveOperatorCa } from "../../provision/first-boot/read-operator-ca.ts";
-import { changesClusterContent, canHaveMultipleControllers, hostnameAndEtcdAddressOf } from "../cluster-content.ts";
+import { changesClusterContent, canHaveMultipleControllers } from "../../diff/cluster-content.ts";
+import { hostnameAndEtcdAddressOf } from "../cluster-content.ts";
 import { ensureFingerprintKey } from "../fingerprint-key.ts";
 import { checkUnicastPeersChange } from "../ha.ts";
 import { findSecretChanges } from "../new-secrets.ts";
@@ -24,7 +25,7 @@ import type { ApplyPlan } from "../plan.ts";
 import { findApplyRefusal } from "../refusal.ts";
 import type { PendingOperatorCa } from "../undo/model.ts";
 import { runApplyUntilWaiting } from "../waiting.ts";
-import { parseProposedDocument } from "./proposal.ts";
+import { parseProposedDocument } from "../../diff/proposal.ts";
 import {
   type ApplyDependencies,
   busyApplyRefusal,

@@ -5,7 +5,8 @@
 import type { ChartState } from "../../k0s/charts/parse.ts";
 import type { KubernetesObjectId } from "../../k0s/objects/batch.ts";
 import type { K0sUnitName } from "../../k0s/paths.ts";
-import type { AppliedConfigBaseline, NodeClaim, Requester } from "../../state/model.ts";
+import type { AppliedConfigBaseline, NodeClaim } from "../../state/model.ts";
+import type { Requester } from "../../api/records.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 
 export interface UndoFileEntry {

@@ -24,7 +24,7 @@ import { isStackDirectory, listNewStacksWithObjects } from "./stacks.ts";
 import type { DesiredFile } from "../../lib/files/write.ts";
 import type { FileChangeContext } from "../../lib/core/change-hooks.ts";
 import { applyConfigPartFiles } from "../../provision/parts/change.ts";
-import { listTimerUnits } from "../../provision/parts/timers.ts";
+import { listTimerUnits } from "../../render/timers.ts";
 
 /** How many records of finished operations are kept. An open record is never removed. */
 const MAX_CLOSED_RECORDS = 3;

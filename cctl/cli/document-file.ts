@@ -3,7 +3,7 @@ import { dirname } from "node:path";
 import { type SecretFileRef, listReferencedSecretFiles } from "../../config/secret-files.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { checkDocumentOffline } from "../../supervisor/offline/check-document.ts";
+import { checkDocumentOffline } from "../../offline/check-document.ts";
 import { readCheckedFile } from "./checked-file.ts";
 import type { CctlContext } from "./context.ts";
 

@@ -2,7 +2,7 @@
 import type { ClusterFile } from "../../config/cluster/model.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { checkClusterFileOffline } from "../../supervisor/offline/check-cluster-file.ts";
+import { checkClusterFileOffline } from "../../offline/check-cluster-file.ts";
 import { readCheckedFile } from "../cli/checked-file.ts";
 import type { CctlContext } from "../cli/context.ts";
 

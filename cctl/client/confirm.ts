@@ -2,7 +2,7 @@
 import type { ApplyAnswer, OperationsAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type Operation, isOperationFinished } from "../../state/model.ts";
+import { type Operation, isOperationFinished } from "../../api/records.ts";
 import { printResponse, printJsonOrYaml } from "./print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "./client.ts";

@@ -1,7 +1,7 @@
 /** Follows an operation until it finishes, across API restarts and node reboots. */
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type Operation, isOperationFinished } from "../../state/model.ts";
+import { type Operation, isOperationFinished } from "../../api/records.ts";
 import type { ApplyAnswer, OperationsAnswer } from "../../api/wire.ts";
 import type { ApiResponse, NodeClient } from "./client.ts";
 import type { CctlContext } from "../cli/context.ts";

@@ -1,6 +1,6 @@
 /** Tests that cctl queries the node for the outcome of an apply whose response was lost. */
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
-import type { Operation } from "../../state/model.ts";
+import type { Operation } from "../../api/records.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
 import {
   scriptSuccessfulApply,

@@ -1,6 +1,6 @@
 /** Declares `cctl cluster apply`, and checks its arguments before anything is sent. */
 import { dirname } from "node:path";
-import { CONFIRM_WITHIN_RANGE, parseConfirmWithin } from "../../apply/confirmation.ts";
+import { CONFIRM_WITHIN_RANGE, parseConfirmWithin } from "../../api/confirmation.ts";
 import type { ClusterFile } from "../../config/cluster/model.ts";
 import { parseDuration } from "../../config/duration.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
-import { checkClusterFileOffline } from "../../supervisor/offline/check-cluster-file.ts";
+import { checkClusterFileOffline } from "../../offline/check-cluster-file.ts";
 import { deriveWireguardPublicKey, wireguardPrivateKeyFromBytes } from "../../wireguard/key.ts";
 import { type RenderedMachine, renderDocuments } from "./documents.ts";
 import type { InspectedMachine, UnlistedMember } from "./model.ts";

@@ -1,6 +1,6 @@
 /** Builds the plan for the whole cluster from each node's own dry run. */
 import type { ApplyAnswer } from "../../api/wire.ts";
-import { canHaveMultipleControllers } from "../../apply/cluster-content.ts";
+import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import { type ClusterFile, isControllerMachine } from "../../config/cluster/model.ts";
 import { JOIN_TOKEN_SECRET } from "../../config/cluster/render.ts";
 import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef, listReferencedSecretFiles } from "../../config/secret-files.ts";

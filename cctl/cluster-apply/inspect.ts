@@ -5,7 +5,7 @@ import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, collectResults, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
-import { isOperationFinished } from "../../state/model.ts";
+import { isOperationFinished } from "../../api/records.ts";
 import { formatOperationProgress, listOperations } from "../client/follow.ts";
 import { POLL_INTERVAL_MS } from "../cluster/join.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";

@@ -1,9 +1,9 @@
 /** The types that `cctl cluster apply` passes from one stage to the next. */
 import type { ApplyAnswer, NodeAnswer } from "../../api/wire.ts";
-import { changesClusterContent } from "../../apply/cluster-content.ts";
+import { changesClusterContent } from "../../diff/cluster-content.ts";
 import type { ClusterFile, ClusterMachine } from "../../config/cluster/model.ts";
 import type { Document } from "../../config/document.ts";
-import type { Operation } from "../../state/model.ts";
+import type { Operation } from "../../api/records.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { SecretsByName } from "../client/secrets.ts";
 import type { FirstTrust } from "../store/cluster-record.ts";

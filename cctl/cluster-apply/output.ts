@@ -1,6 +1,6 @@
 /** Formats the plan of `cctl cluster apply`. Control characters in text from the nodes are escaped. */
 import type { ApplyAnswer } from "../../api/wire.ts";
-import { changesClusterContent } from "../../apply/cluster-content.ts";
+import { changesClusterContent } from "../../diff/cluster-content.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { formatClusterLabel } from "../output/cluster-label.ts";
 import { TWO_CONTROLLERS_NOTE } from "../cluster/controllers.ts";

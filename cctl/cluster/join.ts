@@ -4,7 +4,7 @@ import { K0S_READY_STEP_ID } from "../../k0s/model.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { choosePauseMs, pollUntil } from "../../lib/wait/poll.ts";
-import type { Operation } from "../../state/model.ts";
+import type { Operation } from "../../api/records.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "../client/client.ts";
 import { MAX_NODE_POLL_INTERVAL_MS, parseOperation } from "../client/follow.ts";

@@ -1,5 +1,5 @@
 /** Implements `cctl peer`, which adds, removes or changes the endpoint of a WireGuard peer on each listed node. */
-import { isSameJson } from "../../apply/canonical.ts";
+import { isSameJson } from "../../lib/core/canonical-json.ts";
 import type { WireguardSpec } from "../../config/document.ts";
 import type { DocumentFieldPath } from "../../config/path.ts";
 import { isWireguardKey } from "../../config/schema/wireguard.ts";

@@ -7,8 +7,8 @@ import type { ApplyAnswer, NodeAnswer, RemoveNodeAnswer } from "../../api/wire.t
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { isSameIpAddress } from "../../provision/machine/addresses.ts";
-import { isOperationFinished } from "../../state/model.ts";
+import { isSameIpAddress } from "../../config/ip.ts";
+import { isOperationFinished } from "../../api/records.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";

@@ -8,7 +8,7 @@ import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { checkDocumentOffline } from "../../supervisor/offline/check-document.ts";
+import { checkDocumentOffline } from "../../offline/check-document.ts";
 import type { ConfigAnswer, JoinTokenAnswer, JoinTokenBody, KubeconfigAnswer } from "../../api/wire.ts";
 import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";

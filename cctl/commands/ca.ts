@@ -6,7 +6,7 @@ import { withOperatorCaInDocument } from "../../config/with-operator-ca.ts";
 import type { ApplyAnswer, ApplyBody, CaNonceAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { Operation } from "../../state/model.ts";
+import type { Operation } from "../../api/records.ts";
 import { signCaRotationProof } from "../../lib/pki/proof.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";

@@ -3,12 +3,11 @@
  * fingerprint and confirms the change there.
  */
 import { API_PORT, type ApplyAnswer, type ApplyBody, type ConfigAnswer } from "../../api/wire.ts";
-import { parseIp } from "../../config/ip.ts";
+import { parseIp, isSameIpAddress } from "../../config/ip.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatNodeAddress, type NodeApiEndpoint, parseNodeAddress } from "../../lib/core/node-address.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { isSameIpAddress } from "../../provision/machine/addresses.ts";
-import { isOperationFinished, type Operation } from "../../state/model.ts";
+import { isOperationFinished, type Operation } from "../../api/records.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";

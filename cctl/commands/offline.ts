@@ -6,10 +6,10 @@ import type { CliCommandHandler, CommandIo } from "../../lib/core/command.ts";
 import type { CommandUsage } from "../cli/context.ts";
 
 const offlineLoaders: Readonly<Record<string, () => Promise<CliCommandHandler>>> = {
-  validate: async () => (await import("../../supervisor/offline/offline.main.ts")).validateCommand,
-  render: async () => (await import("../../supervisor/offline/render.main.ts")).renderCommand,
-  schema: async () => (await import("../../supervisor/offline/offline.main.ts")).schemaCommand,
-  explain: async () => (await import("../../supervisor/offline/offline.main.ts")).explainCommand,
+  validate: async () => (await import("../../offline/offline.main.ts")).validateCommand,
+  render: async () => (await import("../../offline/render.main.ts")).renderCommand,
+  schema: async () => (await import("../../offline/offline.main.ts")).schemaCommand,
+  explain: async () => (await import("../../offline/offline.main.ts")).explainCommand,
 };
 
 export const offlineCommandUsages: readonly CommandUsage[] = [

@@ -1,7 +1,7 @@
 /** Tests `cctl reset` against a scripted node. */
 import { afterEach, describe, expect, test } from "bun:test";
 import type { ResetAnswer } from "../../api/wire.ts";
-import type { Operation } from "../../state/model.ts";
+import type { Operation } from "../../api/records.ts";
 import { type FakeHost, fakeHost } from "../../test/support/fake-host.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
 import {

@@ -8,7 +8,7 @@ import {
   secretNameFromPath,
 } from "../../config/secret-files.ts";
 import { isDualStack } from "../../k0s/addresses.ts";
-import { checkDocumentOffline } from "../../supervisor/offline/check-document.ts";
+import { checkDocumentOffline } from "../../offline/check-document.ts";
 
 export interface WorkerSettings {
   readonly name?: string;

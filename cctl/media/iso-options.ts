@@ -5,7 +5,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { type OperatorCa, parseOperatorCa } from "../../lib/pki/authority.ts";
-import { checkDocumentOffline } from "../../supervisor/offline/check-document.ts";
+import { checkDocumentOffline } from "../../offline/check-document.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
 import { readSecretFlags } from "../client/secrets.ts";

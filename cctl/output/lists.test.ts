@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { Operation } from "../../state/model.ts";
+import type { Operation } from "../../api/records.ts";
 import { formatOperationDetails, formatOperationTable, formatServiceTable } from "./lists.ts";
 
 const operation: Operation = {

@@ -3,7 +3,7 @@
  * escaped.
  */
 import type { AuditLine, DiskAnswer, EventsLine, OperationsAnswer, ServiceAnswer } from "../../api/wire.ts";
-import type { Operation, Requester } from "../../state/model.ts";
+import type { Operation, Requester } from "../../api/records.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { escapeControlChars, formatAlignedTable } from "./printable.ts";
 import { formatColumns, toLabeledRows } from "../../lib/core/columns.ts";

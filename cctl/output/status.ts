@@ -18,8 +18,8 @@ import { formatDiskHealthRows } from "./disk-health.ts";
 import { formatEncryptionRows, formatSecureBootRows } from "./encryption.ts";
 import { formatResourceUsageRows } from "./usage.ts";
 import { formatRaidMemberCount } from "../../raid/report.ts";
-import { describeEtcdQuorum } from "../../supervisor/status/etcd-health.ts";
-import { formatKernelArgsLines, formatReleaseLines } from "../../supervisor/status/upgrade-lines.ts";
+import { describeEtcdQuorum } from "../../api/messages/etcd-health.ts";
+import { formatKernelArgsLines, formatReleaseLines } from "../../api/messages/upgrade-lines.ts";
 
 const formatRows = (rows: readonly LabeledRow[]): string => formatColumns(rows, { width: 13 });
 

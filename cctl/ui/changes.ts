@@ -7,7 +7,7 @@ import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { checkDocumentOffline } from "../../supervisor/offline/check-document.ts";
+import { checkDocumentOffline } from "../../offline/check-document.ts";
 import { pendingChangeFromOutcome } from "../client/confirm.ts";
 import {
   confirmPendingChange,

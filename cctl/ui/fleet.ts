@@ -6,7 +6,7 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { isOperationFinished } from "../../state/model.ts";
+import { isOperationFinished } from "../../api/records.ts";
 import { createNodeClient } from "../client/client.ts";
 import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
 import type { CctlContext } from "../cli/context.ts";

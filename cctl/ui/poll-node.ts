@@ -1,9 +1,9 @@
 /** Polls one node for its status and its current or most recent operation. */
-import { parseAwaitingConfirmation } from "../../apply/confirmation.ts";
+import { parseAwaitingConfirmation } from "../../api/confirmation.ts";
 import type { OperationAnswer, TimeAnswer } from "../../api/wire.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { type Operation, isOperationFinished } from "../../state/model.ts";
+import { type Operation, isOperationFinished } from "../../api/records.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { formatOperationProgress } from "../client/follow.ts";

@@ -10,7 +10,7 @@ import type {
 } from "../../api/wire.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { KERNEL_LOG_SOURCE } from "../../supervisor/logs/parse.ts";
+import { KERNEL_LOG_SOURCE } from "../../api/activity.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";

@@ -3,7 +3,7 @@
  */
 import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
 import type { DrainAnswer, NodeAnswer } from "../../api/wire.ts";
-import { upgradeLeaseHeldFailure } from "../../k0s/cluster/lease.ts";
+import { upgradeLeaseHeldFailure } from "../../k0s/cluster/model.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";

@@ -2,7 +2,7 @@
 import { parseDuration } from "../../config/duration.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { TRIAL_HEALTH_TIMEOUT_SECONDS } from "../../supervisor/upgrade/model.ts";
+import { TRIAL_HEALTH_TIMEOUT_SECONDS } from "../../api/upgrade.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";

@@ -1,7 +1,7 @@
 /** Formats upgrade plans and a node's releases. All values come from a node, so they must be escaped. */
 import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
 import type { UpgradeAnswer } from "../../api/upgrade.ts";
-import { describeRelease, formatKernelArgsLines, formatReleaseLines } from "../../supervisor/status/upgrade-lines.ts";
+import { describeRelease, formatKernelArgsLines, formatReleaseLines } from "../../api/messages/upgrade-lines.ts";
 import { formatClusterLabel } from "../output/cluster-label.ts";
 import { type Colorizer, escapeControlChars } from "../output/printable.ts";
 import { isLeaderHostname } from "../cluster/controllers.ts";

@@ -1,7 +1,7 @@
 /** Upgrades one node: writes the release to its other slot, drains it, and trial-boots the release. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { describeRelease } from "../../supervisor/status/upgrade-lines.ts";
+import { describeRelease } from "../../api/messages/upgrade-lines.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { fetchUpgradePlan, fetchUpgradeStatus, printNodeMessage } from "./check.ts";
 import {

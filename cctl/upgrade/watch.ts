@@ -1,9 +1,8 @@
 /** Starts an upgrade operation and follows it to the end. */
-import type { UpgradeBegun } from "../../api/upgrade.ts";
+import { type UpgradeBegun, TRIAL_HEALTH_TIMEOUT_SECONDS } from "../../api/upgrade.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type Operation, isOperationFinished } from "../../state/model.ts";
-import { TRIAL_HEALTH_TIMEOUT_SECONDS } from "../../supervisor/upgrade/model.ts";
+import { type Operation, isOperationFinished } from "../../api/records.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import {

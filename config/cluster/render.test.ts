@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { parse, stringify } from "yaml";
-import { checkDocumentOffline } from "../../supervisor/offline/check-document.ts";
+import { checkDocumentOffline } from "../../offline/check-document.ts";
 import { buildClusterFileText, buildFactsWithAllKeys, fakeMeshPublicKey } from "../../test/support/cluster-files.ts";
 import { examplesNowMs, readExampleDocuments } from "../../test/support/examples.ts";
 import { testSeed } from "../../test/support/seed.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { renderImageBundleListFile } from "../../provision/images/render.ts";
+import { renderImageBundleListFile } from "../../render/images.ts";
 import { testRuleCases } from "../../test/support/rule-cases.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../load.ts";
 

@@ -1,4 +1,4 @@
-/** The schema of the host firewall. provision/firewall/ports.ts lists the ports that it opens by itself. */
+/** The schema of the host firewall. render/firewall/ports.ts lists the ports that it opens by itself. */
 import * as z from "zod";
 import { firewallMessages } from "../messages/firewall.ts";
 import {

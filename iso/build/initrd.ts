@@ -17,7 +17,7 @@ import {
 import type { DebianBaseArchive } from "./base.ts";
 import { writeBiosImages } from "./bios-images.ts";
 import { BuildError, runCachedStage, hashDirectoryTrees, computeCacheKey } from "./run.ts";
-import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
+import { PERSISTENT_ETC_PATHS } from "../../render/parts.ts";
 
 export interface BootFilesArtifact {
   readonly key: string;

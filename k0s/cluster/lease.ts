@@ -10,10 +10,15 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { runK0sCommand } from "../call.ts";
 import { valueAt } from "../merge.ts";
 import { describeK0sFailure } from "../service/control.ts";
-import type { UpgradeLeaseRecord, FailedNodeTrialBoot, UpgradeLease } from "./model.ts";
+import {
+  type FailedNodeTrialBoot,
+  UPGRADE_LEASE_NAME,
+  UPGRADE_LEASE_NAMESPACE,
+  type UpgradeLease,
+  upgradeLeaseHeldFailure,
+  type UpgradeLeaseRecord,
+} from "./model.ts";
 
-const NAME = "corium-upgrade";
-const NAMESPACE = "kube-system";
 /** A write that loses a race is followed by a new read, which usually finds the Lease held. */
 const MAX_ATTEMPTS = 3;
 const LOST_RACE = /\((?:Conflict|AlreadyExists|NotFound)\)/;
@@ -74,13 +79,6 @@ export async function releaseUpgradeLease(
   return other.ok ? ok(undefined) : other;
 }
 
-export function upgradeLeaseHeldFailure({ holder, untilMs }: UpgradeLease): Result<never, AppError> {
-  const until = new Date(untilMs).toISOString().replace(/\.\d+/, "");
-  return fail("lease-held", `${holder} is upgrading this cluster and holds the upgrade Lease until ${until}`, {
-    hint: `wait for that upgrade to finish; if it was abandoned and no node is in a trial boot, run: kubectl delete lease -n ${NAMESPACE} ${NAME}`,
-  });
-}
-
 /**
  * Writes the update unless the Lease has changed since it was read. If someone else holds the Lease, returns it without
  * writing.
@@ -98,7 +96,7 @@ async function compareAndSwap(
     const result = await writeLease(host, resourceVersion, change);
     if (result.exitCode === 0) return ok(undefined);
     if (attempt === MAX_ATTEMPTS || !LOST_RACE.test(result.stderr)) {
-      return fail("kubernetes", `failed to write the Lease ${NAME}: ${describeK0sFailure(result)}`);
+      return fail("kubernetes", `failed to write the Lease ${UPGRADE_LEASE_NAME}: ${describeK0sFailure(result)}`);
     }
   }
 }
@@ -110,21 +108,41 @@ async function compareAndSwap(
 function writeLease(host: LeaseHost, resourceVersion: string | undefined, change: LeaseUpdate): Promise<ExecResult> {
   const { annotations, spec = { holderIdentity: "" } } = change;
   if (resourceVersion === undefined) {
-    const metadata = { name: NAME, namespace: NAMESPACE, annotations };
+    const metadata = { name: UPGRADE_LEASE_NAME, namespace: UPGRADE_LEASE_NAMESPACE, annotations };
     const stdin = JSON.stringify({ apiVersion: "coordination.k8s.io/v1", kind: "Lease", metadata, spec });
     return runK0sCommand(host, ["kubectl", "create", "-f", "-"], { stdin });
   }
   const patch = JSON.stringify({ metadata: { resourceVersion, annotations }, spec });
-  return runK0sCommand(host, ["kubectl", "patch", "lease", NAME, "-n", NAMESPACE, "--type", "merge", "-p", patch]);
+  return runK0sCommand(host, [
+    "kubectl",
+    "patch",
+    "lease",
+    UPGRADE_LEASE_NAME,
+    "-n",
+    UPGRADE_LEASE_NAMESPACE,
+    "--type",
+    "merge",
+    "-p",
+    patch,
+  ]);
 }
 
 export async function readUpgradeLeaseRecord(host: LeaseHost): Promise<Result<VersionedLeaseRecord, AppError>> {
-  const result = await runK0sCommand(host, ["kubectl", "get", "lease", NAME, "-n", NAMESPACE, "-o", "json"]);
+  const result = await runK0sCommand(host, [
+    "kubectl",
+    "get",
+    "lease",
+    UPGRADE_LEASE_NAME,
+    "-n",
+    UPGRADE_LEASE_NAMESPACE,
+    "-o",
+    "json",
+  ]);
   if (result.exitCode !== 0) {
-    const isAbsent = result.stderr.includes(`"${NAME}" not found`);
+    const isAbsent = result.stderr.includes(`"${UPGRADE_LEASE_NAME}" not found`);
     return isAbsent
       ? ok({ failed: [] })
-      : fail("kubernetes", `failed to read the Lease ${NAME}: ${describeK0sFailure(result)}`);
+      : fail("kubernetes", `failed to read the Lease ${UPGRADE_LEASE_NAME}: ${describeK0sFailure(result)}`);
   }
   const object = parseJson(result.stdout);
   const resourceVersion = valueAt(object, ["metadata", "resourceVersion"]);

@@ -1,3 +1,6 @@
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
+
 /** The controllers of a cluster, according to etcd's member list and k0s's leader Lease. */
 export interface ControlPlaneMembers {
   /** The sorted names of the etcd members. These are hostnames unless k0s.patch sets other names. */
@@ -75,4 +78,14 @@ export interface UpgradeRequestUpdate {
   readonly isUncordoned?: true;
   /** Set when the request is finished and no controller needs to process it again. */
   readonly isSettled?: true;
+}
+
+export const UPGRADE_LEASE_NAME = "corium-upgrade";
+export const UPGRADE_LEASE_NAMESPACE = "kube-system";
+
+export function upgradeLeaseHeldFailure({ holder, untilMs }: UpgradeLease): Result<never, AppError> {
+  const until = new Date(untilMs).toISOString().replace(/\.\d+/, "");
+  return fail("lease-held", `${holder} is upgrading this cluster and holds the upgrade Lease until ${until}`, {
+    hint: `wait for that upgrade to finish; if it was abandoned and no node is in a trial boot, run: kubectl delete lease -n ${UPGRADE_LEASE_NAMESPACE} ${UPGRADE_LEASE_NAME}`,
+  });
 }

@@ -1,4 +1,4 @@
-/** Defines the hooks that notify the running system when a part's files change (provision/parts/table.ts). */
+/** Defines the hooks that notify the running system when a part's files change (render/parts.ts). */
 import type { AppError } from "./app-error.ts";
 import type { Host } from "./ports.ts";
 import type { RenderedFile } from "./rendered.ts";

@@ -7,3 +7,8 @@ export interface Hardware {
   readonly cores?: number;
   readonly memoryBytes?: number;
 }
+
+/**
+ * The name that systemd gives a container's interface. It is a veth device, but it takes the place of a physical NIC.
+ */
+export const CONTAINER_NIC_NAME = "host0";

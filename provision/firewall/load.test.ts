@@ -14,7 +14,7 @@ import { FAKE_NFT_TABLE, fakeNft } from "../../test/support/fake-nft.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
 import { createTestStatusService, emptyStatusCollectors } from "../../test/support/status-fixture.ts";
 import { readFirewallStatus } from "./load.ts";
-import { FIREWALL_RULES_FILE } from "./model.ts";
+import { FIREWALL_RULES_FILE } from "../../render/firewall/model.ts";
 
 afterEach(cleanUpApplyTestNodes);
 

@@ -4,8 +4,14 @@ import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-er
 import type { FileChangeHooks } from "../../lib/core/change-hooks.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { FIREWALL_LOADED_FILE, FIREWALL_RULES_FILE, FIREWALL_TABLE, RECOVERY_MINUTES, RECOVERY_SET } from "./model.ts";
-import { DELETE_FIREWALL_TABLE, filtersIncomingTraffic } from "./render.ts";
+import {
+  FIREWALL_LOADED_FILE,
+  FIREWALL_RULES_FILE,
+  FIREWALL_TABLE,
+  RECOVERY_MINUTES,
+  RECOVERY_SET,
+} from "../../render/firewall/model.ts";
+import { DELETE_FIREWALL_TABLE, filtersIncomingTraffic } from "../../render/firewall/render.ts";
 
 const TIMEOUT_MS = 60_000;
 const NO_SUCH_OBJECT_CODE = "no-firewall";

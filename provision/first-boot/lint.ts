@@ -9,17 +9,16 @@ import type { Finding } from "../../lib/core/finding.ts";
 import type { VrrpAdvertisement } from "../../k0s/vip/parse.ts";
 import type { NetworkLink, MachineFacts } from "../machine/facts.ts";
 import type { PlanningFindingCode } from "../machine/finding-codes.ts";
-import { k0sSupportsRegistryConfig } from "../outbound/render-registries.ts";
+import { k0sSupportsRegistryConfig } from "../../render/outbound/render-registries.ts";
 import type { DnsLookupResult } from "../machine/secrets.ts";
 import {
   getSubnetBounds,
-  getIpFamily,
-  isSameIpAddress,
   ipRangesOverlap,
   selectNodeAddresses,
   findVrrpLink,
   listVrrpLinkCandidates,
 } from "../machine/addresses.ts";
+import { getIpFamily, isSameIpAddress } from "../../config/ip.ts";
 import { findDefaultRoute, listGlobalAddresses, listUplinks } from "../machine/facts.ts";
 import { splitEndpoint } from "../../wireguard/endpoints.ts";
 import { WIREGUARD_DEFAULT_MTU } from "../../wireguard/peers.ts";

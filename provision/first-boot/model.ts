@@ -5,7 +5,7 @@
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type { JoiningNodeIdentity } from "./join/check.ts";
-import type { ConfigPartStep } from "../parts/model.ts";
+import type { ConfigPartStep } from "../../render/part-step.ts";
 
 /** A step that waits until the system clock can be trusted. */
 export interface WaitForClockStep extends StepBase {

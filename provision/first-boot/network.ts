@@ -27,7 +27,7 @@ import {
   renderNetworkdFiles,
   renderNtpFiles,
   TIMESYNCD_CONFIG_FILE,
-} from "../network/render.ts";
+} from "../../render/network.ts";
 
 export interface FirstBootNetworkDependencies {
   readonly host: Host;

@@ -15,8 +15,8 @@ import type { K0sStep } from "../../k0s/model.ts";
 import type { MachineFacts } from "../machine/facts.ts";
 import type { NetworkConflictProbeResults } from "./lint.ts";
 import type { FirstBootNodeStep } from "./model.ts";
-import type { InstalledMountUnit } from "../storage/mount-plan.ts";
-import type { RenderedNodeConfig } from "../parts/render.ts";
+import type { InstalledMountUnit } from "../../render/mount-plan.ts";
+import type { RenderedNodeConfig } from "../../render/node-config.ts";
 import type { LuksVolumeProbeResults, StorageStep } from "../storage/entry-plan.ts";
 import type { WireguardStep } from "../../wireguard/model.ts";
 import { parseJoinToken } from "../../config/token.ts";
@@ -26,14 +26,15 @@ import { planK0sSteps } from "../../k0s/plan.ts";
 import { renderK0sConfig } from "../../k0s/render.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import { planWireguard } from "../../wireguard/plan.ts";
-import { isSameIpAddress, selectNodeAddresses } from "../machine/addresses.ts";
+import { isSameIpAddress } from "../../config/ip.ts";
+import { selectNodeAddresses } from "../machine/addresses.ts";
 import { getVirtualIp } from "../../k0s/addresses.ts";
 import { type StaleConfigArtifacts, planStaleConfigCleanup } from "./earlier/plan.ts";
 import { lintAgainstInstalledSystem } from "../storage/installed-lint.ts";
 import { lintBootstrap } from "./lint.ts";
 import { lintNetworkInterfaces } from "../network/lint.ts";
-import { hasNetworkSettings } from "../network/render.ts";
-import { renderNodeConfig } from "../parts/render.ts";
+import { hasNetworkSettings } from "../../render/network.ts";
+import { renderNodeConfig } from "../../render/node-config.ts";
 import { isUrlBehindOverlay } from "../machine/secrets.ts";
 import {
   withBackupRestoreSteps,
@@ -43,7 +44,7 @@ import {
   type RestoreStep,
 } from "./restore-plan.ts";
 import { planStorage } from "../storage/plan.ts";
-import { type NodeConfigPart, NODE_CONFIG_PARTS, planConfigPartStep } from "../parts/table.ts";
+import { type NodeConfigPart, NODE_CONFIG_PARTS, planConfigPartStep } from "../../render/parts.ts";
 import { shellQuote } from "../../lib/core/shell-quote.ts";
 
 export type ProvisionStep = FirstBootNodeStep | StorageStep | WireguardStep | K0sStep | RestoreStep;

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync, zstdCompressSync } from "node:zlib";
-import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
+import { K0S_IMAGES_DIR, INCOMING_IMAGES_DIRECTORY } from "../../k0s/paths.ts";
 import { RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
 import type { FileChangeReason } from "../../lib/core/change-hooks.ts";
@@ -22,8 +22,8 @@ import { fakeMediaHostFiles, fakeMediaPrograms } from "../../test/support/fake-m
 import { sampleListedRelease } from "../../test/support/releases.ts";
 import { verifySeedImageBundles, createCopyImageBundlesExecutor } from "../install/copy-images.ts";
 import { applyConfigPartFiles } from "../parts/change.ts";
-import { INCOMING_IMAGES_DIRECTORY, type DeclaredImageBundle, imageBundlePath } from "./model.ts";
-import { IMAGE_BUNDLE_LIST_PATH } from "./render.ts";
+import { type DeclaredImageBundle, imageBundlePath } from "../../lib/images/bundle.ts";
+import { IMAGE_BUNDLE_LIST_PATH } from "../../render/images.ts";
 
 const lsblk = readFileSync(join(import.meta.dir, "../seed/testdata/lsblk-json-b-O-stick-disc-virtio.txt"), "utf8");
 const [k0s, shop] = [sampleImageBundle("k0s"), sampleImageBundle("shop")];

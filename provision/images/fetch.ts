@@ -2,7 +2,7 @@
  * Fetches the image bundles that a document lists into the directory that k0s imports from. Either all of them are
  * installed or none.
  */
-import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
+import { K0S_IMAGES_DIR, INCOMING_IMAGES_DIRECTORY } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { FileChangeHooks } from "../../lib/core/change-hooks.ts";
 import { type BootFacts, PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
@@ -13,14 +13,13 @@ import { readOutboundSettings } from "../outbound/read.ts";
 import { withMountedSeedFile } from "../seed/read.ts";
 import {
   type ImageBundle,
-  INCOMING_IMAGES_DIRECTORY,
   isSameImageBundle,
   MAX_IMAGE_BUNDLE_BYTES,
   type DeclaredImageBundle,
   imageBundlePath,
-} from "./model.ts";
+} from "../../lib/images/bundle.ts";
 import { installImageBundle, moveImageBundleToImportLast } from "./order.ts";
-import { parseImageBundleList } from "./render.ts";
+import { parseImageBundleList } from "../../render/images.ts";
 import { copyImageBundle, prepareImageBundleDirectory, removeImageBundles, readFileSizeBytes } from "./store.ts";
 import { decompressImageBundleFile, verifyAndSyncOrDeleteImageBundle } from "./verify.ts";
 

@@ -6,10 +6,10 @@ import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import { type FakeHost, fakeHost, MachineDied } from "../../test/support/fake-host.ts";
 import { fakeImageBundlePrograms, sampleImageBundle } from "../../test/support/fake-images.ts";
 import { applyConfigPartFiles } from "../parts/change.ts";
-import { imageBundlePath } from "./model.ts";
+import { imageBundlePath } from "../../lib/images/bundle.ts";
 import { removeDanglingImageBundleLinks, repairImageBundleImportOrder } from "./order.ts";
 import { installImageBundleIfComplete, writeImageBundleChunk } from "./push.ts";
-import { IMAGE_BUNDLE_LIST_PATH } from "./render.ts";
+import { IMAGE_BUNDLE_LIST_PATH } from "../../render/images.ts";
 
 type Sample = ReturnType<typeof sampleImageBundle>;
 

@@ -8,7 +8,12 @@ import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { type ImageBundle, parseImageBundleFileName, isSameImageBundle, imageBundlePath } from "./model.ts";
+import {
+  type ImageBundle,
+  parseImageBundleFileName,
+  isSameImageBundle,
+  imageBundlePath,
+} from "../../lib/images/bundle.ts";
 
 /** Links are numbered up and down from here, and always have nine digits. */
 const MIDDLE_NUMBER = 500_000_000;

@@ -3,12 +3,12 @@
  * bundle is pushed in between.
  */
 import type { PushAnswer } from "../../api/images.ts";
-import { K0S_IMAGES_DIR } from "../../k0s/paths.ts";
+import { K0S_IMAGES_DIR, INCOMING_IMAGES_DIRECTORY } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { type ImageBundle, INCOMING_IMAGES_DIRECTORY, isSameImageBundle, imageBundlePath } from "./model.ts";
+import { type ImageBundle, isSameImageBundle, imageBundlePath } from "../../lib/images/bundle.ts";
 import { installImageBundle, moveImageBundleToImportLast } from "./order.ts";
 import { prepareImageBundleDirectory, removeImageBundles, readFileSizeBytes } from "./store.ts";
 import { decompressImageBundleFile, verifyAndSyncOrDeleteImageBundle } from "./verify.ts";

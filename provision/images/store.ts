@@ -10,7 +10,7 @@ import {
   type ImageBundleFileExtension,
   MAX_IMAGE_BUNDLE_BYTES,
   imageBundleTooLargeFailure,
-} from "./model.ts";
+} from "../../lib/images/bundle.ts";
 
 /** This is long enough to read or write the largest bundle on a slow USB drive. */
 export const WHOLE_FILE_TIMEOUT_MS = 60 * ONE_MINUTE_MS;

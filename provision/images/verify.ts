@@ -9,10 +9,10 @@ import { HOST_ARCHITECTURE } from "../../lib/core/architecture.ts";
 import { type ByteStream, streamErrorToResult, unwrapOrThrowStreamError } from "../../lib/core/byte-stream.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import { checkImageArchive, describeImageDefects, unusableBundleError } from "./archive/check.ts";
-import { DECOMPRESSED_CHUNK_BYTES, decompressImageBundle } from "./archive/decompress.ts";
-import type { ImageArchiveReport, ZstdDecompressor } from "./archive/model.ts";
-import { type ImageBundle, imageBundleTooLargeFailure, MAX_IMAGE_BUNDLE_BYTES } from "./model.ts";
+import { checkImageArchive, describeImageDefects, unusableBundleError } from "../../lib/images/check.ts";
+import { DECOMPRESSED_CHUNK_BYTES, decompressImageBundle } from "../../lib/images/decompress.ts";
+import type { ImageArchiveReport, ZstdDecompressor } from "../../lib/images/model.ts";
+import { type ImageBundle, imageBundleTooLargeFailure, MAX_IMAGE_BUNDLE_BYTES } from "../../lib/images/bundle.ts";
 import { prepareImageBundleDirectory, readFileSizeBytes, WHOLE_FILE_TIMEOUT_MS } from "./store.ts";
 
 const WRITE_BYTES = 4 * 1024 * 1024;

@@ -7,7 +7,7 @@ import { type BootFacts, PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.t
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { StepExecutor } from "../../lib/core/step.ts";
-import { imageBundlePath } from "../images/model.ts";
+import { imageBundlePath } from "../../lib/images/bundle.ts";
 import { withSeedImageBundleFile, imageBundleUnavailableError } from "../images/fetch.ts";
 import { copyImageBundle, readFileSizeBytes } from "../images/store.ts";
 import { verifyAndSyncOrDeleteImageBundle, verifyImageBundle } from "../images/verify.ts";

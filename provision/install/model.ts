@@ -8,7 +8,7 @@ import type { DiskIdentity } from "../../lib/core/disk.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type { DiskWipeStep, StepTargetDevice } from "../../disks/model.ts";
 import type { SystemVolumeDevices } from "../../luks/system/model.ts";
-import type { ImageBundle } from "../images/model.ts";
+import type { ImageBundle } from "../../lib/images/bundle.ts";
 
 /** The location and properties of the OS image that the live system installs. */
 export interface InstallImageSource {

@@ -20,7 +20,7 @@ import { ARCHITECTURES, HOST_ARCHITECTURE } from "../../lib/core/architecture.ts
 import type { Disk } from "../../lib/core/disk.ts";
 import { type SystemVolumeDevices, systemMappingPath } from "../../luks/system/model.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
-import { listImageBundlesToImport } from "../images/model.ts";
+import { listImageBundlesToImport } from "../../lib/images/bundle.ts";
 import type {
   InstallBootloaderStep,
   InstallImageSource,

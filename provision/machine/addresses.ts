@@ -6,6 +6,7 @@ import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import type { NetworkLink, LinkAddress, NetworkState } from "./facts.ts";
 import { chooseAddressesToRecord, isDualStack } from "../../k0s/addresses.ts";
 import { findDefaultRoute, listGlobalAddresses, listUplinks } from "./facts.ts";
+import { getIpFamily, isSameIpAddress } from "../../config/ip.ts";
 
 /**
  * Chooses the addresses to record for the node. An overlay's address has priority. With HA it is the VRRP interface's
@@ -98,16 +99,6 @@ export function findLostNodeAddresses(recorded: RecordedNodeIps, present: readon
 function pickStableAddress(addresses: readonly LinkAddress[], vip: string | undefined): LinkAddress | undefined {
   const candidates = addresses.filter((address) => vip === undefined || !isSameIpAddress(address.address, vip));
   return candidates.find(({ isTransient }) => isTransient !== true) ?? candidates[0];
-}
-
-export const getIpFamily = (addressOrCidr: string): 4 | 6 => (addressOrCidr.includes(":") ? 6 : 4);
-
-/** Compares two IP addresses regardless of notation, so `fd00::1` equals `fd00:0::1`. */
-export function isSameIpAddress(a: string, b: string): boolean {
-  if (getIpFamily(a) !== getIpFamily(b)) return false;
-  return getIpFamily(a) === 4
-    ? new Address4(a).correctForm() === new Address4(b).correctForm()
-    : new Address6(a).correctForm() === new Address6(b).correctForm();
 }
 
 /** Returns true if two CIDRs or addresses have any address in common. Different families never overlap. */

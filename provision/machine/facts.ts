@@ -5,6 +5,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
+import { CONTAINER_NIC_NAME } from "../../lib/core/hardware.ts";
 
 export interface LinkAddress {
   readonly family: 4 | 6;
@@ -113,11 +114,6 @@ const ipRouteSchema = z.array(
     nexthops: z.array(z.looseObject(nextHopFields)).default([]),
   }),
 );
-
-/**
- * The name that systemd gives a container's interface. It is a veth device, but it takes the place of a physical NIC.
- */
-export const CONTAINER_NIC_NAME = "host0";
 
 /**
  * Parses the output of `ip -j -d addr`. It skips the `{}` that `ip` prints for a link that vanished during the listing.

@@ -7,7 +7,7 @@ test("the catalogue lists every finding code that the planners use", async () =>
   const pattern =
     /(?:code: |\b(?!restoreUnfit)\w*(?:[eE]rror|[wW]arning|[rR]efus|[iI]ncomplete|Finding)\w*\(\s*)"([a-z][a-z0-9-]+)"/g;
   const usedCodes = new Set<string>();
-  for (const directory of ["provision", "disks", "raid", "wireguard", "k0s"]) {
+  for (const directory of ["provision", "render", "disks", "raid", "wireguard", "k0s"]) {
     for await (const file of new Bun.Glob("**/{*plan,*lint,*ownership,request}.ts").scan({
       cwd: `${root}/${directory}`,
     })) {

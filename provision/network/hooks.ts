@@ -10,7 +10,12 @@ import { pollUntil } from "../../lib/wait/poll.ts";
 import { isBondOrVlan } from "../machine/facts.ts";
 import { readNetwork } from "./read.ts";
 import { findLinkById, listUnmetLinkConditions, parseDesiredLinkState, type DesiredLinkState } from "./parse.ts";
-import { RESOLVED_CONFIG_FILE, NETWORKD_FILE_PREFIX, NETWORKD_DIRECTORY, TIMESYNCD_CONFIG_FILE } from "./render.ts";
+import {
+  RESOLVED_CONFIG_FILE,
+  NETWORKD_FILE_PREFIX,
+  NETWORKD_DIRECTORY,
+  TIMESYNCD_CONFIG_FILE,
+} from "../../render/network.ts";
 
 const NETWORKD = "systemd-networkd.service";
 /** A switch with spanning tree blocks traffic for 30 s after a link comes up, and DHCP has backed off by then. */

@@ -2,7 +2,7 @@
 import type { Document, NetworkLinkSpec } from "../../config/document.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { type Finding, errorFinding } from "../../lib/core/finding.ts";
-import { getIpFamily, isSameIpAddress } from "../machine/addresses.ts";
+import { getIpFamily, isSameIpAddress } from "../../config/ip.ts";
 import {
   findDefaultRoute,
   listGlobalAddresses,
@@ -13,7 +13,7 @@ import {
 } from "../machine/facts.ts";
 import type { PlanningFindingCode } from "../machine/finding-codes.ts";
 import { findLinkById, linkMatchesId } from "./parse.ts";
-import { getLinkId } from "./render.ts";
+import { getLinkId } from "../../render/network.ts";
 
 const error = errorFinding<PlanningFindingCode>;
 

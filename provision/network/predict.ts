@@ -4,10 +4,10 @@
  */
 import type { Document } from "../../config/document.ts";
 import { ETHERNET_MTU, DEFAULT_ROUTE_METRIC } from "../../config/schema/links.ts";
-import { getIpFamily } from "../machine/addresses.ts";
+import { getIpFamily } from "../../config/ip.ts";
 import type { NetworkLink, LinkAddress, NetworkState, NetworkRoute } from "../machine/facts.ts";
 import { findLinkById, linkMatchesId } from "./parse.ts";
-import { getLinkId } from "./render.ts";
+import { getLinkId } from "../../render/network.ts";
 
 const NEW_LINK_DEFAULTS = {
   mac: "",

@@ -4,7 +4,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ChangedFile, FileChangeHooks } from "../../lib/core/change-hooks.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { k0sSupportsRegistryConfig } from "./render-registries.ts";
+import { k0sSupportsRegistryConfig } from "../../render/outbound/render-registries.ts";
 
 async function check(files: readonly ChangedFile[], host: Host): Promise<Result<void, AppError>> {
   const version = files.some(({ next }) => next !== undefined) ? await readK0sVersion(host) : undefined;

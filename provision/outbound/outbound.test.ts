@@ -1,6 +1,6 @@
 /** Tests `trust`, `proxy` and `registries` over a node's lifecycle, on an in-memory machine. */
 import { afterEach, expect, test } from "bun:test";
-import { maskSecretsForHashing } from "../../apply/fingerprint.ts";
+import { maskSecretsForHashing } from "../../diff/fingerprint.ts";
 import { planApply } from "../../apply/plan.ts";
 import { recoverInterruptedApplies } from "../../apply/recover.ts";
 import { rerenderIfNeeded } from "../../apply/rerender/rerender.ts";
@@ -18,10 +18,14 @@ import { k0sOf } from "../../test/support/fake-k0s.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
 import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { SAMPLE_WIREGUARD_KEY } from "../../test/support/rule-cases.ts";
-import { registryHostsFilePath, PROXY_ENV_FILE } from "./passwords.ts";
+import { registryHostsFilePath, PROXY_ENV_FILE } from "../../render/outbound/passwords.ts";
 import { readOutboundSettings, readOutboundPassword } from "./read.ts";
-import { parseProxyEnvFile, renderProxyAndTrustFiles, TRUSTED_CERTIFICATES_FILE } from "./render.ts";
-import { renderRegistryFiles } from "./render-registries.ts";
+import {
+  parseProxyEnvFile,
+  renderProxyAndTrustFiles,
+  TRUSTED_CERTIFICATES_FILE,
+} from "../../render/outbound/render.ts";
+import { renderRegistryFiles } from "../../render/outbound/render-registries.ts";
 
 afterEach(cleanUpApplyTestNodes);
 

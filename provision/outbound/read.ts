@@ -16,8 +16,12 @@ import {
   listOutboundPasswordFields,
   PROXY_ENV_FILE,
   parseOutboundPassword,
-} from "./passwords.ts";
-import { parseProxyEnvFile, renderProxyAndTrustFiles, TRUSTED_CERTIFICATES_FILE } from "./render.ts";
+} from "../../render/outbound/passwords.ts";
+import {
+  parseProxyEnvFile,
+  renderProxyAndTrustFiles,
+  TRUSTED_CERTIFICATES_FILE,
+} from "../../render/outbound/render.ts";
 
 type Files = Pick<Host, "files">;
 

@@ -7,7 +7,7 @@ import { realHttp } from "../../lib/host/http.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { registryHostsFilePath } from "./passwords.ts";
+import { registryHostsFilePath } from "../../render/outbound/passwords.ts";
 import { testRegistryLogin } from "./try-login.ts";
 
 const basic = (password: string): string => `Basic ${Buffer.from(`me:${password}`).toString("base64")}`;

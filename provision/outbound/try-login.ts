@@ -6,7 +6,7 @@ import type { Host, HttpClientResponse } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { readOutboundSettings, readOutboundPassword } from "./read.ts";
-import { registryServerUrl } from "./render-registries.ts";
+import { registryServerUrl } from "../../render/outbound/render-registries.ts";
 
 const LIMITS = { timeoutMs: 15_000, maxBytes: 1_048_576 };
 

@@ -11,7 +11,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor } from "../../lib/core/step.ts";
 import { firewallChangeHooks } from "../firewall/load.ts";
 import { imageBundleChangeHooks } from "../images/fetch.ts";
-import type { ConfigPartStep } from "./model.ts";
+import type { ConfigPartStep } from "../../render/part-step.ts";
 import { dnsConfigChangeHooks, networkLinkChangeHooks, ntpConfigChangeHooks } from "../network/hooks.ts";
 import { checkKubeletLimits } from "./check-kubelet.ts";
 import { kernelModuleChangeHooks } from "./load-modules.ts";
@@ -19,7 +19,12 @@ import { logConfigChangeHooks, sshConfigChangeHooks, upsConfigChangeHooks } from
 import { addressWaitChangeHooks } from "./set-address-waits.ts";
 import { hostnameChangeHooks } from "./set-hostname.ts";
 import { timerUnitChangeHooks } from "./set-timers.ts";
-import { type NodeConfigPart, findConfigPartForPath, NODE_CONFIG_PARTS, listConfigPartsForFiles } from "./table.ts";
+import {
+  type NodeConfigPart,
+  findConfigPartForPath,
+  NODE_CONFIG_PARTS,
+  listConfigPartsForFiles,
+} from "../../render/parts.ts";
 import { wireguardPeerChangeHooks } from "../../wireguard/sync-peers.ts";
 import { sysctlChangeHooks } from "./set-sysctls.ts";
 import { fillK0sSecrets } from "../../k0s/fill.ts";
@@ -27,7 +32,7 @@ import { runK0sConfigValidate } from "../../k0s/run-steps.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { fillOverlayKeyPlaceholder } from "../../wireguard/render.ts";
 import { registryConfigChangeHooks } from "../outbound/check-k0s.ts";
-import { fillPasswordPlaceholders } from "../outbound/passwords.ts";
+import { fillPasswordPlaceholders } from "../../render/outbound/passwords.ts";
 
 const HOOKS: Readonly<Record<NodeConfigPart["notice"], FileChangeHooks | undefined>> = {
   nobody: undefined,

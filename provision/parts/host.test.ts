@@ -3,7 +3,7 @@
  * k0s are fakes.
  */
 import { afterEach, expect, test } from "bun:test";
-import { diffDocuments } from "../../apply/classify.ts";
+import { diffDocuments } from "../../diff/classify.ts";
 import { planApply } from "../../apply/plan.ts";
 import { recoverInterruptedApplies } from "../../apply/recover.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
@@ -26,8 +26,8 @@ import {
   API_ACCESS_FILE,
   SSH_KEYS_FILE,
   LOG_UPLOAD_CONFIG_FILE,
-} from "./host-files.ts";
-import { UPS_CONFIG_FILE } from "../outbound/passwords.ts";
+} from "../../render/host-files.ts";
+import { UPS_CONFIG_FILE } from "../../render/outbound/passwords.ts";
 import { SSH_UNIT, LOG_UPLOAD_UNIT, UPS_UNIT } from "./set-services.ts";
 
 afterEach(cleanUpApplyTestNodes);

@@ -3,7 +3,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { FileChangeHooks } from "../../lib/core/change-hooks.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { listNonCommentLines } from "./host-files.ts";
+import { listNonCommentLines } from "../../render/host-files.ts";
 
 const NO_MODULE_CODE = "no-module";
 

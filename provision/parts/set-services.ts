@@ -5,7 +5,7 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { ChangedFile, FileChangeHooks, FileChangeContext } from "../../lib/core/change-hooks.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { JOURNALD_CONFIG_FILE, listNonCommentLines } from "./host-files.ts";
+import { JOURNALD_CONFIG_FILE, listNonCommentLines } from "../../render/host-files.ts";
 
 export const SSH_UNIT = "corium-ssh.service";
 export const LOG_UPLOAD_UNIT = "corium-log-upload.service";

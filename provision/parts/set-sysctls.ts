@@ -7,7 +7,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { FileChangeHooks, FileChangeContext } from "../../lib/core/change-hooks.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { parseSysctls, sysctlPath } from "./sysctls.ts";
+import { parseSysctls, sysctlPath } from "../../render/sysctls.ts";
 import { writeKernelValue } from "../../lib/files/write.ts";
 
 /**

@@ -2,7 +2,7 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { FileChangeHooks, FileChangeContext } from "../../lib/core/change-hooks.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { listTimerUnits } from "./timers.ts";
+import { listTimerUnits } from "../../render/timers.ts";
 
 export const timerUnitChangeHooks: FileChangeHooks = {
   // Timers are disabled before their files are removed, because systemd cannot disable a unit without its file.

@@ -9,7 +9,7 @@ import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { NETWORK_FILE_NAME_PATTERN } from "../../luks/system/parse.ts";
-import { NETWORKD_FILE_PREFIX } from "../network/render.ts";
+import { NETWORKD_FILE_PREFIX } from "../../render/network.ts";
 import { listDirectory } from "./remove-files.ts";
 
 /** File contents in base64, by their path on the state partition. */

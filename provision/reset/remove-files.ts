@@ -6,7 +6,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { StepContext } from "../../lib/core/step.ts";
-import { NETWORKD_FILE_PREFIX, NETWORKD_DIRECTORY } from "../network/render.ts";
+import { NETWORKD_FILE_PREFIX, NETWORKD_DIRECTORY } from "../../render/network.ts";
 import type { ResetStepDependencies } from "./model.ts";
 import { overlayNameOfNetdevPath } from "../../wireguard/render.ts";
 import { findBlockingMounts } from "./unmount.ts";

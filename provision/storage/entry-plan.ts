@@ -17,7 +17,7 @@ import type { Secret } from "../../lib/core/secret.ts";
 import type { LuksStep, ProbedLuksVolume, TpmFacts } from "../../luks/model.ts";
 import type { RaidStep } from "../../raid/model.ts";
 import type { StepIntent } from "../../state/model.ts";
-import type { InstalledMountUnit } from "./mount-plan.ts";
+import type { InstalledMountUnit } from "../../render/mount-plan.ts";
 import type { StorageOwnership } from "./ownership.ts";
 import { hasUnfinishedWipe } from "./ownership.ts";
 

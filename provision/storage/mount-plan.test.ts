@@ -11,7 +11,7 @@ import {
   makeStorageDocument,
 } from "../../test/machines/machines.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { planMountStep } from "./mount-plan.ts";
+import { planMountStep } from "../../render/mount-plan.ts";
 import { planStorage } from "./plan.ts";
 import { listFilesHiddenByMounts } from "./run-steps.ts";
 import { testNeeding } from "../../test/runner/needs.ts";

@@ -24,7 +24,7 @@ import {
   findStaleMounts,
   planUnmountSteps,
   inventoryAfterUnmounting,
-} from "./mount-plan.ts";
+} from "../../render/mount-plan.ts";
 import type { StorageEntryPlan, StoragePlanInput, StorageStep } from "./entry-plan.ts";
 import { maxArrayCapacityBytes, lintFilesystemCapacity } from "./capacity-lint.ts";
 import { buildDiskClaims, emptyStorageEntryPlan, resolveDeviceRefs, planWipeIfNeeded } from "./entry-plan.ts";

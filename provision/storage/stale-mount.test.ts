@@ -19,7 +19,7 @@ import {
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { MachineDied } from "../../test/support/fake-call.ts";
-import { planMountStep, parseInstalledMountUnit } from "./mount-plan.ts";
+import { planMountStep, parseInstalledMountUnit } from "../../render/mount-plan.ts";
 import type { StoragePlan } from "./plan.ts";
 import { planStorage } from "./plan.ts";
 import { readInstalledMountUnits } from "./run-steps.ts";

@@ -21,7 +21,7 @@ import {
 } from "../../luks/plan.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
 import { findArrayByContent } from "../../raid/plan.ts";
-import { planMountStep } from "./mount-plan.ts";
+import { planMountStep } from "../../render/mount-plan.ts";
 import { LUKS_HEADER_BYTES, lintFilesystemCapacity } from "./capacity-lint.ts";
 import type { StorageEntryPlan, PlannedArray, StoragePlanInput, StorageStep } from "./entry-plan.ts";
 import { buildDiskClaims, emptyStorageEntryPlan, resolveDeviceRefs, planWipeIfNeeded } from "./entry-plan.ts";

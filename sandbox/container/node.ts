@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
+import { PERSISTENT_ETC_PATHS } from "../../render/parts.ts";
 import { attachSerial, type SerialSession } from "../qemu/serial.ts";
 import { type GuestShell, addRunOrThrowMethod } from "../qemu/shell.ts";
 import { until } from "../until.ts";

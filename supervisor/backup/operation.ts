@@ -3,7 +3,7 @@ import { formatSize } from "../../lib/core/size.ts";
 import { explainK0sNotReady } from "../../k0s/service/control.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import type { Requester } from "../../state/model.ts";
+import type { Requester } from "../../api/records.ts";
 import {
   type OperationStartResult,
   beginOperation,

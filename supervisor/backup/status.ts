@@ -2,7 +2,7 @@
 import { usableAgeRecipients } from "../../config/age-key.ts";
 import type { Document } from "../../config/document.ts";
 import type { BackupStanding } from "../../api/backup.ts";
-import { BACKUP_TIMER_PATH } from "../../provision/parts/backup-timer.ts";
+import { BACKUP_TIMER_PATH } from "../../render/backup-timer.ts";
 import { type BackupDependencies, NO_BACKUP_KEY_ERROR } from "./model.ts";
 import { readScheduledBackupRecord } from "./records.ts";
 

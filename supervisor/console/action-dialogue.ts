@@ -3,7 +3,7 @@
  * down the machine, and `f` opens the API port in the firewall.
  */
 import { API_PORT, type OperationsAnswer } from "../../api/wire.ts";
-import { RECOVERY_MINUTES } from "../../provision/firewall/model.ts";
+import { RECOVERY_MINUTES } from "../../render/firewall/model.ts";
 import type { DialogueInput, DialogueStep } from "./dialogue.ts";
 import {
   formatConfirmationPrompt,

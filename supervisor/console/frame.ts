@@ -8,7 +8,7 @@ import { WRONG_CLOCK_MESSAGE_PREFIX } from "../../provision/first-boot/clock.ts"
 import { formatMovedDiskBlockReason, MOVED_OR_CLONED_DISK_HINT } from "../node/machine-change-hold.ts";
 import type { ConsoleView } from "./model.ts";
 import { formatWarningLine } from "../node/bootstrap-status.ts";
-import { formatReleaseLines } from "../status/upgrade-lines.ts";
+import { formatReleaseLines } from "../../api/messages/upgrade-lines.ts";
 
 /** Every terminal has at least this width and height. */
 export const TERMINAL_COLUMNS = 80;

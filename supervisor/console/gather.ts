@@ -6,7 +6,7 @@ import type { ErrorBody, NodeAnswer } from "../../api/wire.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import { type BootFacts, type NodePaths, serverIdentityPath } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { EventRecord } from "../../state/model.ts";
+import type { EventRecord } from "../../api/records.ts";
 import type { DialogueRequestResult } from "./dialogue.ts";
 import type { ConsoleView, ClaimCodeAndFingerprint } from "./model.ts";
 import { isRecoveryKeyRequired } from "./recovery-key-gate.ts";

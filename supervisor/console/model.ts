@@ -1,7 +1,7 @@
 /** The data that the console screen shows. gather.ts collects it and frame.ts renders it. */
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
-import type { EventRecord } from "../../state/model.ts";
+import type { EventRecord } from "../../api/records.ts";
 import type { DiskMoveBetweenMachines } from "../node/machine-change-hold.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 

@@ -6,7 +6,7 @@ import type { DiskIdentity } from "../../lib/core/disk.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { ScrubProgress } from "../../raid/scrub/progress.ts";
-import type { EventRecord } from "../../state/model.ts";
+import type { EventRecord } from "../../api/records.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
 export interface DiskHealthContext {

@@ -16,7 +16,7 @@ import {
 } from "../../lib/pki/unlock-identity.ts";
 import type { UnlockApiSettings, UnlockRecord } from "../../luks/system/model.ts";
 import { NETWORK_FILE_NAME_PATTERN } from "../../luks/system/parse.ts";
-import { NETWORKD_DIRECTORY, NETWORKD_FILE_PREFIX } from "../../provision/network/render.ts";
+import { NETWORKD_DIRECTORY, NETWORKD_FILE_PREFIX } from "../../render/network.ts";
 import { readHostnameAndOsInfo } from "../node/machine.ts";
 import { readServerIdentity } from "../node/server-identity.ts";
 

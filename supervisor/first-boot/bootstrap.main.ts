@@ -29,7 +29,7 @@ import { printBootstrapDryRun } from "./dry-run.ts";
 import { createBootstrapReporter } from "./reporter.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { parseArguments } from "../../lib/core/arguments.ts";
-import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
+import { PERSISTENT_ETC_PATHS } from "../../render/parts.ts";
 
 const usage = "usage: corium bootstrap [--dry-run [--config FILE]] [--state-dir DIR] [--run-dir DIR]\n";
 

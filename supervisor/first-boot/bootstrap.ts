@@ -50,7 +50,7 @@ import {
 } from "./load-document.ts";
 import { removeUnverifiedNetworkFiles, verifyKeptNetworkOrRevert } from "../../provision/first-boot/network.ts";
 import { predictNetworkState } from "../../provision/network/predict.ts";
-import { hasNetworkSettings } from "../../provision/network/render.ts";
+import { hasNetworkSettings } from "../../render/network.ts";
 import { installFromLive } from "./install.ts";
 import { renewOsFromLiveMedia } from "./renew.ts";
 import { parseCmdline } from "../../config/cmdline.ts";

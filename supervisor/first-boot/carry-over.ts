@@ -10,7 +10,7 @@ import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { openState } from "../../state/open.ts";
 import { listInterruptedOperations, getOperationHandle } from "../../state/runner.ts";
-import { NETWORKD_DIRECTORY } from "../../provision/network/render.ts";
+import { NETWORKD_DIRECTORY } from "../../render/network.ts";
 import { WIREGUARD_KEY_DIRECTORY } from "../../wireguard/render.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 

@@ -23,7 +23,7 @@ import { type FirmwareType, planInstall } from "../../provision/install/plan.ts"
 import { verifySeedImageBundles } from "../../provision/install/copy-images.ts";
 import { readInstallMarkers, unmountInstallLeftovers } from "../../provision/install/interrupted-install.ts";
 import { closeLeftoverSystemVolumes } from "../../provision/install/encrypt-volumes.ts";
-import { renderNetworkdFiles } from "../../provision/network/render.ts";
+import { renderNetworkdFiles } from "../../render/network.ts";
 import { writeUnlockRecord } from "../../luks/system/header.ts";
 import type { NewRecoveryKey } from "../../luks/system/volumes.ts";
 import { probeTpmForInstaller } from "../../luks/system/probe-tpm.ts";

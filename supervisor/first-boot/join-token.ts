@@ -2,7 +2,7 @@
  * Records which source provided the stored k0s join token. A source may provide a token only once, so a later attempt
  * reuses the stored token. The stored token is never reused if the document has since named a different source.
  */
-import { fingerprintSecret } from "../../apply/fingerprint.ts";
+import { fingerprintSecret } from "../../diff/fingerprint.ts";
 import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
 import type { SecretSource } from "../../config/document.ts";
 import type { RandomSource } from "../../lib/core/ports.ts";

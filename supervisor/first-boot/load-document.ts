@@ -16,7 +16,7 @@ import { err, ok } from "../../lib/core/result.ts";
 import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
 import { isClockSynced, resolveSecrets } from "../../provision/first-boot/read-inputs.ts";
 import { type FirstBootNetworkDependencies, applyFirstBootNetwork } from "../../provision/first-boot/network.ts";
-import { hasNetworkSettings } from "../../provision/network/render.ts";
+import { hasNetworkSettings } from "../../render/network.ts";
 import { importSeedSecrets } from "../../provision/machine/store-secrets.ts";
 import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
 

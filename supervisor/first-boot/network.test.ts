@@ -1,7 +1,7 @@
 /** Tests how first boot applies the document's network configuration. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
-import { RESOLVED_CONFIG_FILE, renderNetworkdFiles } from "../../provision/network/render.ts";
+import { RESOLVED_CONFIG_FILE, renderNetworkdFiles } from "../../render/network.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { fakeNetwork } from "../../test/support/fake-network.ts";
 import {

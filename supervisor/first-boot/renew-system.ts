@@ -27,7 +27,7 @@ import {
   selectInstallation,
 } from "../../provision/renew/select.ts";
 import { formatOperationBusyMessage } from "../../state/model.ts";
-import type { Requester } from "../../state/model.ts";
+import type { Requester } from "../../api/records.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import {
   beginOperation,

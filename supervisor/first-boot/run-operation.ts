@@ -3,7 +3,8 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind, StepBase } from "../../lib/core/step.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import type { StepIntent, OperationStep } from "../../state/model.ts";
+import type { StepIntent } from "../../state/model.ts";
+import type { OperationStep } from "../../api/records.ts";
 import {
   beginOperation,
   listInterruptedOperations,

@@ -1,5 +1,6 @@
 /** Builds journalctl arguments. Caller input is validated here and only ever appears as the value of an option. */
-import { JOURNAL_FIELDS, KERNEL_LOG_SOURCE } from "./parse.ts";
+import { JOURNAL_FIELDS } from "./parse.ts";
+import { KERNEL_LOG_SOURCE } from "../../api/activity.ts";
 
 export interface JournalSelector {
   /** The units to read. An empty list selects the whole journal. */

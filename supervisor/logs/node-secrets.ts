@@ -17,7 +17,7 @@ import {
   UPS_CONFIG_FILE,
   REGISTRY_CONFIG_DIRECTORY,
   parseOutboundPassword,
-} from "../../provision/outbound/passwords.ts";
+} from "../../render/outbound/passwords.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 import { WIREGUARD_KEY_DIRECTORY } from "../../wireguard/render.ts";

@@ -2,9 +2,9 @@
 import type { LogLine } from "../../api/wire.ts";
 import { parseK0sLogLine, type LogLineLevel } from "../../k0s/log-line.ts";
 import { parseJson } from "../../lib/core/json.ts";
+import { KERNEL_LOG_SOURCE } from "../../api/activity.ts";
 
 export const JOURNAL_FIELDS = ["MESSAGE", "PRIORITY", "UNIT", "SYSLOG_IDENTIFIER", "_SYSTEMD_UNIT", "_TRANSPORT"];
-export const KERNEL_LOG_SOURCE = "kernel";
 
 export interface JournalLine extends LogLine {
   readonly level: LogLineLevel;

@@ -5,7 +5,7 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { confirmOrCancelApply } from "../../apply/waiting.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
-import type { Operation } from "../../state/model.ts";
+import type { Operation } from "../../api/records.ts";
 import type { ApplyOutcome } from "../../apply/service/model.ts";
 import { createInMemoryState, type NodeStateStore } from "../../state/open.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";

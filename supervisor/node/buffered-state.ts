@@ -9,7 +9,7 @@
  * immediately.
  */
 import type { Clock } from "../../lib/core/ports.ts";
-import { isOperationFinished, type Operation } from "../../state/model.ts";
+import { isOperationFinished, type Operation } from "../../api/records.ts";
 import type { OperationRepository } from "../../state/operations.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 import type { NodeStateStore } from "../../state/open.ts";

@@ -15,7 +15,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { type RenderedFile, findSecretPlaceholderField } from "../../lib/core/rendered.ts";
-import { listPasswordPlaceholders } from "../../provision/outbound/passwords.ts";
+import { listPasswordPlaceholders } from "../../render/outbound/passwords.ts";
 
 export interface RecordedNodeConfig {
   /** Identifies this record. Results derived from the record stay valid as long as the ID is unchanged. */

@@ -6,7 +6,7 @@ import type { NodePaths } from "../../lib/core/paths.ts";
 import { RESERVED_STATE_DIRECTORIES } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { parseTemporaryFilePid } from "../../lib/core/temporary.ts";
-import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
+import { PERSISTENT_ETC_PATHS } from "../../render/parts.ts";
 
 /** This depth is greater than that of any directory Corium writes. */
 const MAX_DEPTH = 8;

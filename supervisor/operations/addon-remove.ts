@@ -11,7 +11,7 @@ import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import type { Requester } from "../../state/model.ts";
+import type { Requester } from "../../api/records.ts";
 import {
   type OperationStartResult,
   beginOperation,

@@ -25,7 +25,7 @@ import type { DiskReplacementPlan, DiskReplacementRequest } from "../../provisio
 import { planArrayDiskReplacement } from "../../provision/storage/replace-plan.ts";
 import { diskReplacementExecutors } from "../../provision/storage/run-steps.ts";
 import { readArrayReports } from "../../raid/run-steps.ts";
-import type { Requester } from "../../state/model.ts";
+import type { Requester } from "../../api/records.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { DiskReplacement } from "../../state/replacements.ts";
 import {

@@ -4,7 +4,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { drainNode, setNodeCordon } from "../../k0s/nodes/drain.ts";
 import type { ClusterNode } from "../../k0s/nodes/model.ts";
-import type { Requester } from "../../state/model.ts";
+import type { Requester } from "../../api/records.ts";
 import { describeRequester } from "../../state/requester.ts";
 import {
   type OperationStartResult,

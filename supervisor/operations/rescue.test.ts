@@ -8,7 +8,7 @@ import { Secret } from "../../lib/core/secret.ts";
 import type { RecordedLuksVolume } from "../../luks/model.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import { derivePartitionUuids } from "../../boot/uuids.ts";
-import { planMountStep } from "../../provision/storage/mount-plan.ts";
+import { planMountStep } from "../../render/mount-plan.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { getRecordedInventory } from "../../test/machines/machines.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";

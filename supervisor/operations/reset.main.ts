@@ -10,7 +10,7 @@ import { version } from "../../lib/core/version.ts";
 import { openDatabaseForReset } from "../../state/erase.ts";
 import { tryReadBootFacts } from "../node/machine.ts";
 import { executeReset } from "./reset.ts";
-import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
+import { PERSISTENT_ETC_PATHS } from "../../render/parts.ts";
 
 export const resetCommand: CliCommandHandler = async (argv, io) => {
   if (argv.length > 0) {

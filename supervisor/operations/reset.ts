@@ -21,7 +21,7 @@ import { createLeaveClusterExecutors } from "../../provision/reset/leave.ts";
 import type { ResetIntent, ResetStepDependencies, ClusterMembership } from "../../provision/reset/model.ts";
 import { checkMayLeaveCluster } from "../../provision/reset/check-leave.ts";
 import type { ErasableStateDatabase } from "../../state/erase.ts";
-import { isOperationFinished } from "../../state/model.ts";
+import { isOperationFinished } from "../../api/records.ts";
 import { beginOperation, type OperationHandle, takeOperationOwnership } from "../../state/runner.ts";
 import {
   isResetErasing,

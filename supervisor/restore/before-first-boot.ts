@@ -6,7 +6,7 @@ import type { BackedUpNodeFile } from "../../lib/archive/model.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { findConfigPartForPath } from "../../provision/parts/table.ts";
+import { findConfigPartForPath } from "../../render/parts.ts";
 import { stagedArchiveInfoPath } from "./datastore/first-boot.ts";
 import { runInSequence } from "./datastore/run-in-sequence.ts";
 import { restoreRuntimeDirectory } from "./datastore/swap.ts";

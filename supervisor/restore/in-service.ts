@@ -32,7 +32,7 @@ import {
   K0S_CONTROLLER_UNIT_NAME,
   runK0sRestore,
 } from "./datastore/swap.ts";
-import type { Requester } from "../../state/model.ts";
+import type { Requester } from "../../api/records.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { recordRestoreTime, writeRestoreRecord } from "../../state/restored.ts";
 import {

@@ -20,7 +20,7 @@ import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.t
 import type { Host } from "../../lib/core/ports.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { isSameIpAddress } from "../../provision/machine/addresses.ts";
+import { isSameIpAddress } from "../../config/ip.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import { findReachableStaleControllers } from "./datastore/stale-controllers.ts";
 import { isK0sDataOnDataDisk, lintRestore } from "../../provision/first-boot/restore-plan.ts";

@@ -8,7 +8,7 @@ import { hostOfPeerUrl } from "../../k0s/cluster/members.ts";
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { isSameIpAddress } from "../../provision/machine/addresses.ts";
+import { isSameIpAddress } from "../../config/ip.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import { readClusterDataTimestamps, readRestoreRecord } from "../../state/restored.ts";
 import { withTimeoutFallback } from "../node/deadline.ts";

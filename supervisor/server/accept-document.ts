@@ -3,7 +3,7 @@ import type { Document } from "../../config/document.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { PlannedDisk } from "../../provision/first-boot/confirmed-lint.ts";
 import { storeSecrets } from "../../provision/machine/store-secrets.ts";
-import type { Requester } from "../../state/model.ts";
+import type { Requester } from "../../api/records.ts";
 import { recordConfirmedDisks } from "../first-boot/confirmed-disks.ts";
 import { type WipeOwnConsent, recordWipeOwnConsent } from "../node/wipe-own-consent.ts";
 import { STALE_PLAN_RESPONSE, inspectSelectedDisks } from "./plan-confirmation.ts";

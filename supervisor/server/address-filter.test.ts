@@ -7,7 +7,7 @@ import { connect } from "node:tls";
 import { parseDocument } from "../../config/load.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
-import { API_ACCESS_FILE } from "../../provision/parts/host-files.ts";
+import { API_ACCESS_FILE } from "../../render/host-files.ts";
 import { RESTORE_PEER_CHECK_ROUTE } from "../restore/peer-message.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import type { ApiCallerIdentity } from "./caller.ts";

@@ -4,10 +4,9 @@
  * cannot fail.
  */
 import type { Document } from "../../config/document.ts";
-import { isInAnyRange, isLoopback, parseIp } from "../../config/ip.ts";
+import { isInAnyRange, isLoopback, parseIp, isSameIpAddress } from "../../config/ip.ts";
 import { createLastValueCache } from "../../lib/core/memoize.ts";
-import { isSameIpAddress } from "../../provision/machine/addresses.ts";
-import { listNonCommentLines, API_ACCESS_FILE } from "../../provision/parts/host-files.ts";
+import { listNonCommentLines, API_ACCESS_FILE } from "../../render/host-files.ts";
 import { RESTORE_PEER_CHECK_ROUTE } from "../restore/peer-message.ts";
 import type { RequestHandler, RequestContext } from "./http-server.ts";
 import { problem, type ErrorResponse } from "./problem.ts";

@@ -1,5 +1,5 @@
 /** Audit rows that arrive together are written in one transaction, so they share one disk sync. */
-import type { AuditRecord } from "../../state/model.ts";
+import type { AuditRecord } from "../../api/records.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
 type AuditRow = Omit<AuditRecord, "seq">;

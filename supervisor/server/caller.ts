@@ -11,7 +11,7 @@ import { parseOperatorCa } from "../../lib/pki/authority.ts";
 import { fingerprintOfDer } from "../../lib/pki/fingerprint.ts";
 import type { ClientCertificateIdentity } from "../../lib/pki/model.ts";
 import { checkExpiryAndRevocation, verifyClientCertificate } from "../../lib/pki/verify.ts";
-import type { Requester } from "../../state/model.ts";
+import type { Requester } from "../../api/records.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";

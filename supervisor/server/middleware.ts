@@ -3,7 +3,7 @@ import type { Context, MiddlewareHandler } from "hono";
 
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { Requester } from "../../state/model.ts";
+import type { Requester } from "../../api/records.ts";
 import { movedOrClonedDiskError } from "../node/machine-change-hold.ts";
 import { readJsonBody, validateBody } from "./body.ts";
 import { parseDryRunForRoute, type DryRunRoute, parseDryRunParameter, refuseDryRunInBody } from "./dry-run.ts";

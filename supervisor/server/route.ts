@@ -6,7 +6,7 @@ import type { ZodType, z } from "zod";
 
 import type { OperationId } from "../../api/responses.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
-import type { Requester } from "../../state/model.ts";
+import type { Requester } from "../../api/records.ts";
 import type { RequestContext } from "./http-server.ts";
 import type { HttpErrorStatus, ErrorResponse } from "./problem.ts";
 import type { RouteResult } from "./reply.ts";

@@ -17,7 +17,7 @@ import { isProvisioning } from "./accept-document.ts";
 import { problem, type ErrorResponse, formatErrorForResponse } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 import { overlayKeyPathsByField } from "../../wireguard/render.ts";
-import { isPasswordFieldChanged, isOutboundPasswordField } from "../../provision/outbound/passwords.ts";
+import { isPasswordFieldChanged, isOutboundPasswordField } from "../../render/outbound/passwords.ts";
 
 export const requestSecretsSchema = z.record(z.string(), z.string()).meta({
   description: `Secrets by name. Each is stored as a file under ${NODE_SECRETS_DIRECTORY} for the document to refer to, and is never returned by the API, except for the VRRP password.`,

@@ -45,7 +45,7 @@ import { startListeners } from "./start-listeners.ts";
 import { loadOrCreateClaimCode } from "./enrollment.ts";
 import { findForbiddenEnvVariables, parseServeOptions, type ServeOptions } from "./serve-options.ts";
 import { watchDocumentApiSettings } from "./own-document-watch.ts";
-import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
+import { PERSISTENT_ETC_PATHS } from "../../render/parts.ts";
 import { createDaemonServices } from "./services.main.ts";
 
 const EXIT_USAGE = 2;

@@ -2,7 +2,7 @@
 import { parseDocument } from "../../config/load.ts";
 import { redactRawDocument } from "../../config/redact.ts";
 import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
-import { fingerprintSecret } from "../../apply/fingerprint.ts";
+import { fingerprintSecret } from "../../diff/fingerprint.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import { confirmOnNewCaConnection, confirmOrCancelApply } from "../../apply/waiting.ts";
 import { adoptBaseline } from "../../apply/adopt.ts";

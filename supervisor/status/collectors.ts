@@ -7,7 +7,7 @@ import type { BootFacts } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { withoutOverlap } from "../../lib/wait/concurrency.ts";
 import { readFirewallStatus } from "../../provision/firewall/load.ts";
-import { FIREWALL_RULES_FILE } from "../../provision/firewall/model.ts";
+import { FIREWALL_RULES_FILE } from "../../render/firewall/model.ts";
 import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
 import { readArrayReports } from "../../raid/run-steps.ts";
 import { readOverlayReports } from "../../wireguard/run-steps.ts";

@@ -3,11 +3,11 @@
  * Expensive work (parsing, rendering, diffs) is cached per file content, because consoles poll every few seconds.
  */
 import type { ConfigReason, ConfigStatusAnswer } from "../../api/wire.ts";
-import { diffDocuments } from "../../apply/classify.ts";
+import { diffDocuments } from "../../diff/classify.ts";
 import { findDriftReasons, type ObservedNodeConfig } from "../../apply/drift.ts";
 import { renderExpectedFilesAndUnits } from "../../apply/expected.ts";
 import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
-import { fingerprintSecret } from "../../apply/fingerprint.ts";
+import { fingerprintSecret } from "../../diff/fingerprint.ts";
 import {
   addressChangedReason,
   describeConfigFileEdit,
@@ -27,7 +27,8 @@ import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
 import { toSecretFetchAttempt } from "../../provision/machine/secrets.ts";
-import type { AppliedConfigBaseline, OperationKind } from "../../state/model.ts";
+import type { AppliedConfigBaseline } from "../../state/model.ts";
+import type { OperationKind } from "../../api/records.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import {
   findFilesRenderedDifferently,

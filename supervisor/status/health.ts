@@ -10,7 +10,7 @@ import {
 } from "../node/machine-change-hold.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { formatRaidMemberCount } from "../../raid/report.ts";
-import { CLUSTER_SPLIT_CHECK_NAME, ETCD_QUORUM_CHECK_NAME } from "./etcd-health.ts";
+import { CLUSTER_SPLIT_CHECK_NAME, ETCD_QUORUM_CHECK_NAME } from "../../api/messages/etcd-health.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 
 type Check = NodeAnswer["health"]["checks"][number];

@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { realRandom } from "../../lib/host/random.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createOperatorCa } from "../../lib/pki/issue.ts";
-import type { OperationKind } from "../../state/model.ts";
+import type { OperationKind } from "../../api/records.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { finishInterruptedOperations } from "../../state/runner.ts";

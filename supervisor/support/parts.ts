@@ -5,7 +5,7 @@ import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { WIREGUARD_KEY_DIRECTORY } from "../../wireguard/render.ts";
 import type { JournalSelector } from "../logs/argv.ts";
 import { JOURNAL_PAGE_LINES, readJournalPage } from "../logs/journal.ts";
-import { KERNEL_LOG_SOURCE } from "../logs/parse.ts";
+import { KERNEL_LOG_SOURCE } from "../../api/activity.ts";
 import {
   type SupportPartContent,
   SUPPORT_PART_BUDGET_BYTES,

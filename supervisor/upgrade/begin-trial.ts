@@ -5,7 +5,7 @@
 import { runBootStateRequest } from "../../boot/run-bootstate.ts";
 import { listSlotArgs } from "../../boot/slot-args.ts";
 import { checkUpgradeAllowed } from "../../lib/bundle/upgrade-rules.ts";
-import type { TrialBootBody } from "../../api/upgrade.ts";
+import { type TrialBootBody, TRIAL_HEALTH_TIMEOUT_SECONDS } from "../../api/upgrade.ts";
 import { waitForHelmIdle } from "../../k0s/charts/query.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -13,12 +13,7 @@ import { runOrFail } from "../../disks/tool.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
 import { createPreUpgradeBackup, checkPreUpgradeBackupPossible } from "./pre-upgrade-backup.ts";
 import { readPersistentKernelArgs, readPreStartHealth, captureKubernetesHealth } from "./inspect.ts";
-import {
-  type OsUpgradeStartOptions,
-  TRIAL_HEALTH_TIMEOUT_SECONDS,
-  type UpgradeStartResult,
-  type UpgradeDependencies,
-} from "./model.ts";
+import type { OsUpgradeStartOptions, UpgradeStartResult, UpgradeDependencies } from "./model.ts";
 import { findDatastoreToConvert, planUpgrade } from "./plan.ts";
 import {
   describeTrialSubject,

@@ -5,7 +5,7 @@ import type { ChunkDigest } from "../../lib/bundle/chunks.ts";
 import type { Range, StageUpgradeBody, TrialBootBody, UpgradeAnswer, UpgradeBegun } from "../../api/upgrade.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { Requester } from "../../state/model.ts";
+import type { Requester } from "../../api/records.ts";
 import type { BackupDependencies } from "../backup/model.ts";
 
 export interface UpgradeNodeDependencies extends ApplyDependencies {
@@ -17,9 +17,6 @@ export interface UpgradeDependencies extends UpgradeNodeDependencies {
   /** Absent for the automatic upgrade timer, which never changes the k0s minor version and so needs no backup. */
   readonly backups?: BackupDependencies;
 }
-
-/** The minimum, default and maximum time after boot within which a release must be as healthy as the previous one. */
-export const TRIAL_HEALTH_TIMEOUT_SECONDS = { least: 60, usual: 900, most: 86_400 } as const;
 
 export interface OsUpgradeStartOptions {
   readonly requester: Requester;

@@ -5,7 +5,8 @@ import type { Document } from "../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import { type AppliedConfigBaseline, formatOperationBusyMessage, type Operation } from "../../state/model.ts";
+import { type AppliedConfigBaseline, formatOperationBusyMessage } from "../../state/model.ts";
+import type { Operation } from "../../api/records.ts";
 import type { UpgradeNodeDependencies, UpgradeRefusal, UpgradeDependencies } from "./model.ts";
 import {
   readSlotReleases,

@@ -1,5 +1,5 @@
 /** Wires up all of the daemon's watches: their dependencies, their memory files, and where each one runs. */
-import { canHaveMultipleControllers } from "../../apply/cluster-content.ts";
+import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import { type UnlockRecordWatchDependencies, createUnlockRecordWatcher } from "../encryption/record-watch.ts";

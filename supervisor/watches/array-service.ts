@@ -7,7 +7,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { DiskReplacementPlan, DiskReplacementRequest } from "../../provision/storage/replace-plan.ts";
 import { disableDirtyDegradedStart } from "../../raid/force-start.ts";
-import type { Requester } from "../../state/model.ts";
+import type { Requester } from "../../api/records.ts";
 import type { OperationStartResult } from "../../state/runner.ts";
 import { type ArrayStartService, createArrayStartService } from "../operations/array-start.ts";
 import { type ArrayWatchDependencies, createArrayWatcher } from "./array-watch.ts";

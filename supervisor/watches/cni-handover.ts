@@ -2,7 +2,7 @@
  * Implements `network.handover.mode: automatic`. The watch runs as its own task, so that a slow cluster delays nothing
  * else. It hands over only if this is the sole controller, and never retries a failed handover.
  */
-import { canHaveMultipleControllers } from "../../apply/cluster-content.ts";
+import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import { startCniHandover } from "../../apply/handover/hand-over.ts";
 import {
   type CniHandoverDependencies,

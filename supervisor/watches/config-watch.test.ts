@@ -2,7 +2,7 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import type { ConfigReason } from "../../api/wire.ts";
 import { parseDocument } from "../../config/load.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import type { EventRecord } from "../../state/model.ts";
+import type { EventRecord } from "../../api/records.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";

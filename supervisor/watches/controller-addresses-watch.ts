@@ -2,7 +2,7 @@
  * Saves the other controllers' addresses to a file. They are contacted before k0s starts, when etcd cannot be queried
  * yet.
  */
-import { canHaveMultipleControllers } from "../../apply/cluster-content.ts";
+import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import type { Document } from "../../config/document.ts";
 import { readEtcdMembers } from "../../k0s/cluster/query.ts";
 import { readLocalEtcdMembers } from "../../k0s/cluster/etcd-peers.ts";

@@ -4,7 +4,7 @@
  */
 import type { EtcdAnswer } from "../../api/etcd.ts";
 import { type EtcdPeerStatus, probeEtcdPeers, readOwnEtcdPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
-import { describeDownEtcdMember, describeEtcdQuorum, ETCD_QUORUM_CHECK_NAME } from "../status/etcd-health.ts";
+import { describeDownEtcdMember, describeEtcdQuorum, ETCD_QUORUM_CHECK_NAME } from "../../api/messages/etcd-health.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
   createWatcherStateStore,

@@ -10,7 +10,7 @@ import {
   type Watcher,
   type WatcherDependencies,
 } from "../node/watch-loop.ts";
-import { CLUSTER_SPLIT_CHECK_NAME } from "../status/etcd-health.ts";
+import { CLUSTER_SPLIT_CHECK_NAME } from "../../api/messages/etcd-health.ts";
 
 export interface ClusterSplitWatchDependencies extends WatcherDependencies {
   /** Returns the document of a controller that is in service and may have peers. */

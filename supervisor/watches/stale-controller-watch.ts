@@ -6,7 +6,7 @@ import { readEtcdMembers, readJoiningEtcdPeers } from "../../k0s/cluster/query.t
 import { hostOfPeerUrl } from "../../k0s/cluster/members.ts";
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { isSameIpAddress } from "../../provision/machine/addresses.ts";
+import { isSameIpAddress } from "../../config/ip.ts";
 import { formatControllerProbeAddress } from "../restore/datastore/stale-controllers.ts";
 import type { DatastoreSwapDependencies } from "../restore/datastore/swap.ts";
 import { readRestoreRecord, writeRestoreRecord, type RestoreRecord } from "../../state/restored.ts";

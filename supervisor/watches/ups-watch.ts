@@ -4,7 +4,7 @@
  */
 import type { Document } from "../../config/document.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { formatUpsAddress } from "../../provision/outbound/render-ups.ts";
+import { formatUpsAddress } from "../../render/outbound/render-ups.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import {
   createWatcher,

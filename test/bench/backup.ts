@@ -5,7 +5,7 @@ import { existsSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readBuildVersion } from "../../iso/compile.ts";
 import { writeCctlJsBundle } from "../../cctl/packaging/node-bundle.ts";
-import type { Operation } from "../../state/model.ts";
+import type { Operation } from "../../api/records.ts";
 import {
   renderTestNodeDocument,
   bootContainerCluster,

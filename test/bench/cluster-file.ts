@@ -1,5 +1,5 @@
 import { renderMachineDocuments } from "../../config/cluster/render.ts";
-import { checkClusterFileOffline } from "../../supervisor/offline/check-cluster-file.ts";
+import { checkClusterFileOffline } from "../../offline/check-cluster-file.ts";
 import { buildClusterFileText, buildFactsWithAllKeys } from "../support/cluster-files.ts";
 import { type Benchmark, median, timeInterleaved } from "./model.ts";
 

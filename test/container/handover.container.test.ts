@@ -4,7 +4,7 @@ import { afterAll, expect } from "bun:test";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeAnswer } from "../../api/wire.ts";
-import type { Operation } from "../../state/model.ts";
+import type { Operation } from "../../api/records.ts";
 import { startChartRepository } from "../qemu/harness/chart-repository.ts";
 import {
   CNI_HANDED_OVER_DIRECTORY,

@@ -8,7 +8,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { parseDocument } from "../../config/load.ts";
-import { renderUpgradeTimer } from "../../provision/parts/timers.ts";
+import { renderUpgradeTimer } from "../../render/timers.ts";
 import { buildContainerNodeRootfs } from "../../sandbox/container/image.ts";
 import { chooseTestK0s } from "../../sandbox/container/k0s.ts";
 import { runProgramOrThrow } from "../../sandbox/container/process.ts";

@@ -6,7 +6,7 @@
 import { afterEach, describe, expect } from "bun:test";
 import { stringify } from "yaml";
 import { parseDocument } from "../../config/load.ts";
-import { renderNodeConfig } from "../../provision/parts/render.ts";
+import { renderNodeConfig } from "../../render/node-config.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
 import { type SimulatedController, createControllerPool } from "./controllers.ts";

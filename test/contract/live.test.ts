@@ -2,7 +2,7 @@
 /** Tests the real daemon over its socket: the apply gate against every diff case, and fifty concurrent operators. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
-import { canHaveMultipleControllers } from "../../apply/cluster-content.ts";
+import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import { recordBaseline } from "../support/in-service.ts";
 import { getPinnedK0sVersion, readDiffCases, parseDryRunVerdict, expectedDiffVerdict } from "../support/diff-cases.ts";
 import { type LiveDaemon, startLiveDaemon } from "../support/live-daemon.ts";

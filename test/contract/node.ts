@@ -15,7 +15,7 @@ import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { createRealHost } from "../../lib/host/real.ts";
 import type { ExecResult, Files, Host, Systemd } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
-import { renderNodeConfig } from "../../provision/parts/render.ts";
+import { renderNodeConfig } from "../../render/node-config.ts";
 import { openState, type NodeStateStore } from "../../state/open.ts";
 import { recordBaseline } from "../support/in-service.ts";
 import type { K0sUnderTest, K0sProcess } from "./program.ts";

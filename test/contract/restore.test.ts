@@ -10,7 +10,7 @@ import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import { API_PORT } from "../../api/wire.ts";
 import { isUnitActiveOrStarting } from "../../k0s/service/control.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import { isOperationFinished } from "../../state/model.ts";
+import { isOperationFinished } from "../../api/records.ts";
 import { createCurrentDocumentReader } from "../../supervisor/node/current-document.ts";
 import { loadOrCreateServerIdentity } from "../../supervisor/node/server-identity.ts";
 import { createStaleControllerWatcher } from "../../supervisor/watches/stale-controller-watch.ts";

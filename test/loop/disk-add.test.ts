@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
-import { parseInstalledMountUnit } from "../../provision/storage/mount-plan.ts";
+import { parseInstalledMountUnit } from "../../render/mount-plan.ts";
 import { resumeDiskAddition } from "../../supervisor/operations/disk-add/execute.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { addStorageAndWait, DOCUMENT_WITHOUT_STORAGE, createDiskAddTestNode } from "../support/disk-add-node.ts";

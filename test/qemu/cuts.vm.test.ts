@@ -8,7 +8,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Operation } from "../../state/model.ts";
+import type { Operation } from "../../api/records.ts";
 import { HELLO_ADDON_YAML, K0S_UNIT, MIRRORED_NODE_DOCUMENT } from "./harness/documents.ts";
 import { createRawImage, readImageBytes } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";

@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NodeAnswer } from "../../api/wire.ts";
-import type { EventRecord } from "../../state/model.ts";
+import type { EventRecord } from "../../api/records.ts";
 import { STATUS_CACHE_MAX_AGE_MS } from "../../supervisor/status/snapshot-cache.ts";
 import { qemuDiskDeviceId } from "../../sandbox/qemu/argv.ts";
 import { createRawImage } from "./harness/disk.ts";

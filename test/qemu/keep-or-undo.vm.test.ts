@@ -7,7 +7,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ConfigStatusAnswer } from "../../api/wire.ts";
-import type { Operation } from "../../state/model.ts";
+import type { Operation } from "../../api/records.ts";
 import { HELLO_ADDON_YAML, K0S_UNIT } from "./harness/documents.ts";
 import { runGateCasesOnNode } from "./harness/gate-cases.ts";
 import { getTestImage } from "./harness/image.ts";

@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NodeAnswer, OperationsAnswer } from "../../api/wire.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
-import type { Operation } from "../../state/model.ts";
+import type { Operation } from "../../api/records.ts";
 import type { SignatureBytes } from "../loop/signatures.ts";
 import {
   ataRaidSignatures,

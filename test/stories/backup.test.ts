@@ -3,7 +3,7 @@
  * in-memory machine.
  */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
-import { BACKUP_TIMER_PATH } from "../../provision/parts/backup-timer.ts";
+import { BACKUP_TIMER_PATH } from "../../render/backup-timer.ts";
 import { cctlExitCodes } from "../../cctl/cli/context.ts";
 import { beginOperation } from "../../state/runner.ts";
 import { formatPrometheusMetrics } from "../../supervisor/server/metrics.ts";

@@ -1,7 +1,7 @@
 /** Tests rotating a registry password on two nodes: one keeps it in a file, the other in its document. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
-import { registryHostsFilePath, parseOutboundPassword } from "../../provision/outbound/passwords.ts";
+import { registryHostsFilePath, parseOutboundPassword } from "../../render/outbound/passwords.ts";
 import { startVipTestCluster, type VipTestCluster } from "./vip-controllers.ts";
 
 setDefaultTimeout(60_000);

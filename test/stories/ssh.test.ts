@@ -7,7 +7,7 @@ import {
   withSshKeysAdded,
   withSshKeysRemoved,
 } from "../../cctl/commands/ssh/keys.ts";
-import { SSH_KEYS_FILE } from "../../provision/parts/host-files.ts";
+import { SSH_KEYS_FILE } from "../../render/host-files.ts";
 import { SSH_UNIT } from "../../provision/parts/set-services.ts";
 import { startScriptedNode } from "../support/scripted-node.ts";
 import { fleetDocumentOf, type StoryFleet, startStoryFleet } from "./fleet.ts";

@@ -24,7 +24,7 @@ import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createLegacyServerCertificate } from "../support/mint-server.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
-import { renderNodeConfig } from "../../provision/parts/render.ts";
+import { renderNodeConfig } from "../../render/node-config.ts";
 import { openDatabaseForReset } from "../../state/erase.ts";
 import { type NodeStateStore, openState } from "../../state/open.ts";
 import type { BootstrapControl } from "../../supervisor/node/bootstrap-control.ts";

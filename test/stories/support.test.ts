@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fillK0sSecrets } from "../../k0s/fill.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { fillPasswordPlaceholders } from "../../provision/outbound/passwords.ts";
+import { fillPasswordPlaceholders } from "../../render/outbound/passwords.ts";
 import { appError } from "../../lib/core/app-error.ts";
 import { buildSupportArchive } from "../../supervisor/support/archive.ts";
 import { TEST_CONTROLLER_JOIN_TOKEN, findLeakedSecretFragment } from "../fuzz/secrets.ts";

@@ -13,7 +13,7 @@ import { err, ok } from "../../lib/core/result.ts";
 import { formatTooLarge } from "../../lib/core/size.ts";
 import type { TrackedHostCall } from "./fake-call.ts";
 import type { FakeNode } from "./fake-host-model.ts";
-import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
+import { PERSISTENT_ETC_PATHS } from "../../render/parts.ts";
 
 export interface FakeFilesOptions {
   readonly call: TrackedHostCall;

@@ -12,7 +12,7 @@ import { formatExecStart, unitCommandFromInstallArgv } from "../../k0s/unit.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { renderNodeConfig } from "../../provision/parts/render.ts";
+import { renderNodeConfig } from "../../render/node-config.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { FakeHost } from "./fake-host.ts";
 import type { FakeK0s } from "./fake-k0s.ts";

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import type { BackupMetadata } from "../../lib/archive/model.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { PARTIAL_BACKUP_UPLOAD_PATH } from "../../supervisor/restore/datastore/staged.ts";
-import { isOperationFinished } from "../../state/model.ts";
+import { isOperationFinished } from "../../api/records.ts";
 import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import type { RestoreDependencies } from "../../supervisor/restore/model.ts";
 import { fakeApi } from "./fake-api.ts";

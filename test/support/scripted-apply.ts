@@ -1,7 +1,7 @@
 /** A node that responds to an apply from a script, and an operator who is enrolled with it. */
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
-import type { Operation } from "../../state/model.ts";
+import type { Operation } from "../../api/records.ts";
 import { type FakeHost, fakeHost } from "./fake-host.ts";
 import { runCctl } from "./run-cctl.ts";
 import { type ReceivedRequest, type ScriptedResponse, type ScriptedNode, startScriptedNode } from "./scripted-node.ts";

@@ -9,7 +9,7 @@ import { nodePaths } from "../../lib/core/paths.ts";
 import type { HttpClient } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { renderNodeConfig } from "../../provision/parts/render.ts";
+import { renderNodeConfig } from "../../render/node-config.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
 import { fakeK0s, k0sError } from "./fake-k0s.ts";

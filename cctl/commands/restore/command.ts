@@ -11,7 +11,7 @@ import type { RestoreAnswer, RestoreBody } from "../../../api/restore.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type ByteStream, streamErrorToResult } from "../../../lib/core/byte-stream.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
-import { refuseIfStaleControllersReachable } from "../../../supervisor/restore/datastore/stale-controllers.ts";
+import { refuseIfStaleControllersReachable } from "../../../api/messages/stale-controllers.ts";
 import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { readBackupKey } from "../../cli/backup-key.ts";

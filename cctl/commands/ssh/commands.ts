@@ -5,7 +5,7 @@
 import type { ApplyAnswer, ApplyBody, ConfigAnswer } from "../../../api/wire.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { SSH_KEYS_FILE } from "../../../provision/parts/host-files.ts";
+import { SSH_KEYS_FILE } from "../../../render/host-files.ts";
 import { printJsonOrYaml } from "../../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../../client/client.ts";

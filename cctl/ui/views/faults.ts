@@ -1,8 +1,8 @@
 /** Lists a node's faults, each with a hint: the node's own advice if it gives any, otherwise where to look next. */
 import type { NodeAnswer } from "../../../api/wire.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
-import type { Operation } from "../../../state/model.ts";
-import { formatKernelArgsLines } from "../../../supervisor/status/upgrade-lines.ts";
+import type { Operation } from "../../../api/records.ts";
+import { formatKernelArgsLines } from "../../../api/messages/upgrade-lines.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import { formatArrayRepairHint, formatInactiveRaidMembers, withArrayLevelAndProgress } from "../../output/arrays.ts";
 import { isAwaitingDocument, driftReasonsNotInHealthChecks } from "../../output/status.ts";

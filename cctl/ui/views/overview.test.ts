@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { NodeAnswer } from "../../../api/wire.ts";
 import { fail } from "../../../lib/core/app-error.ts";
 import { ok } from "../../../lib/core/result.ts";
-import type { Operation } from "../../../state/model.ts";
+import type { Operation } from "../../../api/records.ts";
 import type { StyledLine } from "../model.ts";
 import type { NodePollResult, CachedNodeStatus, ObservedOperation } from "./snapshot.ts";
 import { buildUiOverview } from "./overview.ts";

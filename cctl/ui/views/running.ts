@@ -1,5 +1,5 @@
 /** Describes a node's running operation, and whether the user can confirm it or roll it back. */
-import { isOperationFinished } from "../../../state/model.ts";
+import { isOperationFinished } from "../../../api/records.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import type { UiRunningOperation } from "../model.ts";
 import type { CachedNodeStatus } from "./snapshot.ts";

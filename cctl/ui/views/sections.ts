@@ -1,7 +1,7 @@
 /** Builds the sections of a node's tabs. */
 import type { ConfigStatusAnswer, DiskAnswer, NodeAnswer } from "../../../api/wire.ts";
 import { formatRaidMemberCount } from "../../../raid/report.ts";
-import { type Operation, isOperationFinished } from "../../../state/model.ts";
+import { type Operation, isOperationFinished } from "../../../api/records.ts";
 import { ansiColorizer } from "../../output/printable.ts";
 import {
   DISK_TABLE_HEADERS,

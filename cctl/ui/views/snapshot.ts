@@ -1,7 +1,7 @@
 import type { NodeAnswer, OperationAnswer } from "../../../api/wire.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Result } from "../../../lib/core/result.ts";
-import type { Operation } from "../../../state/model.ts";
+import type { Operation } from "../../../api/records.ts";
 
 /**
  * The last known state of the operation most recently seen running on a node. The node may since have finished it or

@@ -10,7 +10,7 @@ import type { StepContext } from "../../../lib/core/step.ts";
 import { CRYPTTAB_PATH } from "../../../luks/render.ts";
 import { type FakeHost, fakeHost } from "../../../test/support/fake-host.ts";
 import type { RemoveStaleConfigStep } from "../model.ts";
-import { renderNodeConfig } from "../../parts/render.ts";
+import { renderNodeConfig } from "../../../render/node-config.ts";
 import { staleConfigCleanupExecutor, findStaleConfigArtifacts } from "./remove.ts";
 import { listStaleConfigCandidates, planStaleConfigCleanup } from "./plan.ts";
 

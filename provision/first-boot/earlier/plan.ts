@@ -10,8 +10,8 @@ import { luksMappingName } from "../../../luks/argv.ts";
 import { CRYPTTAB_PATH } from "../../../luks/render.ts";
 import { listOverlayKeyFiles, overlayNameOfNetdevPath } from "../../../wireguard/render.ts";
 import type { RemoveStaleConfigStep } from "../model.ts";
-import { renderNodeConfig, type NodeRenderInput } from "../../parts/render.ts";
-import { listTimerUnits } from "../../parts/timers.ts";
+import { renderNodeConfig, type NodeRenderInput } from "../../../render/node-config.ts";
+import { listTimerUnits } from "../../../render/timers.ts";
 
 /** Files and crypttab entries that an earlier document may have written and the current one does not want. */
 export interface StaleConfigArtifacts {

@@ -7,7 +7,7 @@ import { getValueAtPath } from "../../../config/path.ts";
 import { parseJson } from "../../../lib/core/json.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import { ok } from "../../../lib/core/result.ts";
-import { isSameIpAddress } from "../../machine/addresses.ts";
+import { isSameIpAddress } from "../../../config/ip.ts";
 
 export interface JoiningNodeIdentity {
   /** The node's name in Kubernetes. */

@@ -17,7 +17,7 @@ import {
 import { CRYPTTAB_PATH, withoutCrypttabLines } from "../../../luks/render.ts";
 import { arrayDevicePath } from "../../../raid/argv.ts";
 import { renderArrayConfig } from "../../../raid/render.ts";
-import { planUnmountSteps } from "../mount-plan.ts";
+import { planUnmountSteps } from "../../../render/mount-plan.ts";
 import { readInstalledMountUnits } from "../run-steps.ts";
 
 type AsyncResult = Promise<Result<void, AppError>>;

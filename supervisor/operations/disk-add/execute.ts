@@ -25,12 +25,12 @@ import { rollBackStorageAddition } from "../../../provision/storage/add/rollback
 import { executeSteps } from "../../../provision/machine/execute.ts";
 import { resolveSecrets } from "../../../provision/first-boot/read-inputs.ts";
 import { areSameDisks } from "../../../provision/machine/disk-identity.ts";
-import { renderStorageFiles } from "../../../provision/storage/render.ts";
+import { renderStorageFiles } from "../../../render/storage.ts";
 import { storageStepExecutors } from "../../../provision/storage/run-steps.ts";
 import { readFileDigests } from "../../../provision/first-boot/steps.ts";
 import { listOwnedStorageUuids } from "../../../provision/storage/ownership.ts";
 import { toMdadmUuid } from "../../../raid/argv.ts";
-import type { Requester } from "../../../state/model.ts";
+import type { Requester } from "../../../api/records.ts";
 import {
   type OperationStartResult,
   beginOperation,

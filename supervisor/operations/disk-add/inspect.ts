@@ -3,10 +3,10 @@
  * nothing.
  */
 import { posix } from "node:path";
-import { diffDocuments } from "../../../apply/classify.ts";
+import { diffDocuments } from "../../../diff/classify.ts";
 import { ensureFingerprintKey } from "../../../apply/fingerprint-key.ts";
 import { type ApplyRefusal, applyRefusal } from "../../../apply/service/model.ts";
-import { parseProposedDocument } from "../../../apply/service/proposal.ts";
+import { parseProposedDocument } from "../../../diff/proposal.ts";
 import type { Document } from "../../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
 import { listDocumentMountPoints } from "../../../config/mount-points.ts";

@@ -5,7 +5,8 @@ import type { AppError } from "../../../lib/core/app-error.ts";
 import type { DiskInventory, OwnedStorage } from "../../../lib/core/disk.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import type { StorageAdditionPlan } from "../../../provision/storage/add/plan.ts";
-import type { AppliedConfigBaseline, Requester } from "../../../state/model.ts";
+import type { AppliedConfigBaseline } from "../../../state/model.ts";
+import type { Requester } from "../../../api/records.ts";
 
 export interface DiskAddDependencies extends ApplyDependencies {
   readonly inventory: () => Promise<Result<DiskInventory, AppError>>;

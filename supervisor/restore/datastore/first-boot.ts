@@ -9,11 +9,8 @@ import type { StepExecutorsByKind } from "../../../lib/core/step.ts";
 import type { NodeStateStore } from "../../../state/open.ts";
 import { recordRestoreTime, readRestoreRecord, writeRestoreRecord } from "../../../state/restored.ts";
 import { buildK0sRestoreArchive } from "./archive.ts";
-import {
-  deleteStaleControllerObjects,
-  refuseIfStaleControllersReachable,
-  findReachableStaleControllers,
-} from "./stale-controllers.ts";
+import { deleteStaleControllerObjects, findReachableStaleControllers } from "./stale-controllers.ts";
+import { refuseIfStaleControllersReachable } from "../../../api/messages/stale-controllers.ts";
 import type { RestoreStep } from "../../../provision/first-boot/restore-plan.ts";
 import { createRestoreEntryFilter, removeManifestStacksExcept } from "./stacks.ts";
 import { ACCEPTED_BACKUP_PATH, readStagedBackupRange, stagedBackupRangeSchema } from "./staged.ts";

@@ -5,9 +5,7 @@
 import type { StaleController } from "../../../api/restore.ts";
 import { runK0sCommand } from "../../../k0s/call.ts";
 import { describeK0sFailure, readK0sVersion } from "../../../k0s/service/control.ts";
-import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { Host } from "../../../lib/core/ports.ts";
-import { ok, type Result } from "../../../lib/core/result.ts";
 import type { RestoreRecord } from "../../../state/restored.ts";
 import { isEndpointResponding } from "../../../provision/first-boot/probe-network.ts";
 
@@ -27,22 +25,6 @@ export async function findReachableStaleControllers(
     former.map(({ address }) => isEndpointResponding(host, formatControllerProbeAddress(address, datastore))),
   );
   return former.filter((_, at) => isReachable[at] === true);
-}
-
-/**
- * Refuses the restore while an old controller is running. With its old data it would continue as a second cluster with
- * the same keys and the same virtual IP.
- */
-export function refuseIfStaleControllersReachable(reachable: readonly StaleController[]): Result<void, AppError> {
-  if (reachable.length === 0) return ok(undefined);
-  const names = reachable.map(({ name, address }) => `${name} (${address})`).join(", ");
-  return fail(
-    "former-answers",
-    `the old cluster is still running: ${names} ${reachable.length > 1 ? "are" : "is"} reachable`,
-    {
-      hint: `shut down the old controllers first: ${reachable.map(({ address }) => `cctl shutdown ${address}`).join("; ")}`,
-    },
-  );
 }
 
 /**

@@ -1,7 +1,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { runK0sCommand } from "../../../k0s/call.ts";
 import { readChartPresences } from "../../../k0s/objects/query.ts";
-import { isOperationFinished } from "../../../state/model.ts";
+import { isOperationFinished } from "../../../api/records.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { fakeK0s } from "../../../test/support/fake-k0s.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";

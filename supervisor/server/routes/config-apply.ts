@@ -1,6 +1,6 @@
 /** Handles POST /v1/config, which applies a document before or after bootstrap. */
 import { z } from "zod";
-import { CONFIRM_WITHIN_RANGE, parseConfirmWithin } from "../../../apply/confirmation.ts";
+import { CONFIRM_WITHIN_RANGE, parseConfirmWithin } from "../../../api/confirmation.ts";
 import { parseIp } from "../../../config/ip.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
 import { mergeClusterWideBlocks } from "../../../config/with-blocks.ts";

@@ -1,6 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { isOperationFinished } from "../../../state/model.ts";
-import type { Operation } from "../../../state/model.ts";
+import { isOperationFinished, type Operation } from "../../../api/records.ts";
 import type { FakeApi } from "../../../test/support/fake-api.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { type FakeKube, fakeKube } from "../../../test/support/fake-k0s/kube.ts";

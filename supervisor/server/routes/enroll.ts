@@ -11,7 +11,7 @@ import { err, ok } from "../../../lib/core/result.ts";
 import type { OperatorCa } from "../../../lib/pki/authority.ts";
 import { validateNewOperatorCa } from "../../../lib/pki/authority.ts";
 import { storeSecrets } from "../../../provision/machine/store-secrets.ts";
-import type { Requester } from "../../../state/model.ts";
+import type { Requester } from "../../../api/records.ts";
 import { describeRequester } from "../../../state/requester.ts";
 import { recordConfirmedDisks } from "../../first-boot/confirmed-disks.ts";
 import { recordWipeOwnConsent } from "../../node/wipe-own-consent.ts";

@@ -1,7 +1,7 @@
 import type { StreamMark } from "../../../api/wire.ts";
 import type { LogBatch } from "../../../lib/core/log-batch.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
-import type { AuditRecord, EventRecord } from "../../../state/model.ts";
+import type { AuditRecord, EventRecord } from "../../../api/records.ts";
 import { HEARTBEAT_QUERY_PARAMETER, ndjsonResponse } from "../ndjson.ts";
 import type { SuccessResponse } from "../response.ts";
 import { isQueryFlagSet, invalidQueryError, readCountParameter } from "../paging.ts";

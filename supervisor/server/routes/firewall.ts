@@ -1,7 +1,7 @@
 /** Lets the owner back in after the firewall has locked them out. The console's key `f` calls this route. */
 import { API_PORT, type OpenApiPortAnswer } from "../../../api/wire.ts";
 import { openApiPortForRecovery } from "../../../provision/firewall/load.ts";
-import { RECOVERY_MINUTES } from "../../../provision/firewall/model.ts";
+import { RECOVERY_MINUTES } from "../../../render/firewall/model.ts";
 import { describeRequester } from "../../../state/requester.ts";
 import { formatErrorForResponse, jsonResponse, problem } from "../problem.ts";
 import type { Route } from "../route.ts";

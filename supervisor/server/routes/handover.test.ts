@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { realRandom } from "../../../lib/host/random.ts";
 import { createOperatorCa } from "../../../lib/pki/issue.ts";
-import { isOperationFinished } from "../../../state/model.ts";
+import { isOperationFinished } from "../../../api/records.ts";
 import { type FakeApi, fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { fakeK0s } from "../../../test/support/fake-k0s.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";

@@ -5,16 +5,11 @@
 import { z } from "zod";
 import { isDnsLabel } from "../../../config/names.ts";
 import type { ImageBundleAnswer, ImagesAnswer } from "../../../api/images.ts";
-import { K0S_IMAGES_DIR } from "../../../k0s/paths.ts";
+import { K0S_IMAGES_DIR, INCOMING_IMAGES_DIRECTORY } from "../../../k0s/paths.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../../lib/core/paths.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import {
-  listImageBundlesToImport,
-  INCOMING_IMAGES_DIRECTORY,
-  isSameImageBundle,
-  MAX_IMAGE_BUNDLE_BYTES,
-} from "../../../provision/images/model.ts";
+import { listImageBundlesToImport, isSameImageBundle, MAX_IMAGE_BUNDLE_BYTES } from "../../../lib/images/bundle.ts";
 import { removeDanglingImageBundleLinks } from "../../../provision/images/order.ts";
 import {
   installImageBundleIfComplete,

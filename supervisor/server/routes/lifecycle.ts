@@ -1,4 +1,5 @@
-import { formatOperationBusyMessage, type OperationKind } from "../../../state/model.ts";
+import { formatOperationBusyMessage } from "../../../state/model.ts";
+import type { OperationKind } from "../../../api/records.ts";
 import { beginOperation, type OperationHandle } from "../../../state/runner.ts";
 import type { SuccessResponse } from "../response.ts";
 import { jsonResponse, problem, type ErrorResponse } from "../problem.ts";

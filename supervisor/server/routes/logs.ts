@@ -8,7 +8,8 @@ import { isJournalPosition, type JournalSelector, journalPositionAtTime, normali
 import { readJournalPage } from "../../logs/journal.ts";
 import type { SecretMasker } from "../../logs/mask.ts";
 import { createNodeSecretMasker } from "../../logs/node-secrets.ts";
-import { type JournalLine, KERNEL_LOG_SOURCE } from "../../logs/parse.ts";
+import type { JournalLine } from "../../logs/parse.ts";
+import { KERNEL_LOG_SOURCE } from "../../../api/activity.ts";
 import { compileLogPattern, MAX_LOG_PATTERN_LENGTH } from "../../logs/pattern.ts";
 import { type JournalQuery, searchJournal } from "../../logs/search.ts";
 import { HEARTBEAT_QUERY_PARAMETER, ndjsonResponse } from "../ndjson.ts";

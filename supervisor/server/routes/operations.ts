@@ -1,8 +1,7 @@
 import { CANCELLED_BY_OPERATOR_CODE, type ConfirmationDecision } from "../../../apply/hold.ts";
 import { withConfirmationDeadline } from "../../../apply/waiting.ts";
 import type { LogBatch } from "../../../lib/core/log-batch.ts";
-import { isOperationFinished } from "../../../state/model.ts";
-import type { Operation } from "../../../state/model.ts";
+import { isOperationFinished, type Operation } from "../../../api/records.ts";
 import { DEFAULT_OPERATION_LIST_LIMIT } from "../../../state/operations.ts";
 import { describeRequester } from "../../../state/requester.ts";
 import { recordWipeOwnConsent } from "../../node/wipe-own-consent.ts";

@@ -1,7 +1,7 @@
 /** A machine that is permanently gone cannot leave its cluster, so a controller removes it. */
 import { z } from "zod";
 
-import { canHaveMultipleControllers } from "../../../apply/cluster-content.ts";
+import { canHaveMultipleControllers } from "../../../diff/cluster-content.ts";
 import { isDnsName } from "../../../config/names.ts";
 import type { RemoveNodeAnswer } from "../../../api/wire.ts";
 import { planLostNodeRemoval, removeLostNode } from "../../../k0s/cluster/remove.ts";

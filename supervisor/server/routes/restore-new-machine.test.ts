@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { IMAGE_BUNDLE_LIST_PATH } from "../../../provision/images/render.ts";
-import { PROXY_ENV_FILE } from "../../../provision/outbound/passwords.ts";
-import { TRUSTED_CERTIFICATES_FILE } from "../../../provision/outbound/render.ts";
+import { IMAGE_BUNDLE_LIST_PATH } from "../../../render/images.ts";
+import { PROXY_ENV_FILE } from "../../../render/outbound/passwords.ts";
+import { TRUSTED_CERTIFICATES_FILE } from "../../../render/outbound/render.ts";
 import { MachineDied } from "../../../test/support/fake-host.ts";
 import {
   RAID_NODE_DOCUMENT,

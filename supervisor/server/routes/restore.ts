@@ -6,7 +6,7 @@ import { z } from "zod";
 import type { RestoreAnswer, UploadAnswer } from "../../../api/restore.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { formatError } from "../../../lib/core/app-error.ts";
-import { refuseIfStaleControllersReachable } from "../../restore/datastore/stale-controllers.ts";
+import { refuseIfStaleControllersReachable } from "../../../api/messages/stale-controllers.ts";
 import { formatOperationBusyMessage } from "../../../state/model.ts";
 import { isResetInProgress } from "../../node/reset-files.ts";
 import { stageRestoreForFirstBoot } from "../../restore/before-first-boot.ts";

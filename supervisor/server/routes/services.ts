@@ -1,6 +1,6 @@
 import { formatOperationBusyMessage } from "../../../state/model.ts";
 import type { ServiceAnswer, ServicesAnswer } from "../../../api/wire.ts";
-import { FIREWALL_UNIT } from "../../../provision/firewall/model.ts";
+import { FIREWALL_UNIT } from "../../../render/firewall/model.ts";
 import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";

@@ -3,7 +3,8 @@
  * controller can be taken down.
  */
 import { z } from "zod";
-import { canHaveMultipleControllers, hostnameAndEtcdAddressOf } from "../../../apply/cluster-content.ts";
+import { canHaveMultipleControllers } from "../../../diff/cluster-content.ts";
+import { hostnameAndEtcdAddressOf } from "../../../apply/cluster-content.ts";
 import type { LeaseAnswer, UpgradeClusterAnswer } from "../../../api/upgrade-cluster.ts";
 import { readControlPlaneMembers } from "../../../k0s/cluster/query.ts";
 import { readUpgradeLease, releaseUpgradeLease, acquireUpgradeLease } from "../../../k0s/cluster/lease.ts";

@@ -1,15 +1,9 @@
 /** Upgrade routes: receive a bundle, stage it, and start a trial boot (docs/guides/upgrade-a-node.md). */
 import { z } from "zod";
 import { MAX_UPGRADE_BUNDLE_BYTES, MAX_CHUNK_LIST_BYTES, chunkListSchema } from "../../../lib/bundle/chunks.ts";
-import type { OfferAnswer, StageUpgradeBody } from "../../../api/upgrade.ts";
+import { type OfferAnswer, type StageUpgradeBody, TRIAL_HEALTH_TIMEOUT_SECONDS } from "../../../api/upgrade.ts";
 import { roleSatisfies } from "../../../lib/core/operator-role.ts";
-import {
-  type OsUpgradeStartOptions,
-  type UpgradeRefusal,
-  TRIAL_HEALTH_TIMEOUT_SECONDS,
-  type UpgradeStartResult,
-  type UpgradeService,
-} from "../../upgrade/model.ts";
+import type { OsUpgradeStartOptions, UpgradeRefusal, UpgradeStartResult, UpgradeService } from "../../upgrade/model.ts";
 import { streamBodyToWriter } from "../body.ts";
 import { isQueryFlagSet } from "../paging.ts";
 import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";

@@ -10,7 +10,7 @@ import type { CliCommandHandler } from "../../../lib/core/command.ts";
 import { nodePaths } from "../../../lib/core/paths.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { version } from "../../../lib/core/version.ts";
-import { PERSISTENT_ETC_PATHS } from "../../../provision/parts/table.ts";
+import { PERSISTENT_ETC_PATHS } from "../../../render/parts.ts";
 import { openState } from "../../../state/open.ts";
 import { tryReadBootFacts } from "../../node/machine.ts";
 import { createUpgradeService } from "../service.ts";

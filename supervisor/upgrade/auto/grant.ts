@@ -2,7 +2,7 @@
  * Implements one run of `corium-upgrade-grant.service` on a controller. It executes the steps that plan.ts chooses for
  * the workers' upgrade requests until none is left.
  */
-import { canHaveMultipleControllers } from "../../../apply/cluster-content.ts";
+import { canHaveMultipleControllers } from "../../../diff/cluster-content.ts";
 import { readEtcdMembers } from "../../../k0s/cluster/query.ts";
 import {
   readUpgradeLease,

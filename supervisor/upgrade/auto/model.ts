@@ -4,7 +4,7 @@ import type { AppError } from "../../../lib/core/app-error.ts";
 import type { NodePaths } from "../../../lib/core/paths.ts";
 import type { Host } from "../../../lib/core/ports.ts";
 import type { Result } from "../../../lib/core/result.ts";
-import type { Requester } from "../../../state/model.ts";
+import type { Requester } from "../../../api/records.ts";
 import type { NodeStateStore } from "../../../state/open.ts";
 import type { UpgradeService } from "../model.ts";
 

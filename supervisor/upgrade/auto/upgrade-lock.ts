@@ -3,15 +3,10 @@
  * the reboot, so a file is written first to record that they may exist. `corium-upgrade-finish.service` runs as long as
  * that file exists, whichever slot boots.
  */
-import { canHaveMultipleControllers } from "../../../apply/cluster-content.ts";
+import { canHaveMultipleControllers } from "../../../diff/cluster-content.ts";
 import type { Document } from "../../../config/document.ts";
-import {
-  upgradeLeaseHeldFailure,
-  readUpgradeLeaseRecord,
-  releaseUpgradeLease,
-  acquireUpgradeLease,
-} from "../../../k0s/cluster/lease.ts";
-import type { FailedNodeTrialBoot } from "../../../k0s/cluster/model.ts";
+import { upgradeLeaseHeldFailure, type FailedNodeTrialBoot } from "../../../k0s/cluster/model.ts";
+import { readUpgradeLeaseRecord, releaseUpgradeLease, acquireUpgradeLease } from "../../../k0s/cluster/lease.ts";
 import { withdrawUpgradeLockRequest } from "../../../k0s/cluster/requests.ts";
 import { checkOtherControllersAlive } from "../../../k0s/cluster/spare.ts";
 import { readClusterNodes, setNodeCordon } from "../../../k0s/nodes/drain.ts";

@@ -2,7 +2,7 @@ import { truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { realRandom } from "../../../lib/host/random.ts";
 import { fingerprintOfPem } from "../../../lib/pki/fingerprint.ts";
-import { MAX_IMAGE_BUNDLE_BYTES } from "../../../provision/images/model.ts";
+import { MAX_IMAGE_BUNDLE_BYTES } from "../../../lib/images/bundle.ts";
 import { createLegacyServerCertificate } from "../../support/mint-server.ts";
 import type { Benchmark } from "../model.ts";
 import { runCorium, runCoriumOrThrow, startClaimedDaemon, timeCorium, withCompiledBinary } from "./compiled.ts";

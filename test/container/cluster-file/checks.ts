@@ -7,7 +7,7 @@ import { parse } from "yaml";
 import type { OperationsAnswer } from "../../../api/wire.ts";
 import { parseNodeReadiness } from "../../../k0s/membership/parse.ts";
 import { TEST_CLUSTER_VIP } from "../../../sandbox/container/cluster.ts";
-import { isOperationFinished, type Operation } from "../../../state/model.ts";
+import { isOperationFinished, type Operation } from "../../../api/records.ts";
 import { listEtcdMembers } from "../ha-cluster/fleet.ts";
 import { eventually } from "../harness/eventually.ts";
 import { runCctlOrThrow } from "./run.ts";

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "bun:test";
 import type { NodeAnswer } from "../../../api/wire.ts";
-import type { EventRecord } from "../../../state/model.ts";
+import type { EventRecord } from "../../../api/records.ts";
 import { createRawImage } from "./disk.ts";
 import type { TestImage } from "./image.ts";
 import { markClockSynchronized } from "./inside.ts";

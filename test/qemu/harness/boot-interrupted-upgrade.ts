@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { isOperationFinished } from "../../../state/model.ts";
+import { isOperationFinished } from "../../../api/records.ts";
 import { INCOMING_BUNDLE_PATH } from "../../../supervisor/upgrade/inbox.ts";
 import type { CheckedUpgradeCut } from "./power-loss-upgrade.ts";
 import type { LoggedUpgrade } from "./logged-upgrade.ts";

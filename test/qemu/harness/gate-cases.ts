@@ -3,7 +3,7 @@
  * sent to its live API as a dry run.
  */
 import { parseDocument } from "../../../config/load.ts";
-import { canHaveMultipleControllers } from "../../../apply/cluster-content.ts";
+import { canHaveMultipleControllers } from "../../../diff/cluster-content.ts";
 import { type DiffCase, getPinnedK0sVersion } from "../../support/diff-cases.ts";
 import type { GuestShell } from "../../../sandbox/qemu/shell.ts";
 

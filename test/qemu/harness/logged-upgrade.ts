@@ -2,7 +2,7 @@
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { BootSlot } from "../../../boot/bootenv.ts";
-import type { Operation } from "../../../state/model.ts";
+import type { Operation } from "../../../api/records.ts";
 import { hashDiskImage } from "./disk.ts";
 import { readTestImageMetadata, type TestImage, getTestImage } from "./image.ts";
 import { createLoggedDisks, type LoggedDisks } from "./logged-disks.ts";

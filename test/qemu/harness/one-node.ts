@@ -5,7 +5,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeAnswer } from "../../../api/wire.ts";
-import type { Operation } from "../../../state/model.ts";
+import type { Operation } from "../../../api/records.ts";
 import { until } from "../../../sandbox/until.ts";
 import type { TestImage } from "./image.ts";
 import { markClockSynchronized } from "./inside.ts";

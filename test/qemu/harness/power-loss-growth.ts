@@ -1,5 +1,5 @@
 /** Adds items to one node repeatedly: once undisturbed, and then with a power loss during each addition. */
-import type { Operation } from "../../../state/model.ts";
+import type { Operation } from "../../../api/records.ts";
 import { choosePowerLossMoments } from "./power-loss-moments.ts";
 import type { SingleVmNode } from "./one-node.ts";
 import { expectNoPingLoss } from "./pings.ts";

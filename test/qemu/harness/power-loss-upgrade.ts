@@ -8,7 +8,7 @@ import { type BootEnv, decodeBootEnv, decodeSlotEnv, type BootSlot } from "../..
 import { getNextBootSlot } from "../../../boot/bootstate.ts";
 import { SLOT_PARTITION_ROLES } from "../../../boot/layout.ts";
 import { sha256Of } from "../../../lib/core/sha256.ts";
-import type { Operation } from "../../../state/model.ts";
+import type { Operation } from "../../../api/records.ts";
 import { openState } from "../../../state/open.ts";
 import {
   readTrialRecord,

@@ -51,7 +51,7 @@ export const NEXT_RELEASE_MARKER = "Rendered by the next release";
 
 /** Source edits for a release that renders the `node.sysctls` file differently and adds a database migration. */
 export const NEXT_RELEASE_EDITS = [
-  ["provision/parts/sysctls.ts", "Written by corium", NEXT_RELEASE_MARKER],
+  ["render/sysctls.ts", "Written by corium", NEXT_RELEASE_MARKER],
   ["apply/render-version.ts", `= ${RENDER_VERSION};`, `= ${RENDER_VERSION + 1};`],
   buildMigrationsEdit(),
 ] as const;

@@ -1,0 +1,8 @@
+/** Validates a cluster file, giving each machine's document every check that needs no node. */
+import { parseClusterFile, type ParsedClusterFile } from "../config/cluster/load.ts";
+import { checkDocumentOffline } from "./check-document.ts";
+
+export const checkClusterFileOffline = (
+  text: string | Uint8Array,
+  options: { readonly file: string; readonly nowMs: number },
+): ParsedClusterFile => parseClusterFile(text, options, (document) => checkDocumentOffline(document, options));

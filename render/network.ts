@@ -1,0 +1,162 @@
+/**
+ * Renders `links`, `dns` and `time` as configuration files for systemd-networkd, systemd-resolved and
+ * systemd-timesyncd.
+ */
+import type { Document, NetworkLinkSpec } from "../config/document.ts";
+import { isOutsideSubnets } from "../config/ip.ts";
+import { isMacAddress } from "../config/names.ts";
+import { DEFAULT_ROUTE_METRIC } from "../config/schema/links.ts";
+import { k0sUnitNameOf } from "../k0s/argv.ts";
+import { SYSTEMD_UNIT_DIRECTORY } from "../k0s/paths.ts";
+import type { RenderedFile } from "../lib/core/rendered.ts";
+import { CONTAINER_NIC_NAME } from "../lib/core/hardware.ts";
+
+export const NETWORKD_DIRECTORY = "/etc/systemd/network";
+/**
+ * networkd uses the first file that matches a link, so this prefix sorts before the files for `ip=` (70-) and DHCP
+ * (80-).
+ */
+export const NETWORKD_FILE_PREFIX = "40-corium-";
+export const RESOLVED_CONFIG_FILE = "/etc/systemd/resolved.conf.d/90-corium.conf";
+export const TIMESYNCD_CONFIG_FILE = "/etc/systemd/timesyncd.conf.d/90-corium.conf";
+export const waitForTimeSyncDropInPath = (unit: string): string =>
+  `${SYSTEMD_UNIT_DIRECTORY}/${unit}.service.d/60-corium-time.conf`;
+
+/**
+ * Returns the id by which the document refers to a link: an interface's name or MAC address, or the name of a bond or
+ * VLAN.
+ */
+export const getLinkId = ({ match, name }: NetworkLinkSpec): string => match ?? name ?? "";
+
+type Section = readonly [name: string, ...lines: string[]];
+
+function configFile(path: string, sections: readonly Section[]): RenderedFile {
+  const blocks = sections.map(([name, ...lines]) => [`[${name}]`, ...lines].join("\n"));
+  const content = `${["# Written by corium from the node's document.", ...blocks].join("\n\n")}\n`;
+  return { path, mode: 0o644, content };
+}
+
+const pathOf = (id: string, suffix: string): string => `${NETWORKD_DIRECTORY}/${NETWORKD_FILE_PREFIX}${id}.${suffix}`;
+
+/** Matches on the permanent MAC address, because bond members and VLANs take on another link's MAC address. */
+const matchNicSection = (id: string): Section => [
+  "Match",
+  isMacAddress(id) ? `PermanentMACAddress=${id}` : `Name=${id}`,
+  ...(id === CONTAINER_NIC_NAME ? [] : ["Kind=!*"]),
+];
+
+/**
+ * Renders the networkd files for the document's links. A reload reconfigures only links whose own file changed. Each
+ * `Description` therefore repeats the settings from other files that require this link to be reconfigured: a member
+ * must rejoin a recreated bond, and a VLAN is created by its parent link.
+ */
+export function renderNetworkdFiles({ links = [] }: Pick<Document, "links">): readonly RenderedFile[] {
+  return links.flatMap((link) => [...renderDevice(link), renderNetwork(link, links)]);
+}
+
+function renderDevice(link: NetworkLinkSpec): readonly RenderedFile[] {
+  const { bond, vlan } = link;
+  const name = getLinkId(link);
+  if (vlan !== undefined) {
+    const device: Section = ["NetDev", `Name=${name}`, "Kind=vlan", `Description=on ${vlan.link}`];
+    return [configFile(pathOf(name, "netdev"), [device, ["VLAN", `Id=${vlan.id}`]])];
+  }
+  if (bond === undefined) return [];
+  const options = [
+    ...(bond.lacpRate === undefined ? [] : [`LACPTransmitRate=${bond.lacpRate}`]),
+    ...(bond.transmitHashPolicy === undefined ? [] : [`TransmitHashPolicy=${bond.transmitHashPolicy}`]),
+  ];
+  return [
+    configFile(pathOf(name, "netdev"), [
+      ["NetDev", `Name=${name}`, "Kind=bond"],
+      // Without MII monitoring, a bond keeps sending through an interface whose cable is unplugged.
+      ["Bond", `Mode=${bond.mode}`, "MIIMonitorSec=100ms", ...options],
+    ]),
+    ...bond.members.map((member) =>
+      configFile(pathOf(member, "network"), [
+        matchNicSection(member),
+        ["Link", "RequiredForOnline=no"],
+        ["Network", `Description=in ${name} (${[bond.mode, ...options].join(", ")})`, `Bond=${name}`],
+      ]),
+    ),
+  ];
+}
+
+function renderNetwork(link: NetworkLinkSpec, all: readonly NetworkLinkSpec[]): RenderedFile {
+  const { addresses, dhcp4, dhcp6 } = link;
+  const id = getLinkId(link);
+  const mtu = link.mtu ?? all.find((other) => getLinkId(other) === link.vlan?.link)?.mtu;
+  const vlans = all.filter(({ vlan }) => vlan?.link === id).toSorted((a, b) => (getLinkId(a) < getLinkId(b) ? -1 : 1));
+  const tags = vlans.map(({ vlan }) => vlan?.id).join(" ");
+  const isRequired = !link.optional && (dhcp4 || dhcp6 || addresses.length > 0);
+  const defaults = link.gateway.map((via) => ({
+    to: via.includes(":") ? "::/0" : "0.0.0.0/0",
+    via,
+    metric: DEFAULT_ROUTE_METRIC,
+  }));
+  return configFile(pathOf(id, "network"), [
+    link.match === undefined ? ["Match", `Name=${id}`] : matchNicSection(id),
+    ["Link", `RequiredForOnline=${isRequired ? "yes" : "no"}`, ...(mtu === undefined ? [] : [`MTUBytes=${mtu}`])],
+    [
+      "Network",
+      ...(tags === "" ? [] : [`Description=carries ${tags}`]),
+      ...vlans.map((vlan) => `VLAN=${getLinkId(vlan)}`),
+      ...addresses.map((address) => `Address=${address}`),
+      `DHCP=${dhcp4 ? (dhcp6 ? "yes" : "ipv4") : dhcp6 ? "ipv6" : "no"}`,
+      `IPv6AcceptRA=${dhcp6 ? "yes" : "no"}`,
+      `LinkLocalAddressing=${dhcp6 || addresses.some((address) => address.includes(":")) ? "ipv6" : "no"}`,
+      "LLMNR=no",
+      // This keeps addresses that networkd did not set, such as the virtual IP, when the link is reconfigured.
+      "KeepConfiguration=static",
+    ],
+    // These settings match those of an unconfigured interface, so that the link keeps its lease.
+    ...(dhcp4 ? [["DHCPv4", "ClientIdentifier=mac", "UseHostname=no", "UseDomains=yes"] as const] : []),
+    ...(dhcp6
+      ? ([
+          ["DHCPv6", "UseHostname=no"],
+          ["IPv6AcceptRA", "UseDomains=yes"],
+        ] as const)
+      : []),
+    ...[...defaults, ...link.routes].map(({ to, via, metric }): Section => [
+      "Route",
+      `Destination=${to}`,
+      ...(via === undefined ? [] : [`Gateway=${via}`]),
+      `Metric=${metric}`,
+      ...(via !== undefined && needsOnLinkFlag(link, via) ? ["GatewayOnLink=yes"] : []),
+    ]),
+  ]);
+}
+
+/**
+ * The kernel refuses a router outside the link's subnets unless the route has the onlink flag. With DHCP, the lease
+ * provides the subnet.
+ */
+const needsOnLinkFlag = ({ addresses, dhcp4, dhcp6 }: NetworkLinkSpec, router: string): boolean =>
+  !(router.includes(":") ? dhcp6 : dhcp4) && isOutsideSubnets(router, addresses);
+
+export function renderDnsFiles({ dns }: Pick<Document, "dns">): readonly RenderedFile[] {
+  const { servers = [], search = [] } = dns ?? {};
+  // `~.` sends all queries to these servers only, and not also to the links' servers (resolved.conf(5)).
+  // For pods, the image's corium-dns-routes.service does the same whenever this file has a `DNS=` line.
+  const domains = servers.length === 0 ? search : [...search, "~."];
+  if (domains.length === 0) return [];
+  const lines = [...servers.map((server) => `DNS=${server}`), `Domains=${domains.join(" ")}`];
+  return [configFile(RESOLVED_CONFIG_FILE, [["Resolve", ...lines]])];
+}
+
+export function renderNtpFiles(document: Document): readonly RenderedFile[] {
+  const { servers = [], wait = false } = document.time ?? {};
+  const waitSection: Section = ["Unit", "Wants=corium-time.service", "After=corium-time.service"];
+  return [
+    // The empty `NTP=` clears the servers from corium.ntp=.
+    ...(servers.length === 0
+      ? []
+      : [configFile(TIMESYNCD_CONFIG_FILE, [["Time", "NTP=", `NTP=${servers.join(" ")}`]])]),
+    ...(wait && document.role !== undefined
+      ? [configFile(waitForTimeSyncDropInPath(k0sUnitNameOf(document)), [waitSection])]
+      : []),
+  ];
+}
+
+export const hasNetworkSettings = (document: Document): boolean =>
+  [renderNetworkdFiles, renderDnsFiles, renderNtpFiles].some((render) => render(document).length > 0);
