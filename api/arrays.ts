@@ -19,6 +19,10 @@ export interface StoppedArraysAnswer {
   readonly arrays: readonly StoppedArrayAnswer[];
 }
 
+export interface ArrayStartBody {
+  readonly confirmation: string;
+}
+
 /** The response of `POST /v1/arrays/NAME/start`, which starts a stopped RAID array. */
 export interface ArrayStartAnswer {
   readonly array: string;
@@ -27,6 +31,12 @@ export interface ArrayStartAnswer {
   readonly next: string;
   /** Lists anything that depends on the array and failed to start. The array itself is running. */
   readonly problems: readonly string[];
+}
+
+export interface AddStorageBody {
+  readonly document: string;
+  readonly wipeOwn?: boolean;
+  readonly confirmation?: string;
 }
 
 /** The response of `POST /v1/disks/add`, which adds storage to a running node. */

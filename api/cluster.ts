@@ -12,6 +12,11 @@ export interface FreeMemberAnswer {
   readonly freed: readonly string[];
 }
 
+/** Selects the node to cordon or drain. The default is the node that receives the request. */
+export interface CordonBody {
+  readonly node?: string;
+}
+
 export interface CordonAnswer {
   readonly node: string;
   /** Whether the node is cordoned after this request. */
@@ -50,10 +55,18 @@ export interface JoinTokenAnswer {
   readonly expiresAt: string;
 }
 
+export interface RecoveryBody {
+  readonly replace?: boolean;
+}
+
 export interface RecoveryAnswer {
   readonly volume: string;
   /** The new recovery key. It is not stored anywhere, so this response is your only chance to save it. */
   readonly recoveryKey: string;
+}
+
+export interface UnlockBody {
+  readonly key: string;
 }
 
 export interface UnlockAnswer {
@@ -67,6 +80,10 @@ export interface UnlockAnswer {
   readonly problems: readonly string[];
 }
 
+export interface RemoveAddonBody {
+  readonly confirmation?: string;
+}
+
 /** The response of `POST /v1/addons/NAME/remove`, which uninstalls an add-on. */
 export interface RemoveAddonAnswer {
   readonly status: "planned" | "removing";
@@ -77,6 +94,10 @@ export interface RemoveAddonAnswer {
   /** An opaque token. Send it with the next request to execute exactly this plan. */
   readonly confirmation: string;
   readonly operation?: string;
+}
+
+export interface RemoveNodeBody {
+  readonly node: string;
 }
 
 /** Describes what was removed from the cluster for a node. */

@@ -209,6 +209,11 @@ export interface HandoverAnswer {
   readonly controlPlane?: ControlPlaneAnswer;
 }
 
+export interface RotateCaBody {
+  readonly operatorCA: string;
+  readonly proof: { readonly certificate: string; readonly signature: string };
+}
+
 export interface CaNonceAnswer {
   /** Sign this nonce with a key of the new CA, and send the signature as the proof in `POST /v1/ca/rotate`. */
   readonly nonce: string;

@@ -29,6 +29,12 @@ export interface ImagesAnswer {
   readonly architecture?: string;
 }
 
+export interface OfferImagesBody {
+  readonly sha256: string;
+  readonly sizeBytes: number;
+  readonly tarBytes?: number;
+}
+
 /** The progress of an image bundle upload, returned by `POST /v1/images/:name/offer` and `PUT /v1/images/:name`. */
 export interface PushAnswer {
   /** The number of bytes that the node has received. Start the next chunk at this offset. */

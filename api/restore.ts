@@ -60,6 +60,11 @@ export interface RestoreAnswer {
  */
 export type OverruleAnswer = { readonly starting: true };
 
+export interface GreetingBody {
+  readonly text: string;
+  readonly mac: string;
+}
+
 /**
  * The response of `POST /v1/restore/greeting`, which controllers use to detect a restore. It is authenticated with a
  * MAC in the same way as the request.

@@ -1,9 +1,18 @@
 /** API types for the cluster queries and the lease that an upgrade requests from a controller. */
 import type { ControlPlaneAnswer } from "./wire.ts";
 
+export interface LeaseBody {
+  readonly run: string;
+  readonly seconds: number;
+}
+
 export interface LeaseAnswer {
   readonly holder: string;
   readonly until: string;
+}
+
+export interface SpareControllerBody {
+  readonly controller: string;
 }
 
 /** The response of `GET /v1/upgrade/cluster`: the cluster state needed to coordinate an upgrade. */

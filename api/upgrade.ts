@@ -21,6 +21,10 @@ export interface KernelArgsAnswer {
   readonly failure?: { readonly at: string; readonly reason: string };
 }
 
+export interface BootloaderBody {
+  readonly acceptPcrChange?: boolean;
+}
+
 /** The boot loader on a node's system disks, compared with that of the release that is marked good. */
 export interface BootloaderAnswer {
   /**
@@ -85,6 +89,10 @@ export interface UpgradePlan {
 
 /** A byte range of a file, as offset and length. */
 export type Range = readonly [number, number];
+
+export interface OfferBody {
+  readonly pieces: readonly (readonly [number, string])[];
+}
 
 /**
  * The response of `POST /v1/upgrade/offer`: the byte ranges of the bundle that you need to upload. The node already has

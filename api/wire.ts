@@ -39,6 +39,13 @@ export interface DiskAnswer extends Disk {
   readonly reason: string;
 }
 
+export interface ReplaceBody {
+  readonly array: string;
+  readonly old: string;
+  readonly new: string;
+  readonly wipe?: boolean;
+}
+
 export interface ReplaceAnswer {
   readonly status: "planned" | "replacing";
   readonly steps: readonly { readonly id: string; readonly title: string }[];
@@ -89,6 +96,10 @@ export interface ServiceAnswer {
   readonly isRestartable: boolean;
 }
 
+export interface TimeBody {
+  readonly time: string;
+}
+
 /**
  * The node's clock. `synchronized` is true if an NTP server keeps it in sync. `latest` is a previously confirmed time,
  * present if it is later than `now`.
@@ -99,6 +110,11 @@ export type TimeAnswer = { readonly now: string; readonly synchronized: boolean;
 export type OpenApiPortAnswer = { readonly openForSeconds: number };
 export type DisksAnswer = { readonly disks: readonly DiskAnswer[] };
 export type ServicesAnswer = { readonly services: readonly ServiceAnswer[] };
+
+export interface LoginBody {
+  readonly host: string;
+}
+
 /**
  * The result of testing the node's pull credentials against a container registry. `unknown` means that the test was
  * inconclusive.

@@ -10,6 +10,7 @@ import { type Finding, formatFinding } from "../../lib/core/finding.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { version } from "../../lib/core/version.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
+import type { ApiPath, BodyAt, HttpMethod, OperationsWith, PathOf, ResponseAt } from "../../api/requests.ts";
 import type { ErrorBody } from "../../api/wire.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { formatTooLarge } from "../../lib/core/size.ts";
@@ -28,14 +29,25 @@ export const responseTimeoutMs = 1_800_000;
 
 const expiryWarningMs = 14 * 86_400_000;
 
-export interface ApiResponse {
+export interface ApiResponse<Json = unknown> {
   readonly status: number;
   readonly headers: ReadonlyMap<string, string>;
   /** The response body exactly as received. */
   readonly body: string;
   /** The parsed body. For text output, the node's name is filled into any cctl commands that it suggests. */
-  readonly json: unknown;
+  readonly json: Json;
 }
+
+/** The outcome of a request. The table in api/routes.ts gives the type of the response. */
+export type PendingResponse<Method extends HttpMethod, Path> = Promise<
+  Result<ApiResponse<ResponseAt<Method, Path>>, AppError>
+>;
+
+type SendJson<Method extends HttpMethod> = <Path extends ApiPath<Method>>(
+  path: Path,
+  body: NoInfer<BodyAt<Method, Path>>,
+  headers?: Readonly<Record<string, string>>,
+) => PendingResponse<Method, Path>;
 
 export interface NodeClient {
   /** The node's display label: its name, if known, and its address. */
@@ -46,20 +58,22 @@ export interface NodeClient {
   /** The fingerprint of the operator's client certificate, which the node records as the requester of an operation. */
   readonly own: string | undefined;
   /** With `isQuiet`, a refusal that the caller expects stays out of the JSON or YAML output. */
-  readonly get: (path: string, options?: { readonly isQuiet: boolean }) => Promise<Result<ApiResponse, AppError>>;
-  readonly post: (
-    path: string,
-    body: unknown,
-    headers?: Readonly<Record<string, string>>,
-  ) => Promise<Result<ApiResponse, AppError>>;
-  readonly putJson: NodeClient["post"];
+  readonly get: <Path extends ApiPath<"GET">>(
+    path: Path,
+    options?: { readonly isQuiet: boolean },
+  ) => PendingResponse<"GET", Path>;
+  readonly post: SendJson<"POST">;
+  readonly putJson: SendJson<"PUT">;
   /** Uploads raw bytes. Send a few MiB at a time, because sending data does not reset the idle timeout. */
-  readonly put: (path: string, bytes: Uint8Array) => Promise<Result<ApiResponse, AppError>>;
+  readonly put: <Path extends PathOf<OperationsWith<{ body: "bytes" }>>>(
+    path: Path,
+    bytes: Uint8Array,
+  ) => PendingResponse<"PUT", Path>;
   /** Downloads a file as a stream. */
-  readonly download: (path: string, limitBytes: number) => ByteStream;
+  readonly download: (path: PathOf<OperationsWith<{ bytes: string }>>, limitBytes: number) => ByteStream;
   /** Streams an NDJSON response line by line. The node counts as unreachable after `idleTimeoutMs` without a line. */
   readonly stream: (
-    path: string,
+    path: PathOf<OperationsWith<{ lines: unknown }>>,
     onLine: (line: string) => void,
     idleTimeoutMs?: number,
     signal?: AbortSignal,
@@ -99,11 +113,11 @@ export async function createNodeClient(
   const catchUp = createRevocationSyncHook(context, pinned, (quiet) =>
     createNodeClient(quiet, node, { isUpgrading: true }),
   );
-  const call = async (
+  const call = async <Json>(
     request: NodeHttpRequest,
     signal = context.io.signal,
     isQuiet = false,
-  ): Promise<Result<ApiResponse, AppError>> => {
+  ): Promise<Result<ApiResponse<Json>, AppError>> => {
     const caughtUp = await catchUp(request.path);
     if (!caughtUp.ok) return caughtUp;
     const opened = await openNodeConnection({
@@ -119,7 +133,7 @@ export async function createNodeClient(
       return err(opened.error.code === "locked" ? lockedNodeError(label, name) : withAddressChangeHint(opened.error));
     const response = await opened.value.call(request);
     if (!response.ok) return { ok: false, error: explainInterruptedWrite(response.error, request, name) };
-    const parsed = parseResponse(isQuiet ? { ...context, output: "text" } : context, name, response.value);
+    const parsed = parseResponse<Json>(isQuiet ? { ...context, output: "text" } : context, name, response.value);
     const isBooting = isUpgrading && request.method === "GET" && response.value.status === 503;
     return !parsed.ok && isBooting ? { ok: false, error: { ...parsed.error, code: "unreachable" } } : parsed;
   };
@@ -231,11 +245,12 @@ function checkCertificateExpiry(context: CctlContext, pem: string): Result<void,
   return ok(undefined);
 }
 
-function parseResponse(
+/** Parses a response. The pinned node is trusted to send the type that the route table declares. */
+function parseResponse<Json>(
   context: CctlContext,
   nodeName: string,
   response: { status: number; headers: ReadonlyMap<string, string>; body: string },
-): Result<ApiResponse, AppError> {
+): Result<ApiResponse<Json>, AppError> {
   let json: unknown;
   try {
     json = response.body === "" ? undefined : JSON.parse(response.body);
@@ -245,7 +260,7 @@ function parseResponse(
     }
   }
   const named = response.body.includes("cctl ") ? fillNodeNameInResponse(json, nodeName) : json;
-  if (response.status < 300) return ok({ ...response, json: context.output === "text" ? named : json });
+  if (response.status < 300) return ok({ ...response, json: (context.output === "text" ? named : json) as Json });
   if (response.body !== "") printRefusalUnlessText(context, { body: response.body, json });
   const error = errorFromResponse(nodeName, response.status, named);
   const reason = typeof json === "object" && json !== null && "reason" in json ? json.reason : undefined;

@@ -1,5 +1,6 @@
 /** Implements `cctl confirm` and `cctl cancel`, which keep or roll back a change that is awaiting confirmation. */
-import type { ApplyAnswer, OperationsAnswer } from "../../api/wire.ts";
+import type { PathOf } from "../../api/requests.ts";
+import type { ApplyAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type Operation, isOperationFinished } from "../../api/records.ts";
@@ -31,7 +32,8 @@ export const confirmAndCancelCommands: readonly CctlCommand[] = [
   },
 ];
 
-const pathOf = (id: string, verb: "confirm" | "cancel"): string => `/v1/operations/${encodeURIComponent(id)}/${verb}`;
+const pathOf = (id: string, verb: "confirm" | "cancel"): PathOf<"confirmOperation" | "cancelOperation"> =>
+  `/v1/operations/${encodeURIComponent(id)}/${verb}`;
 
 interface PendingChange {
   readonly client: NodeClient;
@@ -42,7 +44,7 @@ interface PendingChange {
 async function findPendingOperationId(client: NodeClient): Promise<Result<string | undefined, AppError>> {
   const answer = await client.get("/v1/operations");
   if (!answer.ok) return answer;
-  const { operations } = answer.value.json as OperationsAnswer;
+  const { operations } = answer.value.json;
   return ok(operations.find(({ phase }) => phase === "awaiting-confirmation")?.id);
 }
 
@@ -192,7 +194,7 @@ export async function waitForApplyPendingOrDone(
   for (;;) {
     const answer = await client.get(`/v1/operations/${encodeURIComponent(id)}`);
     if (!answer.ok && (answer.error.code !== "unreachable" || context.clock.monotonicMs() > untilMs)) return answer;
-    const operation = answer.ok ? (answer.value.json as Operation) : undefined;
+    const operation = answer.ok ? answer.value.json : undefined;
     if (operation?.phase === "awaiting-confirmation") return ok(operation);
     if (operation !== undefined && isOperationFinished(operation.phase)) return operationToResult(operation);
     await context.clock.sleep(reconnectIntervalMs, context.io.signal);
@@ -202,7 +204,7 @@ export async function waitForApplyPendingOrDone(
 }
 
 export function pendingChangeFromOutcome(
-  outcome: NodeApiWriteOutcome,
+  outcome: NodeApiWriteOutcome<ApplyAnswer>,
   plan: ApplyAnswer,
 ): { readonly id: string; readonly answer: ApplyAnswer } | undefined {
   const status = "awaiting-confirmation";
@@ -210,6 +212,6 @@ export function pendingChangeFromOutcome(
     const { id, phase } = outcome.operation;
     return phase === status ? { id, answer: { ...plan, status, operation: id } } : undefined;
   }
-  const answer = outcome.answer.json as ApplyAnswer;
+  const answer = outcome.answer.json;
   return answer.status === status && answer.operation !== undefined ? { id: answer.operation, answer } : undefined;
 }

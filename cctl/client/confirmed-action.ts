@@ -1,3 +1,4 @@
+import type { BodilessPost, PathOf } from "../../api/requests.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -7,7 +8,7 @@ import { requireUserConfirmation } from "./confirmation-prompt.ts";
 import { printResponse } from "./print-response.ts";
 
 interface ConfirmedAction {
-  readonly path: string;
+  readonly path: PathOf<BodilessPost>;
   readonly question: (nodeLabel: string) => string;
   readonly successMessage: string;
 }

@@ -7,7 +7,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { requireUserConfirmation } from "./confirmation-prompt.ts";
 import { printResponse } from "./print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
-import { createNodeClient } from "./client.ts";
+import { createNodeClient, type ApiResponse, type NodeClient } from "./client.ts";
 import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { followOperation } from "./follow.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -19,9 +19,11 @@ interface Plan {
   readonly operation?: string;
 }
 
+type PlanResponse<P> = Promise<Result<ApiResponse<P>, AppError>>;
+
 interface PlanRequest<P> {
-  readonly path: string;
-  readonly body: object;
+  readonly requestPlan: (client: NodeClient) => PlanResponse<P>;
+  readonly execute: (client: NodeClient, confirmation: string) => PlanResponse<P>;
   /** The confirmation question. The node's name is appended to it. */
   readonly question: string;
   /** Returns the lines printed above the plan's steps. */
@@ -36,7 +38,7 @@ export const dryRunAndPlanIdFlags: readonly FlagSpec[] = [
 export async function confirmAndRunPlan<P extends Plan>(
   context: CctlContext,
   { positionals, flags }: ParsedArguments,
-  { path, body, question, head }: PlanRequest<P>,
+  { requestPlan, execute, question, head }: PlanRequest<P>,
 ): Promise<Result<number, AppError>> {
   const formatPlan = (plan: P): string =>
     [...head(plan), ...plan.steps.map(({ title }) => `- ${title}`), ...plan.consequences, `plan ${plan.confirmation}`]
@@ -44,20 +46,20 @@ export async function confirmAndRunPlan<P extends Plan>(
       .join("");
   const client = await createNodeClient(context, positionals[0] ?? "");
   if (!client.ok) return client;
-  const planned = await client.value.post(`${path}?dryRun=true`, body);
+  const planned = await requestPlan(client.value);
   if (!planned.ok) return planned;
   if (flags.has("dry-run")) {
     printResponse(context, planned.value, formatPlan);
     return ok(cctlExitCodes.done);
   }
-  const plan = planned.value.json as P;
+  const plan = planned.value.json;
   (context.output === "text" ? context.io.out : context.io.err)(formatPlan(plan));
   const agreed = await requireUserConfirmation(context, `${question} ${client.value.label}`);
   if (!agreed.ok) return agreed;
-  const started = await client.value.post(path, { ...body, confirmation: flags.get("plan") ?? plan.confirmation });
+  const started = await execute(client.value, flags.get("plan") ?? plan.confirmation);
   if (!started.ok) return started;
   printResponse(context, started.value, () => "");
-  const followed = await followOperation(context, client.value, (started.value.json as P).operation ?? "");
+  const followed = await followOperation(context, client.value, started.value.json.operation ?? "");
   if (!followed.ok) return followed;
   if (context.output === "text") context.io.out("done\n");
   return ok(cctlExitCodes.done);

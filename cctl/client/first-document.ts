@@ -1,6 +1,6 @@
 /** Sends a document to a node that is not in service yet, but only if the node is still as the confirmed plan assumed. */
 import { isDeepStrictEqual } from "node:util";
-import type { ApplyAnswer, ApplyBody, ConfigAnswer } from "../../api/wire.ts";
+import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { ApiResponse, NodeClient } from "./client.ts";
@@ -14,7 +14,7 @@ export async function sendFirstDocument(
   body: ApplyBody,
   plan: ApplyAnswer | undefined,
   headers: Readonly<Record<string, string>> = {},
-): Promise<Result<ApiResponse, AppError>> {
+): Promise<Result<ApiResponse<ApplyAnswer>, AppError>> {
   if (plan === undefined || !isFirstBootPlan(plan)) return stalePlanFailure(client);
   const confirmation = plan.firstBoot?.confirmation;
   if (confirmation !== undefined) return client.post("/v1/config", { ...body, confirmation }, headers);
@@ -24,14 +24,12 @@ export async function sendFirstDocument(
   if (!current.ok && current.error.code !== "unconfigured") return current;
   const replanned = await client.post("/v1/config?dryRun=true", body);
   if (!replanned.ok) return replanned;
-  const latest = replanned.value.json as ApplyAnswer;
+  const latest = replanned.value.json;
   if (latest.firstBoot?.isProvisioning === true)
     return fail("busy", `${client.label} is being provisioned; wait until provisioning finishes or fails`);
   if (!isFirstBootPlan(latest) || !isDeepStrictEqual(latest.firstBoot?.disks, plan.firstBoot?.disks))
     return stalePlanFailure(client);
-  const precondition = current.ok
-    ? { "If-Match": (current.value.json as ConfigAnswer).etag }
-    : { "If-None-Match": "*" };
+  const precondition = current.ok ? { "If-Match": current.value.json.etag } : { "If-None-Match": "*" };
   return client.post("/v1/config", body, { ...precondition, ...headers });
 }
 

@@ -2,7 +2,7 @@
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type Operation, isOperationFinished } from "../../api/records.ts";
-import type { ApplyAnswer, OperationsAnswer } from "../../api/wire.ts";
+import type { ApplyAnswer, ResumeAnswer } from "../../api/wire.ts";
 import type { ApiResponse, NodeClient } from "./client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -44,7 +44,7 @@ export async function followOperationUntilGone<Gone = never>(
   const show = createProgressLine(context);
   let last: Operation | undefined;
   let lostAtMs: number | undefined;
-  const path = `/v1/operations/${encodeURIComponent(id)}?follow=true&heartbeat=true`;
+  const path = `/v1/operations/${encodeURIComponent(id)}?follow=true&heartbeat=true` as const;
   for (;;) {
     let [hasHeartbeats, hasLines] = [false, false];
     const onLine = (line: string): void => {
@@ -94,13 +94,13 @@ export async function followOperationUntilGone<Gone = never>(
   }
 }
 
-export type NodeApiWriteOutcome =
-  | { readonly kind: "answer"; readonly answer: ApiResponse }
+export type NodeApiWriteOutcome<Json = unknown> =
+  | { readonly kind: "answer"; readonly answer: ApiResponse<Json> }
   /** The response was lost, so the outcome comes from the operation record. That operation has not failed. */
   | { readonly kind: "operation"; readonly operation: Operation };
 
 /** Sends a write request that responds only on completion, and shows the running operation's progress meanwhile. */
-export async function sendWriteWithProgress(
+export async function sendWriteWithProgress<Json>(
   context: CctlContext,
   client: NodeClient,
   {
@@ -109,11 +109,11 @@ export async function sendWriteWithProgress(
     follow = followOperation,
   }: {
     readonly kind: Operation["kind"];
-    readonly write: () => Promise<Result<ApiResponse, AppError>>;
+    readonly write: () => Promise<Result<ApiResponse<Json>, AppError>>;
     /** Follows the operation until it has an outcome, if the response was lost. */
     readonly follow?: typeof followOperation;
   },
-): Promise<Result<NodeApiWriteOutcome, AppError>> {
+): Promise<Result<NodeApiWriteOutcome<Json>, AppError>> {
   const before = await listOperations(client);
   if (!before.ok) return before;
   const stop = new AbortController();
@@ -147,14 +147,14 @@ export async function sendConfirmWithProgress(
   context: CctlContext,
   client: NodeClient,
   id: string,
-  confirm: () => Promise<Result<ApiResponse, AppError>>,
+  confirm: () => Promise<Result<ApiResponse<ResumeAnswer>, AppError>>,
 ): Promise<Result<ApplyAnswer | undefined, AppError>> {
   const stop = new AbortController();
   const progressDone = showRunningOperation(context, client, "apply", stop.signal);
   const answer = await confirm();
   stop.abort();
   await progressDone;
-  if (answer.ok) return ok(answer.value.json as ApplyAnswer);
+  if (answer.ok) return ok("cancelled" in answer.value.json ? undefined : answer.value.json);
   if (answer.error.code !== "unreachable") return answer;
   const followed = await followOperation(context, client, id);
   return followed.ok ? ok(undefined) : followed;
@@ -162,7 +162,7 @@ export async function sendConfirmWithProgress(
 
 export async function listOperations(client: NodeClient): Promise<Result<readonly Operation[], AppError>> {
   const answer = await client.get("/v1/operations");
-  return answer.ok ? ok((answer.value.json as OperationsAnswer).operations) : answer;
+  return answer.ok ? ok(answer.value.json.operations) : answer;
 }
 
 /** Waits for a bootstrap operation that is not in `knownIds`. Returns its ID, or undefined on a timeout or an abort. */

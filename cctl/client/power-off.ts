@@ -1,9 +1,10 @@
 /** Powers a node off and waits until it stops responding. `cctl shutdown` and `cctl cluster shutdown` share this. */
+import type { ApiPath } from "../../api/requests.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { type ApiResponse, type NodeClient, createNodeClient } from "./client.ts";
+import { type ApiResponse, type NodeClient, createNodeClient, type PendingResponse } from "./client.ts";
 import { queryWithDeadline } from "./many-nodes.ts";
 
 /** This covers the time limits of k0s's unit and of corium-pods.service, after which the API stops. */
@@ -22,12 +23,12 @@ export const requestPowerOff = (client: NodeClient): Promise<Result<ApiResponse,
   client.post("/v1/lifecycle/shutdown", {});
 
 /** Sends a GET request to a node, which counts as unreachable if it does not respond in time. */
-export const getWithDeadline = (
+export const getWithDeadline = <Path extends ApiPath<"GET">>(
   context: CctlContext,
   node: string,
-  path: string,
+  path: Path,
   { withinMs = PROBE_TIMEOUT_MS, tcpTimeoutMs }: { readonly withinMs?: number; readonly tcpTimeoutMs?: number } = {},
-): Promise<Result<ApiResponse, AppError>> =>
+): PendingResponse<"GET", Path> =>
   queryWithDeadline(context, { label: node, withinMs }, async (limited) => {
     const client = await createNodeClient(limited, node, { tcpTimeoutMs });
     return client.ok ? client.value.get(path) : client;

@@ -4,16 +4,16 @@ import type { CctlContext } from "../cli/context.ts";
 import { escapeControlCharsInJson, escapeControlChars, escapeControlCharsDeep } from "../output/printable.ts";
 
 /** A response body, as the node sent it and parsed. */
-interface ResponseBody {
+interface ResponseBody<Json = unknown> {
   readonly body: string;
-  readonly json: unknown;
+  readonly json: Json;
 }
 
 const formatYaml = (value: unknown): string => stringify(escapeControlCharsDeep(value), { lineWidth: 0 });
 
 /** Prints an API response. `toText` receives the parsed body and is called only for text output. */
-export function printResponse<T>(context: CctlContext, response: ResponseBody, toText: (body: T) => string): void {
-  if (context.output === "text") context.io.out(toText(response.json as T));
+export function printResponse<T>(context: CctlContext, response: ResponseBody<T>, toText: (body: T) => string): void {
+  if (context.output === "text") context.io.out(toText(response.json));
   else printResponseUnlessText(context, response);
 }
 

@@ -19,7 +19,7 @@ export interface NodeStatusResult {
   readonly name: string;
   /** The node's entry in the cctl store. Absent if the store does not know the node. */
   readonly pinned?: PinnedNode;
-  readonly status: Result<{ readonly node: NodeAnswer; readonly answer: ApiResponse }, AppError>;
+  readonly status: Result<{ readonly node: NodeAnswer; readonly answer: ApiResponse<NodeAnswer> }, AppError>;
   /** With `--output json`, the error body to print for a node that refused the request. */
   readonly refusal?: string;
 }
@@ -84,5 +84,5 @@ async function queryNodeStatus(
     return client.ok ? client.value.get("/v1/node") : client;
   });
   if (!response.ok) return { ...identity, status: response };
-  return { ...identity, status: ok({ node: response.value.json as NodeAnswer, answer: response.value }) };
+  return { ...identity, status: ok({ node: response.value.json, answer: response.value }) };
 }

@@ -172,8 +172,10 @@ function buildResumeQuery({ query }: LogStreamRequest, { after, isCaughtUp }: Pr
   };
 }
 
-const pathOf = ({ path }: LogStreamRequest, query: LogStreamRequest["query"]): string =>
-  `${path}?${new URLSearchParams(query).toString()}`;
+const pathOf = (
+  { path }: LogStreamRequest,
+  query: LogStreamRequest["query"],
+): `${LogStreamRequest["path"]}?${string}` => `${path}?${new URLSearchParams(query).toString()}`;
 
 /** Reads from a first-release node, which can be followed only for as long as one connection lasts. */
 async function readFromFirstReleaseNode(

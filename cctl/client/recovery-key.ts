@@ -41,7 +41,7 @@ export async function sendRecoveryKeyIfNeeded(
   // The status is read again, because a machine that was live when the plan was made may be installed by now.
   const status = await client.get("/v1/node");
   if (!status.ok) return status;
-  const node = status.value.json as NodeAnswer;
+  const node = status.value.json;
   const willEncrypt = isLiveSystem(node) && documentText !== undefined && requestsEncryption(documentText);
   return willEncrypt || node.encryption?.recoveryKey === "missing"
     ? sendFirstRecoveryKey(context, client)
@@ -104,7 +104,7 @@ export async function putRecoveryKey(
     ...(replaceHeld === true && { replaceHeld }),
   };
   const response = await client.putJson("/v1/encryption/recovery-key", body, { "If-Match": recoveryKeyEtag(assumed) });
-  return response.ok ? ok(response.value.json as SetRecoveryKeyAnswer) : response;
+  return response.ok ? ok(response.value.json) : response;
 }
 
 /** Returns the node's keys that may be valid, newest first, and warns about files that cannot be used. */

@@ -19,7 +19,7 @@ export async function resetNode(
   const response = await client.post("/v1/lifecycle/reset", body);
   if (!response.ok) return err(explainResetRefusal(response.error, client));
   onAccepted?.(response.value);
-  const answer = response.value.json as ResetAnswer;
+  const answer = response.value.json;
   if (answer.operation === undefined) return ok(answer);
   const followed = await followReset(context, client, answer.operation);
   return followed.ok ? ok(answer) : followed;

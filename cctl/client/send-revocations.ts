@@ -18,7 +18,10 @@ import {
 } from "../store/revocation-model.ts";
 
 interface PostClient {
-  readonly post: (path: string, body: unknown) => Promise<Result<{ readonly json: unknown }, AppError>>;
+  readonly post: (
+    path: typeof REVOKE_CERTIFICATES_ROUTE,
+    body: RevokeCertificatesBody,
+  ) => Promise<Result<{ readonly json: RevokeAnswer }, AppError>>;
 }
 
 /**
@@ -37,7 +40,7 @@ export async function sendRevocations(
   if (!client.ok) return client;
   const body: RevokeCertificatesBody = { certificates: entries.map(({ issuer, serial }) => ({ issuer, serial })) };
   const response = await client.value.post(REVOKE_CERTIFICATES_ROUTE, body);
-  if (response.ok) return ok(response.value.json as RevokeAnswer);
+  if (response.ok) return ok(response.value.json);
   if (response.error.code !== "http-404") return response;
   return fail("too-old", "the node's release does not support certificate revocation", {
     hint: "upgrade the node, or switch it to a new CA with cctl ca rotate",

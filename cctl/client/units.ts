@@ -1,6 +1,6 @@
 /** Checks systemd unit names typed on the command line, and suggests the intended one after a typo. */
 import { findClosestWord } from "../../config/names.ts";
-import type { ServiceAnswer, ServicesAnswer } from "../../api/wire.ts";
+import type { ServiceAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { NodeClient } from "./client.ts";
@@ -12,7 +12,7 @@ const withoutServiceSuffix = (unit: string): string => unit.replace(/\.service$/
 
 async function fetchServices(client: NodeClient): Promise<Result<readonly ServiceAnswer[], AppError>> {
   const response = await client.get("/v1/services");
-  return response.ok ? ok((response.value.json as ServicesAnswer).services) : response;
+  return response.ok ? ok(response.value.json.services) : response;
 }
 
 /** Fails if the node would refuse to restart the unit, with the same exit status that the refusal would cause. */

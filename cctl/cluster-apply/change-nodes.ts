@@ -78,7 +78,7 @@ async function changeSharedSettings(
   const [only, second] = controllers;
   if (only !== undefined && second === undefined) {
     const { client, pin, answer } = only;
-    const write = () => client.post("/v1/config", bodies.get(pin.address), { "If-Match": answer?.etag ?? "*" });
+    const write = () => client.post("/v1/config", bodies.get(pin.address) ?? {}, { "If-Match": answer?.etag ?? "*" });
     return sendWriteWithProgress(context, client, { kind: "apply", write });
   }
   const planned = await planControllerRollout(context, {

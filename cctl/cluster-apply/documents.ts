@@ -1,5 +1,4 @@
 /** Collects what the file leaves out, such as mesh keys and addresses, and renders every machine's document. */
-import type { OverlayKeyAnswer } from "../../api/wire.ts";
 import { assignMeshAddresses } from "../../config/cluster/mesh.ts";
 import { getMachineEndpoint } from "../../config/cluster/model.ts";
 import { type MachineFacts, readCurrentDocumentFacts, renderMachineDocuments } from "../../config/cluster/render.ts";
@@ -108,7 +107,7 @@ async function readMeshPublicKey(
     if (reported !== undefined) return ok(reported);
   }
   const response = await client.post(`/v1/overlay/${encodeURIComponent(mesh.interface)}/key`, {});
-  return response.ok ? ok((response.value.json as OverlayKeyAnswer).publicKey) : response;
+  return response.ok ? ok(response.value.json.publicKey) : response;
 }
 
 /**

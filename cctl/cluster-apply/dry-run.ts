@@ -6,7 +6,7 @@ import { JOIN_TOKEN_SECRET } from "../../config/cluster/render.ts";
 import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef, listReferencedSecretFiles } from "../../config/secret-files.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import { type Result, collectResults, ok } from "../../lib/core/result.ts";
-import type { NodeClient } from "../client/client.ts";
+import type { ApiResponse } from "../client/client.ts";
 import { checkAllControllersListed } from "../cluster/controllers.ts";
 import { isInstallMissing } from "../output/first-boot.ts";
 import type { ClusterRecord } from "../store/cluster-record.ts";
@@ -180,7 +180,7 @@ async function dryRunMachine(
     const refusal = formatError(stripNodeNameFromError(client.label, response.error)).split("\n");
     return ok({ ...one, action, secrets, problems: [...problems, ...refusal] });
   }
-  const answer = response.value.json as ApplyAnswer;
+  const answer = response.value.json;
   const { firstBoot } = answer;
   if (firstBoot?.isProvisioning === true) {
     // The machine has started since it was inspected, so its plan lists no disks.
@@ -194,9 +194,9 @@ async function dryRunMachine(
 
 function filterMissingSecrets(
   files: readonly SecretFileRef[],
-  dryRun: Awaited<ReturnType<NodeClient["post"]>>,
+  dryRun: Result<ApiResponse<ApplyAnswer>, AppError>,
 ): readonly SecretFileRef[] {
-  const missing = dryRun.ok ? ((dryRun.value.json as ApplyAnswer).missingSecrets ?? []) : [];
+  const missing = dryRun.ok ? (dryRun.value.json.missingSecrets ?? []) : [];
   return files.filter(({ name }) => missing.includes(name));
 }
 

@@ -1,6 +1,4 @@
 /** Reads the state of every machine and of the cluster. A run knows nothing else about what earlier runs did. */
-import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
-import type { ConfigAnswer, NodeAnswer } from "../../api/wire.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, collectResults, ok } from "../../lib/core/result.ts";
@@ -33,13 +31,13 @@ export async function inspectMachines(
 async function inspectMachine(session: ApplySession, found: FoundMachine): Promise<Result<InspectedMachine, AppError>> {
   const response = await found.client.get("/v1/node");
   if (!response.ok) return response;
-  const status = response.value.json as NodeAnswer;
+  const status = response.value.json;
   const pending = status.bootstrapped ? await waitUntilIdle(session, found) : ok(undefined);
   if (!pending.ok) return pending;
   const inspected = { ...found, status, ...(pending.value && { pending: pending.value }) };
   const config = await found.client.get("/v1/config");
   if (!config.ok) return config.error.code === "unconfigured" ? ok(inspected) : config;
-  const { document: text } = config.value.json as ConfigAnswer;
+  const { document: text } = config.value.json;
   const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   if (document === undefined && status.bootstrapped) {
     return fail("document", "failed to parse the node's document", {
@@ -82,7 +80,7 @@ export async function listClusterMembers(
   for (const { client } of controllers) {
     const response = await client.get("/v1/upgrade/cluster");
     if (!response.ok) continue;
-    const { controlPlane, nodes } = response.value.json as UpgradeClusterAnswer;
+    const { controlPlane, nodes } = response.value.json;
     const etcdMembers = new Set(controlPlane.members.map((name) => name.toLowerCase()));
     const names = new Set([...etcdMembers, ...nodes.map(({ name }) => name)]);
     return [...names].map((name) => ({ name, isController: etcdMembers.has(name) }));

@@ -58,7 +58,7 @@ async function fetchKubeconfig(
       cause = response.error;
       continue;
     }
-    const answer = response.value.json as KubeconfigAnswer;
+    const answer = response.value.json;
     const { kubeconfig } = answer;
     if (checkKubeconfigCredentials(kubeconfig, readAuthority(kubeconfig), context.clock.nowMs()) !== "expired")
       return ok(answer);

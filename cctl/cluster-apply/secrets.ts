@@ -1,6 +1,5 @@
 /** Supplies the secret files that the machines' documents refer to. */
 import { join } from "node:path";
-import type { HaPasswordAnswer } from "../../api/wire.ts";
 import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef } from "../../config/secret-files.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -31,7 +30,7 @@ export async function readVrrpPasswordInUse(
   let result: Result<undefined, AppError> = ok(undefined);
   for (const { client, machine } of inServiceFirst) {
     const response = await client.get("/v1/ha/password");
-    if (response.ok) return ok((response.value.json as HaPasswordAnswer).password);
+    if (response.ok) return ok(response.value.json.password);
     if (["secret-missing", "no-ha", "http-404"].includes(response.error.code)) continue;
     result = fail(response.error.code, `failed to read the VRRP password of ${machine.name}; nothing was changed`, {
       cause: response.error,

@@ -119,7 +119,7 @@ export async function planControllerRollout(
   for (const client of clients) {
     const answer = await client.get("/v1/node");
     if (!answer.ok) return queryFailedError(client, answer.error);
-    found.push({ label: client.label, client, node: answer.value.json as NodeAnswer });
+    found.push({ label: client.label, client, node: answer.value.json });
   }
   const roles = checkControllersOfOneCluster(found, cluster);
   if (!roles.ok) return roles;
@@ -134,7 +134,7 @@ export async function planControllerRollout(
       refusals.push(...formatError(planned.error).split("\n"));
       continue;
     }
-    const plan = planned.value.json as ApplyAnswer;
+    const plan = planned.value.json;
     const { controlPlane } = plan;
     nodes.push({
       label,
@@ -211,7 +211,7 @@ async function writeAll(nodes: readonly PlannedController[]): Promise<Result<rea
   for (const node of nodes) {
     const { etag } = node.plan;
     const answer = await node.client.post("/v1/config", node.body, etag === undefined ? {} : { "If-Match": etag });
-    const { status, operation } = answer.ok ? (answer.value.json as ApplyAnswer) : {};
+    const { status, operation } = answer.ok ? answer.value.json : {};
     if (answer.ok && status === "unchanged") continue;
     if (answer.ok && operation !== undefined) {
       written.push({ node, operation });
@@ -280,7 +280,8 @@ async function restartAll(
     const { node, operation } = next;
     remaining = remaining.filter((one) => one.operation !== operation || one.node !== node);
     if (context.output === "text") context.io.err(`${escapeControlChars(node.label)}: restarting k0s\n`);
-    const path = `/v1/operations/${encodeURIComponent(operation)}/confirm${remaining.length === 0 ? "?last=true" : ""}`;
+    const path =
+      `/v1/operations/${encodeURIComponent(operation)}/confirm${remaining.length === 0 ? "?last=true" : ""}` as const;
     const answer = await sendConfirmWithProgress(context, node.client, operation, () => node.client.post(path, {}));
     if (!answer.ok && Object.hasOwn(APPLIED_BUT_FAILED_MESSAGES, answer.error.code)) {
       refused = answer.error;

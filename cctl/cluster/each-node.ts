@@ -2,7 +2,7 @@
  * Applies a change that each node makes and keeps independently. All nodes are queried first, then changed one after
  * another. An unreachable node does not block the rest, and rerunning the command updates it later.
  */
-import type { ConfigAnswer, NodeAnswer } from "../../api/wire.ts";
+import type { ConfigAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
@@ -116,7 +116,7 @@ export async function fetchRunningDocument(client: NodeClient): Promise<Result<C
   const noPendingChange = await refuseIfChangePending(client);
   const status = noPendingChange.ok ? await client.get("/v1/node") : noPendingChange;
   if (!status.ok) return status;
-  const node = status.value.json as NodeAnswer;
+  const node = status.value.json;
   if (!node.bootstrapped) {
     const nextStep = isAwaitingDocument(node)
       ? `apply its document first: cctl apply ${client.name} --file FILE`
@@ -126,7 +126,7 @@ export async function fetchRunningDocument(client: NodeClient): Promise<Result<C
     });
   }
   const config = await client.get("/v1/config");
-  return config.ok ? ok(config.value.json as ConfigAnswer) : config;
+  return config.ok ? ok(config.value.json) : config;
 }
 
 export interface PlannedPerNodeAction {

@@ -1,5 +1,4 @@
 /** Creates the join tokens of `cctl cluster apply` and `cctl cluster replace`. */
-import type { JoinTokenAnswer } from "../../api/wire.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
@@ -25,7 +24,7 @@ export async function createJoinToken(
     let cause = appError("not-in-service", "no controller is in service");
     for (const client of issuers) {
       const response = await client.post("/v1/join-token", { role });
-      if (response.ok) return ok((response.value.json as JoinTokenAnswer).token);
+      if (response.ok) return ok(response.value.json.token);
       cause = response.error;
     }
     return fail(cause.code, "failed to create a join token", { cause });

@@ -68,7 +68,7 @@ export async function followFirstBoot(
       hasSucceeded ||= operation?.phase === "succeeded";
       if (clock.monotonicMs() >= untilMs) stop.abort();
     };
-    const path = `/v1/operations/${encodeURIComponent(id)}?follow=true&heartbeat=true`;
+    const path = `/v1/operations/${encodeURIComponent(id)}?follow=true&heartbeat=true` as const;
     await client.stream(path, onLine, streamIdleTimeoutMs, AbortSignal.any([signal, stop.signal]));
     return hasSucceeded;
   };
@@ -82,7 +82,7 @@ export async function followFirstBoot(
       client = moved ?? client;
       return note(response.error.code === "unreachable" ? NOT_RESPONDING : response.error.message);
     }
-    const status = response.value.json as NodeAnswer;
+    const status = response.value.json;
     if (status.bootstrapped) return ok(client);
     const [isInstalled, hasFailed] = [status.setup?.isLive === false, status.setup?.state === "failed"];
     if (hasFailed && canRetry && unsent === undefined) [unsent, canRetry] = [token, false];

@@ -104,7 +104,7 @@ async function pollOverlayStatus<T>(
   const untilMs = clock.monotonicMs() + HANDSHAKE_TIMEOUT_MS;
   for (;;) {
     const status = await member.client.get("/v1/node");
-    const found = status.ok ? find(overlayStatusOf(status.value.json as NodeAnswer, spec)) : undefined;
+    const found = status.ok ? find(overlayStatusOf(status.value.json, spec)) : undefined;
     if (found !== undefined || io.signal.aborted || clock.monotonicMs() >= untilMs) return found;
     await clock.sleep(POLL_INTERVAL_MS, io.signal);
   }

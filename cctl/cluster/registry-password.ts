@@ -1,5 +1,4 @@
 /** Rotates a container registry's password on all nodes that pull with it. */
-import type { LoginAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
@@ -75,9 +74,7 @@ async function tryLogins(
   for (const { client, label } of members) {
     for (const host of hosts) {
       const response = await client.post("/v1/registries/login", { host });
-      const login = response.ok
-        ? (response.value.json as LoginAnswer)
-        : ({ verdict: "unknown", why: response.error.message } as const);
+      const login = response.ok ? response.value.json : ({ verdict: "unknown", why: response.error.message } as const);
       if (login.verdict === "refused") {
         return fail("login-refused", `registry ${host} rejected the new password from ${label}: ${login.why}`, {
           hint: "check the password file, and set the new password on the registry first",

@@ -3,7 +3,7 @@
  * and updates the VRRP peers.
  */
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
-import type { ApplyAnswer, NodeAnswer, RemoveNodeAnswer } from "../../api/wire.ts";
+import type { ApplyAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -123,7 +123,7 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
   const { role } = newNode.value;
   const removalPlan = await via.client.post("/v1/lifecycle/remove-node?dryRun=true", { node: old });
   if (!removalPlan.ok) return removalPlan;
-  const { isMember, hasNode, controllers } = removalPlan.value.json as RemoveNodeAnswer;
+  const { isMember, hasNode, controllers } = removalPlan.value.json;
   if ((isMember || hasNode) && isMember !== (role === "controller")) {
     return fail("other-role", `${old} was a ${isMember ? "controller" : "worker"}, but ${file} describes a ${role}`);
   }
@@ -162,7 +162,7 @@ async function checkNewNode(
 ): Promise<Result<NewNodePlan, AppError>> {
   const status = await client.get("/v1/node");
   if (!status.ok) return status;
-  const { bootstrapped, phase, setup } = status.value.json as NodeAnswer;
+  const { bootstrapped, phase, setup } = status.value.json;
   if (bootstrapped || phase === "live") {
     return fail("not-new", `${client.label} is ${bootstrapped ? "already in service" : "not installed yet"}`, {
       hint: "the new node must be installed and claimed, and must not have joined a cluster; if only the unicast peers remain to be updated, run `cctl cluster peers`",
@@ -170,7 +170,7 @@ async function checkNewNode(
   }
   const planned = await client.post("/v1/config?dryRun=true", { document: text, ...(setup && { secrets }) });
   if (!planned.ok) return planned;
-  const plan = planned.value.json as ApplyAnswer;
+  const plan = planned.value.json;
   const { role, missingSecrets = [], firstBoot } = plan;
   const missing = missingSecrets.filter((name) => name !== tokenName && !Object.hasOwn(secrets, name));
   if (missing.length === 0 && firstBoot !== undefined && firstBoot.problems.length > 0) {

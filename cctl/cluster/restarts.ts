@@ -2,7 +2,6 @@
  * Supports rollouts that restart k0s on the controllers, so that etcd keeps quorum and a controller always serves the
  * virtual IP.
  */
-import type { AnnounceAnswer, NodeAnswer } from "../../api/wire.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
@@ -51,7 +50,7 @@ export function controllerRestartHooks(all: readonly ConfigRolloutNode[]): Confi
     async next(remaining) {
       for (const member of remaining) {
         const status = await member.client.get("/v1/node");
-        if (status.ok && (status.value.json as NodeAnswer).ha?.holder !== true) return member;
+        if (status.ok && status.value.json.ha?.holder !== true) return member;
       }
       return undefined;
     },
@@ -64,7 +63,7 @@ export function controllerRestartHooks(all: readonly ConfigRolloutNode[]): Confi
  */
 export async function requestVipAnnouncement({ client }: ConfigRolloutNode): Promise<boolean> {
   const response = await client.post("/v1/lifecycle/announce", {});
-  return response.ok && (response.value.json as AnnounceAnswer).announced;
+  return response.ok && response.value.json.announced;
 }
 
 /**

@@ -2,9 +2,10 @@
  * Rolls out one change to several nodes, one at a time. Each node applies it pending confirmation, and none is
  * confirmed until all have it. So all nodes roll back if one fails, and they do so on their own if cctl dies.
  */
+import type { PathOf } from "../../api/requests.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import type { Document } from "../../config/document.ts";
-import type { ApplyAnswer, ApplyBody, ConfigAnswer, NodeAnswer } from "../../api/wire.ts";
+import type { ApplyAnswer, ApplyBody, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
@@ -81,13 +82,13 @@ export async function loadRolloutNodes(
     const [status, config] = [await client.get("/v1/node"), await client.get("/v1/config")];
     if (!status.ok) return nothingChangedError(label, "could not be queried", status.error);
     if (!config.ok) return nothingChangedError(label, "could not be queried", config.error);
-    const node = status.value.json as NodeAnswer;
+    const node = status.value.json;
     if (members.some((other) => other.client.pin.fingerprint === client.pin.fingerprint))
       return fail("usage", `node ${label} is listed twice`);
     if (!node.bootstrapped) return fail("not-in-service", `${label} is not in service yet`);
     const noPendingChange = await refuseIfChangePending(client);
     if (!noPendingChange.ok) return noPendingChange;
-    const { document: text, etag } = config.value.json as ConfigAnswer;
+    const { document: text, etag } = config.value.json;
     const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
     if (document === undefined) {
       return fail("document", `failed to parse the document of ${label}; nothing was changed on any node`, {
@@ -111,7 +112,7 @@ export async function dryRunRolloutStep(
   const request = { ...body, inTurn: true, ...(confirmWithin === undefined ? {} : { confirmWithin }) };
   const response = await member.client.post("/v1/config?dryRun=true", request);
   return response.ok
-    ? ok(response.value.json as ApplyAnswer)
+    ? ok(response.value.json)
     : nothingChangedError(member.label, "did not accept the change", response.error);
 }
 
@@ -237,7 +238,7 @@ export async function executeRollout(
   );
 }
 
-const pathOf = ({ id }: PendingStep, verb: "confirm" | "cancel"): string =>
+const pathOf = ({ id }: PendingStep, verb: "confirm" | "cancel"): PathOf<"confirmOperation" | "cancelOperation"> =>
   `/v1/operations/${encodeURIComponent(id)}/${verb}`;
 
 function reportProgress({ io, output }: CctlContext, { label }: ConfigRolloutNode, what: string): void {

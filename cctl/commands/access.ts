@@ -3,13 +3,14 @@
  * standard output or a private file, and notices go to stderr.
  */
 import { stringify } from "yaml";
+import type { QueryString } from "../../api/requests.ts";
 import type { Document } from "../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { checkDocumentOffline } from "../../offline/check-document.ts";
-import type { ConfigAnswer, JoinTokenAnswer, JoinTokenBody, KubeconfigAnswer } from "../../api/wire.ts";
+import type { JoinTokenAnswer, JoinTokenBody } from "../../api/wire.ts";
 import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
@@ -80,10 +81,10 @@ async function kubeconfig(context: CctlContext, args: ParsedArguments): Promise<
   const connected = await checkOutputFileAndConnect(context, args);
   if (!connected.ok) return connected;
   const server = args.flags.get("server");
-  const query = server === undefined ? "" : `?server=${encodeURIComponent(server)}`;
+  const query: QueryString = server === undefined ? "" : `?server=${encodeURIComponent(server)}`;
   const answer = await connected.value.get(`/v1/kubeconfig${query}`);
   if (!answer.ok) return answer;
-  const { kubeconfig: text, warnings } = answer.value.json as KubeconfigAnswer;
+  const { kubeconfig: text, warnings } = answer.value.json;
   for (const warning of warnings) context.io.err(`cctl: warning: ${escapeControlChars(warning)}\n`);
   return writeCredential(context, args, { text, answer: answer.value });
 }
@@ -97,7 +98,7 @@ async function joinToken(context: CctlContext, args: ParsedArguments): Promise<R
   if (!connected.ok) return connected;
   const answer = await createJoinToken(connected.value, args, role);
   if (!answer.ok) return answer;
-  const { token, id, expiresAt } = answer.value.json as JoinTokenAnswer;
+  const { token, id, expiresAt } = answer.value.json;
   context.io.err(
     `token ${escapeControlChars(id)} lets a ${role} join the cluster until ${escapeControlChars(expiresAt)}\n`,
   );
@@ -113,7 +114,7 @@ async function workerConfig(context: CctlContext, args: ParsedArguments): Promis
   const config = await client.get("/v1/config");
   if (!config.ok) return config;
   const nowMs = context.clock.nowMs();
-  const running = (config.value.json as ConfigAnswer).document;
+  const running = config.value.json.document;
   const { document } = checkDocumentOffline(running, { file: client.label, nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   if (document === undefined) return fail("document", `this client cannot parse the document of ${client.label}`);
   // Validate a draft before creating the token. If the document were refused later, the unused token would only be a
@@ -125,7 +126,7 @@ async function workerConfig(context: CctlContext, args: ParsedArguments): Promis
   if (!draft.ok) return draft;
   const minted = await createJoinToken(client, args, "worker");
   if (!minted.ok) return minted;
-  const { token, expiresAt } = minted.value.json as JoinTokenAnswer;
+  const { token, expiresAt } = minted.value.json;
   const header = `# A worker of cluster ${document.cluster.name}. Its token lets anybody in until ${escapeControlChars(expiresAt)}: keep it to yourself.\n`;
   const text = header + stringify(buildWorkerDocument(document, settings.value, { token }), { lineWidth: 0 });
   const checked = validateWorkerDocument(text, nowMs);
@@ -172,7 +173,7 @@ async function createJoinToken(
   client: NodeClient,
   args: ParsedArguments,
   role: JoinTokenBody["role"],
-): Promise<Result<ApiResponse, AppError>> {
+): Promise<Result<ApiResponse<JoinTokenAnswer>, AppError>> {
   const requestedExpiry = args.flags.get("expiry");
   const body: JoinTokenBody = { role, ...(requestedExpiry === undefined ? {} : { expiry: requestedExpiry }) };
   return client.post("/v1/join-token", body);

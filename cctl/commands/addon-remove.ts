@@ -1,5 +1,4 @@
 /** Implements `cctl addon remove`, which uninstalls an add-on after showing what happens to its volumes. */
-import type { RemoveAddonAnswer } from "../../api/cluster.ts";
 import { dryRunAndPlanIdFlags, confirmAndRunPlan } from "../client/confirmed-plan.ts";
 import type { CctlCommand } from "../cli/context.ts";
 
@@ -11,9 +10,10 @@ export const addonRemoveCommand: CctlCommand = {
   flags: dryRunAndPlanIdFlags,
   async run(context, args) {
     const name = args.positionals[1] ?? "";
-    return confirmAndRunPlan<RemoveAddonAnswer>(context, args, {
-      path: `/v1/addons/${encodeURIComponent(name)}/remove`,
-      body: {},
+    const path = `/v1/addons/${encodeURIComponent(name)}/remove` as const;
+    return confirmAndRunPlan(context, args, {
+      requestPlan: (client) => client.post(`${path}?dryRun=true`, {}),
+      execute: (client, confirmation) => client.post(path, { confirmation }),
       question: `Uninstall add-on ${name} through controller`,
       head: ({ volumes }) =>
         volumes.length === 0 ? ["no PersistentVolumeClaim carries the name of the add-on's Helm release"] : volumes,

@@ -4,7 +4,7 @@
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { ApplyAnswer, ApplyBody, ConfigStatusAnswer, PreviousAnswer } from "../../api/wire.ts";
+import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
@@ -101,7 +101,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   const planWith = (secrets: SecretsByName) => client.value.post("/v1/config?dryRun=true", withSecrets(secrets));
   const firstPlan = await planWith(explicit.value);
   if (!firstPlan.ok) return { ok: false, error: explainIfSecretsUnsupported(firstPlan.error, label) };
-  const { status, missingSecrets = [] } = firstPlan.value.json as ApplyAnswer;
+  const { status, missingSecrets = [] } = firstPlan.value.json;
   const isDryRun = args.flags.has("dry-run");
   if (!isDryRun && status === "unchanged") {
     const noPendingChange = await refuseIfChangePending(client.value);
@@ -120,9 +120,9 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   const names = Object.keys(secrets);
   const planned = Object.keys(adjacentSecrets.value).length === 0 ? firstPlan : await planWith(secrets);
   if (!planned.ok) return planned;
-  const plan = planned.value.json as ApplyAnswer;
+  const plan = planned.value.json;
   if (isDryRun || (plan.status === "unchanged" && names.length === 0)) {
-    printResponse<ApplyAnswer>(context, planned.value, (answer) => formatApplyPlan(answer, label, context.paint));
+    printResponse(context, planned.value, (answer) => formatApplyPlan(answer, label, context.paint));
     return ok(cctlExitCodes.done);
   }
   const guarded = listLockoutRiskFields(plan);
@@ -194,7 +194,7 @@ async function applySecrets(context: CctlContext, args: ParsedArguments): Promis
   const body: ApplyBody = { secrets: secrets.value };
   const result = await client.value.post("/v1/config", body);
   if (!result.ok) return { ok: false, error: explainIfSecretsUnsupported(result.error, label) };
-  printResponse<ApplyAnswer>(context, result.value, ({ status }) =>
+  printResponse(context, result.value, ({ status }) =>
     status === "applied"
       ? `secrets stored: ${names}; the node now continues with them\n`
       : `secrets stored: ${names}\n`,
@@ -204,15 +204,15 @@ async function applySecrets(context: CctlContext, args: ParsedArguments): Promis
 
 async function fetchPreviousDocument(client: NodeClient): Promise<Result<string, AppError>> {
   const answer = await client.get("/v1/config/previous");
-  return answer.ok ? ok((answer.value.json as PreviousAnswer).document) : answer;
+  return answer.ok ? ok(answer.value.json.document) : answer;
 }
 
 async function followAndPrintResult(
   context: CctlContext,
   client: NodeClient,
-  result: ApiResponse,
+  result: ApiResponse<ApplyAnswer>,
 ): Promise<Result<number, AppError>> {
-  const { operation } = result.json as ApplyAnswer;
+  const { operation } = result.json;
   const outcome = operation === undefined ? undefined : await followOperation(context, client, operation);
   if (outcome !== undefined && !outcome.ok) return outcome;
   printResponse(context, result, formatApplyResult);
@@ -228,8 +228,8 @@ async function diff(context: CctlContext, args: ParsedArguments): Promise<Result
   if (document === undefined) {
     const status = await client.value.get("/v1/config/status");
     if (!status.ok) return status;
-    printResponse<ConfigStatusAnswer>(context, status.value, (answer) => formatConfigStatus(answer, context.paint));
-    const isInSync = (status.value.json as ConfigStatusAnswer).state === "in-sync";
+    printResponse(context, status.value, (answer) => formatConfigStatus(answer, context.paint));
+    const isInSync = status.value.json.state === "in-sync";
     return ok(isInSync ? cctlExitCodes.done : cctlExitCodes.notWished);
   }
   const body: ApplyBody = {
@@ -238,10 +238,8 @@ async function diff(context: CctlContext, args: ParsedArguments): Promise<Result
   };
   const planned = await client.value.post("/v1/config?dryRun=true", body);
   if (!planned.ok) return planned;
-  printResponse<ApplyAnswer>(context, planned.value, (answer) =>
-    formatApplyPlan(answer, client.value.label, context.paint),
-  );
-  const plan = planned.value.json as ApplyAnswer;
+  printResponse(context, planned.value, (answer) => formatApplyPlan(answer, client.value.label, context.paint));
+  const plan = planned.value.json;
   const isSame = plan.status === "unchanged" && findChangedSecretWarnings(plan).length === 0;
   return ok(isSame ? cctlExitCodes.done : cctlExitCodes.notWished);
 }

@@ -2,7 +2,6 @@
  * Implements `cctl array start`, which starts a RAID 5 or 6 array that failed to start at boot, after showing what data
  * may be lost.
  */
-import type { ArrayStartAnswer, StoppedArraysAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
@@ -32,7 +31,7 @@ async function startArray(
   if (!client.ok) return client;
   const stopped = await client.value.get("/v1/arrays/stopped");
   if (!stopped.ok) return stopped;
-  const array = (stopped.value.json as StoppedArraysAnswer).arrays.find((each) => each.name === name);
+  const array = stopped.value.json.arrays.find((each) => each.name === name);
   if (array === undefined) {
     const hint = `run \`cctl status ${node}\` to list the node's arrays`;
     return fail("not-stopped", `${client.value.label} has no stopped RAID 5 or 6 array named '${name}'`, { hint });
@@ -49,7 +48,7 @@ async function startArray(
   const { confirmation } = array;
   const response = await client.value.post(`/v1/arrays/${encodeURIComponent(name)}/start`, { confirmation });
   if (!response.ok) return response;
-  const { message, next, problems } = response.value.json as ArrayStartAnswer;
+  const { message, next, problems } = response.value.json;
   printResponse(context, response.value, () =>
     formatLines([message, next, ...problems.map((text) => `warning: ${text}`)]),
   );

@@ -8,7 +8,7 @@ import { MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
 import { parseBackupFileName } from "../../lib/archive/names.ts";
 import { tapStream } from "../../lib/archive/stream.ts";
 import { isAgeRecipient } from "../../config/age-key.ts";
-import type { BackupBegun, BackupBody, BackupsAnswer } from "../../api/backup.ts";
+import type { BackupBody } from "../../api/backup.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -118,7 +118,7 @@ async function createBackup(
 ): Promise<Result<string, AppError>> {
   const response = await client.post("/v1/backup", body);
   if (!response.ok) return response;
-  const { operation, name } = response.value.json as BackupBegun;
+  const { operation, name } = response.value.json;
   const finished = await followOperation(context, client, operation);
   return finished.ok ? ok(name) : finished;
 }
@@ -165,13 +165,13 @@ async function listBackups(context: CctlContext, { positionals: [node = ""] }: P
   const response = client.ok ? await client.value.get("/v1/backup") : client;
   if (!response.ok) return response;
   printResponse(context, response.value, formatBackupList);
-  return ok((response.value.json as BackupsAnswer).problems.length === 0 ? cctlExitCodes.done : cctlExitCodes.failed);
+  return ok(response.value.json.problems.length === 0 ? cctlExitCodes.done : cctlExitCodes.failed);
 }
 
 async function findNewestBackup(client: NodeClient, sender: string | undefined): Promise<Result<string, AppError>> {
   const response = await client.get("/v1/backup");
   if (!response.ok) return response;
-  const { backups, problems } = response.value.json as BackupsAnswer;
+  const { backups, problems } = response.value.json;
   const found = backups.find((each) => each.sender === sender);
   if (found !== undefined) return ok(found.name);
   const senders = [...new Set(backups.flatMap((each) => each.sender ?? []))].map((name) => escapeControlChars(name));

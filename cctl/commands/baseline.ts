@@ -5,7 +5,7 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { AdoptAnswer, AdoptBaselineBody } from "../../api/wire.ts";
+import type { AdoptBaselineBody } from "../../api/wire.ts";
 import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
@@ -40,7 +40,7 @@ async function adoptBaseline(context: CctlContext, args: ParsedArguments): Promi
   const isDryRun = args.flags.has("dry-run");
   const response = await client.value.post(`/v1/baseline${isDryRun ? "?dryRun=true" : ""}`, body);
   if (!response.ok) return response;
-  printResponse<AdoptAnswer>(context, response.value, ({ status }) =>
+  printResponse(context, response.value, ({ status }) =>
     status === "planned"
       ? "the node's files match this document\n"
       : "baseline recorded: the node's files match this document\n",

@@ -30,7 +30,7 @@ async function runBootloaderUpdateCommand(
   const { label, name } = client.value;
   let response = await client.value.post(PATH, {});
   if (!response.ok) return response;
-  const first = response.value.json as BootloaderAnswer;
+  const first = response.value.json;
   if (first.state === "waiting") {
     context.io.err(formatLockWarning(first, name));
     const agreed = await requireUserConfirmation(context, `Update the boot loader of ${label}`);
@@ -38,7 +38,7 @@ async function runBootloaderUpdateCommand(
     response = await client.value.post(PATH, { acceptPcrChange: true });
     if (!response.ok) return response;
   }
-  const bootloader = response.value.json as BootloaderAnswer;
+  const bootloader = response.value.json;
   const next = `Next: cctl reboot ${escapeControlChars(name)}, so that no unattended reboot leaves it locked\n`;
   printResponse(
     context,

@@ -3,7 +3,7 @@
  * the new CA. The first connection with that certificate confirms the change; without one, the node rolls back.
  */
 import { withOperatorCaInDocument } from "../../config/with-operator-ca.ts";
-import type { ApplyAnswer, ApplyBody, CaNonceAnswer } from "../../api/wire.ts";
+import type { ApplyBody } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { Operation } from "../../api/records.ts";
@@ -197,10 +197,10 @@ async function rotateOne(context: CctlContext, newCa: NewCa, address: string): P
   if (!client.ok) return client;
   const challenge = await client.value.get("/v1/ca/rotate");
   if (!challenge.ok) return challenge;
-  const proof = signCaRotationProof((challenge.value.json as CaNonceAnswer).nonce, newCa);
+  const proof = signCaRotationProof(challenge.value.json.nonce, newCa);
   const result = await client.value.post("/v1/ca/rotate", { operatorCA: newCa.operatorCA, proof });
   if (!result.ok) return result;
-  const { operation = "" } = result.value.json as ApplyAnswer;
+  const { operation = "" } = result.value.json;
   const confirmed = await confirmWithNewCa(withNewCaCredentials(context, newCa), address, operation);
   if (confirmed.ok) return result;
   return fail(confirmed.error.code, `failed to connect to ${client.value.label} with the new CA`, {
@@ -218,5 +218,5 @@ async function confirmWithNewCa(
   const client = await createNodeClient(context, address);
   if (!client.ok) return client;
   const answer = await client.value.get(`/v1/operations/${encodeURIComponent(operation)}`);
-  return answer.ok ? operationToResult(answer.value.json as Operation) : answer;
+  return answer.ok ? operationToResult(answer.value.json) : answer;
 }

@@ -2,7 +2,6 @@
  * Implements `cctl disk add`, which adds disks, arrays and volumes to a node in service after showing what happens to
  * each disk.
  */
-import type { AddStorageAnswer } from "../../api/arrays.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { dryRunAndPlanIdFlags, confirmAndRunPlan } from "../client/confirmed-plan.ts";
 import type { CctlCommand } from "../cli/context.ts";
@@ -28,9 +27,10 @@ export const diskAddCommand: CctlCommand = {
     if (file === undefined) return fail("usage", "disk add requires --file FILE");
     const document = await readValidatedDocument(context, file, "node in service");
     if (!document.ok) return document;
-    return confirmAndRunPlan<AddStorageAnswer>(context, args, {
-      path: "/v1/disks/add",
-      body: { document: document.value.text, ...(args.flags.has("wipe-own") ? { wipeOwn: true } : {}) },
+    const body = { document: document.value.text, ...(args.flags.has("wipe-own") ? { wipeOwn: true } : {}) };
+    return confirmAndRunPlan(context, args, {
+      requestPlan: (client) => client.post("/v1/disks/add?dryRun=true", body),
+      execute: (client, confirmation) => client.post("/v1/disks/add", { ...body, confirmation }),
       question: "Add this storage to",
       head: ({ warnings, disks }) => [...warnings.map(({ path, message }) => `warning: ${path}: ${message}`), ...disks],
     });

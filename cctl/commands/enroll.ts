@@ -110,18 +110,15 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   const { answer, unsent } = response.value;
   const applied = unsent && (await sendDocumentAfterClaim(context, claimed, unsent, file ?? "FILE"));
   if (applied?.ok === false) return applied;
-  const body =
+  const enrolled = (parseJson(answer.body) ?? {}) as EnrollAnswer;
+  const json =
     applied === undefined
-      ? answer.body
-      : JSON.stringify({
-          ...(parseJson(answer.body) as object),
-          firstBoot: applied.value.firstBoot,
-          boundDisks: applied.value.boundDisks,
-        });
-  const result: ApiResponse = { ...answer, body, json: parseJson(body) };
-  const { firstBoot } = (result.json ?? {}) as Partial<EnrollAnswer>;
+      ? enrolled
+      : { ...enrolled, firstBoot: applied.value.firstBoot, boundDisks: applied.value.boundDisks };
+  const result = { body: applied === undefined ? answer.body : JSON.stringify(json), json };
+  const { firstBoot } = json;
   context.io.err(formatMissingInstallWarning(firstBoot, context.paint));
-  printResponse<EnrollAnswer>(context, result, ({ operation, boundDisks = [] }) => {
+  printResponse(context, result, ({ operation, boundDisks = [] }) => {
     const node = nodeNameOrAddress(claimed);
     const next = isInstallMissing(firstBoot)
       ? `add install to the document, then run: cctl apply ${node} -f ${escapeControlChars(file ?? "FILE")}`
@@ -207,13 +204,13 @@ async function sendDocumentAfterClaim(
   body: ApplyBody,
   file: string,
 ): Promise<Result<ApplyAnswer, AppError>> {
-  const send = async (client: NodeClient): Promise<Result<ApiResponse, AppError>> => {
+  const send = async (client: NodeClient): Promise<Result<ApiResponse<ApplyAnswer>, AppError>> => {
     const keySent = await sendRecoveryKeyIfNeeded(context, client, body.document);
     return keySent.ok ? client.post("/v1/config", body) : keySent;
   };
   const client = await createNodeClient(context, node.address);
   const applied = client.ok ? await send(client.value) : client;
-  if (applied.ok) return ok(applied.value.json as ApplyAnswer);
+  if (applied.ok) return ok(applied.value.json);
   return fail(applied.error.code, `claimed ${node.address}, but failed to send its document`, {
     cause: stripNodeNameFromError(formatNodeNameAndAddress(node), applied.error),
     hint: `fix the cause, then run: cctl apply ${nodeNameOrAddress(node)} -f ${file}`,

@@ -70,9 +70,9 @@ async function planAll(
     if (!node.ok) return node;
     const answer = await client.value.post(`${HANDOVER_PATH}?dryRun=true`, {});
     if (!answer.ok) return answer;
-    const planned = answer.value.json as HandoverAnswer;
+    const planned = answer.value.json;
     const { controlPlane } = planned;
-    const status = node.value.json as NodeAnswer;
+    const status = node.value.json;
     nodes.push({
       label,
       client: client.value,
@@ -129,7 +129,7 @@ async function handOverOne(
 ): Promise<Result<HandoverAnswer, AppError>> {
   const started = await client.post(HANDOVER_PATH, {});
   if (!started.ok) return started;
-  const answer = started.value.json as HandoverAnswer;
+  const answer = started.value.json;
   if (answer.operation === undefined) return ok(answer);
   const followed = await followOperation(context, client, answer.operation);
   return followed.ok ? ok(answer) : followed;
@@ -138,7 +138,7 @@ async function handOverOne(
 /** Queries the current leader, which may have changed with the restart. */
 async function queryLeader([first]: readonly PlannedController[]): Promise<string | undefined> {
   const answer = await first?.client.post(`${HANDOVER_PATH}?dryRun=true`, {});
-  return answer?.ok === true ? (answer.value.json as HandoverAnswer).controlPlane?.leader : undefined;
+  return answer?.ok === true ? answer.value.json.controlPlane?.leader : undefined;
 }
 
 function partialFailure(

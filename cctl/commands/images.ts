@@ -100,7 +100,7 @@ async function checkBundleForNode(
 ): Promise<Result<BundleFile, AppError>> {
   const response = await client.get("/v1/images");
   if (!response.ok) return response;
-  const { architecture } = response.value.json as ImagesAnswer;
+  const { architecture } = response.value.json;
   const report = await checkBundleFile(context, path, architecture ?? DEFAULT_ARCHITECTURE);
   if (!report.ok) return report;
   const { defect, compression, images } = report.value;
@@ -129,7 +129,7 @@ async function uploadRemainder(
     ...(compression !== "none" && { tarBytes }),
   });
   for (let sentTo = 0; response.ok;) {
-    const { reached, state } = response.value.json as PushAnswer;
+    const { reached, state } = response.value.json;
     if (state !== "partial") return ok(state);
     if (!(reached >= sentTo && reached < sizeBytes))
       return fail("protocol", `${client.label} lost the part of the bundle that was already uploaded`, {
@@ -168,7 +168,7 @@ async function list(
   const client = await createNodeClient(context, node);
   const response = client.ok ? await client.value.get("/v1/images") : client;
   if (!response.ok) return response;
-  printResponse<ImagesAnswer>(context, response.value, (body) =>
+  printResponse(context, response.value, (body) =>
     body.bundles.length === 0 ? "no image bundles\n" : formatBundleTable(body),
   );
   return ok(cctlExitCodes.done);
@@ -183,6 +183,6 @@ async function remove(
   const agreed = await requireUserConfirmation(context, `Remove the image bundle ${name} from ${client.value.label}`);
   const response = agreed.ok ? await client.value.post(`/v1/images/${encodeURIComponent(name)}/remove`, {}) : agreed;
   if (!response.ok) return response;
-  printResponse<ImagesAnswer>(context, response.value, (body) => `removed:\n${formatBundleTable(body)}`);
+  printResponse(context, response.value, (body) => `removed:\n${formatBundleTable(body)}`);
   return ok(cctlExitCodes.done);
 }

@@ -1,7 +1,7 @@
 /** The simple read-only commands: `cctl health`, `cctl services` and `cctl disks`. */
+import type { ApiPath, ResponseAt } from "../../api/requests.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { DiskAnswer, HealthAnswer, ServiceAnswer } from "../../api/wire.ts";
 import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
@@ -25,9 +25,7 @@ export const inspectionCommands: readonly CctlCommand[] = [
     example: "cctl services node1",
     flags: [],
     run: (context, args) =>
-      fetchAndPrint<{ readonly services: readonly ServiceAnswer[] }>(context, args, "/v1/services", ({ services }) =>
-        formatServiceTable(services),
-      ),
+      fetchAndPrint(context, args, "/v1/services", ({ services }) => formatServiceTable(services)),
   },
   {
     words: ["disks"],
@@ -35,18 +33,15 @@ export const inspectionCommands: readonly CctlCommand[] = [
     summary: "List a node's disks and why each can or cannot be used",
     example: "cctl disks node1",
     flags: [],
-    run: (context, args) =>
-      fetchAndPrint<{ readonly disks: readonly DiskAnswer[] }>(context, args, "/v1/disks", ({ disks }) =>
-        formatDiskTable(disks),
-      ),
+    run: (context, args) => fetchAndPrint(context, args, "/v1/disks", ({ disks }) => formatDiskTable(disks)),
   },
 ];
 
-async function fetchAndPrint<T>(
+async function fetchAndPrint<Path extends ApiPath<"GET">>(
   context: CctlContext,
   args: ParsedArguments,
-  path: string,
-  toText: (body: T) => string,
+  path: Path,
+  toText: (body: ResponseAt<"GET", Path>) => string,
 ): Promise<Result<number, AppError>> {
   const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
@@ -62,12 +57,8 @@ async function health(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (!client.ok) return client;
   const response = await client.value.get("/v1/health?verdict=true");
   if (!response.ok) return response;
-  const { status: apiStatus, verdict = "healthy", problems = [] } = response.value.json as HealthAnswer;
-  printResponse<HealthAnswer>(
-    context,
-    response.value,
-    () => `${escapeControlChars(verdict === "healthy" ? apiStatus : verdict)}\n`,
-  );
+  const { status: apiStatus, verdict = "healthy", problems = [] } = response.value.json;
+  printResponse(context, response.value, () => `${escapeControlChars(verdict === "healthy" ? apiStatus : verdict)}\n`);
   if (context.output === "text") for (const problem of problems) context.io.err(`${escapeControlChars(problem)}\n`);
   return ok(verdict === "healthy" && apiStatus !== "degraded" ? cctlExitCodes.done : cctlExitCodes.notWished);
 }

@@ -4,7 +4,6 @@
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { RecoveryAnswer, UnlockAnswer } from "../../api/wire.ts";
 import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
@@ -30,7 +29,7 @@ export const luksCommands: readonly CctlCommand[] = [
   },
 ];
 
-const pathOf = (args: ParsedArguments, verb: string): string =>
+const pathOf = <Verb extends string>(args: ParsedArguments, verb: Verb): `/v1/luks/${string}/${Verb}` =>
   `/v1/luks/${encodeURIComponent(args.positionals[1] ?? "")}/${verb}`;
 
 async function createRecoveryKey(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
@@ -39,7 +38,7 @@ async function createRecoveryKey(context: CctlContext, args: ParsedArguments): P
   const body = args.flags.has("replace") ? { replace: true } : {};
   const response = await client.value.post(pathOf(args, "recovery"), body);
   if (!response.ok) return response;
-  printResponse<RecoveryAnswer>(context, response.value, ({ recoveryKey }) => `${escapeControlChars(recoveryKey)}\n`);
+  printResponse(context, response.value, ({ recoveryKey }) => `${escapeControlChars(recoveryKey)}\n`);
   if (context.output === "text")
     context.io.err("Store this key away from the machine: it unlocks the volume and cannot be shown again.\n");
   return ok(cctlExitCodes.done);
@@ -62,7 +61,7 @@ async function unlockVolume(context: CctlContext, args: ParsedArguments): Promis
     });
   const response = await client.value.post(pathOf(args, "unlock"), { key });
   if (!response.ok) return response;
-  printResponse<UnlockAnswer>(context, response.value, ({ boundAnew, problems }) =>
+  printResponse(context, response.value, ({ boundAnew, problems }) =>
     [
       `volume ${name} is unlocked`,
       ...(boundAnew ? ["the TPM will unlock the volume again from the next boot"] : []),
@@ -71,6 +70,6 @@ async function unlockVolume(context: CctlContext, args: ParsedArguments): Promis
       .map((line) => `${line}\n`)
       .join(""),
   );
-  const { problems } = response.value.json as UnlockAnswer;
+  const { problems } = response.value.json;
   return ok(problems.length === 0 ? cctlExitCodes.done : cctlExitCodes.failed);
 }

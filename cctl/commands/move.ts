@@ -2,7 +2,7 @@
  * Implements `cctl cluster move`, which changes a node's address. cctl finds the node at the new address by its
  * fingerprint and confirms the change there.
  */
-import { API_PORT, type ApplyAnswer, type ApplyBody, type ConfigAnswer } from "../../api/wire.ts";
+import { API_PORT, type ApplyAnswer, type ApplyBody } from "../../api/wire.ts";
 import { parseIp, isSameIpAddress } from "../../config/ip.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatNodeAddress, type NodeApiEndpoint, parseNodeAddress } from "../../lib/core/node-address.ts";
@@ -72,7 +72,7 @@ async function move(
   const body: ApplyBody = { document: document.value, move: address === undefined ? {} : { address }, confirmWithin };
   const planned = await client.value.post("/v1/config?dryRun=true", body);
   if (!planned.ok) return planned;
-  const plan = planned.value.json as ApplyAnswer;
+  const plan = planned.value.json;
   const place = named?.value ?? addressAfterMove(target.value.address, plan);
   const isChanged = plan.status !== "unchanged";
   const note = `the move is confirmed by connecting to ${formatNodeAddress(place)}; unless the node responds there within ${confirmWithin}, it rolls back`;
@@ -107,7 +107,7 @@ async function loadDocumentText(
   if (!noPendingChange.ok) return noPendingChange;
   if (file === undefined) {
     const config = await client.get("/v1/config");
-    return config.ok ? ok((config.value.json as ConfigAnswer).document) : config;
+    return config.ok ? ok(config.value.json.document) : config;
   }
   const read = await readValidatedDocument(context, file, "node in service");
   return read.ok ? ok(read.value.text) : read;
@@ -183,7 +183,7 @@ async function executeMove(context: CctlContext, request: MoveRequest): Promise<
   abandon.abort();
   await sent;
   if (!id.ok) return id;
-  const path = `/v1/operations/${encodeURIComponent(id.value)}/confirm`;
+  const path = `/v1/operations/${encodeURIComponent(id.value)}/confirm` as const;
   const confirmed = await sendConfirmWithProgress(context, there.value, id.value, () => there.value.post(path, {}));
   if (confirmed.ok) return id;
   const hint = `if the node moved anyway: cctl trust ${formatNodeAddress(place)}`;

@@ -1,7 +1,7 @@
 /** Commands that trigger one action on a node, such as restart, reboot, cordon, drain or retry. */
+import type { BodilessPost, PathOf } from "../../api/requests.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import type { CordonAnswer, FreeMemberAnswer, OperationsAnswer, ReplaceAnswer } from "../../api/wire.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { printResponse, printResponseUnlessText } from "../client/print-response.ts";
@@ -117,7 +117,7 @@ async function restart(context: CctlContext, args: ParsedArguments): Promise<Res
   const willPrompt = !context.hasYesFlag && context.io.ask !== undefined;
   const restartable = willPrompt ? await checkUnitRestartable(client.value, unit) : ok(undefined);
   if (!restartable.ok) return restartable;
-  const path = `/v1/services/${encodeURIComponent(unit)}/restart`;
+  const path = `/v1/services/${encodeURIComponent(unit)}/restart` as const;
   const result = await confirmAndRunAction(context, client.value, path, `Restart ${unit} on`);
   if (result.ok || context.output !== "text" || !["unknown-unit", "not-authorised"].includes(result.error.code))
     return result;
@@ -150,7 +150,7 @@ async function cordon(context: CctlContext, args: ParsedArguments, isUndo: boole
   if (!client.ok) return client;
   const response = await client.value.post(`/v1/lifecycle/cordon${isUndo ? "?undo=true" : ""}`, nodeBody(args));
   if (!response.ok) return response;
-  printResponse<CordonAnswer>(context, response.value, ({ node, cordoned, changed }) => {
+  printResponse(context, response.value, ({ node, cordoned, changed }) => {
     const stateText = cordoned ? "cordoned" : "schedulable";
     return `${escapeControlChars(node)} is ${stateText}${changed ? "" : " (unchanged)"}\n`;
   });
@@ -163,7 +163,7 @@ async function freeMember(context: CctlContext, args: ParsedArguments): Promise<
   if (!client.ok) return client;
   const response = await client.value.post("/v1/lifecycle/free-member", {});
   if (!response.ok) return response;
-  printResponse<FreeMemberAnswer>(context, response.value, ({ freed }) =>
+  printResponse(context, response.value, ({ freed }) =>
     freed.length === 0
       ? "etcd has no half-joined members\n"
       : `removed half-joined ${escapeControlChars(freed.join(", "))} from etcd; the join restarts automatically\n`,
@@ -193,7 +193,7 @@ async function retry(context: CctlContext, args: ParsedArguments): Promise<Resul
   const id = args.positionals[1] ?? (await findNewestFailedOperation(context, node));
   if (typeof id !== "string") return id;
   const shouldWipeOwn = args.flags.has("wipe-own");
-  const path = `/v1/operations/${encodeURIComponent(id)}/retry${shouldWipeOwn ? "?wipeOwn=true" : ""}`;
+  const path = `/v1/operations/${encodeURIComponent(id)}/retry${shouldWipeOwn ? "?wipeOwn=true" : ""}` as const;
   return runAction(
     context,
     args,
@@ -210,7 +210,7 @@ async function findNewestFailedOperation(
   if (!client.ok) return client;
   const response = await client.value.get("/v1/operations");
   if (!response.ok) return response;
-  const { operations } = response.value.json as OperationsAnswer;
+  const { operations } = response.value.json;
   const failed = operations.find(({ kind }) => kind === "bootstrap" || kind === "install");
   if (failed?.phase === "failed") return failed.id;
   return fail("nothing-failed", `${client.value.label} has no failed installation or bootstrap`, {
@@ -222,7 +222,7 @@ async function findNewestFailedOperation(
  * Replaces a disk of an array. The plan is shown first, because it lists the data that would be lost on the new disk.
  */
 async function replaceDisk(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const [node = "", array] = args.positionals;
+  const [node = "", array = ""] = args.positionals;
   const { flags } = args;
   const [old, replacement] = [flags.get("old"), flags.get("new")];
   if (old === undefined || replacement === undefined) {
@@ -233,7 +233,7 @@ async function replaceDisk(context: CctlContext, args: ParsedArguments): Promise
   const body = { array, old, new: replacement, ...(flags.has("wipe") ? { wipe: true } : {}) };
   const planned = await client.value.post("/v1/disks/replace?dryRun=true", body);
   if (!planned.ok) return planned;
-  const { steps, warnings } = planned.value.json as ReplaceAnswer;
+  const { steps, warnings } = planned.value.json;
   if (context.output === "text") {
     for (const { message } of warnings) context.io.out(`warning: ${escapeControlChars(message)}\n`);
     for (const { title } of steps) context.io.out(`- ${escapeControlChars(title)}\n`);
@@ -256,7 +256,7 @@ async function replaceDisk(context: CctlContext, args: ParsedArguments): Promise
 async function runAction(
   context: CctlContext,
   args: ParsedArguments,
-  path: string,
+  path: PathOf<BodilessPost>,
   question: string,
 ): Promise<Result<number, AppError>> {
   const client = await createNodeClient(context, args.positionals[0] ?? "");
@@ -266,7 +266,7 @@ async function runAction(
 async function confirmAndRunAction(
   context: CctlContext,
   client: NodeClient,
-  path: string,
+  path: PathOf<BodilessPost>,
   question: string,
 ): Promise<Result<number, AppError>> {
   const agreed = await requireUserConfirmation(context, `${question} ${client.label}`);

@@ -1,7 +1,6 @@
 /** Implements `cctl operations`, which lists a node's operations, shows one or follows one. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import type { OperationsAnswer } from "../../api/wire.ts";
 import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
@@ -46,10 +45,10 @@ async function printOperationList(
   client: NodeClient,
   page: URLSearchParams,
 ): Promise<Result<number, AppError>> {
-  const response = await client.get(`/v1/operations${page.size === 0 ? "" : `?${page.toString()}`}`);
+  const response = await client.get(page.size === 0 ? "/v1/operations" : `/v1/operations?${page.toString()}`);
   if (!response.ok)
     return response.error.code === "invalid-query" ? err({ ...response.error, code: "usage" }) : response;
-  const { operations: listed, next } = response.value.json as OperationsAnswer;
+  const { operations: listed, next } = response.value.json;
   // A first-release node ignores `limit` and `after`, and lists the newest operations.
   if (listed.length > Number(page.get("limit") ?? Infinity) || listed.some(({ id }) => id === page.get("after"))) {
     return fail("too-old", `${client.label} runs an older release that can list only its newest 50 operations`, {

@@ -48,7 +48,7 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
     if (isDryRun && context.output === "text") await printPlanWithOverrides(context, client.value, body, planned.error);
     return isDryRun ? { ok: false, error: wouldBeRefused(planned.error) } : planned;
   }
-  const plan = planned.value.json as ResetAnswer;
+  const plan = planned.value.json;
   const isText = context.output === "text";
   if (isText) context.io.out(formatResetPlan(client.value.label, plan));
   if (isDryRun) {
@@ -112,7 +112,7 @@ async function printPlanWithOverrides(
     changes.push(override[1]);
     const planned = await client.post("/v1/lifecycle/reset?dryRun=true", body);
     if (planned.ok) {
-      context.io.out(formatResetPlan(`${client.label}, ${changes.join(" and ")}`, planned.value.json as ResetAnswer));
+      context.io.out(formatResetPlan(`${client.label}, ${changes.join(" and ")}`, planned.value.json));
       return;
     }
     override = OVERRIDE_BY_REFUSAL.get(planned.error.code);

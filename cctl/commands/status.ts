@@ -120,7 +120,7 @@ function printNodeStatus(
   if (io.signal.aborted) return;
   if (at > 0 && (status.ok || output === "text")) printSeparator(context);
   if (status.ok) {
-    printResponse<NodeAnswer>(context, status.value.answer, (node) => formatNodeStatus(node, paint, name, count > 1));
+    printResponse(context, status.value.answer, (node) => formatNodeStatus(node, paint, name, count > 1));
   } else if (output === "text" && count > 1) io.out(formatStatusUnavailable(name, status.error, paint));
   else if (refusal !== undefined) io.out(refusal);
 }

@@ -4,7 +4,6 @@
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { TimeAnswer } from "../../api/wire.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
@@ -38,7 +37,7 @@ async function showTime(context: CctlContext, args: ParsedArguments): Promise<Re
   if (!client.ok) return client;
   const response = await client.value.get("/v1/time");
   if (!response.ok) return response;
-  printResponse<TimeAnswer>(context, response.value, ({ now, synchronized }) => {
+  printResponse(context, response.value, ({ now, synchronized }) => {
     const syncText = synchronized ? "synchronized by NTP" : "not synchronized by NTP";
     return `node   ${escapeControlChars(now).replace(/\.\d+Z$/, "Z")}, ${syncText}\nlocal  ${iso(context.clock.nowMs())}\n`;
   });
@@ -58,7 +57,7 @@ async function setTime(context: CctlContext, args: ParsedArguments): Promise<Res
   if (!client.ok) return client;
   const before = await client.value.get("/v1/time");
   if (!before.ok) return before;
-  const { now } = before.value.json as TimeAnswer;
+  const { now } = before.value.json;
   const targetTime = (): string => iso(requestedMs ?? context.clock.nowMs());
   const agreed = await requireUserConfirmation(
     context,
@@ -67,11 +66,7 @@ async function setTime(context: CctlContext, args: ParsedArguments): Promise<Res
   if (!agreed.ok) return agreed;
   const response = await client.value.post("/v1/time", { time: targetTime() });
   if (!response.ok) return response;
-  printResponse<TimeAnswer>(
-    context,
-    response.value,
-    (set) => `the node's clock is now ${escapeControlChars(set.now)}\n`,
-  );
+  printResponse(context, response.value, (set) => `the node's clock is now ${escapeControlChars(set.now)}\n`);
   return ok(cctlExitCodes.done);
 }
 

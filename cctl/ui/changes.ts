@@ -57,7 +57,7 @@ export function createUiChangeHandlers(): ChangeHandlers {
       };
       const planned = await client.post("/v1/config?dryRun=true", body);
       if (!planned.ok) return planned;
-      const answer = planned.value.json as ApplyAnswer;
+      const answer = planned.value.json;
       // Drop the node's warnings that were also found locally, because those are shown above the plan with their source
       // lines.
       const warnings = answer.warnings.filter(
@@ -131,7 +131,7 @@ async function applyShownPlan(
     return ok({ message: "applied; the node rolls the change back unless you confirm it in time", waits });
   if (written.value.kind === "operation")
     return ok({ message: "the node's response was lost, but the operation succeeded" });
-  const applied = written.value.answer.json as ApplyAnswer;
+  const applied = written.value.answer.json;
   const outcome =
     applied.operation === undefined ? ok(undefined) : await followOperation(context, client, applied.operation);
   return outcome.ok ? ok({ message: formatApplyResult(applied).trimEnd() }) : outcome;

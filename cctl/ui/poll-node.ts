@@ -1,6 +1,5 @@
 /** Polls one node for its status and its current or most recent operation. */
 import { parseAwaitingConfirmation } from "../../api/confirmation.ts";
-import type { OperationAnswer, TimeAnswer } from "../../api/wire.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { type Operation, isOperationFinished } from "../../api/records.ts";
@@ -62,7 +61,7 @@ async function readOperation(
     if (!client.ok) return client;
     const response = await client.value.get(`/v1/operations/${encodeURIComponent(id)}`);
     if (!response.ok) return response;
-    const operation = response.value.json as OperationAnswer;
+    const operation = response.value.json;
     const confirmation = operation.confirmation ?? (await confirmationFromOlderNode(context, client.value, operation));
     return ok({ operation, doing: formatOperationProgress(operation), atMs: context.clock.nowMs(), confirmation });
   });
@@ -81,6 +80,6 @@ async function confirmationFromOlderNode(
   const waiting = phase === "awaiting-confirmation" ? parseAwaitingConfirmation(message) : undefined;
   if (waiting === undefined) return undefined;
   const time = await client.get("/v1/time");
-  const nowMs = time.ok ? Date.parse((time.value.json as TimeAnswer).now) : context.clock.nowMs();
+  const nowMs = time.ok ? Date.parse(time.value.json.now) : context.clock.nowMs();
   return { leftMs: waiting.untilMs - nowMs, needsNewCa: waiting.needsNewCa };
 }

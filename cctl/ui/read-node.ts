@@ -1,6 +1,6 @@
 /** Reads one node's data for the `cctl ui` page. */
+import type { ApiPath, ResponseAt } from "../../api/requests.ts";
 import type {
-  ConfigAnswer,
   ConfigStatusAnswer,
   DisksAnswer,
   EventsLine,
@@ -37,13 +37,13 @@ export interface UiNodeRequestContext {
   readonly all: readonly CachedNodeStatus[];
 }
 
-async function fetchAndMap<Answer, T>(
+async function fetchAndMap<Path extends ApiPath<"GET">, T>(
   client: NodeClient,
-  path: string,
-  map: (response: Answer) => T,
+  path: Path,
+  map: (response: ResponseAt<"GET", Path>) => T,
 ): Promise<Result<T, AppError>> {
   const response = await client.get(path);
-  return response.ok ? ok(map(response.value.json as Answer)) : response;
+  return response.ok ? ok(map(response.value.json)) : response;
 }
 
 /**
@@ -89,11 +89,7 @@ export const fetchNodeDocument = (
   { client }: UiNodeRequestContext,
   which: "running" | "previous",
 ): Promise<Result<string, AppError>> =>
-  fetchAndMap(
-    client,
-    which === "running" ? "/v1/config" : "/v1/config/previous",
-    ({ document }: ConfigAnswer) => document,
-  );
+  fetchAndMap(client, which === "running" ? "/v1/config" : "/v1/config/previous", ({ document }) => document);
 
 /** Streams a node's logs or events until the browser disconnects, across node restarts. */
 export function streamNodeLogsOrEvents(

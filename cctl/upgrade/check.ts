@@ -1,7 +1,7 @@
 /** Runs every check on which a node could refuse an upgrade, before any slot is written. */
+import type { BasePathOf, BodyOf } from "../../api/requests.ts";
 import { totalChunkBytes } from "../../lib/bundle/chunks.ts";
-import type { UpgradeAnswer, UpgradeBegun, UpgradePlan } from "../../api/upgrade.ts";
-import type { NodeAnswer } from "../../api/wire.ts";
+import type { UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
@@ -11,7 +11,12 @@ import { escapeControlChars } from "../output/printable.ts";
 import { type CheckedUpgradeNode, type UpgradeNode, TRIAL_BOOT_ROUTES, type UpgradeCommandOptions } from "./model.ts";
 import { type BundleSelector, architectureOf } from "./select-bundle.ts";
 import { uploadUpgradeBundle } from "./upload.ts";
-import { upgradeUnreachableTimeoutMs, startAndFollowUpgradeOperation, followUpgradeOperation } from "./watch.ts";
+import {
+  upgradeUnreachableTimeoutMs,
+  startAndFollowUpgradeOperation,
+  followUpgradeOperation,
+  type UpgradeStep,
+} from "./watch.ts";
 
 /** Prints a line about one node, in text output only. */
 export function printNodeMessage(context: CctlContext, client: NodeClient, text: string): void {
@@ -41,12 +46,12 @@ async function inspectNode(client: NodeClient): Promise<Result<UpgradeNode, AppE
   const status = await fetchUpgradeStatus(client);
   if (!status.ok) return status;
   const node = await client.get("/v1/node");
-  return node.ok ? ok({ client, node: node.value.json as NodeAnswer, status: status.value }) : node;
+  return node.ok ? ok({ client, node: node.value.json, status: status.value }) : node;
 }
 
 export async function fetchUpgradeStatus(client: NodeClient): Promise<Result<UpgradeAnswer, AppError>> {
   const response = await client.get("/v1/upgrade");
-  if (response.ok) return ok(response.value.json as UpgradeAnswer);
+  if (response.ok) return ok(response.value.json);
   if (response.error.code !== "http-404") return response;
   return fail("too-old", `${client.label} runs a release that does not support upgrades`, {
     hint: "renew the node once from the new release's ISO, which keeps its claim, state and data; see docs/guides/renew.md",
@@ -55,8 +60,8 @@ export async function fetchUpgradeStatus(client: NodeClient): Promise<Result<Upg
 
 export async function fetchUpgradePlan(
   client: NodeClient,
-  route: string,
-  body: object,
+  route: BasePathOf<UpgradeStep>,
+  body: BodyOf<UpgradeStep>,
 ): Promise<Result<UpgradePlan, AppError>> {
   const response = await client.post(`${route}?dryRun=true`, body);
   if (!response.ok && response.error.code === "http-404" && route === TRIAL_BOOT_ROUTES.kernelArgs) {
@@ -65,7 +70,7 @@ export async function fetchUpgradePlan(
     });
   }
   if (!response.ok) return response;
-  const { plan } = response.value.json as UpgradeBegun;
+  const { plan } = response.value.json;
   return plan === undefined ? fail("protocol", `the response from ${client.label} contains no upgrade plan`) : ok(plan);
 }
 

@@ -1,13 +1,13 @@
 /**
  * Coordinates an upgrade with the nodes' cluster (Lease, drain and etcd checks), through whichever controller responds.
  */
+import type { ApiPath, BodyAt } from "../../api/requests.ts";
 import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
-import type { DrainAnswer, NodeAnswer } from "../../api/wire.ts";
 import { upgradeLeaseHeldFailure } from "../../k0s/cluster/model.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import type { ApiResponse, NodeClient } from "../client/client.ts";
+import type { NodeClient, PendingResponse } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { createProgressLine } from "../client/follow.ts";
 import { checkSameClusterId } from "../client/identity.ts";
@@ -66,7 +66,7 @@ export async function loadClusterUpgradeContext(
   let firstError: AppError | undefined;
   for (const { client, node } of controllers) {
     const response = await client.get("/v1/upgrade/cluster");
-    const cluster = response.ok ? (response.value.json as UpgradeClusterAnswer) : undefined;
+    const cluster = response.ok ? response.value.json : undefined;
     if (!response.ok) firstError ??= response.error;
     first ??= cluster;
     reports.push({
@@ -125,19 +125,18 @@ async function callAnyController<T>(
   }
 }
 
-const post = (
+const post = <Path extends ApiPath<"POST">>(
   cluster: ClusterUpgradeContext,
-  path: string,
-  body: object,
+  path: Path,
+  body: NoInfer<BodyAt<"POST", Path>>,
   retryForMs?: number,
-): Promise<Result<ApiResponse, AppError>> =>
-  callAnyController(cluster, (client) => client.post(path, body), retryForMs);
+): PendingResponse<"POST", Path> => callAnyController(cluster, (client) => client.post(path, body), retryForMs);
 
 export async function fetchUpgradeClusterState(
   cluster: ClusterUpgradeContext,
 ): Promise<Result<UpgradeClusterAnswer, AppError>> {
   const response = await callAnyController(cluster, (client) => client.get("/v1/upgrade/cluster"));
-  return response.ok ? ok(response.value.json as UpgradeClusterAnswer) : response;
+  return response.ok ? ok(response.value.json) : response;
 }
 
 /**
@@ -172,7 +171,7 @@ export async function drainForUpgrade(
   return callAnyController(cluster, async (client) => {
     const started = await client.post("/v1/lifecycle/drain", body);
     return started.ok
-      ? followUpgradeOperation(context, client, (started.value.json as DrainAnswer).operation, reconnectTimeoutMs)
+      ? followUpgradeOperation(context, client, started.value.json.operation, reconnectTimeoutMs)
       : started;
   });
 }
@@ -182,7 +181,7 @@ export function waitForVipHolder(cluster: ClusterUpgradeContext, vip: string): P
   return callAnyController(cluster, async (client) => {
     const response = await client.get("/v1/node");
     if (!response.ok) return response;
-    const { holder, state } = (response.value.json as NodeAnswer).ha ?? {};
+    const { holder, state } = response.value.json.ha ?? {};
     if (state !== "contested" && (holder === true || state === "elsewhere")) return ok(undefined);
     return fail(
       "address-unheld",

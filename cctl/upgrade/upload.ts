@@ -4,7 +4,6 @@
  */
 import { MAX_UPGRADE_BUNDLE_BYTES, type ChunkDigest, totalChunkBytes } from "../../lib/bundle/chunks.ts";
 import { computeFileChunks } from "../../lib/bundle/read-chunks.ts";
-import type { OfferAnswer } from "../../api/upgrade.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { formatTooLarge, formatSize } from "../../lib/core/size.ts";
@@ -51,7 +50,7 @@ async function sendMissing(
 ): Promise<Result<void, AppError>> {
   const offered = await client.post("/v1/upgrade/offer", { pieces });
   if (!offered.ok) return offered;
-  const { missing } = offered.value.json as OfferAnswer;
+  const { missing } = offered.value.json;
   const size = totalChunkBytes(pieces);
   if (!missing.every(([offset, length]) => offset >= 0 && offset + length <= size)) {
     return fail("protocol", `${client.label} requested a byte range outside the bundle`);

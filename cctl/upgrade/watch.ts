@@ -1,5 +1,6 @@
 /** Starts an upgrade operation and follows it to the end. */
-import { type UpgradeBegun, TRIAL_HEALTH_TIMEOUT_SECONDS } from "../../api/upgrade.ts";
+import type { BodyOf, PathOf } from "../../api/requests.ts";
+import { TRIAL_HEALTH_TIMEOUT_SECONDS } from "../../api/upgrade.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type Operation, isOperationFinished } from "../../api/records.ts";
@@ -15,6 +16,9 @@ import {
 import { stripNodeNameFromError } from "../store/pins.ts";
 import type { UpgradeCommandOptions } from "./model.ts";
 import { reconnectTimeoutMs } from "../client/read-stream.ts";
+
+/** The operations that stage a release or start a trial boot. */
+export type UpgradeStep = "stageUpgrade" | "applyUpgrade" | "rollbackUpgrade" | "kernelArgsUpgrade";
 
 const RECONNECT_DELAY_MS = 1_000;
 /**
@@ -80,7 +84,7 @@ export async function followUpgradeOperation(
 export async function startAndFollowUpgradeOperation(
   context: CctlContext,
   client: NodeClient,
-  request: { readonly kind: Operation["kind"]; readonly path: string; readonly body: object },
+  request: { readonly kind: Operation["kind"]; readonly path: PathOf<UpgradeStep>; readonly body: BodyOf<UpgradeStep> },
   unreachableTimeoutMs = reconnectTimeoutMs,
 ): Promise<Result<unknown, AppError>> {
   const watch = (id: string) => followUpgradeOperation(context, client, id, unreachableTimeoutMs);
@@ -90,6 +94,6 @@ export async function startAndFollowUpgradeOperation(
     follow: (_context, _client, id) => watch(id),
   });
   if (!written.ok || written.value.kind === "operation") return written;
-  const { operation } = written.value.answer.json as UpgradeBegun;
+  const { operation } = written.value.answer.json;
   return operation === undefined ? ok(undefined) : watch(operation);
 }

@@ -19,7 +19,7 @@ export function parseDryRunParameter(query: URLSearchParams): Result<boolean, Er
   return invalid(`dryRun must be true or false, got ${JSON.stringify(text.slice(0, 40))}`);
 }
 
-export type DryRunRoute = Pick<RouteDefinition, "method" | "path" | "query" | "dryRunRefusal">;
+export type DryRunRoute = Pick<RouteDefinition, "method" | "query" | "dryRunRefusal"> & { readonly path: string };
 
 export const supportsDryRun = ({ query = [] }: Pick<RouteDefinition, "query">): boolean =>
   query.some(({ name }) => name === "dryRun");

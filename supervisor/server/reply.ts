@@ -1,5 +1,5 @@
-/** The return types of routes, which let the compiler check each route against api/responses.ts. */
-import type { ResponsesByOperation, OperationId } from "../../api/responses.ts";
+/** The return types of routes, which let the compiler check each route against api/routes.ts. */
+import type { ResponsesByOperation, OperationId } from "../../api/routes.ts";
 import type { SuccessResponse } from "./response.ts";
 import type { ErrorResponse } from "./problem.ts";
 
@@ -9,5 +9,5 @@ export type RouteSuccessResponse<I extends OperationId> = {
   }[keyof ResponsesByOperation[Each]];
 }[I];
 
-/** One of the responses that api/responses.ts lists for the operation, or an error. */
+/** One of the responses that api/routes.ts lists for the operation, or an error. */
 export type RouteResult<I extends OperationId> = RouteSuccessResponse<I> | ErrorResponse;

@@ -4,7 +4,8 @@
  */
 import type { ZodType, z } from "zod";
 
-import type { OperationId } from "../../api/responses.ts";
+import type { BodyOf, MethodOf, PathPatternOf, Serializable } from "../../api/requests.ts";
+import type { OperationId } from "../../api/routes.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
 import type { Requester } from "../../api/records.ts";
 import type { RequestContext } from "./http-server.ts";
@@ -38,11 +39,11 @@ export interface QueryParameter {
 
 /** The parts of a route's declaration other than its role and its handler. */
 export interface RouteDefinition<I extends OperationId = OperationId> {
-  /** The operation's key in api/responses.ts, which lists the responses that `run` may return. */
+  /** The operation's key in api/routes.ts, which fixes the method, the path, the body and the responses. */
   readonly id: I;
-  readonly method: "GET" | "POST" | "DELETE" | "PUT";
+  readonly method: MethodOf<I>;
   /** For example `/v1/operations/:id`. */
-  readonly path: string;
+  readonly path: PathPatternOf<I>;
   readonly summary: string;
   /** These only document the parameters. `run` validates their values. */
   readonly query?: readonly QueryParameter[];
@@ -88,9 +89,24 @@ export type BackupStoreUploaderRoute = { [I in OperationId]: SenderRouteOf<I> }[
 export const MAX_SMALL_BODY_BYTES = 64 * 1024;
 export const MAX_DOCUMENT_BODY_BYTES = 1024 * 1024;
 
+type FieldNames<T> = string extends keyof T ? never : keyof T;
+
+/** Adds no constraint if the schema has the fields of `Body` and accepts only such bodies, and otherwise an impossible one. */
+type MatchingSchema<Input, Body> = [Input, Body, FieldNames<Input>, FieldNames<Body>] extends [
+  Body,
+  { [Key in keyof Input]: unknown },
+  FieldNames<Body>,
+  FieldNames<Input>,
+]
+  ? unknown
+  : { readonly mustMatchTheBodyInTheRouteTable: Body };
+
 /** Declares a route with a JSON body. `run` receives the body as parsed by the schema. */
 export function defineRouteWithBody<I extends OperationId, S extends ZodType>(
-  route: Omit<RouteOf<I, z.output<S>>, "body"> & { readonly schema: S; readonly limitBytes: number },
+  route: Omit<RouteOf<I, z.output<S>>, "body"> & {
+    readonly schema: S & NoInfer<MatchingSchema<Serializable<z.input<S>>, BodyOf<I>>>;
+    readonly limitBytes: number;
+  },
 ): Route {
   const { schema, limitBytes, ...rest } = route;
   return { ...rest, body: { schema, limitBytes } } as Route;

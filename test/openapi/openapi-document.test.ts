@@ -26,12 +26,12 @@ describe("the OpenAPI document", () => {
     const route: DocumentedRoute = { ...time, id: "getTime" };
     expect(buildOpenApiDocument([route], types)).toHaveProperty(["paths", "/v1/time", "get", "operationId"], "getTime");
     expect(() => buildOpenApiDocument([time as DocumentedRoute], types)).toThrow(
-      "its id is missing from api/responses.ts",
+      "its id is missing from api/routes.ts",
     );
     expect(() => buildOpenApiDocument([{ ...route, id: "setTime" }], types)).toThrow(
-      "its id is missing from api/responses.ts",
+      "its id is missing from api/routes.ts",
     );
-    expect(() => buildOpenApiDocument([route, { ...route, path: "/v1/clock" }], types)).toThrow(
+    expect(() => buildOpenApiDocument([route, { ...route, path: "/v1/node" }], types)).toThrow(
       "another route has the id",
     );
     expect(() => buildOpenApiDocument([], types)).toThrow("no route has the id getTime");

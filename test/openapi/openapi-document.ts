@@ -103,7 +103,7 @@ export function buildOpenApiDocument(routes: readonly DocumentedRoute[], { answe
   for (const route of routes) {
     const responseSchema = answers[route.id];
     if (responseSchema === undefined)
-      throw new Error(`${route.method} ${route.path}: its id is missing from api/responses.ts`);
+      throw new Error(`${route.method} ${route.path}: its id is missing from api/routes.ts`);
     if (ids.has(route.id)) throw new Error(`${route.method} ${route.path}: another route has the id ${route.id}`);
     ids.add(route.id);
     (paths[route.path.replaceAll(/:(\w+)/g, "{$1}")] ??= {})[route.method.toLowerCase()] = buildOperation(
@@ -112,7 +112,7 @@ export function buildOpenApiDocument(routes: readonly DocumentedRoute[], { answe
     );
   }
   const unused = Object.keys(answers).filter((id) => !ids.has(id));
-  if (unused.length > 0) throw new Error(`api/responses.ts: no route has the id ${unused.join(", ")}`);
+  if (unused.length > 0) throw new Error(`api/routes.ts: no route has the id ${unused.join(", ")}`);
   return {
     openapi: "3.1.0",
     info: {

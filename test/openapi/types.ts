@@ -37,7 +37,7 @@ function createTypeScriptProgram(): ts.Program {
     if (file === join(root, "config/document.ts")) return stubs.join("\n");
     return /\/node_modules\/(?!typescript\/)/.test(file) ? undefined : ts.sys.readFile(file);
   };
-  return ts.createProgram([join(root, "api/responses.ts")], options, host);
+  return ts.createProgram([join(root, "api/routes.ts")], options, host);
 }
 
 export function generateApiJsonSchemas(): ApiJsonSchemas {
@@ -50,5 +50,11 @@ export function generateApiJsonSchemas(): ApiJsonSchemas {
   const { ResponsesByOperation, ...named } = JSON.parse(text) as Record<string, JsonSchemaNode>;
   Object.assign(named, DOCUMENT_TYPE_SCHEMAS);
   const schemas = Object.fromEntries(Object.entries(named).toSorted(([a], [b]) => (a < b ? -1 : 1)));
-  return { answers: ResponsesByOperation?.properties ?? {}, schemas };
+  // The mapped type drops the comments of the table's entries.
+  const entries = (generator.createSchema("ApiRoutes").definitions?.["ApiRoutes"] as JsonSchemaNode).properties ?? {};
+  const answers = Object.entries(ResponsesByOperation?.properties ?? {}).map(([id, responses]) => [
+    id,
+    { ...responses, description: entries[id]?.description },
+  ]);
+  return { answers: Object.fromEntries(answers), schemas };
 }

@@ -1,6 +1,4 @@
 /** Finds out which machines of a cluster file are running, and what their cluster reports. */
-import type { UpgradeClusterAnswer } from "../../../api/upgrade-cluster.ts";
-import type { NodeAnswer } from "../../../api/wire.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, collectResults, ok } from "../../../lib/core/result.ts";
 import type { CctlContext } from "../../cli/context.ts";
@@ -34,7 +32,7 @@ export async function surveyAndPlanShutdown(
     controllers.map(({ address }) => getWithDeadline(context, address, "/v1/upgrade/cluster")),
   );
   if (context.io.signal.aborted) return fail("interrupted", "interrupted; nothing was shut down");
-  const cluster = responses.find((response) => response.ok)?.value.json as UpgradeClusterAnswer | undefined;
+  const cluster = responses.find((response) => response.ok)?.value.json;
   const plan = planClusterShutdown(file.clusterName, machines, cluster);
   return plan.ok ? ok({ machines, plan: plan.value }) : plan;
 }
@@ -54,6 +52,6 @@ async function surveyMachine(
   const status = health.ok
     ? await getWithDeadline(context, address, "/v1/node", { withinMs: STATUS_TIMEOUT_MS })
     : health;
-  if (status.ok) return ok({ name, state: "running", address, node: status.value.json as NodeAnswer });
+  if (status.ok) return ok({ name, state: "running", address, node: status.value.json });
   return fail(status.error.code, `failed to get the status of ${name}; nothing was shut down`, { cause: status.error });
 }

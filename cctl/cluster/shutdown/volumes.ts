@@ -88,7 +88,7 @@ async function readVolumes(
   { address }: RunningMachine,
 ): Promise<Result<PodVolumesAnswer, AppError>> {
   const response = await getWithDeadline(context, address, POD_VOLUMES_ROUTE);
-  return response.ok ? ok(response.value.json as PodVolumesAnswer) : response;
+  return response.ok ? ok(response.value.json) : response;
 }
 
 /** Runs a task for every machine, and returns the first failure. */

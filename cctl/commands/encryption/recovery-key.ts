@@ -1,6 +1,5 @@
 /** Implements `cctl recovery-key`, which replaces the recovery key of an encrypted node. */
 import type { SystemEncryptionStatus } from "../../../api/encryption.ts";
-import type { NodeAnswer } from "../../../api/wire.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
@@ -41,7 +40,7 @@ async function runRecoveryKeyCommand(context: CctlContext, args: ParsedArguments
   const { label, name } = client.value;
   const status = await client.value.get("/v1/node");
   if (!status.ok) return status;
-  const node = status.value.json as NodeAnswer;
+  const node = status.value.json;
   const report = (path: Result<string, AppError>, text: string): Result<number, AppError> => {
     if (!path.ok) return path;
     if (context.output === "text") context.io.out(text);

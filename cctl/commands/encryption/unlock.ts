@@ -3,7 +3,6 @@
  * the key is replaced as soon as the node responds with its own identity.
  */
 import type { SystemEncryptionStatus, UnlockSystemAnswer } from "../../../api/encryption.ts";
-import type { NodeAnswer } from "../../../api/wire.ts";
 import { openNodeConnection } from "../../../lib/client/connection.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
@@ -227,7 +226,7 @@ async function queryBootedNode(
   if (!client.ok) return client;
   const status = await client.value.get("/v1/node");
   if (!status.ok) return status;
-  const { encryption } = status.value.json as NodeAnswer;
+  const { encryption } = status.value.json;
   return encryption === undefined
     ? fail("not-encrypted", `${client.value.label} does not report an encrypted system disk`)
     : ok({ client: client.value, encryption });

@@ -7,7 +7,7 @@ import { decryptAgeStream } from "../../../lib/archive/age.ts";
 import { decryptAndValidateBackup, prefixErrorWithFileName } from "../../../lib/archive/archive.ts";
 import { rechunkStream } from "../../../lib/archive/stream.ts";
 import { parseDuration } from "../../../config/duration.ts";
-import type { RestoreAnswer, RestoreBody } from "../../../api/restore.ts";
+import type { RestoreBody } from "../../../api/restore.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type ByteStream, streamErrorToResult } from "../../../lib/core/byte-stream.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
@@ -70,7 +70,7 @@ async function restore(
   };
   const planned = await client.value.post("/v1/restore?dryRun=true", body);
   if (!planned.ok) return fail(planned.error.code, `cannot restore ${file}`, { cause: planned.error });
-  const plan = planned.value.json as RestoreAnswer;
+  const plan = planned.value.json;
   const isText = context.output === "text";
   if (isText) context.io.out(formatRestorePlan(client.value.label, plan, context.clock.nowMs()));
   if (flags.has("dry-run")) {
@@ -92,7 +92,7 @@ async function restore(
   const started = await client.value.post("/v1/restore", body);
   if (!started.ok) return started;
   printResponseUnlessText(context, started.value);
-  const answer = started.value.json as RestoreAnswer;
+  const answer = started.value.json;
   const knownIds = before.value.map(({ id }) => id);
   const id =
     answer.operation === undefined

@@ -20,7 +20,7 @@ export async function waitForRestoredWorkload(
   for (;;) {
     const response = await client.get("/v1/restore");
     const { state, missing, hints }: RestoreProgress = response.ok
-      ? (response.value.json as RestoreProgress)
+      ? response.value.json
       : { state: "waiting", missing: [response.error.message], hints: [] };
     const shouldStop = state === "finished" || io.signal.aborted || clock.monotonicMs() >= untilMs;
     show(shouldStop ? undefined : ["waiting for the workload", ...missing].join("; "));

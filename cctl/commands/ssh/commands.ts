@@ -2,7 +2,7 @@
  * Implements `cctl access ssh`. SSH access is defined only by `access.ssh` in a node's document, so changing it is an
  * ordinary apply.
  */
-import type { ApplyAnswer, ApplyBody, ConfigAnswer } from "../../../api/wire.ts";
+import type { ApplyAnswer, ApplyBody } from "../../../api/wire.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { SSH_KEYS_FILE } from "../../../render/host-files.ts";
@@ -124,7 +124,7 @@ interface NodePlan {
 /** Fetches the SSH keys in a node's document. A node without a document has none. */
 async function fetchKeys(client: NodeClient): Promise<Result<readonly SshKey[], AppError>> {
   const config = await client.get("/v1/config");
-  if (config.ok) return ok(sshKeysInDocument((config.value.json as ConfigAnswer).document));
+  if (config.ok) return ok(sshKeysInDocument(config.value.json.document));
   return config.error.code === "unconfigured" ? ok([]) : config;
 }
 
@@ -157,7 +157,7 @@ async function planKeyChange(
       client,
       had: had.value,
       keys,
-      apply: { body, etag: running.value.etag, plan: planned.value.json as ApplyAnswer },
+      apply: { body, etag: running.value.etag, plan: planned.value.json },
     });
   }
   const isSshUnsupported = planned.error.details?.some((line) => /: error: access: /.test(line)) === true;

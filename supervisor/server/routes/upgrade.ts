@@ -1,5 +1,6 @@
 /** Upgrade routes: receive a bundle, stage it, and start a trial boot (docs/guides/upgrade-a-node.md). */
 import { z } from "zod";
+import type { PathPatternOf } from "../../../api/requests.ts";
 import { MAX_UPGRADE_BUNDLE_BYTES, MAX_CHUNK_LIST_BYTES, chunkListSchema } from "../../../lib/bundle/chunks.ts";
 import { type OfferAnswer, type StageUpgradeBody, TRIAL_HEALTH_TIMEOUT_SECONDS } from "../../../api/upgrade.ts";
 import { roleSatisfies } from "../../../lib/core/operator-role.ts";
@@ -96,7 +97,11 @@ function respondToStart({ note }: RouteContext, started: UpgradeStartResult): Ro
   return details.operation === undefined ? jsonResponse(200, details) : jsonResponse(202, details);
 }
 
-const trialRoute = (verb: "apply" | "rollback" | "kernelArgs", path: string, summary: string): Route =>
+const trialRoute = (
+  verb: "apply" | "rollback" | "kernelArgs",
+  path: PathPatternOf<`${typeof verb}Upgrade`>,
+  summary: string,
+): Route =>
   defineRouteWithBody({
     id: `${verb}Upgrade`,
     method: "POST",
