@@ -43,6 +43,8 @@ export interface FirstBootDisk {
    * concerns this disk, so the node leaves it as it is.
    */
   readonly effect: "blank" | "erased" | "reused" | "refused";
+  /** Present if the disk is refused only because of Corium's own data, which `--wipe-own` can erase. */
+  readonly needsWipeOwn?: true;
   /** A description of what the disk holds now. Empty for a blank disk. */
   readonly content: string;
   /** The document field that selects the disk, such as `raid[0].devices[1]`. Older nodes omit it. */

@@ -11,7 +11,9 @@ import { getChosenUuid } from "../storage/ownership.ts";
 /** A disk in a plan of this release, which always fills in the fields that older nodes omit. */
 export type PlannedDisk = FirstBootDisk & { readonly field: string; readonly snapshot: DiskSnapshot };
 
-export type ConfirmedDisk = Pick<PlannedDisk, "field" | "snapshot" | "effect" | "content">;
+export type ConfirmedDisk = Pick<PlannedDisk, "field" | "snapshot" | "effect" | "content"> & {
+  readonly needsWipeOwn?: true | undefined;
+};
 
 export interface ConfirmedDisksInput {
   readonly confirmed: readonly ConfirmedDisk[];
@@ -34,6 +36,9 @@ export function lintConfirmedDisks(planned: readonly PlannedDisk[], input: Confi
     }
     if (same.effect === "reused" && disk.effect === "erased" && !input.hasWipeOwnConsent)
       return [difference(disk, same, "would be erased, but the confirmed plan kept its data")];
+    const isRefusalLifted = (same.needsWipeOwn === true && input.hasWipeOwnConsent) || isOwnWork(disk, [], input);
+    if (same.effect === "refused" && disk.effect === "erased" && !isRefusalLifted)
+      return [difference(disk, same, "would be erased, but the confirmed plan refused it")];
     const isUnchanged = digestDiskSnapshot(same.snapshot) === digestDiskSnapshot(disk.snapshot);
     return isUnchanged || isOwnWork(disk, same.snapshot.signatures, input)
       ? []

@@ -58,7 +58,7 @@ export function predictInventoryAfterInstall(
 export const listSystemDisks = (targets: readonly InstallTarget[], findings: readonly Finding[]): PlannedDisk[] =>
   targets.map(({ field, disk }) =>
     toPlannedDisk(disk, field, field === "install.disk" ? "system" : "system mirror", {
-      isRefused: isFieldRefused(field, findings),
+      refusals: findRefusals(field, findings),
       isReused: false,
     }),
   );
@@ -71,18 +71,21 @@ export function listDataDisks(
   const destroyed = storageSteps.flatMap((step) => step.destroys ?? []);
   return claims.map(({ disk, field, isOurs }) =>
     toPlannedDisk(disk, field, describeDataUse(document, field), {
-      isRefused: isFieldRefused(field, findings),
+      refusals: findRefusals(field, findings),
       isReused: isOurs && !destroyed.some((identity) => isSameDisk(identity, disk.identity)),
     }),
   );
 }
 
 /** An error counts for a disk if it names the disk's field or one that contains it, such as `raid[0].devices`. */
-const isFieldRefused = (field: string, findings: readonly Finding[]): boolean =>
-  findings.some(
+const findRefusals = (field: string, findings: readonly Finding[]): readonly Finding[] =>
+  findings.filter(
     ({ severity, path }) =>
       severity === "error" && (field === path || field.startsWith(`${path}.`) || field.startsWith(`${path}[`)),
   );
+
+/** The refusals that `--wipe-own` lifts. */
+const OWN_DATA_CODES: ReadonlySet<string> = new Set(["installed", "own-data", "own-differs", "own-incomplete"]);
 
 const INSTALLATION_CONTENT: Partial<Record<DiskInstallState, string>> = {
   installed: "a Corium installation",
@@ -93,9 +96,10 @@ function toPlannedDisk(
   disk: Disk,
   field: string,
   use: string,
-  { isRefused, isReused }: { readonly isRefused: boolean; readonly isReused: boolean },
+  { refusals, isReused }: { readonly refusals: readonly Finding[]; readonly isReused: boolean },
 ): PlannedDisk {
   const { model, serial } = disk.identity;
+  const isRefused = refusals.length > 0;
   const overwritten = diskHoldsData(disk) || disk.users.length > 0 ? "erased" : "blank";
   return {
     device: disk.path,
@@ -105,6 +109,7 @@ function toPlannedDisk(
     sizeBytes: disk.sizeBytes,
     use,
     effect: isRefused ? "refused" : isReused ? "reused" : overwritten,
+    ...(isRefused && refusals.every(({ code }) => OWN_DATA_CODES.has(code)) && { needsWipeOwn: true }),
     content: INSTALLATION_CONTENT[getDiskInstallState(disk)] ?? describeDiskContent(disk),
     field,
     snapshot: takeDiskSnapshot(disk),

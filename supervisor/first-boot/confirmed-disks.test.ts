@@ -15,6 +15,7 @@ import {
   firstBootPaths,
   readFakeBootstrapStatus,
 } from "../../test/support/first-boot.ts";
+import { recordWipeOwnConsent } from "../node/wipe-own-consent.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import { runBootstrap } from "./bootstrap.ts";
 import { createInstallPreflight } from "./installer.ts";
@@ -102,6 +103,34 @@ describe("the first boot after a confirmed plan", () => {
     const node = await startLiveMachine(before);
     await node.confirm(document);
     node.connect(after);
+    expect(await node.firstBoot()).toBe("done");
+  });
+
+  test.each([
+    ["without --wipe-own", false],
+    ["even with --wipe-own", true],
+  ])("does not erase a disk that the plan refused as busy once it is free, %s", async (_, hasConsent) => {
+    const { machine, ...node } = await startLiveMachine("S A:old");
+    const users = [{ kind: "mount", name: "/mnt/old", isBusy: true }] as const;
+    const disks = machine.inventory.disks.map((disk) => (disk.path === "/dev/sdb" ? { ...disk, users } : disk));
+    machine.inventory = { ...machine.inventory, disks };
+    const { json } = await node.post("/v1/config", await node.plan(DATA_DISK));
+    if (hasConsent) recordWipeOwnConsent(machine.state, { atMs: 1, by: "ann" });
+    node.connect("S A:old");
+    expect(await node.firstBoot()).toContain("/dev/sdb would be erased, but the confirmed plan refused it");
+    expect(node.writes()).toEqual([]);
+    expect(json["boundDisks"]).toContainEqual(expect.stringContaining("/srv/data; refused; contains"));
+    await node.confirm(DATA_DISK);
+    expect(await node.firstBoot()).toBe("done");
+  });
+
+  test("erases a disk that was refused only for the lack of --wipe-own, once that is given", async () => {
+    const { machine, ...node } = await startLiveMachine("S A:old");
+    const disks = machine.inventory.disks.slice(1).map(({ identity }) => identity);
+    machine.state.owned.put({ kind: "disk", name: "earlier", uuid: "old", disks });
+    await node.confirm(DATA_DISK);
+    expect(await node.firstBoot()).toContain("--wipe-own");
+    recordWipeOwnConsent(machine.state, { atMs: machine.host.clock.nowMs(), by: "ann" });
     expect(await node.firstBoot()).toBe("done");
   });
 

@@ -23,6 +23,7 @@ const diskSchema = z.object({
     signatures: z.array(z.custom<StableSignature>(isObject)),
   }),
   effect: z.enum(["blank", "erased", "reused", "refused"]),
+  needsWipeOwn: z.literal(true).optional(),
   content: z.string(),
 });
 /** The key is the SHA-256 of a document. */
@@ -42,7 +43,13 @@ export function recordConfirmedDisks(
 ): void {
   const known = new Set(state.documents.list().map(({ sha256 }) => sha256));
   const earlier = Object.entries(readRecord(state) ?? {}).filter(([sha256]) => known.has(sha256));
-  const confirmed = disks.map(({ field, snapshot, effect, content }) => ({ field, snapshot, effect, content }));
+  const confirmed = disks.map(({ field, snapshot, effect, needsWipeOwn, content }) => ({
+    field,
+    snapshot,
+    effect,
+    needsWipeOwn,
+    content,
+  }));
   state.meta.set(
     "confirmed-disks",
     JSON.stringify({ ...Object.fromEntries(earlier), [sha256Of(documentText)]: confirmed }),

@@ -42,7 +42,7 @@ export const describeBoundDisks = (disks: readonly PlannedDisk[]): { readonly bo
     ? {}
     : {
         boundDisks: disks.map(
-          ({ description, use, content }) =>
-            `${description}: ${use}; ${content === "" ? "blank" : `contains ${content}`}`,
+          ({ description, use, effect, needsWipeOwn, content }) =>
+            `${description}: ${use}; ${effect === "refused" && needsWipeOwn !== true ? "refused; " : ""}${content === "" ? "blank" : `contains ${content}`}`,
         ),
       };
