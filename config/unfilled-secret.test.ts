@@ -3,7 +3,7 @@ import { Secret } from "../lib/core/secret.ts";
 import { parseClusterFile } from "./cluster/load.ts";
 import { parseDocument } from "./load.ts";
 import { checkResolvedSecret } from "./secrets.ts";
-import { findUnfilledSecret } from "./unfilled-secret.ts";
+import { findNewPassphraseProblem, findUnfilledSecret } from "./unfilled-secret.ts";
 
 const SOPS = "ENC[AES256_GCM,data:8e68lrdn,iv:1P/behFK,tag:7SOf9aM6,type:str]";
 const SOPS_METADATA = `sops:\n  mac: ${SOPS}\n`;
@@ -36,10 +36,19 @@ test.each([
   expect(findUnfilledSecret(text)?.reason).toBe(`is still encrypted with ${tool}`);
 });
 
-test.each(["correct horse", "pa$$WORD", "$ecret", "$2y$10$abc", "x${7;}{{k}}q", "ENC0DED"])(
+test.each(["correct horse", "pa$$WORD", "$ecret!9", "100%sure%", "$2y$10$abc", "x${7;}{{k}}q", "ENC0DED"])(
   "%j is a password",
   (text) => {
     expect(findUnfilledSecret(text)).toBeUndefined();
+  },
+);
+
+test.each(["$pass", "$myPass1", "%PASS%", "%db_pass%\n"])(
+  "%j gets a warning, and is a new passphrase only if it comes from a file or a URL",
+  (text) => {
+    expect(findUnfilledSecret(text)?.reason).toBe("may be an unfilled variable");
+    expect(findNewPassphraseProblem("v", text, "document")?.hint).toContain("passphraseFrom");
+    expect(findNewPassphraseProblem("v", text, "source")).toBeUndefined();
   },
 );
 

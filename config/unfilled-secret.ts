@@ -6,6 +6,8 @@ export interface UnfilledSecret {
   /** The rest of a sentence whose subject is the secret. */
   readonly reason: string;
   readonly hint: string;
+  /** True if real passwords have this form too. */
+  readonly mayBePassword?: true;
 }
 
 const SOPS_VALUE = /ENC\[AES256_GCM,/;
@@ -28,6 +30,10 @@ const PLACEHOLDERS: readonly RegExp[] = [
   /^(?:<(?:secret|path):.+>$|op:\/\/|ref\+\w+:\/\/)/,
 ];
 
+/** `$pass` is a shell variable and `%PASS%` one of Windows, but `$ecret` may be a password. */
+const POSSIBLE_PLACEHOLDER = /^(?:\$[A-Za-z_]\w*|%[A-Za-z_]\w*%)$/;
+const FILL_IN_HINT = "Corium fills in nothing; write the value, or render the file first with a tool such as envsubst";
+
 function findEncryption(text: string): UnfilledSecret | undefined {
   const [, tool, command] =
     [[SOPS_VALUE, "SOPS", "sops -d"] as const, ...ENCRYPTED_FILES].find(([pattern]) => pattern.test(text)) ?? [];
@@ -39,25 +45,28 @@ function findEncryption(text: string): UnfilledSecret | undefined {
 }
 
 export function findUnfilledSecret(text: string): UnfilledSecret | undefined {
-  if (!PLACEHOLDERS.some((pattern) => pattern.test(text.trim()))) return findEncryption(text);
-  return {
-    reason: "looks like an unfilled variable",
-    hint: "Corium fills in nothing; write the value, or render the file first with a tool such as envsubst",
-  };
+  if (PLACEHOLDERS.some((pattern) => pattern.test(text.trim())))
+    return { reason: "looks like an unfilled variable", hint: FILL_IN_HINT };
+  if (!POSSIBLE_PLACEHOLDER.test(text.trim())) return findEncryption(text);
+  return { reason: "may be an unfilled variable", hint: FILL_IN_HINT, mayBePassword: true };
 }
 
-/** Returns why a passphrase must not be given to a new volume, which would keep it for good. */
+/**
+ * Returns why a passphrase must not be given to a new volume, which would keep it for good. Documents are what gets
+ * templated, so a value that may be a real password is accepted from a `source`, which is a file or a URL.
+ */
 export function findNewPassphraseProblem(
   volumeName: string,
   passphrase: string,
+  origin: "document" | "source",
 ): { readonly message: string; readonly hint: string } | undefined {
   const unfilled = findUnfilledSecret(passphrase);
-  return (
-    unfilled && {
-      message: `the passphrase of the new volume ${volumeName} ${unfilled.reason}`,
-      hint: `${unfilled.hint}; if this is the real passphrase, choose another`,
-    }
-  );
+  if (unfilled === undefined || (unfilled.mayBePassword && origin === "source")) return undefined;
+  const otherwise = unfilled.mayBePassword ? "put it in a file and use passphraseFrom" : "choose another";
+  return {
+    message: `the passphrase of the new volume ${volumeName} ${unfilled.reason}`,
+    hint: `${unfilled.hint}; if this is the real passphrase, ${otherwise}`,
+  };
 }
 
 /** Replaces the findings of a file that is invalid because it is encrypted with one error that says so. */

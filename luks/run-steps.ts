@@ -109,7 +109,7 @@ async function storePassphrase(
       return err(luksCommandError(`failed to test the passphrase of volume ${step.name}`, tested));
   } else {
     // The planner has not seen a passphrase that came from a URL or arrived late.
-    const problem = findNewPassphraseProblem(step.name, text);
+    const problem = findNewPassphraseProblem(step.name, text, "source");
     if (problem !== undefined) return fail("unfilled-passphrase", problem.message, { hint: problem.hint });
   }
   return writeKey(host, step.keyFile, text);

@@ -119,7 +119,8 @@ function lintNewPassphrase(
   { volumes }: StoragePlanInput,
 ): readonly Finding[] {
   const passphrase = isPresent ? undefined : volumes?.passphrases?.get(spec.name);
-  const problem = passphrase && findNewPassphraseProblem(spec.name, passphrase.reveal());
+  const origin = spec.passphraseFrom === undefined ? "document" : "source";
+  const problem = passphrase && findNewPassphraseProblem(spec.name, passphrase.reveal(), origin);
   if (problem === undefined) return [];
   return [errorFinding("unfilled-passphrase", `${field}.${keyField(spec)}`, problem.message, problem.hint)];
 }

@@ -380,10 +380,18 @@ describe("a passphrase that is an unfilled variable", () => {
     expect(node.luks.describe()).toBeUndefined();
   });
 
-  test("still opens a volume that has it", async () => {
+  test.each(["$pass", "%PASS%"])("%s is refused in the document, and accepted as the hint says", async (passphrase) => {
+    const node = createNode();
+    const inline = vault({ unlock: "passphrase", passphrase });
+    expect(await provision(node, inline)).toEqual([expect.stringContaining("unfilled-passphrase luks[0].passphrase")]);
+    expect(node.luks.describe()).toBeUndefined();
+    expect(await provision(node, { ...inline, passphraseFrom: { file: "/etc/corium/secrets/vault" } })).toEqual([]);
+  });
+
+  test.each(["${VAULT}", "$pass"])("still opens a volume that has %s", async (passphrase) => {
     const earlier = createNode();
     await provision(earlier, byPassphrase);
-    const header = { uuid: "", ...headerOf(earlier), slots: [{ kind: "password", opens: "${VAULT}" }] };
-    expect(await provision(createNode({ header }), unfilled)).toEqual([]);
+    const header = { uuid: "", ...headerOf(earlier), slots: [{ kind: "password", opens: passphrase }] };
+    expect(await provision(createNode({ header }), vault({ unlock: "passphrase", passphrase }))).toEqual([]);
   });
 });
