@@ -277,6 +277,8 @@ describe("the handover condition", () => {
     k0s.controlPlane = { members: ["n1", "n2", "n3"], leader: "n2" };
     setArgoApplication(k0s);
     const node = await refreshWith(AUTOMATIC.replace("single", "controller"), k0s);
-    expect(node.state().handover.condition()?.message).toContain("`cctl handover n1 n2 n3`");
+    expect(node.state().handover.condition()?.message).toContain(
+      "`cctl handover CONTROLLER…` with the addresses of n1, n2, n3",
+    );
   });
 });

@@ -93,7 +93,8 @@ async function readCondition(
   if (!controlPlaneResult.ok) return { status: "False", reason: "NoAnswer", message: controlPlaneResult.error.message };
   const { members } = controlPlaneResult.value;
   if (members.length < 2) return condition;
-  const command = `\`cctl handover ${members.join(" ")}\``;
+  // The operator's store may give these host names to the nodes of another site.
+  const command = `\`cctl handover CONTROLLER…\` with the addresses of ${members.join(", ")}`;
   return {
     ...condition,
     message: `${condition.message}: run ${command} to hand the CNI over, one controller at a time`,

@@ -22,7 +22,8 @@ import { printRefusalUnlessText, printResponse } from "../client/print-response.
 import { isYesReply, obtainVerifiedFingerprint } from "../client/fingerprint.ts";
 import { pinAndNameNode } from "../client/naming.ts";
 import { requestsEncryption, sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
-import { type PinnedNode, formatNodeNameAndAddress, nodeNameOrAddress, stripNodeNameFromError } from "../store/pins.ts";
+import { type PinnedNode, formatNodeNameAndAddress, stripNodeNameFromError } from "../store/pins.ts";
+import { readNodeSelector } from "../store/store.ts";
 import { formatMissingInstallWarning, isInstallMissing } from "../output/first-boot.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { sendRevocationsAfterClaim } from "./revocation/revoke.ts";
@@ -118,8 +119,8 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   const result = { body: applied === undefined ? answer.body : JSON.stringify(json), json };
   const { firstBoot } = json;
   context.io.err(formatMissingInstallWarning(firstBoot, context.paint));
+  const node = await readNodeSelector(context.store, claimed);
   printResponse(context, result, ({ operation, boundDisks = [] }) => {
-    const node = nodeNameOrAddress(claimed);
     const next = isInstallMissing(firstBoot)
       ? `add install to the document, then run: cctl apply ${node} -f ${escapeControlChars(file ?? "FILE")}`
       : operation === undefined
@@ -213,7 +214,7 @@ async function sendDocumentAfterClaim(
   if (applied.ok) return ok(applied.value.json);
   return fail(applied.error.code, `claimed ${node.address}, but failed to send its document`, {
     cause: stripNodeNameFromError(formatNodeNameAndAddress(node), applied.error),
-    hint: `fix the cause, then run: cctl apply ${nodeNameOrAddress(node)} -f ${file}`,
+    hint: `fix the cause, then run: cctl apply ${await readNodeSelector(context.store, node)} -f ${file}`,
   });
 }
 

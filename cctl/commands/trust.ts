@@ -12,7 +12,8 @@ import { pinAndNameNode } from "../client/naming.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import { describeMediaTrust } from "../media/model.ts";
 import { proveBootedFromMedia } from "../media/prove.ts";
-import { nodeHasName, nodeNameOrAddress } from "../store/pins.ts";
+import { nodeHasName } from "../store/pins.ts";
+import { readNodeSelector } from "../store/store.ts";
 
 export const trustCommand: CctlCommand = {
   words: ["trust"],
@@ -59,7 +60,7 @@ async function trust(context: CctlContext, args: ParsedArguments): Promise<Resul
     printJsonOrYaml(context, { address: formattedAddress, fingerprint: fingerprint.value, name: pinned.value });
     return ok(cctlExitCodes.done);
   }
-  const displayName = nodeNameOrAddress({
+  const displayName = await readNodeSelector(context.store, {
     address: formattedAddress,
     ...(pinned.value !== undefined && { name: pinned.value }),
   });

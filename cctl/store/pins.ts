@@ -29,11 +29,13 @@ export interface ResolvedNode {
 export const formatNodeNameAndAddress = ({ name, address }: PinnedNode): string =>
   name === undefined ? address : `${name} (${address})`;
 
-/**
- * Returns the argument that selects a node in a suggested command: its name if that is valid, otherwise its address.
- */
+/** Returns a node's name if that is valid, otherwise its address. Suggested commands need `selectorForNode`. */
 export const nodeNameOrAddress = ({ name, address }: Pick<PinnedNode, "name" | "address">): string =>
   name !== undefined && isValidLocalNodeName(name) ? name : address;
+
+/** Returns the argument that selects a node in a suggested command: its name if that is unique, or else its address. */
+export const selectorForNode = (known: readonly PinnedNode[], pin: Pick<PinnedNode, "name" | "address">): string =>
+  isNameShared(known, pin.name) ? pin.address : nodeNameOrAddress(pin);
 
 /**
  * Removes the node's name from the start of an error message, for use in a sentence that has already named the node.

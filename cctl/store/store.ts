@@ -11,6 +11,7 @@ import {
   type PinnedNode,
   type ResolvedNode,
   resolveNodeInPins,
+  selectorForNode,
   withNodeRenamed,
   withNodePinned,
   withNodeForgotten,
@@ -262,4 +263,10 @@ function formatNodes(nodes: readonly PinnedNode[]): string {
     { fingerprint, ...(name === undefined ? {} : { name }) },
   ]);
   return `${NODE_LIST_HEADER}\n` + stringify({ nodes: Object.fromEntries(entries) }, { lineWidth: 0 });
+}
+
+/** Returns the argument that selects a node in a suggested command. The address is right even if the list is unreadable. */
+export async function readNodeSelector(store: CctlStore, pin: Pick<PinnedNode, "name" | "address">): Promise<string> {
+  const known = await store.nodes();
+  return known.ok ? selectorForNode(known.value, pin) : pin.address;
 }

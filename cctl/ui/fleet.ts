@@ -10,7 +10,7 @@ import { isOperationFinished } from "../../api/records.ts";
 import { createNodeClient } from "../client/client.ts";
 import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { NO_KNOWN_NODES_ERROR, type PinnedNode, listCurrentPinnedNodes } from "../store/pins.ts";
+import { NO_KNOWN_NODES_ERROR, type PinnedNode, listCurrentPinnedNodes, selectorForNode } from "../store/pins.ts";
 import { withNodeListReadOnce } from "../store/store.ts";
 import { pollNode } from "./poll-node.ts";
 import { createSilentCctlContext } from "./silent-context.ts";
@@ -36,6 +36,8 @@ export interface NodeStatusCache {
   readonly warning: () => string | undefined;
 }
 
+type Member = PinnedNode & Pick<CachedNodeStatus, "selector">;
+
 interface CacheEntry {
   lastPoll?: NodePollResult;
   pollCount: number;
@@ -57,13 +59,13 @@ export async function createNodeStatusCache(
   const entries = new Map<string, CacheEntry>();
   const limit = createConcurrencyLimiter(MAX_CONCURRENT_NODES);
   let warning: string | undefined;
-  const members = async (): Promise<Result<readonly PinnedNode[], AppError>> => {
+  const members = async (): Promise<Result<readonly Member[], AppError>> => {
     const known = await store.nodes();
     if (!known.ok) return known;
     return ok(
-      listCurrentPinnedNodes(known.value).filter(
-        ({ fingerprint }) => names.length === 0 || chosen.value.has(fingerprint),
-      ),
+      listCurrentPinnedNodes(known.value)
+        .filter(({ fingerprint }) => names.length === 0 || chosen.value.has(fingerprint))
+        .map((pin) => ({ ...pin, selector: selectorForNode(known.value, pin) })),
     );
   };
   const entryOf = (address: string): CacheEntry => {
@@ -76,10 +78,10 @@ export async function createNodeStatusCache(
     lastPoll === undefined
       ? Infinity
       : Math.max(clock.monotonicMs() - lastPoll.monotonicMs, clock.nowMs() - lastPoll.atMs);
-  const toCachedNode = ({ address, name = address }: PinnedNode): CachedNodeStatus => {
+  const toCachedNode = ({ address, name = address, selector }: Member): CachedNodeStatus => {
     const { lastPoll, pollCount } = entryOf(address);
     const ageMs = ageOf(lastPoll);
-    return { address, name, pollCount, lastPoll, ageMs, isStale: ageMs > STALE_MS };
+    return { address, name, selector, pollCount, lastPoll, ageMs, isStale: ageMs > STALE_MS };
   };
   const pollIfDue = async (pollContext: CctlContext, address: string, isUrgent: boolean): Promise<void> => {
     const entry = entryOf(address);

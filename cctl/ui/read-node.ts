@@ -61,7 +61,7 @@ export async function fetchNodeTabSections(
     return ok([{ title: "No status", note: uiStyledLine("The node has not reported a status.", "quiet") }]);
   switch (view) {
     case "status":
-      return ok(buildStatusTabSections(status.value, seen.name));
+      return ok(buildStatusTabSections(status.value, seen.selector));
     case "storage":
       return ok(buildStorageTabSections(status.value));
     case "network":

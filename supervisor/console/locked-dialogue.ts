@@ -44,6 +44,12 @@ const MAX_ADDRESSES = 6;
 
 const shortName = ({ name }: LockedNodeView): string => name.slice(0, MAX_NAME_LENGTH);
 
+/** The name is not suggested, because the operator's store may give it to a node of another site. */
+function suggestAddress({ addresses }: LockedNodeView): string {
+  const [only, ...others] = addresses.flatMap((line) => /\s(\d+(?:\.\d+){3})(?:\/|$)/.exec(line)?.[1] ?? []);
+  return only === undefined || others.length > 0 ? "ADDRESS" : only;
+}
+
 export function renderLockedMenu(view: LockedNodeView): readonly string[] {
   const name = shortName(view);
   const addresses = view.addresses.length === 0 ? ["none yet"] : view.addresses.slice(0, MAX_ADDRESSES);
@@ -52,7 +58,9 @@ export function renderLockedMenu(view: LockedNodeView): readonly string[] {
     ...formatForTerminal([`reason: ${view.reason}`]).slice(0, MAX_REASON_ROWS),
     ...formatForTerminal([
       ...addresses.map((address) => `address: ${address}`),
-      view.hasUnlockApi ? `unlock it here, or run: cctl unlock ${name}` : "it can be unlocked only at this console",
+      view.hasUnlockApi
+        ? `unlock it here, or run: cctl unlock ${suggestAddress(view)}`
+        : "it can be unlocked only at this console",
       "  u  unlock: enter the recovery key",
       "  x  erase the node; needs no key",
       "  r  reboot the machine",

@@ -26,12 +26,11 @@ export function readRestoreProgress(meta: Pick<KeyValueRepository, "get">): Rest
 
 /** Returns suggested commands for each worker whose kubelet has not reported to the restored controller. */
 export function formatMissingWorkerHints(
-  controller: string,
   workers: readonly { readonly name: string; readonly address: string | undefined }[],
 ): readonly string[] {
-  return workers.flatMap(({ name, address = name }) => [
+  return workers.flatMap(({ name, address = "WORKER" }) => [
     `power on ${name}, or if it is already on: cctl restart ${address} k0sworker`,
-    `if ${name} reaches the cluster only through an old controller's address, rejoin it: cctl join-token ${controller} --role worker --output-file join-token, then cctl reset ${address}, then cctl enroll ${address} --config ${name}.yaml --secret join-token=join-token`,
+    `if ${name} reaches the cluster only through an old controller's address, rejoin it: cctl join-token NODE --role worker --output-file join-token, then cctl reset ${address}, then cctl enroll ${address} --config ${name}.yaml --secret join-token=join-token`,
     `if ${name} is permanently gone: kubectl delete node ${name}`,
   ]);
 }

@@ -122,6 +122,7 @@ test("reports a worker that is Ready only in the backup as missing, and suggests
   });
   for (const seconds of [1, 60]) expect((await after(seconds)).state).toBe("overdue");
   expect(watch.healthProblems()[0]?.message).toContain("cctl restart 192.0.2.21 k0sworker");
+  expect(watch.healthProblems()[0]?.message).toContain("cctl join-token NODE ");
   lists["leases"] = [lease("n1"), lease("w1")];
   for (const seconds of [0, 10]) await after(seconds);
   expect([watch.healthProblems(), events()]).toEqual([[], ["restore-overdue", "restore-finished"]]);

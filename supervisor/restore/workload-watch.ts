@@ -61,7 +61,7 @@ export function createRestoredWorkloadWatcher(
     const workers = found.flatMap(({ silentNode }) => silentNode ?? []).filter((worker) => worker.name !== name);
     return {
       missing: [...balancer, ...found.slice(0, MAX_LISTED).map(({ id, reason }) => `${id}: ${reason}`), ...overflow],
-      hints: formatMissingWorkerHints(state.baseline.get()?.hostname ?? "NODE", workers.slice(0, MAX_HINTED_WORKERS)),
+      hints: formatMissingWorkerHints(workers.slice(0, MAX_HINTED_WORKERS)),
     };
   }
 

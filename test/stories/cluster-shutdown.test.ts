@@ -227,7 +227,9 @@ describe("cluster shutdown with volumes", () => {
   test("warns and continues if a volume cannot be released", async () => {
     setReleaseState(() => "failed");
     const result = await cctl(`${SHUTDOWN} --yes -o json`);
-    expect(JSON.parse(result.out)).toMatchObject({ warnings: [expect.stringContaining("c3 failed to release")] });
+    expect(JSON.parse(result.out)).toMatchObject({
+      warnings: [expect.stringMatching(/c3 failed to release.*cctl logs 127\.[\d.:]+ /)],
+    });
     expect(poweredOff.length).toBe(5);
   });
 

@@ -90,6 +90,23 @@ test("cluster apply replaces the unused key of an interrupted pki init", async (
   expect(listFiles(STORE)).not.toContain(`${STORE}/operator-ca.unfinished`);
 });
 
+describe("if another site has a node of the same name", () => {
+  const runHint = async (output: string) => succeed(/Next: cctl (.*)/.exec(output)?.[1] ?? "no hint");
+  beforeEach(async () => {
+    const namesake = { address: "127.0.0.1:1", name: "shop", fingerprint: `SHA256:${"A".repeat(43)}` };
+    await openCctlStore(operator.files, STORE).pin(namesake, operator.clock);
+  });
+
+  test.each(["unlock", "trust"])("cctl %s suggests a command that works", async (command) => {
+    await runHint(await succeed(`${command} ${node.address}`));
+  });
+
+  test("a locked node is named by its address", async () => {
+    await node.lock();
+    expect(await succeed(`unlock ${node.address} --yes`)).not.toMatch(/\bshop (accepted|is|has)/);
+  });
+});
+
 describe("cctl status", () => {
   test("warns on standard error once a colleague has replaced the key", async () => {
     expect((await cctl("status")).err).toBe("");

@@ -78,7 +78,7 @@ async function waitForRelease(
     return fail("timeout", `${name} has not finished after ${POWER_OFF_TIMEOUT_MS / 60_000} min`);
   if (volumes.value.release === "failed")
     warn(
-      `${name} failed to release a volume, whose last writes may be lost; after the next boot, run cctl logs ${name} corium-release-volumes --previous`,
+      `${name} failed to release a volume, whose last writes may be lost; after the next boot, run cctl logs ${machine.address} corium-release-volumes --previous`,
     );
   return ok(undefined);
 }

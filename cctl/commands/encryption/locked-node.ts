@@ -24,7 +24,8 @@ import {
   responseTimeoutMs,
   withAddressChangeHint,
 } from "../../client/client.ts";
-import { type PinnedNode, nodeNameOrAddress } from "../../store/pins.ts";
+import type { PinnedNode } from "../../store/pins.ts";
+import { readNodeSelector } from "../../store/store.ts";
 
 const DESCRIPTION_TIMEOUT_MS = 60_000;
 const MOVED_HINT = "if the node's address has changed, run cctl unlock NEW-ADDRESS with the address on its console";
@@ -32,6 +33,8 @@ const MOVED_HINT = "if the node's address has changed, run cctl unlock NEW-ADDRE
 export interface LockedNodeClient {
   /** The node's entry in the store. The locked node may respond at another address. */
   readonly pin: PinnedNode;
+  /** The argument that selects the node on the command line. */
+  readonly name: string;
   readonly description: LockedNodeAnswer;
   readonly unlock: (key: Secret, bindToTpm: boolean) => Promise<Result<UnlockSystemAnswer, AppError>>;
 }
@@ -65,7 +68,7 @@ export async function identifyNode(
   const nodeFingerprint = fingerprintOfSingleCertificate(description.nodeCertificate);
   const pin = candidates.find((candidate) => candidate.fingerprint === nodeFingerprint);
   if (pin === undefined) return unexpectedNodeFailure(where, nodeFingerprint ?? "an invalid certificate");
-  const name = nodeNameOrAddress(pin);
+  const name = await readNodeSelector(context.store, { ...pin, address: where });
   if (!isUnlockIdentitySigned(fingerprint, description)) {
     return fail(
       "wrong-peer",
@@ -93,7 +96,7 @@ export async function identifyNode(
       hint: `run cctl status ${name}; if the node is unlocked, replace the key: cctl recovery-key ${name}`,
     });
   };
-  return ok({ isLocked, pin, description, unlock });
+  return ok({ isLocked, pin, name, description, unlock });
 }
 
 async function callForJson(

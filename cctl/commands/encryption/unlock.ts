@@ -27,6 +27,7 @@ import {
   unknownNodeError,
 } from "../../store/pins.ts";
 import { saveRecoveryKey } from "../../store/recovery-keys.ts";
+import { readNodeSelector } from "../../store/store.ts";
 import { checkAgeKeyFlag, keyFileFlag, readKeyFileFlag, tryRecoveryKeys } from "./key-sources.ts";
 import { type LockedNodeClient, identifyNode } from "./locked-node.ts";
 import { formatKeyReplaced, replaceRecoveryKey } from "./recovery-key.ts";
@@ -59,7 +60,7 @@ async function unlock(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (!found.ok) return found;
   const node = found.value;
   if (!node.isLocked) return reportNotLocked(context, node.pin, address);
-  const name = nodeNameOrAddress(node.pin);
+  const { name } = node;
   const print = (text: string): void => void (context.output === "text" && context.io.out(text));
 
   context.io.err(formatLockedWarning(node, address));
@@ -76,7 +77,7 @@ async function unlock(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (problem !== undefined) context.io.err(`cctl: warning: ${escapeControlChars(String(problem))}\n`);
   print(`${name} accepted the recovery key; waiting up to ${BOOT_TIMEOUT_MINUTES} minutes for it to boot\n`);
 
-  const booted = await waitForOwnIdentity(context, node.pin, address);
+  const booted = await waitForOwnIdentity(context, node, address);
   if (!booted.ok) return booted;
   const { client, encryption } = booted.value;
   print(`${name} is unlocked\n`);
@@ -109,8 +110,12 @@ async function resolveTarget(
   return err(unknownNodeError([], typed, `${formatNodeAddress(address)} is not in the local node list`, hint));
 }
 
-function reportNotLocked(context: CctlContext, pin: PinnedNode, address: NodeApiEndpoint): Result<number, AppError> {
-  const [name, where] = [nodeNameOrAddress(pin), formatNodeAddress(address)];
+async function reportNotLocked(
+  context: CctlContext,
+  pin: PinnedNode,
+  address: NodeApiEndpoint,
+): Promise<Result<number, AppError>> {
+  const [name, where] = [await readNodeSelector(context.store, pin), formatNodeAddress(address)];
   const next = pin.address === where ? `cctl status ${name}` : `cctl trust ${where}`;
   if (context.output === "text") context.io.out(`${name} is not locked; no key was sent\nNext: ${next}\n`);
   else printJsonOrYaml(context, { wasLocked: false });
@@ -142,11 +147,11 @@ interface UnlockChoices {
 /** Returns the node's response and the key that it accepted. */
 async function sendRecoveryKey(
   context: CctlContext,
-  { pin, description, unlock: send }: LockedNodeClient,
+  { pin, name, description, unlock: send }: LockedNodeClient,
   { bindToTpm, ...choices }: UnlockChoices,
 ): Promise<Result<UnlockSystemAnswer & { readonly key: Secret }, AppError>> {
   const stored = await readStoredRecoveryKeys(context, pin);
-  const sources = { ...choices, nodeName: nodeNameOrAddress(pin), stored, encryptedKey: description.encryptedKey };
+  const sources = { ...choices, nodeName: name, stored, encryptedKey: description.encryptedKey };
   return tryRecoveryKeys(context, sources, async (key) => {
     const answer = await send(key, bindToTpm);
     if (!answer.ok) return answer;
@@ -165,11 +170,10 @@ interface BootedNode {
 
 async function waitForOwnIdentity(
   context: CctlContext,
-  pin: PinnedNode,
+  { pin, name }: LockedNodeClient,
   lockedAt: NodeApiEndpoint,
 ): Promise<Result<BootedNode, AppError>> {
   const { clock, io } = context;
-  const name = nodeNameOrAddress(pin);
   const addresses = [...new Set([formatNodeAddress(lockedAt), pin.address])];
   const poll = async (): Promise<Result<BootedNode, AppError>> => {
     const results = [];

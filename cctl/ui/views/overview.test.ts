@@ -22,7 +22,7 @@ const healthyNode: NodeAnswer = {
 
 function cachedNode(lastPoll: Partial<NodePollResult>, name = "n1"): CachedNodeStatus {
   const pollResult = { status: ok(healthyNode), atMs: 0, monotonicMs: 0, ...lastPoll };
-  return { address: name, name, pollCount: 1, lastPoll: pollResult, ageMs: 1_000, isStale: false };
+  return { address: name, name, selector: name, pollCount: 1, lastPoll: pollResult, ageMs: 1_000, isStale: false };
 }
 
 function watching(more: Partial<Operation>, confirmation?: ObservedOperation["confirmation"]): Partial<NodePollResult> {

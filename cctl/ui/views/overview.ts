@@ -47,7 +47,7 @@ function splitIntoFault(subject: string, text: string, at: RegExp): FaultWithHin
 }
 
 function evaluateNode(seen: CachedNodeStatus, isAdmin: boolean): EvaluatedNode {
-  const { address, name, pollCount, lastPoll } = seen;
+  const { address, name, selector, pollCount, lastPoll } = seen;
   const baseRow = { address, name, pollCount, canChange: false, faults: [] };
   const withoutStatus = (error: AppError): EvaluatedNode => {
     const state: StatusBadge = { word: STATE_BY_ERROR.get(error.code) ?? "no status", tone: "bad" };
@@ -63,10 +63,10 @@ function evaluateNode(seen: CachedNodeStatus, isAdmin: boolean): EvaluatedNode {
     const skew = findVersionSkewError(version, node.os.booted.version);
     const canChange = isAdmin && skew === undefined;
     const running = buildRunningOperationInfo(seen, canChange);
-    const faults = [...listNodeFaults(node, name)];
+    const faults = [...listNodeFaults(node, selector)];
     if (skew !== undefined) faults.push(uiFaultFromError("version", skew));
     const last = lastPoll.watched?.operation;
-    if (last !== undefined && isFailedOrRolledBack(last)) faults.push(faultFromFailedOperation(last, name));
+    if (last !== undefined && isFailedOrRolledBack(last)) faults.push(faultFromFailedOperation(last, selector));
     const state = seen.isStale ? LOADING_BADGE : stateOf(node);
     return { node, row: { ...baseRow, state, canChange, faults, facts: factsOf(node), ...(running && { running }) } };
   } catch {

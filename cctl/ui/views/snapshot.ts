@@ -27,6 +27,8 @@ export interface NodePollResult {
 export interface CachedNodeStatus {
   readonly address: string;
   readonly name: string;
+  /** The argument that selects the node in a suggested command. */
+  readonly selector: string;
   readonly pollCount: number;
   /** The latest poll result. Undefined before the first poll. */
   readonly lastPoll: NodePollResult | undefined;
