@@ -5,10 +5,16 @@
 import { describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { findRepositoryFiles } from "./runner/files.ts";
+import {
+  edgesOf,
+  findDirectoryCycles,
+  findFileCycles,
+  isTest,
+  type Sources,
+  withoutComments,
+} from "./support/import-graph.ts";
 
 const root = join(import.meta.dir, "..");
-
-type Sources = ReadonlyMap<string, string>;
 
 /** The files that may have side effects, in addition to lib/host/, state/ and the composition roots. */
 const effectful = [
@@ -28,33 +34,7 @@ const isEffectful = (file: string): boolean =>
 /** WebCrypto generates these keys, and it cannot be given an injected source of randomness. */
 const randomFiles = ["lib/pki/issue.ts"];
 
-const isTest = (file: string): boolean => file.startsWith("test/") || file.endsWith(".test.ts");
 const isRoot = (file: string): boolean => file === "main.ts" || file.endsWith(".main.ts");
-
-/**
- * Strips comments, which may mention things that code must not use. A regular expression is enough, because our strings
- * contain `//` only in URLs.
- */
-const withoutComments = (text: string): string =>
-  text.replace(/\/\*[\s\S]*?\*\//g, "").replace(/(^|[^:"'`\w])\/\/.*$/gm, "$1");
-
-function importsOf(text: string): { readonly specifier: string; readonly isType: boolean }[] {
-  const found: { specifier: string; isType: boolean }[] = [];
-  const code = withoutComments(text);
-  for (const match of code.matchAll(/^(?:import|export)\s+(type\s)?[^;"]*?from\s+"([^"]+)"/gm)) {
-    found.push({ specifier: match[2] ?? "", isType: match[1] !== undefined });
-  }
-  for (const match of code.matchAll(/(?:^import\s+|\bimport\(\s*)"([^"]+)"/gm)) {
-    found.push({ specifier: match[1] ?? "", isType: false });
-  }
-  return found;
-}
-
-function edgesOf(file: string, text: string): { readonly to: string; readonly isType: boolean }[] {
-  return importsOf(text)
-    .filter(({ specifier }) => specifier.startsWith("."))
-    .map(({ specifier, isType }) => ({ to: join(file, "..", specifier), isType }));
-}
 
 interface Zone {
   readonly name: string;
@@ -118,54 +98,6 @@ const findHostImports = (sources: Sources): string[] =>
     .filter(([file]) => !isTest(file) && !isRoot(file) && !isEffectful(file) && !file.startsWith("lib/host/"))
     .filter(([file, text]) => edgesOf(file, text).some(({ to }) => to.startsWith("lib/host/")))
     .map(([file]) => `${file}: only entry points import lib/host/; all other files take the port`);
-
-/** Maps each file or directory to those that it imports. */
-type Graph = ReadonlyMap<string, ReadonlySet<string>>;
-
-/** Builds the graph of imports between groups of files. By default each file is its own group. */
-function buildImportGraph(sources: Sources, groupOf = (file: string): string => file): Graph {
-  const graph = new Map<string, Set<string>>();
-  for (const [file, text] of sources) {
-    const targets = graph.get(groupOf(file)) ?? new Set();
-    for (const { to } of edgesOf(file, text)) if (sources.has(to)) targets.add(groupOf(to));
-    graph.set(groupOf(file), targets);
-  }
-  return graph;
-}
-
-function findCycles(graph: Graph): string[] {
-  const cycles: string[] = [];
-  const finished = new Set<string>();
-  const visit = (name: string, trail: readonly string[]): void => {
-    if (trail.includes(name)) cycles.push([...trail.slice(trail.indexOf(name)), name].join(" → "));
-    else if (!finished.has(name)) {
-      for (const next of graph.get(name) ?? []) visit(next, [...trail, name]);
-      finished.add(name);
-    }
-  };
-  for (const name of graph.keys()) visit(name, []);
-  return cycles;
-}
-
-/** Matches a subject, which is a subdirectory of one of these four, and optionally a directory inside the subject. */
-const SUBJECT = /^((?:lib|provision|supervisor|cctl)\/[^/]+\/)(?:[^/]+\/)?/;
-
-/**
- * Finds cycles between top-level directories and subjects. A directory inside a subject is part of it if the two import
- * each other, as `supervisor/server/` and its `routes/` do. Otherwise it stands alone, as `supervisor/upgrade/auto/` does.
- */
-function findDirectoryCycles(sources: Sources): string[] {
-  const product = new Map([...sources].filter(([file]) => !isTest(file)));
-  const subjectOf = (file: string): string => SUBJECT.exec(file)?.[1] ?? file.replace(/\/.*/, "/");
-  const innerOf = (file: string): string => SUBJECT.exec(file)?.[0] ?? subjectOf(file);
-  const inner = buildImportGraph(product, innerOf);
-  const imports = (from: string, to: string): boolean => inner.get(from)?.has(to) === true;
-  const graph = buildImportGraph(product, (file) => {
-    const [subject, directory] = [subjectOf(file), innerOf(file)];
-    return imports(subject, directory) && imports(directory, subject) ? subject : directory;
-  });
-  return findCycles(new Map([...graph].map(([name, targets]) => [name, targets.difference(new Set([name]))])));
-}
 
 const effects: readonly (readonly [RegExp, string])[] = [
   [/"node:fs(\/promises)?"/, "node:fs"],
@@ -382,8 +314,8 @@ describe("architecture", () => {
       "config/b.ts": 'export { c } from "./c.ts";\n',
       "config/c.ts": 'import { a } from "./a.ts";\n',
     });
-    expect(findCycles(buildImportGraph(faults))).toEqual(["config/a.ts → config/b.ts → config/c.ts → config/a.ts"]);
-    expect(findCycles(buildImportGraph(sources))).toEqual([]);
+    expect(findFileCycles(faults)).toEqual(["config/a.ts → config/b.ts → config/c.ts → config/a.ts"]);
+    expect(findFileCycles(sources)).toEqual([]);
   });
 
   test("only the edges touch files, processes, clock, randomness, argv and environment", () => {
