@@ -109,6 +109,17 @@ export interface RemoveNodeAnswer {
   readonly controllers: readonly string[];
 }
 
+export interface MoveMemberBody {
+  readonly node: string;
+  readonly from: string;
+  readonly to: string;
+}
+
+export interface MoveMemberAnswer {
+  /** False if etcd already had the new address. */
+  readonly changed: boolean;
+}
+
 export interface AnnounceAnswer {
   /**
    * Whether the virtual IP was announced on the network. False if the node does not hold it or it is an IPv6 address.

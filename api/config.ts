@@ -137,8 +137,9 @@ export interface ApplyBody {
   /**
    * Changes the node's cluster address as part of this apply. The new address is `address`, or by default the one that
    * a first boot with this document would choose. Requires `confirmWithin`.
+   * A dry run with `skipQuorumCheck` does not require the other controllers to be reachable yet.
    */
-  readonly move?: { readonly address?: string };
+  readonly move?: { readonly address?: string; readonly skipQuorumCheck?: boolean };
   /**
    * A duration such as `30s` or `2m`. The node rolls the change back unless the operation is confirmed within this time
    * after it is applied.
@@ -181,7 +182,14 @@ export interface ApplyAnswer {
   /** For `inTurn` requests, the address under which the other controllers list this one in `ha.unicastPeers`. */
   readonly unicastSourceIp?: string;
   /** For `move` requests, the node's old and new cluster addresses. */
-  readonly move?: { readonly from?: string; readonly to: string };
+  readonly move?: {
+    readonly from?: string;
+    readonly to: string;
+    /** The peer addresses of the other etcd members. */
+    readonly otherControllers?: readonly string[];
+    /** The node's hostname, if it has lost its old address and k0s is waiting for that. */
+    readonly stoppedNode?: string;
+  };
   /** The names of the secrets that the node stored with this request. */
   readonly secrets?: readonly string[];
   /** In a dry run, the names of the secrets that the document reads from files that do not exist on the node. */

@@ -25,7 +25,12 @@ import {
 import { ensureFingerprintKey } from "./fingerprint-key.ts";
 import { type ApplyDecisionGate, CANCELLED_BY_OPERATOR_CODE, type ConfirmationWaitOptions } from "./hold.ts";
 import { hashRenderInputs, computeSecretFingerprints } from "./input-hash.ts";
-import { recordAddressMove, updateEtcdPeerUrl, waitForNewNodeAddress } from "./move/complete.ts";
+import {
+  prepareEtcdPeerRollback,
+  recordAddressMove,
+  updateEtcdPeerUrl,
+  waitForNewNodeAddress,
+} from "./move/complete.ts";
 import { recoverInterruptedApplies } from "./recover.ts";
 import {
   type ApplyDependencies,
@@ -90,6 +95,7 @@ async function recoverAndApply(
   };
   const members = planned.answer.controlPlane?.members;
   const { move } = planned.plan;
+  if (move !== undefined) prepareEtcdPeerRollback(state, move);
   const waitForAddress =
     move && (() => waitForNewNodeAddress(ports, { document: proposal, hostname: baseline.hostname, to: move.to }));
   const settle = waitForAddress ?? (members && (() => waitForEtcdMembers(ports, members)));

@@ -5,6 +5,7 @@
 import type { ConfigReason, EffectClass } from "../api/wire.ts";
 import { type Finding, formatFinding } from "../lib/core/finding.ts";
 import type { SecretField } from "../config/secrets.ts";
+import { MOVE_NODE_HINT } from "../k0s/address-wait.ts";
 import type { DocumentDiff } from "../diff/classify.ts";
 import { isTrackedSecretField } from "./input-hash.ts";
 import { findConfigPartForPath } from "../render/parts.ts";
@@ -114,7 +115,7 @@ export function secretChangedReason(field: string, file: string): ConfigReason {
 
 export const addressChangedReason = (addresses: readonly string[]): ConfigReason => ({
   code: "address-changed",
-  message: `this node was bootstrapped with ${addresses.join(", ")}, which it no longer has: restore the address on the machine, or move the node (\`cctl cluster move\`)`,
+  message: `this node was bootstrapped with ${addresses.join(", ")}, which it no longer has: restore the address on the machine, or ${MOVE_NODE_HINT}`,
   class: "unsupported",
 });
 

@@ -17,7 +17,8 @@ import { renderNodeConfig, type RenderedNodeConfig } from "../render/node-config
 import type { OverwrittenHandEdit } from "./keep-hand-edits.ts";
 import { diffDocuments, type DocumentDiff } from "../diff/classify.ts";
 import { describeApplyEffects, describeLockoutRisks, describeApplyRollback, listLockoutParts } from "./consequences.ts";
-import { addressMoveToFieldChange, describeAddressMove, type AddressMove } from "./move/plan.ts";
+import { describeAddressMove } from "./move/describe.ts";
+import { addressMoveToFieldChange, type AddressMove } from "./move/plan.ts";
 import { isEquivalentK0sConfig } from "../diff/overrides.ts";
 import { formatMaskedDiff } from "../diff/files.ts";
 import { listConfigPartsForFiles } from "../render/parts.ts";

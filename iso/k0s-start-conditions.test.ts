@@ -7,7 +7,8 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, wri
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { nodePaths } from "../lib/core/paths.ts";
-import { peerControllersFilePath, fenceFilePath } from "../supervisor/restore/fence.ts";
+import { peerControllersFilePath } from "../k0s/cluster/known-controllers.ts";
+import { fenceFilePath } from "../supervisor/restore/fence.ts";
 import { K0S_JOIN_TOKEN_PATH } from "../k0s/paths.ts";
 
 setDefaultTimeout(120_000);

@@ -6,6 +6,10 @@ import { overlayNodeAddress } from "./addresses.ts";
 import { k0sUnitNameOf } from "./argv.ts";
 import { SYSTEMD_UNIT_DIRECTORY } from "./paths.ts";
 
+/** The way forward for a node that has lost a recorded address for good. */
+export const MOVE_NODE_HINT =
+  "move the node to its new address with `cctl cluster move NODE` (with a cluster file: `cctl cluster apply -f FILE --move NAME`)";
+
 /** Lists the corium-address@ units that a drop-in from `renderAddressWaitDropIn` waits for. */
 export const parseAddressWaitUnits = (text = ""): readonly string[] => [
   ...new Set(text.match(/corium-address@\S+\.service/g)),

@@ -1,9 +1,7 @@
 /** Checks the node, its link and its cluster before an address change modifies anything. */
 import type { Document } from "../../config/document.ts";
 import { kubeletNodeIps } from "../../k0s/addresses.ts";
-import { joinsExistingCluster, k0sUnitNameOf } from "../../k0s/argv.ts";
-import { readEtcdMembers } from "../../k0s/cluster/query.ts";
-import { readEtcdMemberIdAndCount } from "../../k0s/cluster/peer-url.ts";
+import { k0sUnitNameOf } from "../../k0s/argv.ts";
 import { readClusterNodes } from "../../k0s/nodes/drain.ts";
 import { parseK0sUnitCommand } from "../../k0s/parse.ts";
 import { k0sUnitFilePath } from "../../k0s/paths.ts";
@@ -17,10 +15,9 @@ import type { NetworkState } from "../../provision/machine/facts.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import { predictNetworkState } from "../../provision/network/predict.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
-import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
+import type { ApplyDependencies } from "../service/model.ts";
+import { checkEtcdAllowsMove } from "./check-etcd.ts";
 import {
-  CHANGE_IP_BY_REJOIN_HINT,
-  CHANGE_IP_BY_RESTORE_HINT,
   ADDRESS_MOVE_REFUSED_CODE,
   controllerEndpointOf,
   hasLocalAddress,
@@ -34,18 +31,21 @@ import {
  * the target address.
  */
 export async function prepareAddressMove(
-  host: Host,
+  { host, paths }: Pick<ApplyDependencies, "host" | "paths">,
   { hostname, addresses: recorded }: AppliedConfigBaseline,
-  request: Pick<AddressMoveInput, "running" | "proposal" | "address">,
+  request: Pick<AddressMoveInput, "running" | "proposal" | "address"> & { readonly skipsQuorumCheck: boolean },
 ): Promise<Result<AddressMove | undefined, AppError>> {
-  const { running, proposal } = request;
+  const { running, proposal, skipsQuorumCheck } = request;
   const network = await readNetwork(host);
   if (!network.ok) return network;
   const planned = planAddressMove({ ...request, recorded, network: network.value });
   if (!planned.ok || planned.value === undefined) return planned;
   const move = planned.value;
+  const others = move.hasPeerAddress
+    ? await checkEtcdAllowsMove(host, paths, { document: running, hostname, move, skipsQuorumCheck })
+    : ok([]);
+  if (!others.ok) return others;
   const refusal =
-    (await checkEtcdAllowsMove(host, running, move)) ??
     (await checkWorkersAllowMove(host, running, move, hostname)) ??
     (await checkAddressIsFree(host, proposal, move, network.value));
   if (refusal !== undefined) return refusal;
@@ -58,46 +58,18 @@ export async function prepareAddressMove(
     text.value,
     withKubeletNodeIps(command.value, kubeletNodeIps(running, move.addresses)),
   );
-  return ok({ ...move, unit: { old: text.value, file: { path, mode: 0o644, content } } });
+  return ok({
+    ...move,
+    otherControllers: others.value,
+    unit: { old: text.value, file: { path, mode: 0o644, content } },
+  });
 }
 
 type MoveCheckResult = Promise<Result<never, AppError> | undefined>;
 
-export const multiControllerIpChangeFailure = (what: string): Result<never, AppError> =>
-  fail(ADDRESS_MOVE_REFUSED_CODE, `${what}, and the other controllers would keep using its old address`, {
-    hint: CHANGE_IP_BY_REJOIN_HINT,
-  });
-
 /**
- * etcd cannot be queried while k0s is waiting for a missing address. On the cluster's first controller, the check is
- * then made at the new address, before the change can be confirmed.
- */
-async function checkEtcdAllowsMove(host: Host, document: Document, { isHeld }: AddressMove): MoveCheckResult {
-  if (!canHaveMultipleControllers(document)) return undefined;
-  const members = await readEtcdMembers(host);
-  if (!members.ok) {
-    if (isHeld)
-      return joinsExistingCluster(document)
-        ? multiControllerIpChangeFailure("this controller joined an existing cluster")
-        : undefined;
-    return fail("etcd", "failed to check whether the cluster has other controllers", { cause: members.error });
-  }
-  if (members.value.length > 1) {
-    return multiControllerIpChangeFailure(
-      `this node is one of several controllers (${members.value.map(({ name }) => name).join(", ")})`,
-    );
-  }
-  const own = await readEtcdMemberIdAndCount(host);
-  if (own.ok) return undefined;
-  return fail(ADDRESS_MOVE_REFUSED_CODE, "cannot update the peer address in etcd", {
-    cause: own.error,
-    hint: CHANGE_IP_BY_RESTORE_HINT,
-  });
-}
-
-/**
- * Workers always connect to the address in their join token. If that address is already gone, the move does them no
- * further harm.
+ * Workers always connect to the address in their join token, which with `ha` is the virtual IP. If that address is
+ * already gone, the move does them no further harm.
  */
 async function checkWorkersAllowMove(
   host: Host,
@@ -108,7 +80,7 @@ async function checkWorkersAllowMove(
   const { from, to, isHeld } = move;
   if (document.role === "worker" || document.role === "single" || controllerEndpointOf(document) !== undefined)
     return undefined;
-  if (isHeld || from === undefined || isSameIpAddress(from, to)) return undefined;
+  if (document.ha.enabled || isHeld || from === undefined || isSameIpAddress(from, to)) return undefined;
   const nodes = await readClusterNodes(host);
   if (!nodes.ok) return fail("kubernetes", "failed to check whether the cluster has workers", { cause: nodes.error });
   const others = nodes.value.map(({ name }) => name).filter((name) => name !== hostname.toLowerCase());

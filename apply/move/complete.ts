@@ -2,7 +2,8 @@
  * The steps of an address change beyond writing files: waiting until the cluster sees the new address, and updating
  * etcd.
  */
-import { readEtcdMemberIdAndCount, setEtcdPeerAddress } from "../../k0s/cluster/peer-url.ts";
+import { overlayNodeAddress } from "../../k0s/addresses.ts";
+import { setEtcdPeerAddress } from "../../k0s/cluster/peer-url.ts";
 import { queryKubernetesNodeIps } from "../../k0s/membership/query.ts";
 import { waitForCondition, type K0sWaitContext } from "../../k0s/service/control.ts";
 import type { Document } from "../../config/document.ts";
@@ -12,27 +13,26 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isSameIpAddress } from "../../config/ip.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import type { UncommittedApply } from "../undo/model.ts";
-import { multiControllerIpChangeFailure } from "./check.ts";
+import { type AddressMove, linkAddressOf } from "./plan.ts";
 
 const NEW_ADDRESS_TIMEOUT_MS = 5 * 60_000;
 
 /**
- * Checks that etcd has no other members and waits until the Node object has the new address. Runs after the restart and
- * before the change can be confirmed.
+ * Call this before a move changes anything. While a stopped member starts at its new address, another controller may
+ * update its peer URL. If the move then rolls back and the old address returns, the watch restores the URL.
  */
+export function prepareEtcdPeerRollback({ meta }: Pick<NodeStateStore, "meta">, move: AddressMove): void {
+  if (move.isHeld && move.hasPeerAddress && move.from !== undefined) meta.set("peer-address-due", move.from);
+}
+
+/** Waits until the Node object has the new address. Runs after the restart and before the change can be confirmed. */
 export async function waitForNewNodeAddress(
   context: K0sWaitContext,
   { document, hostname, to }: { readonly document: Document; readonly hostname: string; readonly to: string },
 ): Promise<Result<void, AppError>> {
   const { host } = context;
-  if (canHaveMultipleControllers(document)) {
-    const own = await readEtcdMemberIdAndCount(host);
-    if (!own.ok) return own;
-    if (own.value.count > 1) return multiControllerIpChangeFailure(`etcd has ${own.value.count} members`);
-  }
-  if (document.role === "controller") return ok(undefined);
+  if (document.role === "controller" || overlayNodeAddress(document) !== undefined) return ok(undefined);
   return waitForCondition(context, {
     what: `the Kubernetes Node to report address ${to}`,
     timeoutMs: NEW_ADDRESS_TIMEOUT_MS,
@@ -52,17 +52,18 @@ export async function waitForNewNodeAddress(
 export function recordAddressMove(
   { meta, events }: Pick<NodeStateStore, "meta" | "events">,
   before: RecordedNodeIps,
-  { addresses: { nodeIp, peerAddress }, hasPeerAddress }: NonNullable<UncommittedApply["moved"]>,
+  { addresses, hasPeerAddress }: NonNullable<UncommittedApply["moved"]>,
   atMs: number,
 ): void {
+  const { peerAddress } = addresses;
   if (hasPeerAddress && peerAddress !== undefined) meta.set("peer-address-due", peerAddress);
-  const message = `the node's cluster address changed to ${nodeIp} (was ${before.nodeIp ?? "chosen by k0s"})`;
+  const message = `the node's cluster address changed to ${linkAddressOf(addresses)} (was ${linkAddressOf(before) ?? "chosen by k0s"})`;
   events.add({ atMs, kind: "moved", severity: "info", message });
 }
 
 /**
- * Sets etcd's peer URL to the address that a recorded move left pending. etcd is updated only after the move is
- * recorded, so a rollback never has to touch it. The operation calls this, and a watch retries if that failed or was
+ * Sets etcd's peer URL to the address that a recorded move left pending. A node updates etcd only after the move
+ * is recorded, so a rollback never has to wait for it. The operation calls this, and a watch retries if that failed or was
  * interrupted.
  */
 export async function updateEtcdPeerUrl(

@@ -1,19 +1,10 @@
 /** Tests moving a bootstrapped node to another address. */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { K0S_CONFIG_PATH } from "../../k0s/paths.ts";
-import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { fakeKube } from "../../test/support/fake-k0s/kube.ts";
-import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
-import {
-  linksYamlForAddress,
-  prepareAddressChange,
-  NEW_NODE_ADDRESS,
-  OLD_NODE_ADDRESS,
-} from "../../test/support/moving-node.ts";
-import { resumeConfirmationWaits } from "../operation.ts";
-import type { ApplyOutcome } from "../service/model.ts";
-import { handleApplyRequest } from "../service/serve.ts";
-import { confirmOrCancelApply } from "../waiting.ts";
+import { cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
+import { linksYamlForAddress, NEW_NODE_ADDRESS, OLD_NODE_ADDRESS } from "../../test/support/moving-node.ts";
+import { createMovableNode, errorOf } from "../../test/support/movable-node.ts";
 
 setDefaultTimeout(60_000);
 afterEach(cleanUpApplyTestNodes);
@@ -24,45 +15,6 @@ const JOIN = "join: {tokenFrom: {file: /etc/corium/secrets/token}}";
 const WORKER = `role: worker\n${JOIN}`;
 const LEASE = "192.0.2.50";
 const BOTH = `links: [{match: eno1, addresses: [${OLD_NODE_ADDRESS}/24, ${NEW_NODE_ADDRESS}/24], gateway: 192.0.2.1}]`;
-
-/** Creates a node that can be moved. Pass null as `address` if k0s chose the address itself. */
-function createMovableNode(
-  head: string,
-  links = linksYamlForAddress(OLD_NODE_ADDRESS),
-  address: string | null = OLD_NODE_ADDRESS,
-) {
-  const textWith = (fields: string): string =>
-    `${head}\n${head.includes("node:") ? "" : "node: {name: n1}\n"}${fields}\n`;
-  const k0s = fakeK0s({ slowness: 0 });
-  const service = createApplyTestNode(textWith(links), k0s);
-  const { fake } = service;
-  const moving = prepareAddressChange(fake, k0s, service.state(), address ?? undefined);
-  fake.put("/proc/meminfo", "MemTotal: 4000000 kB\n");
-  fake.put("/proc/stat", "cpu0 1\n");
-  const holdFor = () => new Promise<void>(() => undefined);
-  let dependencies = { ...service.dependencies, holdFor };
-  const request = {
-    requester: { kind: "local" },
-    acknowledgesPatch: false,
-    isDryRun: false,
-    confirmWithinMs: 60_000,
-  } as const;
-  const move = (next = linksYamlForAddress(NEW_NODE_ADDRESS), more: object = {}) =>
-    handleApplyRequest(dependencies, { ...request, text: textWith(next), move: {}, ...more });
-  const tell = (outcome: ApplyOutcome, word: "confirm" | "take-back" = "confirm") => {
-    expect(outcome).toMatchObject({ answer: { status: "awaiting-confirmation" } });
-    const id = outcome.kind === "answer" ? (outcome.answer.operation ?? "") : "";
-    return confirmOrCancelApply(dependencies, id, { word, decidedBy: { connection: 2, isFromNewCa: false } });
-  };
-  const restartDaemon = () => resumeConfirmationWaits((dependencies = { ...service.reopen(), holdFor }));
-  const etc = () => fake.paths("/etc").map((path) => [path, fake.text(path)] as const);
-  const naming = (wanted: string) =>
-    etc().flatMap(([path, text]) => (text?.includes(wanted) ? path.split("/").slice(-1) : []));
-  const recorded = () => service.state().baseline.get()?.addresses;
-  return Object.assign(moving, { k0s, fake, service, move, tell, restartDaemon, etc, naming, recorded });
-}
-
-const errorOf = (outcome: ApplyOutcome): string => (outcome.kind === "refused" ? JSON.stringify(outcome.body) : "");
 
 describe.each([
   ["a single node", SINGLE, ["k0s.yaml", "k0scontroller.service"]],
@@ -203,19 +155,13 @@ describe("a node whose DHCP lease has changed", () => {
     expect(one.fake.unitTable.get(`corium-address@${OLD_NODE_ADDRESS}.service`)?.activeState).toBe("inactive");
   });
 
-  test("rolls back without waiting for k0s if the first controller turns out to have peers", async () => {
+  test("rolls back without waiting for k0s, which cannot start at the old address", async () => {
     const one = await createNodeWithChangedLease(LONE_CONTROLLER);
-    one.k0s.controlPlane.members = ["n1", "n2"];
-    expect(errorOf(await one.move(""))).toMatch(/rolled back.*etcd has 2 members/);
+    one.k0s.poison = NEW_NODE_ADDRESS;
+    expect(errorOf(await one.move(""))).toMatch(/rolled back.*crash loop/);
     expect(one.fake.text(K0S_CONFIG_PATH)).not.toContain(NEW_NODE_ADDRESS);
     const k0sCalls = one.fake.calls.filter((call) => /^systemd\.(?:start|stop|restart) k0s/.test(call));
     expect(k0sCalls.slice(1).map((call) => call.split(/[. ]/)[1])).toEqual(["restart", "stop", "start"]);
-  });
-
-  test("is refused if it is a controller that joined others", async () => {
-    expect(errorOf(await (await createNodeWithChangedLease(`${LONE_CONTROLLER}\n${JOIN}`)).move(""))).toContain(
-      "joined an existing cluster",
-    );
   });
 });
 
@@ -236,10 +182,6 @@ const OVERLAY =
 
 test.each<readonly [string, Refusal]>([
   [
-    "one of several controllers (n1, n2)",
-    { head: LONE_CONTROLLER, prepare: ({ k0s }) => (k0s.controlPlane.members = ["n1", "n2"]) },
-  ],
-  [
     "failed to check whether the cluster has other controllers",
     { head: LONE_CONTROLLER, prepare: ({ fake, unit }) => fake.systemd.stop(unit) },
   ],
@@ -249,7 +191,21 @@ test.each<readonly [string, Refusal]>([
     { head: LONE_CONTROLLER, prepare: (one) => (one.k0s.kube = fakeKube("n1", "w1")) },
   ],
   ["is cluster.endpoint", { head: `${LONE_CONTROLLER}\ncluster: {endpoint: ${OLD_NODE_ADDRESS}}` }],
-  ["has a virtual IP", { head: `${LONE_CONTROLLER}\n${HA}` }],
+  [
+    "the virtual IP 192.0.2.99 is not in the subnet of 198.51.100.7/24",
+    {
+      head: `${LONE_CONTROLLER}\n${HA}`,
+      links: "links: [{match: eno1, addresses: [198.51.100.7/24], gateway: 198.51.100.1}]",
+    },
+  ],
+  [
+    "is not on eno1, which the virtual IP 192.0.2.99 uses",
+    {
+      head: `${LONE_CONTROLLER}\n${HA}`,
+      links: `links: [{match: eno2, addresses: [${NEW_NODE_ADDRESS}/24]}]`,
+      address: NEW_NODE_ADDRESS,
+    },
+  ],
   ["is its overlay address", { head: `${SINGLE}\n${OVERLAY}` }],
   ["sets spec.api.address", { head: `${SINGLE}\nk0s: {patch: {spec: {api: {address: ${OLD_NODE_ADDRESS}}}}}` }],
   [`${NEW_NODE_ADDRESS} is already in use`, { prepare: ({ network }) => (network.routers = [NEW_NODE_ADDRESS]) }],

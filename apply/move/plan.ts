@@ -2,13 +2,18 @@
 import type { Document } from "../../config/document.ts";
 import { parseIp, getIpFamily, isSameIpAddress } from "../../config/ip.ts";
 import type { FieldChange } from "../../api/wire.ts";
-import { isDualStack, overlayNodeAddress } from "../../k0s/addresses.ts";
+import { getVirtualIp, isDualStack, overlayNodeAddress } from "../../k0s/addresses.ts";
 import { valueAt } from "../../k0s/merge.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { deriveNodeAddresses, ipRangesOverlap, selectNodeAddresses } from "../../provision/machine/addresses.ts";
+import {
+  deriveNodeAddresses,
+  findVrrpLink,
+  ipRangesOverlap,
+  selectNodeAddresses,
+} from "../../provision/machine/addresses.ts";
 import {
   listGlobalAddresses,
   type LinkAddress,
@@ -31,6 +36,8 @@ export interface AddressMove {
   readonly isLeased: boolean;
   /** True if other controllers could join, and would look for this node at its etcd peer address. */
   readonly hasPeerAddress: boolean;
+  /** The peer addresses of the other etcd members. */
+  readonly otherControllers?: readonly string[];
   /** The k0s unit file before and after `--node-ip` changes. It is edited in place, not rendered from the document. */
   readonly unit?: { readonly old: string; readonly file: RenderedFile };
 }
@@ -49,7 +56,6 @@ export interface AddressMoveInput {
 
 export const ADDRESS_MOVE_REFUSED_CODE = "cannot-move";
 export const CHANGE_IP_BY_RESTORE_HINT = "make a backup, reset the node, and restore the backup onto it with --config";
-export const CHANGE_IP_BY_REJOIN_HINT = "reset the node (its data disks are kept) and rejoin it at the new address";
 
 const refuseMove = (message: string, hint: string): Result<never, AppError> =>
   fail(ADDRESS_MOVE_REFUSED_CODE, message, { hint });
@@ -63,14 +69,17 @@ export const hasLocalAddress = ({ links }: NetworkState, wanted: string | undefi
 /** Plans the move of a node to another IP address. Returns undefined if the recorded addresses would not change. */
 export function planAddressMove(input: AddressMoveInput): Result<AddressMove | undefined, AppError> {
   const { running, proposal, recorded, network } = input;
-  const refusal = checkDocumentAllowsMove(running);
+  const refusal = checkDocumentAllowsMove(running, recorded);
   if (refusal !== undefined) return refusal;
   const predicted = predictNetworkState(proposal, withoutStaticAddresses(running, network));
-  const candidates = listUplinks(proposal, predicted).flatMap((link) => listGlobalAddresses(link));
+  const vip = running.role === "worker" ? undefined : getVirtualIp(running.ha);
+  const candidates = listUplinks(proposal, predicted)
+    .flatMap((link) => listGlobalAddresses(link))
+    .filter(({ address }) => vip === undefined || !isSameIpAddress(address, vip));
   const wanted =
     input.address ??
-    findAddress(candidates, recorded.nodeIp)?.address ??
-    selectNodeAddresses(proposal, predicted).nodeIp ??
+    findAddress(candidates, linkAddressOf(recorded))?.address ??
+    linkAddressOf(selectNodeAddresses(proposal, predicted)) ??
     findAddressChosenByK0s(predicted);
   const target = findAddress(candidates, wanted);
   if (target === undefined) {
@@ -81,9 +90,11 @@ export function planAddressMove(input: AddressMoveInput): Result<AddressMove | u
     );
   }
   const to = target.address;
-  const addresses = deriveNodeAddresses(proposal, predicted, to);
+  // A node keeps its VRRP source address while it has no peers, because it could not get new ones without it.
+  const source = recorded.unicastSourceIp === undefined ? {} : { unicastSourceIp: to };
+  const addresses = { ...deriveNodeAddresses(proposal, predicted, to), ...source };
   if (isSameJson(addresses, recorded)) return ok(undefined);
-  const from = recorded.nodeIp ?? findAddressChosenByK0s(network);
+  const from = linkAddressOf(recorded) ?? findAddressChosenByK0s(network);
   const isHeld = Object.values(recorded).some((address) => !hasLocalAddress(network, address));
   const move = {
     from,
@@ -91,9 +102,35 @@ export function planAddressMove(input: AddressMoveInput): Result<AddressMove | u
     addresses,
     isHeld,
     isLeased: target.isDynamic,
-    hasPeerAddress: canHaveMultipleControllers(running),
+    hasPeerAddress: canHaveMultipleControllers(running) && overlayNodeAddress(running) === undefined,
   };
-  return checkTargetAddress(running, move) ?? ok(move);
+  return checkTargetAddress(running, move) ?? checkVirtualIpSubnet(proposal, predicted, target) ?? ok(move);
+}
+
+/** Returns the recorded address that is on a link. With an overlay, only VRRP uses one. */
+export const linkAddressOf = ({ unicastSourceIp, nodeIp }: RecordedNodeIps): string | undefined =>
+  unicastSourceIp ?? nodeIp;
+
+/** A controller must be able to take over the virtual IP, and its own address is the source of its VRRP packets. */
+function checkVirtualIpSubnet(
+  document: Document,
+  network: NetworkState,
+  { address, prefix }: LinkAddress,
+): Result<never, AppError> | undefined {
+  const vip = getVirtualIp(document.ha);
+  if (vip === undefined || document.role === "worker") return undefined;
+  const link = findVrrpLink(document, network);
+  if (findAddress(link?.addresses ?? [], address) === undefined) {
+    return refuseMove(
+      `${address} is not on ${link?.name ?? "the interface of the default route"}, which the virtual IP ${vip} uses`,
+      "choose an address on that interface",
+    );
+  }
+  if (ipRangesOverlap(`${address}/${prefix}`, vip)) return undefined;
+  return refuseMove(
+    `the virtual IP ${vip} is not in the subnet of ${address}/${prefix}`,
+    "choose an address in the subnet of the virtual IP, which cannot be changed",
+  );
 }
 
 /**
@@ -106,18 +143,12 @@ function withoutStaticAddresses({ links: entries = [] }: Document, { links, rout
   return { links: links.map((link) => ({ ...link, addresses: link.addresses.filter(stays) })), routes };
 }
 
-function checkDocumentAllowsMove(document: Document): Result<never, AppError> | undefined {
+function checkDocumentAllowsMove(document: Document, recorded: RecordedNodeIps): Result<never, AppError> | undefined {
   const overlay = overlayNodeAddress(document);
-  if (overlay !== undefined) {
+  if (overlay !== undefined && recorded.unicastSourceIp === undefined) {
     return refuseMove(
       `the node's cluster address is its overlay address ${overlay}, which cannot be moved`,
       "to change the node's links, use `cctl apply --confirm-within`",
-    );
-  }
-  if (document.ha.enabled && document.role !== "worker") {
-    return refuseMove(
-      "cannot move a controller that has a virtual IP, which is tied to the network of its own address",
-      `${CHANGE_IP_BY_REJOIN_HINT}; if it is the only controller, ${CHANGE_IP_BY_RESTORE_HINT}`,
     );
   }
   const patched = ["spec.api.address", "spec.storage.etcd.peerAddress"].find(
@@ -140,7 +171,7 @@ function checkTargetAddress(
       `pass an IPv${getIpFamily(from)} address with --address`,
     );
   }
-  if (isDualStack(document) && addresses.secondNodeIp === undefined) {
+  if (isDualStack(document) && overlayNodeAddress(document) === undefined && addresses.secondNodeIp === undefined) {
     return refuseMove(
       `the link with ${to} has no address in the other IP family, which the kubelet needs for dual stack`,
       "add such an address to the link",
@@ -176,19 +207,3 @@ export const addressMoveToFieldChange = ({ from, to }: AddressMove): FieldChange
   ...(from === undefined || isSameIpAddress(from, to) ? {} : { old: from }),
   new: to,
 });
-
-export function describeAddressMove(document: Document, { to, isLeased }: AddressMove): readonly string[] {
-  const endpoint = controllerEndpointOf(document);
-  const controllerNote =
-    endpoint === undefined
-      ? "kubeconfigs, join tokens and workers that use another address stop working; get a new kubeconfig with `cctl kubeconfig`"
-      : `${endpoint} must point to ${to}; until then, workers and kubeconfigs cannot reach this controller`;
-  return [
-    `the node's cluster address becomes ${to}, and k0s does not start without that address`,
-    ...(isLeased ? [`${to} is a DHCP lease: reserve it on the DHCP server`] : []),
-    ...(document.role === "worker" ? [] : [controllerNote]),
-    ...(document.role === "controller"
-      ? []
-      : ["running pods, including the CNI's, keep using the old node address: reboot the node afterward"]),
-  ];
-}

@@ -18,6 +18,7 @@ import { findSecretChanges } from "../new-secrets.ts";
 import { lintOutdatedK0sVersion } from "../k0s-version.ts";
 import { checkLinkChanges } from "../links.ts";
 import { prepareAddressMove } from "../move/check.ts";
+import { summarizeAddressMove } from "../move/describe.ts";
 import { ADDRESS_MOVE_REFUSED_CODE } from "../move/plan.ts";
 import { planApplyFromNodeState, addHandEditsToPlan } from "../plan-live.ts";
 import { runApplyOperation } from "../operation.ts";
@@ -69,11 +70,14 @@ export async function handleApplyRequest(
   const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
   const secrets = await findSecretChanges(host, { ...request, running, proposal, baseline, fingerprintKey });
   if (!secrets.ok) return applyRefusal(400, secrets.error.code, `nothing was changed: ${formatError(secrets.error)}`);
-  const moveResult = request.move && (await prepareAddressMove(host, baseline, { running, proposal, ...request.move }));
+  const skipsQuorumCheck = request.isDryRun && request.move?.skipQuorumCheck === true;
+  const moveResult =
+    request.move &&
+    (await prepareAddressMove(dependencies, baseline, { running, proposal, ...request.move, skipsQuorumCheck }));
   if (moveResult?.ok === false) {
     const { code } = moveResult.error;
     return applyRefusal(
-      code === ADDRESS_MOVE_REFUSED_CODE ? 409 : 503,
+      code === ADDRESS_MOVE_REFUSED_CODE || code === "members-silent" ? 409 : 503,
       code,
       `nothing was changed: ${formatError(moveResult.error)}`,
     );
@@ -130,7 +134,7 @@ export async function handleApplyRequest(
       ...lintOutdatedK0sVersion(proposal, baseline.k0sVersion),
     ]),
     ...(controlPlane === undefined ? {} : { controlPlane }),
-    ...(move === undefined ? {} : { move: { to: move.to, ...(move.from === undefined ? {} : { from: move.from }) } }),
+    ...(move === undefined ? {} : { move: summarizeAddressMove(move, baseline.hostname) }),
     ...(request.isRollingStep === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),
   };
   if (request.isDryRun && plan.diff.result !== "unchanged") {

@@ -6,13 +6,12 @@ import { X509Certificate } from "node:crypto";
 import { z } from "zod";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { K0S_DATA_DIR } from "../paths.ts";
 import { type EtcdMember, hostOfPeerUrl } from "./members.ts";
-import { ETCD_PEER_PORT } from "./peer-url.ts";
+import { formatEtcdPeerUrl } from "./peer-url.ts";
 
 /** A voting member of etcd and whether it responded. */
 export interface EtcdPeerStatus {
@@ -35,8 +34,6 @@ const memberList = z
   .min(1);
 type ListedMember = z.infer<typeof memberList>[number];
 
-const peerUrl = (address: string): string => `https://${formatNodeAddress({ host: address, port: ETCD_PEER_PORT })}`;
-
 /**
  * Returns the address of this node's etcd member, or undefined if k0s runs no etcd here. It is read from the peer
  * certificate, because `k0s.yaml` often leaves the choice to k0s.
@@ -46,7 +43,7 @@ export async function readOwnEtcdPeerAddress(host: Host): Promise<string | undef
   const names = pem.ok ? alternativeNamesOf(pem.value) : "";
   const address = (/IP Address:([^,]+)/.exec(names) ?? /DNS:([^,]+)/.exec(names))?.[1];
   // The URL parser shortens an IPv6 address, as it does those in the member list.
-  return address === undefined ? undefined : hostOfPeerUrl(peerUrl(address));
+  return address === undefined ? undefined : hostOfPeerUrl(formatEtcdPeerUrl(address));
 }
 
 function alternativeNamesOf(pem: string): string {
@@ -74,13 +71,23 @@ async function requestMembers(host: Host, url: string): Promise<Result<readonly 
   return members ? ok(members) : fail("etcd", `its response (status ${response.value.status}) is not a member list`);
 }
 
+/** Returns true if a member of this node's etcd cluster responds at the peer URL. */
+export const isEtcdMemberResponding = async (host: Host, url: string): Promise<boolean> =>
+  (await requestMembers(host, url)).ok;
+
+/** Returns true if anything responds at the peer URL. Rejecting this node's certificate counts as a response. */
+export async function isEtcdPeerPortOpen(host: Host, url: string): Promise<boolean> {
+  const response = await host.http({ url: `${url}/version`, timeoutMs: TIMEOUT_MS, maxBytes: 65_536 });
+  return response.ok || !["dns", "refused", "timeout"].includes(response.error.code);
+}
+
 /**
  * Returns the members known to this node's etcd, including joining ones, sorted by name. Returns undefined if etcd does
  * not respond. Without a quorum the list may be stale, so use `readEtcdMembers` for decisions.
  */
 export async function readLocalEtcdMembers(host: Host): Promise<readonly EtcdMember[] | undefined> {
   const address = await readOwnEtcdPeerAddress(host);
-  const members = address === undefined ? undefined : await requestMembers(host, peerUrl(address));
+  const members = address === undefined ? undefined : await requestMembers(host, formatEtcdPeerUrl(address));
   if (members?.ok !== true) return undefined;
   return members.value
     .map(({ name, peerURLs: [url] }) => ({ name, url }))
@@ -95,7 +102,7 @@ export async function probeEtcdPeers(
   host: Host,
   ownAddress: string,
 ): Promise<Result<readonly EtcdPeerStatus[], AppError>> {
-  const members = await requestMembers(host, peerUrl(ownAddress));
+  const members = await requestMembers(host, formatEtcdPeerUrl(ownAddress));
   if (!members.ok) return members;
   // A member that is still joining has no name or no vote yet.
   const voters = members.value.filter(({ name, isLearner }) => name !== "" && !isLearner);
@@ -114,7 +121,7 @@ export async function probeEtcdPeers(
  */
 export async function hasJoinedEtcd(host: Host): Promise<boolean> {
   const ownAddress = await readOwnEtcdPeerAddress(host);
-  const members = ownAddress === undefined ? undefined : await requestMembers(host, peerUrl(ownAddress));
+  const members = ownAddress === undefined ? undefined : await requestMembers(host, formatEtcdPeerUrl(ownAddress));
   if (members?.ok !== true) return false;
   const isSelf = ({ peerURLs: [url] }: ListedMember): boolean => hostOfPeerUrl(url) === ownAddress;
   const others = members.value.filter((member) => !isSelf(member));

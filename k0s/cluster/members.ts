@@ -9,6 +9,9 @@ export interface EtcdMember {
   readonly url: string;
 }
 
+/** Returns how many members a cluster of this size needs for quorum. */
+export const etcdQuorumSize = (size: number): number => Math.floor(size / 2) + 1;
+
 /** Parses `k0s etcd member-list` into members sorted by name. Returns undefined for any other output. */
 export function parseEtcdMembers(stdout: string): readonly EtcdMember[] | undefined {
   const listed = valueAt(parseJson(stdout), ["members"]);
@@ -23,10 +26,10 @@ export function parseEtcdMembers(stdout: string): readonly EtcdMember[] | undefi
  * Finds this node among the etcd members. It prefers the recorded peer address, because a member's name can differ from
  * the Node's.
  */
-export function findOwnEtcdMember(
-  members: readonly EtcdMember[],
+export function findOwnEtcdMember<T extends EtcdMember>(
+  members: readonly T[],
   own: { readonly hostname: string; readonly peerAddress?: string },
-): EtcdMember | undefined {
+): T | undefined {
   const { hostname, peerAddress } = own;
   const byAddress = members.filter(({ url }) => peerAddress !== undefined && hostOfPeerUrl(url) === peerAddress);
   return byAddress[0] ?? members.find(({ name }) => name === hostname);

@@ -1,7 +1,7 @@
 /**
- * Reads and updates this member's peer URL in etcd. A lone member runs at any address, but etcd keeps its original URL,
- * and no controller can join while that is wrong. k0s has no command to change it, so this calls etcd's JSON gateway
- * with the client certificate that k0s creates for the API server.
+ * Reads and updates the peer URLs in etcd. A member runs at any address, but etcd keeps its original URL. While that is
+ * wrong, no controller can join and the member cannot receive a snapshot. k0s has no command to change it, so this calls
+ * etcd's JSON gateway with the client certificate that k0s creates for the API server.
  */
 import { z } from "zod";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -11,6 +11,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { K0S_DATA_DIR } from "../paths.ts";
+import type { EtcdMember } from "./members.ts";
 
 export const LOCAL_ETCD_URL = "https://127.0.0.1:2379";
 export const ETCD_CLIENT_TLS_FILES = {
@@ -20,10 +21,15 @@ export const ETCD_CLIENT_TLS_FILES = {
 } as const;
 export const ETCD_PEER_PORT = 2380;
 
+export const formatEtcdPeerUrl = (address: string): string =>
+  `https://${formatNodeAddress({ host: address, port: ETCD_PEER_PORT })}`;
+
 /** etcd's JSON gateway encodes 64-bit numbers as strings. */
 const memberList = z.looseObject({
   header: z.looseObject({ member_id: z.string() }),
-  members: z.array(z.looseObject({ ID: z.string() })).min(1),
+  members: z
+    .array(z.looseObject({ ID: z.string(), name: z.string().default(""), peerURLs: z.array(z.string()).default([]) }))
+    .min(1),
 });
 
 async function callEtcdMemberApi(
@@ -53,22 +59,28 @@ async function callEtcdMemberApi(
   return fail("etcd", `etcd member ${verb} failed with status ${response.value.status}: ${text.trim().slice(0, 200)}`);
 }
 
-/** Returns the ID of this node's etcd member and the total number of members. */
-export async function readEtcdMemberIdAndCount(
-  host: Host,
-): Promise<Result<{ readonly id: string; readonly count: number }, AppError>> {
+export interface EtcdMemberList {
+  /** The ID of this node's member. */
+  readonly ownId: string;
+  readonly members: readonly (EtcdMember & { readonly id: string })[];
+}
+
+export async function listEtcdMembersWithIds(host: Host): Promise<Result<EtcdMemberList, AppError>> {
   const response = await callEtcdMemberApi(host, "list", {});
   if (!response.ok) return response;
   const list = memberList.safeParse(response.value).data;
   if (list === undefined) return fail("etcd", "the response from etcd is not a member list");
-  return ok({ id: list.header.member_id, count: list.members.length });
+  const members = list.members.map(({ ID, name, peerURLs: [url = ""] }) => ({ id: ID, name, url }));
+  return ok({ ownId: list.header.member_id, members });
+}
+
+export async function updateEtcdMemberUrl(host: Host, id: string, url: string): Promise<Result<void, AppError>> {
+  const updated = await callEtcdMemberApi(host, "update", { ID: id, peerURLs: [url] });
+  return updated.ok ? ok(undefined) : updated;
 }
 
 /** Sets the peer URL of this node's etcd member. It is safe to run again. */
 export async function setEtcdPeerAddress(host: Host, address: string): Promise<Result<void, AppError>> {
-  const own = await readEtcdMemberIdAndCount(host);
-  if (!own.ok) return own;
-  const peerURLs = [`https://${formatNodeAddress({ host: address, port: ETCD_PEER_PORT })}`];
-  const updated = await callEtcdMemberApi(host, "update", { ID: own.value.id, peerURLs });
-  return updated.ok ? ok(undefined) : updated;
+  const listed = await listEtcdMembersWithIds(host);
+  return listed.ok ? updateEtcdMemberUrl(host, listed.value.ownId, formatEtcdPeerUrl(address)) : listed;
 }

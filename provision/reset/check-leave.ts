@@ -1,12 +1,11 @@
 /** Decides from a node's cluster membership whether it may leave the cluster. */
+import { MOVE_NODE_HINT } from "../../k0s/address-wait.ts";
+import { etcdQuorumSize } from "../../k0s/cluster/members.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { ClusterMembership } from "./model.ts";
-
-/** Returns how many members a cluster of this size needs for quorum. */
-export const etcdQuorumSize = (size: number): number => Math.floor(size / 2) + 1;
 
 const DESTROY_CLUSTER_HINT = "if you accept losing the cluster, use --destroy-cluster (destroyCluster)";
 
@@ -31,6 +30,11 @@ export function checkMayLeaveCluster(
         },
       );
     case "silent":
+      if (membership.hasLostAddress === true) {
+        return fail("quorum", `this node cannot leave etcd: ${membership.reason}`, {
+          hint: `restore that address, or ${MOVE_NODE_HINT}; the node then works again without a reset, and can also leave`,
+        });
+      }
       return fail("quorum", `this node cannot leave etcd because etcd is not responding: ${membership.reason}`, {
         hint: `start the other controllers, or k0s on this node, and try again; ${DESTROY_CLUSTER_HINT}`,
       });

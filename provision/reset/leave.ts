@@ -2,6 +2,8 @@
  * Determines a node's membership in its cluster and executes the steps that leave it. They run before a reset's point
  * of no return.
  */
+import { isEtcdPeerPortOpen } from "../../k0s/cluster/etcd-peers.ts";
+import { isAddressAssignedHere } from "../../k0s/vip/probe.ts";
 import type { Role } from "../../config/document.ts";
 import { runK0sCommand } from "../../k0s/call.ts";
 import { K0S_UNITS, k0sArgvForDisplay, k0sUnitFilePath } from "../../k0s/paths.ts";
@@ -26,7 +28,6 @@ import { removeEtcdMember } from "../../k0s/cluster/leave.ts";
 
 const TOOL_TIMEOUT_MS = 120_000;
 const DRAIN_TIMEOUT_MS = 120_000;
-const PEER_TIMEOUT_MS = 5_000;
 
 export function createLeaveClusterExecutors(ports: ResetStepDependencies): StepExecutorsByKind<ClusterExitStep> {
   // Each process tries the drain once, because nothing on the machine shows whether a best-effort drain has already
@@ -144,6 +145,10 @@ export async function readClusterMembership(
   if (!isInstalled || role === undefined) return ok({ kind: "none" });
   if (role === "worker") return ok({ kind: "worker" });
   if (role === "single" || storage === "sqlite") return ok({ kind: "last" });
+  if (node.peerAddress !== undefined && (await isAddressAssignedHere(host, node.peerAddress)) === false) {
+    const reason = `its etcd member cannot run without the address ${node.peerAddress}, which the node no longer has`;
+    return ok({ kind: "silent", reason, hasLostAddress: true });
+  }
   const members = await readEtcdMembers(host);
   if (!members.ok) return ok({ kind: "silent", reason: members.error.message });
   const self = findOwnEtcdMember(members.value, node);
@@ -151,13 +156,7 @@ export async function readClusterMembership(
   const others = members.value.filter((member) => member !== self);
   if (others.length === 0) return ok({ kind: "last" });
   const peers = await Promise.all(
-    others.map(async ({ name, url }) => ({ name, isReachable: await isAlive(host, url) })),
+    others.map(async ({ name, url }) => ({ name, isReachable: await isEtcdPeerPortOpen(host, url) })),
   );
   return ok({ kind: "member", member: self.name, others: peers });
-}
-
-/** Returns true if the peer responds at all. Rejecting this node's certificate counts as a response. */
-async function isAlive(host: Host, url: string): Promise<boolean> {
-  const response = await host.http({ url: `${url}/version`, timeoutMs: PEER_TIMEOUT_MS, maxBytes: 65_536 });
-  return response.ok || !["dns", "refused", "timeout"].includes(response.error.code);
 }

@@ -107,8 +107,8 @@ export type ClusterMembership =
   | { readonly kind: "last" }
   /** etcd no longer lists this node. */
   | { readonly kind: "gone" }
-  /** etcd does not respond; `reason` says why. */
-  | { readonly kind: "silent"; readonly reason: string }
+  /** etcd does not respond; `reason` says why. With `hasLostAddress`, starting k0s cannot help. */
+  | { readonly kind: "silent"; readonly reason: string; readonly hasLostAddress?: true }
   | {
       readonly kind: "member";
       readonly member: string;

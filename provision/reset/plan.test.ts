@@ -6,7 +6,8 @@ import { parseMountPoints, listMountPointsToUnmount, parseMountUnit } from "./mo
 import type { ResetInput } from "./plan.ts";
 import { planReset } from "./plan.ts";
 import { findOwnEtcdMember, parseEtcdMembers } from "../../k0s/cluster/members.ts";
-import { checkMayLeaveCluster, etcdQuorumSize } from "./check-leave.ts";
+import { etcdQuorumSize } from "../../k0s/cluster/members.ts";
+import { checkMayLeaveCluster } from "./check-leave.ts";
 
 const inventory = getRecordedInventory("blank-pair");
 const identityOf = (serial: string) => {

@@ -13,7 +13,8 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeK0s, k0sError, type K0sOverrides } from "../../test/support/fake-k0s.ts";
 import { controlPlaneOf } from "../../test/support/fake-k0s/control-plane.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { peerControllersFilePath, fenceFilePath } from "../restore/fence.ts";
+import { peerControllersFilePath } from "../../k0s/cluster/known-controllers.ts";
+import { fenceFilePath } from "../restore/fence.ts";
 import { executeReset } from "./reset.ts";
 import { isResetInProgress, readResetIntent, writeResetIntent } from "../node/reset-files.ts";
 

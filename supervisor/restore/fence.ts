@@ -22,12 +22,6 @@ type StepResult = Promise<Result<void, AppError>>;
 
 export const fenceFilePath = ({ stateDir }: DatastoreSwapDependencies["paths"]): string =>
   `${stateDir}/state/stood-down`;
-/**
- * This file lists the controllers to contact before k0s starts, one address per line. If it is empty or missing, none
- * are contacted.
- */
-export const peerControllersFilePath = ({ stateDir }: DatastoreSwapDependencies["paths"]): string =>
-  `${stateDir}/state/controllers`;
 const asidePath = (paths: DatastoreSwapDependencies["paths"]): string => `${fenceFilePath(paths)}-aside`;
 
 /**

@@ -22,12 +22,8 @@ import {
   type SignedPeerMessage,
   verifyRestorePeerMessage,
 } from "./peer-message.ts";
-import {
-  type FencingDependencies,
-  peerControllersFilePath,
-  readControllerFenceFile,
-  fenceController,
-} from "./fence.ts";
+import { peerControllersFilePath } from "../../k0s/cluster/known-controllers.ts";
+import { type FencingDependencies, readControllerFenceFile, fenceController } from "./fence.ts";
 
 /**
  * All peers are contacted in parallel, so a powered-off controller delays another controller's k0s start by at most

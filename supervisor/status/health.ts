@@ -1,6 +1,7 @@
 /** Derives a health check for each part of the node, and an overall verdict, from facts that are already collected. */
 import type { NodeAnswer } from "../../api/wire.ts";
 import { describeFirewallDrift } from "../../apply/drift.ts";
+import { MOVE_NODE_HINT } from "../../k0s/address-wait.ts";
 import { formatArrayStartHint } from "../../raid/start.ts";
 import { describeEncryptionProblems } from "../encryption/problems.ts";
 import {
@@ -118,7 +119,7 @@ export function evaluateNodeHealthChecks(inputs: NodeHealthInputs): readonly Che
   }
   if (!isServing) return checks;
   if (inputs.gone.length > 0) {
-    const message = `this node was bootstrapped with ${inputs.gone.join(", ")}, which is no longer assigned to it, so k0s cannot start; restore the address (a static address or a DHCP reservation), or move the node (cctl cluster move)`;
+    const message = `this node was bootstrapped with ${inputs.gone.join(", ")}, which is no longer assigned to it, so k0s cannot start; restore the address (a static address or a DHCP reservation), or ${MOVE_NODE_HINT}`;
     checks.push({ name: "address", ok: false, message });
   }
   if (inputs.lost !== undefined) checks.push({ name: "cluster", ok: false, message: inputs.lost });

@@ -5,7 +5,7 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { controlPlaneOf } from "../../test/support/fake-k0s/control-plane.ts";
 import { servePeerPort } from "../../test/support/fake-peer-port.ts";
-import { peerControllersFilePath } from "../restore/fence.ts";
+import { peerControllersFilePath } from "../../k0s/cluster/known-controllers.ts";
 import { createControllerAddressWatcher } from "./controller-addresses-watch.ts";
 
 test("k0s is started for the first list of controllers, and afterwards only when the members change", async () => {

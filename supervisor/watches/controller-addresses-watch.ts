@@ -10,7 +10,7 @@ import { type EtcdMember, hostOfPeerUrl } from "../../k0s/cluster/members.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { getVirtualIp } from "../../k0s/addresses.ts";
 import type { DatastoreSwapDependencies } from "../restore/datastore/swap.ts";
-import { peerControllersFilePath } from "../restore/fence.ts";
+import { peerControllersFilePath } from "../../k0s/cluster/known-controllers.ts";
 import { type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
 const POLL_MS = 120_000;

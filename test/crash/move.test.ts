@@ -1,5 +1,5 @@
 /**
- * Changes a lone controller's IP address with a power loss at every call. Files, baseline and etcd must all have either
+ * Changes a controller's IP address with a power loss at every call. Files, baseline and etcd must all have either
  * the old or the new address.
  */
 import { afterAll, expect, test } from "bun:test";
@@ -18,17 +18,24 @@ import { cacheParsedDocuments } from "./cached-documents.ts";
 
 cacheParsedDocuments();
 
-const textAt = (address: string): string =>
-  `role: controller+worker\nnode: { name: n1 }\n${linksYamlForAddress(address)}\n`;
+const HA = `cluster: { endpoint: 192.0.2.99 }
+ha: { enabled: true, virtualIP: 192.0.2.99/24, authPass: secret12, unicastPeers: [192.0.2.2, 192.0.2.3] }`;
 
 afterAll(cleanUpApplyTestNodes);
 
-test.each(["before", "after"] as const)(
-  "has one consistent address after a power loss %s each call",
-  async (fate) => {
+test.each([
+  ["a lone controller", "before", ["n1"]],
+  ["a lone controller", "after", ["n1"]],
+  ["one of three controllers", "after", ["n1", "n2", "n3"]],
+] as const)(
+  "%s has one consistent address after a power loss %s each call",
+  async (_, fate, members) => {
+    const textAt = (address: string): string =>
+      `role: controller+worker\nnode: { name: n1 }\n${linksYamlForAddress(address)}\n${members.length > 1 ? HA : ""}\n`;
     const seen = new Set<string | undefined>();
     for (let callNumber = 1, isCompleted = false; !isCompleted; callNumber += 1) {
       const k0s = fakeK0s({ slowness: 0 });
+      k0s.controlPlane.members = members;
       const service = createApplyTestNode(textAt(OLD_NODE_ADDRESS), k0s, { isInMemory: true });
       const { fake } = service;
       const { etcd, network } = prepareAddressChange(fake, k0s, service.state(), OLD_NODE_ADDRESS);

@@ -10,7 +10,7 @@ import { createRealHost } from "../../lib/host/real.ts";
 import {
   ETCD_CLIENT_TLS_FILES,
   LOCAL_ETCD_URL,
-  readEtcdMemberIdAndCount,
+  listEtcdMembersWithIds,
   setEtcdPeerAddress,
 } from "../../k0s/cluster/peer-url.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -69,14 +69,14 @@ testNeeding(
       const flags = ["name=n1", `data-dir=${file("data")}`, `initial-advertise-peer-urls=${peer}`, ...urls, ...tls];
       const argv = ["setpriv", "--pdeathsig", "KILL", "etcd", ...flags.map((flag) => `--${flag}`)];
       etcd = Bun.spawn(argv, { env, stdout: "ignore", stderr: "ignore" });
-      await until("etcd answers", async () => (await readEtcdMemberIdAndCount(host)).ok);
+      await until("etcd answers", async () => (await listEtcdMembersWithIds(host)).ok);
     };
     const listMembers = (): Promise<string> =>
       Bun.spawn(["etcdctl", "--endpoints", url, "--cacert", ca, ...own, "member", "list"], { env }).stdout.text();
 
     await startAt("127.0.0.1");
     await startAt("127.0.0.2");
-    expect(await readEtcdMemberIdAndCount(host)).toMatchObject({ value: { count: 1 } });
+    expect(await listEtcdMembersWithIds(host)).toMatchObject({ value: { members: [{ name: "n1" }] } });
     expect(await listMembers()).toContain(`n1, https://127.0.0.1:${peerPort},`);
     expect([await setEtcdPeerAddress(host, "127.0.0.2"), await setEtcdPeerAddress(host, "127.0.0.2")]).toMatchObject([
       { ok: true },

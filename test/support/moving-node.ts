@@ -1,6 +1,6 @@
 /**
  * Equips a bootstrapped fake host for an address change: two network interfaces, the k0s unit, a Node that reports the
- * address its kubelet was last started with, and the two etcd gateway calls.
+ * address its kubelet was last started with, and etcd's gateway and peer ports.
  */
 import { stringify } from "yaml";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
@@ -13,6 +13,7 @@ import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { renderNodeConfig } from "../../render/node-config.ts";
+import { until } from "../../sandbox/until.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { FakeHost } from "./fake-host.ts";
 import type { FakeK0s } from "./fake-k0s.ts";
@@ -30,7 +31,15 @@ export interface AddressChangeFixture {
   readonly unitPath: string;
   /** The address in the Node object. With `isStuck`, it never changes. */
   readonly node: { address: string | undefined; isStuck: boolean };
-  readonly etcd: { peerUrl: string; refuses?: "list" | "update" | undefined };
+  readonly etcd: {
+    /** The peer URL that this node has set for its own member. */
+    peerUrl: string;
+    refuses?: "list" | "update" | undefined;
+    /** The addresses whose peer port does not respond. */
+    silent?: readonly string[];
+    /** If true, the API responds only once the member is no longer listed at its old address. */
+    needsSnapshot?: boolean;
+  };
 }
 
 const PEM = ["CERTIFICATE", "EC PRIVATE KEY"]
@@ -59,7 +68,9 @@ export function prepareAddressChange(
   for (const file of [...files, { path: unitPath, content, mode: 0o644 }]) {
     for (const root of ["", "/var/lib/corium"]) fake.put(root + file.path, file.content, { mode: file.mode });
   }
-  for (const path of [...Object.values(ETCD_CLIENT_TLS_FILES), "/var/lib/k0s/kubelet.pem"]) fake.put(path, PEM);
+  const peerFiles = ["peer.crt", "peer.key"].map((name) => `/var/lib/k0s/pki/etcd/${name}`);
+  for (const path of [...Object.values(ETCD_CLIENT_TLS_FILES), ...peerFiles, "/var/lib/k0s/kubelet.pem"])
+    fake.put(path, PEM);
   const [server, own] = ["https://localhost:6443", "/var/lib/k0s/kubelet.pem"];
   const clusters = [{ cluster: { server, "certificate-authority": own } }];
   fake.put(
@@ -90,11 +101,25 @@ export function prepareAddressChange(
   fake.setHttp(async ({ url, post = "{}" }) => {
     const respond = (json: object) => ok({ status: 200, url, body: new TextEncoder().encode(JSON.stringify(json)) });
     if (url.startsWith(server)) {
+      const isMoved = async () => k0s.controlPlane.peerUrls?.get(baseline.hostname) !== `https://${address}:2380`;
+      const hasRestarted = fixture.node.address !== address && k0s.poison === undefined;
+      if (fixture.etcd.needsSnapshot === true && hasRestarted) await until("the member has a new peer URL", isMoved);
       return respond({ status: { addresses: [{ type: "InternalIP", address: fixture.node.address }] } });
     }
     if (url.endsWith(`/${fixture.etcd.refuses}`)) return fail("refused", "connection refused");
-    fixture.etcd.peerUrl = (JSON.parse(post) as { peerURLs?: string[] }).peerURLs?.[0] ?? fixture.etcd.peerUrl;
-    return respond({ header: { member_id: "0" }, members: k0s.controlPlane.members.map((_, at) => ({ ID: `${at}` })) });
+    const { hostname, port } = new URL(url);
+    if (port === "2380")
+      return fixture.etcd.silent?.includes(hostname) === true
+        ? fail("timeout", "timed out")
+        : respond([{ peerURLs: [url] }]);
+    const { members, peerUrls } = k0s.controlPlane;
+    const { ID, peerURLs: [updated] = [] } = JSON.parse(post) as { ID?: string; peerURLs?: string[] };
+    if (updated !== undefined) {
+      peerUrls?.set(members[Number(ID)] ?? "", updated);
+      if (ID === "0") fixture.etcd.peerUrl = updated;
+    }
+    const listed = members.map((name, at) => ({ ID: `${at}`, name, peerURLs: [peerUrls?.get(name) ?? ""] }));
+    return respond({ header: { member_id: "0" }, members: listed });
   });
   return fixture;
 }

@@ -30,6 +30,7 @@ import { OPENAPI_ROUTE } from "./openapi.ts";
 import { OPERATION_ROUTES } from "./operations.ts";
 import { OVERLAY_KEY_ROUTES } from "./overlay-key.ts";
 import { REGISTRY_LOGIN_ROUTES } from "./registries.ts";
+import { MOVE_MEMBER_ROUTES } from "./move-member.ts";
 import { REMOVE_NODE_ROUTES } from "./remove-node.ts";
 import { RESET_ROUTES } from "./reset.ts";
 import { RESTORE_ROUTES } from "./restore.ts";
@@ -65,6 +66,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...CORDON_ROUTES,
   ...ETCD_JOIN_CLEANUP_ROUTES,
   ...REMOVE_NODE_ROUTES,
+  ...MOVE_MEMBER_ROUTES,
   ...VIP_ANNOUNCE_ROUTES,
   ...UPGRADE_CLUSTER_ROUTES,
   ...CNI_HANDOVER_ROUTES,

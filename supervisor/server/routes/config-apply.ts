@@ -51,6 +51,10 @@ export const applyRequestBodySchema = z.strictObject({
         .string()
         .refine((text) => parseIp(text) !== undefined, "expected an IP address without a prefix length")
         .optional(),
+      skipQuorumCheck: z
+        .boolean()
+        .optional()
+        .meta({ description: "in a dry run, do not require the other controllers to be reachable yet" }),
     })
     .optional()
     .meta({ description: "also change the address by which the cluster knows the node; requires confirmWithin" }),

@@ -7,7 +7,7 @@ import type { FakeStacks } from "./stacks.ts";
 export interface FakeControlPlane {
   /** The names of the etcd members. A member without an entry in `peerUrls` has its name as its address. */
   members: readonly string[];
-  readonly peerUrls?: ReadonlyMap<string, string>;
+  readonly peerUrls?: Map<string, string>;
   leader?: string;
   /** The members that no longer renew their lease. */
   silent?: readonly string[];

@@ -15,6 +15,7 @@ import type { SimKubeObject } from "../resources.ts";
 import { writeSimLog, SimError } from "../simulator.ts";
 import type { SimObjectStore } from "../store.ts";
 import { startSimTlsServer } from "../tls-server.ts";
+import { startSimEtcdGateway } from "./gateway.ts";
 import { createLearnerPromoter } from "./learners.ts";
 import {
   resolveEtcdMemberName,
@@ -82,14 +83,20 @@ export async function startSimEtcd(options: {
   const name = resolveEtcdMemberName(config);
   const address = stringAtPath(config, "spec", "storage", "etcd", "peerAddress");
   const listed = readSimEtcdMembers(dataDir);
-  // A sole member must be this node, whatever address a restore has recorded for it.
-  const ownUrl = (listed.length === 1 ? listed[0]?.url : undefined) ?? formatSimPeerUrl(address);
+  const listenUrl = formatSimPeerUrl(address);
+  // A member that has moved, or a sole one that was restored, is listed at its old address until that is updated.
+  const listedUrl = (listed.length === 1 ? listed[0] : listed.find((member) => member.name === name))?.url;
+  const findOwnUrl = (members: SimEtcdMemberList): string =>
+    members.some(({ url }) => url === listenUrl) ? listenUrl : (listedUrl ?? listenUrl);
+  /** Where the members that called this one listen, by their listed URLs. etcd replies over the caller's connection. */
+  const callers = new Map<string, string>();
+  const credentialsFor = (url: string) => loadEtcdPeerCredentials(dataDir, callers.get(url) ?? url);
   const ca = readCertKeyPair(join(dataDir, "pki/etcd/ca"));
   if (ca === undefined) throw new Error("pki/etcd/ca is not there");
   const sans = [address, "127.0.0.1", "localhost"];
   const pair = await ensureCertificateWithSans(join(dataDir, "pki/etcd/peer"), ca, name, sans);
   const api = `https://${stringAtPath(config, "spec", "api", "address")}:${numberAtPath(config, 6443, "spec", "api", "port")}`;
-  if (listed.length === 0) writeSimEtcdMembers(dataDir, [{ name, url: ownUrl, isLearner: false }]);
+  if (listed.length === 0) writeSimEtcdMembers(dataDir, [{ name, url: listenUrl, isLearner: false }]);
 
   let term = 0;
   let isLeader = false;
@@ -97,7 +104,7 @@ export async function startSimEtcd(options: {
   let isRunning = true;
   let isRemoved = false;
   let others: readonly string[] = [];
-  const promotion = createLearnerPromoter(dataDir, ownUrl, createScaledClock());
+  const promotion = createLearnerPromoter(dataDir, listenUrl, createScaledClock());
   const state = (): PeerState => ({
     name,
     term,
@@ -115,6 +122,8 @@ export async function startSimEtcd(options: {
       const json = readSimEtcdMembers(dataDir).map(({ url, ...member }) => Object.assign(member, { peerURLs: [url] }));
       return Promise.resolve({ status: 200, json });
     }
+    const [listedAs, listensAt] = [call.query.get("listedAs"), call.query.get("listensAt")];
+    if (listedAs !== null && listensAt !== null) callers.set(listedAs, listensAt);
     const isDump = call.path === "/dump";
     return Promise.resolve({
       status: 200,
@@ -125,16 +134,24 @@ export async function startSimEtcd(options: {
     return undefined;
   });
 
+  const hasQuorum = (): boolean => leader !== undefined;
+  const gateway = await startSimEtcdGateway({ dataDir, ca, pair, findOwnUrl, hasQuorum }).catch((error: unknown) => {
+    writeSimLog("error", `clients can't reach this member: ${String(error)}`, "etcd");
+    return undefined;
+  });
+
   /**
    * Returns the state of each other member that responds. Slow members are waited for, because an emulated VM can stall
    * for seconds.
    */
   async function queryPeers(members: SimEtcdMemberList): Promise<readonly ReachablePeer[]> {
+    const ownUrl = findOwnUrl(members);
+    const query = new URLSearchParams({ listedAs: ownUrl, listensAt: listenUrl });
     const states = await Promise.all(
       members
         .filter(({ url }) => url !== ownUrl)
         .map(({ url }) =>
-          callSimApi(loadEtcdPeerCredentials(dataDir, url), "GET", "/state").then(
+          callSimApi(credentialsFor(url), "GET", `/state?${query.toString()}`).then(
             (reply) => (reply.status === 200 ? { ...(reply.body as PeerState), url } : undefined),
             () => undefined,
           ),
@@ -156,7 +173,7 @@ export async function startSimEtcd(options: {
       const members = readSimEtcdMembers(dataDir);
       const alive = await queryPeers(members);
       const copied = alive.filter((each) => each.revision >= store.revision());
-      if (alive.length === 0 || isMajority(members, [ownUrl, ...copied.map(({ url }) => url)])) return;
+      if (alive.length === 0 || isMajority(members, [findOwnUrl(members), ...copied.map(({ url }) => url)])) return;
       await Bun.sleep(POLL_INTERVAL_MS / 5);
     }
   }
@@ -172,11 +189,11 @@ export async function startSimEtcd(options: {
     if (isLeader) writeSimLog("warning", `stepping down for ${leadingPeer.name}`, "etcd");
     isLeader = false;
     term = leadingPeer.term;
-    const own = leadingPeer.members.find(({ url }) => url === ownUrl);
+    const own = leadingPeer.members.find(({ url }) => url === findOwnUrl(leadingPeer.members));
     if (own === undefined) return leave();
     if (!Bun.deepEquals(leadingPeer.members, members)) writeSimEtcdMembers(dataDir, leadingPeer.members);
     if (leadingPeer.revision !== store.revision()) {
-      const dump = await callSimApi(loadEtcdPeerCredentials(dataDir, leadingPeer.url), "GET", "/dump");
+      const dump = await callSimApi(credentialsFor(leadingPeer.url), "GET", "/dump");
       const { objects, revision } = dump.body as {
         readonly objects: readonly SimKubeObject[];
         readonly revision: number;
@@ -188,6 +205,7 @@ export async function startSimEtcd(options: {
 
   async function poll(): Promise<void> {
     const members = readSimEtcdMembers(dataDir);
+    const ownUrl = findOwnUrl(members);
     const own = members.find(({ url }) => url === ownUrl);
     if (own === undefined) return leave();
     const alive = await queryPeers(members);
@@ -244,6 +262,7 @@ export async function startSimEtcd(options: {
       isRunning = false;
       await waitForReplication();
       listener?.stop();
+      gateway?.stop();
     },
   };
 }

@@ -1,0 +1,208 @@
+/**
+ * Moves one node to another address. cctl finds the node at the new address by its fingerprint and confirms the change
+ * there.
+ */
+import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
+import { parseIp, isSameIpAddress } from "../../config/ip.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { formatNodeAddress, type NodeApiEndpoint } from "../../lib/core/node-address.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
+import { isOperationFinished, type Operation } from "../../api/records.ts";
+import type { CctlContext } from "../cli/context.ts";
+import type { ResolvedNode } from "../store/pins.ts";
+import { withUnsavedNode } from "../store/store.ts";
+import { type ApiResponse, type NodeClient, createNodeClient } from "./client.ts";
+import {
+  formatOperationProgress,
+  operationToResult,
+  listOperations,
+  createProgressLine,
+  sendConfirmWithProgress,
+} from "./follow.ts";
+import { reconnectTimeoutMs, reconnectIntervalMs } from "./read-stream.ts";
+
+export interface NodeMove {
+  readonly target: ResolvedNode;
+  /** Where cctl reaches the node after the move. */
+  readonly place: NodeApiEndpoint;
+  /** The apply request, with `confirmWithin`. It has no `move` if only the node's links change. */
+  readonly body: ApplyBody;
+  /** The node's response to a dry run of `body`. */
+  readonly plan: ApplyAnswer;
+  /** The cluster's other controllers. One of them updates the etcd member of a controller whose k0s is down. */
+  readonly controllers: readonly NodeClient[];
+}
+
+/** Matches how earlier releases refuse to move one of several controllers, and the field that they do not know. */
+const OLD_RELEASE_REFUSAL = /rejoin it at the new address|skipQuorumCheck/;
+
+/** Asks the node for the plan of a move, without changing anything. */
+export async function planNodeMove(client: NodeClient, body: ApplyBody): Promise<Result<ApplyAnswer, AppError>> {
+  const planned = await client.post("/v1/config?dryRun=true", body);
+  if (planned.ok) return ok(planned.value.json);
+  const { message, details = [] } = planned.error;
+  if (!OLD_RELEASE_REFUSAL.test([message, ...details].join("\n"))) return planned;
+  return fail("cannot-move", `${client.name} runs a release that cannot move a controller with peers or a virtual IP`, {
+    hint: `upgrade it while it has its old address: cctl upgrade ${client.name} BUNDLE`,
+  });
+}
+
+/** Moves the node and pins it at its new address. Returns the operation's ID and the node's local name. */
+export async function moveNode(
+  context: CctlContext,
+  move: NodeMove,
+): Promise<Result<{ readonly operation: string; readonly name: string | undefined }, AppError>> {
+  const operation = await executeMove(context, move);
+  if (!operation.ok) return operation;
+  const name = await updatePinnedAddress(context, move.target, move.place, move.plan);
+  return name.ok ? ok({ operation: operation.value, name: name.value }) : name;
+}
+
+export const isOldAddress = ({ host }: NodeApiEndpoint, { move }: ApplyAnswer): boolean =>
+  move?.from !== undefined && parseIp(host) !== undefined && isSameIpAddress(host, move.from);
+
+/**
+ * Pins the node at its new address under the same name. The old address is forgotten, because another machine may get
+ * it soon.
+ */
+async function updatePinnedAddress(
+  { store, clock }: CctlContext,
+  { address, pinned }: ResolvedNode,
+  place: NodeApiEndpoint,
+  plan: ApplyAnswer,
+): Promise<Result<string | undefined, AppError>> {
+  if (pinned === undefined || formatNodeAddress(place) === pinned.address) return ok(pinned?.name);
+  const name = await store.pin({ ...pinned, address: formatNodeAddress(place) }, clock);
+  if (!name.ok || !isOldAddress(address, plan)) return name;
+  const forgotten = await store.forget(pinned.address, clock);
+  return forgotten.ok ? name : forgotten;
+}
+
+/** Creates a client for an address without saving it, because the store must not change until the move is confirmed. */
+const clientAt = (
+  context: CctlContext,
+  target: ResolvedNode,
+  signal = context.io.signal,
+): Promise<Result<NodeClient, AppError>> =>
+  createNodeClient(
+    { ...context, io: { ...context.io, signal }, store: withUnsavedNode(context.store, target) },
+    formatNodeAddress(target.address),
+  );
+
+/** Applies the move, confirms it at the new address and returns the operation's ID. */
+async function executeMove(context: CctlContext, request: NodeMove): Promise<Result<string, AppError>> {
+  const { target, place, body, plan } = request;
+  const here = await clientAt(context, target);
+  if (!here.ok) return here;
+  // The request's connection dies silently with the old address, so cctl does not wait for its response.
+  const abandon = new AbortController();
+  const sender = await clientAt(context, target, AbortSignal.any([context.io.signal, abandon.signal]));
+  if (!sender.ok) return sender;
+  const there = await clientAt(context, { ...target, address: place });
+  if (!there.ok) return there;
+  const before = await listOperations(here.value);
+  if (!before.ok) return before;
+  const isOwn = ({ id, kind, requester }: Operation): boolean =>
+    kind === "apply" &&
+    requester.kind === "operator" &&
+    requester.fingerprint === here.value.own &&
+    !before.value.some((known) => known.id === id);
+  let answer: Result<ApiResponse, AppError> | undefined;
+  const sent = sender.value
+    .post("/v1/config", body, { "If-Match": plan.etag ?? "*" })
+    .then((result) => void (answer = result));
+  const member = createMemberUpdate(request);
+  const id = await waitForMovePending(context, {
+    here: here.value,
+    there: there.value,
+    isOwn,
+    answer: () => answer,
+    whileStarting: member.attempt,
+  });
+  abandon.abort();
+  await sent;
+  if (!id.ok) return err({ ...id.error, details: [...(id.error.details ?? []), ...member.listProblems()] });
+  const path = `/v1/operations/${encodeURIComponent(id.value)}/confirm` as const;
+  const confirmed = await sendConfirmWithProgress(context, there.value, id.value, () => there.value.post(path, {}));
+  if (confirmed.ok) return id;
+  const hint = `if the node moved anyway: cctl trust ${formatNodeAddress(place)}`;
+  return { ok: false, error: { hint, ...confirmed.error } };
+}
+
+/**
+ * Has another controller update the etcd member of one whose k0s is down, which may be too far behind to start without
+ * that. A failure does not end the move: a member that is not far behind starts anyway and then updates itself.
+ */
+function createMemberUpdate({ plan: { move }, controllers }: NodeMove): {
+  readonly attempt: () => Promise<void>;
+  readonly listProblems: () => readonly string[];
+} {
+  const { stoppedNode: node, from, to = "" } = move ?? {};
+  let request = node === undefined || from === undefined ? undefined : { node, from, to };
+  const [other] = move?.otherControllers ?? [];
+  let problems: readonly string[] =
+    other === undefined ? [] : [`no other controller is in the local node list; add one with: cctl trust ${other}`];
+  let attempts = 0;
+  return {
+    async attempt() {
+      const controller = controllers[attempts++ % controllers.length];
+      if (request === undefined || controller === undefined) return;
+      const updated = await controller.post("/v1/lifecycle/move-member", request);
+      if (updated.ok) request = undefined;
+      problems = updated.ok ? [] : [updated.error.message];
+    },
+    listProblems: () => (request ? problems.map((problem) => `etcd was not given the new address: ${problem}`) : []),
+  };
+}
+
+interface MoveSearch {
+  readonly here: NodeClient;
+  readonly there: NodeClient;
+  readonly isOwn: (operation: Operation) => boolean;
+  /** Returns the response to the apply request, once it has arrived. */
+  readonly answer: () => Result<ApiResponse, AppError> | undefined;
+  /** Runs at each poll that finds the move in progress at the new address. */
+  readonly whileStarting: () => Promise<void>;
+}
+
+/**
+ * Polls until the node reports at its new address that the move awaits confirmation. The old address is polled only to
+ * learn of a failure.
+ */
+async function waitForMovePending(context: CctlContext, search: MoveSearch): Promise<Result<string, AppError>> {
+  const { here, there, isOwn } = search;
+  const { clock, io } = context;
+  const show = createProgressLine(context);
+  const end = <T>(result: T): T => (show(undefined), result);
+  let lastContactMs = clock.monotonicMs();
+  for (;;) {
+    const answer = search.answer();
+    if (answer?.ok === false && answer.error.code !== "unreachable" && !io.signal.aborted) return end(answer);
+    const atNew = await listOperations(there);
+    const listed = atNew.ok ? atNew : await listOperations(here);
+    const operation = listed.ok ? listed.value.find(isOwn) : undefined;
+    if (listed.ok) lastContactMs = clock.monotonicMs();
+    if (listed.ok && operation === undefined && answer !== undefined) {
+      return end(answer.ok ? fail("protocol", "the node has not started the move") : answer);
+    }
+    if (operation !== undefined && isOperationFinished(operation.phase)) {
+      const outcome = operationToResult(operation);
+      if (outcome.ok)
+        return end(
+          fail("protocol", "another client has already confirmed the move", { hint: "cctl trust NEW-ADDRESS" }),
+        );
+      return end(atNew.ok ? outcome : { ok: false, error: { ...outcome.error, details: [atNew.error.message] } });
+    }
+    if (atNew.ok && operation?.phase === "awaiting-confirmation") return end(ok(operation.id));
+    if (atNew.ok && operation !== undefined) await search.whileStarting();
+    const hint = "unless the move is confirmed, the node rolls back automatically, at the latest on its next boot";
+    if (!atNew.ok && clock.monotonicMs() - lastContactMs > reconnectTimeoutMs) {
+      return end(
+        fail("unreachable", "the node does not respond at its old or its new address", { cause: atNew.error, hint }),
+      );
+    }
+    show(atNew.ok ? formatOperationProgress(operation) : `waiting for ${there.label} to respond`);
+    await clock.sleep(reconnectIntervalMs, io.signal);
+    if (io.signal.aborted) return end(fail("interrupted", "stopped watching the move", { hint }));
+  }
+}
