@@ -141,6 +141,11 @@ export interface ApplyBody {
    */
   readonly move?: { readonly address?: string; readonly skipQuorumCheck?: boolean };
   /**
+   * Gives a running cluster a shared endpoint as part of this apply. On the cluster's only controller, the document may
+   * then add `ha` and change `cluster.endpoint`. A worker switches to `endpoint`, by default its `cluster.endpoint`.
+   */
+  readonly grow?: { readonly endpoint?: string };
+  /**
    * A duration such as `30s` or `2m`. The node rolls the change back unless the operation is confirmed within this time
    * after it is applied.
    */
@@ -190,6 +195,8 @@ export interface ApplyAnswer {
     /** The node's hostname, if it has lost its old address and k0s is waiting for that. */
     readonly stoppedNode?: string;
   };
+  /** For `grow` requests, the new endpoint. Absent if the node already uses it. */
+  readonly grow?: { readonly endpoint: string };
   /** The names of the secrets that the node stored with this request. */
   readonly secrets?: readonly string[];
   /** In a dry run, the names of the secrets that the document reads from files that do not exist on the node. */

@@ -51,7 +51,7 @@ export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "te
   /** Returns the summary of the render inputs that is stored in the baseline. */
   readonly inputsWith: (
     secrets: ReadonlyMap<string, Secret>,
-  ) => Pick<UncommittedApply, "inputHash" | "secretFingerprints" | "moved">;
+  ) => Pick<UncommittedApply, "inputHash" | "secretFingerprints" | "moved" | "grown">;
   /** How long k0s may take to respond before the files are rolled back. */
   readonly timeoutMs?: number;
 }

@@ -88,7 +88,13 @@ export async function findSecretChanges(host: Host, input: SecretComparison): Pr
   }
   for (const field of after) {
     const previous = before.find(({ usedIn }) => usedIn === field.usedIn);
-    if (previous === undefined) continue;
+    if (previous === undefined) {
+      const isFirstVrrpPassword = input.grow !== undefined && field.usedIn === K0S_CONFIG_PATH;
+      const first = isFirstVrrpPassword ? await readFirstVrrpPassword(host, field, input) : ok([]);
+      if (!first.ok) return first;
+      taken.push(...first.value);
+      continue;
+    }
     const wanted = await wantedSecret(host, field, previous, input);
     if (!wanted.ok) return wanted;
     if (wanted.value === undefined) continue;
@@ -120,6 +126,20 @@ export async function findSecretChanges(host: Host, input: SecretComparison): Pr
     });
   }
   return ok({ taken, warnings });
+}
+
+/** Reads the VRRP password of a controller that gets its virtual IP while it is in service. */
+async function readFirstVrrpPassword(
+  host: Host,
+  field: UsedSecret,
+  input: SecretComparison,
+): Promise<Result<readonly SecretUpdate[], AppError>> {
+  const read = await readSecretWithoutWaiting(host, field, input);
+  // A dry run tolerates a missing source file, because the real apply may upload it.
+  if (!read.ok) return input.isDryRun && field.source?.file !== undefined ? ok([]) : read;
+  const secret = new Secret(field.path, read.value?.reveal().trim() ?? "");
+  const checked = checkSecretFormat(host, field, secret);
+  return checked.ok ? ok([{ field: field.path, usedIn: field.usedIn, secret }]) : checked;
 }
 
 function checkSecretFormat({ clock }: Host, { path, usedIn }: UsedSecret, secret: Secret): Result<unknown, AppError> {

@@ -23,6 +23,7 @@ import {
   confirmAndRecordApply,
 } from "./apply-document.ts";
 import { ensureFingerprintKey } from "./fingerprint-key.ts";
+import { waitForNewEndpoint } from "./grow/complete.ts";
 import { type ApplyDecisionGate, CANCELLED_BY_OPERATOR_CODE, type ConfirmationWaitOptions } from "./hold.ts";
 import { hashRenderInputs, computeSecretFingerprints } from "./input-hash.ts";
 import {
@@ -94,11 +95,12 @@ async function recoverAndApply(
     ...(hold === undefined ? {} : createWaitingPorts(dependencies, run, planned, hold)),
   };
   const members = planned.answer.controlPlane?.members;
-  const { move } = planned.plan;
+  const { move, growth } = planned.plan;
   if (move !== undefined) prepareEtcdPeerRollback(state, move);
   const waitForAddress =
     move && (() => waitForNewNodeAddress(ports, { document: proposal, hostname: baseline.hostname, to: move.to }));
-  const settle = waitForAddress ?? (members && (() => waitForEtcdMembers(ports, members)));
+  const waitForEndpoint = growth && (() => waitForNewEndpoint(ports, { ...baseline, ...growth, document: proposal }));
+  const settle = waitForAddress ?? waitForEndpoint ?? (members && (() => waitForEtcdMembers(ports, members)));
   return applyDocument(
     {
       ...planned,
@@ -243,35 +245,40 @@ const secretFieldPaths = (proposal: Document): ReadonlySet<string> =>
 
 function summarizeRenderInputs(
   { host, state }: ApplyDependencies,
-  { baseline, proposal, plan: { move } }: PlannedApply,
+  { baseline, proposal, plan: { move, growth } }: PlannedApply,
   secrets: ReadonlyMap<string, Secret>,
-): Pick<UncommittedApply, "inputHash" | "secretFingerprints" | "moved"> {
+): Pick<UncommittedApply, "inputHash" | "secretFingerprints" | "moved" | "grown"> {
   const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
   // Secrets that the apply neither reads nor writes keep their recorded fingerprints: overlay keys, and files that an
   // older release rendered.
   const known = Object.entries(baseline.secretFingerprints).filter(([field]) => secretFieldPaths(proposal).has(field));
   const fingerprints = { ...Object.fromEntries(known), ...computeSecretFingerprints(secrets, fingerprintKey) };
   const isHandedOver = state.handover.done() !== undefined;
-  const node = { ...baseline, addresses: move?.addresses ?? baseline.addresses };
+  const node = { ...baseline, addresses: (move ?? growth)?.addresses ?? baseline.addresses };
   const hash = hashRenderInputs({ ...node, document: proposal, secrets: fingerprints, fingerprintKey, isHandedOver });
   const moved = move && { moved: { addresses: move.addresses, hasPeerAddress: move.hasPeerAddress } };
-  return { inputHash: hash, secretFingerprints: fingerprints, ...moved };
+  const grown = growth && { grown: { addresses: growth.addresses, endpoint: growth.endpoint } };
+  return { inputHash: hash, secretFingerprints: fingerprints, ...moved, ...grown };
 }
 
 /** Records the document, the baseline and any new operator CA in one transaction. */
 function recordBaseline(
   { host, state }: ApplyDependencies,
   { requester, newCa }: Pick<PlannedApply, "requester" | "newCa">,
-  { text, rendered, inputHash: hash, secretFingerprints: fingerprints, moved }: UncommittedApply,
+  { text, rendered, inputHash: hash, secretFingerprints: fingerprints, moved, grown }: UncommittedApply,
 ): Result<void, AppError> {
   const atMs = host.clock.nowMs();
   return runStateTransaction(state, () => {
     const baseline = state.baseline.get();
     if (baseline === undefined) throw new Error("there is no baseline to replace");
     const document = state.documents.add({ text, atMs, requester, origin: "apply" });
-    const node = { ...baseline, addresses: moved?.addresses ?? baseline.addresses };
+    const node = { ...baseline, addresses: (moved ?? grown)?.addresses ?? baseline.addresses };
     state.baseline.set({ ...node, document, inputHash: hash, secretFingerprints: fingerprints, rendered, atMs });
     if (moved !== undefined) recordAddressMove(state, baseline.addresses, moved, atMs);
+    if (grown !== undefined) {
+      const message = `the node now uses the cluster endpoint ${grown.endpoint}`;
+      state.events.add({ atMs, kind: "cluster-changed", severity: "info", message });
+    }
     if (newCa === undefined) return;
     state.claim.replace({ ...newCa, atMs, by: "document" });
     const message = `the node now trusts only the operator CA ${newCa.fingerprint}`;

@@ -17,7 +17,10 @@ export interface ApplyPlanningContext {
 export async function planApplyFromNodeState(
   { host, state }: Pick<ApplyPlanningContext, "host" | "state">,
   baseline: AppliedConfigBaseline,
-  change: Pick<ApplyPlanInput, "running" | "proposal" | "acknowledgesPatch" | "isConfirmed" | "newSecrets" | "move">,
+  change: Pick<
+    ApplyPlanInput,
+    "running" | "proposal" | "acknowledgesPatch" | "isConfirmed" | "newSecrets" | "move" | "growth"
+  >,
 ): Promise<ApplyPlan> {
   const handedOver = state.handover.done()?.stack;
   const input: ApplyPlanInput = {

@@ -19,6 +19,7 @@ import { diffDocuments, type DocumentDiff } from "../diff/classify.ts";
 import { describeApplyEffects, describeLockoutRisks, describeApplyRollback, listLockoutParts } from "./consequences.ts";
 import { describeAddressMove } from "./move/describe.ts";
 import { addressMoveToFieldChange, type AddressMove } from "./move/plan.ts";
+import { type ClusterGrowth, describeGrowth, growthToFieldChanges } from "./grow/plan.ts";
 import { isEquivalentK0sConfig } from "../diff/overrides.ts";
 import { formatMaskedDiff } from "../diff/files.ts";
 import { listConfigPartsForFiles } from "../render/parts.ts";
@@ -54,6 +55,7 @@ export interface ApplyPlanInput {
   readonly handedOver?: string;
   readonly newSecrets?: readonly SecretUpdate[];
   readonly move?: AddressMove;
+  readonly growth?: ClusterGrowth;
 }
 
 /** A password or WireGuard key that the apply replaces with a new value. */
@@ -88,6 +90,7 @@ export interface ApplyPlan {
   readonly files: readonly PlannedFileChange[];
   readonly newSecrets?: readonly SecretUpdate[];
   readonly move?: AddressMove;
+  readonly growth?: ClusterGrowth;
   /** The charts that Helm must install or upgrade. */
   readonly charts: readonly string[];
   /** The k0s services to restart, without the .service suffix. */
@@ -101,7 +104,7 @@ export interface ApplyPlan {
 }
 
 export function planApply(input: ApplyPlanInput): ApplyPlan {
-  const { running, proposal, fingerprintKey, newSecrets = [], move } = input;
+  const { running, proposal, fingerprintKey, newSecrets = [], move, growth } = input;
   // The fields are picked one by one because callers may pass a whole baseline, which has a `document` of its own.
   const { hostname, machineId, addresses } = input.node;
   const handedOver = input.handedOver === undefined ? {} : { handedOver: input.handedOver };
@@ -125,12 +128,13 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
           ],
     ),
     ...(move === undefined ? {} : { addressChange: addressMoveToFieldChange(move) }),
+    ...(growth === undefined ? {} : { growthChanges: growthToFieldChanges(growth) }),
     ...(input.chartPresences === undefined ? {} : { chartPresences: input.chartPresences }),
     ...handedOver,
   });
   const emptyPlan = { files: [], charts: [], restarts: [], consequences: [], undo: [] };
   if (diff.result === "unchanged") return { diff, ...emptyPlan, warnings: [] };
-  const after = render(proposal, move?.addresses);
+  const after = render(proposal, (move ?? growth)?.addresses);
   if (diff.result === "refused") return { diff, ...emptyPlan, warnings: after.findings };
   const before = render(running);
   const files = changedFiles(before, after, input, diff);
@@ -139,14 +143,16 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
     files,
     newSecrets,
     ...(move === undefined ? {} : { move }),
+    ...(growth === undefined ? {} : { growth }),
     charts: changedCharts(diff),
     restarts:
-      move !== undefined || listConfigPartsForFiles(files).some(({ notice }) => notice === "restart-k0s")
+      (move ?? growth) !== undefined || listConfigPartsForFiles(files).some(({ notice }) => notice === "restart-k0s")
         ? [k0sUnitNameOf(proposal)]
         : [],
     consequences: [
       ...describeApplyEffects(running, proposal, diff),
       ...(move === undefined ? [] : describeAddressMove(proposal, move)),
+      ...(growth === undefined ? [] : describeGrowth(proposal, growth)),
       ...describeLockoutRisks(listLockoutParts(files, diff)),
     ],
     undo: describeApplyRollback(diff, { fileCount: files.length, isConfirmed: input.isConfirmed === true }),
@@ -181,6 +187,10 @@ function changedFiles(
   if (input.move?.unit !== undefined) {
     const { old: text, file } = input.move.unit;
     const diff = formatMaskedDiff(file.path, text, file.content, key);
+    changes.push({ action: "write", path: file.path, file, diff, isUnrecorded: true });
+  }
+  for (const { file, shown } of input.growth?.edits ?? []) {
+    const diff = formatMaskedDiff(file.path, shown.old, shown.new, key);
     changes.push({ action: "write", path: file.path, file, diff, isUnrecorded: true });
   }
   return changes.toSorted((a, b) => (a.path < b.path ? -1 : 1));

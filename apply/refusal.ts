@@ -3,14 +3,15 @@
  * make the change.
  */
 import type { CachedReleaseIndex } from "../lib/bundle/index-model.ts";
-import type { FieldChange } from "../api/wire.ts";
+import type { FieldChange, Removal } from "../api/wire.ts";
 import { CONFIRM_WITHIN_RANGE } from "../api/confirmation.ts";
+import { describeReset, type DocumentChange, findImmutableFieldHint, isNewStorage } from "./immutable-hints.ts";
 import { formatK0sUpgradeHint } from "./k0s-version.ts";
 import type { ApplyPlan } from "./plan.ts";
 import { type ApplyRefusal, applyRefusal, type ApplyRequest } from "./service/model.ts";
 import { listLockoutParts } from "./consequences.ts";
 
-interface RefusalContext extends Pick<ApplyRequest, "isDryRun" | "confirmWithinMs" | "isCoordinated"> {
+interface RefusalContext extends DocumentChange, Pick<ApplyRequest, "isDryRun" | "confirmWithinMs" | "isCoordinated"> {
   /** The manifest stack that GitOps now owns. */
   readonly handedOver?: string;
   /** Returns the last fetched release index. Called only when a k0s version change is refused. */
@@ -18,9 +19,6 @@ interface RefusalContext extends Pick<ApplyRequest, "isDryRun" | "confirmWithinM
 }
 
 const isMovedAddon = (field: FieldChange): boolean => field.class === "immutable" && field.hint !== undefined;
-
-const isNewStorage = (field: FieldChange): boolean =>
-  /^(?:disks|raid|luks)\[[^\]]+\]$/.test(field.path) && field.old === undefined;
 
 export function findApplyRefusal({ diff, files }: ApplyPlan, context: RefusalContext): ApplyRefusal | undefined {
   const { isDryRun, confirmWithinMs, isCoordinated } = context;
@@ -49,14 +47,7 @@ export function findApplyRefusal({ diff, files }: ApplyPlan, context: RefusalCon
     const error = `an apply never sets up disks: add ${names} with \`cctl disk add ADDR --file FILE\`, using a document that changes nothing else`;
     return applyRefusal(409, "immutable", error, { refused: { fields, removed: [] } });
   }
-  if (fields.length > 0 || diff.removed.length > 0) {
-    const names = [
-      ...fields.map(({ path }) => path),
-      ...diff.removed.map(({ path, name }) => `${path} (${name} is removed)`),
-    ];
-    const error = `this node is already bootstrapped, so these changes cannot be applied: ${names.join(", ")}; changing an immutable field requires \`cctl reset\`, and removed resources must first be deleted with kubectl`;
-    return applyRefusal(409, "immutable", error, { refused: { fields, removed: diff.removed } });
-  }
+  if (fields.length > 0 || diff.removed.length > 0) return refuseImmutableChanges(fields, diff.removed, context);
   if (diff.reason === "patch-overrides") {
     const error = `k0s.patch changes settings that are immutable on a running node: ${diff.overrides.join(", ")}; if this is intended, pass --own-patch`;
     return applyRefusal(409, "patch-overrides", error);
@@ -74,4 +65,28 @@ export function findApplyRefusal({ diff, files }: ApplyPlan, context: RefusalCon
   const guarded = diff.fields.filter((field) => !isGuarded || field.class === "guarded");
   const error = `changing ${guarded.map(({ path }) => path).join(", ")} could lock you out, so the change must be confirmed or it rolls back: set a time limit with --confirm-within 2m (confirmWithin, ${CONFIRM_WITHIN_RANGE.words}); nothing was changed`;
   return applyRefusal(409, "needs-confirmation", error, { refused: { fields: guarded, removed: [] } });
+}
+
+/** Mentions a reset only for the fields that nothing else can change. */
+function refuseImmutableChanges(
+  changed: readonly FieldChange[],
+  removed: readonly Removal[],
+  change: DocumentChange,
+): ApplyRefusal {
+  const hints = changed.map((field) => findImmutableFieldHint(field, change));
+  // A hint that several fields share is printed once, after the last of them.
+  const fields = changed.map((field, at) => {
+    const hint = hints[at];
+    return hint === undefined || hints.lastIndexOf(hint) !== at ? field : { ...field, hint };
+  });
+  const needingReset = changed.filter((_, at) => hints[at] === undefined).map(({ path }) => path);
+  const names = [
+    ...changed.map(({ path }) => path),
+    ...removed.map(({ path, name }) => `${path} (${name} is removed)`),
+  ];
+  const error = [
+    `this node is already bootstrapped, so these changes cannot be applied: ${names.join(", ")}`,
+    ...(needingReset.length === 0 ? [] : [describeReset(needingReset, change)]),
+  ].join("; ");
+  return applyRefusal(409, "immutable", error, { refused: { fields, removed } });
 }

@@ -14,6 +14,7 @@ import { isSameJson } from "../lib/core/canonical-json.ts";
 import { buildClusterConfig } from "../k0s/cluster-config.ts";
 import { type RawFieldChange, diffFields, type DocumentFieldChanges, type RemovedListEntry } from "./fields.ts";
 import { maskSecretsForDisplay } from "./fingerprint.ts";
+import { isEndpointField } from "./growth.ts";
 import { findRemovedManifestObjects } from "./objects.ts";
 import { findManagedPathsChangedByPatch, listChartNames, isEquivalentK0sConfig } from "./overrides.ts";
 import { requestsOtherK0sVersion, alignEquivalentFields } from "./same-meaning.ts";
@@ -70,6 +71,8 @@ export interface DiffOptions {
   readonly secretChanges?: readonly FieldChange[];
   /** Set when the node moves to another IP address. */
   readonly addressChange?: FieldChange;
+  /** Set when the cluster grows, which may change `cluster.endpoint` and `ha`. It lists changes outside the document. */
+  readonly growthChanges?: readonly FieldChange[];
 }
 
 const OBJECT_REMOVAL_HINT =
@@ -153,6 +156,12 @@ function allowUpgradedVersion(
   return { ...found, changes: found.changes.map(relaxed) };
 }
 
+function allowGrowth(found: DocumentFieldChanges, { growthChanges }: DiffOptions): DocumentFieldChanges {
+  const relaxed = (change: RawFieldChange): RawFieldChange =>
+    isEndpointField(change.path) && change.class === "immutable" ? { ...change, class: "safe" } : change;
+  return growthChanges === undefined ? found : { ...found, changes: found.changes.map(relaxed) };
+}
+
 /**
  * Returns true if the change edits the stack that GitOps owns. Such an edit would have no effect. Dropping the stack is
  * allowed.
@@ -231,7 +240,8 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
   const replaced = options.replaced ?? [];
   const before = normalizeReplacedDiskRefs(running, replaced);
   const after = alignEquivalentFields(before, normalizeReplacedDiskRefs(proposal, replaced), options.k0sVersion);
-  const found = allowHarmlessRemovals(allowUpgradedVersion(diffFields(before, after), after, options), options);
+  const compared = allowGrowth(diffFields(before, after), options);
+  const found = allowHarmlessRemovals(allowUpgradedVersion(compared, after, options), options);
   const { changes, gone } = found;
   const addresses = options.addresses ?? {};
   const configs = { running: k0sConfigOf(running, addresses), proposal: k0sConfigOf(proposal, addresses) };
@@ -252,10 +262,11 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
   const reason = isHandedOverEdited ? "handed-over" : mustOwn ? "patch-overrides" : undefined;
   const fields = changes
     .map((change) => toPublicChange(change, options.fingerprintKey, options))
-    .concat(options.secretChanges ?? [], options.addressChange ?? [])
+    .concat(options.secretChanges ?? [], options.addressChange ?? [], options.growthChanges ?? [])
     .toSorted((a, b) => (a.path < b.path ? -1 : 1));
   const isSameForK0s = (): boolean =>
     options.addressChange === undefined &&
+    options.growthChanges === undefined &&
     isEquivalentK0sConfig(configs.running, configs.proposal) &&
     isSameJson(renderProxyAndTrustFiles(running), renderProxyAndTrustFiles(proposal)) &&
     isSameJson(renderKubeletDropIn(running, addresses), renderKubeletDropIn(proposal, addresses));

@@ -8,8 +8,8 @@ import type { AppError } from "../lib/core/app-error.ts";
 import { parseJson } from "../lib/core/json.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
-import { requestWithKubeconfig, requestAsKubelet } from "./membership/query.ts";
-import { K0S_DATA_DIR } from "./paths.ts";
+import { requestWithKubeconfig } from "./membership/query.ts";
+import { K0S_DATA_DIR, KUBELET_KUBECONFIG_PATH } from "./paths.ts";
 
 const TIMEOUT_MS = 10_000;
 const PROBE_TIMEOUT_MS = 5_000;
@@ -27,7 +27,16 @@ export async function isNodeLocalLbMissing(host: Host, k0sVersion: string): Prom
   const kubeconfig = await host.files.stat(BALANCER_KUBECONFIG);
   if (!kubeconfig.ok) return undefined;
   if (kubeconfig.value !== null) return false;
-  const profile = await readWorkerProfile(host, k0sVersion);
+  return isNodeLocalLbEnabled(host, k0sVersion);
+}
+
+/** Returns true if the cluster tells its nodes to run a balancer, or undefined if the query fails. */
+export async function isNodeLocalLbEnabled(
+  host: Host,
+  k0sVersion: string,
+  kubeconfig?: string,
+): Promise<boolean | undefined> {
+  const profile = await readWorkerProfile(host, k0sVersion, kubeconfig);
   return profile === undefined
     ? undefined
     : getValueAtPath(settingOf(profile, "nodeLocalLoadBalancing"), ["enabled"]) === true;
@@ -67,11 +76,15 @@ function controllersIn(profile: unknown): readonly string[] {
 }
 
 /** Fetches k0s's worker ConfigMap, or returns undefined if the cluster does not return it. */
-async function readWorkerProfile(host: Host, k0sVersion: string): Promise<unknown> {
+async function readWorkerProfile(
+  host: Host,
+  k0sVersion: string,
+  kubeconfig = KUBELET_KUBECONFIG_PATH,
+): Promise<unknown> {
   const minor = /^v(\d+\.\d+)\./.exec(k0sVersion)?.[1];
   if (minor === undefined) return undefined;
   const path = `/api/v1/namespaces/kube-system/configmaps/worker-config-default-${minor}`;
-  const response = await requestAsKubelet(host, path, TIMEOUT_MS);
+  const response = await requestWithKubeconfig(host, kubeconfig, path, { timeoutMs: TIMEOUT_MS });
   if (response?.ok !== true || response.value.status !== 200) return undefined;
   const profile = parseJson(new TextDecoder().decode(response.value.body));
   const data = getValueAtPath(profile, ["data"]);

@@ -53,6 +53,8 @@ export interface ApplyRequest {
   readonly secrets?: Readonly<Record<string, string>>;
   /** Set if the apply also changes the node's address. See `ApplyBody.move`. */
   readonly move?: { readonly address?: string | undefined; readonly skipQuorumCheck?: boolean | undefined };
+  /** Set if the apply also gives the cluster a shared endpoint. See `ApplyBody.grow`. */
+  readonly grow?: { readonly endpoint?: string | undefined };
   /** How long an operator has to confirm the applied change before it rolls back. */
   readonly confirmWithinMs?: number;
   /** If set, the first connection with a certificate from the new CA confirms the change. */

@@ -13,6 +13,8 @@ import { resolveOperatorCa } from "../../provision/first-boot/read-operator-ca.t
 import { changesClusterContent, canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import { hostnameAndEtcdAddressOf } from "../cluster-content.ts";
 import { ensureFingerprintKey } from "../fingerprint-key.ts";
+import { prepareGrowth } from "../grow/check.ts";
+import { GROWTH_REFUSED_CODE } from "../grow/plan.ts";
 import { checkUnicastPeersChange } from "../ha.ts";
 import { findSecretChanges } from "../new-secrets.ts";
 import { lintOutdatedK0sVersion } from "../k0s-version.ts";
@@ -83,11 +85,21 @@ export async function handleApplyRequest(
     );
   }
   const move = moveResult?.value;
+  const grown =
+    request.grow && (await prepareGrowth(host, baseline, { ...request, running, proposal, ...request.grow }));
+  if (grown?.ok === false) {
+    const { code } = grown.error;
+    const status = code === GROWTH_REFUSED_CODE ? 409 : 503;
+    return applyRefusal(status, code, `nothing was changed: ${formatError(grown.error)}`);
+  }
+  const growth = grown?.value;
+  const addresses = (move ?? growth ?? baseline).addresses;
   const basePlan = await planApplyFromNodeState(dependencies, baseline, {
     running,
     proposal,
     newSecrets: secrets.value.taken,
     ...(move === undefined ? {} : { move }),
+    ...(growth === undefined ? {} : { growth }),
     acknowledgesPatch: request.acknowledgesPatch,
     isConfirmed: request.confirmWithinMs !== undefined,
   });
@@ -95,6 +107,8 @@ export async function handleApplyRequest(
   const index = () => parseCachedReleaseIndex(state.meta.get("index"));
   const planRefusal = findApplyRefusal(basePlan, {
     ...request,
+    running,
+    proposal,
     index,
     ...(handedOver === undefined ? {} : { handedOver }),
   });
@@ -103,7 +117,7 @@ export async function handleApplyRequest(
     const error = `this document does not change the node's address ${baseline.addresses.nodeIp}: apply it with \`cctl apply\`, or choose another of the node's addresses with --address; nothing was changed`;
     return applyRefusal(409, ADDRESS_MOVE_REFUSED_CODE, error);
   }
-  const linksRefusal = await checkLinkChanges(host, running, proposal, move?.addresses ?? baseline.addresses);
+  const linksRefusal = await checkLinkChanges(host, running, proposal, addresses);
   if (linksRefusal !== undefined) return linksRefusal;
   const problems = await lintNewOverlayPeers(host, running, proposal, request.isDryRun);
   if (problems.length > 0) {
@@ -114,7 +128,7 @@ export async function handleApplyRequest(
       { problems },
     );
   }
-  const peersProblem = checkUnicastPeersChange(running, proposal, baseline.addresses);
+  const peersProblem = checkUnicastPeersChange(running, proposal, addresses);
   if (peersProblem !== undefined) return applyRefusal(409, "ha-peers", `${peersProblem}; nothing was changed`);
   const isCoordinated = request.isCoordinated === true;
   const coordination = await checkControllerCoordination(dependencies, {
@@ -135,6 +149,7 @@ export async function handleApplyRequest(
     ]),
     ...(controlPlane === undefined ? {} : { controlPlane }),
     ...(move === undefined ? {} : { move: summarizeAddressMove(move, baseline.hostname) }),
+    ...(growth === undefined ? {} : { grow: { endpoint: growth.endpoint } }),
     ...(request.isRollingStep === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),
   };
   if (request.isDryRun && plan.diff.result !== "unchanged") {

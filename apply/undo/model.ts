@@ -23,6 +23,8 @@ export interface UncommittedApply extends Pick<AppliedConfigBaseline, "rendered"
   readonly text: string;
   /** For an address change, the new addresses to record and whether etcd's peer URL must be updated. */
   readonly moved?: { readonly addresses: AppliedConfigBaseline["addresses"]; readonly hasPeerAddress: boolean };
+  /** For a growth, the addresses to record and the cluster's new endpoint. */
+  readonly grown?: { readonly addresses: AppliedConfigBaseline["addresses"]; readonly endpoint: string };
   readonly charts: { readonly names: readonly string[]; readonly before: readonly (readonly [string, ChartState])[] };
 }
 

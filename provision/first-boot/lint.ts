@@ -7,7 +7,7 @@ import { K0S_DEFAULT_VRRP_ROUTER_ID } from "../../config/schema/service.ts";
 import type { Document } from "../../config/document.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { VrrpAdvertisement } from "../../k0s/vip/parse.ts";
-import type { NetworkLink, MachineFacts } from "../machine/facts.ts";
+import type { NetworkLink, NetworkState, MachineFacts } from "../machine/facts.ts";
 import type { PlanningFindingCode } from "../machine/finding-codes.ts";
 import { k0sSupportsRegistryConfig } from "../../render/outbound/render-registries.ts";
 import type { DnsLookupResult } from "../machine/secrets.ts";
@@ -271,7 +271,13 @@ function lintOverlayMtu(document: Document, facts: MachineFacts): Finding[] {
   });
 }
 
-function lintHa({ document, facts, probes, hasK0sRecord }: BootstrapLintInput): Finding[] {
+interface HaLintInput extends Omit<BootstrapLintInput, "facts"> {
+  readonly facts: NetworkState;
+  /** Set if the only controller of a running cluster gets the virtual IP. */
+  readonly isGrowing?: true;
+}
+
+export function lintHa({ document, facts, probes, hasK0sRecord, isGrowing }: HaLintInput): Finding[] {
   const { ha, cluster } = document;
   if (!ha.enabled || ha.virtualIP === undefined) return [];
   const findings: Finding[] = [];
@@ -342,7 +348,7 @@ function lintHa({ document, facts, probes, hasK0sRecord }: BootstrapLintInput): 
         error("vip-own", path, `'${vip}' is already assigned to this node`, "the virtual IP must be an unused address"),
       );
     }
-    findings.push(...lintNewCluster(document, vip, probes));
+    findings.push(...(isGrowing ? lintVrrpConflicts : lintNewCluster)(document, vip, probes));
   }
   if (facts.routes.some(({ gateway }) => gateway !== undefined && isSameIpAddress(gateway, vip))) {
     findings.push(error("vip-gateway", path, `virtual IP '${vip}' is the gateway's address`));
@@ -364,16 +370,22 @@ function lintHa({ document, facts, probes, hasK0sRecord }: BootstrapLintInput): 
 /**
  * Refuses to create a new cluster if its virtual IP or router id is in use, because two clusters would then share it.
  */
-function lintNewCluster(
-  document: Document,
-  vip: string,
-  { responding, holders = [], heard = [] }: NetworkConflictProbeResults,
-): Finding[] {
+function lintNewCluster(document: Document, vip: string, probes: NetworkConflictProbeResults): Finding[] {
+  const { responding } = probes;
   if (document.join !== undefined) return [];
   if (responding.length > 0) {
     const message = `this cluster already exists: got a response from ${responding.join(", ")}`;
     return [error("cluster-exists", "join", message, "give this node a join token")];
   }
+  return lintVrrpConflicts(document, vip, probes, "if that is this cluster, give this node a join token; otherwise ");
+}
+
+function lintVrrpConflicts(
+  document: Document,
+  vip: string,
+  { holders = [], heard = [] }: NetworkConflictProbeResults,
+  hintPrefix = "",
+): Finding[] {
   const findings: Finding[] = [];
   if (holders.length > 0) {
     const message = `virtual IP '${vip}' is already in use by ${holders.join(", ")}`;
@@ -384,7 +396,7 @@ function lintNewCluster(
   if (others.length > 0) {
     const message = `VRRP router ID ${id} is already in use on this network, advertised by ${others.join(", ")}`;
     const taken = [...new Set(heard.map(({ virtualRouterId }) => virtualRouterId))].toSorted((a, b) => a - b);
-    const hint = `if that is this cluster, give this node a join token; otherwise choose another ha.virtualRouterID (in use: ${taken.join(", ")})`;
+    const hint = `${hintPrefix}choose another ha.virtualRouterID (in use: ${taken.join(", ")})`;
     findings.push(error("vrid-taken", "ha.virtualRouterID", message, hint));
   }
   return findings;

@@ -143,7 +143,7 @@ async function handleCreateJoinToken({
   if (document.role === "single") {
     return problem(
       409,
-      "nodes cannot join a single-node cluster; a multi-node cluster must be created with the controller role",
+      "nodes cannot join a single-node cluster; to add workers, give this node the role controller+worker in a cluster file, and `cctl cluster apply` prints how to keep its data",
       {
         reason: NOT_JOINABLE_ERROR_CODE,
       },

@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { CONFIRM_WITHIN_RANGE, parseConfirmWithin } from "../../../api/confirmation.ts";
 import { parseIp } from "../../../config/ip.ts";
+import { hostnameOrIpSchema } from "../../../config/schema/fields.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../../config/load.ts";
 import { mergeClusterWideBlocks } from "../../../config/with-blocks.ts";
 import { type Finding, hasErrors } from "../../../lib/core/finding.ts";
@@ -58,6 +59,10 @@ export const applyRequestBodySchema = z.strictObject({
     })
     .optional()
     .meta({ description: "also change the address by which the cluster knows the node; requires confirmWithin" }),
+  grow: z.strictObject({ endpoint: hostnameOrIpSchema.optional() }).optional().meta({
+    description:
+      "also give the cluster a shared endpoint: its only controller may add ha and change cluster.endpoint, and a worker switches to the endpoint",
+  }),
   confirmWithin: z
     .string()
     .optional()
@@ -89,6 +94,9 @@ export async function handleApplyConfig(
         reason: "invalid-body",
       },
     );
+  }
+  if (body.grow !== undefined && body.move !== undefined) {
+    return problem(400, "grow and move cannot be used together; move the node first", { reason: "not-together" });
   }
   const { secrets = {} } = body;
   const refusedSecrets = refuseInvalidSecrets(secrets);
@@ -146,6 +154,7 @@ export async function handleApplyConfig(
     ...(body.inTurn === true ? { isRollingStep: true } : {}),
     ...(body.rotate === undefined ? {} : { rotate: body.rotate }),
     ...(body.move === undefined ? {} : { move: body.move }),
+    ...(body.grow === undefined ? {} : { grow: body.grow }),
     ...(confirmWithinMs === undefined ? {} : { confirmWithinMs }),
     requester,
   };

@@ -1,0 +1,44 @@
+/** Finds, for a change that an apply refuses as immutable, a way to make it that keeps the node's data. */
+import type { FieldChange } from "../api/wire.ts";
+import type { Document } from "../config/document.ts";
+import { canGrowTo, isEndpointField } from "../diff/growth.ts";
+
+export interface DocumentChange {
+  readonly running: Document;
+  readonly proposal: Document;
+}
+
+const ROLE_BY_RESTORE_HINT =
+  "a restore changes the role and keeps the cluster's objects: run `cctl backup ADDR --file BACKUP`, `cctl reset ADDR --destroy-cluster`, `cctl enroll ADDR` and `cctl restore ADDR BACKUP --config FILE`; volumes stay, unless they are under /var/lib/k0s or on an encrypted system disk";
+
+export const isNewStorage = (field: FieldChange): boolean =>
+  /^(?:disks|raid|luks)\[[^\]]+\]$/.test(field.path) && field.old === undefined;
+
+/** Returns undefined if only a reset can make the change. */
+export function findImmutableFieldHint(field: FieldChange, change: DocumentChange): string | undefined {
+  const { path } = field;
+  const { running, proposal } = change;
+  if (field.hint !== undefined) return field.hint;
+  if (isNewStorage(field))
+    return "add it with `cctl disk add ADDR --file FILE`, using a document that changes nothing else";
+  const [, array] = /^raid\[([^\]]+)\]\.devices$/.exec(path) ?? [];
+  if (array !== undefined)
+    return `to replace a disk, run \`cctl disk replace ADDR ${array}\`; the number of disks is fixed`;
+  if (path.startsWith("install.")) return "install the node again to change how it is installed, or undo this change";
+  if (path.startsWith("join.") && running.role === proposal.role)
+    return "a node uses join only at its first boot, so undo this change";
+  if (isEndpointField(path) && canGrowTo(running, proposal))
+    return "to give the cluster a shared endpoint, set grow in the API request";
+  if (path === "storage.type" && proposal.role !== "worker" && running.role !== "worker")
+    return `k0s cannot convert a datastore, so set storage.type to ${running.storage.type}; SQLite allows workers, but only one controller`;
+  if (path === "role" && running.role === "single" && proposal.role !== "worker") return ROLE_BY_RESTORE_HINT;
+  return undefined;
+}
+
+/** Describes the reset that the remaining fields need, and how to keep the cluster through it. */
+export function describeReset(paths: readonly string[], { running, proposal }: DocumentChange): string {
+  const reset = `changing ${paths.join(", ")} requires a reset, which erases the node's Kubernetes data (see \`cctl reset ADDR --dry-run\`)`;
+  return running.role === "worker" || proposal.role === "worker"
+    ? reset
+    : `${reset}; if this is the only controller, run \`cctl backup ADDR\` first`;
+}
