@@ -3,24 +3,23 @@
  * operator's machine.
  */
 import { deriveAgeRecipients } from "../../lib/archive/age.ts";
-import { decryptAndValidateBackup } from "../../lib/archive/archive.ts";
-import { MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
-import { parseBackupFileName } from "../../lib/archive/names.ts";
-import { tapStream } from "../../lib/archive/stream.ts";
 import { isAgeRecipient } from "../../config/age-key.ts";
-import type { BackupBody } from "../../api/backup.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import type { Secret } from "../../lib/core/secret.ts";
-import { readUnverifiedRole } from "../../lib/pki/verify.ts";
 import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { readOrCreateBackupKey, readBackupKey } from "../cli/backup-key.ts";
+import {
+  createBackup,
+  downloadBackup,
+  refuseExistingFile,
+  takeVerifiedBackup,
+  type VerifiedBackup,
+  verifyBackup,
+} from "../client/backup.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { followOperation } from "../client/follow.ts";
-import { requireParentDirectory } from "../cli/output-file.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatBackupList, formatBackupManifest } from "../output/backup.ts";
 
@@ -88,7 +87,7 @@ export const backupCommands: readonly CctlCommand[] = [
     isStoreOptional: true,
     async run(context, { positionals: [file = ""], flags }) {
       const key = await readBackupKey(context, flags.get("key"));
-      return key.ok ? verifyBackup(context, file, key.value) : key;
+      return key.ok ? printBackup(context, await verifyBackup(context, file, key.value)) : key;
     },
   },
   {
@@ -108,19 +107,6 @@ async function printKey(context: CctlContext): CommandResult {
   if (context.output === "text") context.io.out(`${recipients.value.join("\n")}\n`);
   else printJsonOrYaml(context, { recipients: recipients.value });
   return ok(cctlExitCodes.done);
-}
-
-/** Creates a backup on the node, waits for it to finish and returns its name. */
-async function createBackup(
-  context: CctlContext,
-  client: NodeClient,
-  body: BackupBody,
-): Promise<Result<string, AppError>> {
-  const response = await client.post("/v1/backup", body);
-  if (!response.ok) return response;
-  const { operation, name } = response.value.json;
-  const finished = await followOperation(context, client, operation);
-  return finished.ok ? ok(name) : finished;
 }
 
 async function runScheduled(context: CctlContext, { positionals: [node = ""] }: ParsedArguments): CommandResult {
@@ -146,18 +132,7 @@ async function createAndFetch(
   if (!available.ok) return available;
   const client = await createNodeClient(context, node);
   if (!client.ok) return client;
-  // The node would also refuse a non-admin, but only after cctl had already created a backup key.
-  const certificate = await context.store.readText("certificate");
-  if (!certificate.ok) return certificate;
-  if (certificate.value === undefined || readUnverifiedRole(certificate.value) !== "admin")
-    return fail("not-authorised", "creating a backup requires the admin role, which your certificate does not have");
-  const key = await readOrCreateBackupKey(context);
-  if (!key.ok) return key;
-  const ownRecipients = await deriveAgeRecipients(key.value);
-  if (!ownRecipients.ok) return ownRecipients;
-  const name = await createBackup(context, client.value, { recipients: [...ownRecipients.value, ...others] });
-  const saved = name.ok ? await downloadBackup(context, client.value, name.value, file) : name;
-  return saved.ok ? verifyBackup(context, saved.value, key.value) : saved;
+  return printBackup(context, await takeVerifiedBackup(context, client.value, { file, others }));
 }
 
 async function listBackups(context: CctlContext, { positionals: [node = ""] }: ParsedArguments): CommandResult {
@@ -198,50 +173,16 @@ async function fetchStored(
   const name = requestedName === undefined ? await findNewestBackup(client.value, sender) : ok(requestedName);
   const saved = name.ok ? await downloadBackup(context, client.value, name.value, flags.get("file"), sender) : name;
   if (!saved.ok) return saved;
-  if (key.ok) return verifyBackup(context, saved.value, key.value);
+  if (key.ok) return printBackup(context, await verifyBackup(context, saved.value, key.value));
   context.io.err(`cctl: warning: the backup was downloaded but not verified: ${key.error.message}\n`);
   if (context.output === "text") context.io.out(`${saved.value}\n`);
   else printJsonOrYaml(context, { file: saved.value });
   return ok(cctlExitCodes.done);
 }
 
-async function refuseExistingFile(context: CctlContext, file: string): Promise<Result<void, AppError>> {
-  const directory = await requireParentDirectory(context, file);
-  if (!directory.ok) return directory;
-  const existing = await context.files.stat(file, { noFollow: true });
-  if (!existing.ok) return existing;
-  return existing.value === null
-    ? ok(undefined)
-    : fail("exists", `${file} already exists`, { hint: "pass a different --file" });
-}
-
-/** Downloads a backup and returns the path of the local file. */
-async function downloadBackup(
-  context: CctlContext,
-  client: NodeClient,
-  name: string,
-  outputFile?: string,
-  sender?: string,
-): Promise<Result<string, AppError>> {
-  // The name comes from the node and becomes a local path, so it must be validated.
-  if (parseBackupFileName(name) === undefined) return fail("no-backup", `'${name}' is not a valid backup name`);
-  const file = outputFile ?? name;
-  const available = await refuseExistingFile(context, file);
-  if (!available.ok) return available;
-  const query = sender === undefined ? "" : `?sender=${encodeURIComponent(sender)}`;
-  const chunks = client.download(`/v1/backup/${name}${query}`, MAX_BACKUP_BYTES);
-  const written = await context.files.write(file, chunks, { mode: 0o600 });
-  if (written.ok) return ok(file);
-  const hint = `to retry, run \`cctl backup fetch ${client.name} ${name}${sender === undefined ? "" : ` --sender ${sender}`}\``;
-  return written.error.code === "unreachable" ? { ok: false, error: { ...written.error, hint } } : written;
-}
-
-async function verifyBackup(context: CctlContext, file: string, key: Secret): CommandResult {
-  let sizeBytes = 0;
-  const chunks = tapStream(context.files.readChunks(file), ({ length }) => (sizeBytes += length));
-  const opened = await decryptAndValidateBackup({ name: file, chunks }, key);
-  if (!opened.ok) return opened;
-  const { manifest } = opened.value;
+function printBackup(context: CctlContext, verified: Result<VerifiedBackup, AppError>): Result<number, AppError> {
+  if (!verified.ok) return verified;
+  const { file, sizeBytes, manifest } = verified.value;
   if (context.output !== "text") printJsonOrYaml(context, { file, sizeBytes, manifest });
   else
     context.io.out(
