@@ -107,6 +107,11 @@ export interface RemoveNodeAnswer {
   readonly hasNode: boolean;
   /** The etcd members that remain. */
   readonly controllers: readonly string[];
+  /**
+   * The remaining members that are down too, if there are any and the node was a member. etcd accepts no new member
+   * until they are back or removed.
+   */
+  readonly silent?: readonly string[];
 }
 
 export interface MoveMemberBody {

@@ -31,7 +31,7 @@ export function explainResetRefusal(error: AppError, client: NodeClient): AppErr
     error.code === "invalid-body" && (error.details ?? []).some((line) => line.includes('key: "keepClaim"'));
   if (!isTooOld) return error;
   return appError("too-old", `${client.label} runs an older release that cannot keep its claim through a reset`, {
-    hint: `upgrade it first: cctl upgrade ${client.name} --file BUNDLE`,
+    hint: `upgrade it first: cctl upgrade ${client.name} BUNDLE`,
   });
 }
 

@@ -123,9 +123,18 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
   const { role } = newNode.value;
   const removalPlan = await via.client.post("/v1/lifecycle/remove-node?dryRun=true", { node: old });
   if (!removalPlan.ok) return removalPlan;
-  const { isMember, hasNode, controllers } = removalPlan.value.json;
+  const { isMember, hasNode, controllers, silent = [] } = removalPlan.value.json;
   if ((isMember || hasNode) && isMember !== (role === "controller")) {
     return fail("other-role", `${old} was a ${isMember ? "controller" : "worker"}, but ${file} describes a ${role}`);
+  }
+  if (silent.length > 0) {
+    return fail(
+      "members-silent",
+      `etcd accepts no new member while ${escapeControlChars(silent.join(", "))} is also down; nothing was changed`,
+      {
+        hint: "bring the other controllers back first",
+      },
+    );
   }
   const hasPeers = role === "controller" && via.document.ha.unicastPeers.length > 0;
   if (hasPeers && members.value.length !== controllers.length) {

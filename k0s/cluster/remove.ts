@@ -6,7 +6,7 @@ import { runK0sCommand } from "../call.ts";
 import { readClusterNodes } from "../nodes/drain.ts";
 import { describeK0sFailure } from "../service/control.ts";
 import { readNodeLeasesJson, readEtcdMembers } from "./query.ts";
-import { type EtcdMember, hostOfPeerUrl } from "./members.ts";
+import { type EtcdMember, etcdQuorumSize, hostOfPeerUrl } from "./members.ts";
 import { parseControllerHeartbeats } from "./parse.ts";
 import { removeEtcdMember } from "./leave.ts";
 
@@ -20,6 +20,8 @@ export interface LostNodeRecords {
   readonly hasNode: boolean;
   /** The names of the other etcd members. */
   readonly others: readonly string[];
+  /** Those of `others` that are down too. It is checked only if the machine is an etcd member. */
+  readonly silent: readonly string[];
 }
 
 /**
@@ -39,7 +41,7 @@ export async function planLostNodeRemoval(
   const others = members.value.filter((one) => one !== member).map((one) => one.name);
   const hint = "use `cctl reset` to remove a node that is still running";
   if (node?.isReady === true) return fail("alive", `node ${name} is still Ready`, { hint });
-  if (member === undefined) return ok({ name, hasNode: node !== undefined, others });
+  if (member === undefined) return ok({ name, hasNode: node !== undefined, others, silent: [] });
   // Without an address, `k0s etcd leave` would remove this node itself.
   if (hostOfPeerUrl(member.url) === "") return fail("etcd", `etcd has no peer address for ${name}`);
   const alive = await findLiveControllers(host);
@@ -47,11 +49,29 @@ export async function planLostNodeRemoval(
   // The counts are compared too, because k0s.patch may give members names that differ from their hostnames.
   if (alive.value.includes(name) || alive.value.length > others.length)
     return fail("alive", `controller ${name} is still running`, { hint });
-  if (alive.value.length < others.length) {
-    const message = `other controllers besides ${name} are also down; still running: ${alive.value.join(", ")}`;
-    return fail("members-silent", message, { hint: "bring the other controllers back first" });
-  }
-  return ok({ name, member, hasNode: node !== undefined, others });
+  const silent = alive.value.length === others.length ? ok([]) : checkOthersDown(name, others, alive.value);
+  return silent.ok ? ok({ name, member, hasNode: node !== undefined, others, silent: silent.value }) : silent;
+}
+
+/**
+ * Returns the other members that are down too, if `name` can be removed nevertheless. Every running controller must be
+ * identified as another member, and together they must be a quorum without any help from a silent one.
+ */
+function checkOthersDown(
+  name: string,
+  others: readonly string[],
+  alive: readonly string[],
+): Result<readonly string[], AppError> {
+  const silent = others.filter((other) => !alive.includes(other.toLowerCase()));
+  const unidentified = alive.filter((one) => !others.some((other) => other.toLowerCase() === one));
+  const quorum = etcdQuorumSize(others.length + 1);
+  if (unidentified.length === 0 && alive.length >= quorum) return ok(silent);
+  const message = `other controllers besides ${name} are also down; still running: ${alive.join(", ") || "none"}`;
+  const detail =
+    unidentified.length > 0
+      ? `etcd has no member named ${unidentified.join(" or ")}, so member ${name} may belong to a running controller`
+      : `removing a member needs ${quorum} running controllers of ${others.length + 1}`;
+  return fail("members-silent", message, { details: [detail], hint: "bring the other controllers back first" });
 }
 
 /** Returns the hostnames of the controllers that renew their Lease during the watch period. */

@@ -133,3 +133,9 @@ test("removes no node while a second controller is unreachable", async () => {
   expect((await site.cctl(REPLACE)).err).toContain("other controllers besides n3 are also down");
   expect(removed).toEqual([]);
 });
+
+test("removes no node if etcd could not accept the new one, although it has quorum", async () => {
+  Object.assign(site.controlPlane, { members: ["n1", "n2", "n3", "n5", "n6"], silent: ["n3", "n6"] });
+  expect((await site.cctl(REPLACE)).err).toContain("etcd accepts no new member while n6 is also down");
+  expect(removed).toEqual([]);
+});

@@ -54,12 +54,17 @@ async function handleRemoveNode({
     return problem(409, `cannot remove ${name}: it is the node handling this request`, { reason: "alive" });
   const found = await planLostNodeRemoval(host, name, canHaveMultipleControllers(controller.value.document));
   if (!found.ok) return toProblemResponse(found.error);
-  const { member, hasNode, others } = found.value;
+  const { member, hasNode, others, silent } = found.value;
   if (!isDryRun && (hasNode || member !== undefined)) {
     const removed = await removeLostNode(host, found.value);
     if (!removed.ok) return toProblemResponse(removed.error);
     const message = `${name} was removed from the cluster${member === undefined ? "" : ", including its etcd member"}`;
     state.events.add({ atMs: host.clock.nowMs(), kind: "node-removed", severity: "warning", message });
   }
-  return jsonResponse(200, { isMember: member !== undefined, hasNode, controllers: others } satisfies RemoveNodeAnswer);
+  return jsonResponse(200, {
+    isMember: member !== undefined,
+    hasNode,
+    controllers: others,
+    ...(silent.length === 0 ? {} : { silent }),
+  } satisfies RemoveNodeAnswer);
 }
