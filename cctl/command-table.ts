@@ -17,6 +17,7 @@ import { applyCommands } from "./commands/apply.ts";
 import { backupCommands } from "./commands/backup.ts";
 import { baselineAdoptCommand } from "./commands/baseline.ts";
 import { bootloaderUpdateCommand } from "./commands/bootloader.ts";
+import { withClusterFileReminder } from "./client/cluster-file-reminder.ts";
 import { createNodeClient } from "./client/client.ts";
 import { clusterInitCommand } from "./commands/cluster-init.ts";
 import { clusterRenderCommand } from "./commands/cluster-write-documents.ts";
@@ -100,7 +101,7 @@ const completionCommand: CctlCommand = {
   },
 };
 
-export const cctlCommands: readonly CctlCommand[] = [
+const commands: readonly CctlCommand[] = [
   ...pkiCommands,
   pkiRevokeCommand,
   pkiExportCommand,
@@ -150,6 +151,10 @@ export const cctlCommands: readonly CctlCommand[] = [
   versionCommand,
   completionCommand,
 ];
+
+export const cctlCommands = commands.map((command) =>
+  command.editsDocument ? withClusterFileReminder(command) : command,
+);
 
 export const parseCctlCommandLine = (argv: readonly string[]): Result<ParsedCommandLine<CctlCommand>, AppError> =>
   parseCommandLine(argv, cctlCommands, offlineCommandUsages);

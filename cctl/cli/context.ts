@@ -55,9 +55,17 @@ export interface CommandUsage {
 /** Completion candidates, keyed by the value's placeholder in the help text. */
 export type CompletionValues = Readonly<Record<string, readonly string[]>>;
 
+/** A document as plain data, without defaults. */
+export type DocumentData = Readonly<Record<string, unknown>>;
+
 export interface CctlCommand extends CommandUsage {
   /** The command also runs without a store directory. It then fails only if it reads or writes the store. */
   readonly isStoreOptional?: true;
+  /**
+   * The command changes the documents of the nodes that it is given, so it ends with the edits that their cluster file
+   * needs. A command that only prepares such a change has a function that returns the document which must follow.
+   */
+  readonly editsDocument?: true | ((document: DocumentData, args: ParsedArguments) => DocumentData);
   readonly run: (context: CctlContext, args: ParsedArguments) => Promise<Result<number, AppError>>;
 }
 

@@ -25,9 +25,15 @@ export interface ClusterFileNodes {
   readonly checkIdentities: IdentityCheck;
 }
 
+interface SelectionOptions {
+  /** Also selects known nodes at addresses that are new in the file. Reach them through `withUnsavedPins`. */
+  readonly followsFileAddresses?: boolean;
+}
+
 export async function readClusterFileNodes(
   context: CctlContext,
   path: string,
+  { followsFileAddresses = false }: SelectionOptions = {},
 ): Promise<Result<ClusterFileNodes, AppError>> {
   // The parser is imported on demand, because loading it takes longer than a `cctl status` without a file.
   const { readClusterFile } = await import("./cluster-file.ts");
@@ -36,7 +42,10 @@ export async function readClusterFileNodes(
   const { findClusterPins } = await import("./cluster-pins.ts");
   const found = await findClusterPins(context, cluster.value);
   if (!found.ok) return found;
-  const { record, machines } = found.value;
+  const { record } = found.value;
+  const machines = followsFileAddresses
+    ? await (await import("./moved-machines.ts")).followFileAddresses(context, found.value)
+    : found.value.machines;
   const { name } = cluster.value;
   return ok({
     clusterName: name,
@@ -61,6 +70,8 @@ export const notEnrolledError = (names: readonly string[], path: string): AppErr
 export interface SelectedNodes {
   /** The operands, or the addresses of the cluster file's enrolled machines. */
   readonly nodes: readonly string[];
+  /** The pins of those machines. Absent without a cluster file. */
+  readonly pins?: readonly PinnedNode[];
   /** Absent without a cluster file. */
   readonly checkIdentities?: IdentityCheck;
   /** The cluster file's other machines. Absent if there are none. */
@@ -71,17 +82,19 @@ export interface SelectedNodes {
 export async function selectNodes(
   context: CctlContext,
   { positionals, flags }: Pick<ParsedArguments, "positionals" | "flags">,
+  options: SelectionOptions = {},
 ): Promise<Result<SelectedNodes, AppError>> {
   const path = flags.get("file") ?? (await findClusterFileOperand(context, positionals));
   if (path === undefined) return ok({ nodes: positionals });
   if (positionals.length > (flags.has("file") ? 0 : 1))
     return fail("usage", `give either the cluster file ${path} or a list of nodes, not both`);
-  const read = await readClusterFileNodes(context, path);
+  const read = await readClusterFileNodes(context, path, options);
   if (!read.ok) return read;
   const { machines, checkIdentities } = read.value;
   const names = machines.flatMap(({ machine, pinned }) => (pinned === undefined ? machine.name : []));
   return ok({
     nodes: machines.flatMap(({ pinned }) => pinned?.address ?? []),
+    pins: machines.flatMap(({ pinned }) => pinned ?? []),
     checkIdentities,
     ...(names.length > 0 && { notEnrolled: { names, path } }),
   });

@@ -27,6 +27,7 @@ export const overlayKeyCommands: readonly CctlCommand[] = [
     operands: "ADDR…",
     summary: "Rotate the first node's overlay key and update its listed peers",
     example: "cctl cluster private-key node1 node2 node3",
+    editsDocument: true,
     flags: [
       createFileFlagSpec("Read the new key from this file (omit if the node generates its key)"),
       wireguardOverlayFlag,
@@ -39,6 +40,7 @@ export const overlayKeyCommands: readonly CctlCommand[] = [
     operands: "ADDR PEER",
     summary: "Rotate the preshared key between two nodes of an overlay",
     example: "cctl cluster preshared-key node1 node2",
+    editsDocument: true,
     flags: [createFileFlagSpec("Read the new key from this file"), wireguardOverlayFlag, ...CONFIG_ROLLOUT_FLAGS],
     run: changePresharedKey,
   },

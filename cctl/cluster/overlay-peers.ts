@@ -30,6 +30,7 @@ export const overlayPeerCommands: readonly CctlCommand[] = [
     operands: "ADDR…",
     summary: "Add a WireGuard peer to the overlay on these nodes",
     example: 'cctl peer add node1 node2 --key "$(cat laptop.pub)" --allowed-ip 10.9.0.9/32',
+    editsDocument: true,
     flags: [
       keyFlag,
       {
@@ -50,6 +51,7 @@ export const overlayPeerCommands: readonly CctlCommand[] = [
     operands: "ADDR…",
     summary: "Change the endpoint of an overlay peer on these nodes",
     example: 'cctl peer endpoint node1 node2 --key "$(cat node3.pub)" --endpoint 203.0.113.7:51820',
+    editsDocument: true,
     flags: [keyFlag, endpointFlag, wireguardOverlayFlag, ...CONFIG_ROLLOUT_FLAGS],
     async run(context, args) {
       const endpoint = args.flags.get("endpoint");
@@ -66,6 +68,7 @@ export const overlayPeerCommands: readonly CctlCommand[] = [
     operands: "ADDR…",
     summary: "Remove a peer from the overlay on these nodes",
     example: 'cctl peer remove node1 node2 --key "$(cat laptop.pub)"',
+    editsDocument: true,
     flags: [keyFlag, wireguardOverlayFlag, ...CONFIG_ROLLOUT_FLAGS],
     run: (context, args) =>
       changePeer(context, args, ({ member, key, path }) =>

@@ -18,6 +18,7 @@ export const registryPasswordCommand: CctlCommand = {
   operands: "ADDR…",
   summary: "Rotate a container registry's password on these nodes",
   example: "cctl cluster registry-password c1 w1 --registry registry.example.net -f password.txt",
+  editsDocument: true,
   flags: [
     {
       name: "registry",

@@ -8,6 +8,10 @@ export const addonRemoveCommand: CctlCommand = {
   summary: "Uninstall an add-on through a controller, so the document can drop it",
   example: "cctl addon remove node1 metallb --dry-run",
   flags: dryRunAndPlanIdFlags,
+  editsDocument: ({ addons, ...others }, { positionals }) => ({
+    ...others,
+    addons: Array.isArray(addons) ? addons.filter(({ name }) => name !== positionals[1]) : addons,
+  }),
   async run(context, args) {
     const name = args.positionals[1] ?? "";
     const path = `/v1/addons/${encodeURIComponent(name)}/remove` as const;

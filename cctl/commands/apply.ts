@@ -45,6 +45,7 @@ export const applyCommands: readonly CctlCommand[] = [
     operands: "ADDR…",
     summary: "Apply a document to a node, or its cluster settings to several controllers",
     example: "cctl apply node1 -f node.yaml --dry-run",
+    editsDocument: true,
     flags: [
       { name: "file", short: "f", value: "FILE", help: "Read the document from FILE (- for standard input)" },
       { name: "previous", short: "p", help: "Apply the node's previous document instead of a file" },

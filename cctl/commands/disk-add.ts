@@ -12,6 +12,7 @@ export const diskAddCommand: CctlCommand = {
   operands: "ADDR",
   summary: "Add a document's new disks, arrays and volumes to a running node",
   example: "cctl disk add node1 -f node.yaml --dry-run",
+  editsDocument: true,
   flags: [
     {
       name: "file",

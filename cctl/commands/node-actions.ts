@@ -83,6 +83,7 @@ export const nodeActionCommands: readonly CctlCommand[] = [
     operands: "ADDR ARRAY",
     summary: "Replace a disk in a RAID array or the system mirror (ARRAY `system`)",
     example: "cctl disk replace node1 data --old S6PNNJ0W --new S6PNNJ0Z --dry-run",
+    editsDocument: true,
     flags: [
       { name: "old", value: "SERIAL", help: "Select the disk to remove by serial number, WWN or path" },
       { name: "new", value: "SERIAL|PATH", help: "Select the replacement disk by serial number or path" },

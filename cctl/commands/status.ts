@@ -6,6 +6,7 @@ import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes, clusterFileFlag } from "../cli/context.ts";
 import { NO_KNOWN_NODES_ERROR } from "../store/pins.ts";
+import { withUnsavedPins } from "../store/store.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { type SelectedNodes, listRespondingNodes, notEnrolledError, selectNodes } from "../client/cluster-nodes.ts";
 import { type NodeStatusResult, type StatusQueryOptions, queryNodeStatuses } from "../client/query-nodes.ts";
@@ -29,9 +30,10 @@ export const statusCommand: CctlCommand = {
     { name: "check", help: "Exit 5 unless all nodes are in service, healthy, in-sync and consistent" },
     { name: "watch", short: "w", help: "Refresh every 2 seconds" },
   ],
-  async run(context, args) {
-    const selected = await selectNodes(context, args);
+  async run(given, args) {
+    const selected = await selectNodes(given, args, { followsFileAddresses: true });
     if (!selected.ok) return selected;
+    const context = { ...given, store: withUnsavedPins(given.store, selected.value.pins ?? []) };
     return args.flags.has("watch") ? watch(context, selected.value) : showOnce(context, selected.value, args);
   },
 };

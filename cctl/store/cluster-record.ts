@@ -87,16 +87,18 @@ const recordSchema = z.looseObject({
   ),
 });
 
-/** Reads the records of all clusters that have this name. Unknown fields are kept. */
+/** Reads the records of all clusters that have this name, or of every cluster. Unknown fields are kept. */
 export async function readClusterRecords(
   { files, store }: StoreContext,
-  clusterName: string,
+  clusterName: string | undefined,
 ): Promise<Result<readonly StoredClusterRecord[], AppError>> {
   if (store.dir === "") return ok([]);
   const names = await files.list(`${store.dir}/clusters`);
   if (!names.ok) return names.error.code === "ENOENT" ? ok([]) : names;
   const records: StoredClusterRecord[] = [];
-  for (const name of names.value.filter((each) => each.replace(/@\d+/, "") === `${clusterName}.json`).toSorted()) {
+  const isWanted = (name: string): boolean =>
+    clusterName === undefined ? name.endsWith(".json") : name.replace(/@\d+/, "") === `${clusterName}.json`;
+  for (const name of names.value.filter(isWanted).toSorted()) {
     const path = `${store.dir}/clusters/${name}`;
     const record = await readClusterRecord(files, path);
     if (!record.ok) return record;

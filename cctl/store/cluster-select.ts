@@ -99,6 +99,12 @@ export function findRecordedPin(
   return atHost.length === 1 ? atHost[0] : undefined;
 }
 
+/** Returns the name under which this cluster's record has the node. */
+export const findRecordedName = (record: ClusterRecord, pin: PinnedNode): string | undefined =>
+  listRecordedMachines(record).find(({ name, fingerprint, host }) =>
+    fingerprint === undefined ? name === pin.name && host === hostOf(pin.address) : fingerprint === pin.fingerprint,
+  )?.name;
+
 /**
  * Returns the only pin with the machine's name, provided that the store's names are those of this file: a machine that
  * was identified by other means is also the only one with its name. This serves a store without a record while the node

@@ -186,6 +186,17 @@ export const withUnsavedNode = (store: CctlStore, node: ResolvedNode): CctlStore
   resolve: async () => ok(node),
 });
 
+/** Returns a store that also has these pins at the addresses where it has none, without saving them. */
+export function withUnsavedPins(store: CctlStore, pins: readonly PinnedNode[]): CctlStore {
+  const nodes: CctlStore["nodes"] = async () => {
+    const known = await store.nodes();
+    if (!known.ok) return known;
+    const saved = new Set(known.value.map(({ address }) => address));
+    return ok(pins.filter(({ address }) => !saved.has(address)).reduce(withNodePinned, known.value));
+  };
+  return { ...store, nodes, resolve: createResolver(nodes) };
+}
+
 const createResolver =
   (nodes: CctlStore["nodes"]): CctlStore["resolve"] =>
   async (text) => {

@@ -19,6 +19,10 @@ const NAMED_LISTS: ReadonlyMap<string, readonly string[]> = new Map([
   ["registries", ["host"]],
 ] as (readonly [string, readonly string[]])[]);
 
+/** Returns the field that names this entry, or undefined if the list's entries do not merge by name. */
+export const findEntryNameField = (pattern: string, entry: object): string | undefined =>
+  NAMED_LISTS.get(pattern)?.find((field) => field in entry);
+
 interface MergePlace {
   /** Undefined inside a free-form map and below an unknown key. */
   readonly schema: z.core.$ZodType | undefined;

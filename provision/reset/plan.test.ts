@@ -96,7 +96,7 @@ describe("planning a reset", () => {
     const skipped = (standing: ClusterMembership) =>
       planReset(input({ standing, role: "controller" })).skipped.join("\n");
     expect(skipped({ kind: "last" })).toContain("the cluster's only controller");
-    expect(skipped({ kind: "worker" })).toContain("kubectl drain node1");
+    expect(skipped({ kind: "worker" })).toContain("cctl drain CONTROLLER --node node1");
     expect(skipped({ kind: "silent", reason: "etcd is away" })).toContain("etcd is away");
     expect(planReset(input({ standing: { kind: "worker" } })).left.join("\n")).toContain("kubectl delete node node1");
   });

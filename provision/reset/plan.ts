@@ -163,7 +163,7 @@ function leaveSteps({ hostname, role, standing }: ResetInput): readonly ClusterE
 }
 
 function describeSkipped({ hostname, role, standing }: ResetInput): readonly string[] {
-  const drain = `draining: this node cannot drain itself; on a controller, run: kubectl drain ${hostname}`;
+  const drain = `draining: this node cannot drain itself; first run: cctl drain CONTROLLER --node ${hostname}`;
   switch (standing.kind) {
     case "none":
       return ["draining and leaving etcd: k0s was never installed, or an earlier reset has already started erasing it"];

@@ -38,6 +38,9 @@ import { lintPinnedAddresses, type RestoreAddressInput } from "./lint-addresses.
 import type { PlannedRestore, RestoreDependencies } from "./model.ts";
 import type { UploadedBackup } from "./upload.ts";
 
+/** The first-boot findings that a node of the old cluster causes while it is running. */
+const OLD_CLUSTER_CODES: readonly string[] = ["cluster-exists", "vip-taken", "vrid-taken"];
+
 type StaleControllers = RestoreRecord["former"];
 type InspectionResult = Promise<Result<Omit<PlannedRestore, "backup" | "responding">, AppError>>;
 
@@ -173,8 +176,13 @@ async function inspectBeforeFirstBoot(
   });
   if (!planned.ok) return planned;
   const { plan } = planned.value;
-  if (hasErrors(plan.findings))
-    return unfitFailure(plan.findings, `power off the remaining nodes of the old cluster, or ${hint}`);
+  if (hasErrors(plan.findings)) {
+    const isOldClusterSeen = plan.findings.some(({ code }) => OLD_CLUSTER_CODES.includes(code ?? ""));
+    return unfitFailure(
+      plan.findings,
+      isOldClusterSeen ? `power off the remaining nodes of the old cluster, or ${hint}` : hint,
+    );
+  }
   const { machineId } = await readHostnameAndOsInfo(ports.host);
   const former = await listStaleControllers(ports.host, manifest, { machineId, addresses: plan.addresses });
   if (!former.ok) return former;

@@ -173,3 +173,11 @@ test("sends the document to an unconfigured machine and follows its first boot t
   expect([result.status, result.err]).toEqual([1, expect.stringContaining("bootstrap op1 failed: kine fails")]);
   expect(result.out).not.toContain("restored:");
 });
+
+test("ends by naming cluster apply, in place of the steps to join by hand, if a cluster file manages the cluster", async () => {
+  const { host, restore } = await setUpRestore();
+  host.put("/home/ann/.corium/clusters/shop.json", JSON.stringify({ machines: { n1: { wasInService: true } } }));
+  const { out } = await restore(["--yes"]);
+  expect(out).toMatch(/cctl reset 192\.0\.2\.12 --destroy-cluster\nNext: .* cctl cluster apply -f FILE\n$/);
+  expect(out).not.toContain("join-token");
+});

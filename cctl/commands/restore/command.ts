@@ -7,7 +7,7 @@ import { decryptAgeStream } from "../../../lib/archive/age.ts";
 import { decryptAndValidateBackup, prefixErrorWithFileName } from "../../../lib/archive/archive.ts";
 import { rechunkStream } from "../../../lib/archive/stream.ts";
 import { parseDuration } from "../../../config/duration.ts";
-import type { RestoreBody } from "../../../api/restore.ts";
+import type { RestoreAnswer, RestoreBody } from "../../../api/restore.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type ByteStream, streamErrorToResult } from "../../../lib/core/byte-stream.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
@@ -22,7 +22,9 @@ import { followOperation, listOperations, waitForNewBootstrap } from "../../clie
 import { printResponse, printResponseUnlessText } from "../../client/print-response.ts";
 import { sendRecoveryKeyIfNeeded } from "../../client/recovery-key.ts";
 import { formatShortDuration } from "../../output/printable.ts";
-import { formatRejoinInstructions, formatRestorePlan } from "./output.ts";
+import { readClusterRecords } from "../../store/cluster-record.ts";
+import { isManagedMachine } from "../../store/managed-nodes.ts";
+import { CLUSTER_APPLY_NEXT_STEP, formatRejoinInstructions, formatRestorePlan } from "./output.ts";
 import { waitForRestoredWorkload } from "./wait.ts";
 
 /** Each chunk is copied several times on its way. With 4 MiB, cctl peaks at over 200 MiB. */
@@ -73,8 +75,12 @@ async function restore(
   const plan = planned.value.json;
   const isText = context.output === "text";
   if (isText) context.io.out(formatRestorePlan(client.value.label, plan, context.clock.nowMs()));
+  // A new machine has another fingerprint, so the backup's names are all that leads to the record.
+  const records = await readClusterRecords(context, plan.backup.cluster);
+  const isFileManaged =
+    records.ok && records.value.some(({ record }) => isManagedMachine(record, plan.backup.hostname));
   if (flags.has("dry-run")) {
-    printResponse(context, planned.value, () => formatRejoinInstructions(node, plan));
+    printResponse(context, planned.value, () => formatRejoinInstructions(node, plan, isFileManaged));
     return ok(cctlExitCodes.done);
   }
   const noStaleControllers = refuseIfStaleControllersReachable(plan.former.filter(({ isAnswering }) => isAnswering));
@@ -100,16 +106,28 @@ async function restore(
       : ok(answer.operation);
   const followed = id.ok ? await followOperation(context, client.value, id.value) : id;
   if (!followed.ok) return followed;
-  if (isText) context.io.out(`restored: the cluster is responding\n${formatRejoinInstructions(node, answer)}`);
-  // A node with an earlier release does not check the workload.
-  if (answer.workloadTimeoutSeconds === undefined) return ok(cctlExitCodes.done);
-  const waitMs = timeoutMs ?? answer.workloadTimeoutSeconds * 1000;
   if (isText)
-    context.io.out(`waiting up to ${formatShortDuration(waitMs / 1000)} for the Nodes and pods of the backup\n`);
-  const running = await waitForRestoredWorkload(context, client.value, waitMs);
-  if (!running.ok) return running;
-  if (isText) context.io.out("finished: the workload is running\n");
-  return ok(cctlExitCodes.done);
+    context.io.out(`restored: the cluster is responding\n${formatRejoinInstructions(node, answer, isFileManaged)}`);
+  const running = await waitForWorkload(context, client.value, answer, timeoutMs);
+  // Workers that are missing may be just what the file has to bring back.
+  if (isText && isFileManaged) context.io.out(CLUSTER_APPLY_NEXT_STEP);
+  return running.ok ? ok(cctlExitCodes.done) : running;
+}
+
+async function waitForWorkload(
+  context: CctlContext,
+  client: NodeClient,
+  { workloadTimeoutSeconds }: RestoreAnswer,
+  timeoutMs: number | undefined,
+): Promise<Result<unknown, AppError>> {
+  // A node with an earlier release does not check the workload.
+  if (workloadTimeoutSeconds === undefined) return ok(undefined);
+  const waitMs = timeoutMs ?? workloadTimeoutSeconds * 1000;
+  const print = (text: string): void => void (context.output === "text" && context.io.out(text));
+  print(`waiting up to ${formatShortDuration(waitMs / 1000)} for the Nodes and pods of the backup\n`);
+  const running = await waitForRestoredWorkload(context, client, waitMs);
+  if (running.ok) print("finished: the workload is running\n");
+  return running;
 }
 
 /**

@@ -29,9 +29,9 @@ export function formatRestorePlan(label: string, plan: RestoreAnswer, nowMs: num
 
 /**
  * Formats the steps that reset and rejoin the pre-restore controllers, or "" if there are none. `node` is the
- * operator's name for the restored node.
+ * operator's name for the restored node. With a cluster file, `cluster apply` joins them.
  */
-export function formatRejoinInstructions(node: string, plan: RestoreAnswer): string {
+export function formatRejoinInstructions(node: string, plan: RestoreAnswer, isFileManaged: boolean): string {
   const { former, hostname, isJoinable, isOnDataDisk, secrets = [] } = plan;
   if (former.length === 0) return "";
   const reset = (address: string): string =>
@@ -40,21 +40,24 @@ export function formatRejoinInstructions(node: string, plan: RestoreAnswer): str
   const disks = isOnDataDisk
     ? ["The old data is on a data disk, and --wipe-disks wipes ALL data disks of a node."]
     : [];
+  const joinByHand = [
+    "Each controller's document needs  join: { tokenFrom: { file: /etc/corium/secrets/join-token } }",
+    ...(former.some(({ name }) => name === hostname)
+      ? [`The document of the old ${hostname} needs a different node.name.`]
+      : []),
+    ...secrets.map((name) => `The file ${name} must hold the secret ${name}, as on the other controllers.`),
+    `  cctl join-token ${node} --role controller --expiry 24h --output-file join-token`,
+    ...former.flatMap(({ name, address }) => [
+      reset(address),
+      `  cctl enroll ${address} --config ${name}.yaml ${secretFlags}`,
+    ]),
+  ];
   const lines = isJoinable
     ? [
         "The stale controllers still hold the old cluster's data. Each is fenced as soon as it and this node can reach each other.",
         "Keep this node on, then power them on and reset them; ONE at a time if the network between them is unreliable.",
         ...disks,
-        "Each controller's document needs  join: { tokenFrom: { file: /etc/corium/secrets/join-token } }",
-        ...(former.some(({ name }) => name === hostname)
-          ? [`The document of the old ${hostname} needs a different node.name.`]
-          : []),
-        ...secrets.map((name) => `The file ${name} must hold the secret ${name}, as on the other controllers.`),
-        `  cctl join-token ${node} --role controller --expiry 24h --output-file join-token`,
-        ...former.flatMap(({ name, address }) => [
-          reset(address),
-          `  cctl enroll ${address} --config ${name}.yaml ${secretFlags}`,
-        ]),
+        ...(isFileManaged ? former.map(({ address }) => reset(address)) : joinByHand),
       ]
     : [
         "The old node still holds the old cluster's data and the same keys. Reset it if it is ever powered on again.",
@@ -63,3 +66,6 @@ export function formatRejoinInstructions(node: string, plan: RestoreAnswer): str
       ];
   return lines.map((line) => `${escapeControlChars(line)}\n`).join("");
 }
+
+export const CLUSTER_APPLY_NEXT_STEP =
+  "Next: a cluster file manages this cluster; update the addresses in it, then run cctl cluster apply -f FILE\n";

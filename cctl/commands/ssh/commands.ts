@@ -47,6 +47,7 @@ export const sshAccessCommands: readonly CctlCommand[] = [
     operands: "ADDR…",
     summary: "Authorize an SSH key to log in as root on these nodes",
     example: "cctl access ssh add node1 -f ~/.ssh/id_ed25519.pub",
+    editsDocument: true,
     flags: [fileFlag, { name: "key", value: "LINE", help: "Use this public key line instead of a file" }, dryRunFlag],
     run: add,
   },
@@ -63,6 +64,7 @@ export const sshAccessCommands: readonly CctlCommand[] = [
     operands: "[ADDR…]",
     summary: "Remove an SSH key from nodes (default: all) and end their SSH sessions",
     example: "cctl access ssh revoke -f bob.pub",
+    editsDocument: true,
     flags: [
       { name: "key", value: "KEY", help: "Select the key by fingerprint (SHA256:…) or comment" },
       fileFlag,

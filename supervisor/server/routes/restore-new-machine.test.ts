@@ -81,6 +81,14 @@ describe("a machine that waits for a document", () => {
     expect(snapshot()).toBe(before);
   });
 
+  test("the refusal of another datastore type does not advise powering off the old nodes", async () => {
+    const { api } = await createMachine();
+    const backup = await createDecryptedBackup(THREE_CONTROLLERS, { document: JOINED });
+    const { json } = await uploadAndRestoreBackup(api, backup, { document: SINGLE, isDry: true });
+    expect(json["error"]).toMatch(/the backup's datastore is etcd[^]*--config/);
+    expect(json["error"]).not.toContain("power off");
+  });
+
   test("the plan lists the secrets that a controller needs to join again", async () => {
     const { api } = await createMachine();
     const registries =

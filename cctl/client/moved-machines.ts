@@ -1,0 +1,34 @@
+/** Finds the known nodes behind addresses that are new in a cluster file. It changes nothing in the store. */
+import { getMachineEndpoint } from "../../config/cluster/model.ts";
+import { openNodeConnection } from "../../lib/client/connection.ts";
+import { formatNodeAddress } from "../../lib/core/node-address.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { findRecordedPin } from "../store/cluster-select.ts";
+import { type PinnedNode, sortNamedNodesFirst } from "../store/pins.ts";
+import type { ClusterPins } from "./cluster-pins.ts";
+import { mapConcurrently } from "./many-nodes.ts";
+
+const PROBE_TIMEOUT_MS = 5_000;
+
+/**
+ * Returns the machines, each with a pin at the file's address if the node that responds there has a known fingerprint.
+ * If nothing responds, the cluster's record says which node is expected there.
+ */
+export async function followFileAddresses(
+  { store, io }: CctlContext,
+  { record, machines }: ClusterPins,
+): Promise<ClusterPins["machines"]> {
+  const known = await store.nodes();
+  if (!known.ok) return machines;
+  const pins = sortNamedNodesFirst(known.value);
+  return mapConcurrently(machines, async ({ machine, pin }) => {
+    const address = getMachineEndpoint(machine);
+    if (pin !== undefined || address === undefined) return { machine, pin };
+    const opened = await openNodeConnection({ address, timeoutMs: PROBE_TIMEOUT_MS, signal: io.signal });
+    if (opened.ok) opened.value.close();
+    const moved: PinnedNode | undefined = opened.ok
+      ? pins.find(({ fingerprint }) => fingerprint === opened.value.fingerprint)
+      : findRecordedPin(pins, record.get(), machine);
+    return { machine, pin: moved && { ...moved, address: formatNodeAddress(address) } };
+  });
+}
