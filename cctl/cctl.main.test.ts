@@ -41,8 +41,8 @@ describe("usage", () => {
   test.each([
     [[], 2, "usage: cctl COMMAND"],
     [["frobnicate"], 2, "cctl: unknown command 'frobnicate'"],
-    [["disk"], 2, "cctl: disk requires a subcommand: replace or add\n  hint: cctl disk --help\n"],
-    [["luks"], 2, "cctl: luks requires a subcommand: recovery or unlock\n"],
+    [["disk"], 2, "cctl: disk requires a subcommand: list or replace or add\n  hint: cctl disk --help\n"],
+    [["luks"], 2, "cctl: luks requires a subcommand: recovery or unlock or recovery-system or unlock-system\n"],
     [["luks", "open"], 2, "cctl: unknown command 'luks open'"],
     [["access", "ssh"], 2, "cctl: access ssh requires a subcommand: add or list or revoke\n"],
     [
@@ -88,7 +88,7 @@ describe("usage", () => {
     for (const { words } of cctlCommands) expect(all.out).toContain(`  ${words.join(" ")} `);
     const some = await cctl(fakeHost(), ["luks", "--help"]);
     expect(some.out).toMatch(
-      /^usage: cctl COMMAND\n\n {2}luks recovery ADDR NAME .*\n {2}luks unlock ADDR NAME .*\n\n/,
+      /^usage: cctl COMMAND\n\n {2}luks recovery ADDR NAME .*\n {2}luks unlock ADDR NAME .*\n( {2}luks \w+-system .*\n){2}\n/,
     );
     const one = await cctl(fakeHost(), ["apply", "--help"]);
     expect(one.out).toStartWith("usage: cctl apply ADDR… [FLAG…]\n");
@@ -96,7 +96,7 @@ describe("usage", () => {
 
   test("the top-level help fits on one screen and begins with the first steps", async () => {
     const { out } = await cctl(fakeHost(), ["--help"]);
-    expect(out).toMatch(/^usage: cctl COMMAND\n\nGetting started:\n {2}pki init .*\n {2}enroll .*\n {2}apply /);
+    expect(out).toMatch(/^usage: cctl COMMAND\n\nGetting started:\n {2}cluster init .*\n {2}cluster apply -f FILE /);
     expect(out.split("\n").length).toBeLessThan(36);
     for (const { words } of cctlCommands) expect(out).toMatch(new RegExp(` ${words[0]}[ \n]`));
   });

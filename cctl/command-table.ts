@@ -143,11 +143,11 @@ const commands: readonly CctlCommand[] = [
   resetCommand,
   restoreCommand,
   unfenceCommand,
-  unlockCommand,
-  recoveryKeyCommand,
   diskAddCommand,
   arrayStartCommand,
   ...luksCommands,
+  recoveryKeyCommand,
+  unlockCommand,
   versionCommand,
   completionCommand,
 ];

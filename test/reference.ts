@@ -164,8 +164,7 @@ function cctlPage(): string {
   const all = [...cctlCommands, ...offlineCommandUsages];
   const sections = cctlCommands
     .map((command) => {
-      const alias =
-        command.alias === undefined ? "" : `\n\nThe earlier name \`${command.alias.join(" ")}\` also works.`;
+      const alias = (command.aliases ?? []).map((name) => `\n\nThe earlier name \`${name}\` also works.`).join("");
       return `## ${command.words.join(" ")}\n\n\`\`\`text\n${formatCommandHelp(command, [])}\`\`\`${alias}`;
     })
     .toSorted();

@@ -83,7 +83,7 @@ export function parseCommandLine<C extends CommandUsage>(
   if (positionals.length === 0) return ok({ help: formatHelpOverview(all), isAsked });
   if (isHelp && positionals.join(" ") === "all") return ok({ help: formatCommandList(all), isAsked });
   const command = findCommand(positionals, commands);
-  const family = commands.filter(({ words }) => words.length > 1 && words[0] === positionals[0]);
+  const family = listSubcommands(positionals[0], commands);
   if (command === undefined) {
     return isAsked && family.length > 0
       ? ok({ help: formatCommandList(family), isAsked })
@@ -96,10 +96,17 @@ export function parseCommandLine<C extends CommandUsage>(
   return output.ok ? ok({ command, given, output: output.value }) : output;
 }
 
-const withAliases = <C extends CommandUsage>(commands: readonly C[]): readonly C[] =>
-  commands.flatMap((command) =>
-    command.alias === undefined ? command : [command, { ...command, words: command.alias }],
-  );
+export const withAliases = <C extends CommandUsage>(commands: readonly C[]): readonly C[] =>
+  commands.flatMap((command) => [
+    command,
+    ...(command.aliases ?? []).map((alias) => ({ ...command, words: alias.split(" ") })),
+  ]);
+
+/** A first word that only aliases still use, such as `ca`, leads to their commands. */
+function listSubcommands(first: string | undefined, commands: readonly CommandUsage[]): readonly CommandUsage[] {
+  const isSubcommand = ({ words }: CommandUsage): boolean => words.length > 1 && words[0] === first;
+  return (commands.some(isSubcommand) ? commands : withAliases(commands)).filter(isSubcommand);
+}
 
 /** Finds the matching command with the most words, so `backup key` wins over `backup`. */
 export const findCommand = <C extends CommandUsage>(

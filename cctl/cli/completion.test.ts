@@ -25,7 +25,7 @@ async function completionsFor(line: string): Promise<string> {
 test.each([
   ["sta", "status"],
   ["-o json val", "validate"],
-  ["luks ", "recovery unlock"],
+  ["luks ", "recovery unlock recovery-system unlock-system"],
   ["help pki in", "init"],
   ["status ", "n1 n2 10.0.0.3:7443"],
   ["status n1 n", "n2"],

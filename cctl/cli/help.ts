@@ -3,27 +3,27 @@ import type { FlagSpec } from "../../lib/core/arguments.ts";
 import { formatColumns, type LabeledRow } from "../../lib/core/columns.ts";
 import { type CommandUsage, globalFlagSpecs } from "./context.ts";
 
-/** The commands that bring a first node into service, in the order the operator runs them. */
+/** The commands that create and change a cluster through its file, in the order the operator runs them. */
 const firstSteps: readonly (readonly [string, string])[] = [
-  ["pki init", "Create your CA and client certificate (once)"],
-  ["enroll ADDR", "Claim a node with the code on its console"],
-  ["apply ADDR -f FILE", "Apply a new or changed document to a node"],
-  ["status", "Show the status of your nodes"],
+  ["cluster init", "Write a cluster file, in which you describe your machines"],
+  ["cluster apply -f FILE", "Create the cluster; to change it, edit the file and run this again"],
+  ["status -f FILE", "Show the status of the cluster's machines"],
+  ["upgrade -f FILE BUNDLE", "Upgrade the cluster to a new release"],
   ["logs ADDR -f", "Follow the logs of a node"],
 ];
 
 /** Help sections, each with the first words of its commands. A command not listed here appears under "Other". */
 const groups: readonly (readonly [string, string])[] = [
+  ["Cluster", "cluster kubeconfig addon peer handover join-token worker-config"],
   ["Nodes", "nodes enroll trust rename forget reset ui"],
-  ["Inspection", "status health logs events operations services disks audit support"],
+  ["Inspection", "status health logs events operations services audit support"],
   ["Documents", "validate explain render schema diff apply confirm cancel baseline"],
   ["Maintenance", "restart reboot shutdown cordon uncordon drain retry time"],
   ["Releases", "upgrade rollback bootloader images"],
-  ["Cluster", "kubeconfig worker-config join-token cluster peer addon handover"],
-  ["Storage", "disk array luks"],
-  ["Recovery", "backup restore confirm-move unfence remove-unfinished-member"],
-  ["Encryption", "unlock recovery-key"],
-  ["Access", "pki ca access"],
+  ["Storage", "disk array"],
+  ["Encryption", "luks"],
+  ["Recovery", "backup restore unfence remove-unfinished-member"],
+  ["Access", "pki access"],
 ];
 
 const ADDR_EXPLANATION = "ADDR is a node's local name or its address.";

@@ -9,6 +9,20 @@ const NODE_PLACEHOLDER = /(?<!that controller \(`)\b(cctl (?:--dir FOLDER )?(?:[
 /** These commands always refer to the node that suggests them, and need its name to run. */
 const COMMAND_WITHOUT_NODE = /`(cctl (?:services|operations|disks|events|diff|retry))`/g;
 
+/** Nodes suggest the released names of commands, which every cctl knows. This cctl shows the names that its help has. */
+const CURRENT_COMMAND_NAMES: ReadonlyMap<string, string> = new Map([
+  ["cluster peers", "cluster vrrp-peers"],
+  ["cluster password", "cluster vrrp-password"],
+  ["cluster private-key", "peer private-key"],
+  ["cluster preshared-key", "peer preshared-key"],
+  ["confirm-move", "nodes confirm-hardware"],
+  ["unlock", "luks unlock-system"],
+  ["recovery-key", "luks recovery-system"],
+  ["ca rotate", "pki rotate-ca"],
+  ["disks", "disk list"],
+]);
+const RENAMED_COMMAND = new RegExp(`(?<=\\bcctl )(?:${[...CURRENT_COMMAND_NAMES.keys()].join("|")})(?![\\w-])`, "g");
+
 /**
  * Replaces NODE or ADDR in suggested cctl commands with `name`. The placeholders CONTROLLER and WORKER mean other nodes
  * and are kept.
@@ -16,7 +30,8 @@ const COMMAND_WITHOUT_NODE = /`(cctl (?:services|operations|disks|events|diff|re
 export const fillNodeNamePlaceholders = (text: string, name: string): string =>
   text
     .replace(NODE_PLACEHOLDER, (_, command: string) => `${command}${name}`)
-    .replace(COMMAND_WITHOUT_NODE, (_, command: string) => `\`${command} ${name}\``);
+    .replace(COMMAND_WITHOUT_NODE, (_, command: string) => `\`${command} ${name}\``)
+    .replace(RENAMED_COMMAND, (released) => CURRENT_COMMAND_NAMES.get(released) ?? released);
 
 /**
  * The response fields that hold human-readable messages. Documents, files and diffs are in other fields, which must

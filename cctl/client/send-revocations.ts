@@ -43,7 +43,7 @@ export async function sendRevocations(
   if (response.ok) return ok(response.value.json);
   if (response.error.code !== "http-404") return response;
   return fail("too-old", "the node's release does not support certificate revocation", {
-    hint: "upgrade the node, or switch it to a new CA with cctl ca rotate",
+    hint: "upgrade the node, or switch it to a new CA with cctl pki rotate-ca",
   });
 }
 

@@ -1,5 +1,5 @@
 /**
- * Changes the nodes that are in service, with the same rollouts as `cctl apply` and `cctl cluster peers`. Settings that
+ * Changes the nodes that are in service, with the same rollouts as `cctl apply` and `cctl cluster vrrp-peers`. Settings that
  * the controllers share go first, to all of them together. Other changes are applied to one node at a time, and are
  * rolled back on all nodes if any node fails.
  */

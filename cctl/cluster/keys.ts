@@ -23,10 +23,11 @@ import {
 
 export const overlayKeyCommands: readonly CctlCommand[] = [
   {
-    words: ["cluster", "private-key"],
+    words: ["peer", "private-key"],
+    aliases: ["cluster private-key"],
     operands: "ADDR…",
     summary: "Rotate the first node's overlay key and update its listed peers",
-    example: "cctl cluster private-key node1 node2 node3",
+    example: "cctl peer private-key node1 node2 node3",
     editsDocument: true,
     flags: [
       createFileFlagSpec("Read the new key from this file (omit if the node generates its key)"),
@@ -36,10 +37,11 @@ export const overlayKeyCommands: readonly CctlCommand[] = [
     run: changePrivateKey,
   },
   {
-    words: ["cluster", "preshared-key"],
+    words: ["peer", "preshared-key"],
+    aliases: ["cluster preshared-key"],
     operands: "ADDR PEER",
     summary: "Rotate the preshared key between two nodes of an overlay",
-    example: "cctl cluster preshared-key node1 node2",
+    example: "cctl peer preshared-key node1 node2",
     editsDocument: true,
     flags: [createFileFlagSpec("Read the new key from this file"), wireguardOverlayFlag, ...CONFIG_ROLLOUT_FLAGS],
     run: changePresharedKey,

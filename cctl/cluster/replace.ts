@@ -174,7 +174,7 @@ async function checkNewNode(
   const { bootstrapped, phase, setup } = status.value.json;
   if (bootstrapped || phase === "live") {
     return fail("not-new", `${client.label} is ${bootstrapped ? "already in service" : "not installed yet"}`, {
-      hint: "the new node must be installed and claimed, and must not have joined a cluster; if only the unicast peers remain to be updated, run `cctl cluster peers`",
+      hint: "the new node must be installed and claimed, and must not have joined a cluster; if only the unicast peers remain to be updated, run `cctl cluster vrrp-peers`",
     });
   }
   const planned = await client.post("/v1/config?dryRun=true", { document: text, ...(setup && { secrets }) });
@@ -256,7 +256,7 @@ async function updateUnicastPeers(context: CctlContext, args: ParsedArguments): 
     "the new controller is in service, but the other controllers do not have it as a unicast peer",
     {
       cause: result.error,
-      hint: "add its address and remove the old one with `cctl cluster peers`; until then, two controllers may hold the virtual IP",
+      hint: "add its address and remove the old one with `cctl cluster vrrp-peers`; until then, two controllers may hold the virtual IP",
     },
   );
 }

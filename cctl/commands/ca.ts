@@ -1,5 +1,5 @@
 /**
- * Implements `cctl ca rotate`, which switches nodes to a new operator CA. cctl proves that it holds a certificate of
+ * Implements `cctl pki rotate-ca`, which switches nodes to a new operator CA. cctl proves that it holds a certificate of
  * the new CA. The first connection with that certificate confirms the change; without one, the node rolls back.
  */
 import { withOperatorCaInDocument } from "../../config/with-operator-ca.ts";
@@ -28,10 +28,11 @@ import {
 import { openCctlStore, type CctlStore } from "../store/store.ts";
 
 export const caRotateCommand: CctlCommand = {
-  words: ["ca", "rotate"],
+  words: ["pki", "rotate-ca"],
+  aliases: ["ca rotate"],
   operands: "[ADDR…]",
   summary: "Switch nodes (default: all) to a new CA; old certificates stop working",
-  example: "cctl ca rotate --to ./new-ca",
+  example: "cctl pki rotate-ca --to ./new-ca",
   flags: [{ name: "to", value: "DIR", help: "Use the new CA and admin certificate in DIR (see cctl pki init)" }],
   run: rotateCa,
 };
@@ -62,7 +63,7 @@ async function readNewCa(context: CctlContext, directory: string): Promise<Resul
 
 async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const directory = args.flags.get("to");
-  if (directory === undefined) return fail("usage", "ca rotate requires --to DIR, the directory that holds the new CA");
+  if (directory === undefined) return fail("usage", "pki rotate-ca requires --to DIR, the directory that holds the new CA");
   const newCa = await readNewCa(context, directory);
   if (!newCa.ok) return newCa;
   const nodes = await resolveTargetNodes(context, args.positionals);

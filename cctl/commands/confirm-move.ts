@@ -1,16 +1,16 @@
 /**
- * Implements `cctl confirm-move`, which declares that a node held back on different hardware was moved there and is not a
+ * Implements `cctl nodes confirm-hardware`, which declares that a node held back on different hardware was moved there and is not a
  * clone.
  */
 import type { CctlCommand } from "../cli/context.ts";
 import { confirmAndPost } from "../client/confirmed-action.ts";
 
 export const confirmHardwareMoveCommand: CctlCommand = {
-  words: ["confirm-move"],
-  alias: ["moved"],
+  words: ["nodes", "confirm-hardware"],
+  aliases: ["confirm-move", "moved"],
   operands: "ADDR",
   summary: "Confirm that a node on new hardware is not a clone, and restart it",
-  example: "cctl confirm-move node1",
+  example: "cctl nodes confirm-hardware node1",
   flags: [],
   run: async (context, args) =>
     confirmAndPost(context, args, {

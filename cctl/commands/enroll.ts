@@ -192,7 +192,7 @@ async function claimWithOrBeforeDocument(
   const result = !first.ok && first.error.code === retryCode ? await send(!isEncrypted) : first;
   if (result.ok && isEncrypted && result !== first) {
     context.io.err(
-      `cctl: warning: no recovery key was sent, because the claim had to replace a document that the node already had\n  hint: run cctl recovery-key ${formatNodeAddress(claim.address)}\n`,
+      `cctl: warning: no recovery key was sent, because the claim had to replace a document that the node already had\n  hint: run cctl luks recovery-system ${formatNodeAddress(claim.address)}\n`,
     );
   }
   if (!result.ok && refusal !== "") context.io.out(refusal);

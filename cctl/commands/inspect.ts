@@ -1,4 +1,4 @@
-/** The simple read-only commands: `cctl health`, `cctl services` and `cctl disks`. */
+/** The simple read-only commands: `cctl health`, `cctl services` and `cctl disk list`. */
 import type { ApiPath, ResponseAt } from "../../api/requests.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -28,10 +28,11 @@ export const inspectionCommands: readonly CctlCommand[] = [
       fetchAndPrint(context, args, "/v1/services", ({ services }) => formatServiceTable(services)),
   },
   {
-    words: ["disks"],
+    words: ["disk", "list"],
+    aliases: ["disks"],
     operands: "ADDR",
     summary: "List a node's disks and why each can or cannot be used",
-    example: "cctl disks node1",
+    example: "cctl disk list node1",
     flags: [],
     run: (context, args) => fetchAndPrint(context, args, "/v1/disks", ({ disks }) => formatDiskTable(disks)),
   },

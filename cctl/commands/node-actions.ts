@@ -71,7 +71,7 @@ export const nodeActionCommands: readonly CctlCommand[] = [
   },
   {
     words: ["remove-unfinished-member"],
-    alias: ["free-member"],
+    aliases: ["free-member"],
     operands: "ADDR",
     summary: "Remove half-joined etcd members, through a running controller",
     example: "cctl remove-unfinished-member c1",

@@ -7,7 +7,7 @@ import { confirmAndPost } from "../client/confirmed-action.ts";
 
 export const unfenceCommand: CctlCommand = {
   words: ["unfence"],
-  alias: ["overrule"],
+  aliases: ["overrule"],
   operands: "ADDR",
   summary: "Unfence a controller and keep its pre-restore data",
   example: "cctl unfence c1",

@@ -17,7 +17,7 @@ export function formatRecoveryKeyWarning({ role }: Document): string {
     role === "worker"
       ? "a worker cannot install itself encrypted without that, but `cctl cluster apply` sends the keys for you"
       : "to install unattended, enable backups and add the key that `cctl backup key` prints to backup.recipients";
-  return `cctl: warning: install.encrypt needs a recovery key, so a machine that boots this ISO does not install until it gets one\n  hint: claim each machine and run \`cctl recovery-key NODE\`; ${unattended}\n`;
+  return `cctl: warning: install.encrypt needs a recovery key, so a machine that boots this ISO does not install until it gets one\n  hint: claim each machine and run \`cctl luks recovery-system NODE\`; ${unattended}\n`;
 }
 
 export function describeDiskEffect({ document, documentSource, authority }: IsoAdditions): string {
@@ -32,7 +32,7 @@ export function describeDiskEffect({ document, documentSource, authority }: IsoA
     return "The document has no install section, so a machine that boots this ISO writes to no disk until you send it another document.";
   const settings = stringify(install, { collectionStyle: "flow", lineWidth: 0 }).trim();
   const when = waitsForRecoveryKey(document.parsed)
-    ? "once `cctl recovery-key NODE` has sent it a key"
+    ? "once `cctl luks recovery-system NODE` has sent it a key"
     : "WITHOUT ASKING";
   return `A machine that boots this ISO installs Corium ${when}, and then sets up any storage in the document. A disk that holds data is erased only where the document says wipe.\n  install: ${settings}`;
 }

@@ -23,11 +23,13 @@ export function formatArrayRepairHint(
   if (awaitsStart !== undefined) return undefined;
   if (state === "rebuilding") return "the array rebuilds automatically and stays in use meanwhile";
   if (state !== "degraded")
-    return escapeControlChars(`reconnect the array's disks and reboot; cctl disks ${node} lists the detected disks`);
+    return escapeControlChars(
+      `reconnect the array's disks and reboot; cctl disk list ${node} lists the detected disks`,
+    );
   const lost = members.filter((member) => ["failed", "detached", "missing"].includes(member.state));
   const old = lost.find(({ serial = "" }) => /^[\w.:-]+$/.test(serial))?.serial ?? "SERIAL";
   const replace = `cctl disk replace ${node} ${name} --old ${old} --new SERIAL`;
-  return escapeControlChars(`install a new disk, then run: ${replace} (cctl disks ${node} shows serials)`);
+  return escapeControlChars(`install a new disk, then run: ${replace} (cctl disk list ${node} shows serials)`);
 }
 
 export const formatPercent = (done: number | undefined): string => (done === undefined ? "" : `${done.toFixed(0)} %`);

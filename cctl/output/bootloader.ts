@@ -17,7 +17,7 @@ export const describeBootloader = ({ state, message }: BootloaderAnswer): string
 /** Lists the commands that unlock the node and bind it to the TPM again. */
 export const listUnlockCommands = ({ tpmBound }: BootloaderAnswer, localName: string): readonly string[] =>
   [
-    ...(tpmBound?.hasSystem === true ? [`cctl unlock ${localName} --bind-tpm`] : []),
+    ...(tpmBound?.hasSystem === true ? [`cctl luks unlock-system ${localName} --bind-tpm`] : []),
     ...(tpmBound?.volumes ?? []).map((volume) => `cctl luks unlock ${localName} ${volume}`),
   ].map((command) => escapeControlChars(command));
 

@@ -26,8 +26,8 @@ test("an encrypted node shows what unlocked it and what encryption does not prot
 
 test("each problem names its next command", () => {
   expect(format({ encryption: { ...HEALTHY, recoveryKey: "missing", isBoundToTpm: false } }).slice(1, -1)).toEqual([
-    "no recovery key: run cctl recovery-key shop",
-    "not bound to the TPM: after the next boot, run cctl unlock shop --bind-tpm",
+    "no recovery key: run cctl luks recovery-system shop",
+    "not bound to the TPM: after the next boot, run cctl luks unlock-system shop --bind-tpm",
   ]);
 });
 

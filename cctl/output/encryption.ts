@@ -33,9 +33,9 @@ export function formatEncryptionRows(
   const { unlockedBy, isBoundToTpm, recoveryKey, isSecureBoot } = encryption;
   const node = escapeControlChars(localName);
   const problems = [
-    recoveryKey === "missing" && `no recovery key: run cctl recovery-key ${node}`,
-    recoveryKey === "exposed" && `recovery key exposed: run cctl recovery-key ${node}`,
-    !isBoundToTpm && `not bound to the TPM: after the next boot, run cctl unlock ${node} --bind-tpm`,
+    recoveryKey === "missing" && `no recovery key: run cctl luks recovery-system ${node}`,
+    recoveryKey === "exposed" && `recovery key exposed: run cctl luks recovery-system ${node}`,
+    !isBoundToTpm && `not bound to the TPM: after the next boot, run cctl luks unlock-system ${node} --bind-tpm`,
   ].filter((problem) => problem !== false);
   const state = `system disk encrypted, unlocked ${UNLOCKED_BY[unlockedBy] ?? escapeControlChars(unlockedBy)}`;
   return [

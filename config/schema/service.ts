@@ -91,7 +91,7 @@ export const haSchema = z
         class: "safe",
         hidden: "always",
         description:
-          "VRRP password, which must be the same on all controllers. Use `cctl cluster password` to change it on all of them.",
+          "VRRP password, which must be the same on all controllers. Use `cctl cluster vrrp-password` to change it on all of them.",
         rule: "1 to 8 printable ASCII characters; set exactly one of authPass and authPassFrom",
         examples: ["8charact"],
       }),

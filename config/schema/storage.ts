@@ -23,7 +23,7 @@ const size = checkedStringSchema(
 );
 
 const SIZE_RULE =
-  "a number with a decimal unit (kB, MB, GB, TB) or a binary one (KiB, MiB, GiB, TiB), with or without the B, or a size as shown by `cctl disks`";
+  "a number with a decimal unit (kB, MB, GB, TB) or a binary one (KiB, MiB, GiB, TiB), with or without the B, or a size as shown by `cctl disk list`";
 
 /** A disk's serial number, WWN and model are single lines of text, as reported by udev and lsblk. */
 const identity = checkedStringSchema((value) =>

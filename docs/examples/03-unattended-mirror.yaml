@@ -1,6 +1,6 @@
 # This document installs Corium unattended from a USB drive onto two mirrored disks and keeps data on a third.
 # Save it as config.yaml in the top directory of the drive. You find serial numbers on the disk labels and in the output
-# of `cctl disks`.
+# of `cctl disk list`.
 role: single
 install:
   # A selector must match exactly one disk. Giving the type as well guards against a typo in the serial number.

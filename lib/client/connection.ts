@@ -160,7 +160,7 @@ export async function openNodeConnection(options: NodeConnectOptions): Promise<R
 /** `node` is the argument that selects the node on the command line. */
 export const lockedNodeError = (label: string, node: string): AppError =>
   appError("locked", `${label} appears to be locked: its TPM did not unlock the encrypted system disk`, {
-    hint: `run cctl unlock ${node}, or enter the recovery key at the node's console`,
+    hint: `run cctl luks unlock-system ${node}, or enter the recovery key at the node's console`,
   });
 
 function isLockedNodeCertificate(der: Uint8Array): boolean {

@@ -5,7 +5,7 @@
 export const PLANNING_FINDING_CODES = {
   "disk-not-found": {
     meaning: "no usable disk on this machine matches the document",
-    hint: "fix the path or selector; cctl disks lists every disk and why it cannot be used",
+    hint: "fix the path or selector; cctl disk list lists every disk and why it cannot be used",
   },
   "disk-ambiguous": {
     meaning: "several disks match where exactly one is required",
@@ -186,7 +186,7 @@ export const PLANNING_FINDING_CODES = {
   },
   "no-recovery-key": {
     meaning: "install.encrypt is set, but nobody would receive the recovery key",
-    hint: "run `cctl recovery-key NODE`, install at the console, or set backup.recipients",
+    hint: "run `cctl luks recovery-system NODE`, install at the console, or set backup.recipients",
   },
   "not-encrypted": {
     meaning: "install.encrypt is set, but the node was installed without encryption",

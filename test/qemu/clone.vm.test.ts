@@ -108,7 +108,7 @@ test(
   async () => {
     const vm = await powerOn(SECOND_UUID);
     await expectServicesHeld(vm);
-    expect(await operator.must(["status", "node"])).toMatch(/board: .*cctl confirm-move.*--clone/);
+    expect(await operator.must(["status", "node"])).toMatch(/board: .*cctl nodes confirm-hardware.*--clone/);
     const health = await operator.cctl(["health", "node"]);
     expect([health.exitCode === 0, health.stdout + health.stderr]).toEqual([
       false,

@@ -75,7 +75,7 @@ step("a trial boot that the TPM does not unlock returns to the old slot", async 
   });
 });
 
-step("with a new TPM, cctl unlock decrypts the recovery key with a recipient's key", async () => {
+step("with a new TPM, cctl luks unlock-system decrypts the recovery key with a recipient's key", async () => {
   const vm = await node.boot({ disks, tpm: "new-tpm" });
   await vm.console.expect(LOCKED_MENU_PATTERN, BOOT_TIMEOUT_MS);
   await node.waitListening();

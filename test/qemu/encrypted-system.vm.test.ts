@@ -81,7 +81,10 @@ step("with another TPM the node stays locked, and says so on its console and to 
   expect(await node.run("dmsetup ls | cut -f1")).toBe("corium-root");
   await node.waitListening();
   const status = await operator.cctl(["status", "node1"]);
-  expect([status.exitCode === 0, status.stderr]).toEqual([false, expect.stringContaining("cctl unlock node1")]);
+  expect([status.exitCode === 0, status.stderr]).toEqual([
+    false,
+    expect.stringContaining("cctl luks unlock-system node1"),
+  ]);
 });
 
 step("after a change of PCR 7 the console unlocks the node, and the next boot needs nobody", async () => {
@@ -100,7 +103,7 @@ step("after a change of PCR 7 the console unlocks the node, and the next boot ne
   expect((await node.waitInService()).encryption).toEqual({ ...UNLOCKED_BY_TPM, isSecureBoot: false });
 });
 
-step("after another change, cctl unlock unlocks the node and replaces the key", async () => {
+step("after another change, cctl luks unlock-system unlocks the node and replaces the key", async () => {
   const oldKey = readKey();
   const vm = await node.boot({ disks });
   await vm.console.expect(LOCKED_MENU_PATTERN, BOOT_TIMEOUT_MS);

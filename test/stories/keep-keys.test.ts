@@ -56,7 +56,7 @@ describe("the backup that cctl advises", () => {
     operator = firstBackup;
     expect((await cctl(`status ${node.address}`)).err).toContain("cctl trust");
     await succeed(`trust ${node.address} --fingerprint ${node.fingerprint} --name shop`);
-    expect(await succeed("status shop")).toMatch(new RegExp(`${NOT_STORED}.*\n.*cctl recovery-key shop`));
+    expect(await succeed("status shop")).toMatch(new RegExp(`${NOT_STORED}.*\n.*cctl luks recovery-system shop`));
     await succeed("recovery-key shop --yes");
     expect(await succeed("status shop")).not.toContain(NOT_STORED);
   });
@@ -120,7 +120,7 @@ describe("cctl status", () => {
     const namesake = { address: "127.0.0.1:1", name: "shop", fingerprint: `SHA256:${"A".repeat(43)}` };
     await openCctlStore(operator.files, STORE).pin(namesake, operator.clock);
     for (const path of listFiles(`${STORE}/recovery-keys/`)) operator.drop(path);
-    const command = /`cctl (recovery-key .*)`/.exec(await succeed(`status ${node.address}`))?.[1];
+    const command = /`cctl (luks recovery-system .*)`/.exec(await succeed(`status ${node.address}`))?.[1];
     await succeed(`${command} --yes`);
   });
 
@@ -133,7 +133,7 @@ describe("cctl status", () => {
   });
 });
 
-describe("cctl ca rotate", () => {
+describe("cctl pki rotate-ca", () => {
   const ROTATE = "ca rotate --to /new --yes";
   beforeEach(async () => {
     node.bootstrap("role: single\nnode: { name: shop }\n");

@@ -100,7 +100,10 @@ describe("recovery-key from two stores", () => {
     const node = await bootLive();
     await site.cctl("recovery-key c1");
     const refused = await site.cctl("recovery-key c1 --yes", BOB);
-    expect([refused.status, refused.err]).toEqual([1, expect.stringContaining("cctl recovery-key c1 --replace-held")]);
+    expect([refused.status, refused.err]).toEqual([
+      1,
+      expect.stringContaining("cctl luks recovery-system c1 --replace-held"),
+    ]);
     expect([keysOf("ann"), keysOf("bob"), refused.err.includes("KEEP")]).toEqual([[node.heldKey()], [], false]);
     expect((await site.cctl("recovery-key c1 --replace-held", BOB)).status).toBe(0);
     expect(keysOf("bob")).toEqual([node.heldKey()]);

@@ -1,4 +1,4 @@
-/** Tests `cctl unlock`, `cctl recovery-key` and the locked API, with the real client, transport and servers. */
+/** Tests `cctl luks unlock-system`, `cctl luks recovery-system` and the locked API, with the real client, transport and servers. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { deriveAgeRecipients, generateAgeIdentity } from "../../lib/archive/age.ts";
 import { type NodeHttpRequest, openNodeConnection } from "../../lib/client/connection.ts";
@@ -48,7 +48,7 @@ afterEach(async () => {
   await node.close();
 });
 
-describe("cctl unlock", () => {
+describe("cctl luks unlock-system", () => {
   test("unlocks the node with the stored key, binds it with consent, and replaces the key", async () => {
     const story = createTranscript(operator, node);
     await story.type("unlock shop");
@@ -74,7 +74,7 @@ describe("cctl unlock", () => {
       isBoundToTpm: false,
       recoveryKeyFile: keyPaths()[0],
     });
-    expect((await cctl("status shop")).out).toContain("run cctl unlock shop --bind-tpm");
+    expect((await cctl("status shop")).out).toContain("run cctl luks unlock-system shop --bind-tpm");
     await node.lock();
     expect((await cctl("unlock shop --yes --bind-tpm")).out).toContain("the TPM will unlock shop at its next boot");
     expect(storedKeys()).toEqual(node.validKeys());
@@ -170,14 +170,14 @@ describe("cctl unlock", () => {
     await node.lock();
     const ctrlC = new AbortController();
     node.hooks.onResume = () => ctrlC.abort();
-    expect((await cctl("unlock shop --yes", { signal: ctrlC.signal })).err).toContain("cctl recovery-key shop");
-    expect((await cctl("status shop")).out).toContain("recovery key exposed: run cctl recovery-key shop");
+    expect((await cctl("unlock shop --yes", { signal: ctrlC.signal })).err).toContain("cctl luks recovery-system shop");
+    expect((await cctl("status shop")).out).toContain("recovery key exposed: run cctl luks recovery-system shop");
     expect((await cctl("recovery-key shop")).status).toBe(0);
     expect(node.validKeys()).not.toContain(firstKey);
   });
 });
 
-describe("cctl recovery-key", () => {
+describe("cctl luks recovery-system", () => {
   test.each(["luksAddKey.*vda7", "luksAddKey.*vda8", "wipe-slot=password.*vda7", "wipe-slot=password.*vda8"])(
     "keeps both keys if the replacement fails at %s, and the node can still be unlocked",
     async (step) => {
@@ -216,7 +216,11 @@ test("other commands report a locked node, and never offer its fingerprint", asy
     "cluster apply -f cluster.yaml",
   ]) {
     const { status, all } = await cctl(line, { answers: ["y", "y"] });
-    expect([line, status, all]).toEqual([line, 1, expect.stringMatching(/appears to be locked[^]*run cctl unlock /)]);
+    expect([line, status, all]).toEqual([
+      line,
+      1,
+      expect.stringMatching(/appears to be locked[^]*run cctl luks unlock-system /),
+    ]);
     expect(all).not.toMatch(/SHA256:|cctl trust/);
   }
   await cctl("forget shop");

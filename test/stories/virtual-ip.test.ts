@@ -77,7 +77,7 @@ describe("cctl cluster names", () => {
   });
 });
 
-describe("cctl cluster peers", () => {
+describe("cctl cluster vrrp-peers", () => {
   test("adds a future controller as a peer of all, and makes no node its own peer", async () => {
     const result = await site.cctl("cluster peers n1 n2 n3 --add 10.0.0.4 --add 10.0.0.2 --yes");
     expect([result.status, restarts()]).toEqual([0, ["n2", "n3", "n1"]]);
@@ -106,7 +106,7 @@ describe("cctl cluster peers", () => {
   });
 });
 
-describe("cctl cluster password", () => {
+describe("cctl cluster vrrp-password", () => {
   const expectOldPassword = (): void => {
     expect(each(site.passwordOf)).toEqual(["old-pass", "old-pass", "old-pass"]);
     expect(each(fileOf(STORY_VRRP_PASSWORD_FILE))).toEqual(["old-pass\n", "old-pass\n", "old-pass\n"]);
@@ -164,7 +164,7 @@ describe("cctl cluster password", () => {
   });
 
   test.each([
-    ["new-pass", "cctl cluster password N1 N2 N3"],
+    ["new-pass", "cctl cluster vrrp-password N1 N2 N3"],
     ["far too long", "must be 1 to 8 printable"],
   ])(
     "a password file that holds '%s' does not block other changes on one of several controllers",
@@ -185,7 +185,11 @@ describe("cctl cluster password", () => {
   test("refuses a changed inline password on one of several controllers", async () => {
     site.operator.put("n3.yaml", textOf("n3").replace("old-pass", "new-pass"));
     const result = await site.cctl("apply n3 --file n3.yaml --yes");
-    expect([result.status, result.err, restarts()]).toEqual([1, expect.stringContaining("cctl cluster password"), []]);
+    expect([result.status, result.err, restarts()]).toEqual([
+      1,
+      expect.stringContaining("cctl cluster vrrp-password"),
+      [],
+    ]);
   });
 
   test("the plan of an apply with --secret shows the k0s restart", async () => {

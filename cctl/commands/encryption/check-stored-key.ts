@@ -20,6 +20,6 @@ export async function warnIfRecoveryKeyNotStored(
   if (stored.some(({ key }) => digest === undefined || digestRecoveryKey(key) === digest)) return;
   const outdated = stored.length === 0 ? "" : ", which has only other keys for it";
   const message = `the current recovery key of ${name} is not in ${recoveryKeyDirectory(context)}${outdated}`;
-  const hint = `copy its file from the store that has it, or replace the key with \`cctl recovery-key ${nodeNameOrAddress({ ...pinned, name })}\``;
+  const hint = `copy its file from the store that has it, or replace the key with \`cctl luks recovery-system ${nodeNameOrAddress({ ...pinned, name })}\``;
   warnAboutError(context, appError("no-key", message, { hint }));
 }

@@ -28,7 +28,8 @@ import type { PinnedNode } from "../../store/pins.ts";
 import { readNodeSelector } from "../../store/store.ts";
 
 const DESCRIPTION_TIMEOUT_MS = 60_000;
-const MOVED_HINT = "if the node's address has changed, run cctl unlock NEW-ADDRESS with the address on its console";
+const MOVED_HINT =
+  "if the node's address has changed, run cctl luks unlock-system NEW-ADDRESS with the address on its console";
 
 export interface LockedNodeClient {
   /** The node's entry in the store. The locked node may respond at another address. */
@@ -93,7 +94,7 @@ export async function identifyNode(
     if (answer.ok) return ok((answer.value ?? {}) as UnlockSystemAnswer);
     if (!["unreachable", "interrupted"].includes(answer.error.code)) return answer;
     return fail(answer.error.code, `the recovery key was sent, but ${name} did not respond`, {
-      hint: `run cctl status ${name}; if the node is unlocked, replace the key: cctl recovery-key ${name}`,
+      hint: `run cctl status ${name}; if the node is unlocked, replace the key: cctl luks recovery-system ${name}`,
     });
   };
   return ok({ isLocked, pin, name, description, unlock });

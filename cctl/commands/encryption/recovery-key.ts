@@ -1,4 +1,4 @@
-/** Implements `cctl recovery-key`, which replaces the recovery key of an encrypted node. */
+/** Implements `cctl luks recovery-system`, which replaces the recovery key of an encrypted node. */
 import type { SystemEncryptionStatus } from "../../../api/encryption.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
@@ -23,10 +23,11 @@ import { type StoredRecoveryKey, saveRecoveryKey } from "../../store/recovery-ke
 import { keyFileFlag, readKeyFileFlag, tryRecoveryKeys } from "./key-sources.ts";
 
 export const recoveryKeyCommand: CctlCommand = {
-  words: ["recovery-key"],
+  words: ["luks", "recovery-system"],
+  aliases: ["recovery-key"],
   operands: "ADDR",
   summary: "Replace the recovery key of an encrypted node, and save the new key",
-  example: "cctl recovery-key node1",
+  example: "cctl luks recovery-system node1",
   flags: [keyFileFlag, { name: "replace-held", help: "Discard another key that a live system holds" }],
   run: runRecoveryKeyCommand,
 };
@@ -103,7 +104,7 @@ export async function replaceRecoveryKey(
     }
     return fail(enrolled.error.code, `${nodeName} did not confirm its new recovery key`, {
       cause: enrolled.error,
-      hint: `keep both the old key and ${saved.value.path}, because either may be valid; then run: cctl recovery-key ${nodeName}`,
+      hint: `keep both the old key and ${saved.value.path}, because either may be valid; then run: cctl luks recovery-system ${nodeName}`,
     });
   }
   await retireKeysOrWarn(context, stored);

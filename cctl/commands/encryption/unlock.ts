@@ -1,5 +1,5 @@
 /**
- * Implements `cctl unlock`. Anyone who had the node's disk can pose as the locked node and collect the recovery key, so
+ * Implements `cctl luks unlock-system`. Anyone who had the node's disk can pose as the locked node and collect the recovery key, so
  * the key is replaced as soon as the node responds with its own identity.
  */
 import type { SystemEncryptionStatus, UnlockSystemAnswer } from "../../../api/encryption.ts";
@@ -36,10 +36,11 @@ const BOOT_TIMEOUT_MINUTES = 10;
 const POLL_INTERVAL_MS = 1_000;
 
 export const unlockCommand: CctlCommand = {
-  words: ["unlock"],
+  words: ["luks", "unlock-system"],
+  aliases: ["unlock"],
   operands: "ADDR",
   summary: "Unlock an encrypted node with its recovery key, then replace that key",
-  example: "cctl unlock node1 --bind-tpm",
+  example: "cctl luks unlock-system node1 --bind-tpm",
   flags: [
     { name: "bind-tpm", help: "Let the TPM unlock the node from now on, trusting how it booted" },
     keyFileFlag,
@@ -155,7 +156,7 @@ async function sendRecoveryKey(
   return tryRecoveryKeys(context, sources, async (key) => {
     const answer = await send(key, bindToTpm);
     if (!answer.ok) return answer;
-    // If this command is interrupted, `cctl recovery-key` needs the key, and the node no longer offers its encrypted copy.
+    // If this command is interrupted, `cctl luks recovery-system` needs the key, and the node no longer offers its encrypted copy.
     const isStored = stored.some((each) => each.key.reveal() === key.reveal());
     const saved = isStored ? undefined : await saveRecoveryKey(context, pin, key);
     if (saved?.ok === false) warnAboutError(context, saved.error.cause ?? saved.error);
@@ -190,7 +191,7 @@ async function waitForOwnIdentity(
   const booted = await pollUntil(clock, polling, poll, (result) => result.ok || result.error.code === "not-authorised");
   show(undefined);
   if (booted.ok) return booted;
-  const hint = `once the node responds, run: cctl recovery-key ${name}`;
+  const hint = `once the node responds, run: cctl luks recovery-system ${name}`;
   if (io.signal.aborted)
     return fail("interrupted", "stopped waiting; the recovery key was sent and is not replaced yet", { hint });
   return fail(

@@ -26,7 +26,7 @@ export interface RevocationContext {
 }
 
 const UNLISTED_HINT =
-  "revoke an unlisted certificate with --file FILE or --serial HEX; if you have neither, run `cctl ca rotate`";
+  "revoke an unlisted certificate with --file FILE or --serial HEX; if you have neither, run `cctl pki rotate-ca`";
 
 /**
  * Returns the selected certificates, using their ledger entries where they exist. The list is empty if no selector was
