@@ -4,6 +4,7 @@ import type { FieldClass } from "../config/schema/meta.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { ControlPlaneAnswer } from "./cluster.ts";
 import type { FirstBootPlan } from "./first-boot.ts";
+import type { KubernetesNodePlan } from "./labels.ts";
 
 export type { FieldClass };
 
@@ -74,6 +75,8 @@ export type DriftCode =
   | "mount-changed"
   | "link-changed"
   | "firewall-changed"
+  /** The labels or taints of the Kubernetes Node differ from the document, or a change could not be verified. */
+  | "kubernetes-node-changed"
   | "hostname";
 
 /** One reason why the node's configuration state is pending or drifted. */
@@ -197,6 +200,8 @@ export interface ApplyAnswer {
   };
   /** For `grow` requests, the new endpoint. Absent if the node already uses it. */
   readonly grow?: { readonly endpoint: string };
+  /** The changes to the labels and taints of the node's Kubernetes Node. Absent if there are none. */
+  readonly kubernetesNode?: KubernetesNodePlan;
   /** The names of the secrets that the node stored with this request. */
   readonly secrets?: readonly string[];
   /** In a dry run, the names of the secrets that the document reads from files that do not exist on the node. */

@@ -93,6 +93,7 @@ export interface ApiRoutes {
   freeMember: { route: "POST /v1/lifecycle/free-member"; 200: wire.FreeMemberAnswer };
   removeNode: { route: "POST /v1/lifecycle/remove-node"; body: wire.RemoveNodeBody; 200: wire.RemoveNodeAnswer };
   moveMember: { route: "POST /v1/lifecycle/move-member"; body: wire.MoveMemberBody; 200: wire.MoveMemberAnswer };
+  setTaints: { route: "POST /v1/lifecycle/taints"; body: wire.SetTaintsBody; 200: wire.KubernetesNodePlan };
   announce: { route: "POST /v1/lifecycle/announce"; 200: wire.AnnounceAnswer };
   handOver: { route: "POST /v1/handover"; 200: wire.HandoverAnswer; 202: wire.HandoverAnswer };
   removeAddon: {

@@ -12,6 +12,7 @@ export type * from "./cluster.ts";
 export type * from "./config.ts";
 export type * from "./encryption.ts";
 export type * from "./first-boot.ts";
+export type * from "./labels.ts";
 export type * from "./node.ts";
 
 export const API_PORT = 7443;

@@ -77,6 +77,8 @@ export interface ApplyDocumentDependencies {
   readonly settle?: () => Promise<Result<void, AppError>>;
   /** Updates the etcd peer URL after a controller's address change has been recorded. */
   readonly updateEtcdPeer?: () => Promise<Result<void, AppError>>;
+  /** Updates the labels and taints of the Kubernetes Node after the change has been recorded. */
+  readonly updateNode?: () => Promise<Result<void, AppError>>;
   /**
    * Set when another controller is the leader. Only the leader applies manifests and knows which objects the cluster
    * rejects.
@@ -96,6 +98,8 @@ export type ApplyDocumentResult =
   | { readonly status: "manifests-refused"; readonly error: AppError }
   /** The node has its new address, but etcd still has the old one. Nothing is rolled back. */
   | { readonly status: "etcd-untold"; readonly error: AppError }
+  /** The node runs the document, but its Kubernetes Node lacks the labels or taints. Nothing is rolled back. */
+  | { readonly status: "node-not-updated"; readonly error: AppError }
   /** The apply failed before it changed anything. */
   | { readonly status: "failed"; readonly error: AppError }
   /** The apply changed the node, failed, and restored the previous state. */
@@ -200,6 +204,8 @@ export async function confirmAndRecordApply(
       "the node retries automatically and reports the result in an event; do not join a controller until it succeeds";
     if (!etcdResult.ok) return { status: "etcd-untold", error: { ...etcdResult.error, hint } };
   }
+  const updated = ports.updateNode && (await runStep(ports, APPLY_STEPS.labels, ports.updateNode));
+  if (updated?.ok === false) return { status: "node-not-updated", error: updated.error };
   const { names } = change.charts;
   if (names.length > 0) {
     const wanted = { names, before: new Map(change.charts.before) };

@@ -4,6 +4,7 @@
  */
 import { collectInlineSecrets, listSecretFields } from "../config/secrets.ts";
 import type { Document } from "../config/document.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../config/load.ts";
 import { type AppError, appError, formatError } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
@@ -32,6 +33,8 @@ import {
   updateEtcdPeerUrl,
   waitForNewNodeAddress,
 } from "./move/complete.ts";
+import { recordLabelChange, updateOwnNodeWithRetry } from "./labels/apply.ts";
+import { findOwnNode } from "./labels/own-node.ts";
 import { recoverInterruptedApplies } from "./recover.ts";
 import {
   type ApplyDependencies,
@@ -40,7 +43,7 @@ import {
   type ApplyOutcome,
   type PlannedApply,
 } from "./service/model.ts";
-import { listApplySteps } from "./steps.ts";
+import { APPLY_STEPS, listApplySteps } from "./steps.ts";
 import { setUndoRecordConfirmation, readUndoRecords } from "./undo/undo.ts";
 import type { UnconfirmedChange, UncommittedApply, PendingOperatorCa, UndoRecord } from "./undo/model.ts";
 import { runApplyUntilWaiting } from "./waiting.ts";
@@ -73,6 +76,22 @@ export async function runApplyOperation(
   return outcome;
 }
 
+/** Runs an apply whose document is unchanged, and that only brings the Kubernetes Node back in line with it. */
+export async function runNodeUpdateOperation(
+  dependencies: ApplyDependencies,
+  { requester, baseline, proposal, answer }: PlannedApply,
+): Promise<ApplyOutcome> {
+  const run = beginOperation(dependencies, "apply", requester, [APPLY_STEPS.labels]);
+  if (!run.ok) return busyApplyRefusal(run.error);
+  const own = findOwnNode(proposal, baseline.hostname);
+  run.value.onStep(APPLY_STEPS.labels, "running");
+  const updated = own && (await updateOwnNodeWithRetry(dependencies, own));
+  run.value.onStep(APPLY_STEPS.labels, updated?.ok === false ? "failed" : "done");
+  const result: ApplyDocumentResult =
+    updated?.ok === false ? { status: "node-not-updated", error: updated.error } : { status: "unchanged" };
+  return endOperation(run.value, result, answer);
+}
+
 async function recoverAndApply(
   dependencies: ApplyDependencies,
   run: OperationHandle,
@@ -101,6 +120,7 @@ async function recoverAndApply(
     move && (() => waitForNewNodeAddress(ports, { document: proposal, hostname: baseline.hostname, to: move.to }));
   const waitForEndpoint = growth && (() => waitForNewEndpoint(ports, { ...baseline, ...growth, document: proposal }));
   const settle = waitForAddress ?? waitForEndpoint ?? (members && (() => waitForEtcdMembers(ports, members)));
+  const own = planned.plan.updatesNode && findOwnNode(proposal, baseline.hostname);
   return applyDocument(
     {
       ...planned,
@@ -115,6 +135,7 @@ async function recoverAndApply(
     {
       ...ports,
       ...(settle === undefined ? {} : { settle }),
+      ...(own !== undefined && { updateNode: () => updateOwnNodeWithRetry(dependencies, own) }),
       ...(isFollower(planned) ? { isFollower: true as const } : {}),
     },
   );
@@ -263,7 +284,7 @@ function summarizeRenderInputs(
 
 /** Records the document, the baseline and any new operator CA in one transaction. */
 function recordBaseline(
-  { host, state }: ApplyDependencies,
+  { host, state, parse }: ApplyDependencies,
   { requester, newCa }: Pick<PlannedApply, "requester" | "newCa">,
   { text, rendered, inputHash: hash, secretFingerprints: fingerprints, moved, grown }: UncommittedApply,
 ): Result<void, AppError> {
@@ -274,6 +295,10 @@ function recordBaseline(
     const document = state.documents.add({ text, atMs, requester, origin: "apply" });
     const node = { ...baseline, addresses: (moved ?? grown)?.addresses ?? baseline.addresses };
     state.baseline.set({ ...node, document, inputHash: hash, secretFingerprints: fingerprints, rendered, atMs });
+    const [running, proposal] = [baseline.document.text, text].map(
+      (each) => parse(each, NOW_MS_FOR_APPLIED_DOCUMENT).document,
+    );
+    if (running !== undefined && proposal !== undefined) recordLabelChange(state, { running, proposal });
     if (moved !== undefined) recordAddressMove(state, baseline.addresses, moved, atMs);
     if (grown !== undefined) {
       const message = `the node now uses the cluster endpoint ${grown.endpoint}`;
@@ -310,6 +335,7 @@ function endOperation(run: OperationHandle, result: ApplyDocumentResult, answer:
       );
     case "chart-failed":
     case "etcd-untold":
+    case "node-not-updated":
     case "manifests-refused":
       return applyRefusal(409, result.status, `the document is applied, but ${failureReason}`, { operation });
     case "stuck":

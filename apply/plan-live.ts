@@ -19,7 +19,7 @@ export async function planApplyFromNodeState(
   baseline: AppliedConfigBaseline,
   change: Pick<
     ApplyPlanInput,
-    "running" | "proposal" | "acknowledgesPatch" | "isConfirmed" | "newSecrets" | "move" | "growth"
+    "running" | "proposal" | "acknowledgesPatch" | "isConfirmed" | "newSecrets" | "move" | "growth" | "unit"
   >,
 ): Promise<ApplyPlan> {
   const handedOver = state.handover.done()?.stack;

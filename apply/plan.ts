@@ -6,12 +6,13 @@ import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { ReplacedDisk } from "../lib/core/disk.ts";
-import type { FieldChange } from "../api/wire.ts";
+import type { FieldChange, KubernetesNodePlan } from "../api/wire.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { k0sUnitNameOf } from "../k0s/argv.ts";
 import type { ChartPresence } from "../k0s/charts/parse.ts";
+import { KUBELET_DROP_IN_NAME, kubeletArgs } from "../k0s/kubelet.ts";
 import { K0S_CONFIG_PATH, type K0sUnitName } from "../k0s/paths.ts";
 import { renderNodeConfig, type RenderedNodeConfig } from "../render/node-config.ts";
 import type { OverwrittenHandEdit } from "./keep-hand-edits.ts";
@@ -56,7 +57,12 @@ export interface ApplyPlanInput {
   readonly newSecrets?: readonly SecretUpdate[];
   readonly move?: AddressMove;
   readonly growth?: ClusterGrowth;
+  /** The edit for new labels or taints. It includes what a move or a growth changes in the unit. */
+  readonly unit?: K0sUnitEdit | undefined;
 }
+
+/** The k0s unit file before and after a change. It is edited in place, not rendered from the document. */
+export type K0sUnitEdit = NonNullable<AddressMove["unit"]>;
 
 /** A password or WireGuard key that the apply replaces with a new value. */
 export interface SecretUpdate {
@@ -91,6 +97,9 @@ export interface ApplyPlan {
   readonly newSecrets?: readonly SecretUpdate[];
   readonly move?: AddressMove;
   readonly growth?: ClusterGrowth;
+  /** Set if the apply updates the machine's Kubernetes Node after it has recorded the document. */
+  readonly updatesNode?: true;
+  readonly kubernetesNode?: KubernetesNodePlan;
   /** The charts that Helm must install or upgrade. */
   readonly charts: readonly string[];
   /** The k0s services to restart, without the .service suffix. */
@@ -138,6 +147,9 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
   if (diff.result === "refused") return { diff, ...emptyPlan, warnings: after.findings };
   const before = render(running);
   const files = changedFiles(before, after, input, diff);
+  // The kubelet's drop-in repeats the labels and taints, which matter only when a Node registers.
+  const hasSameKubeletArgs = isSameJson(kubeletArgs(running), kubeletArgs(proposal));
+  const inUse = files.filter(({ path }) => !(hasSameKubeletArgs && path.endsWith(`/${KUBELET_DROP_IN_NAME}`)));
   return {
     diff,
     files,
@@ -146,7 +158,7 @@ export function planApply(input: ApplyPlanInput): ApplyPlan {
     ...(growth === undefined ? {} : { growth }),
     charts: changedCharts(diff),
     restarts:
-      (move ?? growth) !== undefined || listConfigPartsForFiles(files).some(({ notice }) => notice === "restart-k0s")
+      (move ?? growth) !== undefined || listConfigPartsForFiles(inUse).some(({ notice }) => notice === "restart-k0s")
         ? [k0sUnitNameOf(proposal)]
         : [],
     consequences: [
@@ -184,12 +196,14 @@ function changedFiles(
   for (const { file } of input.newSecrets ?? []) {
     if (file !== undefined) changes.push({ action: "write", path: file.path, file, diff: "", isUnrecorded: true });
   }
-  if (input.move?.unit !== undefined) {
-    const { old: text, file } = input.move.unit;
+  const unit = input.unit ?? input.move?.unit;
+  if (unit !== undefined) {
+    const { old: text, file } = unit;
     const diff = formatMaskedDiff(file.path, text, file.content, key);
     changes.push({ action: "write", path: file.path, file, diff, isUnrecorded: true });
   }
   for (const { file, shown } of input.growth?.edits ?? []) {
+    if (file.path === unit?.file.path) continue;
     const diff = formatMaskedDiff(file.path, shown.old, shown.new, key);
     changes.push({ action: "write", path: file.path, file, diff, isUnrecorded: true });
   }

@@ -79,7 +79,9 @@ function endInterruptedOperation(
     ? "unreleased"
     : isUnfinished(APPLY_STEPS.manifests.id)
       ? "unseen"
-      : "applied";
+      : isUnfinished(APPLY_STEPS.labels.id)
+        ? "unlabelled"
+        : "applied";
   const [phase, explanation] = OUTCOMES_BY_STATE[record?.state === "applied" ? applied : (record?.state ?? "open")];
   const why = wasAwaited ? "the change was not confirmed before the node or its daemon stopped" : INTERRUPTED_REASON;
   const outcome = phase === "succeeded" ? { phase } : { phase, failureReason: `${why}; ${explanation}` };
@@ -100,6 +102,10 @@ const OUTCOMES_BY_STATE = {
   unseen: [
     "failed",
     "the change is recorded and in effect, but k0s may not have applied the manifests; check for rejected ones with `cctl status`",
+  ],
+  unlabelled: [
+    "failed",
+    "the change is recorded, but the Node may not have its labels and taints yet; check it with `cctl diff`",
   ],
   undone: ["rolled-back", "all changes were rolled back"],
   open: ["failed", "nothing had been changed"],

@@ -10,6 +10,7 @@ export const APPLY_STEPS = {
   hold: { id: "apply:hold", title: "wait until every controller has the change" },
   confirm: { id: "apply:confirm", title: "wait for confirmation" },
   etcd: { id: "apply:etcd", title: "update the peer address in etcd" },
+  labels: { id: "apply:labels", title: "update the labels and taints of the Node" },
   charts: { id: "apply:charts", title: "wait for helm" },
   manifests: { id: "apply:manifests", title: "wait until k0s has applied the manifests" },
   record: { id: "apply:record", title: "record the running configuration" },
@@ -31,6 +32,7 @@ export function listApplySteps(
   const end = [
     APPLY_STEPS.record,
     ...(plan.move?.hasPeerAddress === true ? [APPLY_STEPS.etcd] : []),
+    ...(plan.updatesNode === true ? [APPLY_STEPS.labels] : []),
     ...charts,
     ...manifests,
   ];

@@ -9,7 +9,7 @@ import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { ReplacedDisk } from "../lib/core/disk.ts";
 import type { ChartPresence } from "../k0s/charts/parse.ts";
 import { k0sUnitNameOf } from "../k0s/argv.ts";
-import { renderKubeletDropIn } from "../k0s/kubelet.ts";
+import { kubeletArgs } from "../k0s/kubelet.ts";
 import { isSameJson } from "../lib/core/canonical-json.ts";
 import { buildClusterConfig } from "../k0s/cluster-config.ts";
 import { type RawFieldChange, diffFields, type DocumentFieldChanges, type RemovedListEntry } from "./fields.ts";
@@ -269,7 +269,7 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
     options.growthChanges === undefined &&
     isEquivalentK0sConfig(configs.running, configs.proposal) &&
     isSameJson(renderProxyAndTrustFiles(running), renderProxyAndTrustFiles(proposal)) &&
-    isSameJson(renderKubeletDropIn(running, addresses), renderKubeletDropIn(proposal, addresses));
+    isSameJson(kubeletArgs(running), kubeletArgs(proposal));
   const doesRestart = fields.length > 0 && !isRefused && (fields.some(isPassword) || !isSameForK0s());
   return {
     result: diffResultOf(fields, isRefused),

@@ -1,17 +1,8 @@
-import type { Document, Taint } from "../config/document.ts";
+import type { Document } from "../config/document.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import { kubeletNodeIps } from "./addresses.ts";
+import { formatLabels, formatTaint } from "./labels/model.ts";
 import { K0S_CONFIG_PATH, K0S_JOIN_TOKEN_PATH, type K0sUnitName } from "./paths.ts";
-
-const formatTaint = (taint: Taint): string =>
-  `${taint.key}${taint.value === undefined || taint.value === "" ? "" : `=${taint.value}`}:${taint.effect}`;
-
-/** Sorts the labels as k0s does, by the whole `key=value` text. */
-const formatLabels = (labels: Readonly<Record<string, string>>): string =>
-  Object.entries(labels)
-    .map(([key, value]) => `${key}=${value}`)
-    .toSorted()
-    .join(",");
 
 function roleArgv(document: Document): readonly string[] {
   switch (document.role) {
@@ -49,7 +40,7 @@ export function k0sInstallArgv(document: Document, addresses: RecordedNodeIps): 
   const ips = kubeletNodeIps(document, addresses);
   if (ips.length > 0) argv.push("--kubelet-extra-args", `--node-ip=${ips.join(",")}`);
   const { labels, taints } = document.node;
-  if (Object.keys(labels).length > 0) argv.push("--labels", formatLabels(labels));
+  if (Object.keys(labels).length > 0) argv.push("--labels", formatLabels(labels).join(","));
   if (taints.length > 0) argv.push("--taints", taints.map(formatTaint).join(","));
   return argv;
 }

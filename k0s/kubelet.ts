@@ -17,7 +17,7 @@ export const KUBELET_DROP_IN_NAME = "60-corium-kubelet.conf";
 const EXTRA_ARGS_FLAG = "kubelet-extra-args";
 const MIN_POD_MEMORY_MIB = 256;
 
-function kubeletArgs({ role, node: { kubelet = {} } }: Document): readonly string[] {
+export function kubeletArgs({ role, node: { kubelet = {} } }: Document): readonly string[] {
   if (role === "controller") return [];
   const { maxPods, reserved = {}, eviction = {} } = kubelet;
   const reservations = Object.entries(reserved).map(([name, amount]) => `${name}=${amount}`);

@@ -65,3 +65,10 @@ export function withKubeletNodeIps(command: K0sUnitCommand, ips: readonly string
     flags: new Map([...command.flags, [flag, [`--node-ip=${ips.join(",")}`, ...others].join(" ")]]),
   };
 }
+
+/** Returns the command with the labels and taints of another. Arguments that were added by hand are kept. */
+export function withLabelsAndTaintsOf(command: K0sUnitCommand, source: K0sUnitCommand): K0sUnitCommand {
+  const isReplaced = ([name]: readonly [string, string]): boolean => name === "labels" || name === "taints";
+  const kept = [...command.flags].filter((flag) => !isReplaced(flag));
+  return { ...command, flags: new Map([...kept, ...[...source.flags].filter(isReplaced)]) };
+}

@@ -37,6 +37,8 @@ export type StateMetadataKey =
    * installed the node.
    */
   | "node-seen"
+  /** The labels and taints of earlier documents, and whether the Node lacks a change (apply/labels/own-node.ts). */
+  | "node-labels"
   /** The status of the CNI handover, and the record of its completion (state/handover.ts). */
   | "handover"
   | "handed-over"

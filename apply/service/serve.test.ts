@@ -55,7 +55,8 @@ test("an add-on is planned, applied as one operation, and then reported unchange
 
   const calls = node.fake.calls.length;
   expect(await post(node, `# only a comment\n${ADDON}`)).toMatchObject({ answer: { status: "unchanged", files: [] } });
-  expect(node.fake.calls.length).toBe(calls);
+  // The only access to the machine is the attempt to compare its Kubernetes Node.
+  expect(node.fake.calls.slice(calls)).toEqual(["files.readText /var/lib/k0s/kubelet.conf"]);
   expect(node.state().operations.list()).toHaveLength(1);
 });
 

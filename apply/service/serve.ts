@@ -18,12 +18,13 @@ import { GROWTH_REFUSED_CODE } from "../grow/plan.ts";
 import { checkUnicastPeersChange } from "../ha.ts";
 import { findSecretChanges } from "../new-secrets.ts";
 import { lintOutdatedK0sVersion } from "../k0s-version.ts";
+import { addKubernetesNodeToPlan, planK0sUnitEdit } from "../labels/apply.ts";
 import { checkLinkChanges } from "../links.ts";
 import { prepareAddressMove } from "../move/check.ts";
 import { summarizeAddressMove } from "../move/describe.ts";
 import { ADDRESS_MOVE_REFUSED_CODE } from "../move/plan.ts";
 import { planApplyFromNodeState, addHandEditsToPlan } from "../plan-live.ts";
-import { runApplyOperation } from "../operation.ts";
+import { runApplyOperation, runNodeUpdateOperation } from "../operation.ts";
 import type { ApplyPlan } from "../plan.ts";
 import { findApplyRefusal } from "../refusal.ts";
 import type { PendingOperatorCa } from "../undo/model.ts";
@@ -94,12 +95,15 @@ export async function handleApplyRequest(
   }
   const growth = grown?.value;
   const addresses = (move ?? growth ?? baseline).addresses;
+  const unit = await planK0sUnitEdit(host, { running, proposal }, { move, growth });
+  if (!unit.ok) return applyRefusal(503, unit.error.code, `nothing was changed: ${formatError(unit.error)}`);
   const basePlan = await planApplyFromNodeState(dependencies, baseline, {
     running,
     proposal,
     newSecrets: secrets.value.taken,
     ...(move === undefined ? {} : { move }),
     ...(growth === undefined ? {} : { growth }),
+    unit: unit.value,
     acknowledgesPatch: request.acknowledgesPatch,
     isConfirmed: request.confirmWithinMs !== undefined,
   });
@@ -139,7 +143,12 @@ export async function handleApplyRequest(
   });
   if (coordination.kind === "refused") return coordination;
   const { controlPlane } = coordination;
-  const plan = await addHandEditsToPlan(dependencies, basePlan, { baseline, text: request.text });
+  const filesPlan = await addHandEditsToPlan(dependencies, basePlan, { baseline, text: request.text });
+  const plan = await addKubernetesNodeToPlan(dependencies, filesPlan, {
+    running,
+    proposal,
+    hostname: baseline.hostname,
+  });
   const { unicastSourceIp } = baseline.addresses;
   const answer = {
     ...buildApplyResponse(plan, proposal, [
@@ -162,6 +171,10 @@ export async function handleApplyRequest(
     return { kind: "answer", answer: { ...answer, status: "planned" } };
   }
   if (plan.diff.result === "unchanged") {
+    if (plan.updatesNode === true && !isCoordinated && request.move === undefined) {
+      if (request.isDryRun) return { kind: "answer", answer: { ...answer, status: "planned" } };
+      return runNodeUpdateOperation(dependencies, { ...request, baseline, proposal, plan, answer });
+    }
     // While an apply awaits confirmation, the baseline is not what the node runs.
     const open = request.isDryRun ? undefined : state.operations.running();
     if (open?.phase === "awaiting-confirmation") return busyApplyRefusal(open);
@@ -257,4 +270,5 @@ const buildApplyResponse = (plan: ApplyPlan, proposal: Document, findings: reado
   files: plan.files.map(({ path, diff }) => ({ path, diff })),
   consequences: [...plan.consequences, ...plan.undo],
   warnings: [...findings, ...plan.warnings],
+  ...(plan.kubernetesNode === undefined ? {} : { kubernetesNode: plan.kubernetesNode }),
 });

@@ -19,7 +19,7 @@ import { streamHttpResponseBody } from "../../lib/client/stream-response.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { createRevocationSyncHook } from "./send-revocations.ts";
-import { fillNodeNameInResponse, fillNodeNameInJsonLine } from "./insert-node-name.ts";
+import { fillNodeNameInResponse, fillNodeNameInJsonLine, fillNodeNamePlaceholders } from "./insert-node-name.ts";
 import { printRefusalUnlessText } from "./print-response.ts";
 import { type PinnedNode, formatNodeNameAndAddress, unknownNodeError, nodeNameOrAddress } from "../store/pins.ts";
 
@@ -276,6 +276,14 @@ function parseResponse<Json>(
 export function errorFromResponse(nodeName: string, status: number, json: unknown): AppError {
   const body: Partial<ErrorBody> = typeof json === "object" && json !== null ? json : {};
   const code = status === 401 || status === 403 ? "not-authorised" : (body.reason ?? `http-${status}`);
+  const { fields: refused = [], removed: removals = [] } = body.refused ?? {};
+  // Only an older release refuses these fields, and it advises a reset.
+  const isLabelChange = refused.length > 0 && refused.every(({ path }) => /^node\.(?:labels|taints)$/.test(path));
+  if (code === "immutable" && isLabelChange && removals.length === 0) {
+    return appError(code, `${nodeName}: this node's release cannot change labels or taints in service`, {
+      hint: fillNodeNamePlaceholders("upgrade it first: cctl upgrade NODE --file BUNDLE", nodeName),
+    });
+  }
   const problems = (body.problems ?? []).map((finding: Finding) => formatFinding(finding));
   const fields = (body.refused?.fields ?? []).map(
     ({ path, old, new: wanted, class: kind, hint }) =>

@@ -13,7 +13,7 @@ import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/contex
 import { readValidatedDocument } from "../cli/document-file.ts";
 import { promptToKeepChange, refuseIfChangePending, waitForApplyPendingOrDone } from "../client/confirm.ts";
 import { sendFirstDocument } from "../client/first-document.ts";
-import { followOperation, sendWriteWithProgress } from "../client/follow.ts";
+import { followOperation, type NodeApiWriteOutcome, sendWriteWithProgress } from "../client/follow.ts";
 import { sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
 import {
   explainIfSecretsUnsupported,
@@ -33,6 +33,7 @@ import {
   findChangedSecretWarnings,
 } from "../output/plan.ts";
 import { pendingChangeFromOutcome } from "../client/confirm.ts";
+import { controllerFlag, prepareTaintsStep } from "./apply-taints.ts";
 
 const ownPatchFlag: FlagSpec = {
   name: "own-patch",
@@ -56,6 +57,7 @@ export const applyCommands: readonly CctlCommand[] = [
         value: "DURATION",
         help: "Roll back unless confirmed within this time (5s to 1h)",
       },
+      controllerFlag,
       secretFlagSpec,
       ownPatchFlag,
     ],
@@ -122,7 +124,10 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   const planned = Object.keys(adjacentSecrets.value).length === 0 ? firstPlan : await planWith(secrets);
   if (!planned.ok) return planned;
   const plan = planned.value.json;
-  if (isDryRun || (plan.status === "unchanged" && names.length === 0)) {
+  const taints = await prepareTaintsStep(context, args, { worker: client.value, text: text.value, plan });
+  if (!taints.ok) return taints;
+  const isUnchanged = plan.status === "unchanged" && names.length === 0;
+  if (isDryRun || (isUnchanged && taints.value === undefined)) {
     printResponse(context, planned.value, (answer) => formatApplyPlan(answer, label, context.paint));
     return ok(cctlExitCodes.done);
   }
@@ -143,6 +148,10 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   const secretsNote = names.length === 0 ? "" : `, with the secrets ${names.join(", ")},`;
   const agreed = await requireUserConfirmation(context, `Apply this plan${secretsNote} to ${label}`);
   if (!agreed.ok) return agreed;
+  if (isUnchanged && taints.value !== undefined) {
+    if (context.output !== "text") printJsonOrYaml(context, plan);
+    return taints.value();
+  }
   const keySent = plan.firstBoot && (await sendRecoveryKeyIfNeeded(context, client.value, text.value));
   if (keySent?.ok === false) return keySent;
   const etag = quoteEtag(args.flags.get("if-match")) ?? planned.value.headers.get("etag") ?? plan.etag;
@@ -154,18 +163,33 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   const follow = confirmWithin === undefined ? followOperation : waitForApplyPendingOrDone;
   const result = await sendWriteWithProgress(context, client.value, { kind: "apply", write, follow });
   if (!result.ok) return result;
-  const pending = pendingChangeFromOutcome(result.value, plan);
+  const finished = await finishApply(context, args, { client: client.value, plan, outcome: result.value });
+  return finished.ok && taints.value !== undefined ? taints.value() : finished;
+}
+
+/** Prints the outcome of an apply, or asks whether to keep a change that awaits confirmation. */
+async function finishApply(
+  context: CctlContext,
+  args: ParsedArguments,
+  {
+    client,
+    plan,
+    outcome,
+  }: { readonly client: NodeClient; readonly plan: ApplyAnswer; readonly outcome: NodeApiWriteOutcome<ApplyAnswer> },
+): Promise<Result<number, AppError>> {
+  const confirmWithin = args.flags.get("confirm-within");
+  const pending = pendingChangeFromOutcome(outcome, plan);
   if (pending !== undefined && confirmWithin !== undefined) {
     if (context.output !== "text") printJsonOrYaml(context, pending.answer);
     return promptToKeepChange(context, {
-      client: client.value,
+      client,
       node: args.positionals[0] ?? "",
       within: confirmWithin,
       ...pending,
     });
   }
-  if (result.value.kind === "answer") return followAndPrintResult(context, client.value, result.value.answer);
-  const { operation } = result.value;
+  if (outcome.kind === "answer") return followAndPrintResult(context, client, outcome.answer);
+  const { operation } = outcome;
   context.io.err("cctl: the response was lost, but the operation succeeded\n");
   if (context.output === "text") context.io.out(formatOperationDetails(operation));
   else printJsonOrYaml(context, operation);
@@ -178,7 +202,7 @@ const quoteEtag = (etag: string | undefined): string | undefined =>
 
 /** Sends secrets without a document, for the document that the node already has. */
 async function applySecrets(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
-  const other = ["if-match", "confirm-within", "own-patch"].find((flag) => args.flags.has(flag));
+  const other = ["if-match", "confirm-within", "controller", "own-patch"].find((flag) => args.flags.has(flag));
   if (other !== undefined) return fail("usage", `--${other} applies only to a document; also pass --file FILE`);
   const secrets = await readSecretFlags(context, args);
   if (!secrets.ok) return secrets;
@@ -241,6 +265,7 @@ async function diff(context: CctlContext, args: ParsedArguments): Promise<Result
   if (!planned.ok) return planned;
   printResponse(context, planned.value, (answer) => formatApplyPlan(answer, client.value.label, context.paint));
   const plan = planned.value.json;
-  const isSame = plan.status === "unchanged" && findChangedSecretWarnings(plan).length === 0;
+  const isSame =
+    plan.status === "unchanged" && plan.kubernetesNode === undefined && findChangedSecretWarnings(plan).length === 0;
   return ok(isSame ? cctlExitCodes.done : cctlExitCodes.notWished);
 }

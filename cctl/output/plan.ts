@@ -12,7 +12,7 @@ const warningLines = (warnings: readonly Finding[]): readonly string[] =>
   warnings.flatMap((warning) => formatFinding(warning).split("\n")).map((line) => `  ${escapeControlChars(line)}`);
 
 export function formatApplyPlan(answer: ApplyAnswer, label: string, paint: Colorizer): string {
-  if (answer.status === "unchanged")
+  if (answer.status === "unchanged" && answer.kubernetesNode === undefined)
     return [`${label}: unchanged, nothing to do`, ...warningLines(findChangedSecretWarnings(answer)), ""].join("\n");
   const lines = [`plan for ${label}`];
   for (const field of answer.fields) lines.push(fieldLine(field, paint));

@@ -28,8 +28,8 @@ export const nodeBlockSchema = z
       .record(z.string(), labelValue)
       .default({})
       .meta({
-        class: "immutable",
-        description: "Kubernetes labels that the node registers with.",
+        class: "safe",
+        description: "Labels of the Kubernetes Node. Labels that others set are kept.",
         rule: "Kubernetes label syntax; only labels that a kubelet may set on its own node",
         examples: [{ "example.com/site": "north", pool: "press" }],
       }),
@@ -55,9 +55,10 @@ export const nodeBlockSchema = z
       )
       .default([])
       .meta({
-        class: "immutable",
+        class: "safe",
         isSet: true,
-        description: "Taints that the node registers with.",
+        description:
+          "Taints of the Kubernetes Node. Taints that others set are kept. A change on a worker needs a controller.",
         examples: [[{ key: "dedicated", value: "press", effect: "NoSchedule" }]],
       }),
     sysctls: sysctlsSchema,

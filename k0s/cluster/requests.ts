@@ -5,13 +5,12 @@
  */
 import { valid } from "semver";
 import { z } from "zod";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { requestWithKubeconfig } from "../membership/query.ts";
 import { valueAt } from "../merge.ts";
-import { MAX_NODE_LIST_BYTES } from "../nodes/drain.ts";
+import { callNodesApi } from "../nodes/api.ts";
 import { CORDONED_BY_ANNOTATION, isNodeReady } from "../nodes/parse.ts";
 import { ADMIN_KUBECONFIG_PATH, KUBELET_KUBECONFIG_PATH } from "../paths.ts";
 import {
@@ -30,9 +29,6 @@ const REQUEST_LABEL = "corium/upgrade-turn";
 const REQUEST_ANNOTATION = "corium/upgrade-request";
 const RESPONSE_ANNOTATION = "corium/upgrade-answer";
 const FAILED_ANNOTATION = "corium/upgrade-failed";
-
-const TIMEOUT_MS = 15_000;
-const ERROR_CODES: Readonly<Record<number, string>> = { 404: "no-node", 409: "changed" };
 
 const id = z.string().max(64);
 const version = z.string().refine((text) => valid(text) !== null && !/\s/.test(text));
@@ -63,31 +59,6 @@ function parseRequestingNode(node: unknown): UpgradeRequestingNode {
     answer: responseSchema.safeParse(parseJson(text("annotations", RESPONSE_ANNOTATION))).data,
     failed: version.safeParse(text("annotations", FAILED_ANNOTATION)).data,
   };
-}
-
-/** Calls the Nodes API. Fails with the code `no-node`, `changed` or `kubernetes`. */
-async function callNodesApi(
-  host: Host,
-  kubeconfig: string,
-  path: string,
-  patch?: object,
-): Promise<Result<unknown, AppError>> {
-  const response = await requestWithKubeconfig(host, kubeconfig, `/api/v1/nodes${path}`, {
-    timeoutMs: TIMEOUT_MS,
-    maxBytes: MAX_NODE_LIST_BYTES,
-    ...(patch && { post: JSON.stringify(patch), isPatch: true }),
-  });
-  if (response === undefined)
-    return fail("kubernetes", `cannot query the Kubernetes API: no credentials in ${kubeconfig}`);
-  if (!response.ok) return fail("kubernetes", "the Kubernetes API is not responding", { cause: response.error });
-  const { status, body } = response.value;
-  const json = parseJson(new TextDecoder().decode(body));
-  if (status === 200) return ok(json);
-  const apiMessage = valueAt(json, ["message"]);
-  return fail(
-    ERROR_CODES[status] ?? "kubernetes",
-    `the Kubernetes API responded with status ${status}${typeof apiMessage === "string" ? `: ${apiMessage}` : ""}`,
-  );
 }
 
 /** Reads the controllers' response to this worker's upgrade request. Runs on a worker. */

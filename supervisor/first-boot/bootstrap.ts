@@ -12,6 +12,7 @@ import type { BootstrapServices } from "./bootstrap-services.ts";
 import type { ValidatedBootstrapDocument } from "./load-document.ts";
 import { checkResolvedSecret, listSecretFields } from "../../config/secrets.ts";
 import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
+import { startLabelHistory } from "../../apply/labels/own-node.ts";
 import { buildConfigBaseline } from "../../apply/new-baseline.ts";
 import { appError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
@@ -346,6 +347,7 @@ function createNodePorts(
         // From now on the node reports if it disappears from the cluster. A node that has not registered yet does not
         // count as missing.
         state.meta.set("node-seen", "no");
+        startLabelHistory(state);
         state.baseline.set(buildConfigBaseline({ hostname, machineId, addresses, ...baselineFields }));
         return ok(undefined);
       },

@@ -405,7 +405,10 @@ describe("drifted", () => {
     let key = 0;
     const meta = {
       ...node.state.meta,
-      get: (name: Parameters<NodeStateStore["meta"]["get"]>[0]) => ((key += 1), node.state.meta.get(name)),
+      get: (name: Parameters<NodeStateStore["meta"]["get"]>[0]) => {
+        if (name === "fingerprint-key") key += 1;
+        return node.state.meta.get(name);
+      },
     };
     const read = createConfigStatusReader({ host: node.host, paths, state: { ...node.state, meta } });
     const facts: ObservedNodeFacts = { hostname: "n1", arrays: [], mounts: [], links: [] };

@@ -8,6 +8,8 @@ import { findDriftReasons, type ObservedNodeConfig } from "../../apply/drift.ts"
 import { renderExpectedFilesAndUnits } from "../../apply/expected.ts";
 import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
 import { fingerprintSecret } from "../../diff/fingerprint.ts";
+import { findOwnNode, readLabelHistory, readOwnNodeDifferences } from "../../apply/labels/own-node.ts";
+import { nodeDiffersReason, nodeUnverifiedReason, toKubernetesNodePlan } from "../../apply/labels/report.ts";
 import {
   addressChangedReason,
   describeConfigFileEdit,
@@ -155,13 +157,28 @@ export function createConfigStatusReader(
         expected: renderExpectedFilesAndUnits({ document, node: baseline, owned, handedOver }),
       };
     });
-    const [pendingReasons, driftedReasons] = await Promise.all([
+    const [pendingReasons, machineReasons, nodeReasons] = await Promise.all([
       findPendingReasons(recorded, facts),
       drift(recorded, facts),
+      findKubernetesNodeReasons(dependencies, recorded),
     ]);
+    const driftedReasons = [...machineReasons, ...nodeReasons];
     const found = pendingReasons.length > 0 ? "pending" : driftedReasons.length > 0 ? "drifted" : "in-sync";
     return { state: found, reasons: [...pendingReasons, ...driftedReasons] };
   };
+}
+
+/** A Node that cannot be read counts as it was last seen. The health checks report the outage. */
+async function findKubernetesNodeReasons(
+  dependencies: ConfigStatusDependencies,
+  { document, baseline }: RecordedNodeConfig,
+): Promise<readonly ConfigReason[]> {
+  const own = document && findOwnNode(document, baseline.hostname);
+  if (own === undefined) return [];
+  const found = await readOwnNodeDifferences(dependencies, own);
+  if (!found.ok)
+    return readLabelHistory(dependencies.state).isBehind ? [nodeUnverifiedReason(own.name, found.error)] : [];
+  return found.value.length === 0 ? [] : [nodeDiffersReason(toKubernetesNodePlan(own, found.value))];
 }
 
 function createDocumentFileChecker({

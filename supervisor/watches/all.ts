@@ -21,6 +21,7 @@ import { createClusterSplitWatcher } from "./split-watch.ts";
 import { createStaleControllerWatcher } from "./stale-controller-watch.ts";
 import { createUnfinishedJoinWatcher } from "./unfinished-join-watch.ts";
 import { createImageBundleOrderReconciler } from "./image-order-watch.ts";
+import { createLabelsWatcher } from "./labels-watch.ts";
 import { createManifestStackReconciler } from "./manifest-watch.ts";
 import { createNodeMembershipWatcher } from "./membership-watch.ts";
 import { createSystemMirrorWatcher } from "./mirror-watch.ts";
@@ -95,6 +96,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     handover: createCniHandoverReconciler(daemon),
     imageOrder: createImageBundleOrderReconciler({ host, emit }),
     membership: createNodeMembershipWatcher({ ...ports("membership.json"), node }),
+    labels: createLabelsWatcher({ host, state, emit, document: inServiceDocument }),
     addons: createAddonWatcher({ ...ports("addons.json"), isController }),
     unfinishedJoins: createUnfinishedJoinWatcher({ ...ports("half-members.json"), mayHavePeers }),
     etcd: createEtcdWatcher({ ...ports("etcd.json"), hasEtcd: mayHavePeers }),

@@ -286,7 +286,7 @@ describe("nothing changes anywhere", () => {
     await create(["c1", "w1"]);
     await boot("w2");
     site.write(["c1", "w1", "w2"], allWith(registryWith("one")), {
-      w1: { document: { node: { labels: { a: "b" } } } },
+      w1: { document: { network: { podCIDR: "10.200.0.0/16" } } },
     });
     expect((await site.apply()).err).toContain("refused by w1; nothing was changed on any machine");
     expect([site.log.slice(2), site.documentOf("w2")]).toEqual([[], undefined]);

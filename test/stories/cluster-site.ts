@@ -6,6 +6,7 @@ import { ok } from "../../lib/core/result.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { fakeKube } from "../support/fake-k0s/kube.ts";
+import { joinFakeNodesApi } from "../support/fake-nodes-api.ts";
 import { type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
@@ -45,6 +46,8 @@ export function createClusterSite() {
     diskSerialOf: (name: string): string => name,
     shouldPause: (_name: string): boolean => false,
     kubeconfigOf: (_name: string): string => KUBECONFIG,
+    /** If true, machines that go into service register their Node and can reach it through the Kubernetes API. */
+    servesNodesApi: false,
   };
   const cctl = (line: string, options?: CctlRunOptions) => runCctl(operator, line.split(" "), options);
 
@@ -57,13 +60,14 @@ export function createClusterSite() {
     log.push(`join ${name}`);
     const { controlPlane, kube, authority } = cluster;
     if (document.role === "worker") {
-      kube.nodes.set(document.node.name ?? name, { isReady: true, annotations: {} });
+      if (!hooks.servesNodesApi) kube.nodes.set(document.node.name ?? name, { isReady: true, annotations: {} });
       machine.put("/var/lib/k0s/kubelet.conf", renderKubeletConfig(authority));
     } else {
       controlPlane.members.push(document.node.name ?? name);
       machine.put("/var/lib/k0s/pki/ca.crt", authority);
     }
     Object.assign(k0s, { controlPlane, kube });
+    if (hooks.servesNodesApi) joinFakeNodesApi(machine, kube, { document, name: document.node.name ?? name });
     const link = {
       ifname: "eth0",
       flags: ["UP", "LOWER_UP"],

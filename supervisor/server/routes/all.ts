@@ -38,6 +38,7 @@ import { CERTIFICATE_REVOCATION_ROUTES } from "./revoke.ts";
 import { SERVICE_ROUTES } from "./services.ts";
 import { STATUS_ROUTES } from "./status.ts";
 import { SUPPORT_ARCHIVE_ROUTES } from "./support.ts";
+import { TAINT_ROUTES } from "./taints.ts";
 import { TIME_ROUTES } from "./time.ts";
 import { UPGRADE_ROUTES } from "./upgrade.ts";
 import { UPGRADE_CLUSTER_ROUTES } from "./upgrade-cluster.ts";
@@ -64,6 +65,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...TIME_ROUTES,
   ...FIREWALL_ROUTES,
   ...CORDON_ROUTES,
+  ...TAINT_ROUTES,
   ...ETCD_JOIN_CLEANUP_ROUTES,
   ...REMOVE_NODE_ROUTES,
   ...MOVE_MEMBER_ROUTES,

@@ -14,7 +14,7 @@ import { CLUSTER_APPLY, CLUSTER_FILE, KUBECONFIG_FILE, type Site, SITE_MACHINES,
 const AS_COLLEAGUE = ["--dir", "colleague"];
 const ADDED_CONTROLLER: SiteMachine = { name: "c4", number: 14, role: "controller" };
 const SAFE_FIELDS = { node: { sysctls: { "net.ipv4.tcp_fin_timeout": "45" } } };
-const REFUSED_FIELDS = { node: { labels: { line: "3" } } };
+const REFUSED_FIELDS = { network: { podCIDR: "10.200.0.0/16" } };
 
 /** Returns what an operator types after reading the node's console. The first reply needs the right fingerprint. */
 async function readClaimReplies(node: ContainerNode): Promise<readonly PromptReply[]> {
@@ -56,7 +56,7 @@ export async function expectStatusListsFile({ lab }: Site): Promise<void> {
   expect([ids.length, new Set(ids).size]).toEqual([SITE_MACHINES.length, 1]);
 }
 
-/** The last machine refuses, because a node's labels are fixed at its first boot. The other machines would accept their part. */
+/** The last machine refuses, because the pod network is fixed at the first boot. The other machines would accept their part. */
 export async function expectOneRefusalChangesNothing(site: Site): Promise<void> {
   const before = await snapshotNodes(site);
   const machines = SITE_MACHINES.map((machine) =>
@@ -65,7 +65,7 @@ export async function expectOneRefusalChangesNothing(site: Site): Promise<void> 
   site.writeFile(machines, { all: SAFE_FIELDS });
   const { exitCode, output } = await startCctl(site.lab.operator, [...CLUSTER_APPLY, "--yes"]).finished;
   expect(exitCode).toBe(1);
-  expect(output).toMatch(/w2[^]*node\.labels/);
+  expect(output).toMatch(/w2[^]*network\.podCIDR/);
   expect(await snapshotNodes(site)).toEqual(before);
 
   site.writeFile(SITE_MACHINES, { all: SAFE_FIELDS });

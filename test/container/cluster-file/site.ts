@@ -12,7 +12,7 @@ import { formatTestNetworkIp } from "../../../sandbox/container/network.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 
 export interface SiteMachine extends Omit<TestClusterNodeSpec, "fields"> {
-  readonly document?: { readonly node: object };
+  readonly document?: { readonly node?: object; readonly network?: object };
 }
 
 export const SITE_CONTROLLERS: readonly SiteMachine[] = [
@@ -62,7 +62,7 @@ const renderClusterFile = (machines: readonly SiteMachine[], blocks: SharedBlock
     machines: machines.map(({ number, ...machine }) => ({
       ...machine,
       address: formatTestNetworkIp(number),
-      document: { node: { ...getContainerNodeFields(machine.role), ...machine.document?.node } },
+      document: { ...machine.document, node: { ...getContainerNodeFields(machine.role), ...machine.document?.node } },
     })),
   });
 

@@ -1,6 +1,7 @@
 /** Simulates as much of the Kubernetes API as tests need: plain objects, without admission plugins or watches. */
 import { findAdmissionError } from "./admission.ts";
 import { findDiscoveryDocument } from "./discovery.ts";
+import { findNodeRestrictionError } from "./node-restriction.ts";
 import { isRecord } from "./schema.ts";
 import {
   formatResourceApiVersion,
@@ -123,6 +124,10 @@ export function findAuthorizationFailure(
     call.method !== "DELETE";
   const isReading = call.method === "GET";
   const isBootstrapping = identity.groups.includes("system:bootstrappers");
+  if (isOwnNode && name !== undefined && call.method === "PATCH" && call.body !== "") {
+    const restriction = findNodeRestrictionError(name, JSON.parse(call.body));
+    if (restriction !== undefined) return failure(403, "Forbidden", restriction);
+  }
   if (isBootstrapping ? isReading && resource.kind === "CertificateSigningRequest" : isReading || isOwnNode) {
     return undefined;
   }

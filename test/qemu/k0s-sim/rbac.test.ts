@@ -12,10 +12,10 @@ afterAll(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-const isAllowed = (groups: readonly string[], name: string, method: string, path: string): boolean =>
+const isAllowed = (groups: readonly string[], name: string, method: string, path: string, body = ""): boolean =>
   findAuthorizationFailure(
     store,
-    { method, path, query: new URLSearchParams(), body: "", contentType: "", localAddress: "" },
+    { method, path, query: new URLSearchParams(), body, contentType: "", localAddress: "" },
     { name, groups },
   ) === undefined;
 
@@ -27,6 +27,14 @@ describe("the simulator's API authorizes like the real one", () => {
     expect(isAllowed(kubelet, "system:node:w1", "PATCH", "/api/v1/nodes/w2")).toBe(false);
     expect(isAllowed(kubelet, "system:node:w1", "DELETE", "/api/v1/nodes/w1")).toBe(false);
     expect(isAllowed(["system:masters"], "admin", "DELETE", "/api/v1/nodes/w1")).toBe(true);
+  });
+  test("a kubelet can change its own labels, but not its taints or the labels that Kubernetes reserves", () => {
+    const canPatch = (patch: object): boolean =>
+      isAllowed(kubelet, "system:node:w1", "PATCH", "/api/v1/nodes/w1", JSON.stringify(patch));
+    expect(canPatch({ metadata: { labels: { pool: "a", "topology.kubernetes.io/zone": null } } })).toBe(true);
+    expect(canPatch({ spec: { taints: [] } })).toBe(false);
+    expect(canPatch({ metadata: { labels: { "node-restriction.kubernetes.io/a": "b" } } })).toBe(false);
+    expect(canPatch({ metadata: { labels: { "node-role.kubernetes.io/control-plane": null } } })).toBe(false);
   });
   test("a bootstrap token can read only certificate signing requests", () => {
     const token = ["system:bootstrappers"];

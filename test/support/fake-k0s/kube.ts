@@ -1,4 +1,5 @@
 /** The Nodes, pods, disruption budgets and upgrade Lease of the fake k0s's cluster, with kubectl's real messages. */
+import type { StoredTaint } from "../../../k0s/labels/model.ts";
 import { formatList, type K0sOutput, notFound } from "./call.ts";
 
 export interface FakePod {
@@ -23,6 +24,7 @@ interface FakeNode {
   unschedulable?: boolean;
   annotations: Record<string, string>;
   labels?: Record<string, string>;
+  taints?: readonly StoredTaint[];
   machineID?: string;
 }
 
@@ -60,11 +62,11 @@ export function writeLease(kube: FakeKube, text: string): K0sOutput {
 }
 
 export function buildNodeObject([name, node]: readonly [string, FakeNode]) {
-  const { isReady, unschedulable, labels, annotations, machineID } = node;
+  const { isReady, unschedulable, labels, annotations, taints, machineID } = node;
   return {
     kind: "Node",
     metadata: { name, labels, annotations, resourceVersion: String(Bun.hash(JSON.stringify(node))) },
-    spec: unschedulable === true ? { unschedulable } : {},
+    spec: { ...(unschedulable === true && { unschedulable }), ...(taints && { taints }) },
     status: {
       conditions: [{ type: "Ready", status: isReady === undefined ? "Unknown" : isReady ? "True" : "False" }],
       ...(machineID === undefined ? {} : { nodeInfo: { machineID } }),
@@ -104,11 +106,12 @@ export function patchNode(kube: FakeKube, name: string, text: string): K0sOutput
   if (node === undefined) return notFound("nodes", name);
   const { metadata, spec } = JSON.parse(text) as {
     readonly metadata: { readonly labels?: StringMapPatch; readonly annotations?: StringMapPatch };
-    readonly spec?: { readonly unschedulable: boolean | null };
+    readonly spec?: { readonly unschedulable?: boolean | null; readonly taints?: readonly StoredTaint[] };
   };
   if (metadata.labels !== undefined) node.labels = merged(node.labels, metadata.labels);
   node.annotations = merged(node.annotations, metadata.annotations);
-  if (spec !== undefined) node.unschedulable = spec.unschedulable === true;
+  if (spec?.unschedulable !== undefined) node.unschedulable = spec.unschedulable === true;
+  if (spec?.taints !== undefined) node.taints = spec.taints;
   return `node/${name} patched\n`;
 }
 
