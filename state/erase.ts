@@ -1,6 +1,6 @@
 /**
  * Erases the node's identity and history from the database at the end of a reset. It uses one transaction, so that a
- * power loss cannot leave a claim without its documents or the reverse. An unreadable database is recreated.
+ * power loss cannot leave the records half erased. An unreadable database is recreated.
  */
 import { rmSync } from "node:fs";
 
@@ -22,10 +22,13 @@ const PRESERVED_META_KEYS = ["schema", "installation", "time-floor-ms"];
  * erase them.
  */
 const DISK_TABLES = ["owned", "volumes", "replacements"];
+const CLAIM_TABLES = ["claim", "revoked"];
 
 export interface DatabaseEraseOptions {
   readonly atMs: number;
   readonly isKeepingDisks: boolean;
+  /** If true, the claim and the revocations survive. */
+  readonly isKeepingClaim?: boolean;
   /** The message of the first event after the reset. */
   readonly message: string;
 }
@@ -33,7 +36,7 @@ export interface DatabaseEraseOptions {
 export interface ErasableStateDatabase {
   /** The state before erasing. Absent if the database cannot be read. */
   readonly state?: NodeStateStore;
-  readonly isErased: () => boolean;
+  readonly isErased: (options?: Pick<DatabaseEraseOptions, "isKeepingClaim">) => boolean;
   /** Erases the database durably, so that the old content cannot be recovered from the file. */
   readonly erase: (options: DatabaseEraseOptions) => Result<void, AppError>;
   /** Returns the erased database as the contents of one file. It fails if the database is not erased. */
@@ -72,7 +75,7 @@ function createErasableState(found: Database | undefined, recreate: () => Databa
   let open = found && withStore(found);
   return {
     ...(open === undefined ? {} : { state: open.state }),
-    isErased: () => open !== undefined && isErased(open.state),
+    isErased: (options) => open !== undefined && isErased(open.state, options?.isKeepingClaim),
     erase(options) {
       try {
         open ??= withStore(recreate());
@@ -115,12 +118,18 @@ function openReadable(path: string): Database | undefined {
   return undefined;
 }
 
-const isErased = ({ claim, baseline, documents, meta }: NodeStateStore): boolean => {
-  const isUnclaimed = claim.get() === undefined && baseline.get() === undefined && documents.list().length === 0;
-  return isUnclaimed && meta.get("held") !== undefined && meta.get("in-service-at-ms") === undefined;
+const isErased = (
+  { claim, baseline, documents, meta, operations }: NodeStateStore,
+  isKeepingClaim = false,
+): boolean => {
+  // A node that kept its claim through an earlier reset looks erased already, except for this reset's own operation.
+  const isNotYetErased = isKeepingClaim ? operations.list().length > 0 : claim.get() !== undefined;
+  if (isNotYetErased || baseline.get() !== undefined || documents.list().length > 0) return false;
+  return meta.get("held") !== undefined && meta.get("in-service-at-ms") === undefined;
 };
 
-function eraseDatabase({ database, state }: OpenState, { atMs, isKeepingDisks, message }: DatabaseEraseOptions): void {
+function eraseDatabase({ database, state }: OpenState, options: DatabaseEraseOptions): void {
+  const { atMs, isKeepingDisks, isKeepingClaim = false, message } = options;
   // Overwrite deleted content, because documents may contain secrets.
   database.pragma("secure_delete = ON");
   const work = database.transaction(() => {
@@ -134,7 +143,7 @@ function eraseDatabase({ database, state }: OpenState, { atMs, isKeepingDisks, m
     // other connection sees them missing.
     const triggers = rows.filter(({ type }) => type === "trigger");
     for (const { name } of triggers) database.exec(`DROP TRIGGER "${name}"`);
-    const kept = ["meta", ...(isKeepingDisks ? DISK_TABLES : [])];
+    const kept = ["meta", ...(isKeepingDisks ? DISK_TABLES : []), ...(isKeepingClaim ? CLAIM_TABLES : [])];
     for (const { type, name } of rows)
       if (type === "table" && !kept.includes(name)) database.exec(`DELETE FROM "${name}"`);
     database.exec("DELETE FROM replacements WHERE outcome IS NOT 'done'");

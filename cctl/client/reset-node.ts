@@ -47,7 +47,9 @@ async function followReset(context: CctlContext, client: NodeClient, id: string)
         last?.steps.some(({ id: step, state }) => step === "reset:files" && state !== "pending") ?? false;
       // A different fingerprint means that the node has already restarted unclaimed.
       const hasNewFingerprint = !streamed.ok && streamed.error.code === "wrong-peer";
-      return isErasingFiles || hasNewFingerprint ? "gone" : undefined;
+      // A node that keeps its claim responds as before, but without the record.
+      const hasLostRecord = !streamed.ok && streamed.error.code === "unknown-operation";
+      return isErasingFiles || hasNewFingerprint || hasLostRecord ? "gone" : undefined;
     },
   });
 }

@@ -34,9 +34,14 @@ const operation = (more: Partial<Operation>): Operation => ({
   ...more,
 });
 
-async function enrollNode(lines: readonly Operation[]): Promise<{ host: FakeHost; node: ScriptedNode }> {
+async function enrollNode(
+  lines: readonly Operation[],
+  override?: (path: string) => ScriptedResponse | undefined,
+): Promise<{ host: FakeHost; node: ScriptedNode }> {
   const respond = ({ path, method }: ReceivedRequest): ScriptedResponse => {
     if (path === "/v1/health" && method === "GET") return { body: { status: "ok" } };
+    const overridden = override?.(path);
+    if (overridden !== undefined) return overridden;
     if (path === "/v1/lifecycle/reset?dryRun=true") return { body: plan };
     if (path === "/v1/lifecycle/reset")
       return { status: 202, body: { ...plan, status: "resetting", operation: "op1" } };
@@ -105,5 +110,48 @@ reset: the node reboots unclaimed, with a new fingerprint; its console shows the
     const result = await runCctl(host, ["reset", "node1", "--confirm", "shop-1"]);
     expect([result.status, result.err]).toEqual([1, expect.stringContaining("/srv/data can't be unmounted")]);
     expect(result.out).not.toContain("the node reboots");
+  });
+});
+
+describe("cctl reset --keep-claim", () => {
+  const argv = ["reset", "node1", "--keep-claim", "--confirm", "shop-1"];
+
+  test("succeeds if the node is back without the operation's record", async () => {
+    const { host, node: peer } = await enrollNode([], (path) =>
+      path.startsWith("/v1/operations/")
+        ? { status: 404, body: { error: "operation op1 not found", reason: "unknown-operation" } }
+        : { body: { ...plan, keepsClaim: true, operation: "op1" } },
+    );
+    const result = await runCctl(host, argv);
+    expect([result.status, result.out]).toEqual([0, expect.stringContaining("still claimed")]);
+    expect(resetRequests(peer).map((body) => JSON.parse(body) as unknown)).toEqual([
+      { keepClaim: true, confirm: "shop-1" },
+    ]);
+  });
+
+  test("resets nothing if the claim would be lost, and its hint leads to the ordinary reset", async () => {
+    const { host, node: peer } = await enrollNode([erasingOperation]);
+    const refused = await runCctl(host, argv);
+    expect([refused.status, refused.err, resetRequests(peer)]).toEqual([
+      1,
+      expect.stringContaining("without --keep-claim"),
+      [],
+    ]);
+    expect(
+      (
+        await runCctl(
+          host,
+          argv.filter((word) => word !== "--keep-claim"),
+        )
+      ).status,
+    ).toBe(0);
+  });
+
+  test("names the upgrade command for a node of an older release", async () => {
+    const message = 'unrecognized key: "keepClaim"';
+    const problems = [{ severity: "error", code: "unrecognized_keys", path: "", message }];
+    const { host } = await enrollNode([], () => ({ status: 400, body: { reason: "invalid-body", problems } }));
+    const result = await runCctl(host, argv);
+    expect([result.status, result.err]).toEqual([1, expect.stringContaining("cctl upgrade node1 BUNDLE")]);
   });
 });

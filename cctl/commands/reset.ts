@@ -1,15 +1,15 @@
 /**
  * Implements `cctl reset`. It shows what will be lost, has the operator type the host name, and follows the reset until
- * the node is unclaimed.
+ * the node erases itself.
  */
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { ResetAnswer, ResetBody } from "../../api/wire.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { printResponseUnlessText } from "../client/print-response.ts";
-import { resetNode } from "../client/reset-node.ts";
+import { explainResetRefusal, resetNode } from "../client/reset-node.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
 
@@ -21,6 +21,7 @@ export const resetCommand: CctlCommand = {
   flags: [
     { name: "wipe-disks", help: "Also wipe the node's data disks (default: keep them)" },
     { name: "destroy-cluster", help: "Reset even if this is the only controller or etcd loses quorum" },
+    { name: "keep-claim", help: "Keep the claim and the fingerprint, so that the node needs no claim code" },
     { name: "clone", help: "Reset a clone: give it a new machine ID and leave the cluster untouched" },
     { name: "dry-run", help: "Show what would be erased, kept and left unchanged" },
     { name: "confirm", value: "HOSTNAME", help: "Confirm with the node's host name instead of at the prompt" },
@@ -40,21 +41,24 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (!client.ok) return client;
   const body: ResetBody = {
     ...(flags.has("wipe-disks") ? { wipeDisks: true } : {}),
+    ...(flags.has("keep-claim") ? { keepClaim: true } : {}),
     ...(flags.has("clone") ? { clone: true } : {}),
     ...(flags.has("destroy-cluster") ? { destroyCluster: true } : {}),
   };
   const planned = await client.value.post("/v1/lifecycle/reset?dryRun=true", body);
   if (!planned.ok) {
     if (isDryRun && context.output === "text") await printPlanWithOverrides(context, client.value, body, planned.error);
-    return isDryRun ? { ok: false, error: wouldBeRefused(planned.error) } : planned;
+    return err(explainResetRefusal(isDryRun ? wouldBeRefused(planned.error) : planned.error, client.value));
   }
   const plan = planned.value.json;
   const isText = context.output === "text";
   if (isText) context.io.out(formatResetPlan(client.value.label, plan));
-  if (isDryRun) {
-    printResponseUnlessText(context, planned.value);
-    return ok(cctlExitCodes.done);
-  }
+  if (isDryRun) printResponseUnlessText(context, planned.value);
+  if (body.keepClaim === true && plan.keepsClaim !== true)
+    return fail("refused", `${client.value.label} cannot keep its claim through a reset; nothing was done`, {
+      hint: "run the command without --keep-claim, then claim the node with the code on its console",
+    });
+  if (isDryRun) return ok(cctlExitCodes.done);
   const typed =
     confirmed ?? (await context.io.ask?.(`Type ${escapeControlChars(plan.hostname)} to confirm the reset: `));
   if (context.io.signal.aborted) return fail("interrupted", "interrupted; nothing was done");
@@ -73,7 +77,9 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (!done.ok) return done;
   if (isText)
     context.io.out(
-      "reset: the node reboots unclaimed, with a new fingerprint; its console shows the claim code to claim it\n",
+      done.value.keepsClaim === true
+        ? `reset: the node reboots, still claimed and with the same fingerprint; give it a document with: cctl apply ${client.value.name} --file FILE\n`
+        : "reset: the node reboots unclaimed, with a new fingerprint; its console shows the claim code to claim it\n",
     );
   return ok(cctlExitCodes.done);
 }

@@ -15,6 +15,7 @@ const schema = z.looseObject({
   requestedBy: z.string(),
   operation: z.string().optional(),
   isClone: z.literal(true).optional(),
+  isKeepingClaim: z.literal(true).optional(),
   isCordoning: z.literal(true).optional(),
   isLeaving: z.literal(true).optional(),
   restarts: z.number(),
@@ -29,7 +30,7 @@ export function parseResetIntent(text: string, path: string): Result<ResetIntent
       hint: "request the reset again, through the API or the rescue menu",
     });
   const { version, isWipingDisks, mayDestroyCluster, requestedAtMs, requestedBy, restarts } = parsed.data;
-  const { operation, isClone, isCordoning, isLeaving } = parsed.data;
+  const { operation, isClone, isKeepingClaim, isCordoning, isLeaving } = parsed.data;
   return ok({
     version,
     isWipingDisks,
@@ -39,6 +40,7 @@ export function parseResetIntent(text: string, path: string): Result<ResetIntent
     restarts,
     ...(operation === undefined ? {} : { operation }),
     ...(isClone === undefined ? {} : { isClone }),
+    ...(isKeepingClaim === undefined ? {} : { isKeepingClaim }),
     ...(isCordoning === undefined ? {} : { isCordoning }),
     ...(isLeaving === undefined ? {} : { isLeaving }),
   });

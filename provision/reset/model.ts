@@ -20,6 +20,8 @@ export interface ResetIntent {
    * too.
    */
   readonly isClone?: true;
+  /** Set if the claim, the revocations and the API key pair are to survive. */
+  readonly isKeepingClaim?: true;
   readonly requestedAtMs: number;
   /** A description of who requested the reset, for the event that remains afterwards. */
   readonly requestedBy: string;
@@ -75,8 +77,8 @@ export interface ResetWipeHeadersStep extends StepBase {
 }
 
 /**
- * A step that removes the overlay, units, timers, keys, the API's own key and the persistent part of /etc, including
- * document source 1.
+ * A step that removes the overlay, units, timers, keys and the persistent part of /etc, including document source 1.
+ * It removes the API's own key too, unless the claim is kept.
  */
 export interface ResetRemoveFilesStep extends StepBase {
   readonly kind: "reset:files";
@@ -118,6 +120,7 @@ export type ClusterMembership =
 /** Gives the reset steps access to the node's stored records, as opposed to the machine itself. */
 export interface ResetStepDependencies {
   readonly isClone: boolean;
+  readonly isKeepingClaim: boolean;
   /** Reports a warning to the journal and the operation. */
   readonly warn: (message: string) => void;
   /** Durably records that this reset is cordoning the node. */

@@ -23,6 +23,8 @@ export interface ResetInput {
   readonly cluster?: string;
   readonly standing: ClusterMembership;
   readonly isWipingDisks: boolean;
+  /** Present if the request asks to keep the claim. */
+  readonly keepClaim?: { readonly isClaimed: boolean };
   readonly owned: readonly OwnedStorage[];
   readonly inventory: DiskInventory;
   readonly mounts: readonly DocumentMountUnit[];
@@ -34,6 +36,7 @@ export interface ResetInput {
 }
 
 export interface ResetPlan {
+  readonly isKeepingClaim: boolean;
   readonly leave: readonly ClusterExitStep[];
   readonly erase: readonly ResetErasePhaseStep[];
   readonly erased: readonly string[];
@@ -48,12 +51,26 @@ export interface ResetPlan {
 
 const USER_FILES = "files that users or pods stored under /srv, /mnt, /opt and /var on the system disk";
 
+/** Returns the reason why a reset cannot keep the claim, or undefined if it can. */
+export function findKeepClaimObstacle(node: {
+  readonly isClaimed: boolean;
+  readonly isClone: boolean;
+  readonly isEncrypted: boolean;
+}): string | undefined {
+  if (node.isClone) return "a clone must not keep the API key pair of the original machine";
+  if (node.isEncrypted) return "the encrypted system disk is formatted at the next boot";
+  return node.isClaimed ? undefined : "this node is not claimed";
+}
+
 export function planReset(input: ResetInput): ResetPlan {
-  const { hostname, isWipingDisks, encryption } = input;
+  const { hostname, isWipingDisks, encryption, keepClaim } = input;
   const isClone = input.standing.kind === "clone";
   const { here, absent } = findOwnedDisks(input);
   const wipes = isWipingDisks ? here.map((disk) => planDiskWipeStep(`reset:wipe:${diskId(disk.identity)}`, disk)) : [];
+  const obstacle = keepClaim && findKeepClaimObstacle({ ...keepClaim, isClone, isEncrypted: encryption !== undefined });
+  const isKeepingClaim = keepClaim !== undefined && obstacle === undefined;
   return {
+    isKeepingClaim,
     leave: leaveSteps(input),
     erase: [
       { kind: "reset:stop", id: "reset:stop", title: "stop k0s and every pod" },
@@ -62,12 +79,18 @@ export function planReset(input: ResetInput): ResetPlan {
       ...(isWipingDisks ? scrubSteps(input) : []),
       ...wipes,
       { kind: "reset:files", id: "reset:files", title: "remove overlays, units, timers, keys and the document" },
-      { kind: "reset:state", id: "reset:state", title: "erase the claim, stored documents and records" },
+      {
+        kind: "reset:state",
+        id: "reset:state",
+        title: `erase ${isKeepingClaim ? "the" : "the claim,"} stored documents and records`,
+      },
     ],
     erased: [
       `the configuration of node ${hostname}${input.cluster === undefined ? "" : ` in cluster ${input.cluster}`}: its document, rendered files, units, timers, overlay keys and stored secrets`,
       "k0s and its data on the system disk: certificates, the etcd or SQLite datastore, images, pods and their volumes",
-      "the claim and its operator CA, the API key pair (the node gets a new fingerprint), events, the audit log and operations",
+      isKeepingClaim
+        ? "events, the audit log and operations"
+        : "the claim and its operator CA, the API key pair (the node gets a new fingerprint), events, the audit log and operations",
       ...describeFormatting(input),
       ...(isClone
         ? ["the machine-id, copied from the original machine (a new one is generated at the next boot)"]
@@ -81,6 +104,9 @@ export function planReset(input: ResetInput): ResetPlan {
     ],
     kept: [
       `the installed system, both slots, the boot environment${isClone ? "" : ", the machine-id"}`,
+      ...(isKeepingClaim
+        ? ["the claim and its operator CA, the revocations, and the API key pair (the node keeps its fingerprint)"]
+        : []),
       ...(input.hasLinks === true && !isClone
         ? ["the network links and their addresses, until the node gets a new document"]
         : []),
@@ -94,7 +120,7 @@ export function planReset(input: ResetInput): ResetPlan {
       ),
       ...describeLeftInCluster(input),
     ],
-    skipped: describeSkipped(input),
+    skipped: [...describeSkipped(input), ...(obstacle === undefined ? [] : [`keeping the claim: ${obstacle}`])],
     mayWipe: checkDisksWipeable(isWipingDisks ? here : [], input.inventory),
   };
 }

@@ -1,11 +1,17 @@
 /** Lists and removes the node's own files during a reset. */
+import { isUnitActiveOrStarting } from "../../k0s/service/control.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import { type NodePaths, UPGRADE_BUNDLE_DIRECTORY, PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
+import {
+  type NodePaths,
+  UPGRADE_BUNDLE_DIRECTORY,
+  PENDING_IMAGES_DIRECTORY,
+  serverIdentityPath,
+} from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import type { StepContext } from "../../lib/core/step.ts";
+import type { StepContext, StepState } from "../../lib/core/step.ts";
 import { NETWORKD_FILE_PREFIX, NETWORKD_DIRECTORY } from "../../render/network.ts";
 import type { ResetStepDependencies } from "./model.ts";
 import { overlayNameOfNetdevPath } from "../../wireguard/render.ts";
@@ -32,7 +38,9 @@ export async function removeNodeFilesForReset(
       hint: "unmount it, or reboot the machine",
     });
   }
-  report("stopping the API; the node will reboot unclaimed and show a new claim code");
+  report(
+    `stopping the API; the node will reboot ${ports.isKeepingClaim ? "and wait for a document" : "unclaimed and show a new claim code"}`,
+  );
   await host.clock.sleep(FINAL_MESSAGE_DELAY_MS);
   const stopped = await host.systemd.stop(API_UNIT);
   if (!stopped.ok && stopped.error.code !== "unit-not-found") return stopped;
@@ -51,14 +59,29 @@ export async function removeNodeFilesForReset(
   return ok(undefined);
 }
 
+/** Checks whether the node's files are gone. */
+export async function checkNodeFilesRemoved(
+  host: Host,
+  paths: NodePaths,
+  ports: ResetStepDependencies,
+): Promise<Result<StepState, AppError>> {
+  const files = await listFilesToRemoveOnReset(host, paths, ports);
+  if (!files.ok) return files;
+  if (files.value.length > 0) return ok("todo");
+  if (!ports.isKeepingClaim) return ok("done");
+  // A running API usually shows itself by its key file. Here that file stays, and the API must be stopped all the same.
+  const api = await host.systemd.status(API_UNIT);
+  return api.ok ? ok(isUnitActiveOrStarting(api.value) ? "todo" : "done") : api;
+}
+
 /**
  * Lists the files to remove. The state partition keeps the records (erased by the next step), this reset's own files
  * and the machine's identity.
  */
-export async function listFilesToRemoveOnReset(
+async function listFilesToRemoveOnReset(
   host: Host,
   paths: NodePaths,
-  { isClone }: ResetStepDependencies,
+  { isClone, isKeepingClaim }: ResetStepDependencies,
 ): Promise<Result<readonly string[], AppError>> {
   const keptPaths = [
     ...["", "-wal", "-shm", "-journal"].map((suffix) => `${paths.database}${suffix}`),
@@ -69,8 +92,9 @@ export async function listFilesToRemoveOnReset(
     // This running program was unpacked there. The directory is emptied at every boot.
     paths.tmpDir,
     `${paths.stateDir}/lost+found`,
+    ...(isKeepingClaim ? [serverIdentityPath(paths)] : []),
   ];
-  const state = await listDirectory(host, paths.stateDir);
+  const state = await listAllExcept(host, paths.stateDir, keptPaths);
   if (!state.ok) return state;
   const links = await listDirectory(host, persistentCopyPath(NETWORKD_DIRECTORY, paths));
   if (!links.ok) return links;
@@ -86,13 +110,17 @@ export async function listFilesToRemoveOnReset(
   if (!bundles.ok) return bundles;
   const images = await listDirectory(host, PENDING_IMAGES_DIRECTORY);
   if (!images.ok) return images;
+  // A claimed node starts from its own document, so even the live copy must not outlast the records.
+  const liveDocument = isKeepingClaim ? await host.files.stat(paths.config) : ok(null);
+  if (!liveDocument.ok) return liveDocument;
   // The order matters: the machine-id and overlay must be gone before the hardware record, which keeps a clone from
   // starting.
   return ok([
     ...bundles.value.map((name) => `${UPGRADE_BUNDLE_DIRECTORY}/${name}`),
     ...images.value.map((name) => `${PENDING_IMAGES_DIRECTORY}/${name}`),
+    ...(liveDocument.value === null ? [] : [paths.config]),
     ...etc.value,
-    ...state.value.map((name) => `${paths.stateDir}/${name}`).filter((path) => !keptPaths.includes(path)),
+    ...state.value,
   ]);
 }
 

@@ -19,7 +19,7 @@ import type { StepExecutorsByKind, StepState } from "../../lib/core/step.ts";
 import { luksCloseArgv, luksMappingName } from "../../luks/argv.ts";
 import { isLuksVolumeOpen } from "../../luks/volumes.ts";
 import type { ResetErasePhaseStep, ResetStepDependencies, ResetWipeHeadersStep } from "./model.ts";
-import { listFilesToRemoveOnReset, removeNodeFilesForReset } from "./remove-files.ts";
+import { checkNodeFilesRemoved, removeNodeFilesForReset } from "./remove-files.ts";
 import { checkK0sFilesRemoved, removeK0s } from "./remove-k0s.ts";
 import { findMountsToUnmount, unmountAll } from "./unmount.ts";
 import { removeArrayMapping } from "../../lib/block/array-mapping.ts";
@@ -83,10 +83,7 @@ export function createResetEraseExecutors(
     },
     "reset:files": {
       argv: () => [],
-      check: async (_, { host }) => {
-        const files = await listFilesToRemoveOnReset(host, paths, ports);
-        return files.ok ? ok(files.value.length === 0 ? "done" : "todo") : files;
-      },
+      check: (_, { host }) => checkNodeFilesRemoved(host, paths, ports),
       run: (_, context) => removeNodeFilesForReset(context, paths, ports),
     },
     "reset:state": {

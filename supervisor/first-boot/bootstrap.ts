@@ -42,7 +42,7 @@ import { type StaleConfigArtifacts, listStaleConfigCandidates } from "../../prov
 import type { MachineFacts } from "../../provision/machine/facts.ts";
 import { storedJoinTokenMatchesSource, JOIN_TOKEN_FROM_FIELD, recordJoinTokenSource } from "./join-token.ts";
 import {
-  AWAITING_CLAIM_MESSAGE,
+  describeHoldAfterReset,
   isAwaitingDocumentAfterReset,
   bootstrapNetworkDependencies,
   findAndValidateDocument,
@@ -108,7 +108,7 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
   // Check the hold again, because verifying the network takes minutes if a link is down and a document may have arrived
   // in that time.
   if (await isAwaitingDocumentAfterReset(services)) {
-    reporter.emit({ state: "idle", message: AWAITING_CLAIM_MESSAGE });
+    reporter.emit({ state: "idle", message: describeHoldAfterReset(services.state) });
     return { ok: true };
   }
   const dropped = await removeUnverifiedNetworkFiles(bootstrapNetworkDependencies(services));

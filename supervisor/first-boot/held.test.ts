@@ -42,7 +42,10 @@ describe("a node on hold after a reset", () => {
     const node = createHeldNode(wiping);
     claim(node);
     expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
-    expect(readFakeBootstrapStatus(node)).toMatchObject({ state: "idle", message: AWAITING_CLAIM_MESSAGE });
+    expect(readFakeBootstrapStatus(node)).toMatchObject({
+      state: "idle",
+      message: "waiting for a new document: this node was reset",
+    });
     expect(node.destroyed).toEqual([]);
   });
 

@@ -36,6 +36,10 @@ const retryMs = 10_000;
 
 export const AWAITING_CLAIM_MESSAGE = "waiting for a claim with a new document: this node was reset";
 
+/** Describes what a node waits for after a reset, which may have kept its claim. */
+export const describeHoldAfterReset = ({ claim }: BootstrapServices["state"]): string =>
+  claim.get() === undefined ? AWAITING_CLAIM_MESSAGE : "waiting for a new document: this node was reset";
+
 /**
  * Returns true if the node was reset and has not been given a new document. Document sources 2 to 4 are not even
  * searched then, because they describe the node as it was before the reset.
@@ -191,7 +195,7 @@ export function findProvisioningBlocker(
     .list()
     .some(({ sha256, requester }) => sha256 === found.sha256 && requester.kind !== "document");
   if (state.meta.get("held") !== undefined && !(isClaimed && found.origin.includes(paths.config)))
-    return AWAITING_CLAIM_MESSAGE;
+    return describeHoldAfterReset(state);
   const { api } = document;
   const isMaintenance = api?.enabled === true && api.operatorCA === undefined && api.operatorCAFrom === undefined;
   if (isMaintenance && !isClaimed) return "waiting to be claimed";

@@ -21,7 +21,9 @@ export interface ResetInspectionDependencies {
   readonly state?: NodeStateStore;
   /** If true, the node is a clone and the cluster is not queried. */
   readonly isClone?: boolean;
-  /** It affects only the descriptions in the plan. */
+  /** If true, the plan keeps the claim where that is possible. */
+  readonly isKeepingClaim?: boolean;
+  /** It affects the descriptions in the plan, and whether the claim can be kept. */
   readonly encryption?: BootFacts["encryption"];
   readonly readInventory: () => Promise<Result<DiskInventory, AppError>>;
 }
@@ -69,6 +71,7 @@ export async function inspectAndPlanReset(
     hostname: machine.hostname,
     standing,
     isWipingDisks,
+    ...(ports.isKeepingClaim === true && { keepClaim: { isClaimed: state?.claim.get() !== undefined } }),
     owned: state?.owned.list() ?? [],
     inventory: inventory.value,
     mounts: mounts.value,

@@ -28,6 +28,8 @@ export interface ResetRequest {
    * have the same name and fingerprint.
    */
   readonly isClone?: true;
+  /** Asks to keep the claim. The plan says whether that is possible. */
+  readonly shouldKeepClaim?: boolean;
 }
 
 export interface ResetService {
@@ -75,7 +77,11 @@ export function createResetService(input: ResetServiceInput): ResetService {
       if (!membership.ok) return membership;
       const leaveCheck = checkMayLeaveCluster(membership.value, request.mayDestroyCluster);
       if (!leaveCheck.ok) return leaveCheck;
-      const planned = await inspectAndPlanReset({ ...input, encryption }, membership.value, request.isWipingDisks);
+      const planned = await inspectAndPlanReset(
+        { ...input, encryption, isKeepingClaim: request.shouldKeepClaim === true },
+        membership.value,
+        request.isWipingDisks,
+      );
       return planned.ok && !planned.value.plan.mayWipe.ok ? planned.value.plan.mayWipe : planned;
     },
     async begin(request, { plan }, requester) {
@@ -96,7 +102,10 @@ export function createResetService(input: ResetServiceInput): ResetService {
       const wasErasing = await isResetErasing(host, paths);
       const written = await writeResetIntent(host, paths, {
         version: 1,
-        ...request,
+        isWipingDisks: request.isWipingDisks,
+        mayDestroyCluster: request.mayDestroyCluster,
+        ...(request.isClone === true && { isClone: true }),
+        ...(plan.isKeepingClaim && { isKeepingClaim: true }),
         requestedAtMs: atMs,
         requestedBy: describeRequester(requester),
         operation: id,

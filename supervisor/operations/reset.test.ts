@@ -421,3 +421,41 @@ describe("a reset of an encrypted node", () => {
     expect(await isResetInProgress(host, paths)).toBe(true);
   });
 });
+
+describe("a reset that keeps the claim", () => {
+  const keyFile = `${paths.apiDir}/server.pem`;
+  const claim = { operatorCA: "pem", fingerprint: "SHA256:ca", atMs: 1, by: "enroll" } as const;
+  async function setUpClaimed(node: Node = {}) {
+    const reset = await setUpReset(node, { isKeepingClaim: true });
+    reset.state.claim.record(claim);
+    reset.host.put(keyFile, "key");
+    return reset;
+  }
+
+  test("removes the live copy of the document, from which a claimed node would start again", async () => {
+    const { run, host, state } = await setUpClaimed();
+    host.put(paths.config, "role: single\n");
+    expect(await run()).toBe(0);
+    expect([state.claim.get(), host.text(keyFile), host.text(paths.config)]).toEqual([claim, "key", undefined]);
+  });
+
+  test("a second time stops the API and erases the records again", async () => {
+    const { run, host, state } = await setUpClaimed();
+    const intent = host.text(paths.resetIntent) ?? "";
+    expect(await run()).toBe(0);
+    await host.systemd.start("corium-apid.service");
+    state.operations.begin({ kind: "reset", requester: { kind: "local" }, version: "1", atMs: 2 });
+    host.put(paths.resetIntent, intent);
+    expect(await run()).toBe(0);
+    expect([state.claim.get(), state.operations.list()]).toEqual([claim, []]);
+    expect(host.unitTable.get("corium-apid.service")?.activeState).toBe("inactive");
+  });
+
+  test.each(["cloned", "encrypted", "unclaimed"])("is an ordinary one if the node turns out to be %s", async (kind) => {
+    const { run, host, state } = await setUpClaimed(kind === "encrypted" ? { cryptsetup: () => "" } : {});
+    if (kind === "cloned") host.put(paths.diskMove, "{}");
+    if (kind === "unclaimed") state.claim.forget();
+    expect(await run()).toBe(0);
+    expect([state.claim.get(), host.text(keyFile)]).toEqual([undefined, undefined]);
+  });
+});

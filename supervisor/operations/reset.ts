@@ -20,6 +20,7 @@ import { collectKeptFiles, writeKeptFilesArchive } from "../../provision/reset/k
 import { createLeaveClusterExecutors } from "../../provision/reset/leave.ts";
 import type { ResetIntent, ResetStepDependencies, ClusterMembership } from "../../provision/reset/model.ts";
 import { checkMayLeaveCluster } from "../../provision/reset/check-leave.ts";
+import { findKeepClaimObstacle } from "../../provision/reset/plan.ts";
 import type { ErasableStateDatabase } from "../../state/erase.ts";
 import { isOperationFinished } from "../../api/records.ts";
 import { beginOperation, type OperationHandle, takeOperationOwnership } from "../../state/runner.ts";
@@ -85,12 +86,20 @@ class Reset {
   readonly #with: ResetExecutionDependencies;
   readonly #records: ErasableStateDatabase;
   #intent: ResetIntent;
+  readonly #isKeepingClaim: boolean;
   readonly #begun: OperationHandle | undefined;
 
   constructor(ports: ResetExecutionDependencies, records: ErasableStateDatabase, intent: ResetIntent) {
     this.#with = ports;
     this.#records = records;
     this.#intent = intent;
+    // Since the request, the disk may have been cloned, or the claim lost with the database.
+    const obstacle = findKeepClaimObstacle({
+      isClaimed: records.state?.claim.get() !== undefined,
+      isClone: intent.isClone === true,
+      isEncrypted: ports.systemVolumes !== undefined,
+    });
+    this.#isKeepingClaim = intent.isKeepingClaim === true && obstacle === undefined;
     this.#begun = this.#takeOverOrBegin();
   }
 
@@ -113,7 +122,7 @@ class Reset {
     if (!finished.ok) return this.#tryAfterRestart(finished.error);
     emit(
       systemVolumes === undefined
-        ? "reset complete; the node reboots unclaimed and then waits to be claimed with a document"
+        ? `reset complete; the node reboots ${this.#isKeepingClaim ? "with its claim and then waits for" : "unclaimed and then waits to be claimed with"} a document`
         : "the node reboots, replaces its encryption keys and then waits to be claimed with a document",
     );
     return this.#reboot();
@@ -191,24 +200,33 @@ class Reset {
   #reading(): ResetInspectionDependencies {
     const { host, readInventory } = this.#with;
     const { state } = this.#records;
-    return { host, readInventory, isClone: this.#intent.isClone === true, ...(state === undefined ? {} : { state }) };
+    return {
+      host,
+      readInventory,
+      isClone: this.#intent.isClone === true,
+      isKeepingClaim: this.#isKeepingClaim,
+      ...(state === undefined ? {} : { state }),
+    };
   }
 
   #ports(): ResetStepDependencies {
     const { host } = this.#with;
+    const isKeepingClaim = this.#isKeepingClaim;
     return {
       isClone: this.#intent.isClone === true,
+      isKeepingClaim,
       warn: (message) => this.#warn(message),
       hasStartedLeaving: () => this.#intent.isLeaving === true,
       noteCordoning: () => this.#note({ isCordoning: true }),
       noteLeaving: () => this.#note({ isLeaving: true }),
-      isErased: () => this.#records.isErased(),
+      isErased: () => this.#records.isErased({ isKeepingClaim }),
       erase: () => {
         const { isWipingDisks, requestedBy } = this.#intent;
         return this.#records.erase({
           atMs: host.clock.nowMs(),
           isKeepingDisks: !isWipingDisks,
-          message: `this node was reset by ${requestedBy}; its data disks were ${isWipingDisks ? "wiped" : "kept"}`,
+          isKeepingClaim,
+          message: `this node was reset by ${requestedBy}${isKeepingClaim ? " and kept its claim" : ""}; its data disks were ${isWipingDisks ? "wiped" : "kept"}`,
         });
       },
     };
@@ -295,7 +313,7 @@ class Reset {
   #takeOverOrBegin(): OperationHandle | undefined {
     const { host, version } = this.#with;
     const { state } = this.#records;
-    if (state === undefined || this.#records.isErased()) return undefined;
+    if (state === undefined || this.#records.isErased({ isKeepingClaim: this.#isKeepingClaim })) return undefined;
     const known = this.#intent.operation === undefined ? undefined : state.operations.get(this.#intent.operation);
     const open = known !== undefined && !isOperationFinished(known.phase) ? known : state.operations.running();
     if (open?.kind === "reset") return takeOperationOwnership({ host, state }, open.id);

@@ -59,6 +59,7 @@ const ETC: Readonly<Record<string, string>> = {
 };
 const STATE: Readonly<Record<string, string>> = {
   "api/server.pem": "key\n",
+  "api/unlock-identity.json": "{}\n",
   "luks/vault.key": "passphrase\n",
   bootstrapped: "",
   "corium.db": "",
@@ -84,6 +85,7 @@ interface Case {
   readonly role: "single" | "controller+worker";
   readonly isWipingDisks: boolean;
   readonly isK0sResetFailing?: boolean;
+  readonly isKeepingClaim?: true;
 }
 
 interface Sabotage {
@@ -91,6 +93,8 @@ interface Sabotage {
   /** If true, `k0s reset` runs with everything still mounted. */
   readonly isUnmountSkipped?: boolean;
   readonly isClaimableTooSoon?: boolean;
+  /** If true, the request to keep the claim does not reach the reset. */
+  readonly isKeepClaimDropped?: boolean;
 }
 
 function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage = {}): CrashTestSubject {
@@ -217,22 +221,37 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
     checkClaimableState();
   }
 
-  /** Runs at each API start and checks that a claimable node has nothing left of its former identity. */
+  /** Runs at each API start and checks that a node that would accept a claim or a document has nothing old left. */
   function checkClaimableState(): void {
     const { state } = records;
     const isHeldBack =
       sabotage.isClaimableTooSoon !== true &&
       (host.node(paths.resetIntent) !== undefined || host.node(paths.resetErasing) !== undefined);
-    if (state.claim.get() !== undefined || state.baseline.get() !== undefined || isHeldBack) return;
+    violations.push(...findLostIdentity());
+    const isOwned = testCase.isKeepingClaim !== true && state.claim.get() !== undefined;
+    if (isOwned || state.baseline.get() !== undefined || isHeldBack) return;
     const left = remains();
     if (left.length > 0) violations.push(`it could be claimed with ${left.join(", ")} left`);
     if (state.meta.get("held") === undefined) violations.push("it could be claimed and was not held");
   }
+  /** A claim that is kept must be whole at every moment, because nobody could reach the node otherwise. */
+  function findLostIdentity(): readonly string[] {
+    if (testCase.isKeepingClaim !== true) return [];
+    const { claim } = records.state;
+    return [
+      ...(claim.get()?.fingerprint === "SHA256:ca" ? [] : ["the claim is lost"]),
+      ...(claim.isRevoked("SHA256:ca", "0a") ? [] : ["a revocation is lost"]),
+      ...(host.text(`${paths.stateDir}/api/server.pem`) === "key\n" ? [] : ["the API key pair is lost"]),
+    ];
+  }
   const remains = (): readonly string[] => [
     ...host.paths(KEPT_ETC_DIR).filter((path) => path !== `${KEPT_ETC_DIR}/machine-id`),
-    ...[paths.marker, `${paths.stateDir}/api/server.pem`, `${paths.stateDir}/luks/vault.key`].filter(
-      (path) => host.node(path) !== undefined,
-    ),
+    ...[
+      paths.marker,
+      testCase.isKeepingClaim === true ? paths.config : `${paths.stateDir}/api/server.pem`,
+      `${paths.stateDir}/api/unlock-identity.json`,
+      `${paths.stateDir}/luks/vault.key`,
+    ].filter((path) => host.node(path) !== undefined),
     ...host.paths("/var/lib/k0s/"),
     ...host.paths("/opt/cni/bin/"),
   ];
@@ -244,6 +263,7 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
     version: 1,
     isWipingDisks: testCase.isWipingDisks,
     mayDestroyCluster: testCase.role === "single",
+    ...(testCase.isKeepingClaim === true && sabotage.isKeepClaimDropped !== true && { isKeepingClaim: true }),
     requestedAtMs: 1,
     requestedBy: "operator alice",
     restarts: 0,
@@ -255,6 +275,7 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
   requestReset();
   const { state } = records;
   state.claim.record({ operatorCA: "pem", fingerprint: "SHA256:ca", atMs: 1, by: "enroll" });
+  state.claim.revoke("SHA256:ca", "0a", 1);
   const text = document.replace("ROLE", testCase.role);
   const stored = state.documents.add({ text, atMs: 1, requester: { kind: "document" }, origin: "enroll" });
   state.baseline.set({
@@ -317,7 +338,9 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
       ...machine.violations,
       ...untouched.filter(({ writes }) => writes > 0).map(({ serial }) => `disk ${serial} was written`),
       ...(state.meta.get("held") === undefined ? ["it is not held"] : []),
-      ...(state.claim.get() === undefined ? [] : ["it is claimed"]),
+      ...(state.claim.get() === undefined || testCase.isKeepingClaim === true ? [] : ["it is claimed"]),
+      ...findLostIdentity(),
+      ...(state.documents.list().length === 0 ? [] : ["a document is left"]),
       ...remains().map((path) => `${path} is left`),
       ...(testCase.role === "single" || !controlPlane.members.includes("node1") ? [] : ["etcd counts it still"]),
     ],
@@ -355,6 +378,8 @@ const cases: Readonly<Record<string, Case>> = {
   "a single node, data disks kept": { role: "single", isWipingDisks: false },
   "a single node, data disks wiped": { role: "single", isWipingDisks: true },
   "one of three controllers": { role: "controller+worker", isWipingDisks: false },
+  "one of three controllers keeps its claim": { role: "controller+worker", isWipingDisks: false, isKeepingClaim: true },
+  "a single node keeps its claim, data disks wiped": { role: "single", isWipingDisks: true, isKeepingClaim: true },
   "k0s reset fails, and has deleted what a second one needs": {
     role: "single",
     isWipingDisks: false,
@@ -362,7 +387,7 @@ const cases: Readonly<Record<string, Case>> = {
   },
 };
 
-describe("after a crash at any call, the node ends up reset, on hold and unclaimed, and kept disks are not written", () => {
+describe("after a crash at any call, the node ends up reset, on hold and claimed only if asked, and kept disks are not written", () => {
   test.each(Object.entries(cases))(
     "%s",
     async (_, testCase) => {
@@ -397,11 +422,16 @@ describe("negative controls: the check detects", () => {
   const controls: Readonly<Record<string, { readonly sabotage: Sabotage; readonly finds: RegExp }>> = {
     "mounts that are not seen": { sabotage: { isUnmountSkipped: true }, finds: /deleted through/ },
     "a node that could be claimed in the middle": { sabotage: { isClaimableTooSoon: true }, finds: /could be claimed/ },
+    "a claim that is not kept": { sabotage: { isKeepClaimDropped: true }, finds: /the claim is lost/ },
   };
   test.each(Object.entries(controls))(
     "%s",
     async (_, { sabotage, finds }) => {
-      const testCase: Case = { role: "single", isWipingDisks: false };
+      const testCase: Case = {
+        role: "single",
+        isWipingDisks: false,
+        ...(sabotage.isKeepClaimDropped === true && { isKeepingClaim: true }),
+      };
       const flaws = await runAtEveryCrashPoint((onCall) => createSubject(testCase, onCall, sabotage), {
         ways: POWER_LOSS_MODES,
         isControl: true,

@@ -137,7 +137,7 @@ describe("reset with its data disks kept", () => {
     await Bun.sleep(20_000);
     const node = await operator.status("second");
     expect([node?.bootstrapped, node?.storage.arrays]).toEqual([false, []]);
-    expect(await shell.must("cat /run/corium/bootstrap.json")).toContain("waiting for a claim with a new document");
+    expect(await shell.must("cat /run/corium/bootstrap.json")).toContain("waiting for a new document");
     expect(await shell.must(printArrayUuid("data-a"))).toBe(before.array);
   }, 1_500_000);
 

@@ -25,6 +25,7 @@ import {
   requestSecretsSchema,
   storeSecretsWithoutDocument,
 } from "../secrets.ts";
+import { isResetInProgress } from "../../node/reset-files.ts";
 import { baselineEtag, currentEtag, redactedEtag } from "../config-etag.ts";
 import { STALE_PLAN_RESPONSE, computePlanConfirmation, describeBoundDisks } from "../plan-confirmation.ts";
 
@@ -101,6 +102,11 @@ export async function handleApplyConfig(
   const { secrets = {} } = body;
   const refusedSecrets = refuseInvalidSecrets(secrets);
   if (refusedSecrets !== undefined) return refusedSecrets;
+  // A node that keeps its claim is reachable while its reset resumes, and the reset would erase what it is sent.
+  if (services.state.baseline.get() === undefined && (await isResetInProgress(services.host, services.paths)))
+    return problem(409, "the node is being reset; wait for its reboot, or run `cctl reset` again if the reset failed", {
+      reason: "busy",
+    });
   const noRecoveryKey = isDryRun ? undefined : await refuseIfRecoveryKeyMissing(services);
   if (noRecoveryKey !== undefined) return noRecoveryKey;
   if (!isDryRun && Object.keys(secrets).length > 0) context.note(`secrets: ${Object.keys(secrets).join(", ")}`);

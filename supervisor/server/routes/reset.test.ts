@@ -191,3 +191,45 @@ describe("POST /v1/lifecycle/reset", () => {
     expect([refused.status, refused.json["reason"]]).toEqual([409, "live"]);
   });
 });
+
+describe("POST /v1/lifecycle/reset with keepClaim", () => {
+  const json = { confirm: "node1", destroyCluster: true, keepClaim: true };
+  async function createClaimedNode() {
+    const node = await createNode();
+    node.state.claim.record({ operatorCA: "pem", fingerprint: "SHA256:ca", atMs: 1, by: "enroll" });
+    return node;
+  }
+
+  test("lists the claim as kept and not as erased, and records the request", async () => {
+    const { api, host } = await createClaimedNode();
+    const ordinary = await api.call("POST", `${route}?dryRun=true`, { json: { destroyCluster: true } });
+    expect(ordinary.json["keepsClaim"]).toBe(false);
+    const { keepsClaim, erased, kept, steps } = (await api.call("POST", route, { json })).json;
+    expect(keepsClaim).toBe(true);
+    expect(JSON.stringify([erased, steps])).not.toMatch(/claim|fingerprint/);
+    expect(kept).toContainEqual(expect.stringMatching(/claim.*revocations.*fingerprint/));
+    expect(readResetIntent(host)).toMatchObject({ value: { isKeepingClaim: true } });
+  });
+
+  test("is an ordinary reset on an encrypted node, and says why", async () => {
+    const { api, host } = await createClaimedNode();
+    host.put(paths.bootFacts, JSON.stringify({ mode: "disk", encryption: { devices: {}, unlockedBy: "tpm" } }));
+    host.put("/sys/class/tpm/tpm0/tpm_version_major", "2\n");
+    addFakeTpmPrograms(host);
+    const { keepsClaim, erased, kept, skipped } = (await api.call("POST", route, { json })).json;
+    expect(keepsClaim).toBe(false);
+    expect(erased).toContainEqual(expect.stringContaining("the claim and its operator CA"));
+    expect(JSON.stringify(kept)).not.toContain("claim");
+    expect(skipped).toContain("keeping the claim: the encrypted system disk is formatted at the next boot");
+    expect(host.text(paths.resetIntent)).not.toContain("isKeepingClaim");
+  });
+
+  test("the node accepts no document until the reset has finished", async () => {
+    const host = fakeHost({ files: { [paths.resetIntent]: "{}" } });
+    const { call } = await fakeApi({ host });
+    const send = () => call("POST", "/v1/config?dryRun=true", { json: { document: "role: single\n" } });
+    expect(await send()).toMatchObject({ status: 409, json: { reason: "busy" } });
+    host.drop(paths.resetIntent);
+    expect((await send()).status).toBe(200);
+  });
+});

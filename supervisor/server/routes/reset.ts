@@ -31,7 +31,8 @@ export const RESET_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/lifecycle/reset",
     role: "admin",
-    summary: "Reset the node: leave the cluster, erase its identity and state, and reboot unclaimed",
+    summary:
+      "Reset the node: leave the cluster, erase its identity and state, and reboot unclaimed unless keepClaim is set",
     query: [
       {
         name: "dryRun",
@@ -81,6 +82,7 @@ async function handleReset({
   const request = {
     isWipingDisks: body.wipeDisks === true,
     mayDestroyCluster: body.destroyCluster === true,
+    shouldKeepClaim: body.keepClaim === true,
     ...(body.clone === true ? { isClone: true as const } : {}),
   };
   const planned = await service.plan(request);
@@ -88,9 +90,9 @@ async function handleReset({
     return problem(CONFLICT_CODES.includes(planned.error.code) ? 409 : 503, formatErrorForResponse(planned.error), {
       reason: planned.error.code,
     });
-  const { leave, erase, erased, kept, left, skipped } = planned.value.plan;
+  const { leave, erase, erased, kept, left, skipped, isKeepingClaim: keepsClaim } = planned.value.plan;
   const steps = [...leave, ...erase].map(({ id, title }) => ({ id, title }));
-  const response: ResetAnswer = { status: "planned", hostname, keepsClaim: false, erased, kept, left, skipped, steps };
+  const response: ResetAnswer = { status: "planned", hostname, keepsClaim, erased, kept, left, skipped, steps };
   if (isDryRun) return jsonResponse(200, response);
   const started = await service.begin(request, planned.value, requester);
   if (started.ok)
