@@ -2,6 +2,7 @@
  * Gathers the REST API's request and response types, which the server and cctl share, and defines those of errors and of
  * single actions on a node. Times are ISO 8601 in UTC.
  */
+import type { ErrorCode } from "../lib/core/error-code.ts";
 import type { Disk } from "../lib/core/disk.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { ConfigReason, Refusal } from "./config.ts";
@@ -17,14 +18,19 @@ export type * from "./node.ts";
 
 export const API_PORT = 7443;
 
+/** The reason for a refusal. A route passes on the code of the error that stopped it, so every error code is one. */
+export type Reason = ErrorCode;
+
 export interface ErrorBody {
   /** A human-readable message that describes the error and what to do about it. */
   readonly error: string;
   /**
    * A machine-readable code, such as `would-bootstrap`, `claim-first`, `immutable`, `busy`, `patch-overrides` or
    * `coordinated`.
+   *
+   * @asType string
    */
-  readonly reason?: string;
+  readonly reason?: Reason;
   readonly problems?: readonly Finding[];
   /** With `reason: immutable`, lists all the changes that were refused. */
   readonly refused?: Refusal;

@@ -226,7 +226,7 @@ describe("disk:mount", () => {
         mainPid: 0,
       }),
       journal: ["wrong fs type"],
-      onStart: () => ({ ok: false, error: { code: "unit-failed", message: "it failed" } }),
+      onStart: () => ({ ok: false, error: { code: "systemd", message: "it failed" } }),
     });
     expect(await executor.run(step, context(broken))).toMatchObject({
       ok: false,

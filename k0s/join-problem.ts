@@ -1,7 +1,8 @@
 /** A reason why a node cannot join its cluster, recognized in the k0s journal, with a hint on how to fix it. */
+import type { ErrorCode } from "../lib/core/error-code.ts";
 
 export interface ClusterJoinProblem {
-  readonly code: string;
+  readonly code: ErrorCode;
   readonly message: string;
   readonly hint: string;
   /** Set if the problem may be temporary. k0s joins by itself as soon as it is gone. */

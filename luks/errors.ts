@@ -1,3 +1,4 @@
+import { toErrorCode } from "../lib/core/error-code.ts";
 import type { AppError } from "../lib/core/app-error.ts";
 import { appError } from "../lib/core/app-error.ts";
 import type { ExecResult } from "../lib/core/ports.ts";
@@ -19,7 +20,7 @@ export function luksCommandError(message: string, result: ExecResult, hint?: str
           ? `${program} was killed by ${result.signal}`
           : `${program} exited with status ${result.exitCode ?? "unknown"}`;
   const details = result.stderr.split("\n").filter((line) => line.trim() !== "");
-  return appError(program, `${message}: ${reason}`, {
+  return appError(toErrorCode(program), `${message}: ${reason}`, {
     details: details.slice(-5),
     ...(hint === undefined ? {} : { hint }),
   });

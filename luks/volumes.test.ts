@@ -109,7 +109,7 @@ describe("unlocking a volume manually", () => {
     luks.isEnrolmentBroken = true;
     const opened = unwrap(await unlockLuksVolumeAndRebindTpm(host, vault, secret("recovery-0")));
     expect(opened.isReboundToTpm).toBe(false);
-    expect(formatError(opened.problem ?? { code: "", message: "" })).toContain("No such file or directory");
+    expect(formatError(opened.problem ?? { code: "ENOENT", message: "" })).toContain("No such file or directory");
     expect(luks.open.has("corium-luks-vault")).toBe(true);
     expect(slotsOf(luks)).toEqual([{ kind: "tpm2", opens: "a:7" }, recovery]);
     expect(host.calls.filter((call) => call.startsWith("exec systemd-cryptenroll"))).toHaveLength(1);

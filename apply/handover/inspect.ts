@@ -1,4 +1,5 @@
 /** Inspects the state of the CNI handover on this node, and plans the handover. */
+import type { ErrorCode } from "../../lib/core/error-code.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -114,9 +115,9 @@ export interface CniHandoverPlan {
 export type CniHandoverPlanResult =
   | { readonly kind: "planned"; readonly plan: CniHandoverPlan }
   | { readonly kind: "done"; readonly done: CompletedCniHandover; readonly controlPlane?: ControlPlaneMembers }
-  | { readonly kind: "refused"; readonly status: 409 | 503; readonly reason: string; readonly error: string };
+  | { readonly kind: "refused"; readonly status: 409 | 503; readonly reason: ErrorCode; readonly error: string };
 
-const refused = (status: 409 | 503, reason: string, error: string): CniHandoverPlanResult => ({
+const refused = (status: 409 | 503, reason: ErrorCode, error: string): CniHandoverPlanResult => ({
   kind: "refused",
   status,
   reason,

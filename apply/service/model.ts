@@ -1,4 +1,5 @@
 /** The request, dependencies and outcome of an apply. */
+import type { ErrorCode } from "../../lib/core/error-code.ts";
 import type { ApplyAnswer, ErrorBody } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import type { Finding } from "../../lib/core/finding.ts";
@@ -72,7 +73,7 @@ export type ApplyOutcome = { readonly kind: "answer"; readonly answer: ApplyAnsw
 
 export const applyRefusal = (
   status: 400 | 409 | 503,
-  reason: string,
+  reason: ErrorCode,
   error: string,
   extraFields: Partial<ErrorBody> = {},
 ): ApplyRefusal => ({

@@ -263,7 +263,7 @@ function parseResponse<Json>(
   if (response.status < 300) return ok({ ...response, json: (context.output === "text" ? named : json) as Json });
   if (response.body !== "") printRefusalUnlessText(context, { body: response.body, json });
   const error = errorFromResponse(nodeName, response.status, named);
-  const reason = typeof json === "object" && json !== null && "reason" in json ? json.reason : undefined;
+  const { reason } = toErrorBody(json);
   if (reason !== "certificate-expired" && reason !== "ca-expired") return { ok: false, error };
   // The certificate is valid by the local clock, or the request would not have been sent. So one of the two clocks is
   // wrong.
@@ -272,9 +272,11 @@ function parseResponse<Json>(
   return { ok: false, error: { ...error, hint } };
 }
 
+const toErrorBody = (json: unknown): Partial<ErrorBody> => (typeof json === "object" && json !== null ? json : {});
+
 /** Converts an error response to an AppError with the node's name, its message, each refused change and any hints. */
 export function errorFromResponse(nodeName: string, status: number, json: unknown): AppError {
-  const body: Partial<ErrorBody> = typeof json === "object" && json !== null ? json : {};
+  const body = toErrorBody(json);
   const code = status === 401 || status === 403 ? "not-authorised" : (body.reason ?? `http-${status}`);
   const { fields: refused = [], removed: removals = [] } = body.refused ?? {};
   // Only an older release refuses these fields, and it advises a reset.

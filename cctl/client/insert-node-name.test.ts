@@ -53,7 +53,7 @@ test.each([
   ["apply (a:1)", "apply op1 failed", "apply op1 failed"],
   ["n1 (a:1)", "n10: not for you", "n10: not for you"],
 ])("removes the repeated node name: label %s, message %s", (label, message, expected) => {
-  expect(stripNodeNameFromError(label, { code: "x", message }).message).toBe(expected);
+  expect(stripNodeNameFromError(label, { code: "busy", message }).message).toBe(expected);
 });
 
 test.each([

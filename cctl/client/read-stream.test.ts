@@ -1,5 +1,6 @@
 /** Tests the stream reader against the real API routes, over a connection that each test can drop at any line. */
 import { describe, expect, test } from "bun:test";
+import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { createApi } from "../../supervisor/server/app.ts";
 import { localAdminIdentity } from "../../supervisor/server/caller.ts";
 import { fail } from "../../lib/core/app-error.ts";
@@ -122,7 +123,7 @@ test("following the current boot across a reboot includes the last lines of the 
 
 describe("unreachable or older nodes", () => {
   async function readFromScriptedNode(
-    respond: (path: string, count: number) => readonly string[] | string,
+    respond: (path: string, count: number) => readonly string[] | ErrorCode,
     request: Partial<LogStreamRequest>,
   ) {
     const events: string[] = [];
@@ -154,7 +155,13 @@ describe("unreachable or older nodes", () => {
       "unreachable",
       "n1 has not responded for 15 min",
     ]);
-    const responses = [END, "unreachable", "state", ['{"mark":"heartbeat","after":"@0"}'], "not-authorised"];
+    const responses: readonly (readonly string[] | ErrorCode)[] = [
+      END,
+      "unreachable",
+      "state",
+      ['{"mark":"heartbeat","after":"@0"}'],
+      "not-authorised",
+    ];
     expect(await readFromScriptedNode((_, count) => responses[count - 1] ?? [], {})).toEqual([
       "unreachable",
       "back",
@@ -165,7 +172,12 @@ describe("unreachable or older nodes", () => {
   const FIRST_HEARTBEAT = '{"mark":"heartbeat"}';
 
   test("reports that the node is back on its first heartbeat", async () => {
-    const responses = [END, "unreachable", [FIRST_HEARTBEAT], "not-authorised"];
+    const responses: readonly (readonly string[] | ErrorCode)[] = [
+      END,
+      "unreachable",
+      [FIRST_HEARTBEAT],
+      "not-authorised",
+    ];
     expect(await readFromScriptedNode((_, count) => responses[count - 1] ?? [], {})).toEqual([
       "unreachable",
       "back",
@@ -175,7 +187,7 @@ describe("unreachable or older nodes", () => {
 
   test("gives up quickly on a lost node when not following", async () => {
     const line = '{"cursor":"c1"}';
-    for (const later of ["unreachable", [FIRST_HEARTBEAT]]) {
+    for (const later of ["unreachable", [FIRST_HEARTBEAT]] as const) {
       let tries = 0;
       const events = await readFromScriptedNode(
         (_, count) => ((tries = count) === 1 ? [FIRST_HEARTBEAT, line] : later),

@@ -2,6 +2,7 @@
  * Reads logs, events or audit records to their end, or follows them indefinitely, across API restarts, reboots and
  * connections that die silently. Each line is delivered exactly once. This module prints nothing.
  */
+import type { ErrorCode } from "../../lib/core/error-code.ts";
 import type { StreamMark } from "../../api/wire.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
@@ -45,7 +46,7 @@ interface ReaderContext {
 const FIRST_RELEASE_QUERY_PARAMS = ["unit", "lines", "since"];
 
 /** Errors that retrying cannot fix. Other errors are retried, because a booting node refuses requests for a while. */
-const PERMANENT_ERROR_CODES = [
+const PERMANENT_ERROR_CODES: readonly ErrorCode[] = [
   "not-authorised",
   "wrong-peer",
   "locked",
@@ -109,7 +110,7 @@ export async function readResumableStream(
   }
 }
 
-const incompleteOutputError = (code: string, cause: AppError): AppError =>
+const incompleteOutputError = (code: ErrorCode, cause: AppError): AppError =>
   appError(code, "the output is incomplete", { cause });
 
 interface Progress {

@@ -2,8 +2,9 @@
  * Delivers certificate revocations that a node missed while it was unreachable, before any other request that an admin
  * of this cctl store makes to it.
  */
+import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { REVOKE_CERTIFICATES_ROUTE, type RevokeAnswer, type RevokeCertificatesBody } from "../../api/revocation.ts";
-import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
+import { type AppError, fail, formatErrorOnOneLine, hasErrorCode } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -48,7 +49,7 @@ export async function sendRevocations(
 }
 
 /** The request that follows will hit these errors too and report them itself. */
-const ERRORS_REPORTED_BY_NEXT_REQUEST = ["not-authorised", "wrong-peer", "locked"];
+const ERRORS_REPORTED_BY_NEXT_REQUEST: readonly ErrorCode[] = ["not-authorised", "wrong-peer", "locked"];
 
 /**
  * Returns a hook that the client calls before each request, and that sends missed revocations once. If the node is
@@ -89,7 +90,7 @@ async function sendMissedRevocations(
   ];
   const sent = await sendRevocations(context, connect, all);
   if (!sent.ok) {
-    if (["unreachable", "interrupted"].includes(sent.error.code)) return sent;
+    if (hasErrorCode(sent.error, "unreachable", "interrupted")) return sent;
     if (ERRORS_REPORTED_BY_NEXT_REQUEST.includes(sent.error.code)) return ok(undefined);
     const reason = formatErrorOnOneLine(stripNodeNameFromError(formatNodeNameAndAddress(node), sent.error));
     return report(`warning: failed to notify ${label} that these certificates are revoked: ${holders}; ${reason}`);

@@ -4,7 +4,7 @@
  */
 import { withOperatorCaInDocument } from "../../config/with-operator-ca.ts";
 import type { ApplyBody } from "../../api/wire.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { Operation } from "../../api/records.ts";
 import { signCaRotationProof } from "../../lib/pki/proof.ts";
@@ -63,7 +63,8 @@ async function readNewCa(context: CctlContext, directory: string): Promise<Resul
 
 async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const directory = args.flags.get("to");
-  if (directory === undefined) return fail("usage", "pki rotate-ca requires --to DIR, the directory that holds the new CA");
+  if (directory === undefined)
+    return fail("usage", "pki rotate-ca requires --to DIR, the directory that holds the new CA");
   const newCa = await readNewCa(context, directory);
   if (!newCa.ok) return newCa;
   const nodes = await resolveTargetNodes(context, args.positionals);
@@ -178,7 +179,7 @@ async function checkRotationState(
   const oldCaClient = await createNodeClient(context, address);
   const planned = oldCaClient.ok ? await dryRunRotation(oldCaClient.value, newCa) : oldCaClient;
   if (planned.ok) return ok({ address, isDone: false });
-  if (!["not-authorised", "busy"].includes(planned.error.code)) return planned;
+  if (!hasErrorCode(planned.error, "not-authorised", "busy")) return planned;
   const newCaClient = await createNodeClient(withNewCaCredentials(context, newCa), address);
   return newCaClient.ok && (await refuseIfChangePending(newCaClient.value)).ok
     ? ok({ address, isDone: true })

@@ -1,6 +1,6 @@
 /** Commands that trigger one action on a node, such as restart, reboot, cordon, drain or retry. */
 import type { BodilessPost, PathOf } from "../../api/requests.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
@@ -120,7 +120,7 @@ async function restart(context: CctlContext, args: ParsedArguments): Promise<Res
   if (!restartable.ok) return restartable;
   const path = `/v1/services/${encodeURIComponent(unit)}/restart` as const;
   const result = await confirmAndRunAction(context, client.value, path, `Restart ${unit} on`);
-  if (result.ok || context.output !== "text" || !["unknown-unit", "not-authorised"].includes(result.error.code))
+  if (result.ok || context.output !== "text" || !hasErrorCode(result.error, "unknown-unit", "not-authorised"))
     return result;
   const check = await checkUnitRestartable(client.value, unit);
   return check.ok || check.error.hint === undefined ? result : err({ hint: check.error.hint, ...result.error });

@@ -3,6 +3,7 @@
  * and is never overwritten.
  */
 import { X509Certificate } from "node:crypto";
+import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { CLIENT_CERTIFICATE_LIFETIME_MS, issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
@@ -93,7 +94,7 @@ const formatBackupAdvice = (store: CctlContext["store"]): string =>
 /** This file exists while a CA is being created. Without it, a key that has no certificate may be a restored backup. */
 const unfinishedCaMarkerPath = (store: CctlContext["store"]): string => `${store.dir}/operator-ca.unfinished`;
 
-const caCertificateMissingFailure = (code: string, store: CctlContext["store"]): Result<never, AppError> =>
+const caCertificateMissingFailure = (code: ErrorCode, store: CctlContext["store"]): Result<never, AppError> =>
   fail(code, `an operator CA key already exists in ${store.dir}, but its certificate is missing`, {
     hint: "copy operator-ca.pem from a backup, a colleague's store or a document's api.operatorCA, and run `cctl pki issue`; if there is no copy, move the key away, run `cctl pki init`, and re-key each node from its rescue menu",
   });

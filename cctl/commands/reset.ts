@@ -2,6 +2,7 @@
  * Implements `cctl reset`. It shows what will be lost, has the operator type the host name, and follows the reset until
  * the node erases itself.
  */
+import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { ResetAnswer, ResetBody } from "../../api/wire.ts";
@@ -85,7 +86,7 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
 }
 
 /** Maps a refusal's reason code to the request options that override it, and the matching command-line wording. */
-const OVERRIDE_BY_REFUSAL: ReadonlyMap<string, readonly [ResetBody, string]> = new Map([
+const OVERRIDE_BY_REFUSAL = new Map<ErrorCode, readonly [ResetBody, string]>([
   ["last-controller", [{ destroyCluster: true }, "with --destroy-cluster"]],
   ["quorum", [{ destroyCluster: true }, "with --destroy-cluster"]],
   ["other-board", [{ clone: true }, "with --clone"]],

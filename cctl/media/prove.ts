@@ -1,4 +1,5 @@
 /** Asks an unknown node to prove that it booted from our media. The node is sent nothing secret. */
+import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { openNodeConnection } from "../../lib/client/connection.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
@@ -52,7 +53,7 @@ export async function proveBootedFromMedia(
   });
   if (!response.ok) return response;
   const { status, body } = response.value;
-  const json = (parseJson(body) ?? {}) as { readonly proof?: unknown; readonly reason?: unknown };
+  const json = (parseJson(body) ?? {}) as { readonly proof?: unknown; readonly reason?: ErrorCode };
   if (status === 200) {
     const match = keys.value.find(({ key }) => isMediaProofValid(json.proof, key, { fingerprint, nonce }));
     return ok(match && { fingerprint, origin: match.origin });

@@ -1,6 +1,7 @@
 /**
  * Coordinates an upgrade with the nodes' cluster (Lease, drain and etcd checks), through whichever controller responds.
  */
+import type { ErrorCode } from "../../lib/core/error-code.ts";
 import type { ApiPath, BodyAt } from "../../api/requests.ts";
 import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
 import { upgradeLeaseHeldFailure } from "../../k0s/cluster/model.ts";
@@ -23,7 +24,14 @@ const RECOVERY_TIMEOUT_MS = 5 * 60_000;
 /** The time allowed for staging plus a drain of up to ten minutes. */
 const PREPARE_SECONDS = 30 * 60;
 /** Error codes that may clear up soon, and are therefore retried. */
-const TRANSIENT_ERROR_CODES = ["unreachable", "busy", "kubernetes", "etcd", "members-silent", "address-unheld"];
+const TRANSIENT_ERROR_CODES: readonly ErrorCode[] = [
+  "unreachable",
+  "busy",
+  "kubernetes",
+  "etcd",
+  "members-silent",
+  "address-unheld",
+];
 
 export interface ClusterUpgradeContext {
   readonly context: CctlContext;

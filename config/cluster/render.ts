@@ -1,4 +1,5 @@
 /** Renders the document of each machine in a cluster file. The same file and facts always give the same text. */
+import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
@@ -177,7 +178,7 @@ interface AddressProblem {
   readonly file: string | undefined;
 }
 
-function failAtAddress(code: string, { machine, other, problem, file }: AddressProblem): Result<never, AppError> {
+function failAtAddress(code: ErrorCode, { machine, other, problem, file }: AddressProblem): Result<never, AppError> {
   const finding = formatFinding({
     ...problem,
     severity: "error",

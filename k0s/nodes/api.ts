@@ -1,4 +1,5 @@
 /** Reads and patches Nodes directly through the Kubernetes API, without starting a program. */
+import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -8,7 +9,7 @@ import { valueAt } from "../merge.ts";
 import { MAX_NODE_LIST_BYTES } from "./drain.ts";
 
 const TIMEOUT_MS = 15_000;
-const ERROR_CODES: Readonly<Record<number, string>> = { 404: "no-node", 409: "changed" };
+const ERROR_CODES: Readonly<Record<number, ErrorCode>> = { 404: "no-node", 409: "changed" };
 
 /** Calls the Nodes API. Fails with the code `no-node`, `changed` or `kubernetes`. */
 export async function callNodesApi(

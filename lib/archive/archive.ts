@@ -125,7 +125,7 @@ export async function decryptAndValidateBackup(
   return opened.ok ? opened : err(prefixErrorWithFileName(file.name, opened.error));
 }
 
-const TOO_LARGE = {
+const TOO_LARGE: AppError = {
   code: "backup-too-large",
   message: `is too large: the limit for a backup is ${MAX_BACKUP_BYTES} bytes`,
 };

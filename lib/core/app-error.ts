@@ -1,3 +1,4 @@
+import type { ErrorCode } from "./error-code.ts";
 import { err } from "./result.ts";
 
 /**
@@ -5,7 +6,7 @@ import { err } from "./result.ts";
  * repeat `cause`, and `hint` says how to fix the problem. No field may contain a secret.
  */
 export interface AppError {
-  readonly code: string;
+  readonly code: ErrorCode;
   readonly message: string;
   readonly hint?: string;
   readonly cause?: AppError;
@@ -13,18 +14,22 @@ export interface AppError {
   readonly details?: readonly string[];
 }
 
-export function appError(code: string, message: string, more: Omit<AppError, "code" | "message"> = {}): AppError {
+export function appError(code: ErrorCode, message: string, more: Omit<AppError, "code" | "message"> = {}): AppError {
   return { code, message, ...more };
 }
 
 /** Creates a failed Result that holds a new AppError. */
 export function fail(
-  code: string,
+  code: ErrorCode,
   message: string,
   more: Omit<AppError, "code" | "message"> = {},
 ): { readonly ok: false; readonly error: AppError } {
   return err(appError(code, message, more));
 }
+
+/** Tells whether the error has one of the codes. Unlike `includes` on an array literal, it rejects a misspelled code. */
+export const hasErrorCode = (error: Pick<AppError, "code">, ...codes: readonly ErrorCode[]): boolean =>
+  codes.includes(error.code);
 
 /** Formats an error and its causes on one line, followed by their details and hints on separate lines. */
 export function formatError(error: AppError): string {

@@ -19,7 +19,7 @@ afterAll(() => fs.rm(directory, { recursive: true }));
 test("writes a stream completely or not at all, and reads back any range", async () => {
   const path = join(directory, "streamed/file");
   const bytes = Buffer.alloc(700_000, "0123456");
-  const error = { code: "lost", message: "the source was lost" };
+  const error = { code: "unreachable", message: "the source was lost" } as const;
   async function* source(fails: boolean): ByteStream {
     yield* [bytes.subarray(0, 3), bytes.subarray(3)];
     if (fails) throw new StreamError(error);

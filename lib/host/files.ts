@@ -2,6 +2,7 @@ import type { Stats } from "node:fs";
 import * as fs from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 
+import { toErrorCode } from "../core/error-code.ts";
 import type { AppError } from "../core/app-error.ts";
 import { appError } from "../core/app-error.ts";
 import { type ByteRange, type ByteStream, StreamError } from "../core/byte-stream.ts";
@@ -373,5 +374,5 @@ function fileError(path: string, thrown: unknown): AppError {
   if (thrown instanceof StreamError) return thrown.error;
   const code = codeOf(thrown) ?? "EUNKNOWN";
   const text = thrown instanceof Error ? thrown.message : String(thrown);
-  return appError(code, `${path} ${REASONS[code] ?? `failed: ${text}`}`);
+  return appError(toErrorCode(code), `${path} ${REASONS[code] ?? `failed: ${text}`}`);
 }

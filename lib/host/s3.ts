@@ -8,6 +8,7 @@ import { XML } from "bun";
 import { createHash } from "node:crypto";
 import { z } from "zod";
 
+import type { ErrorCode } from "../core/error-code.ts";
 import { type AppError, appError } from "../core/app-error.ts";
 import { type RereadablePayload, StreamError, streamErrorToResult } from "../core/byte-stream.ts";
 import type { S3BucketOpener } from "../core/ports.ts";
@@ -198,7 +199,7 @@ function isTemporaryException(thrown: unknown): boolean {
 }
 
 /** The message leaves out the endpoint's query, which may hold a token. */
-const storeError = ({ endpoint }: BucketConfig, message: string, code = "s3"): AppError =>
+const storeError = ({ endpoint }: BucketConfig, message: string, code: ErrorCode = "s3"): AppError =>
   appError(code, `${endpoint.replace(/[?#].*/, "")}: ${message}`);
 
 const stoppedError = (config: BucketConfig): AppError => storeError(config, "the request was stopped", "stopped");

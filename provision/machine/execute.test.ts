@@ -63,7 +63,7 @@ const executors: StepExecutorsByKind<TestStep> = {
     },
     run: async (step, { host }) => {
       const result = await host.exec({ argv: ["mkfs", serialOf(step), step.uuid] });
-      return result.exitCode === 0 ? ok(undefined) : fail("mkfs", result.stderr);
+      return result.exitCode === 0 ? ok(undefined) : fail("EIO", result.stderr);
     },
   },
   "file:touch": {
@@ -296,7 +296,7 @@ describe("the step engine", () => {
     const intents = new Map<string, StepIntent>();
     const broken: StepExecutorsByKind<TestStep> = {
       ...executors,
-      "disk:format": { ...executors["disk:format"], run: async () => fail("mkfs", "the device is write-protected") },
+      "disk:format": { ...executors["disk:format"], run: async () => fail("EIO", "the device is write-protected") },
     };
     const { execution } = createExecution(createMachine("1"), intents);
     const result = await executeSteps([format("1"), touch("marker")], broken, execution);

@@ -18,9 +18,9 @@ describe("classifying an attempt to fetch a secret", () => {
       expect(classifySecretResponse(status, "", "u").kind).toBe("later");
     for (const status of [400, 401, 403, 405, 410, 500])
       expect(classifySecretResponse(status, "", "u").kind).toBe("never");
-    for (const code of ["dns", "refused", "timeout"])
+    for (const code of ["dns", "refused", "timeout"] as const)
       expect(classifySecretHttpError(appError(code, "x"), "u", true).kind).toBe("later");
-    for (const code of ["tls", "too-large", "redirect"])
+    for (const code of ["tls", "too-large", "redirect"] as const)
       expect(classifySecretHttpError(appError(code, "x"), "u", false).kind).toBe("never");
     expect(toSecretFetchAttempt(" \n", "u").kind).toBe("later");
     expect(toSecretFetchAttempt("token\n", "u")).toEqual({ kind: "value", text: "token" });

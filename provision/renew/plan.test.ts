@@ -253,7 +253,7 @@ describe("planning the renewal of an encrypted node", () => {
     ["refuses any release if no slot is readable", {}, "state-locked"],
   ])("whose state stays locked %s", (_, slots, refusal) => {
     const planned = plan(disks, { node, slots });
-    expect(planned.refusal).toBe(refusal);
+    expect<string | undefined>(planned.refusal).toBe(refusal);
     if (refusal === undefined) expect(planned.summary.at(-1)).toContain("may need the recovery key");
   });
 

@@ -129,7 +129,7 @@ describe("deciding whether a node may leave its cluster", () => {
     ];
     for (const [standing, code] of verdicts) {
       const verdict = checkMayLeaveCluster(standing, false);
-      expect([standing, verdict.ok ? undefined : verdict.error.code]).toEqual([standing, code]);
+      expect<unknown>([standing, verdict.ok ? undefined : verdict.error.code]).toEqual([standing, code]);
       expect(checkMayLeaveCluster(standing, true).ok).toBe(true);
     }
     expect([1, 2, 3, 4, 5].map(etcdQuorumSize)).toEqual([1, 2, 2, 3, 3]);

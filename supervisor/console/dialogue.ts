@@ -2,6 +2,7 @@
  * A console dialogue is a pure state machine: a state and an input give the next state and the lines to display. Every
  * change is a request, which is sent only after the operator has typed a name shown on the screen.
  */
+import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { toPrintableAscii, wrapConsoleLine, TERMINAL_COLUMNS } from "./frame.ts";
@@ -17,7 +18,7 @@ export type DialogueRequestResult =
       readonly ok: false;
       readonly lines: readonly string[];
       readonly isOperationStarted?: true;
-      readonly reason?: string | undefined;
+      readonly reason?: ErrorCode | undefined;
     };
 
 export const toDialogueResponse = (result: Result<unknown, AppError>): DialogueRequestResult =>

@@ -2,6 +2,7 @@
  * Collects the data for the console screen from the API's Unix socket, and from the files in /run while the API is
  * unreachable.
  */
+import type { ErrorCode } from "../../lib/core/error-code.ts";
 import type { ErrorBody, NodeAnswer } from "../../api/wire.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import { type BootFacts, type NodePaths, serverIdentityPath } from "../../lib/core/paths.ts";
@@ -64,7 +65,7 @@ export const createSocketApiCaller =
       return {
         ok: false,
         lines: formatApiErrorLines(json, response.status),
-        reason: (json as { readonly reason?: string } | null)?.reason,
+        reason: (json as { readonly reason?: ErrorCode } | null)?.reason,
         ...(response.status >= 500 || didRequestStartOperation(json) ? { isOperationStarted: true } : {}),
       };
     };

@@ -63,7 +63,7 @@ test.each([
     version: "1",
     emit: (line) => logged.push(line),
     parse: () => ({ findings: [] }),
-    inventory: async () => fail("unused", "no disks"),
+    inventory: async () => fail("ENOSYS", "no disks"),
     identities: async () => new Map(),
     config: {
       watchPaths: () => ({ close: () => undefined }),

@@ -99,7 +99,7 @@ test("stores new secrets for an apply in service, and restores the old ones if i
     seen.push([isDryRun, api.fake.text(VRRP)]);
     if (isDryRun) return { kind: "answer", answer: { ...answer, status: "planned" } };
     if (isGood) return { kind: "answer", answer: { ...answer, status: "reconciled" } };
-    return { kind: "refused", status: 503, body: { error: "k0s did not come back", reason: "k0s" } };
+    return { kind: "refused", status: 503, body: { error: "k0s did not come back", reason: "k0s-fails" } };
   };
   const { apply: gate } = (await fakeApi()).services;
   const api: FakeApi = await fakeApi({ apply: { ...gate, apply: outcomes } });

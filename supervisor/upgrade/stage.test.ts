@@ -47,7 +47,7 @@ test.each([
   ],
 ])("refuses a bundle with the code %s and writes nothing", async (code, bundle) => {
   const before = serializeWrittenState(upgraded);
-  expect((await upgraded.stage(bundle))?.code).toBe(code);
+  expect<string | undefined>((await upgraded.stage(bundle))?.code).toBe(code);
   expect(serializeWrittenState(upgraded)).toBe(before);
 });
 

@@ -3,7 +3,7 @@ import { otherSlot, type BootSlot } from "../../boot/bootenv.ts";
 import { type InstalledRelease, k0sMinorDistance } from "../../lib/bundle/model.ts";
 import type { Document } from "../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { type AppliedConfigBaseline, formatOperationBusyMessage } from "../../state/model.ts";
 import type { Operation } from "../../api/records.ts";
@@ -99,7 +99,7 @@ export async function checkK0sNotOlderThanDatastore(ports: UpgradeNodeDependenci
   const booted = first.ok ? first : await readBootedRelease(ports);
   if (booted.ok && k0sMinorDistance(baseline, booted.value.release) >= 0) return ok(undefined);
   // A system that is not installed from an image has no release to compare.
-  if (!booted.ok && ["not-installed", "ENOENT"].includes(booted.error.code)) return ok(undefined);
+  if (!booted.ok && hasErrorCode(booted.error, "not-installed", "ENOENT")) return ok(undefined);
   const node = readAppliedConfig(ports);
   if (node.ok && node.value.document.role === "worker") return ok(undefined);
   if (!booted.ok) {

@@ -170,7 +170,7 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
 
   function startK0s(fake: FakeHost) {
     // systemd checks this file through ConditionPathExists in the unit's drop-in.
-    if (fake.node(paths.resetErasing) !== undefined) return err(appError("condition", "k0s is held back"));
+    if (fake.node(paths.resetErasing) !== undefined) return err(appError("systemd", "k0s is held back"));
     arePodsRunning = true;
     leftovers = ["/run/k0s/containerd/a/rootfs", "/var/lib/k0s/kubelet/pods/p/volumes/v"];
     fake.put("/run/k0s/status.sock", "");

@@ -43,7 +43,7 @@ function createSubject(onCall: (() => void) | undefined, flaw?: "no-sync" | "no-
   // never start.
   const onStart = () => {
     if (flaw !== "no-hold" && host.node(restoreInProgressPath(firstBootPaths)) !== undefined)
-      return fail("condition", "it is held back");
+      return fail("systemd", "it is held back");
     if (data() !== BEFORE && data() !== AFTER) violations.push(`k0s started with ${data()}`);
     return ok(undefined);
   };

@@ -102,7 +102,7 @@ export function installFakeSlots({ services, state }: StoryNode): FakeSlots {
     const other = state.operations.running();
     slots.told.push(...Object.keys(request));
     if (other !== undefined) return fail("busy", formatOperationBusyMessage(other));
-    if (to === undefined) return fail("nothing-staged", "the other slot has no such release");
+    if (to === undefined) return fail("not-staged", "the other slot has no such release");
     if (request.isDryRun) return planned(to);
     const hasNoKey = request.skipBackup !== true && request.backupRecipients === undefined;
     if (planTo(to).backupFolder !== undefined && hasNoKey)

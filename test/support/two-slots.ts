@@ -279,7 +279,7 @@ export class TwoSlotMachine {
   ): Promise<UpgradeRefusal | undefined> => (await this.stage(release, consent)) ?? this.start();
 
   async #request(send: () => Promise<UpgradeStartResult>): Promise<UpgradeRefusal | undefined> {
-    let refusal: UpgradeRefusal | undefined = { code: "died", message: "no answer" };
+    let refusal: UpgradeRefusal | undefined = { code: "unreachable", message: "no answer" };
     const isAlive = await this.#survives(async () => {
       const started = await send();
       if (started.ok) await started.value.ended;
@@ -379,7 +379,7 @@ export class TwoSlotMachine {
     const { host, running } = this;
     const isHeld =
       host.text(k0sStartBlockerPath(paths.runDir)) !== undefined && this.#options.flaw !== "k0s ignores its hold";
-    if (isHeld || !this.#health().isMounted) return fail("condition", "k0s is held");
+    if (isHeld || !this.#health().isMounted) return fail("systemd", "k0s is held");
     const [own, found] = [k0sMinorOf(running.k0sVersion) ?? 0, host.text(TWO_SLOT_DATASTORE_PATH)];
     if (this.#options.kind !== "worker" && !(Number(found) <= own))
       this.violations.push(`k0s 1.${own} meets a datastore of ${found ?? "nothing"}`);

@@ -9,7 +9,7 @@ import {
   type UnlockSystemRequest,
 } from "../../../api/encryption.ts";
 import { type NodeConnection, type NodeHttpRequest, openNodeConnection } from "../../../lib/client/connection.ts";
-import { type AppError, fail } from "../../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../../lib/core/app-error.ts";
 import { parseJson } from "../../../lib/core/json.ts";
 import { type NodeApiEndpoint, formatNodeAddress } from "../../../lib/core/node-address.ts";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
@@ -92,7 +92,7 @@ export async function identifyNode(
     const post = { method: "POST", path: UNLOCK_PATH, body, idleTimeoutMs: responseTimeoutMs } as const;
     const answer = await callForJson(pinned.value, name, post);
     if (answer.ok) return ok((answer.value ?? {}) as UnlockSystemAnswer);
-    if (!["unreachable", "interrupted"].includes(answer.error.code)) return answer;
+    if (!hasErrorCode(answer.error, "unreachable", "interrupted")) return answer;
     return fail(answer.error.code, `the recovery key was sent, but ${name} did not respond`, {
       hint: `run cctl status ${name}; if the node is unlocked, replace the key: cctl luks recovery-system ${name}`,
     });

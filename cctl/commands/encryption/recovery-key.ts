@@ -1,6 +1,6 @@
 /** Implements `cctl luks recovery-system`, which replaces the recovery key of an encrypted node. */
 import type { SystemEncryptionStatus } from "../../../api/encryption.ts";
-import { type AppError, fail } from "../../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import type { Secret } from "../../../lib/core/secret.ts";
@@ -97,7 +97,7 @@ export async function replaceRecoveryKey(
   const needsCurrentKey = byTpm === undefined || (!byTpm.ok && byTpm.error.code === "locked");
   const enrolled = needsCurrentKey ? await tryRecoveryKeys(context, { nodeName, given, stored }, enroll) : byTpm;
   if (!enrolled.ok) {
-    if (saved?.ok !== true || ["wrong-key", "no-key"].includes(enrolled.error.code)) return enrolled;
+    if (saved?.ok !== true || hasErrorCode(enrolled.error, "wrong-key", "no-key")) return enrolled;
     if (isKeyConflict(enrolled.error)) {
       await retireKeysOrWarn(context, [saved.value]);
       return enrolled;

@@ -36,8 +36,7 @@ function setUp({ hasSource = true, canMount = true } = {}) {
         onStop: () => luks.machine.mappings.clear(),
       },
       "srv-vault.mount": {
-        onStart: () =>
-          canMount ? luks.mount("corium-luks-vault", "/srv/vault") : fail("unit-failed", "wrong fs type"),
+        onStart: () => (canMount ? luks.mount("corium-luks-vault", "/srv/vault") : fail("systemd", "wrong fs type")),
       },
     },
   });

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import type { ErrorCode } from "../../../lib/core/error-code.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { StoppedArraysAnswer } from "../../../api/wire.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
@@ -13,7 +14,7 @@ const startSchema = z.strictObject({
     .meta({ description: "the confirmation token for this array from GET /v1/arrays/stopped" }),
 });
 
-const CONFLICT_CODES = new Set(["busy", "not-stopped", "too-few-members", "changed"]);
+const CONFLICT_CODES = new Set<ErrorCode>(["busy", "not-stopped", "too-few-members", "changed"]);
 
 const toProblemResponse = (error: AppError): ErrorResponse =>
   problem(CONFLICT_CODES.has(error.code) ? 409 : 503, formatErrorForResponse(error), { reason: error.code });

@@ -1,4 +1,5 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
+import type { AppError } from "../../../lib/core/app-error.ts";
 import type { AdoptDocumentOutcome } from "../../../apply/adopt.ts";
 import { createInMemoryState } from "../../../state/open.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
@@ -9,7 +10,7 @@ setDefaultTimeout(120_000);
 
 const path = "/v1/baseline";
 const json = { document: "role: single\n" };
-const stateProblem = {
+const stateProblem: AppError = {
   code: "no-baseline",
   message: "the database has no baseline (the record of the document that this node runs)",
 };

@@ -11,7 +11,7 @@ import { planWireguard } from "../../../wireguard/plan.ts";
 import { overlayPrivateKeyPath, WIREGUARD_KEY_DIRECTORY } from "../../../wireguard/render.ts";
 import { wireguardExecutors } from "../../../wireguard/run-steps.ts";
 
-const unused = async () => fail("unused", "not in this test");
+const unused = async () => fail("ENOSYS", "not in this test");
 const liveApi = () => fakeApi({ install: { offers: unused, validate: unused } });
 
 function putInService({ state }: FakeApi, text: string): void {

@@ -73,8 +73,11 @@ describe("POST /v1/disks/replace", () => {
     });
     const first = await (await fakeApi({ disks: busy.disks })).call("POST", "/v1/disks/replace", { json: body });
     expect([first.status, first.json["operation"]]).toEqual([409, "op0"]);
-    const statuses = { "no-baseline": 409, lsblk: 503 };
-    for (const [code, status] of Object.entries(statuses)) {
+    const statuses = [
+      ["no-baseline", 409],
+      ["lsblk", 503],
+    ] as const;
+    for (const [code, status] of statuses) {
       const { disks } = fakeDiskService({ plan: async () => err({ code, message: "no" }) });
       const { call } = await fakeApi({ disks });
       expect((await call("POST", "/v1/disks/replace", { json: body })).status).toBe(status);

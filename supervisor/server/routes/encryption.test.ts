@@ -27,7 +27,7 @@ async function createEncryptedNode(key?: Secret) {
 }
 
 describe("a live system", () => {
-  const unused = async () => fail("unused", "not in this test");
+  const unused = async () => fail("ENOSYS", "not in this test");
   const createLiveApi = () => fakeApi({ install: { offers: unused, validate: unused } });
 
   test("holds the normalized key in a private file", async () => {

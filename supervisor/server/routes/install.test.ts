@@ -124,7 +124,7 @@ describe("installing without a document", () => {
     const api = await liveSystemApi();
     for (const own of [
       { kind: "found", text: "role: king\n", origin: "seed" },
-      { kind: "failed", error: { code: "http", message: "the server is away" } },
+      { kind: "failed", error: { code: "http-status", message: "the server is away" } },
     ] as const) {
       api.own = own;
       expect((await api.call("POST", "/v1/install", post({ disk: { serial: "A" } }))).status).toBe(409);

@@ -1,3 +1,4 @@
+import type { ErrorCode } from "../../../lib/core/error-code.ts";
 import { describeRequester } from "../../../state/requester.ts";
 import { recordMoveToNewMachine, rebootAfterDiskMove } from "../../node/machine-change.ts";
 import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
@@ -5,7 +6,7 @@ import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 const RESPONSE_DELAY_MS = 1_000;
-const CONFLICT_CODES = ["same-board", "resetting"];
+const CONFLICT_CODES: readonly ErrorCode[] = ["same-board", "resetting"];
 
 export const RECORD_MACHINE_MOVE_ROUTES: readonly Route[] = [
   {

@@ -1,5 +1,6 @@
 import { z } from "zod";
 
+import type { ErrorCode } from "../../../lib/core/error-code.ts";
 import { readHostnameAndOsInfo } from "../../node/machine.ts";
 import type { ResetAnswer } from "../../../api/wire.ts";
 import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
@@ -47,7 +48,7 @@ export const RESET_ROUTES: readonly Route[] = [
 ];
 
 /** These errors mean that the machine, its cluster or the request must change before a reset can succeed. */
-const CONFLICT_CODES = [
+const CONFLICT_CODES: readonly ErrorCode[] = [
   "last-controller",
   "quorum",
   "unreadable",

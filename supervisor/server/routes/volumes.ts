@@ -1,4 +1,5 @@
 import { z } from "zod";
+import type { ErrorCode } from "../../../lib/core/error-code.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { RecordedLuksVolume } from "../../../luks/model.ts";
 import { Secret } from "../../../lib/core/secret.ts";
@@ -54,7 +55,7 @@ function findVolume({ services, params }: RouteContext): RecordedLuksVolume | Er
 }
 
 /** These errors mean that the machine or the request must change before a retry can succeed. */
-const CONFLICT_CODES = ["missing", "locked", "has-recovery-key", "already-open", "wrong-key"];
+const CONFLICT_CODES: readonly ErrorCode[] = ["missing", "locked", "has-recovery-key", "already-open", "wrong-key"];
 
 const toProblemResponse = (error: AppError): ErrorResponse =>
   problem(CONFLICT_CODES.includes(error.code) ? 409 : 503, formatErrorForResponse(error), { reason: error.code });

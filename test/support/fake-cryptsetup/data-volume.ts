@@ -58,18 +58,18 @@ export class FakeDataVolume extends FakeLuksState {
     const line = (fake.text("/etc/crypttab") ?? "").split("\n").find((each) => each.startsWith(`${mapping} `));
     const [, source, keyFile = "", options = ""] = line?.split(" ") ?? [];
     const header = this.headers.get(PATH);
-    if (header === undefined || source !== `UUID=${header.uuid}`) return fail("unit-failed", "no such device");
+    if (header === undefined || source !== `UUID=${header.uuid}`) return fail("systemd", "no such device");
     if (this.open.has(mapping)) return ok(undefined);
     const isOpenedByTpm = options.includes("tpm2-device=auto") && this.opensWithTpm(header);
     if (!isOpenedByTpm && !opensWithKey(header, fake.text(keyFile)))
-      return fail("unit-failed", "Password querying disabled");
+      return fail("systemd", "Password querying disabled");
     return ok(this.map(mapping, PATH, fake));
   }
 
   /** Simulates the mount unit of an open volume. */
   mount(mapping: string, point: string) {
     const device = this.machine.mappings.get(mapping);
-    if (device?.filesystem?.label === undefined) return fail("unit-failed", "no such device");
+    if (device?.filesystem?.label === undefined) return fail("systemd", "no such device");
     this.machine.mounts = [{ device, point }];
     return ok(undefined);
   }
