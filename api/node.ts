@@ -49,6 +49,8 @@ export interface NodeAnswer {
   readonly endpoint?: string;
   /** The MAC addresses of the machine's network interfaces. Absent in older releases. */
   readonly macAddresses?: readonly string[];
+  /** The UUID of the mainboard, in lower case. Absent if the firmware has none, and in older releases. */
+  readonly systemUUID?: string;
   readonly os: {
     readonly name: string;
     readonly kernel: string;

@@ -28,6 +28,8 @@ export interface UpgradeClusterAnswer {
      * name, and on older releases.
      */
     readonly machineID?: string;
+    /** The mainboard of that machine, as `systemUUID` in `GET /v1/node`. */
+    readonly systemUUID?: string;
   }[];
   /** The upgrade lease. Absent while nobody holds it. */
   readonly lease?: LeaseAnswer;

@@ -9,6 +9,8 @@ export interface ClusterNode {
   readonly isForUpgrade?: true;
   /** The `/etc/machine-id` of the machine whose kubelet last reported. Absent if none has. */
   readonly machineId?: string;
+  /** The UUID of that machine's mainboard, in lower case. */
+  readonly systemUuid?: string;
 }
 
 export interface NamespacedName {

@@ -44,6 +44,7 @@ export function parseClusterNodes(stdout: string): readonly ClusterNode[] | unde
   return itemsOf(stdout)?.map((item) => {
     const cordonedBy = textAt(item, ["metadata", "annotations", CORDONED_BY_ANNOTATION]);
     const machineId = textAt(item, ["status", "nodeInfo", "machineID"]);
+    const systemUuid = textAt(item, ["status", "nodeInfo", "systemUUID"]).toLowerCase();
     return {
       name: nameOf(item).name,
       isReady: isNodeReady(item),
@@ -51,6 +52,7 @@ export function parseClusterNodes(stdout: string): readonly ClusterNode[] | unde
       isOurs: cordonedBy !== "",
       ...(cordonedBy.endsWith(UPGRADE_CORDON_SUFFIX) ? { isForUpgrade: true } : {}),
       ...(machineId === "" ? {} : { machineId }),
+      ...(systemUuid === "" ? {} : { systemUuid }),
     };
   });
 }

@@ -14,11 +14,17 @@ const POD_INTERFACE = /^(?:veth|cali|lxc)/;
 export async function readIdentityStatus(
   host: Host,
   role: Role | undefined,
-): Promise<Pick<NodeAnswer, "clusterID" | "macAddresses">> {
+): Promise<Pick<NodeAnswer, "clusterID" | "macAddresses" | "systemUUID">> {
   const macAddresses = await readMacAddresses(host);
+  const uuid = await host.files.readText("/sys/class/dmi/id/product_uuid", { maxBytes: 256 });
+  const systemUUID = uuid.ok ? uuid.value.trim().toLowerCase() : "";
   // k0s's directory may be on a data disk that hangs.
   const authority = role && (await awaitStatusPart(readClusterCa(host, role), undefined));
-  return { macAddresses, ...(authority && { clusterID: computeClusterId(authority) }) };
+  return {
+    macAddresses,
+    ...(systemUUID !== "" && { systemUUID }),
+    ...(authority && { clusterID: computeClusterId(authority) }),
+  };
 }
 
 /** A worker has the cluster's CA only in the kubelet's kubeconfig. */

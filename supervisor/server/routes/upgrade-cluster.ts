@@ -123,11 +123,12 @@ async function handleGetUpgradeCluster(
   if (!lease.ok) return toProblemResponse(lease.error);
   return jsonResponse(200, {
     controlPlane: controlPlane.value,
-    nodes: nodes.value.map(({ name, isReady, isCordoned, isForUpgrade, machineId }) => ({
+    nodes: nodes.value.map(({ name, isReady, isCordoned, isForUpgrade, machineId, systemUuid }) => ({
       name,
       ready: isReady,
       ...(isCordoned ? { cordon: isForUpgrade === true ? "upgrade" : "other" } : {}),
       ...(machineId === undefined ? {} : { machineID: machineId }),
+      ...(systemUuid === undefined ? {} : { systemUUID: systemUuid }),
     })),
     ...(lease.value === undefined ? {} : { lease: toLeaseResponse(lease.value) }),
   } satisfies UpgradeClusterAnswer);

@@ -26,6 +26,7 @@ interface FakeNode {
   labels?: Record<string, string>;
   taints?: readonly StoredTaint[];
   machineID?: string;
+  systemUUID?: string;
 }
 
 export interface FakeKube {
@@ -62,14 +63,14 @@ export function writeLease(kube: FakeKube, text: string): K0sOutput {
 }
 
 export function buildNodeObject([name, node]: readonly [string, FakeNode]) {
-  const { isReady, unschedulable, labels, annotations, taints, machineID } = node;
+  const { isReady, unschedulable, labels, annotations, taints, machineID, systemUUID } = node;
   return {
     kind: "Node",
     metadata: { name, labels, annotations, resourceVersion: String(Bun.hash(JSON.stringify(node))) },
     spec: { ...(unschedulable === true && { unschedulable }), ...(taints && { taints }) },
     status: {
       conditions: [{ type: "Ready", status: isReady === undefined ? "Unknown" : isReady ? "True" : "False" }],
-      ...(machineID === undefined ? {} : { nodeInfo: { machineID } }),
+      ...(machineID === undefined ? {} : { nodeInfo: { machineID, systemUUID } }),
     },
   };
 }
