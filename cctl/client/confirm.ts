@@ -70,8 +70,10 @@ async function findPendingChange(
 export async function refuseIfChangePending(client: NodeClient): Promise<Result<void, AppError>> {
   const pending = await findPendingOperationId(client);
   if (!pending.ok) return pending;
-  const id = pending.value;
-  if (id === undefined) return ok(undefined);
+  return pending.value === undefined ? ok(undefined) : pendingChangeFailure(client, pending.value);
+}
+
+export function pendingChangeFailure(client: NodeClient, id: string): Result<never, AppError> {
   return fail(
     "busy",
     `${client.label} has a change that is awaiting confirmation (operation ${escapeControlChars(id)})`,

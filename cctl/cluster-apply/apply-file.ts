@@ -1,33 +1,44 @@
 /**
- * Runs the stages of `cctl cluster apply`: claim, inspect, plan, confirm, change, set up. Every stage starts from what
- * the machines report, so the same command continues after an interruption at any point.
+ * Runs the stages of `cctl cluster apply`: snapshot, plan, confirm, execute, verify. A plan is made from what the
+ * machines report, so the same command continues after an interruption at any point.
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { type Result, ok } from "../../lib/core/result.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
 import { shellQuote } from "../../lib/core/shell-quote.ts";
 import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
+import { checkPhases, withChangeRecord } from "../engine/execute.ts";
+import { formatLabels } from "../engine/model.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { changeNodesInService } from "./change-nodes.ts";
-import { findAndClaimMachines } from "./claim.ts";
-import { type PlanOptions, planCluster } from "./dry-run.ts";
-import { runFirstBoots } from "./first-boots.ts";
-import { inspectMachines } from "./inspect.ts";
+import { createApplyRun, executeClusterPlan } from "./execute.ts";
 import { writeKubeconfig } from "./kubeconfig.ts";
-import { type ClusterPlan, formatMachineNames } from "./model.ts";
-import { formatClusterPlan, formatNodeWarnings, formatUnlisted, listRefusingMachines, toPlanJson } from "./output.ts";
+import { type ClusterPlan, problemFromError } from "./model.ts";
+import {
+  formatClusterPlan,
+  formatLeftAlone,
+  formatNodeWarnings,
+  formatResult,
+  isPlanRefused,
+  listRefusingNodes,
+  toPlanJson,
+} from "./output.ts";
+import { planCluster } from "./plan.ts";
+import type { SecretSources } from "./secrets.ts";
 import type { ApplySession } from "./session.ts";
+import { takeClusterSnapshot } from "./snapshot.ts";
+import { verifyMachines } from "./verify.ts";
 
-export interface ApplyOptions extends PlanOptions {
+export interface ApplyOptions extends SecretSources {
   /** The cluster file's path, as the operator typed it. */
   readonly file: string;
   readonly kubeconfig: string | undefined;
-  readonly confirmWithin: string;
   readonly isDryRun: boolean;
 }
 
 const MAX_PLAN_ATTEMPTS = 5;
+/** A server may take this long to reboot after its reset. */
+const MIN_REBOOT_WAIT_MS = 15 * 60_000;
 
 type Outcome = "planned" | "refused" | "unchanged" | "applied";
 
@@ -36,87 +47,100 @@ export async function applyClusterFile(
   context: CctlContext,
   session: ApplySession,
   options: ApplyOptions,
-  hasApplied = false,
 ): Promise<Result<number, AppError>> {
-  const planned = await findMachinesAndPlan(session, options);
+  const result = await planAndApply(context, session, options);
+  if (result.ok) return result;
+  const hint = session.changes.isEmpty() ? undefined : "fix the cause, then run the same command again to continue";
+  return err(withChangeRecord(result.error, session.changes, hint));
+}
+
+async function planAndApply(
+  context: CctlContext,
+  session: ApplySession,
+  options: ApplyOptions,
+): Promise<Result<number, AppError>> {
+  const { changes, initialStatuses } = session;
+  const planned = await snapshotAndPlan(session, options);
   if (!planned.ok) return planned;
   const plan = planned.value;
-  const refusing = listRefusingMachines(plan);
-  const isRefused = refusing.length > 0 || plan.problems.length > 0;
-  const hasWork = plan.machines.some(({ action, pending }) => action !== "none" || pending !== undefined);
+  changes.include(plan.machines);
+  for (const { label, status } of plan.machines) if (!initialStatuses.has(label)) initialStatuses.set(label, status);
+  const hasWork = plan.phases.length > 0;
   const print = context.output === "text" ? context.io.out : context.io.err;
   const printJson = (status: Outcome, more: object = {}): void => {
     if (context.output !== "text") printJsonOrYaml(context, { status, ...toPlanJson(plan), ...more });
   };
-  if (isRefused || hasWork) print(formatClusterPlan(plan, context.paint));
+  if (isPlanRefused(plan) || hasWork) print(formatClusterPlan(plan, context.paint));
   for (const warning of formatNodeWarnings(plan)) context.io.err(`${warning}\n`);
-  if (isRefused) {
+  if (isPlanRefused(plan)) {
     printJson("refused");
-    const by = refusing.length === 0 ? "" : ` by ${formatMachineNames(refusing)}`;
-    return fail("refused", `the plan was refused${by}; nothing${hasApplied ? " more" : ""} was changed on any machine`);
+    const refusing = listRefusingNodes(plan);
+    return fail("refused", `the plan was refused${refusing.length === 0 ? "" : ` by ${formatLabels(refusing)}`}`);
   }
   if (options.isDryRun) {
-    if (!hasWork) print(formatResult(plan, "unchanged"));
+    if (!hasWork) print(formatResult(plan, "planned") + formatLeftAlone(plan));
     printJson(hasWork ? "planned" : "unchanged");
     return ok(cctlExitCodes.done);
   }
-  const executed = hasWork ? await confirmAndExecute(context, session, plan, options) : ok(undefined);
+  const agreed = hasWork ? await confirmPlan(context, plan) : ok(undefined);
+  const executed = agreed.ok ? await executeClusterPlan(session, plan) : agreed;
   if (!executed.ok) return executed;
-  if (plan.isPartial) return applyClusterFile(context, session, options, true);
+  if (plan.isPartial) {
+    const isRebooting = plan.machines.some(({ action }) => action === "replace");
+    const waitMs = Math.max(session.waitMs, isRebooting ? MIN_REBOOT_WAIT_MS : 0);
+    return planAndApply(context, { ...session, waitMs }, options);
+  }
+
+  // The kubeconfig is written even if a machine is unhealthy, because it helps to find the cause.
+  const verified = await verifyMachines(session, plan);
   const kubeconfig = options.kubeconfig ?? `${session.record.localName()}.kubeconfig`;
-  const written = await writeKubeconfig(session, plan, kubeconfig);
+  const written = context.io.signal.aborted ? verified : await writeKubeconfig(session, plan, kubeconfig);
+  if (!verified.ok) return verified;
   if (!written.ok) return written;
-  const outcome = hasWork || hasApplied ? "applied" : "unchanged";
-  if (context.output === "text") print(formatResult(plan, outcome) + formatNextSteps(options.file, kubeconfig));
-  printJson(outcome, { kubeconfig });
+  const outcome = changes.isEmpty() ? "unchanged" : "applied";
+  if (context.output === "text") {
+    const record = changes.isEmpty() ? [] : changes.format().map((line) => `  ${escapeControlChars(line)}\n`);
+    print(
+      [formatResult(plan, outcome), ...record, formatLeftAlone(plan), formatNextSteps(options, kubeconfig)].join(""),
+    );
+  }
+  printJson(outcome, { kubeconfig, changes: changes.list() });
   return ok(cctlExitCodes.done);
 }
 
-/**
- * Starts over if a machine responds and then disappears, as one does when it reboots after its installation. Nothing
- * has been changed at that point.
- */
-async function findMachinesAndPlan(
-  session: ApplySession,
-  options: PlanOptions,
-): Promise<Result<ClusterPlan, AppError>> {
+/** Starts over if a machine responds and then disappears, as one does when it reboots after its installation. */
+async function snapshotAndPlan(session: ApplySession, options: ApplyOptions): Promise<Result<ClusterPlan, AppError>> {
   const { clock, io } = session.context;
   const deadlineMs = clock.monotonicMs() + session.waitMs;
   for (let attempt = 1; ; attempt += 1) {
-    const found = await findAndClaimMachines(session);
-    const inspected = found.ok ? await inspectMachines(session, found.value) : found;
-    const planned = inspected.ok ? await planCluster(session, inspected.value, options) : inspected;
+    const snapshot = await takeClusterSnapshot(session, options);
+    if (snapshot.ok) return ok(await withQuorumCheck(session, planCluster(snapshot.value)));
     const canRetry = attempt < MAX_PLAN_ATTEMPTS && clock.monotonicMs() < deadlineMs && !io.signal.aborted;
-    if (planned.ok || planned.error.code !== "unreachable" || !canRetry) return planned;
-    io.err(`cctl: note: ${escapeControlChars(planned.error.message)}; looking for the machines again\n`);
+    if (snapshot.error.code !== "unreachable" || !canRetry) return snapshot;
+    io.err(`cctl: note: ${escapeControlChars(snapshot.error.message)}; looking for the machines again\n`);
   }
 }
 
-async function confirmAndExecute(
+async function withQuorumCheck(session: ApplySession, plan: ClusterPlan): Promise<ClusterPlan> {
+  const checked = isPlanRefused(plan) ? ok(undefined) : await checkPhases(createApplyRun(session, plan), plan.phases);
+  return checked.ok ? plan : { ...plan, problems: [problemFromError(checked.error)] };
+}
+
+function confirmPlan(
   context: CctlContext,
-  session: ApplySession,
-  plan: ClusterPlan,
-  { confirmWithin }: ApplyOptions,
-): Promise<Result<unknown, AppError>> {
-  const disks = plan.machines.flatMap(({ answer }) => answer?.firstBoot?.disks ?? []);
+  { cluster, machines, departures }: ClusterPlan,
+): Promise<Result<void, AppError>> {
+  const isJoinPostponed = machines.some(({ action }) => action === "replace");
+  const disks = isJoinPostponed ? [] : machines.flatMap(({ answer }) => answer?.firstBoot?.disks ?? []);
   const erased = disks.filter(({ effect }) => effect === "erased").length;
-  const loss = erased === 0 ? "" : `, and erase the data on ${erased} ${erased === 1 ? "disk" : "disks"}`;
+  const reset = departures.filter((one) => one.reset !== undefined);
+  const losses = [
+    ...(reset.length === 0 ? [] : [`reset ${formatLabels(reset)}`]),
+    ...(erased === 0 ? [] : [`erase the data on ${erased} ${erased === 1 ? "disk" : "disks"}`]),
+  ];
   context.io.err("\n");
-  const agreed = await requireUserConfirmation(context, `Apply this plan to cluster ${plan.cluster.name}${loss}`);
-  // Nodes in service change first, so that they know a new machine as a peer and agree with it on shared settings.
-  const changed = agreed.ok ? await changeNodesInService(session, plan, confirmWithin) : agreed;
-  return changed.ok ? runFirstBoots(session, plan) : changed;
+  return requireUserConfirmation(context, [`Apply this plan to cluster ${cluster.name}`, ...losses].join(", and "));
 }
 
-function formatResult(plan: ClusterPlan, outcome: Outcome): string {
-  const count = plan.machines.length;
-  const machines =
-    count === 1
-      ? "its machine is in service and matches"
-      : `${count === 2 ? "both" : `all ${count}`} machines are in service and match`;
-  const summary = `cluster ${escapeControlChars(plan.cluster.name)}: ${outcome === "applied" ? "applied" : "no change"}; ${machines} the file`;
-  return `${[summary, ...formatUnlisted(plan)].join("\n")}\n`;
-}
-
-const formatNextSteps = (file: string, kubeconfig: string): string =>
+const formatNextSteps = ({ file }: ApplyOptions, kubeconfig: string): string =>
   `Next:\n  cctl status -f ${shellQuote(file)}\n  kubectl --kubeconfig ${shellQuote(kubeconfig)} get nodes\n`;

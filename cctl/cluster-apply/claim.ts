@@ -18,7 +18,7 @@ import { findRecordedPin } from "../store/cluster-select.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import { withUnsavedNode } from "../store/store.ts";
 import { type Responder, listCandidateAddresses, probeAddresses } from "./locate.ts";
-import type { FoundMachine, Trust } from "./model.ts";
+import { type ApplyRequest, type FoundMachine, type Trust, isNamedIn } from "./model.ts";
 import { type ApplySession, interruptedFailure } from "./session.ts";
 import { mapConcurrently } from "../client/many-nodes.ts";
 
@@ -53,7 +53,7 @@ export async function findAndClaimMachines(session: ApplySession): Promise<Resul
       throw new Error(`${machine.name} is trusted but has no address`);
     const twin = found.get(responder.fingerprint)?.machine;
     if (twin !== undefined) {
-      return fail("same-machine", `${twin.name} and ${machine.name} are the same machine; nothing was changed`, {
+      return fail("same-machine", `${twin.name} and ${machine.name} are the same machine`, {
         hint: "correct their address or mac in the cluster file",
       });
     }
@@ -106,8 +106,10 @@ async function saveFirstTrust(
 
 /** Polls until every machine has been seen or the time is up. A machine that has been seen is not polled again. */
 async function waitForMachines(session: ApplySession): Promise<Result<readonly Sighting[], AppError>> {
-  const { context, cluster, netboot } = session;
-  let sightings: readonly Sighting[] = cluster.machines.map((machine) => ({ machine, isExpected: true }));
+  const { context, cluster, netboot, request } = session;
+  let sightings: readonly Sighting[] = cluster.machines.flatMap((machine) =>
+    isNamedIn(request.skip, machine) ? [] : { machine, isExpected: true },
+  );
   const options = { intervalMs: POLL_INTERVAL_MS, timeoutMs: session.waitMs, signal: context.io.signal };
   let failure: AppError | undefined;
   await pollUntil(context.clock, options, async () => {
@@ -146,7 +148,7 @@ async function lookForMachine(session: ApplySession, machine: ClusterMachine): P
 
 /** Trusts a responder that is pinned or proves that it booted from our media. Any other is returned without `trust`. */
 async function recognizeResponder(
-  { context, record, report, initialPins }: ApplySession,
+  { context, record, report, initialPins, request }: ApplySession,
   machine: ClusterMachine,
   responder: Responder,
 ): Promise<Result<Sighting, AppError>> {
@@ -171,8 +173,9 @@ async function recognizeResponder(
   if (!proof.ok || proof.value === undefined) return ok(seen);
   // Anyone with a copy of the media can give the proof, and a new machine gets a join token.
   const replaced = findRecordedPin(pins.value, record.get(), { name: machine.name }) ?? initialPins.get(machine.name);
-  if (replaced !== undefined && record.get().machines[machine.name]?.wasInService === true)
-    return replacedNodeFailure(machine, responder, replaced);
+  const wasInService = record.get().machines[machine.name]?.wasInService === true;
+  if (replaced !== undefined && wasInService && !isNamedIn(request.replace, machine))
+    return replacedNodeFailure(machine, responder, replaced, request);
   report(machine.name, `booted from your media, at ${where}`);
   const proven = { address, fingerprint: proof.value.fingerprint };
   return ok({ ...seen, responder: proven, trust: proof.value.origin, isNewlyProven: true });
@@ -186,7 +189,7 @@ async function trustByConsole(session: ApplySession, sighting: Sighting): Promis
   let address = sighting.responder?.address;
   if (address === undefined) {
     address = getMachineEndpoint({ address: (await context.io.ask?.("Address on the console: "))?.trim() ?? "" });
-    if (address === undefined) return fail("declined", `no valid address for ${machine.name}; nothing was changed`);
+    if (address === undefined) return fail("declined", `no valid address for ${machine.name}`);
     const [responder] = await probeAddresses(session, [address]);
     const recognized = responder && (await recognizeResponder(session, machine, responder));
     if (recognized !== undefined && (!recognized.ok || recognized.value.trust !== undefined)) return recognized;
@@ -222,16 +225,21 @@ async function claimIfUnclaimed(
   });
 }
 
-function notRespondingFailure({ netboot }: ApplySession, missing: readonly Sighting[]): Result<never, AppError> {
+function notRespondingFailure(
+  { netboot, request, cluster }: ApplySession,
+  missing: readonly Sighting[],
+): Result<never, AppError> {
   const details = missing.map(({ machine: { name, address, mac } }) => {
     const stage = mac === undefined ? undefined : netboot?.stageOf(mac);
     return `${name} (${address ?? mac}): ${stage ?? "no response"}`;
   });
   const others = netboot?.unknownMacs() ?? [];
   const seen = `machines that tried to boot from the network, but are not in the file: ${others.join(", ")}`;
-  return fail("unreachable", "timed out waiting for these machines; nothing was changed on any machine", {
+  const hasOthers = missing.length + request.skip.size < cluster.machines.length;
+  const skipHint = `; to change only the others: ${request.command} --skip ${missing.map(({ machine }) => machine.name).join(",")}`;
+  return fail("unreachable", "timed out waiting for these machines", {
     details: others.length === 0 ? details : [...details, seen],
-    hint: "check that each is powered on and has the address or mac in the file; --timeout sets how long to wait",
+    hint: `check that each is powered on and has the address or mac in the file; --timeout sets how long to wait${hasOthers ? skipHint : ""}`,
   });
 }
 
@@ -239,13 +247,14 @@ const replacedNodeFailure = (
   { name }: ClusterMachine,
   { address, fingerprint }: Responder,
   replaced: PinnedNode,
+  { command }: ApplyRequest,
 ): Result<never, AppError> =>
   fail("replaced-node", `${name} was in service, but a machine with another fingerprint responds in its place`, {
     details: [
       `expected: ${replaced.fingerprint}`,
       `found at ${formatNodeAddress(address)}, booted from your media: ${fingerprint}`,
     ],
-    hint: `nothing was changed; if you erased or replaced ${name}, run \`cctl forget ${replaced.address}\` and try again; if it booted the media by mistake, boot it from its disk`,
+    hint: `if it booted the media by mistake, boot it from its disk; to create the whole cluster again, run \`cctl forget ${replaced.address}\` first; if you erased or replaced only ${name}: ${command} --replace ${name}`,
   });
 
 const noTerminalFailure = (untrusted: readonly Sighting[]): Result<never, AppError> =>

@@ -1,6 +1,5 @@
 /** Declares `cctl cluster apply`, and checks its arguments before anything is sent. */
 import { dirname } from "node:path";
-import { CONFIRM_WITHIN_RANGE, parseConfirmWithin } from "../../api/confirmation.ts";
 import type { ClusterFile } from "../../config/cluster/model.ts";
 import { parseDuration } from "../../config/duration.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -12,19 +11,22 @@ import { requireClusterFilePath, requiredClusterFileFlag } from "../cli/required
 import { readClusterFile } from "../client/cluster-file.ts";
 import { findClusterPins } from "../client/cluster-pins.ts";
 import { readSecretFlags, secretFlagSpec } from "../client/secrets.ts";
-import { DEFAULT_ROLLOUT_TIME_LIMIT } from "../cluster/rollout.ts";
 import { ensureOperatorCredentials } from "../commands/pki.ts";
+import { createProgressReporter } from "../engine/progress.ts";
+import { createChangeRecord } from "../engine/record.ts";
 import { buildMediaOverlay } from "../media/overlay.ts";
 import { formatMissingConsentWarning, pcr7ConsentFlag } from "../netboot/consent.ts";
 import type { NetbootServer } from "../netboot/model.ts";
 import { escapeControlChars } from "../output/printable.ts";
+import { hasOtherRecordedMac } from "../store/cluster-select.ts";
 import { type ApplyOptions, applyClusterFile } from "./apply-file.ts";
-import { createProgressReporter } from "./progress.ts";
+import { isNamedIn } from "./model.ts";
+import { REQUEST_FLAGS, readApplyRequest } from "./request.ts";
 
 export const clusterApplyCommand: CctlCommand = {
   words: ["cluster", "apply"],
   operands: "",
-  summary: "Create, extend or change the cluster that a cluster file describes",
+  summary: "Create a cluster from its file, or make it match the file again",
   example: "cctl cluster apply -f cluster.yaml --dry-run",
   flags: [
     requiredClusterFileFlag,
@@ -34,9 +36,8 @@ export const clusterApplyCommand: CctlCommand = {
     pcr7ConsentFlag,
     { name: "kubeconfig", value: "FILE", help: "Write the kubeconfig here (default: CLUSTER.kubeconfig)" },
     { name: "timeout", value: "DURATION", help: "Wait this long for machines (default 1m; 30m with --netboot)" },
-    { name: "confirm-within", value: "DURATION", help: "Roll a change back unless it ends in time (default 30m)" },
     { ...secretFlagSpec, help: "Send FILE to the machines that need the secret NAME (repeatable)" },
-    { name: "own-patch", help: "Allow a k0s patch that overrides settings managed by Corium" },
+    ...REQUEST_FLAGS,
   ],
   run,
 };
@@ -57,6 +58,8 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
   if (waitMs === undefined) return fail("usage", "invalid --timeout: expected a duration such as 90s, 10m or 1h");
   const cluster = await readClusterFile(context, file.value);
   if (!cluster.ok) return cluster;
+  const request = readApplyRequest(args, cluster.value);
+  if (!request.ok) return request;
   const options = await readOptions(context, args);
   if (!options.ok) return options;
   const credentials = await ensureOperatorCredentials(context);
@@ -66,22 +69,25 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
 
   const { record, machines } = found.value;
   const installedMacs = new Set(
-    machines.flatMap(({ machine, pin }) =>
+    machines.flatMap(({ machine, pin }) => {
+      // The record speaks of other hardware if the machine has a new MAC address.
+      if (hasOtherRecordedMac(record.get(), machine)) return [];
       // A colleague's store has the nodes' fingerprints, but no record of the cluster.
-      (record.get().machines[machine.name]?.isDocumentSent ?? pin !== undefined) ? (machine.mac ?? []) : [],
-    ),
+      return (record.get().machines[machine.name]?.isDocumentSent ?? pin !== undefined) ? (machine.mac ?? []) : [];
+    }),
   );
   const quiet: CctlContext = { ...context, output: "text", io: { ...context.io, out: () => undefined } };
-  const netboot = await startNetbootIfAsked(quiet, args, cluster.value, installedMacs);
+  const wanted = cluster.value.machines.filter((machine) => !isNamedIn(request.value.skip, machine));
+  const netboot = await startNetbootIfAsked(quiet, args, { machines: wanted }, installedMacs);
   if (!netboot.ok) return netboot;
-  const report = createProgressReporter(
-    context,
-    machines.map(({ machine }) => machine.name),
-  );
+  const report = createProgressReporter(context, [...wanted.map(({ name }) => name), ...request.value.remove]);
   const session = {
     context: quiet,
     cluster: cluster.value,
+    request: request.value,
     record,
+    changes: createChangeRecord(),
+    initialStatuses: new Map(),
     initialPins: new Map(machines.map(({ machine, pin }) => [machine.name, pin])),
     installedMacs,
     waitMs,
@@ -97,9 +103,6 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
 async function readOptions(context: CctlContext, args: ParsedArguments): Promise<Result<ApplyOptions, AppError>> {
   const { flags } = args;
   const file = flags.get("file") ?? "";
-  const confirmWithin = flags.get("confirm-within") ?? DEFAULT_ROLLOUT_TIME_LIMIT;
-  if (parseConfirmWithin(confirmWithin) === undefined)
-    return fail("usage", `invalid --confirm-within: expected ${CONFIRM_WITHIN_RANGE.words}`);
   const kubeconfig = flags.get("kubeconfig");
   const writable =
     kubeconfig === undefined ? ok(undefined) : await requireParentDirectory(context, kubeconfig, "--kubeconfig");
@@ -109,9 +112,7 @@ async function readOptions(context: CctlContext, args: ParsedArguments): Promise
   return ok({
     file,
     kubeconfig,
-    confirmWithin,
     isDryRun: flags.has("dry-run"),
-    acknowledgesPatch: flags.has("own-patch"),
     explicit: explicit.value,
     directory: file === "-" ? undefined : dirname(file),
   });
@@ -120,7 +121,7 @@ async function readOptions(context: CctlContext, args: ParsedArguments): Promise
 async function startNetbootIfAsked(
   context: CctlContext,
   { flags }: ParsedArguments,
-  cluster: ClusterFile,
+  cluster: Pick<ClusterFile, "machines">,
   installedMacs: ReadonlySet<string>,
 ): Promise<Result<NetbootServer | undefined, AppError>> {
   const [image, interfaceName] = [flags.get("netboot"), flags.get("interface")];

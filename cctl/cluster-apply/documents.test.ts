@@ -2,8 +2,9 @@ import { expect, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
 import { checkClusterFileOffline } from "../../offline/check-cluster-file.ts";
 import { deriveWireguardPublicKey, wireguardPrivateKeyFromBytes } from "../../wireguard/key.ts";
+import type { ClusterMember } from "../engine/model.ts";
 import { type RenderedMachine, renderDocuments } from "./documents.ts";
-import type { InspectedMachine, UnlistedMember } from "./model.ts";
+import type { Departure, InspectedMachine } from "./model.ts";
 import type { ApplySession } from "./session.ts";
 
 const HEAD = `all: { cluster: { name: shop, endpoint: 192.0.2.100 }, firewall: { operators: [198.51.100.0/24] } }
@@ -14,7 +15,8 @@ mesh: { network: 10.9.0.0/24 }`;
 async function render(
   numbers: readonly number[],
   running: readonly RenderedMachine[] = [],
-  unlisted: readonly UnlistedMember[] = [],
+  unlisted: readonly ClusterMember[] = [],
+  { skip = [] as readonly string[], departures = [] as readonly Departure[] } = {},
 ) {
   const entries = numbers.map((number) => ({
     name: `c${number}`,
@@ -27,12 +29,12 @@ async function render(
     nowMs: 0,
   });
   if (cluster === undefined) throw new Error("the cluster file is invalid");
-  const machines = cluster.machines.map((machine, at) => {
+  const all = cluster.machines.map((machine, at) => {
     const current = running.find((one) => one.machine.name === machine.name);
     const publicKey = deriveWireguardPublicKey(
       wireguardPrivateKeyFromBytes(new Uint8Array(32).fill((numbers[at] ?? 0) * 8)),
     );
-    const status = { bootstrapped: current !== undefined, overlay: [], setup: {} };
+    const status = { bootstrapped: current !== undefined, role: "controller", overlay: [], setup: {} };
     return {
       machine,
       current,
@@ -40,10 +42,18 @@ async function render(
       client: { post: async () => ok({ json: { publicKey } }) },
     } as unknown as InspectedMachine;
   });
-  const session = { cluster, record: { get: () => ({ machines: {} }) } } as unknown as ApplySession;
+  const machines = all.filter(({ machine }) => !skip.includes(machine.name));
+  const request = { skip: new Set(skip), remove: new Set(departures.map(({ name }) => name)) };
+  const session = {
+    cluster,
+    request,
+    initialPins: new Map(),
+    record: { get: () => ({ machines: {} }) },
+  } as unknown as ApplySession;
   const rendered = await renderDocuments(session, machines, {
     founder: running.length === 0 ? "c1" : undefined,
-    unlisted,
+    members: ok(unlisted),
+    departures,
   });
   if (!rendered.ok) throw new Error(rendered.error.message);
   return rendered.value;
@@ -79,4 +89,14 @@ test("the firewall lets in a new machine, and drops one only when it has left th
   expect(membersOf(three)).toEqual(new Set(["1 2 3"]));
   expect(membersOf(await render([1, 2], three, [{ name: "c3", isController: true }]))).toEqual(new Set(["1 2 3"]));
   expect(membersOf(await render([1, 2], three))).toEqual(new Set(["1 2"]));
+});
+
+test("a skipped machine stays in the others' documents, while one that is removed in the same run goes", async () => {
+  const four = await render([1, 2, 3, 4], await render([1, 2, 3, 4]));
+  const skipped = await render([1, 2, 3, 4], four, [], { skip: ["c3"] });
+  expect(skipped.map(({ document }) => document)).toEqual(four.toSpliced(2, 1).map(({ document }) => document));
+
+  const departures = [{ name: "c4", traces: four[3]?.facts }] as Departure[];
+  const [first] = await render([1, 2, 3], four, [{ name: "c4", isController: true }], { skip: ["c3"], departures });
+  expect(first?.document).toEqual((await render([1, 2, 3], four))[0]?.document);
 });

@@ -1,6 +1,6 @@
 /** Collects what the file leaves out, such as mesh keys and addresses, and renders every machine's document. */
 import { assignMeshAddresses } from "../../config/cluster/mesh.ts";
-import { getMachineEndpoint } from "../../config/cluster/model.ts";
+import { getMachineEndpoint, isControllerMachine } from "../../config/cluster/model.ts";
 import { type MachineFacts, readCurrentDocumentFacts, renderMachineDocuments } from "../../config/cluster/render.ts";
 import type { Document } from "../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
@@ -8,7 +8,16 @@ import { withDocumentField } from "../../config/with-field.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { type Result, collectResults, ok } from "../../lib/core/result.ts";
-import type { InspectedMachine, UnlistedMember } from "./model.ts";
+import type { ClusterMember } from "../engine/model.ts";
+import type { MachineRecord } from "../store/cluster-record.ts";
+import {
+  type ClusterSnapshot,
+  type Departure,
+  type InspectedMachine,
+  listSkippedMachines,
+  listUnlistedMembers,
+} from "./model.ts";
+import { isBeingSetUp } from "./select.ts";
 import type { ApplySession } from "./session.ts";
 import { mapConcurrently } from "../client/many-nodes.ts";
 
@@ -18,39 +27,70 @@ export interface RenderedMachine extends InspectedMachine {
   readonly facts: MachineFacts;
 }
 
+/** The machines that the documents must go on knowing although this run does not see them, and those that leave. */
+interface OtherMachines {
+  /** The members that are skipped or are not in the file. Undefined if no controller could list the members. */
+  readonly absent: readonly Pick<ClusterMember, "isController">[] | undefined;
+  readonly leaving: readonly Departure["traces"][];
+}
+
 export async function renderDocuments(
   session: ApplySession,
   machines: readonly InspectedMachine[],
-  {
-    founder,
-    unlisted,
-  }: { readonly founder: string | undefined; readonly unlisted: readonly UnlistedMember[] | undefined },
+  { founder, members, departures }: Pick<ClusterSnapshot, "founder" | "members" | "departures">,
 ): Promise<Result<readonly RenderedMachine[], AppError>> {
-  const addresses = assignMeshAddresses(session.cluster, listKnownMeshAddresses(session, machines, unlisted));
+  const { cluster, record, initialPins } = session;
+  const [unlisted, skipped] = [listUnlistedMembers({ ...session, members }), listSkippedMachines(session)];
+  const absent = unlisted.ok
+    ? [...unlisted.value, ...skipped.map((machine) => ({ isController: isControllerMachine(machine) }))]
+    : undefined;
+  const addresses = assignMeshAddresses(cluster, listKnownMeshAddresses(session, machines, absent));
   if (!addresses.ok) return addresses;
   const keys = collectResults(await mapConcurrently(machines, (one) => readMeshPublicKey(session, one)));
   if (!keys.ok) return keys;
   const facts = new Map<string, MachineFacts>();
   for (const [index, { machine, pin, status, current }] of machines.entries()) {
     const host = getMachineEndpoint({ address: machine.address ?? pin.address })?.host;
-    const [meshAddress, meshPublicKey] = [addresses.value.get(machine.name), keys.value[index]];
+    // The document of the controller that created the cluster has no join, which a worker needs.
+    const isUsable = status.bootstrapped && (machine.role !== "worker" || status.role === "worker");
     facts.set(machine.name, {
-      ...(host === undefined ? {} : { host }),
-      ...(meshAddress === undefined ? {} : { meshAddress }),
-      ...(meshPublicKey === undefined ? {} : { meshPublicKey }),
-      ...(status.bootstrapped && current !== undefined ? { currentDocument: current.text } : {}),
+      host,
+      meshAddress: addresses.value.get(machine.name),
+      meshPublicKey: keys.value[index],
+      currentDocument: isUsable ? current?.text : undefined,
     });
   }
-  const rendered = renderMachineDocuments(session.cluster, { founder, machines: facts });
+  // A skipped machine gets no key here, because the recorded one may be old. Its peers keep the entry that they have.
+  for (const { name, address = initialPins.get(name)?.address } of skipped) {
+    const host = address === undefined ? record.get().machines[name]?.host : getMachineEndpoint({ address })?.host;
+    facts.set(name, { host, meshAddress: addresses.value.get(name) });
+  }
+  const rendered = renderMachineDocuments(cluster, { founder, machines: facts });
   if (!rendered.ok) return rendered;
   const texts = new Map(rendered.value.map(({ machine, text }) => [machine.name, text]));
+  const others = { absent, leaving: departures.map(({ traces }) => traces) };
   return collectResults(
     machines.map((one) => {
       const first = parseRendered(one, texts.get(one.machine.name) ?? "");
-      const kept = first.ok && unlisted?.length !== 0 ? keepUnlistedPeers(session, one, first.value, unlisted) : first;
+      const kept = first.ok && absent?.length !== 0 ? keepAbsentPeers(session, one, first.value, others) : first;
       return kept.ok ? ok({ ...one, ...kept.value, facts: facts.get(one.machine.name) ?? {} }) : kept;
     }),
   );
+}
+
+/** Returns the entry that identifies the machine in the cluster's record. */
+export function toMachineRecord(one: RenderedMachine): MachineRecord {
+  const { host, meshAddress, meshPublicKey } = one.facts;
+  return {
+    fingerprint: one.pin.fingerprint,
+    address: one.machine.address,
+    mac: one.machine.mac,
+    ...(host && { host }),
+    ...(meshAddress && { meshAddress }),
+    ...(meshPublicKey && { meshPublicKey }),
+    isDocumentSent: one.status.setup?.isLive !== true || isBeingSetUp(one),
+    wasInService: one.status.bootstrapped,
+  };
 }
 
 type ParsedText = Pick<RenderedMachine, "text" | "document">;
@@ -58,7 +98,7 @@ type ParsedText = Pick<RenderedMachine, "text" | "document">;
 function parseRendered({ machine }: InspectedMachine, text: string): Result<ParsedText, AppError> {
   const { document, findings } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   if (document !== undefined) return ok({ text, document });
-  return fail("document", `the document for ${machine.name} is invalid; nothing was changed on any machine`, {
+  return fail("document", `the document for ${machine.name} is invalid`, {
     details: findings.flatMap((finding) => formatFinding(finding).split("\n")),
   });
 }
@@ -67,7 +107,7 @@ function parseRendered({ machine }: InspectedMachine, text: string): Result<Pars
 function listKnownMeshAddresses(
   { cluster, record }: ApplySession,
   machines: readonly InspectedMachine[],
-  unlisted: readonly UnlistedMember[] | undefined,
+  absent: OtherMachines["absent"],
 ): ReadonlyMap<string, string> {
   const known = new Map<string, string>();
   for (const { machine, current } of machines) {
@@ -78,7 +118,7 @@ function listKnownMeshAddresses(
   for (const [name, { meshAddress }] of Object.entries(record.get().machines)) {
     if (meshAddress !== undefined && !known.has(name) && !taken.has(meshAddress)) known.set(name, meshAddress);
   }
-  if (unlisted?.length === 0) return known;
+  if (absent?.length === 0) return known;
   // Without a record, the address of a member that has left the file is known only from its peers.
   const peerRanges = machines.flatMap(
     (one) => findRunningMesh(cluster, one)?.peers.flatMap((peer) => peer.allowedIPs) ?? [],
@@ -112,13 +152,13 @@ async function readMeshPublicKey(
 
 /**
  * Keeps the mesh peers, VRRP peers and firewall members that a node has beyond those of the file. Dropping them would
- * cut off a member that has left the file but not the cluster. They go at the first apply after it has been removed.
+ * cut off a member that is skipped, or has left the file but not the cluster.
  */
-function keepUnlistedPeers(
+function keepAbsentPeers(
   { cluster }: ApplySession,
   one: InspectedMachine,
   rendered: ParsedText,
-  unlisted: readonly UnlistedMember[] | undefined,
+  { absent, leaving }: OtherMachines,
 ): Result<ParsedText, AppError> {
   const running = one.status.bootstrapped ? one.current?.document : undefined;
   if (running === undefined) return ok(rendered);
@@ -126,12 +166,16 @@ function keepUnlistedPeers(
   const at = wireguard.findIndex(({ name }) => name === cluster.mesh?.interface);
   const wanted = wireguard[at]?.peers ?? [];
   const used = new Set(wanted.flatMap(({ publicKey, allowedIPs }) => [publicKey, ...allowedIPs]));
+  const gone = new Set(leaving.flatMap(({ host, meshAddress, meshPublicKey }) => [host, meshAddress, meshPublicKey]));
+  const isStaying = (entry: string): boolean => !gone.has(entry.replace(/\/(?:32|128)$/, ""));
   const runningPeers = findRunningMesh(cluster, one)?.peers ?? [];
-  const peers = runningPeers.filter(
-    ({ publicKey, allowedIPs }) => ![publicKey, ...allowedIPs].some((each) => used.has(each)),
+  const peers = runningPeers.filter(({ publicKey, allowedIPs }) =>
+    [publicKey, ...allowedIPs].every((each) => !used.has(each) && isStaying(each)),
   );
-  const mayHaveController = unlisted?.some(({ isController }) => isController) ?? true;
-  const unicast = mayHaveController ? running.ha.unicastPeers.filter((peer) => !ha.unicastPeers.includes(peer)) : [];
+  const mayHaveController = absent?.some(({ isController }) => isController) ?? true;
+  const unicast = mayHaveController
+    ? running.ha.unicastPeers.filter((peer) => !ha.unicastPeers.includes(peer) && isStaying(peer))
+    : [];
   let text: Result<string, AppError> = ok(rendered.text);
   if (at !== -1 && peers.length > 0)
     text = withDocumentField(
@@ -146,7 +190,7 @@ function keepUnlistedPeers(
       sortLike(running.ha.unicastPeers, [...ha.unicastPeers, ...unicast], String),
     );
   const members = firewall?.members ?? [];
-  const formerMembers = listOtherMembers(running, members);
+  const formerMembers = listOtherMembers(running, members).filter(isStaying);
   if (text.ok && firewall !== undefined && formerMembers.length > 0)
     text = withDocumentField(text.value, ["firewall", "members"], [...members, ...formerMembers]);
   return text.ok ? parseRendered(one, text.value) : text;

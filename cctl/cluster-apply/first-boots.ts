@@ -8,15 +8,17 @@ import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { NodeClient } from "../client/client.ts";
 import { sendFirstDocument } from "../client/first-document.ts";
+import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
 import { sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
 import { type JoinRole, createSharedJoinTokens } from "../cluster/join-tokens.ts";
 import { type DeferredToken, POLL_INTERVAL_MS, followFirstBoot } from "../cluster/join.ts";
+import { forEachNode } from "../engine/for-each-node.ts";
+import type { Run } from "../engine/run.ts";
 import { forgetMediaKey } from "../media/keys.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { followMovedMachine } from "./locate.ts";
-import { type ClusterPlan, type PlannedMachine, formatMachineNames, isController, needsFirstBoot } from "./model.ts";
+import { type ClusterPlan, type MachinePhase, type PlannedMachine, formatMachineNames, isController } from "./model.ts";
 import { type ApplySession, interruptedFailure } from "./session.ts";
-import { mapConcurrently } from "../client/many-nodes.ts";
 
 /** With many machines, each is polled less often, so that the total rate of requests stays the same. */
 const MACHINES_AT_FULL_RATE = 20;
@@ -33,12 +35,16 @@ const needsToken = ({ document }: PlannedMachine): boolean =>
 
 const joinRoleOf = (planned: PlannedMachine): JoinRole => (isController(planned) ? "controller" : "worker");
 
-export async function runFirstBoots(session: ApplySession, plan: ClusterPlan): Promise<Result<unknown, AppError>> {
-  const machines = plan.machines.filter(needsFirstBoot);
-  const sent = await sendDocuments(session, plan);
+export async function runFirstBoots(
+  session: ApplySession,
+  run: Run,
+  plan: ClusterPlan,
+  { nodes: machines }: MachinePhase<"join">,
+): Promise<Result<unknown, AppError>> {
+  const sent = await sendDocuments(session, run, plan);
   if (!sent.ok) return sent;
   const stop = new AbortController();
-  const run: FirstBoots = {
+  const boots: FirstBoots = {
     session,
     intervalMs: POLL_INTERVAL_MS * Math.max(1, machines.length / MACHINES_AT_FULL_RATE),
     signal: AbortSignal.any([stop.signal, session.context.io.signal]),
@@ -46,10 +52,8 @@ export async function runFirstBoots(session: ApplySession, plan: ClusterPlan): P
   const failures = new Map<PlannedMachine, AppError>();
   const joined = new Set<PlannedMachine>();
   const finished = new Set<PlannedMachine>();
-  const issuers = plan.machines
-    .filter((one) => isController(one) && one.status.bootstrapped)
-    .map(({ client }) => client);
-  const tokenFor = createSharedJoinTokens(session.context, issuers, run.signal);
+  const issuers = run.controllers.map(({ client }) => client);
+  const tokenFor = createSharedJoinTokens(session.context, issuers, boots.signal);
   /** Creates the tokens ahead of their use, because a controller responds slowly while another one joins etcd. */
   const prepareTokens = (): void => {
     const waiting = machines.filter((one) => needsToken(one) && !joined.has(one));
@@ -58,15 +62,17 @@ export async function runFirstBoots(session: ApplySession, plan: ClusterPlan): P
   const start = async (one: PlannedMachine, after: PlannedMachine | undefined): Promise<void> => {
     const findPredecessor = () => (after === undefined || joined.has(after) ? undefined : after.machine.name);
     const obtain = () => tokenFor(joinRoleOf(one));
-    const result = await bringIntoService(run, one, { findPredecessor, obtain }, () => joined.add(one));
+    const result = await bringIntoService(boots, one, { findPredecessor, obtain }, () => joined.add(one));
     if (result.ok) {
       joined.add(one);
       finished.add(one);
+      run.changes.set(one, "", one.machine.name === plan.founder ? "created the cluster" : "joined the cluster");
       if (!isController(one)) return;
       issuers.push(result.value);
       if (issuers.length === 1) prepareTokens();
-    } else if (!run.signal.aborted) {
+    } else if (!boots.signal.aborted) {
       failures.set(one, result.error);
+      run.changes.set(one, "", "has its document, but its setup failed");
       // No further token is sent, because the cluster does not have the planned set of controllers.
       if (isController(one)) stop.abort();
     }
@@ -74,26 +80,33 @@ export async function runFirstBoots(session: ApplySession, plan: ClusterPlan): P
   const isFounder = ({ machine }: PlannedMachine): boolean => machine.name === plan.founder;
   const controllers = machines.filter(isController).toSorted((a, b) => Number(isFounder(b)) - Number(isFounder(a)));
   prepareTokens();
-  await Promise.all([
-    ...controllers.map((one, at) => start(one, controllers[at - 1])),
-    ...machines.filter((one) => !isController(one)).map((one) => start(one, controllers.at(-1))),
-  ]);
+  const predecessors = new Map(controllers.map((one, at) => [one, controllers[at - 1]]));
+  // All machines are followed together, because each waits for its own turn to join.
+  await forEachNode(run, [...controllers, ...machines.filter((one) => !isController(one))], {
+    batchSize: machines.length,
+    work: async (one) => ok(await start(one, isController(one) ? predecessors.get(one) : controllers.at(-1))),
+  });
   stop.abort();
   if (session.context.io.signal.aborted) return interruptedFailure();
   return failures.size === 0 ? ok(undefined) : summarizeFailures(machines, failures, finished);
 }
 
-async function sendDocuments(session: ApplySession, plan: ClusterPlan): Promise<Result<unknown, AppError>> {
+async function sendDocuments(session: ApplySession, run: Run, plan: ClusterPlan): Promise<Result<unknown, AppError>> {
   const machines = plan.machines.filter(({ action }) => action === "set-up");
   const failures = new Map<PlannedMachine, AppError>();
+  const received: PlannedMachine[] = [];
   const send = async (one: PlannedMachine): Promise<void> => {
     const { machine, client, text, secrets, current, answer } = one;
-    const body = { document: text, secrets, ...(plan.acknowledgesPatch ? { acknowledge: true } : {}) };
+    const body = { document: text, secrets, ...(plan.request.acknowledgesPatch ? { acknowledge: true } : {}) };
     const keySent = await sendRecoveryKeyIfNeeded(session.context, client, text);
     const response = keySent.ok ? await sendFirstDocument(client, body, answer) : keySent;
     // A machine that has just rebooted from its disk may have started on the same document by itself.
     const hasStarted = !response.ok && response.error.code === "busy" && current?.text === text;
+    if (!response.ok && ["unreachable", "interrupted"].includes(response.error.code))
+      run.changes.set(one, "", "may have its document");
     if (!response.ok && !hasStarted) return void failures.set(one, response.error);
+    run.changes.set(one, "", "has its document, and is not in service yet");
+    received.push(one);
     if (machine.mac !== undefined) session.installedMacs.add(machine.mac);
     session.report(machine.name, "got its document");
   };
@@ -113,8 +126,7 @@ async function sendDocuments(session: ApplySession, plan: ClusterPlan): Promise<
     await send(founder);
   }
   const others = failures.size === 0 ? machines.filter((one) => one !== founder) : [];
-  await mapConcurrently(others, send);
-  const received = [...(founder === undefined ? [] : [founder]), ...others].filter((one) => !failures.has(one));
+  await forEachNode(run, others, { batchSize: MAX_CONCURRENT_NODES, work: async (one) => ok(await send(one)) });
   const recorded = await session.record.save(received.map(({ machine }) => [machine.name, { isDocumentSent: true }]));
   if (session.context.io.signal.aborted) return interruptedFailure();
   return failures.size === 0 ? recorded : summarizeFailures(machines, failures, new Set());

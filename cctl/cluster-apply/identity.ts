@@ -1,5 +1,5 @@
 /** Checks that `cctl cluster apply` has found the machines of its file, before it names or plans any of them. */
-import { formatError } from "../../lib/core/app-error.ts";
+import type { Finding } from "../../lib/core/finding.ts";
 import {
   type ExpectedCluster,
   findWrongMachines,
@@ -7,8 +7,8 @@ import {
   listReportedMacs,
 } from "../client/identity.ts";
 import type { PinnedNode } from "../store/pins.ts";
-import type { InspectedMachine, PlannedMachine } from "./model.ts";
-import { isBeingSetUp } from "./plan.ts";
+import { type InspectedMachine, type PlannedMachine, planProblem, problemFromError } from "./model.ts";
+import { isBeingSetUp } from "./select.ts";
 
 /** Returns the machines that are not the ones in the file, with the evidence as their problems. */
 export function listMisidentifiedMachines(
@@ -19,13 +19,13 @@ export function listMisidentifiedMachines(
   const wrong = findWrongMachines(expected, machines);
   return machines.flatMap((one): PlannedMachine | [] => {
     const error = wrong.get(one);
-    const problems = findOtherDocument(one) ?? (error && formatError(error).split("\n")) ?? findNamesake(one, pins);
-    if (problems === undefined) return [];
-    return { ...one, action: "none", text: "", document: one.machine.settings, secrets: {}, problems };
+    const problem = findOtherDocument(one) ?? (error && problemFromError(error)) ?? findNamesake(one, pins);
+    if (problem === undefined) return [];
+    return { ...one, action: "none", text: "", document: one.machine.settings, secrets: {}, problems: [problem] };
   });
 }
 
-function findOtherDocument(one: InspectedMachine): readonly string[] | undefined {
+function findOtherDocument(one: InspectedMachine): Finding | undefined {
   const { machine, status, current, pin } = one;
   // A machine that is being set up gets no dry run, so nothing else would keep it from getting a join token.
   if (current === undefined || !(status.bootstrapped || isBeingSetUp(one))) return undefined;
@@ -36,23 +36,22 @@ function findOtherDocument(one: InspectedMachine): readonly string[] | undefined
   const isOtherCluster = cluster.name !== machine.settings.cluster.name && !(status.bootstrapped && role === "worker");
   if (name.toLowerCase() === machine.name.toLowerCase() && !isOtherRole && !isOtherCluster) return undefined;
   const state = status.bootstrapped ? "in service" : "being set up";
-  return [
+  return planProblem(
+    "other-machine",
     `the machine at ${pin.address} is ${state} as ${role} ${name} of cluster ${cluster.name}`,
-    `  hint: ${formatCorrectEntryHint(machine)}; a node takes another name, role or cluster only after \`cctl reset\``,
-  ];
+    `${formatCorrectEntryHint(machine)}; a node takes another name, role or cluster only after \`cctl reset\``,
+  );
 }
 
 /** Two sites from one template differ in no name, so only the pin or a MAC address shows that they traded addresses. */
-function findNamesake(
-  { machine, pin, status }: InspectedMachine,
-  pins: readonly PinnedNode[],
-): readonly string[] | undefined {
+function findNamesake({ machine, pin, status }: InspectedMachine, pins: readonly PinnedNode[]): Finding | undefined {
   if (machine.mac !== undefined && listReportedMacs(status) !== undefined) return undefined;
   const expected = pins.find(({ address, name }) => address === pin.address && name === machine.name);
   const found = pins.find(({ fingerprint }) => fingerprint === pin.fingerprint);
   if (expected === undefined || found === undefined || expected.fingerprint === pin.fingerprint) return undefined;
-  return [
+  return planProblem(
+    "other-machine",
     `the machine at ${pin.address} is not the ${machine.name} that you know there, but the node that you know at ${found.address}`,
-    `  hint: ${formatCorrectEntryHint(machine)}; if this is the machine that you mean, run \`cctl trust ${pin.address}\``,
-  ];
+    `${formatCorrectEntryHint(machine)}; if this is the machine that you mean, run \`cctl trust ${pin.address}\``,
+  );
 }

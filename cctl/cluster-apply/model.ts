@@ -1,13 +1,29 @@
 /** The types that `cctl cluster apply` passes from one stage to the next. */
-import type { ApplyAnswer, NodeAnswer } from "../../api/wire.ts";
-import { changesClusterContent } from "../../diff/cluster-content.ts";
+import type { ApplyAnswer, ResetAnswer, ResetBody } from "../../api/wire.ts";
 import type { ClusterFile, ClusterMachine } from "../../config/cluster/model.ts";
 import type { Document } from "../../config/document.ts";
-import type { Operation } from "../../api/records.ts";
+import { type AppError, formatError } from "../../lib/core/app-error.ts";
+import type { Finding } from "../../lib/core/finding.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { SecretsByName } from "../client/secrets.ts";
-import type { FirstTrust } from "../store/cluster-record.ts";
+import type { ClusterMember, Known, NodeSnapshot, Phase, RunNode } from "../engine/model.ts";
+import type { RollingChangePhase } from "../engine/rolling-change.ts";
+import type { SharedChangePhase } from "../engine/shared-change.ts";
+import type { FirstTrust, MachineRecord } from "../store/cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
+
+/** What the operator asks for, besides the file. Names are in lower case. */
+export interface ApplyRequest {
+  /** The command as typed, without `--dry-run` and `--yes`. A hint adds a flag to it. */
+  readonly command: string;
+  readonly remove: ReadonlySet<string>;
+  readonly replace: ReadonlySet<string>;
+  readonly skip: ReadonlySet<string>;
+  /** How many workers change together. Absent unless the operator chose a number. */
+  readonly parallel: number | undefined;
+  readonly confirmWithin: string;
+  readonly acknowledgesPatch: boolean;
+}
 
 /** Why cctl trusts a machine. `pin` means that its fingerprint was saved by another command or another operator. */
 export type Trust = FirstTrust | { readonly kind: "pin" };
@@ -20,58 +36,95 @@ export interface FoundMachine {
   readonly trust: Trust;
 }
 
-export interface InspectedMachine extends FoundMachine {
-  readonly status: NodeAnswer;
-  /** The document that the machine has, if it has one with a role. */
-  readonly current?: { readonly text: string; readonly document: Document };
-  /** The change that awaits confirmation on this machine. */
-  readonly pending?: Operation;
-}
+/** The label is the machine's name in the file. */
+export interface InspectedMachine extends FoundMachine, NodeSnapshot {}
 
 /**
  * - `set-up`: the machine gets its document, and installs and joins.
  * - `continue`: the machine already has its document, and is not in service yet.
  * - `change` and `none`: the machine is in service, and its document does or does not change.
+ * - `replace`: the machine is in service, and is reset so that it can join again.
  */
-export type MachineAction = "set-up" | "continue" | "change" | "none";
+export type MachineAction = "set-up" | "continue" | "change" | "none" | "replace";
 
 export interface PlannedMachine extends InspectedMachine {
   readonly action: MachineAction;
   readonly text: string;
   readonly document: Document;
-  /** The node's response to the dry run. Absent if its installation or first boot is already under way. */
+  /** The node's response to the dry run. Absent if it refused, or if its first boot is already under way. */
   readonly answer?: ApplyAnswer;
   /** The secrets that the machine lacks, except for the join token. */
   readonly secrets: SecretsByName;
-  /** The reasons for which this machine stops the whole plan, as lines of text. */
-  readonly problems: readonly string[];
+  /** The reasons for which this machine stops the whole plan. */
+  readonly problems: readonly Finding[];
 }
 
-/** A member of the cluster that the file does not list. */
-export interface UnlistedMember {
+/** A machine that leaves the cluster. It has a client and a status if it responds. */
+export interface Departure extends RunNode {
+  /** The machine's name in the cluster. */
   readonly name: string;
-  readonly isController: boolean;
-  /** The argument that selects this node in a suggested command. Absent if the record does not identify the node. */
-  readonly selector?: string;
+  readonly flag: "remove" | "replace";
+  /** Absent if etcd and Kubernetes have already forgotten the machine. */
+  readonly member: ClusterMember | undefined;
+  /** Absent if the local node list does not identify the machine. */
+  readonly pin: PinnedNode | undefined;
+  /** What the other nodes' documents know the machine by, as far as cctl can tell. */
+  readonly traces: Pick<MachineRecord, "host" | "meshAddress" | "meshPublicKey">;
+  /** True if the cluster has confirmed that the machine's k0s is down. */
+  readonly isDown: boolean;
+  /** The other controllers that the cluster found to be down when it checked this one. */
+  readonly alsoDown?: readonly string[] | undefined;
+  /** The request that resets the machine, and the response to its dry run. Absent if the machine does not respond. */
+  readonly reset?: { readonly body: ResetBody; readonly plan: ResetAnswer };
+  /** What the cluster's record says under this name afterwards. */
+  readonly recordAfter: MachineRecord;
+  readonly problems: readonly Finding[];
 }
 
-export interface ClusterPlan {
+/** Everything that a plan is made from: the file, the request, and what the machines and their cluster report. */
+export interface ClusterSnapshot {
   readonly cluster: ClusterFile;
+  readonly request: ApplyRequest;
+  /** The machines of the file that are not skipped. */
   readonly machines: readonly PlannedMachine[];
   /** The machine that creates the cluster. Absent if the cluster exists. */
   readonly founder: string | undefined;
-  /** Undefined if no controller could list the members. */
-  readonly unlisted: readonly UnlistedMember[] | undefined;
+  /** The list is empty if the cluster does not exist yet. */
+  readonly members: Known<readonly ClusterMember[]>;
+  readonly departures: readonly Departure[];
   /** The reasons for refusing the plan that concern no single machine. */
-  readonly problems: readonly string[];
+  readonly problems: readonly Finding[];
   /**
-   * True if a machine is being set up with an earlier version of its document. The plan then only finishes what was
-   * started, and another plan follows.
+   * True if another plan follows this one, because a machine is being set up with an earlier version of its document,
+   * or is reset first.
    */
   readonly isPartial: boolean;
   /** True if the store knows another cluster of this name. */
   readonly isNameShared?: boolean;
-  readonly acknowledgesPatch: boolean;
+}
+
+export interface DeparturePhase<Kind extends string> extends Phase {
+  readonly kind: Kind;
+  readonly nodes: readonly Departure[];
+}
+
+export interface MachinePhase<Kind extends string> extends Phase {
+  readonly kind: Kind;
+  readonly nodes: readonly PlannedMachine[];
+}
+
+export type ApplyPhase =
+  | DeparturePhase<"remove-members">
+  | MachinePhase<"roll-back">
+  | DeparturePhase<"drain">
+  | DeparturePhase<"reset">
+  | MachinePhase<"store-secrets">
+  | SharedChangePhase
+  | RollingChangePhase
+  | MachinePhase<"join">;
+
+export interface ClusterPlan extends ClusterSnapshot {
+  readonly phases: readonly ApplyPhase[];
 }
 
 export const isController = ({ machine }: Pick<FoundMachine, "machine">): boolean => machine.role !== "worker";
@@ -81,14 +134,39 @@ export const needsFirstBoot = ({ action }: PlannedMachine): boolean => action ==
 export const formatMachineNames = (machines: readonly Pick<FoundMachine, "machine">[]): string =>
   machines.map(({ machine }) => machine.name).join(", ");
 
-/** Returns the controllers in service if add-ons, manifests or k0s settings change, because all must change together. */
-export function listSharedChangeControllers(machines: readonly PlannedMachine[]): readonly PlannedMachine[] {
-  const controllers = machines.filter((one) => isController(one) && one.status.bootstrapped);
-  return controllers.some(({ answer }) => changesClusterContent(answer?.fields ?? [])) ? controllers : [];
+/** Returns true if a flag such as `--skip` names this machine. */
+export const isNamedIn = (names: ReadonlySet<string>, { name }: Pick<ClusterMachine, "name">): boolean =>
+  names.has(name.toLowerCase());
+
+export const listSkippedMachines = ({
+  cluster,
+  request,
+}: Pick<ClusterSnapshot, "cluster" | "request">): readonly ClusterMachine[] =>
+  cluster.machines.filter((machine) => isNamedIn(request.skip, machine));
+
+/** Returns the members that the file does not list and that stay in the cluster. */
+export function listUnlistedMembers({
+  cluster,
+  request,
+  members,
+}: Pick<ClusterSnapshot, "cluster" | "request" | "members">): Known<readonly ClusterMember[]> {
+  if (!members.ok) return members;
+  const listed = new Set(cluster.machines.map(({ name }) => name.toLowerCase()));
+  return { ok: true, value: members.value.filter(({ name }) => !listed.has(name) && !request.remove.has(name)) };
 }
 
-/** Returns the nodes that change, in order: the controllers with the holder of the virtual IP last, then the workers. */
-export function listChangesInOrder(machines: readonly PlannedMachine[]): readonly PlannedMachine[] {
-  const rank = (one: PlannedMachine): number => (isController(one) ? Number(one.status.ha?.holder === true) : 2);
-  return machines.filter(({ action }) => action === "change").toSorted((a, b) => rank(a) - rank(b));
+/** Creates a reason for refusing a plan. `more` are further ways on, for other causes than the hint assumes. */
+export const planProblem = (code: string, message: string, hint: string, ...more: readonly string[]): Finding => ({
+  severity: "error",
+  code,
+  path: "",
+  message,
+  hint: [hint, ...more].join("; "),
+});
+
+export function problemFromError(error: AppError): Finding {
+  const { hint, ...rest } = error;
+  const [message = "", ...below] = formatError(rest).split("\n");
+  const details = below.map((line) => line.replace(/^ {2}/, ""));
+  return { severity: "error", code: error.code, path: "", message, details, ...(hint !== undefined && { hint }) };
 }

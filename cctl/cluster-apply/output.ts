@@ -1,23 +1,26 @@
-/** Formats the plan of `cctl cluster apply`. Control characters in text from the nodes are escaped. */
+/** Formats the plan and the result of `cctl cluster apply`. Control characters in text from the nodes are escaped. */
 import type { ApplyAnswer } from "../../api/wire.ts";
-import { changesClusterContent } from "../../diff/cluster-content.ts";
-import { formatFinding } from "../../lib/core/finding.ts";
-import { formatClusterLabel } from "../output/cluster-label.ts";
+import { type Finding, formatFinding } from "../../lib/core/finding.ts";
 import { TWO_CONTROLLERS_NOTE } from "../cluster/controllers.ts";
+import type { RunNode } from "../engine/model.ts";
 import { describeMediaTrust } from "../media/model.ts";
+import { formatClusterLabel } from "../output/cluster-label.ts";
 import { formatFirstBootPlan } from "../output/first-boot.ts";
+import { formatPlanSection } from "../output/plan-section.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 import { type Colorizer, escapeControlChars } from "../output/printable.ts";
+import { listStayingControllers } from "./lint.ts";
 import {
   type ClusterPlan,
+  type Departure,
   type PlannedMachine,
   type Trust,
-  formatMachineNames,
-  isController,
-  listChangesInOrder,
-  listSharedChangeControllers,
+  isNamedIn,
+  listSkippedMachines,
+  listUnlistedMembers,
   needsFirstBoot,
 } from "./model.ts";
+import { canDrain } from "./plan.ts";
 
 const SHARED_NAME_NOTE =
   "you already have a cluster of this name, and this plan creates a separate one; to tell them apart, choose another name in cluster.name";
@@ -27,15 +30,28 @@ const formatNamesAndAddresses = (machines: readonly PlannedMachine[]): string =>
 
 const indent = (lines: readonly string[]): readonly string[] => lines.map((line) => `  ${line}`);
 
+const toLines = (problems: readonly Finding[]): readonly string[] =>
+  problems.flatMap((problem) => formatFinding(problem).split("\n"));
+
+const isRefusing = ({ problems, answer }: PlannedMachine): boolean =>
+  problems.length > 0 || (answer?.firstBoot?.problems.length ?? 0) > 0;
+
 /** Returns the machines that refuse the plan. */
-export const listRefusingMachines = ({ machines }: ClusterPlan): readonly PlannedMachine[] =>
-  machines.filter(({ problems, answer }) => problems.length > 0 || (answer?.firstBoot?.problems.length ?? 0) > 0);
+export const listRefusingNodes = ({ machines, departures }: ClusterPlan): readonly RunNode[] => [
+  ...machines.filter(isRefusing),
+  ...departures.filter(({ problems }) => problems.length > 0),
+];
+
+export const isPlanRefused = (plan: ClusterPlan): boolean =>
+  plan.problems.length > 0 || listRefusingNodes(plan).length > 0;
 
 export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
-  const refusing = new Set(listRefusingMachines(plan));
-  const { machines } = plan;
-  const accepting = machines.filter((one) => !refusing.has(one));
-  const unchanged = accepting.filter(({ action, pending }) => action === "none" && pending === undefined);
+  const { machines, departures } = plan;
+  const accepting = machines.filter((one) => !isRefusing(one));
+  const isResetFirst = machines.some(({ action }) => action === "replace");
+  const unchanged = accepting.filter(({ action, pending }) =>
+    isResetFirst ? action !== "replace" : action === "none" && pending === undefined,
+  );
   // The ID of a wrong machine would be that of another cluster.
   const label = formatClusterLabel(
     plan.cluster.name,
@@ -44,23 +60,40 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
   const sections = [
     [paint(`plan for cluster ${escapeControlChars(label)}`, "bold")],
     plan.founder !== undefined && plan.isNameShared === true ? [SHARED_NAME_NOTE] : [],
+    ...departures.map((one) => formatDeparture(one, plan, paint)),
     ...machines.flatMap((one) =>
-      needsFirstBoot(one) || refusing.has(one) ? [formatMachine(one, plan, refusing.has(one), paint)] : [],
+      (needsFirstBoot(one) && !isResetFirst) || isRefusing(one) ? [formatMachine(one, plan, paint)] : [],
     ),
-    ...formatChanges(accepting, paint),
-    machines.flatMap(({ machine, pending }) =>
-      pending === undefined || refusing.size > 0
-        ? []
-        : `${machine.name}: your unconfirmed change (operation ${escapeControlChars(pending.id)}) is rolled back first`,
-    ),
+    ...(isResetFirst ? [] : formatChanges(accepting, paint)),
     unchanged.length === 0
       ? []
       : [`${plan.isPartial ? "left for the next plan" : "no change"}: ${formatNamesAndAddresses(unchanged)}`],
-    formatUnlisted(plan),
-    plan.problems.map((line) => paint(escapeControlChars(line), "red")),
-    refusing.size > 0 || plan.problems.length > 0 ? [] : formatOrder(plan),
+    listLeftAlone(plan),
+    toLines(plan.problems).map((line) => paint(line, "red")),
+    isPlanRefused(plan) ? [] : formatSteps(plan),
   ];
   return `${sections.flatMap((lines) => (lines.length === 0 ? [] : lines.join("\n"))).join("\n\n")}\n`;
+}
+
+function formatDeparture(one: Departure, plan: ClusterPlan, paint: Colorizer): readonly string[] {
+  const { label, pin, flag, reset, member, problems } = one;
+  const isInPlace = plan.machines.some((machine) => machine.label === label && machine.action === "replace");
+  const goal = problems.length > 0 ? paint("refused", "red") : isInPlace ? "reset, then join again" : "remove";
+  const afterRestart =
+    flag === "remove" ? "run this command again to reset it" : "power it off and wipe its system disk";
+  const notes = [
+    ...(reset === undefined ? [`it is down, so it is not reset; if it ever starts again, ${afterRestart}`] : []),
+    ...(reset !== undefined && member?.node !== undefined && !canDrain(plan, one)
+      ? ["its pods are stopped without a drain, because it is not Ready or no other node can take them"]
+      : []),
+    ...(isInPlace && reset?.plan.keepsClaim !== true ? ["you will need the new claim code from its console"] : []),
+  ];
+  return [
+    `${paint(escapeControlChars(label), "bold")}${pin === undefined ? "" : ` (${escapeControlChars(pin.address)})`}: ${goal}`,
+    ...indent(problems.length > 0 ? toLines(problems).map((line) => paint(line, "red")) : notes),
+    ...formatPlanSection("erased", reset?.plan.erased ?? []),
+    ...formatPlanSection("kept", reset?.plan.kept ?? []),
+  ];
 }
 
 function describeTrust(trust: Trust): string {
@@ -68,16 +101,15 @@ function describeTrust(trust: Trust): string {
   return trust.kind === "console" ? "you compared its fingerprint with its console" : describeMediaTrust(trust);
 }
 
-function formatMachine(
-  one: PlannedMachine,
-  plan: ClusterPlan,
-  isRefusing: boolean,
-  paint: Colorizer,
-): readonly string[] {
+function formatMachine(one: PlannedMachine, plan: ClusterPlan, paint: Colorizer): readonly string[] {
   const { machine, pin, answer, status, secrets } = one;
   const joins = machine.name === plan.founder ? "create the cluster" : "join the cluster";
   const steps = answer?.firstBoot?.willInstall === true ? `install, then ${joins}` : joins;
-  const goal = isRefusing ? paint("refused", "red") : one.action === "continue" ? `already started; ${joins}` : steps;
+  const goal = isRefusing(one)
+    ? paint("refused", "red")
+    : one.action === "continue"
+      ? `already started; ${joins}`
+      : steps;
   const { manufacturer, model, serial } = status.machine ?? {};
   const hardware = [manufacturer, model, serial && `serial ${serial}`].filter(Boolean).join(" ");
   const secretNames = Object.keys(secrets).join(", ");
@@ -91,7 +123,7 @@ function formatMachine(
     `${paint(machine.name, "bold")} (${escapeControlChars(pin.address)}), ${machine.role}: ${goal}`,
     ...indent(details.map((line) => escapeControlChars(line))),
     ...indent(answer?.firstBoot === undefined ? [] : formatFirstBootPlan(answer.firstBoot, paint)),
-    ...indent(one.problems.map((line) => paint(escapeControlChars(line), "red"))),
+    ...indent(toLines(one.problems).map((line) => paint(line, "red"))),
   ];
 }
 
@@ -127,59 +159,85 @@ export const formatNodeWarnings = ({ machines }: ClusterPlan): readonly string[]
     return [...secrets, ...drift].map((text) => `${machine.name}: ${escapeControlChars(text, "line-feeds")}`);
   });
 
-export function formatUnlisted({ unlisted }: ClusterPlan): readonly string[] {
-  if (unlisted === undefined) return ["warning: failed to list the cluster's members; see cctl status"];
-  return unlisted.map(({ name, selector = "ADDR" }) =>
-    escapeControlChars(
-      `${name} is in the cluster but not in the file, and is left as it is; to remove it: cctl reset ${selector}`,
-    ),
+/** Lists the machines that the run does not touch although the operator may expect it to. */
+function listLeftAlone(plan: ClusterPlan): readonly string[] {
+  const { request, machines, departures } = plan;
+  const unlisted = listUnlistedMembers(plan);
+  const skipped = listSkippedMachines(plan).map(({ name }) => name);
+  const kept = machines.filter(
+    ({ machine, status, action, problems }) =>
+      isNamedIn(request.replace, machine) && status.bootstrapped && action !== "replace" && problems.length === 0,
   );
+  const gone = [...request.remove].filter((name) => departures.every((one) => one.name !== name));
+  return [
+    ...(unlisted.ok ? unlisted.value : []).map(
+      ({ name }) =>
+        `${name} is in the cluster but not in the file, and is left as it is; to remove it: ${request.command} --remove ${name}`,
+    ),
+    ...(unlisted.ok ? [] : ["warning: failed to list the cluster's members; see cctl status"]),
+    ...(skipped.length === 0 ? [] : [`skipped until a run without --skip: ${skipped.join(", ")}`]),
+    ...kept.map(({ label }) => `${label} is in service and accepts its document, so it is not replaced`),
+    ...(isPlanRefused(plan) || !unlisted.ok ? [] : gone.map((name) => `${name} is no longer in the cluster`)),
+  ].map((line) => escapeControlChars(line));
 }
 
-function formatOrder({ machines, founder, isPartial }: ClusterPlan): readonly string[] {
-  const joining = machines.filter((one) => needsFirstBoot(one) && one.machine.name !== founder);
-  const [controllers, workers] = [joining.filter(isController), joining.filter((one) => !isController(one))];
-  const shared = listSharedChangeControllers(machines);
-  const changed = listChangesInOrder(machines).filter(
-    (one) => !shared.includes(one) || one.answer?.fields.some((field) => !changesClusterContent([field])),
-  );
-  const inService = machines.filter((one) => isController(one) && one.status.bootstrapped);
+export const formatLeftAlone = (plan: ClusterPlan): string =>
+  listLeftAlone(plan)
+    .map((line) => `${line}\n`)
+    .join("");
+
+/** A dry run has not checked the machines' health, so it does not speak of it. */
+export function formatResult(plan: ClusterPlan, outcome: "planned" | "unchanged" | "applied"): string {
+  const count = plan.machines.length;
+  const other = listSkippedMachines(plan).length === 0 ? "" : "other ";
+  const state = outcome === "planned" ? "in service" : "in service, healthy,";
+  const machines =
+    count === 1
+      ? `${other === "" ? "its" : "the other"} machine is ${state} and matches`
+      : `${count === 2 ? "both" : `all ${count}`} ${other}machines are ${state} and match`;
+  return `cluster ${escapeControlChars(plan.cluster.name)}: ${outcome === "applied" ? "applied" : "no change"}; ${machines} the file\n`;
+}
+
+function listSteps({ phases, machines, isPartial }: ClusterPlan): readonly string[] {
+  const again = machines.some(({ action }) => action === "replace")
+    ? "plan again after the reset, to join the cluster and to make the other changes"
+    : "plan again, because the file or another machine has changed since these machines got their documents";
+  return [...phases.flatMap(({ steps }) => steps), ...(isPartial ? [again] : [])];
+}
+
+function formatSteps(plan: ClusterPlan): readonly string[] {
+  const steps = listSteps(plan).map((step, at) => `  ${at + 1}. ${escapeControlChars(step)}`);
   const losesQuorum =
-    inService.length === 2 && inService.some(({ answer }) => answer?.restarted.includes("k0scontroller"));
-  const steps = [
-    ...(shared.length === 0
-      ? []
-      : [`change add-ons, manifests and k0s settings on ${formatMachineNames(shared)} together`]),
-    ...(changed.length === 0
-      ? []
-      : [`change ${formatMachineNames(changed)}${changed.length === 1 ? "" : ", one at a time"}`]),
-    ...(founder === undefined ? [] : [`create the cluster on ${founder}`]),
-    ...(controllers.length === 0 ? [] : [`join the controllers, one at a time: ${formatMachineNames(controllers)}`]),
-    ...(workers.length === 0 ? [] : [`join the workers: ${formatMachineNames(workers)}`]),
-    ...(isPartial
-      ? ["plan again, because the file or another machine has changed since these machines got their documents"]
-      : []),
-  ];
-  return steps.length === 0
-    ? []
-    : ["steps:", ...steps.map((step, at) => `  ${at + 1}. ${step}`), ...(losesQuorum ? [TWO_CONTROLLERS_NOTE] : [])];
+    listStayingControllers(plan).length === 2 && plan.phases.some(({ stops = [] }) => stops.length > 0);
+  return steps.length === 0 ? [] : ["steps:", ...steps, ...(losesQuorum ? [TWO_CONTROLLERS_NOTE] : [])];
 }
 
 /** The plan for `--output json`. It has neither documents nor secrets. */
-export const toPlanJson = (plan: ClusterPlan) => ({
-  cluster: plan.cluster.name,
-  machines: plan.machines.map(({ machine, pin, action, trust, answer, problems, status }) => ({
-    name: machine.name,
-    role: machine.role,
-    address: pin.address,
-    fingerprint: pin.fingerprint,
-    ...(status.clusterID === undefined ? {} : { clusterID: status.clusterID }),
-    trust: describeTrust(trust),
-    action,
-    ...(answer === undefined ? {} : { answer }),
-    problems,
-  })),
-  ...(plan.founder === undefined ? {} : { founder: plan.founder }),
-  ...(plan.unlisted === undefined ? {} : { unlisted: plan.unlisted.map(({ name }) => name) }),
-  problems: plan.problems,
-});
+export function toPlanJson(plan: ClusterPlan): object {
+  const unlisted = listUnlistedMembers(plan);
+  return {
+    cluster: plan.cluster.name,
+    machines: plan.machines.map(({ machine, pin, action, trust, answer, problems, status }) => ({
+      name: machine.name,
+      role: machine.role,
+      address: pin.address,
+      fingerprint: pin.fingerprint,
+      ...(status.clusterID === undefined ? {} : { clusterID: status.clusterID }),
+      trust: describeTrust(trust),
+      action,
+      ...(answer === undefined ? {} : { answer }),
+      problems: toLines(problems),
+    })),
+    ...(plan.founder === undefined ? {} : { founder: plan.founder }),
+    ...(unlisted.ok && { unlisted: unlisted.value.map(({ name }) => name) }),
+    skipped: listSkippedMachines(plan).map(({ name }) => name),
+    leaving: plan.departures.map(({ name, pin, reset, problems }) => ({
+      name,
+      address: pin?.address,
+      reset: reset?.plan,
+      problems: toLines(problems),
+    })),
+    steps: isPlanRefused(plan) ? [] : listSteps(plan),
+    problems: toLines(plan.problems),
+  };
+}

@@ -1,135 +1,168 @@
-/** Decides what may happen to each machine, from the state that the machines report. */
-import type { ClusterFile } from "../../config/cluster/model.ts";
-import type { FoundingMachine, StoredClusterRecord } from "../store/cluster-record.ts";
-import { type InspectedMachine, type UnlistedMember, formatMachineNames, isController } from "./model.ts";
+/** Turns a snapshot of the cluster into the list of phases that makes it match its file. */
+import { changesClusterContent } from "../../diff/cluster-content.ts";
+import { extractClusterWideBlocks } from "../../config/with-blocks.ts";
+import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
+import { formatLabels, runsControlPlane } from "../engine/model.ts";
+import { type NodeChange, restartsController } from "../engine/rolling-change.ts";
+import { changesSharedSettings, lintCluster, listStayingControllers } from "./lint.ts";
+import {
+  type ApplyPhase,
+  type ClusterPlan,
+  type ClusterSnapshot,
+  type Departure,
+  type PlannedMachine,
+  isController,
+  needsFirstBoot,
+} from "./model.ts";
 
-/** True if the machine's installation or first boot is under way, so that it accepts no other document. */
-export const isBeingSetUp = ({ status, current }: InspectedMachine): boolean =>
-  !status.bootstrapped &&
-  current !== undefined &&
-  (status.operation !== undefined || status.setup?.state === "running" || status.setup?.state === "done");
+const DEFAULT_BATCH_SIZE = 10;
+/** By default the batches grow so that there are no more than this, which keeps a change within its time limit. */
+const MAX_DEFAULT_BATCHES = 20;
 
-const hasFoundingDocument = (one: InspectedMachine): boolean =>
-  isController(one) && one.current !== undefined && one.current.document.join === undefined;
-
-/**
- * Chooses the machine that creates the cluster, or none if the cluster exists. A machine that already has such a
- * document stays the founder, even if it failed, because it may have created the datastore.
- */
-export function chooseFounder(machines: readonly InspectedMachine[]): {
-  readonly founder: string | undefined;
-  readonly problems: readonly string[];
-} {
-  const controllers = machines.filter(isController);
-  const founding = controllers.filter((one) => !one.status.bootstrapped && hasFoundingDocument(one));
-  const exists = controllers.some(({ status }) => status.bootstrapped);
-  // A machine that is being set up keeps its document, so it can only join.
-  const free = controllers.find((one) => !one.machine.hasOwnJoin && !isBeingSetUp(one));
-  const founder = exists ? undefined : (founding.find(isBeingSetUp) ?? founding[0] ?? free);
-  const rivals = founding.filter((one) => one !== founder && isBeingSetUp(one));
-  const members = machines.filter(({ status }) => status.bootstrapped);
-  const problems = [
-    ...(rivals.length === 0
-      ? []
-      : [`a second cluster is being created on ${formatMachineNames(rivals)}, whose document has no join`]),
-    ...(rivals.length === 0 ? [] : ["  hint: wait until it has finished, then run `cctl reset` on it"]),
-    ...(exists || founder !== undefined
-      ? []
-      : [
-          "no controller in the file is in service or can create the cluster, because each has a document with join",
-          "  hint: list the controller that creates or created the cluster",
-        ]),
-    ...(exists || members.length === 0
-      ? []
-      : [
-          `no controller in the file is in service, but these workers already belong to a cluster: ${formatMachineNames(members)}`,
-          "  hint: list a running controller, restore one with `cctl restore`, or reset the workers to start a new cluster",
-        ]),
+export function planCluster(snapshot: ClusterSnapshot): ClusterPlan {
+  // A machine that joins again gets new keys, so everything else waits for the plan that follows its reset.
+  const isResetFirst = snapshot.machines.some(({ action }) => action === "replace");
+  const leaving = [
+    // etcd can spare no other controller while it still counts a dead one.
+    removeDeadMembers(snapshot),
+    rollBackInterruptedChanges(snapshot),
+    drainLeavingMachines(snapshot),
+    resetLeavingMachines(snapshot),
+    removeResetMembers(snapshot),
   ];
-  return { founder: founder?.machine.name, problems };
-}
-
-/**
- * Returns the reasons for not creating a cluster while the machine that was told to create it is missing from the file.
- * A wiped machine has a new fingerprint, so its address or MAC address identifies it too. Its name does not.
- */
-export function checkFoundingMachineListed(
-  machines: readonly InspectedMachine[],
-  founding: FoundingMachine | undefined,
-  recordPath: string,
-): readonly string[] {
-  if (founding === undefined) return [];
-  const isListed = machines.some(
-    ({ machine, pin }) =>
-      pin.fingerprint === founding.fingerprint ||
-      (["address", "mac"] as const).some((key) => founding[key] !== undefined && founding[key] === machine[key]),
-  );
-  if (isListed) return [];
-  return [
-    `refusing to create a second cluster: an earlier run told ${founding.name} (${founding.address ?? founding.mac}) to create this cluster, and that machine is not in the file`,
-    "  hint: list it again, or list another controller that is in service",
-    "  hint: if this is another cluster, choose another name for it in cluster.name",
-    `  hint: if you have wiped that cluster and want to start again, delete ${recordPath}`,
+  const staying = [
+    // Nodes in service change first, so that they know a new machine as a peer and agree with it on shared settings.
+    storeSecrets(snapshot),
+    changeSharedSettings(snapshot),
+    changeDocuments(snapshot),
+    joinNewMachines(snapshot),
   ];
+  return {
+    ...snapshot,
+    problems: [...snapshot.problems, ...lintCluster(snapshot)],
+    phases: [...leaving, ...(isResetFirst ? [] : staying)].filter(({ nodes }) => nodes.length > 0),
+  };
 }
 
-/**
- * Returns the records that may describe the same cluster although they share no machine with the file. Two clusters of
- * one name are separate for certain only if they do not share an endpoint.
- */
-export const filterRecordsOfEndpoint = (
-  records: readonly StoredClusterRecord[],
-  endpoint: string | undefined,
-): readonly StoredClusterRecord[] =>
-  records.filter(({ record }) => record.endpoint === undefined || record.endpoint === endpoint);
+const isEtcdMember = ({ member }: Departure): boolean => member?.isController === true;
 
-/** Returns the reasons for refusing a machine before its dry run, as lines of text. `text` is its new document. */
-export function findMachineProblems(
-  one: InspectedMachine & { readonly text: string },
-  members: readonly UnlistedMember[] | undefined,
-): readonly string[] {
-  const { machine, status, current, pending, client } = one;
-  if (status.bootstrapped) {
-    if (pending === undefined || isOwnChange(one)) return [];
-    return [
-      `another operator's change is awaiting confirmation (operation ${pending.id})`,
-      `  hint: keep it with \`cctl confirm ${client.name}\`, or roll it back with \`cctl cancel ${client.name}\``,
-    ];
-  }
-  if (status.phase === "degraded") return ["the node is degraded", `  hint: cctl status ${client.name}`];
-  if (status.setup === undefined) {
-    return [
-      `the machine runs Corium ${status.os.booted.version}, which cannot report the disks that it would write`,
-      "  hint: boot it from a current image",
-    ];
-  }
-  // A join that failed halfway can cost etcd its quorum, and only finishing it brings the member list back.
-  if (isBeingSetUp(one) || current?.text === one.text) return [];
-  if (members === undefined) {
-    return [
-      `cannot add ${machine.name} while the cluster's members are unknown: no controller could list them`,
-      "  hint: run `cctl status` on the controllers to find the cause, then run this command again",
-    ];
-  }
-  const isStaleMember = current === undefined && members.some((each) => each.isController && isNamed(one, each));
-  if (!isStaleMember) return [];
-  return [
-    `the cluster still has a controller named ${machine.name}, but this machine is not that controller`,
-    "  hint: if that controller is gone for good, use `cctl cluster replace`; otherwise correct the name or the address",
+function removeDeadMembers({ departures }: ClusterSnapshot): ApplyPhase {
+  const nodes = departures.filter(({ isDown, member }) => isDown && member !== undefined);
+  const steps = [`remove ${formatLabels(nodes)} from the cluster, without a drain`];
+  return { kind: "remove-members", nodes, steps, repairsControlPlane: nodes.some(isEtcdMember) };
+}
+
+function rollBackInterruptedChanges({ machines }: ClusterSnapshot): ApplyPhase {
+  const nodes = machines.filter(({ pending }) => pending !== undefined);
+  const steps = [`roll back your unconfirmed change on ${formatLabels(nodes)}`];
+  return { kind: "roll-back", nodes, steps, stops: nodes.filter(restartsControllerOnRollback) };
+}
+
+export const restartsControllerOnRollback = ({ pending }: PlannedMachine): boolean =>
+  pending?.steps.some(({ id, state }) => id === "apply:restart:k0scontroller" && state === "done") === true;
+
+/** Returns true if the machine's pods can end, and have another node to go to. */
+export function canDrain({ members, departures }: ClusterSnapshot, { isDown, member }: Departure): boolean {
+  const leaving = new Set(departures.map(({ name }) => name));
+  const hasTarget =
+    members.ok && members.value.some(({ name, node }) => !leaving.has(name) && node?.ready && !node.cordon);
+  return !isDown && member?.node?.ready === true && hasTarget;
+}
+
+function drainLeavingMachines(snapshot: ClusterSnapshot): ApplyPhase {
+  const nodes = snapshot.departures.filter((one) => canDrain(snapshot, one));
+  return { kind: "drain", nodes, steps: [`drain ${formatOneAtATime(nodes)}`] };
+}
+
+/** Each controller checks for itself that etcd keeps its quorum without it. */
+function resetLeavingMachines({ departures }: ClusterSnapshot): ApplyPhase {
+  const nodes = departures.filter(({ reset }) => reset !== undefined);
+  return { kind: "reset", nodes, steps: [`reset ${formatOneAtATime(nodes)}`] };
+}
+
+function removeResetMembers({ departures }: ClusterSnapshot): ApplyPhase {
+  const nodes = departures.filter(({ isDown }) => !isDown);
+  return { kind: "remove-members", nodes, steps: [`remove ${formatLabels(nodes)} from the cluster`] };
+}
+
+function storeSecrets({ machines }: ClusterSnapshot): ApplyPhase {
+  const nodes = machines.filter(({ status, secrets }) => status.bootstrapped && Object.keys(secrets).length > 0);
+  return { kind: "store-secrets", nodes, steps: [`store the missing secrets on ${formatLabels(nodes)}`] };
+}
+
+function toNodeChanges(
+  { request }: ClusterSnapshot,
+  machines: readonly PlannedMachine[],
+  bodyOf: (one: PlannedMachine) => NodeChange["body"],
+): readonly NodeChange[] {
+  return machines.flatMap((one) => {
+    const { label, client, status, answer: plan } = one;
+    const body = { ...bodyOf(one), ...(request.acknowledgesPatch && { acknowledge: true }) };
+    return plan === undefined ? [] : { label, client, status, body, plan, etag: plan.etag ?? "*" };
+  });
+}
+
+function changeSharedSettings(snapshot: ClusterSnapshot): ApplyPhase {
+  const controllers = listStayingControllers(snapshot);
+  const nodes = toNodeChanges(snapshot, controllers.filter(changesSharedSettings), ({ text, label }) => {
+    const blocks = extractClusterWideBlocks(text);
+    if (!blocks.ok) throw new Error(`the rendered document of ${label} is invalid: ${blocks.error.message}`);
+    return { blocks: blocks.value, ...(controllers.length > 1 && { coordinated: true }) };
+  });
+  return {
+    kind: "shared-change",
+    subject: "add-ons, manifests and k0s settings",
+    nodes,
+    steps: [`change add-ons, manifests and k0s settings on ${formatLabels(nodes)} together`],
+    stops: nodes.filter(restartsController),
+  };
+}
+
+function changeDocuments(snapshot: ClusterSnapshot): ApplyPhase {
+  const { machines, request } = snapshot;
+  const hasOwnChange = (one: PlannedMachine): boolean =>
+    !changesSharedSettings(one) || one.answer?.fields.some((field) => !changesClusterContent([field])) === true;
+  const changed = machines.filter((one) => one.action === "change" && hasOwnChange(one));
+  const all = toNodeChanges(snapshot, changed, ({ text }) => ({ document: text }));
+  const holdsVip = ({ status }: NodeChange): number => Number(status.ha?.holder === true);
+  const controllers = all.filter(runsControlPlane).toSorted((a, b) => holdsVip(a) - holdsVip(b));
+  const workers = all.filter((one) => !runsControlPlane(one));
+  const batchSize = request.parallel ?? chooseBatchSize(workers.length);
+  const steps =
+    workers.length > 1 && batchSize > 1
+      ? [
+          ...(controllers.length === 0 ? [] : [`change ${formatOneAtATime(controllers)}`]),
+          `change ${formatLabels(workers)}, ${workers.length > batchSize ? `${batchSize} at a time` : "together"}`,
+        ]
+      : [`change ${formatOneAtATime([...controllers, ...workers])}`];
+  return {
+    kind: "rolling-change",
+    subject: "configuration",
+    nodes: [...controllers, ...workers],
+    steps,
+    stops: controllers.filter(restartsController),
+    last: "vip-holder",
+    batchSize,
+    confirmWithin: request.confirmWithin,
+  };
+}
+
+const chooseBatchSize = (workerCount: number): number =>
+  Math.min(MAX_CONCURRENT_NODES, Math.max(DEFAULT_BATCH_SIZE, Math.ceil(workerCount / MAX_DEFAULT_BATCHES)));
+
+function joinNewMachines({ machines, founder }: ClusterSnapshot): ApplyPhase {
+  const nodes = machines.filter(needsFirstBoot);
+  const joining = nodes.filter(({ machine }) => machine.name !== founder);
+  const [controllers, workers] = [joining.filter(isController), joining.filter((one) => !isController(one))];
+  const steps = [
+    ...(founder === undefined ? [] : [`create the cluster on ${founder}`]),
+    ...(controllers.length === 0 ? [] : [`join the controllers, one at a time: ${formatLabels(controllers)}`]),
+    ...(workers.length === 0 ? [] : [`join the workers: ${formatLabels(workers)}`]),
   ];
+  // A controller that has its document may already count as a member, and comes up only if its join goes on.
+  const addsController = controllers.length > 0 && controllers.every(({ current }) => current === undefined);
+  return { kind: "join", nodes, steps, addsController };
 }
 
-/** True if this operator left a change unconfirmed, as an interrupted run does. */
-const isOwnChange = ({ pending, client }: InspectedMachine): boolean =>
-  pending?.requester.kind === "operator" && pending.requester.fingerprint === client.own;
-
-const isNamed = ({ machine }: Pick<InspectedMachine, "machine">, { name }: UnlistedMember): boolean =>
-  machine.name.toLowerCase() === name;
-
-export function findUnlistedMembers(
-  { machines }: ClusterFile,
-  members: readonly UnlistedMember[] | undefined,
-): readonly UnlistedMember[] | undefined {
-  const listed = new Set(machines.map(({ name }) => name.toLowerCase()));
-  return members?.filter(({ name }) => !listed.has(name));
-}
+const formatOneAtATime = (nodes: Parameters<typeof formatLabels>[0]): string =>
+  `${formatLabels(nodes)}${nodes.length === 1 ? "" : ", one at a time"}`;

@@ -5,7 +5,9 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { type SecretsByName, readSecretFileToSend } from "../client/secrets.ts";
-import { type InspectedMachine, isController } from "./model.ts";
+import type { RenderedMachine } from "./documents.ts";
+import { type InspectedMachine, isController, isNamedIn } from "./model.ts";
+import type { ApplySession } from "./session.ts";
 
 /** VRRP uses at most eight characters. 64 symbols make each of them uniformly random. */
 const PASSWORD_ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._";
@@ -16,6 +18,33 @@ export interface SecretSources {
   readonly explicit: SecretsByName;
   /** The directory of the cluster file. Absent for standard input. */
   readonly directory: string | undefined;
+}
+
+export type ReadSecret = (file: SecretFileRef) => Promise<Result<string | undefined, AppError>>;
+
+/** Returns the function that reads the secrets of this run, and the VRRP password that new controllers get. */
+export async function openSecretReader(
+  { context, record, request }: ApplySession,
+  machines: readonly RenderedMachine[],
+  { isNewCluster, ...sources }: SecretSources & { readonly isNewCluster: boolean },
+): Promise<Result<{ readonly read: ReadSecret; readonly vrrpPassword: string | undefined }, AppError>> {
+  const hasNewVipController = machines.some(
+    ({ status, document, machine }) =>
+      (!status.bootstrapped || isNamedIn(request.replace, machine)) && document.ha.enabled,
+  );
+  const password = hasNewVipController ? await readVrrpPasswordInUse(machines) : ok(undefined);
+  if (!password.ok) return password;
+  const inUse = password.value;
+  // In an existing cluster the recorded password may have been rotated, and two passwords mean two holders of the VIP.
+  const generated =
+    hasNewVipController && isNewCluster ? (record.get().vrrpPassword ?? generateVrrpPassword(context)) : undefined;
+  const read: ReadSecret = async (file) => {
+    const isVrrp = file.field.startsWith("ha.");
+    if (isVrrp && inUse !== undefined) return ok(inUse);
+    const supplied = await readSuppliedSecret(context, sources, file);
+    return supplied.ok && isVrrp ? ok(supplied.value ?? generated) : supplied;
+  };
+  return ok({ read, vrrpPassword: inUse ?? generated });
 }
 
 /**
@@ -32,7 +61,7 @@ export async function readVrrpPasswordInUse(
     const response = await client.get("/v1/ha/password");
     if (response.ok) return ok(response.value.json.password);
     if (["secret-missing", "no-ha", "http-404"].includes(response.error.code)) continue;
-    result = fail(response.error.code, `failed to read the VRRP password of ${machine.name}; nothing was changed`, {
+    result = fail(response.error.code, `failed to read the VRRP password of ${machine.name}`, {
       cause: response.error,
       hint: `cctl status ${client.name}`,
     });

@@ -1,18 +1,26 @@
 /** What every stage of one `cctl cluster apply` shares. */
+import type { NodeAnswer } from "../../api/wire.ts";
 import type { ClusterFile } from "../../config/cluster/model.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
+import type { ReportProgress } from "../engine/progress.ts";
+import type { ChangeRecord } from "../engine/record.ts";
 import type { NetbootServer } from "../netboot/model.ts";
 import type { OpenRecord } from "../store/open-cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
-import type { ReportProgress } from "./progress.ts";
+import type { ApplyRequest } from "./model.ts";
 
 export interface ApplySession {
   /** The output format is always text, so that a node's refusal never ends up in the command's own JSON. */
   readonly context: CctlContext;
   readonly cluster: ClusterFile;
+  readonly request: ApplyRequest;
   readonly record: OpenRecord;
+  /** What the run has changed so far, over all of its plans. */
+  readonly changes: ChangeRecord;
+  /** The status that each machine had before the run changed anything, by its name in the file. */
+  readonly initialStatuses: Map<string, NodeAnswer>;
   /** The pin that each machine had when the run started, by its name in the file. */
   readonly initialPins: ReadonlyMap<string, PinnedNode | undefined>;
   readonly netboot: NetbootServer | undefined;

@@ -10,6 +10,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { readSecretFileToSend } from "../client/secrets.ts";
+import type { LiveNode } from "../engine/model.ts";
 import {
   createVipAnnounceHook,
   requestVipAnnouncement,
@@ -216,6 +217,6 @@ async function changePassword(context: CctlContext, args: ParsedArguments): Prom
   return confirmAndRollOutToNodes(context, args, steps, {
     ...hooks,
     notes,
-    during: createVipAnnounceHook<ConfigRolloutNode>(context, members.value, requestVipAnnouncement),
+    during: createVipAnnounceHook<LiveNode>(context, members.value, requestVipAnnouncement),
   });
 }

@@ -73,7 +73,7 @@ describe("checkRoles", () => {
     cluster = "shop",
   ): Parameters<typeof checkControllersOfOneCluster>[0][number] => ({
     label: "x",
-    node: { hostname: "x", cluster, ...(role === undefined ? {} : { role }) },
+    status: { hostname: "x", cluster, ...(role === undefined ? {} : { role }) },
   });
   test.each([
     ["refuses a worker", [node("controller"), node("worker")], undefined, "not-a-controller"],

@@ -22,12 +22,12 @@ export interface ControllerWithStatus {
 export function checkControllersOfOneCluster(
   nodes: readonly {
     readonly label: string;
-    readonly node: Pick<NodeAnswer, "role" | "cluster" | "clusterID" | "hostname">;
+    readonly status: Pick<NodeAnswer, "role" | "cluster" | "clusterID" | "hostname">;
   }[],
   cluster: string | undefined,
 ): Result<void, AppError> {
   const [first] = nodes;
-  for (const { label, node } of nodes) {
+  for (const { label, status: node } of nodes) {
     if (node.role !== "controller" && node.role !== "controller+worker") {
       const roleText = node.role === undefined ? "not in service yet" : `a ${node.role}`;
       return fail(
@@ -35,20 +35,20 @@ export function checkControllersOfOneCluster(
         `${label} is ${roleText}; this command works only on the controllers of one cluster`,
       );
     }
-    if (node.cluster !== first?.node.cluster) {
+    if (node.cluster !== first?.status.cluster) {
       return fail(
         "other-cluster",
-        `${label} belongs to cluster ${node.cluster ?? "?"}, but ${first?.label} belongs to cluster ${first?.node.cluster ?? "?"}`,
+        `${label} belongs to cluster ${node.cluster ?? "?"}, but ${first?.label} belongs to cluster ${first?.status.cluster ?? "?"}`,
       );
     }
   }
-  if (cluster !== undefined && first !== undefined && cluster !== first.node.cluster) {
+  if (cluster !== undefined && first !== undefined && cluster !== first.status.cluster) {
     return fail(
       "other-cluster",
-      `the document is for cluster ${cluster}, but the nodes belong to cluster ${first.node.cluster ?? "?"}`,
+      `the document is for cluster ${cluster}, but the nodes belong to cluster ${first.status.cluster ?? "?"}`,
     );
   }
-  return checkSameClusterId(nodes);
+  return checkSameClusterId(nodes.map(({ label, status }) => ({ label, node: status })));
 }
 
 /**

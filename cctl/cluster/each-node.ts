@@ -20,6 +20,9 @@ import {
   stripNodeNameFromError,
 } from "../store/pins.ts";
 import { withNodeListReadOnce } from "../store/store.ts";
+import { failuresToResult, withChangeRecord } from "../engine/execute.ts";
+import { forEachNode } from "../engine/for-each-node.ts";
+import { createRun } from "../engine/run.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { isAwaitingDocument } from "../output/status.ts";
 
@@ -157,22 +160,20 @@ export async function confirmAndChangeEachNode(
       ? ok(undefined)
       : await requireUserConfirmation(context, question(formatKnownNodeList(pending)));
   if (!agreed.ok) return agreed;
-  for (const [at, { node, make }] of changes.entries()) {
-    const result = (await make?.()) ?? ok(undefined);
-    if (result.ok) continue;
-    if (changes.length + away.length === 1) return result;
-    const stateOf = (other: PlannedPerNodeAction, index: number): string =>
-      index < at || other.make === undefined ? "up to date" : index === at ? "failed" : "unchanged";
-    return fail(result.error.code, `stopped because the change failed on ${node.label}`, {
-      cause: stripNodeNameFromError(node.label, result.error),
-      details: [
-        ...changes.map((other, index) => `${other.node.label}: ${stateOf(other, index)}`),
-        ...away.map((other) => `${other.node.label}: unreachable`),
-      ],
-      hint: "run the same command again to resume",
-    });
-  }
-  return ok(undefined);
+  const run = createRun(context, []);
+  const nodes = changes.map(({ node, make }) => ({ label: node.label, make }));
+  run.changes.include(nodes);
+  for (const { node } of away) run.changes.set(node, "", "unreachable");
+  const failures = await forEachNode(run, nodes, {
+    async work(node) {
+      const result = (await node.make?.()) ?? ok(undefined);
+      run.changes.set(node, "", result.ok ? "up to date" : "failed");
+      return result;
+    },
+  });
+  if (failures[0] !== undefined && changes.length + away.length === 1) return err(failures[0].error);
+  const result = failuresToResult(failures, (label) => `stopped because the change failed on ${label}`);
+  return result.ok ? result : err(withChangeRecord(result.error, run.changes, "run the same command again to resume"));
 }
 
 /**

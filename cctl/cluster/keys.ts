@@ -76,7 +76,7 @@ const interfacesOf = (member: ConfigRolloutNode): readonly OverlayInterface[] =>
     member,
     spec,
     at,
-    publicKey: overlayStatusOf(member.node, spec)?.publicKey,
+    publicKey: overlayStatusOf(member.status, spec)?.publicKey,
   }));
 
 /** Selects the overlay interface of the first node on the command line. The interface must be up. */
@@ -84,7 +84,7 @@ function selectInterface(member: ConfigRolloutNode, args: ParsedArguments): Resu
   const chosen = selectOverlayFromFlags(member, args);
   if (!chosen.ok) return chosen;
   const { spec } = chosen.value;
-  const publicKey = overlayStatusOf(member.node, spec)?.publicKey;
+  const publicKey = overlayStatusOf(member.status, spec)?.publicKey;
   if (publicKey === undefined) return fail("overlay-down", `overlay ${spec.name} on ${member.label} is not up`);
   return ok({ ...chosen.value, member, publicKey });
 }
@@ -93,7 +93,7 @@ function selectInterface(member: ConfigRolloutNode, args: ParsedArguments): Resu
 function findPeerLink(member: ConfigRolloutNode, keys: readonly (string | undefined)[]): Result<PeerLink, AppError> {
   for (const end of interfacesOf(member)) {
     const peerAt = end.spec.peers.findIndex(({ publicKey }) => keys.includes(publicKey));
-    const peer = overlayStatusOf(member.node, end.spec)?.peers.find(({ publicKey }) => keys.includes(publicKey));
+    const peer = overlayStatusOf(member.status, end.spec)?.peers.find(({ publicKey }) => keys.includes(publicKey));
     if (peerAt !== -1) return ok({ ...end, peerAt, wasUp: peer?.state === "up" || peer?.state === "narrow" });
   }
   return overlayPeerNotFoundFailure(member, keys[0]);
@@ -133,7 +133,7 @@ function keyRotationHooks(
       for (const link of links.filter(({ wasUp }) => wasUp)) {
         const handshakeIn = (report: ReturnType<typeof overlayStatusOf>): string | undefined =>
           report?.peers.find(({ publicKey }) => publicKey === peerKey())?.lastHandshake;
-        const old = handshakeIn(overlayStatusOf(link.member.node, link.spec));
+        const old = handshakeIn(overlayStatusOf(link.member.status, link.spec));
         const newHandshake = await pollOverlayStatus(context, link, (now) =>
           handshakeIn(now) === old ? undefined : handshakeIn(now),
         );

@@ -5,6 +5,7 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
+import type { LiveNode } from "../engine/model.ts";
 import { TWO_CONTROLLERS_NOTE, checkAllControllersListed, checkControllersOfOneCluster } from "./controllers.ts";
 import { type ConfigRolloutHooks, type ConfigRolloutNode, loadRolloutNodes, dryRunRolloutStep } from "./rollout.ts";
 
@@ -23,7 +24,7 @@ export async function loadClusterControllers(
 ): Promise<Result<readonly RolloutControllerNode[], AppError>> {
   const members = await loadRolloutNodes(context, addresses);
   if (!members.ok) return members;
-  const isSingle = members.value.length === 1 && members.value[0]?.node.role === "single";
+  const isSingle = members.value.length === 1 && members.value[0]?.status.role === "single";
   const roles = isSingle ? ok(undefined) : checkControllersOfOneCluster(members.value, undefined);
   if (!roles.ok) return roles;
   const found = [];
@@ -31,7 +32,7 @@ export async function loadClusterControllers(
     const plan = await dryRunRolloutStep({ member, body: { document: member.text } });
     if (!plan.ok) return plan;
     const { controlPlane, unicastSourceIp } = plan.value;
-    found.push({ ...member, hostname: member.node.hostname, unicastSourceIp, ...(controlPlane && { controlPlane }) });
+    found.push({ ...member, hostname: member.status.hostname, unicastSourceIp, ...(controlPlane && { controlPlane }) });
   }
   // Without etcd there are no other controllers and no member list to check.
   const isAlone = isSingle || (found.length === 1 && found[0]?.document.storage.type !== "etcd");
@@ -44,24 +45,14 @@ export async function loadClusterControllers(
  * only once.
  */
 export function controllerRestartHooks(all: readonly ConfigRolloutNode[]): ConfigRolloutHooks {
-  return {
-    notes: all.length === 2 ? [TWO_CONTROLLERS_NOTE] : [],
-    before: ({ client, node }) => client.post("/v1/upgrade/spare", { controller: node.hostname }),
-    async next(remaining) {
-      for (const member of remaining) {
-        const status = await member.client.get("/v1/node");
-        if (status.ok && status.value.json.ha?.holder !== true) return member;
-      }
-      return undefined;
-    },
-  };
+  return { notes: all.length === 2 ? [TWO_CONTROLLERS_NOTE] : [], last: "vip-holder" };
 }
 
 /**
  * Asks a controller to announce the virtual IP on the network. Returns true only if it holds the address and announced
  * it.
  */
-export async function requestVipAnnouncement({ client }: ConfigRolloutNode): Promise<boolean> {
+export async function requestVipAnnouncement({ client }: LiveNode): Promise<boolean> {
   const response = await client.post("/v1/lifecycle/announce", {});
   return response.ok && response.value.json.announced;
 }
@@ -72,13 +63,14 @@ export async function requestVipAnnouncement({ client }: ConfigRolloutNode): Pro
  * API server is up. A controller that is already updated is preferred as the announcer, because it will not restart
  * again.
  */
-export function createVipAnnounceHook<M>(
+export function createVipAnnounceHook<M extends { readonly label: string }>(
   { clock }: Pick<CctlContext, "clock">,
   all: readonly M[],
   requestAnnouncement: (member: M) => Promise<boolean>,
 ) {
   return async <T>(member: M, remaining: readonly M[], work: () => Promise<T>): Promise<T> => {
-    const others = [...all.filter((one) => one !== member && !remaining.includes(one)), ...remaining];
+    const notDone = new Set([member, ...remaining].map(({ label }) => label));
+    const others = [...all.filter(({ label }) => !notDone.has(label)), ...remaining];
     const announce = async (): Promise<void> => {
       for (const other of others) if (await requestAnnouncement(other)) return;
     };

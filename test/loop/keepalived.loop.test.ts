@@ -225,10 +225,13 @@ describe("rotating the password, with the holder last", () => {
 
   testNeeding([...needs, "arping"], "with ARP announcements, the client ends up at the single holder", async () => {
     await startAll();
-    const rolloutStep = createVipAnnounceHook(host, nodes, async (space) => {
+    const toNode = (label: string) => ({ label });
+    const hook = createVipAnnounceHook(host, nodes.map(toNode), async ({ label: space }) => {
       const exec: typeof host.exec = ({ argv }) => inside(space, ...argv);
       return holders().includes(space) && sendGratuitousArp({ exec }, "eth0", VIP);
     });
+    const rolloutStep = (space: string, remaining: readonly string[], work: () => Promise<unknown>) =>
+      hook(toNode(space), remaining.map(toNode), work);
     const before = await countLostPings(() => Bun.sleep(2_000));
     const during = await countLostPings(async () => {
       await rolloutStep(lowest, [middle, highest], () => restart(lowest));

@@ -54,7 +54,7 @@ const peersOf = (name: string) => site.documentOf(name)?.wireguard[0]?.peers.fla
 
 describe("a mesh", () => {
   test("keeps its addresses when machines are reordered, added and removed, also for a colleague", async () => {
-    expect(await create(["c1", "w1"], MESH)).toContain("applied; both machines are in service");
+    expect(await create(["c1", "w1"], MESH)).toContain("applied; both machines are in service, healthy");
     site.write(["w1", "c1"], MESH);
     expect(await apply()).toContain("no change");
 
@@ -82,7 +82,9 @@ describe("a mesh", () => {
 test("a machine that left the file is reported, and no node changes", async () => {
   await create(["c1", "w1", "w2"], MESH);
   site.write(["c1", "w2"], MESH);
-  expect(await apply()).toMatch(/no change.*\nw1 is in the cluster but not in the file.*cctl reset w1\n/);
+  expect(await apply()).toMatch(
+    /no change.*\nw1 is in the cluster but not in the file.*cctl cluster apply -f cluster.yaml --remove w1\n/,
+  );
   expect(site.log.slice(3)).toEqual([]);
 });
 
@@ -288,7 +290,7 @@ describe("nothing changes anywhere", () => {
     site.write(["c1", "w1", "w2"], allWith(registryWith("one")), {
       w1: { document: { network: { podCIDR: "10.200.0.0/16" } } },
     });
-    expect((await site.apply()).err).toContain("refused by w1; nothing was changed on any machine");
+    expect((await site.apply()).err).toContain("refused by w1\n  nothing was changed on any node\n");
     expect([site.log.slice(2), site.documentOf("w2")]).toEqual([[], undefined]);
   });
 

@@ -154,9 +154,9 @@ describe("of two clusters from one template", () => {
       expect((await site.cctl(`${line} --yes`)).err).toContain("is not a member of the same cluster as");
   });
 
-  test("a suggested command names a node by its address", async () => {
+  test("a suggested command names the file of its own cluster", async () => {
     writeFile("b.yaml", "shop", [at(12)]);
-    expect(await run("cluster apply -f b.yaml")).toContain(`cctl reset ${at(22).address}\n`);
+    expect(await run("cluster apply -f b.yaml")).toContain("cctl cluster apply -f b.yaml --remove w1\n");
   });
 
   test("neither loses a name to a third node", async () => {

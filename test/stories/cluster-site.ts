@@ -2,13 +2,16 @@
 import type { FirstBootPlan } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { parseDocument } from "../../config/load.ts";
+import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { fakeKube } from "../support/fake-k0s/kube.ts";
 import { joinFakeNodesApi } from "../support/fake-nodes-api.ts";
-import { type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
-import { type StoryNode, startStoryNode } from "./story-node.ts";
+import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
+import { type StoryNode, activeFakeUnit, startStoryNode } from "./story-node.ts";
+
+const SYSTEM_UUID_PATH = "/sys/class/dmi/id/product_uuid";
 
 export const KUBECONFIG_KEY = "a3ViZWNvbmZpZy1rZXk=";
 export const KUBECONFIG = `apiVersion: v1
@@ -23,7 +26,7 @@ export const parseStoryDocument = (text: string | undefined): Document | undefin
   parseDocument(text ?? "", { nowMs: Date.now() }).document;
 
 const createCluster = () => ({
-  controlPlane: { members: [] as string[], leader: "c1" },
+  controlPlane: { members: [] as string[], silent: [] as string[], leader: "c1" },
   kube: fakeKube(),
   authority: crypto.randomUUID(),
 });
@@ -37,6 +40,8 @@ export type ClusterSite = ReturnType<typeof createClusterSite>;
 export function createClusterSite() {
   const operator = fakeHost({ nowMs: Date.now() });
   const nodes = new Map<string, StoryNode>();
+  /** Also has the machines whose names newer ones have taken. */
+  const booted: StoryNode[] = [];
   /** Entries such as `join c2`, `change w1` and `restart c1`, in order. */
   const log: string[] = [];
   let cluster = createCluster();
@@ -49,7 +54,30 @@ export function createClusterSite() {
     /** If true, machines that go into service register their Node and can reach it through the Kubernetes API. */
     servesNodesApi: false,
   };
-  const cctl = (line: string, options?: CctlRunOptions) => runCctl(operator, line.split(" "), options);
+  function cctl(line: string, options?: CctlRunOptions): Promise<CctlResult> {
+    // A node's clock stands still between commands, so its cached status would never expire.
+    for (const { services } of booted) services.status.invalidate();
+    return runCctl(operator, line.split(" "), options);
+  }
+
+  const memberships = new Map<string, { readonly hostname: string; readonly cluster: typeof cluster }>();
+  const instrumented = new WeakSet<StoryNode>();
+
+  /** Sets whether the machine's cluster sees its kubelet and its controller as running. */
+  function setRunning(name: string, isRunning: boolean): void {
+    const membership = memberships.get(name);
+    if (membership === undefined) return;
+    const {
+      hostname,
+      cluster: { controlPlane, kube },
+    } = membership;
+    const kubernetesNode = kube.nodes.get(hostname);
+    if (kubernetesNode !== undefined) kubernetesNode.isReady = isRunning || undefined;
+    controlPlane.silent = [
+      ...controlPlane.silent.filter((each) => each !== hostname),
+      ...(isRunning ? [] : [hostname]),
+    ];
+  }
 
   function putInService(name: string, node: StoryNode, text: string, document: Document): void {
     const { machine, k0s, services } = node;
@@ -59,15 +87,46 @@ export function createClusterSite() {
     node.bootstrap(text, { addresses: { unicastSourceIp: host }, secretOf });
     log.push(`join ${name}`);
     const { controlPlane, kube, authority } = cluster;
+    const hostname = document.node.name ?? name;
+    const [machineID, systemUUID] = ["/etc/machine-id", SYSTEM_UUID_PATH].map(
+      (path) => machine.text(path)?.trim() ?? "",
+    );
+    if (document.role !== "controller" && !hooks.servesNodesApi)
+      kube.nodes.set(hostname, {
+        isReady: true,
+        annotations: {},
+        ...(machineID && { machineID }),
+        ...(systemUUID && { systemUUID }),
+      });
+    memberships.set(name, { hostname, cluster });
     if (document.role === "worker") {
-      if (!hooks.servesNodesApi) kube.nodes.set(document.node.name ?? name, { isReady: true, annotations: {} });
+      machine.unitTable.set("k0sworker.service", { ...activeFakeUnit });
       machine.put("/var/lib/k0s/kubelet.conf", renderKubeletConfig(authority));
     } else {
-      controlPlane.members.push(document.node.name ?? name);
+      controlPlane.members = [...controlPlane.members, hostname];
+      controlPlane.silent = controlPlane.silent.filter((each) => each !== hostname);
       machine.put("/var/lib/k0s/pki/ca.crt", authority);
     }
-    Object.assign(k0s, { controlPlane, kube });
-    if (hooks.servesNodesApi) joinFakeNodesApi(machine, kube, { document, name: document.node.name ?? name });
+    Object.assign(k0s, { controlPlane, kube, hasLeftEtcd: false });
+    if (hooks.servesNodesApi) joinFakeNodesApi(machine, kube, { document, name: hostname });
+    if (instrumented.has(node)) return;
+    instrumented.add(node);
+    const http = machine.http;
+    // A reset asks each etcd peer whether it is alive.
+    const askPeer: typeof http = async (request) => {
+      const { hostname: peer, port } = new URL(request.url);
+      return port === "2380" && !controlPlane.silent.includes(peer) ? fail("tls", "bad certificate") : http(request);
+    };
+    Object.assign(machine, { http: askPeer });
+    k0s.on("kubectl delete node", (call) => {
+      if (kube.nodes.delete(call.name)) log.push(`delete ${call.name}`);
+    });
+    k0s.on("kubectl drain", ({ args }) => void log.push(`drain ${args[2]}`));
+    k0s.on("etcd leave", ({ flag }) => void log.push(`leave ${flag("--peer-address") ?? name}`));
+    k0s.on("reset", () => {
+      log.push(`reset ${name}`);
+      setRunning(name, false);
+    });
     const link = {
       ifname: "eth0",
       flags: ["UP", "LOWER_UP"],
@@ -85,13 +144,17 @@ export function createClusterSite() {
   /** Starts a machine at 127.0.0.`number`, with the MAC address 52:54:00:00:00:`number`. */
   async function boot(name: string, number: number, { isLive = false, isClaimed = true } = {}): Promise<StoryNode> {
     const node = await startStoryNode(
-      { ha: async () => ({ vip: "10.0.0.50", holder: name === "c1" }) },
+      { ha: async () => ({ vip: "10.0.0.50", holder: name === "c1" }), addresses: async () => [`127.0.0.${number}`] },
       `127.0.0.${number}`,
     );
     nodes.set(name, node);
+    booted.push(node);
     const { machine, state, services } = node;
     node.boot.mode = isLive ? "live" : "disk";
     machine.put("/sys/class/net/eth0/address", `52:54:00:00:00:${number}\n`);
+    machine.put("/etc/machine-id", `${crypto.randomUUID().replaceAll("-", "")}\n`);
+    machine.put(SYSTEM_UUID_PATH, `board-${number}\n`);
+    machine.put("/proc/self/mounts", "/dev/vda8 /var ext4 rw 0 0\n");
     // Fake machines share one seed, which would give all of them the same WireGuard key.
     Object.assign(machine.random, realRandom);
     machine.programs.set("wg", () => "");
@@ -141,6 +204,21 @@ export function createClusterSite() {
     cctl,
     boot,
     node,
+    etcdMembers: (): readonly string[] => cluster.controlPlane.members,
+    async powerOff(name: string): Promise<void> {
+      setRunning(name, false);
+      await node(name).disconnect();
+    },
+    async powerOn(name: string): Promise<void> {
+      setRunning(name, true);
+      await node(name).reconnect();
+    },
+    /** Runs the last `cctl cluster apply` command that a hint in `output` names. */
+    followHint(output: string): Promise<CctlResult> {
+      const hint = [...output.matchAll(/cctl (cluster apply -f [^`;\n]*)/g)].at(-1)?.[1];
+      if (hint === undefined) throw new Error(`no hint names cctl cluster apply:\n${output}`);
+      return cctl(`${hint} --yes`);
+    },
     apply: (flags = "--yes", options?: CctlRunOptions) => cctl(`cluster apply -f cluster.yaml ${flags}`, options),
     /** Writes the cluster file. A name that starts with `c` is a controller. `more` has further fields by name. */
     write(names: readonly string[], head = "", more: Readonly<Record<string, object>> = {}): void {
@@ -155,6 +233,6 @@ export function createClusterSite() {
     },
     documentOf: (name: string) =>
       parseStoryDocument((node(name).state.baseline.get()?.document ?? node(name).state.documents.latest())?.text),
-    close: () => Promise.all([...nodes.values()].map((one) => one.close())),
+    close: () => Promise.all(booted.map((one) => one.close())),
   };
 }

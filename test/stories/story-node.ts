@@ -57,6 +57,10 @@ export interface StoryNode {
   readonly bootstrap: (text: string, inputs?: BootstrapInputs) => void;
   /** Resolves when a reset that was started has finished. */
   readonly settled: () => Promise<void>;
+  /** Stops accepting connections, as a machine does that is off. */
+  readonly disconnect: () => Promise<void>;
+  /** Accepts connections again, at the same address. */
+  readonly reconnect: () => Promise<void>;
   readonly close: () => Promise<void>;
 }
 
@@ -168,15 +172,22 @@ export async function startStoryNode(
     },
   };
   const breaches: string[] = [];
-  const listener = await listenOnTls({
-    port: 0,
-    address,
-    certificate: server.certificate,
-    privateKey: server.privateKey,
-    authenticate: createAuthenticator(state, machine.clock, () => pendingOperatorCaOf(state)),
-    connections,
-    handle: recordOpenApiViolations(createApi(services).fetch, breaches),
-  });
+  const listen = (port: number) =>
+    listenOnTls({
+      port,
+      address,
+      certificate: server.certificate,
+      privateKey: server.privateKey,
+      authenticate: createAuthenticator(state, machine.clock, () => pendingOperatorCaOf(state)),
+      connections,
+      handle: recordOpenApiViolations(createApi(services).fetch, breaches),
+    });
+  let listener = await listen(0);
+  const { port } = listener;
+  const reconnect = async (): Promise<void> => {
+    await listener.close();
+    listener = await listen(port);
+  };
   const readInventory: Parameters<typeof executeReset>[0]["readInventory"] = async () =>
     ok({ disks: [], arrays: [], unknown: [] });
   // A client that follows the reset has a real connection, and needs some real time to receive the last lines.
@@ -189,12 +200,16 @@ export async function startStoryNode(
     onStart: () => {
       const openReal = () => openDatabaseForReset(real);
       const common = { paths, version, readInventory, openErasable: openReal, emit: () => undefined };
-      resetting = executeReset({ ...common, host: { ...machine, clock } });
+      resetting = executeReset({ ...common, host: { ...machine, clock } }).then(async (status) => {
+        // A node that has kept its claim comes back with the same key pair.
+        if (state.baseline.get() === undefined && state.claim.get() !== undefined) await reconnect();
+        return status;
+      });
       return ok(undefined);
     },
   });
   return {
-    address: `${address}:${listener.port}`,
+    address: `${address}:${port}`,
     fingerprint,
     code,
     machine,
@@ -204,11 +219,13 @@ export async function startStoryNode(
     boot,
     bootstrap: (text, inputs) => simulateBootstrap(text, { state, machine, marker: real.marker }, inputs),
     settled: async () => void (await resetting),
+    disconnect: () => listener.close(),
+    reconnect,
     async close() {
       await resetting;
       await listener.close();
       state.close();
-      rmSync(directory, { recursive: true });
+      rmSync(directory, { recursive: true, force: true });
       if (breaches.length > 0) throw new Error(breaches.join("\n"));
     },
   };

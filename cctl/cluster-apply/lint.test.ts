@@ -1,6 +1,8 @@
 import { expect, test } from "bun:test";
-import type { InspectedMachine } from "./model.ts";
-import { checkFoundingMachineListed, findMachineProblems } from "./plan.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { lintMachine } from "./lint.ts";
+import type { ApplyRequest, InspectedMachine } from "./model.ts";
+import { checkFoundingMachineListed } from "./select.ts";
 
 const [address, mac] = ["192.0.2.11", "52:54:00:00:00:11"];
 
@@ -21,6 +23,7 @@ test("while the members are unknown, a failed first boot is retried only with th
     status: { setup: { state: "failed" } },
     current: { text: "first" },
   } as InspectedMachine;
-  expect(findMachineProblems({ ...failed, text: "first" }, undefined)).toEqual([]);
-  expect(findMachineProblems({ ...failed, text: "edited" }, undefined)[0]).toContain("members are unknown");
+  const lint = (text: string) => lintMachine({ ...failed, text }, fail("etcd", "no quorum"), {} as ApplyRequest);
+  expect(lint("first")).toEqual([]);
+  expect(lint("edited")[0]?.message).toContain("members are unknown");
 });

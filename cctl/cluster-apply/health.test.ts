@@ -1,0 +1,43 @@
+import { expect, test } from "bun:test";
+import type { NodeAnswer } from "../../api/wire.ts";
+import type { Document } from "../../config/document.ts";
+import { evaluateMachineHealth } from "./health.ts";
+
+const statusWith = (failed: readonly string[], more: object = {}) =>
+  ({
+    bootstrapped: true,
+    config: { state: "in-sync", reasons: [] },
+    health: { verdict: "degraded", checks: failed.map((name) => ({ name, ok: false })) },
+    ...more,
+  }) as unknown as NodeAnswer;
+
+function fails(now: NodeAnswer, before: NodeAnswer, { cni = "kuberouter", skip = [] as string[] } = {}): boolean {
+  const document = { network: { cni } } as Document;
+  return evaluateMachineHealth(now, { before, document, skip: new Set(skip) }).problems.length > 0;
+}
+
+test.each([
+  ["array data", false, true],
+  ["add-on metallb", false, true],
+  ["etcd member c3", false, true],
+  ["disk S6PNNJ0X", false, false],
+  ["node", true, true],
+  ["virtual address", true, true],
+  ["overlay wg0", true, true],
+])("the check %s fails the run if it failed before: %p, and if it is new: %p", (name, ifOld, ifNew) => {
+  const now = statusWith([name]);
+  expect([fails(now, now), fails(now, statusWith([]))]).toEqual([ifOld, ifNew]);
+});
+
+test("an unhealthy machine, a new drift and a machine out of service fail the run", () => {
+  const unhealthy = statusWith([], { health: { verdict: "unhealthy", checks: [{ name: "array data", ok: false }] } });
+  const drifted = statusWith([], { config: { state: "drifted", reasons: [] } });
+  expect(fails(unhealthy, unhealthy)).toBe(true);
+  expect([fails(drifted, statusWith([])), fails(drifted, drifted)]).toEqual([true, false]);
+  expect(fails(statusWith([], { bootstrapped: false }), statusWith([]))).toBe(true);
+});
+
+test("a skipped controller and a CNI that is yet to be installed do not fail the run", () => {
+  expect(fails(statusWith(["etcd member C3"]), statusWith([]), { skip: ["c3"] })).toBe(false);
+  expect(fails(statusWith(["node"]), statusWith([]), { cni: "custom" })).toBe(false);
+});

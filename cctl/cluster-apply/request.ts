@@ -1,0 +1,97 @@
+/** Reads from the flags of `cctl cluster apply` what may happen besides the changes that the file shows. */
+import { CONFIRM_WITHIN_RANGE, parseConfirmWithin } from "../../api/confirmation.ts";
+import type { ClusterFile } from "../../config/cluster/model.ts";
+import { findClosestWord, isDnsName } from "../../config/names.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { FlagSpec, ParsedArguments } from "../../lib/core/arguments.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { shellQuote } from "../../lib/core/shell-quote.ts";
+import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
+import { DEFAULT_ROLLOUT_TIME_LIMIT } from "../engine/rolling-change.ts";
+import type { ApplyRequest } from "./model.ts";
+
+const nameFlag = (name: string, help: string): FlagSpec => ({ name, value: "NAME", help, isRepeatable: true });
+
+export const REQUEST_FLAGS: readonly FlagSpec[] = [
+  nameFlag("remove", "Drain, remove and reset this machine, which the file no longer lists"),
+  nameFlag("replace", "Remove the member of this name, then join the file's machine in its place"),
+  nameFlag("skip", "Leave out this machine, which is off; the next run catches it up"),
+  { name: "parallel", value: "N", help: "Change this many workers at a time (default 10; more above 200)" },
+  { name: "confirm-within", value: "DURATION", help: "Roll a change back unless it ends in time (default 30m)" },
+  { name: "own-patch", help: "Allow a k0s patch that overrides settings managed by Corium" },
+];
+
+/** The flags whose names must be machines of the file. */
+const LISTED_NAME_FLAGS = ["replace", "skip"] as const;
+/** A suggested command has none of these, so that it shows its plan and asks. */
+const FLAGS_NOT_REPEATED = new Set(["file", "dry-run", "yes", "output"]);
+
+export function readApplyRequest(args: ParsedArguments, cluster: ClusterFile): Result<ApplyRequest, AppError> {
+  const { flags } = args;
+  const confirmWithin = flags.get("confirm-within") ?? DEFAULT_ROLLOUT_TIME_LIMIT;
+  if (parseConfirmWithin(confirmWithin) === undefined)
+    return fail("usage", `invalid --confirm-within: expected ${CONFIRM_WITHIN_RANGE.words}`);
+  const parallel = flags.get("parallel");
+  if (parallel !== undefined && !(/^[1-9]\d*$/.test(parallel) && Number(parallel) <= MAX_CONCURRENT_NODES))
+    return fail("usage", `invalid --parallel '${parallel}': expected a number from 1 to ${MAX_CONCURRENT_NODES}`);
+  const names = checkNames(args, cluster);
+  if (!names.ok) return names;
+  const skip = readNames(args, "skip");
+  return ok({
+    command: formatCommand(args),
+    remove: readNames(args, "remove"),
+    // A skipped machine is not touched, whatever another flag says.
+    replace: new Set([...readNames(args, "replace")].filter((name) => !skip.has(name))),
+    skip,
+    parallel: parallel === undefined ? undefined : Number(parallel),
+    confirmWithin,
+    acknowledgesPatch: flags.has("own-patch"),
+  });
+}
+
+/** A flag may be repeated, and may list several names with commas. */
+const readNames = ({ repeated }: ParsedArguments, flag: string): ReadonlySet<string> =>
+  new Set(
+    (repeated?.get(flag) ?? []).flatMap((value) => value.split(",").flatMap((name) => name.trim().toLowerCase() || [])),
+  );
+
+function checkNames(args: ParsedArguments, { machines }: ClusterFile): Result<void, AppError> {
+  const listed = machines.map(({ name }) => name.toLowerCase());
+  for (const flag of ["remove", ...LISTED_NAME_FLAGS]) {
+    const names = readNames(args, flag);
+    if (args.flags.has(flag) && names.size === 0) return fail("usage", `--${flag} requires the name of a machine`);
+    for (const name of names) {
+      const checked = flag === "remove" ? checkRemovedName(name, listed) : checkListedName(flag, name, listed);
+      if (!checked.ok) return checked;
+    }
+  }
+  const isAllSkipped = readNames(args, "skip").size === listed.length;
+  return isAllSkipped
+    ? fail("usage", "--skip names every machine of the file, so there is nothing to do")
+    : ok(undefined);
+}
+
+function checkRemovedName(name: string, listed: readonly string[]): Result<void, AppError> {
+  if (!isDnsName(name)) return fail("usage", `invalid --remove '${name}': expected the name of a machine`);
+  if (!listed.includes(name)) return ok(undefined);
+  return fail("usage", `cannot remove ${name}: the cluster file still lists it`, {
+    hint: `delete its entry from the file first; to put another machine in its place, pass --replace ${name} instead`,
+  });
+}
+
+function checkListedName(flag: string, name: string, listed: readonly string[]): Result<void, AppError> {
+  if (listed.includes(name)) return ok(undefined);
+  const closest = findClosestWord(name, listed);
+  return fail("usage", `invalid --${flag} '${name}': the cluster file lists no machine of this name`, {
+    hint: closest === undefined ? "pass the name that the machine has in the file" : `did you mean ${closest}?`,
+  });
+}
+
+function formatCommand({ flags, repeated }: ParsedArguments): string {
+  const words = [...flags].flatMap(([flag, last]) =>
+    FLAGS_NOT_REPEATED.has(flag)
+      ? []
+      : (repeated?.get(flag) ?? [last]).flatMap((value) => [`--${flag}`, ...(value === "" ? [] : [shellQuote(value)])]),
+  );
+  return ["cctl cluster apply -f", shellQuote(flags.get("file") ?? ""), ...words].join(" ");
+}

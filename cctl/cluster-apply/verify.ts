@@ -1,0 +1,74 @@
+/** Waits until every machine that was not skipped is healthy and matches the file. */
+import type { NodeAnswer } from "../../api/wire.ts";
+import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { pollUntil } from "../../lib/wait/poll.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { mapConcurrently } from "../client/many-nodes.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { withNodeListReadOnce } from "../store/store.ts";
+import { type HealthEvaluation, evaluateMachineHealth } from "./health.ts";
+import type { ClusterPlan, PlannedMachine } from "./model.ts";
+import { type ApplySession, interruptedFailure } from "./session.ts";
+
+/** After a change, images may have to be pulled before a node is Ready or an add-on is installed. */
+const SETTLE_TIMEOUT_MS = 10 * 60_000;
+const POLLING = { intervalMs: 1_000, maxIntervalMs: 15_000 };
+
+export async function verifyMachines(session: ApplySession, plan: ClusterPlan): Promise<Result<void, AppError>> {
+  const { context, changes, report, initialStatuses, request, waitMs } = session;
+  const clients = await reconnect(session, plan.machines);
+  if (!clients.ok) return clients;
+  const evaluate = (one: PlannedMachine, status: NodeAnswer): HealthEvaluation =>
+    evaluateMachineHealth(status, {
+      before: initialStatuses.get(one.label),
+      document: one.document,
+      skip: request.skip,
+    });
+  // If nothing has changed, the snapshot is still current.
+  const results = new Map(changes.isEmpty() ? plan.machines.map((one) => [one, evaluate(one, one.status)]) : []);
+  const listFailing = (): readonly PlannedMachine[] =>
+    plan.machines.filter((one) => results.get(one)?.problems.length !== 0);
+  const timeoutMs = changes.isEmpty() ? waitMs : Math.max(waitMs, SETTLE_TIMEOUT_MS);
+  await pollUntil(context.clock, { ...POLLING, timeoutMs, signal: context.io.signal }, async () => {
+    await mapConcurrently(listFailing(), async (one) => {
+      const response = await (clients.value.get(one) ?? one.client).get("/v1/node");
+      const result = response.ok
+        ? evaluate(one, response.value.json)
+        : { problems: [formatErrorOnOneLine(response.error)], warnings: [] };
+      results.set(one, result);
+      if (result.problems[0] !== undefined) report(one.label, `waiting for it to be healthy: ${result.problems[0]}`);
+    });
+    return listFailing().length === 0;
+  });
+  if (context.io.signal.aborted) return interruptedFailure();
+  for (const [{ label }, { warnings }] of results)
+    for (const warning of warnings) context.io.err(`${escapeControlChars(`${label}: warning: ${warning}`)}\n`);
+  const failing = listFailing();
+  if (failing[0] === undefined) return ok(undefined);
+  const names = failing.map(({ label }) => label).join(", ");
+  return fail("unhealthy", `${names} ${failing.length === 1 ? "is" : "are"} not healthy`, {
+    details: failing.flatMap((one) => (results.get(one)?.problems ?? []).map((problem) => `${one.label}: ${problem}`)),
+    hint: `cctl status ${(clients.value.get(failing[0]) ?? failing[0].client).name}`,
+  });
+}
+
+/** A machine may have taken another address since it was found. */
+async function reconnect(
+  { context }: ApplySession,
+  machines: readonly PlannedMachine[],
+): Promise<Result<ReadonlyMap<PlannedMachine, NodeClient>, AppError>> {
+  const store = withNodeListReadOnce(context.store);
+  const pins = await store.nodes();
+  if (!pins.ok) return pins;
+  const addresses = new Map(
+    pins.value.flatMap((pin) => (pin.name === undefined ? [] : [[pin.fingerprint, pin.address]])),
+  );
+  const clients = new Map<PlannedMachine, NodeClient>();
+  for (const one of machines) {
+    const client = await createNodeClient({ ...context, store }, addresses.get(one.pin.fingerprint) ?? one.pin.address);
+    if (!client.ok) return client;
+    clients.set(one, client.value);
+  }
+  return ok(clients);
+}

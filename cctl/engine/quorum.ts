@@ -1,0 +1,69 @@
+/** Reaches the cluster through any of its controllers, and checks that etcd can spare one. */
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { pollUntil } from "../../lib/wait/poll.ts";
+import type { NodeClient } from "../client/client.ts";
+import { reconnectIntervalMs } from "../client/read-stream.ts";
+import type { LiveNode } from "./model.ts";
+import type { Run } from "./run.ts";
+
+/** With these errors another controller, or the same one a little later, may still succeed. */
+const TRANSIENT_CODES: readonly AppError["code"][] = ["unreachable", "busy", "kubernetes", "etcd"];
+
+export interface RetryOptions {
+  /** How long to keep trying. By default each controller is tried once. */
+  readonly retryForMs?: number | undefined;
+  /** Further errors that may clear up. Every controller would report these alike, so only one is tried each time. */
+  readonly waitsFor?: readonly AppError["code"][];
+  readonly onWait?: (error: AppError) => void;
+}
+
+/** Tries the run's controllers in turn until one gives a definite response. */
+export function callAnyController<T>(
+  { context, controllers }: Pick<Run, "context" | "controllers">,
+  call: (client: NodeClient, controller: LiveNode) => Promise<Result<T, AppError>>,
+  { retryForMs = 0, waitsFor = [], onWait }: RetryOptions = {},
+): Promise<Result<T, AppError>> {
+  const tryEach = async (): Promise<Result<T, AppError>> => {
+    let last: Result<T, AppError> = fail("no-answer", "no controller is in service");
+    for (const controller of controllers) {
+      last = await call(controller.client, controller);
+      if (last.ok || !TRANSIENT_CODES.includes(last.error.code)) break;
+    }
+    return last;
+  };
+  const polling = { intervalMs: reconnectIntervalMs, timeoutMs: retryForMs, signal: context.io.signal };
+  return pollUntil(
+    context.clock,
+    { ...polling, onWait: (result) => void (result.ok || onWait?.(result.error)) },
+    tryEach,
+    (result) => result.ok || ![...TRANSIENT_CODES, ...waitsFor].includes(result.error.code),
+  );
+}
+
+/** Stopping a controller whose k0s is already down costs etcd nothing. */
+export const isK0sDown = ({ status }: LiveNode): boolean => status.kubernetes?.active === false;
+
+/** Checks that every other controller is up, so that etcd keeps its quorum while this one is away. */
+export async function checkControllerCanStop(
+  run: Run,
+  node: LiveNode,
+  { retryForMs, onWait }: RetryOptions = {},
+): Promise<Result<unknown, AppError>> {
+  if (run.hasSoleController || isK0sDown(node)) return ok(undefined);
+  const controllers = [node, ...run.controllers.filter(({ label }) => label !== node.label)];
+  const check = (client: NodeClient) => client.post("/v1/upgrade/spare", { controller: node.status.hostname });
+  return callAnyController({ ...run, controllers }, check, {
+    retryForMs,
+    waitsFor: ["members-silent"],
+    ...(onWait && { onWait }),
+  });
+}
+
+/** Checks that every member of etcd is up. A controller that can vouch for all the others is up itself. */
+export async function checkAllControllersUp(run: Run): Promise<Result<unknown, AppError>> {
+  if (run.hasSoleController || run.controllers.length === 0) return ok(undefined);
+  return callAnyController(run, (client, { status }) =>
+    client.post("/v1/upgrade/spare", { controller: status.hostname }),
+  );
+}

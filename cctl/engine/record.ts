@@ -1,0 +1,53 @@
+/** Keeps track of what a run has changed on which node, for its last lines. */
+import type { RunNode } from "./model.ts";
+
+/** More nodes than this with the same outcome share one line. */
+const MAX_LINES_FOR_ONE_OUTCOME = 5;
+
+export interface ChangeRecord {
+  /** Adds nodes to the record, so that it also lists them if they stay unchanged. */
+  readonly include: (nodes: readonly RunNode[]) => void;
+  /**
+   * Sets the state of one subject on a node, such as `applied` for `configuration`. A later state of the same subject
+   * replaces the earlier one, and undefined withdraws it.
+   */
+  readonly set: (node: Pick<RunNode, "label">, subject: string, state: string | undefined) => void;
+  readonly isEmpty: () => boolean;
+  /** Returns the changes of each node, in the order in which they were made. */
+  readonly list: () => readonly { readonly node: string; readonly changes: readonly string[] }[];
+  /** Returns the record as lines such as `c1: configuration applied`. */
+  readonly format: () => readonly string[];
+}
+
+export function createChangeRecord(): ChangeRecord {
+  const nodes = new Map<string, Map<string, string>>();
+  const statesOf = (label: string): Map<string, string> => {
+    const states = nodes.get(label) ?? new Map<string, string>();
+    nodes.set(label, states);
+    return states;
+  };
+  const list: ChangeRecord["list"] = () =>
+    [...nodes].map(([node, states]) => ({
+      node,
+      changes: [...states].map(([subject, state]) => `${subject} ${state}`.trim()),
+    }));
+  return {
+    include(added) {
+      for (const { label } of added) statesOf(label);
+    },
+    set({ label }, subject, state) {
+      if (state === undefined) statesOf(label).delete(subject);
+      else statesOf(label).set(subject, state);
+    },
+    isEmpty: () => [...nodes.values()].every(({ size }) => size === 0),
+    list,
+    format() {
+      const groups = Map.groupBy(list(), ({ changes }) => changes.join("; ") || "unchanged");
+      return [...groups].flatMap(([outcome, group]) => {
+        const names = group.map(({ node }) => node);
+        const rows = names.length > MAX_LINES_FOR_ONE_OUTCOME ? [names.join(", ")] : names;
+        return rows.map((row) => `${row}: ${outcome}`);
+      });
+    },
+  };
+}

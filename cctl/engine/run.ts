@@ -1,0 +1,38 @@
+/** Holds what the phases of one run share. */
+import type { CctlContext } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { type LiveNode, type RunNode, runsControlPlane } from "./model.ts";
+import type { ReportProgress } from "./progress.ts";
+import { type ChangeRecord, createChangeRecord } from "./record.ts";
+
+export interface Run {
+  readonly context: CctlContext;
+  /** The controllers through which the run reaches the cluster. */
+  readonly controllers: readonly LiveNode[];
+  /** True if the cluster is known to have only one controller, so that there is no quorum to protect. */
+  readonly hasSoleController: boolean;
+  readonly report: ReportProgress;
+  readonly changes: ChangeRecord;
+  /** The entity tags of the documents that earlier phases have written, by label. */
+  readonly etags: Map<string, string>;
+  /** The host name of the k0s leader when it was last seen, in lower case. */
+  leader: string | undefined;
+}
+
+export type RunOptions = Partial<Pick<Run, "hasSoleController" | "report" | "changes" | "leader">>;
+
+/** Creates a run that reaches the cluster through the controllers among `nodes`. */
+export function createRun(context: CctlContext, nodes: readonly RunNode[], options: RunOptions = {}): Run {
+  const printProgress: ReportProgress = (label, activity) => {
+    if (context.output === "text") context.io.err(`${escapeControlChars(`${label}: ${activity}`)}\n`);
+  };
+  return {
+    context,
+    controllers: nodes.filter(runsControlPlane),
+    hasSoleController: options.hasSoleController ?? false,
+    report: options.report ?? printProgress,
+    changes: options.changes ?? createChangeRecord(),
+    etags: new Map(),
+    leader: options.leader,
+  };
+}

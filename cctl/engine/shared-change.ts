@@ -1,0 +1,169 @@
+/**
+ * The phase that changes add-ons, manifests and k0s settings, which all controllers must share. It writes the files on
+ * every controller, and only then restarts k0s on one at a time, the leader last. ADR 0402 gives the reasons.
+ */
+import type { ApplyAnswer } from "../../api/wire.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { waitForApplyPendingOrDone } from "../client/confirm.ts";
+import { sendConfirmWithProgress, sendWriteWithProgress } from "../client/follow.ts";
+import { stripNodeNameFromError } from "../store/pins.ts";
+import { failuresToResult } from "./execute.ts";
+import { forEachNode } from "./for-each-node.ts";
+import type { Phase } from "./model.ts";
+import { type NodeChange, restartsController } from "./rolling-change.ts";
+import type { Run } from "./run.ts";
+
+export interface SharedChangePhase extends Phase {
+  readonly kind: "shared-change";
+  /** Each body is `coordinated`, unless the cluster has only one controller. */
+  readonly nodes: readonly NodeChange[];
+  /** What changes, for the record of a run with several phases. */
+  readonly subject?: string;
+  /** Receives the response of each controller that has applied the change. */
+  readonly onApplied?: (node: NodeChange, answer: ApplyAnswer) => void;
+}
+
+/** A controller that has the new files, which its k0s has not read yet. */
+interface StagedNode extends NodeChange {
+  readonly operation: string;
+}
+
+/** The failures that leave the document applied, by reason code. */
+const APPLIED_BUT_FAILED_MESSAGES: Readonly<Record<string, string>> = {
+  "manifests-refused": "some of its manifests were not applied to the cluster",
+  "chart-failed": "Helm failed to install or upgrade an add-on",
+};
+
+const NODE_STATE_BY_ERROR: Readonly<Record<string, string>> = {
+  "rolled-back": "failed and was rolled back",
+  stuck: "failed, and so did the rollback; the node retries at its next start",
+  "not-waiting": "rolled back before k0s could restart",
+  "manifests-refused": "applied",
+  "chart-failed": "applied",
+};
+
+export async function executeSharedChange(run: Run, phase: SharedChangePhase): Promise<Result<void, AppError>> {
+  const staged: StagedNode[] = [];
+  // The leader gets its files last, because manifests take effect as soon as the leader has them.
+  const failures = await forEachNode(run, phase.nodes, {
+    last: "leader",
+    async work(node) {
+      const operation = await writeFiles(run, phase, node);
+      if (operation.ok && operation.value !== undefined) staged.push({ ...node, operation: operation.value });
+      return operation;
+    },
+  });
+  if (failures.length > 0) await rollBackStaged(run, phase, staged);
+  const written = failuresToResult(failures, (label) =>
+    phase.nodes.some(({ body }) => body.coordinated === true)
+      ? `failed to write the change on ${label}, so k0s was not restarted on any node`
+      : `the change failed on ${label}`,
+  );
+  const restarted = written.ok ? await restartAll(run, phase, staged) : written;
+  return restarted.ok ? saveEtags(run, phase) : restarted;
+}
+
+/** Returns the ID of the operation that waits to restart k0s. A sole controller applies the change at once. */
+async function writeFiles(
+  { context, changes, report }: Run,
+  { subject = "" }: SharedChangePhase,
+  node: NodeChange,
+): Promise<Result<string | undefined, AppError>> {
+  const { client, body, etag } = node;
+  if (body.coordinated !== true) report(node.label, "applying add-ons, manifests and k0s settings");
+  const write = () => client.post("/v1/config", body, { "If-Match": etag });
+  const sent = await sendWriteWithProgress(context, client, {
+    kind: "apply",
+    write,
+    follow: waitForApplyPendingOrDone,
+  });
+  if (!sent.ok) {
+    const isUnknown = ["unreachable", "interrupted"].includes(sent.error.code);
+    const unknown = body.coordinated === true ? "unknown; if it was written, it rolls back within an hour" : "unknown";
+    changes.set(node, subject, isUnknown ? unknown : NODE_STATE_BY_ERROR[sent.error.code]);
+    return sent;
+  }
+  const { value } = sent;
+  if (value.kind === "answer" && value.answer.json.status === "unchanged") return ok(undefined);
+  const isStaged = body.coordinated === true;
+  changes.set(node, subject, isStaged ? "written, but not read by k0s; rolls back within an hour" : "applied");
+  if (!isStaged) return ok(undefined);
+  const operation = value.kind === "answer" ? value.answer.json.operation : value.operation.id;
+  return operation === undefined ? fail("protocol", "the node did not report the change as written") : ok(operation);
+}
+
+const pathOf = <V extends "confirm" | "confirm?last=true" | "cancel">({ operation }: StagedNode, verb: V) =>
+  `/v1/operations/${encodeURIComponent(operation)}/${verb}` as const;
+
+async function rollBackStaged(run: Run, { subject = "" }: SharedChangePhase, staged: readonly StagedNode[]) {
+  await forEachNode(run, staged, {
+    continuesAfterFailure: true,
+    async work(node) {
+      const cancelled = await node.client.post(pathOf(node, "cancel"), {});
+      const state = cancelled.ok
+        ? "rolled back; k0s was not restarted"
+        : `written, but not read by k0s; rolls back within an hour (${stripNodeNameFromError(node.client.label, cancelled.error).message})`;
+      run.changes.set(node, subject, state);
+      return cancelled;
+    },
+  });
+}
+
+async function restartAll(
+  run: Run,
+  phase: SharedChangePhase,
+  staged: readonly StagedNode[],
+): Promise<Result<void, AppError>> {
+  const { subject = "", onApplied } = phase;
+  const waiting = new Set(staged);
+  // If the cluster rejects a manifest or chart, the leader still has the same document as the others.
+  let rejection: AppError | undefined;
+  const failures = await forEachNode(run, staged, {
+    last: "leader",
+    stopsController: restartsController,
+    async work(node, { context, remaining }) {
+      const { client, operation } = node;
+      waiting.delete(node);
+      run.report(node.label, restartsController(node) ? "restarting k0s" : "applying the change");
+      const confirm = () => client.post(pathOf(node, remaining.length === 0 ? "confirm?last=true" : "confirm"), {});
+      const confirmed = await sendConfirmWithProgress(context, client, operation, confirm);
+      const unknown = "unknown; check later with cctl operations";
+      run.changes.set(node, subject, confirmed.ok ? "applied" : (NODE_STATE_BY_ERROR[confirmed.error.code] ?? unknown));
+      if (confirmed.ok)
+        return ok(onApplied?.(node, confirmed.value ?? { ...node.plan, status: "reconciled", operation }));
+      if (!Object.hasOwn(APPLIED_BUT_FAILED_MESSAGES, confirmed.error.code)) return confirmed;
+      rejection = confirmed.error;
+      return ok(undefined);
+    },
+  });
+  const [failure] = failures;
+  if (failure === undefined) {
+    if (rejection === undefined) return ok(undefined);
+    const message = `the document was applied on all controllers, but ${APPLIED_BUT_FAILED_MESSAGES[rejection.code]}`;
+    return fail(rejection.code, message, { cause: rejection });
+  }
+  await rollBackStaged(run, phase, [...waiting]);
+  const isSplit = run.controllers.length > waiting.size + Number(failure.hasStarted);
+  const fix = failure.hasStarted ? "fix the file" : "fix the cause";
+  return failuresToResult(
+    failures,
+    (label) =>
+      failure.hasStarted
+        ? `${label} did not come back up with the change; the remaining controllers were not restarted`
+        : `stopped before restarting k0s on ${label}`,
+    isSplit
+      ? `the controllers now differ, so the cluster's settings depend on which one is the leader; ${fix} and apply it to all controllers again, or apply the previous settings to all of them`
+      : `${fix} and apply it to all controllers again`,
+  );
+}
+
+/** A later phase may change the same documents, and must name their new versions. */
+async function saveEtags(run: Run, { nodes }: SharedChangePhase): Promise<Result<void, AppError>> {
+  for (const { label, client } of nodes) {
+    const config = await client.get("/v1/config", { isQuiet: true });
+    // Without the new tag, the node refuses that later change as stale.
+    if (config.ok) run.etags.set(label, config.value.json.etag);
+  }
+  return ok(undefined);
+}

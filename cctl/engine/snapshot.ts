@@ -1,0 +1,47 @@
+/** Reads the state of nodes and of their cluster. Nothing here changes a node. */
+import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
+import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { ok } from "../../lib/core/result.ts";
+import { type Operation, isOperationFinished } from "../../api/records.ts";
+import type { NodeClient } from "../client/client.ts";
+import { listOperations } from "../client/follow.ts";
+import { type Known, type NodeSnapshot, type RunNode, runsControlPlane } from "./model.ts";
+
+/** Reads a node's status, its document and the change that awaits confirmation. */
+export async function inspectNode(client: NodeClient, label = client.label): Promise<Known<NodeSnapshot>> {
+  const response = await client.get("/v1/node");
+  if (!response.ok) return response;
+  const status = response.value.json;
+  const open = status.bootstrapped ? await findOpenOperation(client) : ok(undefined);
+  if (!open.ok) return open;
+  const operation =
+    open.value && (open.value.phase === "awaiting-confirmation" ? { pending: open.value } : { running: open.value });
+  const node = { label, client, status, ...operation };
+  const config = await client.get("/v1/config", { isQuiet: true });
+  if (!config.ok) return config.error.code === "unconfigured" ? ok(node) : config;
+  const { document: text, etag } = config.value.json;
+  const { document } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
+  if (document === undefined && status.bootstrapped) {
+    return fail("document", "failed to parse the node's document", {
+      hint: "this command requires the admin role and a client at least as new as the node",
+    });
+  }
+  return ok(document?.role === undefined ? node : { ...node, current: { text, document, etag } });
+}
+
+export async function findOpenOperation(client: NodeClient): Promise<Known<Operation | undefined>> {
+  const operations = await listOperations(client);
+  return operations.ok ? ok(operations.value.find(({ phase }) => !isOperationFinished(phase))) : operations;
+}
+
+/** Returns the cluster's members, leader and upgrade Lease from the first controller that can tell. */
+export async function readClusterState(nodes: readonly RunNode[]): Promise<Known<UpgradeClusterAnswer>> {
+  let state: Known<UpgradeClusterAnswer> = fail("no-answer", "no controller is in service");
+  for (const { client } of nodes.filter(runsControlPlane)) {
+    const response = await client.get("/v1/upgrade/cluster", { isQuiet: true });
+    if (response.ok) return ok(response.value.json);
+    state = response;
+  }
+  return state;
+}
