@@ -2,7 +2,7 @@
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { JOIN_TOKEN_SECRET } from "../../config/cluster/render.ts";
 import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef, listReferencedSecretFiles } from "../../config/secret-files.ts";
-import type { AppError } from "../../lib/core/app-error.ts";
+import { type AppError, hasErrorCode } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { type Result, collectResults, ok } from "../../lib/core/result.ts";
 import type { ApiResponse } from "../client/client.ts";
@@ -95,7 +95,7 @@ async function dryRunMachine(
   const problems = lintMissingSecrets(filterMissingSecrets(files, first ?? response), secrets);
   const action = status.bootstrapped ? "change" : "set-up";
   if (!response.ok) {
-    if (["unreachable", "interrupted", "not-authorised"].includes(response.error.code)) return response;
+    if (hasErrorCode(response.error, "unreachable", "interrupted", "not-authorised")) return response;
     return ok({ ...one, action, secrets, problems: [...problems, explainRefusal(one, response.error, request)] });
   }
   const answer = response.value.json;

@@ -4,7 +4,7 @@
  */
 import { JOIN_TOKEN_SECRET } from "../../config/cluster/render.ts";
 import { secretFilePath } from "../../config/secret-files.ts";
-import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
+import { type AppError, fail, formatError, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { NodeClient } from "../client/client.ts";
 import { sendFirstDocument } from "../client/first-document.ts";
@@ -102,7 +102,7 @@ async function sendDocuments(session: ApplySession, run: Run, plan: ClusterPlan)
     const response = keySent.ok ? await sendFirstDocument(client, body, answer) : keySent;
     // A machine that has just rebooted from its disk may have started on the same document by itself.
     const hasStarted = !response.ok && response.error.code === "busy" && current?.text === text;
-    if (!response.ok && ["unreachable", "interrupted"].includes(response.error.code))
+    if (!response.ok && hasErrorCode(response.error, "unreachable", "interrupted"))
       run.changes.set(one, "", "may have its document");
     if (!response.ok && !hasStarted) return void failures.set(one, response.error);
     run.changes.set(one, "", "has its document, and is not in service yet");

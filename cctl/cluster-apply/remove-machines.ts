@@ -1,5 +1,5 @@
 /** Executes the phases that take machines out of the cluster. Each can be repeated after an interruption. */
-import type { AppError } from "../../lib/core/app-error.ts";
+import { type AppError, hasErrorCode } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { followOperation } from "../client/follow.ts";
 import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
@@ -57,7 +57,7 @@ export async function resetMachines(
       const onAccepted = (): void => run.changes.set(node, "reset", "started");
       const result = await resetNode(run.context, client, reset.body, onAccepted);
       if (!result.ok) {
-        if (["unreachable", "interrupted"].includes(result.error.code))
+        if (hasErrorCode(result.error, "unreachable", "interrupted"))
           run.changes.set(node, "reset", "may have started");
         return result;
       }

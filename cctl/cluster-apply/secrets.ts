@@ -1,7 +1,7 @@
 /** Supplies the secret files that the machines' documents refer to. */
 import { join } from "node:path";
 import { SECRETS_SUBDIRECTORY_NAME, type SecretFileRef } from "../../config/secret-files.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { type SecretsByName, readSecretFileToSend } from "../client/secrets.ts";
@@ -60,7 +60,7 @@ export async function readVrrpPasswordInUse(
   for (const { client, machine } of inServiceFirst) {
     const response = await client.get("/v1/ha/password");
     if (response.ok) return ok(response.value.json.password);
-    if (["secret-missing", "no-ha", "http-404"].includes(response.error.code)) continue;
+    if (hasErrorCode(response.error, "secret-missing", "no-ha", "http-404")) continue;
     result = fail(response.error.code, `failed to read the VRRP password of ${machine.name}`, {
       cause: response.error,
       hint: `cctl status ${client.name}`,

@@ -3,7 +3,7 @@
  * another. An unreachable node does not block the rest, and rerunning the command updates it later.
  */
 import type { ConfigAnswer } from "../../api/wire.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
@@ -60,7 +60,7 @@ async function tryEachNodeAddress<T>(
   work: (address: string) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
   const isAddressFailure = (result: Result<T, AppError>): boolean =>
-    !result.ok && ["unreachable", "wrong-peer", "locked"].includes(result.error.code);
+    !result.ok && hasErrorCode(result.error, "unreachable", "wrong-peer", "locked");
   const result = await work(first);
   for (const address of isAddressFailure(result) ? others : []) {
     const retried = await work(address);

@@ -1,7 +1,7 @@
 /** Follows a new node into service, for `cctl cluster apply` and `cctl cluster replace`. */
 import type { NodeAnswer } from "../../api/wire.ts";
 import { K0S_READY_STEP_ID } from "../../k0s/model.ts";
-import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, appError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { choosePauseMs, pollUntil } from "../../lib/wait/poll.ts";
 import type { Operation } from "../../api/records.ts";
@@ -107,7 +107,7 @@ export async function followFirstBoot(
     const created = await unsent.obtain();
     if (!created.ok) return created;
     const sent = await client.post("/v1/config", { secrets: { [unsent.secretName]: created.value } });
-    if (!sent.ok) return ["unreachable", "busy"].includes(sent.error.code) ? note(NOT_RESPONDING) : sent;
+    if (!sent.ok) return hasErrorCode(sent.error, "unreachable", "busy") ? note(NOT_RESPONDING) : sent;
     unsent = undefined;
     return note("got its join token");
   };

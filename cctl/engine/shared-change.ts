@@ -3,7 +3,8 @@
  * every controller, and only then restarts k0s on one at a time, the leader last. ADR 0402 gives the reasons.
  */
 import type { ApplyAnswer } from "../../api/wire.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
+import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { waitForApplyPendingOrDone } from "../client/confirm.ts";
 import { sendConfirmWithProgress, sendWriteWithProgress } from "../client/follow.ts";
@@ -30,12 +31,12 @@ interface StagedNode extends NodeChange {
 }
 
 /** The failures that leave the document applied, by reason code. */
-const APPLIED_BUT_FAILED_MESSAGES: Readonly<Record<string, string>> = {
+const APPLIED_BUT_FAILED_MESSAGES: Partial<Record<ErrorCode, string>> = {
   "manifests-refused": "some of its manifests were not applied to the cluster",
   "chart-failed": "Helm failed to install or upgrade an add-on",
 };
 
-const NODE_STATE_BY_ERROR: Readonly<Record<string, string>> = {
+const NODE_STATE_BY_ERROR: Partial<Record<ErrorCode, string>> = {
   "rolled-back": "failed and was rolled back",
   stuck: "failed, and so did the rollback; the node retries at its next start",
   "not-waiting": "rolled back before k0s could restart",
@@ -79,7 +80,7 @@ async function writeFiles(
     follow: waitForApplyPendingOrDone,
   });
   if (!sent.ok) {
-    const isUnknown = ["unreachable", "interrupted"].includes(sent.error.code);
+    const isUnknown = hasErrorCode(sent.error, "unreachable", "interrupted");
     const unknown = body.coordinated === true ? "unknown; if it was written, it rolls back within an hour" : "unknown";
     changes.set(node, subject, isUnknown ? unknown : NODE_STATE_BY_ERROR[sent.error.code]);
     return sent;
