@@ -75,7 +75,7 @@ export async function expectOneRefusalChangesNothing(site: Site): Promise<void> 
 
 export async function expectRemovedMachineLeftAlone(site: Site): Promise<void> {
   site.writeFile(SITE_MACHINES.filter(({ name }) => name !== "w2"));
-  expect(await expectApplyChangesNothing(site)).toContain("cctl reset w2");
+  expect(await expectApplyChangesNothing(site)).toContain("--remove w2");
   await expectOneCluster(site, SITE_MACHINES);
 }
 

@@ -52,7 +52,7 @@ export interface Site {
   readonly writeFile: (machines: readonly SiteMachine[], blocks?: SharedBlocks) => void;
 }
 
-type SharedBlocks = Partial<Record<"all" | "controllers" | "workers", object>>;
+export type SharedBlocks = Partial<Record<"all" | "controllers" | "workers", object>>;
 
 const renderClusterFile = (machines: readonly SiteMachine[], blocks: SharedBlocks = {}): string =>
   stringify({

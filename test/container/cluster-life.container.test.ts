@@ -1,0 +1,15 @@
+// budget: 2400 s
+/**
+ * Takes one cluster with the firewall on through its whole life, with nothing but edits to its file and
+ * `cctl cluster apply`. Each test continues from the previous one.
+ */
+import { describeLife } from "./cluster-life/describe-life.ts";
+import * as membership from "./cluster-life/membership.ts";
+import { expectVolumeKept, startPodWithVolume } from "./cluster-life/site.ts";
+
+describeLife("a cluster that starts with one controller", (step, podStep) => {
+  step("forms with two workers", membership.expectSmallClusterForms);
+  podStep("runs a pod that writes to a volume", (site) => startPodWithVolume(site, "c1", "w1"));
+  step("changes without a worker that is off, which catches up later", membership.expectSkippedWorkerCatchesUp);
+  podStep("still has the volume's data", (site) => expectVolumeKept(site, "c1"));
+});

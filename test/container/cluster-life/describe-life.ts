@@ -1,0 +1,26 @@
+import { afterAll, beforeAll, describe } from "bun:test";
+import { FIRST_BOOT_TIMEOUT_MS } from "../../../sandbox/container/cluster.ts";
+import { createContainerTestLab } from "../../../sandbox/container/lab.ts";
+import { isPrerequisiteMet, testNeeding } from "../../runner/needs.ts";
+import { createTestSequence } from "../../support/sequence.ts";
+import { createSite } from "../cluster-file/site.ts";
+import { NEEDS_REAL_PODS } from "../harness/workload.ts";
+import { type LifeSite, createLifeSite } from "./site.ts";
+
+type DeclareStep = (name: string, run: (site: LifeSite) => Promise<void>) => void;
+
+/** Declares a group of tests with machines of its own. A step that needs pods is skipped with the simulator. */
+export function describeLife(title: string, declare: (step: DeclareStep, podStep: DeclareStep) => void): void {
+  describe(title, () => {
+    let site: LifeSite;
+    beforeAll(async () => {
+      site = createLifeSite(createSite(await createContainerTestLab()));
+    }, FIRST_BOOT_TIMEOUT_MS);
+    afterAll(() => site.lab.close(), FIRST_BOOT_TIMEOUT_MS);
+    const next = createTestSequence(FIRST_BOOT_TIMEOUT_MS);
+    const step: DeclareStep = (name, run) => next(name, () => run(site));
+    const podStep: DeclareStep = (name, run) =>
+      isPrerequisiteMet(NEEDS_REAL_PODS) ? step(name, run) : testNeeding([NEEDS_REAL_PODS], name, () => run(site));
+    declare(step, podStep);
+  });
+}
