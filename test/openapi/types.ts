@@ -51,10 +51,10 @@ export function generateApiJsonSchemas(): ApiJsonSchemas {
   Object.assign(named, DOCUMENT_TYPE_SCHEMAS);
   const schemas = Object.fromEntries(Object.entries(named).toSorted(([a], [b]) => (a < b ? -1 : 1)));
   // The mapped type drops the comments of the table's entries.
-  const entries = (generator.createSchema("ApiRoutes").definitions?.["ApiRoutes"] as JsonSchemaNode).properties ?? {};
+  const table = generator.createSchema("ApiRoutes").definitions?.["ApiRoutes"] as JsonSchemaNode | undefined;
   const answers = Object.entries(ResponsesByOperation?.properties ?? {}).map(([id, responses]) => [
     id,
-    { ...responses, description: entries[id]?.description },
+    { ...responses, description: table?.properties?.[id]?.description },
   ]);
   return { answers: Object.fromEntries(answers), schemas };
 }
