@@ -70,7 +70,7 @@ export function checkClusterIsReachable(
   if (leaving !== "") {
     const message = `cannot remove or replace ${leaving}: no controller in the file is in service`;
     const hint =
-      "list a controller that stays; the last one needs a restore onto its successor: cctl restore ADDR --file BACKUP";
+      "list a controller that stays; the last one needs a restore onto its successor: cctl restore ADDR BACKUP";
     return [planProblem("last-controller", message, hint)];
   }
   const skipped = listSkippedMachines(snapshot).filter(isControllerMachine);
