@@ -1,11 +1,12 @@
 // budget: 1200 s
-/** Tests a single node's isolation, backups and health gate. Each test continues from the previous one. */
+/** Tests a single node's isolation, backups, health gate and reset. Each test continues from the previous one. */
 import { afterAll, beforeAll, setDefaultTimeout } from "bun:test";
 import { FIRST_BOOT_TIMEOUT_MS, renderTestNodeDocument } from "../../sandbox/container/cluster.ts";
 import { createContainerTestLab } from "../../sandbox/container/lab.ts";
 import { registerEtcdBackupCases, registerSqliteBackupCase } from "./single-node/backup.ts";
 import { registerGateCases } from "./single-node/gate.ts";
 import { listHostLinks, registerIsolationCases } from "./single-node/isolation.ts";
+import { registerKeepClaimCase } from "./single-node/reset.ts";
 
 setDefaultTimeout(FIRST_BOOT_TIMEOUT_MS);
 
@@ -26,3 +27,4 @@ registerIsolationCases(lab, node, linksBefore);
 registerSqliteBackupCase(lab, node);
 registerGateCases(lab, node);
 registerEtcdBackupCases(lab);
+registerKeepClaimCase(lab, node, SOLO.number);
