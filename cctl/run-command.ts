@@ -1,4 +1,5 @@
 /** Parses and runs a cctl command that needs the local store, and builds its context. */
+import type { ApiServerProbe } from "../lib/core/api-server-probe.ts";
 import { type AppError, appError, fail, formatError } from "../lib/core/app-error.ts";
 import type { CommandIo } from "../lib/core/command.ts";
 import type { Clock, Files, RandomAccessFileIo, RandomSource } from "../lib/core/ports.ts";
@@ -22,6 +23,7 @@ export interface CctlHostEnvironment {
   readonly largeFiles: RandomAccessFileIo;
   readonly clock: Clock;
   readonly random: RandomSource;
+  readonly probeApiServer: ApiServerProbe;
 }
 
 /**

@@ -1,4 +1,5 @@
 /** Defines the shape of a cctl command and the context that every command receives. */
+import type { ApiServerProbe } from "../../lib/core/api-server-probe.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { CommandIo } from "../../lib/core/command.ts";
 import type { Clock, Files, RandomAccessFileIo, RandomSource } from "../../lib/core/ports.ts";
@@ -18,6 +19,7 @@ export interface CctlContext {
   readonly largeFiles: RandomAccessFileIo;
   readonly clock: Clock;
   readonly random: RandomSource;
+  readonly probeApiServer: ApiServerProbe;
   readonly store: CctlStore;
   readonly output: OutputFormat;
   /** True with `--yes`, which answers confirmation prompts in advance. */

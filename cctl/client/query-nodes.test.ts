@@ -7,6 +7,7 @@ import type { CctlContext } from "../cli/context.ts";
 import { plainColorizer } from "../output/printable.ts";
 import { openCctlStore } from "../store/store.ts";
 import { queryNodeStatuses } from "./query-nodes.ts";
+import { fakeApiServerProbe } from "../../test/support/run-cctl.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -49,6 +50,7 @@ test("queries all known nodes in parallel, lists each once and prints nothing", 
     io: { out: print, err: print, readStdin: async () => "", env: {}, isTerminal: false, columns: 80, signal },
     files: host.files,
     largeFiles: realLargeFiles,
+    probeApiServer: fakeApiServerProbe,
     clock: host.clock,
     random: realRandom,
     store,

@@ -1,12 +1,24 @@
-/** Decides whether a kubeconfig can log in to a cluster. A user's own file may list many clusters and users. */
+/** Finds how a kubeconfig logs in to a cluster. A user's own file may list many clusters and users. */
 import { parseDocument } from "yaml";
 import { parsePemCertificates } from "../../config/certificate.ts";
 import { getValueAtPath } from "../../config/path.ts";
+import type { ApiServerCredentials, ApiServerRoute } from "../../lib/core/api-server-probe.ts";
+import { Secret } from "../../lib/core/secret.ts";
 
-export type CredentialStatus = "usable" | "expired" | "missing";
+type CredentialStatus = "usable" | "expired" | "missing";
 
-/** Returns the status of the best credentials in `kubeconfig` for the cluster that has this base64-encoded CA. */
-export function checkKubeconfigCredentials(kubeconfig: string, authority: string, nowMs: number): CredentialStatus {
+export interface KubeconfigLogin {
+  readonly status: CredentialStatus;
+  readonly route: ApiServerRoute;
+  /** Absent if the credentials come from a login program or another file, which cctl does not use. */
+  readonly credentials: ApiServerCredentials | undefined;
+}
+
+/**
+ * Returns the best context in `kubeconfig` for the cluster that has this base64-encoded CA: one with usable
+ * credentials, and preferably the current one.
+ */
+export function findKubeconfigLogin(kubeconfig: string, authority: string, nowMs: number): KubeconfigLogin | undefined {
   const root = parseOrIgnore(kubeconfig);
   const listEntries = (key: string): readonly unknown[] => [getValueAtPath(root, [key]) ?? []].flat();
   const findNamed = (kind: "cluster" | "user", context: unknown): unknown => {
@@ -14,18 +26,49 @@ export function checkKubeconfigCredentials(kubeconfig: string, authority: string
     const entry = listEntries(`${kind}s`).find((each) => getValueAtPath(each, ["name"]) === name);
     return getValueAtPath(entry, [kind]);
   };
-  const statuses = listEntries("contexts")
-    .filter((context) => getValueAtPath(findNamed("cluster", context), ["certificate-authority-data"]) === authority)
-    .map((context) => checkUser(findNamed("user", context), nowMs));
-  return (["usable", "expired"] as const).find((status) => statuses.includes(status)) ?? "missing";
+  const rank = (context: unknown): number => Number(readText(context, "name") !== readText(root, "current-context"));
+  const logins = listEntries("contexts")
+    .toSorted((a, b) => rank(a) - rank(b))
+    .map((context) => ({ cluster: findNamed("cluster", context), user: findNamed("user", context) }))
+    .filter(({ cluster }) => readText(cluster, "certificate-authority-data") === authority)
+    .map(({ cluster, user }) => ({
+      status: checkUser(user, nowMs),
+      route: readRoute(cluster),
+      credentials: readCredentials(user),
+    }));
+  return logins.find(({ status }) => status === "usable") ?? logins.find(({ status }) => status === "expired");
 }
 
-/** A token, a login program or a certificate in another file cannot be checked here, and counts as usable. */
+function readText(map: unknown, key: string): string | undefined {
+  const value = getValueAtPath(map, [key]);
+  return typeof value === "string" && value !== "" ? value : undefined;
+}
+
+export const decodeBase64 = (data: string): string => Buffer.from(data, "base64").toString();
+
+function readRoute(cluster: unknown): ApiServerRoute {
+  const [tlsServerName, proxyUrl] = [readText(cluster, "tls-server-name"), readText(cluster, "proxy-url")];
+  return {
+    server: readText(cluster, "server") ?? "",
+    ...(tlsServerName === undefined ? {} : { tlsServerName }),
+    ...(proxyUrl === undefined ? {} : { proxyUrl: new Secret("proxy-url", proxyUrl) }),
+  };
+}
+
+function readCredentials(user: unknown): ApiServerCredentials | undefined {
+  const [certificate, key] = [readText(user, "client-certificate-data"), readText(user, "client-key-data")];
+  if (certificate !== undefined && key !== undefined)
+    return { identity: { certificate: decodeBase64(certificate), key: new Secret("client-key", decodeBase64(key)) } };
+  const token = readText(user, "token");
+  return token === undefined ? undefined : { token: new Secret("token", token) };
+}
+
+/** A token, a login program or a certificate in another file has no expiry date here, and counts as usable. */
 function checkUser(user: unknown, nowMs: number): CredentialStatus {
   if (Object.keys(user ?? {}).length === 0) return "missing";
   const data = getValueAtPath(user, ["client-certificate-data"]);
   if (typeof data !== "string") return "usable";
-  const [certificate] = parsePemCertificates(Buffer.from(data, "base64").toString());
+  const [certificate] = parsePemCertificates(decodeBase64(data));
   if (certificate === undefined) return "missing";
   return certificate.validToMs < nowMs ? "expired" : "usable";
 }

@@ -6,6 +6,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { FakeHost } from "./fake-host.ts";
+import { fakeApiServerProbe } from "./run-cctl.ts";
 
 /** Returns the regular files of a "newc" cpio archive by name. */
 export function unpackCpio(archive: Uint8Array): ReadonlyMap<string, string> {
@@ -45,6 +46,7 @@ export const createQuietCctlContext = (
   },
   files,
   largeFiles: large,
+  probeApiServer: fakeApiServerProbe,
   clock,
   random: realRandom,
   store: openCctlStore(files, storeDirectory),

@@ -4,6 +4,8 @@
 import { runCctlWithEnvironment } from "../../cctl/cctl.main.ts";
 import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { realRandom } from "../../lib/host/random.ts";
+import type { ApiServerProbe } from "../../lib/core/api-server-probe.ts";
+import { ok } from "../../lib/core/result.ts";
 import type { CommandIo } from "../../lib/core/command.ts";
 import type { FakeHost } from "./fake-host.ts";
 
@@ -25,7 +27,11 @@ export interface CctlRunOptions {
   readonly isTerminal?: boolean;
   /** Aborting this signal simulates Ctrl-C. */
   readonly signal?: AbortSignal;
+  readonly probeApiServer?: ApiServerProbe;
 }
+
+/** Succeeds without any traffic, because the kubeconfigs of tests name addresses that are not ours. */
+export const fakeApiServerProbe: ApiServerProbe = async () => ok(undefined);
 
 export async function runCctl(
   host: FakeHost,
@@ -72,6 +78,7 @@ export async function runCctl(
     largeFiles: realLargeFiles,
     clock: host.clock,
     random: realRandom,
+    probeApiServer: options.probeApiServer ?? fakeApiServerProbe,
   });
   return { status, out, err, all };
 }

@@ -19,6 +19,7 @@ import type { Clock } from "../../lib/core/ports.ts";
 import type { StatusCollectors } from "../../supervisor/status/status.ts";
 import { type StoryNode, startStoryNode } from "../stories/story-node.ts";
 import { until } from "../../sandbox/until.ts";
+import { fakeApiServerProbe } from "./run-cctl.ts";
 
 export const uiNodeDocument = (name: string): string =>
   `role: single\ncluster: { name: shop }\nnode: { name: ${name} }\n`;
@@ -44,7 +45,13 @@ export async function createUiTestSite(clock: Clock = realClock) {
     let said = "";
     const emit = (text: string): void => void (said += text);
     const io = { out: emit, err: emit, readStdin: async () => "", isTerminal: false, columns: 80 };
-    const machine = { files: createRealFiles(), largeFiles: realLargeFiles, clock, random: realRandom };
+    const machine = {
+      files: createRealFiles(),
+      largeFiles: realLargeFiles,
+      probeApiServer: fakeApiServerProbe,
+      clock,
+      random: realRandom,
+    };
     const ended = runCctlWithEnvironment(
       argv,
       { ...io, env: { HOME: home, USER: "ann", ...env }, signal: stopping.signal },
