@@ -26,7 +26,7 @@ export function registerKeepClaimCase({ operator }: ContainerLab, node: Containe
     // This comes before the admin's next command, which could send the revocation again.
     expect(await statusAs("eve")).toBe(cctlExitCodes.notAuthorised);
     expect(await operator.status(name)).toMatchObject({
-      phase: "maintenance",
+      hostname: "corium",
       bootstrapped: false,
       management: before?.management,
     });
