@@ -17,6 +17,7 @@ import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/contex
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
 import { createProgressLine, followOperation, listOperations, waitForNewBootstrap } from "../client/follow.ts";
 import { sendFirstDocument } from "../client/first-document.ts";
+import { describeMachineRemoval } from "../../k0s/cluster/members.ts";
 import { sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -132,7 +133,7 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
       "members-silent",
       `etcd accepts no new member while ${escapeControlChars(silent.join(", "))} is also down; nothing was changed`,
       {
-        hint: "bring the other controllers back first",
+        hint: `bring the other controllers back first; if one is permanently lost, ${describeMachineRemoval("NAME")}`,
       },
     );
   }

@@ -42,6 +42,10 @@ export function findOwnEtcdMember<T extends EtcdMember>(
 export const formatEtcdLeaveCommand = (member: string): string =>
   `kubectl patch etcdmember ${member} --type merge -p '{"spec":{"leave":true}}'`;
 
+/** Describes how an operator removes a machine from its cluster, whether it is running or dead. */
+export const describeMachineRemoval = (name: string): string =>
+  `delete it from the cluster file and run \`cctl cluster apply -f FILE --remove ${name}\``;
+
 /** Returns the host of a peer URL without IPv6 brackets, or an empty string if the URL is invalid. */
 export const hostOfPeerUrl = (url: string): string =>
   URL.canParse(url) ? new URL(url).hostname.replaceAll(/[[\]]/g, "") : "";

@@ -6,7 +6,7 @@ import { runK0sCommand } from "../call.ts";
 import { readClusterNodes } from "../nodes/drain.ts";
 import { describeK0sFailure } from "../service/control.ts";
 import { readNodeLeasesJson, readEtcdMembers } from "./query.ts";
-import { type EtcdMember, etcdQuorumSize, hostOfPeerUrl } from "./members.ts";
+import { type EtcdMember, describeMachineRemoval, etcdQuorumSize, hostOfPeerUrl } from "./members.ts";
 import { parseControllerHeartbeats } from "./parse.ts";
 import { removeEtcdMember } from "./leave.ts";
 
@@ -39,7 +39,7 @@ export async function planLostNodeRemoval(
   const isNamed = (one: { readonly name: string }): boolean => one.name.toLowerCase() === name;
   const [member, node] = [members.value.find(isNamed), nodes.value.find(isNamed)];
   const others = members.value.filter((one) => one !== member).map((one) => one.name);
-  const hint = "use `cctl reset` to remove a node that is still running";
+  const hint = `to remove a node that is still running, ${describeMachineRemoval(name)}; without a cluster file, use \`cctl reset\``;
   if (node?.isReady === true) return fail("alive", `node ${name} is still Ready`, { hint });
   if (member === undefined) return ok({ name, hasNode: node !== undefined, others, silent: [] });
   // Without an address, `k0s etcd leave` would remove this node itself.
@@ -71,7 +71,10 @@ function checkOthersDown(
     unidentified.length > 0
       ? `etcd has no member named ${unidentified.join(" or ")}, so member ${name} may belong to a running controller`
       : `removing a member needs ${quorum} running controllers of ${others.length + 1}`;
-  return fail("members-silent", message, { details: [detail], hint: "bring the other controllers back first" });
+  return fail("members-silent", message, {
+    details: [detail],
+    hint: "bring the other controllers back first; `cctl status` shows which are unreachable",
+  });
 }
 
 /** Returns the hostnames of the controllers that renew their Lease during the watch period. */

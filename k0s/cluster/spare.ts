@@ -7,7 +7,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { readNodeLeasesJson, readEtcdMembers } from "./query.ts";
-import { formatEtcdLeaveCommand } from "./members.ts";
+import { describeMachineRemoval } from "./members.ts";
 import { parseControllerHeartbeats } from "./parse.ts";
 
 const WATCH_MS = 45_000;
@@ -40,7 +40,7 @@ export async function checkOtherControllersAlive(host: Host, hostname: string): 
         .map(({ name }) => name)
         .filter((name) => ![leaving, ...alive].includes(name.toLowerCase()));
       const message = `cannot safely take ${hostname} down now: no heartbeat from ${silent.join(", ")} for ${WATCH_MS / 1000} s`;
-      const hint = `bring the unresponsive controllers back first; remove a permanently lost one from etcd with ${formatEtcdLeaveCommand("NAME")}`;
+      const hint = `bring the unresponsive controllers back first; if one is permanently lost, ${describeMachineRemoval(silent.length === 1 ? silent.join("").toLowerCase() : "NAME")}; without a cluster file, use \`cctl cluster replace\``;
       return fail("members-silent", message, { hint });
     }
     await host.clock.sleep(POLL_INTERVAL_MS);

@@ -1,5 +1,9 @@
 /** Tests that `cctl cluster apply` removes, replaces and skips machines. A refusal's hint is followed as printed. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { planLostNodeRemoval } from "../../k0s/cluster/remove.ts";
+import { checkOtherControllersAlive } from "../../k0s/cluster/spare.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
 import { type ClusterSite, createClusterSite } from "./cluster-site.ts";
 
 setDefaultTimeout(120_000);
@@ -80,6 +84,22 @@ describe("--remove", () => {
     site.write(["c1", "c4"], NEW_SAN);
     await apply("--remove c3,c2");
     expect(site.log).toEqual(["leave c2", "leave c3", "reset c3", "change c4", "change c1"]);
+  });
+
+  test("is what a controller advises for a dead or a running member, and removes two dead ones of five", async () => {
+    await create([...THREE, "c4", "c5"]);
+    const { machine } = site.node("c1");
+    const followNodeHint = (result: Result<unknown, AppError>, more = "") =>
+      follow(result.ok ? "" : (result.error.hint ?? "").replace("-f FILE", `-f cluster.yaml${more}`));
+    await site.powerOff("c5");
+    const cannotSpare = await checkOtherControllersAlive(machine, "c2");
+    await site.powerOff("c4");
+    site.write(THREE);
+    await followNodeHint(cannotSpare, " --remove c4");
+    expect(site.etcdMembers()).toEqual(THREE);
+    site.write(["c1", "c2"]);
+    await followNodeHint(await planLostNodeRemoval(machine, "c3", true));
+    expect(site.etcdMembers()).toEqual(["c1", "c2"]);
   });
 
   test("resets a machine that starts again after it was removed as dead", async () => {
