@@ -62,6 +62,21 @@ const resetRequests = ({ requests }: ScriptedNode): readonly string[] =>
   requests.filter(({ path }) => path === "/v1/lifecycle/reset").map(({ body }) => body);
 
 describe("cctl reset", () => {
+  test("names cluster apply --remove with the file's name of a managed machine, except for a clone", async () => {
+    const { host, node: peer } = await enrollNode([]);
+    const planOf = async (...flags: string[]) => (await runCctl(host, ["reset", "node1", "--dry-run", ...flags])).out;
+    const putRecord = (more: object) =>
+      host.put(
+        "/home/ann/.corium/clusters/shop.json",
+        JSON.stringify({ machines: { w1: { fingerprint: peer.fingerprint, ...more } } }),
+      );
+    putRecord({ isDocumentSent: false });
+    expect(await planOf()).not.toContain("--remove");
+    putRecord({ wasInService: true });
+    expect(await planOf()).toEndWith("  cctl cluster apply -f FILE --remove w1\n");
+    expect(await planOf("--clone")).not.toContain("--remove");
+  });
+
   test("shows what is lost, requires the host name to be typed, and follows until the node erases itself", async () => {
     const { host, node: peer } = await enrollNode([erasingOperation]);
     const result = await runCctl(host, ["reset", "node1", "--wipe-disks", "--destroy-cluster"], {

@@ -13,6 +13,7 @@ import { printResponseUnlessText } from "../client/print-response.ts";
 import { explainResetRefusal, resetNode } from "../client/reset-node.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
+import { findManagedNodes } from "../store/managed-nodes.ts";
 
 export const resetCommand: CctlCommand = {
   words: ["reset"],
@@ -54,6 +55,8 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
   const plan = planned.value.json;
   const isText = context.output === "text";
   if (isText) context.io.out(formatResetPlan(client.value.label, plan));
+  // A clone is not the machine that the file names, and a cluster that is destroyed has no member left to do the removal.
+  if (isText && !flags.has("clone") && !flags.has("destroy-cluster")) await suggestRemovalByFile(context, client.value);
   if (isDryRun) printResponseUnlessText(context, planned.value);
   if (body.keepClaim === true && plan.keepsClaim !== true)
     return fail("refused", `${client.value.label} cannot keep its claim through a reset; nothing was done`, {
@@ -83,6 +86,17 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
         : "reset: the node reboots unclaimed, with a new fingerprint; its console shows the claim code to claim it\n",
     );
   return ok(cctlExitCodes.done);
+}
+
+async function suggestRemovalByFile(context: CctlContext, { pin }: NodeClient): Promise<void> {
+  const managed = await findManagedNodes(context, [pin]);
+  const [node] = managed.ok ? managed.value : [];
+  if (node === undefined) return;
+  const name = escapeControlChars(node.name);
+  context.io.out(
+    `A cluster file manages ${name}. To drain it, take it out of the cluster and reset it in one step, delete it from the file and run:\n` +
+      `  cctl cluster apply -f FILE --remove ${name}\n`,
+  );
 }
 
 /** Maps a refusal's reason code to the request options that override it, and the matching command-line wording. */
