@@ -48,8 +48,15 @@ test("a released first word still has help", () => {
 });
 
 test.each([
-  ...["cluster peers", "cluster password", "cluster private-key", "cluster preshared-key"],
-  ...["confirm-move", "unlock", "recovery-key", "ca rotate", "disks"],
+  "cluster peers",
+  "cluster password",
+  "cluster private-key",
+  "cluster preshared-key",
+  "confirm-move",
+  "unlock",
+  "recovery-key",
+  "ca rotate",
+  "disks",
 ])("a node's hint to run cctl %s is shown with the current name", (alias) => {
   const command = cctlCommands.find(({ aliases }) => aliases?.includes(alias));
   expect(fillNodeNamePlaceholders(`run \`cctl ${alias} NODE\``, "n1")).toBe(

@@ -87,7 +87,7 @@ function diffValues(before: unknown, after: unknown, place: Place): unknown {
   if (isDeepStrictEqual(before, after)) return undefined;
   if (entriesOf(before).some((entry) => findEntryNameField(place.pattern, entry) !== undefined))
     return diffNamedLists(entriesOf(before), entriesOf(after), place);
-  if (after === undefined) return void place.onRemoved(place.path);
+  if (after === undefined) place.onRemoved(place.path);
   if (!isFields(before) || !isFields(after)) return after;
   const patch = [...new Set([...Object.keys(before), ...Object.keys(after)])].flatMap((key) => {
     const below = (parent: string): string => (parent === "" ? key : `${parent}.${key}`);
