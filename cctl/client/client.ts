@@ -283,7 +283,7 @@ export function errorFromResponse(nodeName: string, status: number, json: unknow
   const isLabelChange = refused.length > 0 && refused.every(({ path }) => /^node\.(?:labels|taints)$/.test(path));
   if (code === "immutable" && isLabelChange && removals.length === 0) {
     return appError(code, `${nodeName}: this node's release cannot change labels or taints in service`, {
-      hint: fillNodeNamePlaceholders("upgrade it first: cctl upgrade NODE --file BUNDLE", nodeName),
+      hint: fillNodeNamePlaceholders("upgrade it first: cctl upgrade NODE BUNDLE", nodeName),
     });
   }
   const problems = (body.problems ?? []).map((finding: Finding) => formatFinding(finding));

@@ -34,6 +34,6 @@ export async function sendTaintsRequest(
   if (sent.ok) return ok(sent.value.json);
   if (sent.error.code !== "http-404") return sent;
   return fail("too-old", `${controller.label} runs a release that cannot change a worker's taints`, {
-    hint: `upgrade it first: cctl upgrade ${controller.name} --file BUNDLE`,
+    hint: `upgrade it first: cctl upgrade ${controller.name} BUNDLE`,
   });
 }

@@ -201,8 +201,10 @@ test("a node of an older release, which refuses the fields, is told to upgrade i
   site.node("c1").services.apply.apply = async () =>
     applyRefusal(409, "immutable", "requires `cctl reset`", { refused });
   const { err } = await apply("c1", NEW);
-  expect(err).toContain("cctl upgrade c1 --file BUNDLE");
   expect(err).not.toContain("reset");
+  const followed = await site.cctl(/upgrade it first: cctl (upgrade c1 .*)/.exec(err)?.[1] ?? "");
+  // The command gets as far as the node, which runs in memory.
+  expect(followed.err).toContain("c1: this system did not boot from an installed disk");
 });
 
 describe("a machine that was reset and joins under its old Node", () => {
