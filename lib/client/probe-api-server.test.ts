@@ -55,18 +55,17 @@ const httpProxyPort = await listen(
     ),
   ),
 );
-const socksProxyPort = await listen(
-  createServer(async (socket) => {
-    const respond = async (...reply: number[]): Promise<string> => {
-      socket.write(Uint8Array.from(reply));
-      return String((await once(socket, "data"))[0]);
-    };
-    await once(socket, "data");
-    if ((await respond(5, 2)) !== "\x01\x03ann\x04p@ss") socket.end(Uint8Array.of(1, 1));
-    else if ((await respond(1, 0)) === "\x05\x01\x00\x03\x09127.0.0.1\x00\x01")
-      forward(socket, Uint8Array.of(5, 0, 0, 1, 0, 0, 0, 0, 0, 0));
-  }),
-);
+async function serveSocks(socket: Socket): Promise<void> {
+  const respond = async (...reply: number[]): Promise<string> => {
+    socket.write(Uint8Array.from(reply));
+    return String((await once(socket, "data"))[0]);
+  };
+  await once(socket, "data");
+  if ((await respond(5, 2)) !== "\x01\x03ann\x04p@ss") socket.end(Uint8Array.of(1, 1));
+  else if ((await respond(1, 0)) === "\x05\x01\x00\x03\x09127.0.0.1\x00\x01")
+    forward(socket, Uint8Array.of(5, 0, 0, 1, 0, 0, 0, 0, 0, 0));
+}
+const socksProxyPort = await listen(createServer((socket) => void serveSocks(socket)));
 
 const anonymous = {
   server: `https://127.0.0.1:${port}`,

@@ -50,7 +50,10 @@ const withLength = (text: string): readonly number[] => [Buffer.byteLength(text)
 
 /** Follows RFC 1928, and RFC 1929 for the password. The second byte of each reply is its result. */
 async function openSocksTunnel(socket: Socket, login: readonly string[], target: NodeApiEndpoint): Promise<void> {
-  const send = async (bytes: readonly number[], lengthOf = (_: Buffer): number => 2): Promise<number | undefined> =>
+  const send = async (
+    bytes: readonly number[],
+    lengthOf: (reply: Buffer) => number = () => 2,
+  ): Promise<number | undefined> =>
     (await exchangeOnSocket(socket, Uint8Array.from(bytes), (reply) => reply.length >= lengthOf(reply)))[1];
   const methods = login.length === 0 ? [SOCKS.noLogin] : [SOCKS.noLogin, SOCKS.password];
   const method = await send([SOCKS.version, methods.length, ...methods]);
