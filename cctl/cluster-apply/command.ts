@@ -21,7 +21,7 @@ import { escapeControlChars } from "../output/printable.ts";
 import { hasOtherRecordedMac } from "../store/cluster-select.ts";
 import { type ApplyOptions, applyClusterFile } from "./apply-file.ts";
 import { isNamedIn } from "./model.ts";
-import { REQUEST_FLAGS, readApplyRequest } from "./request.ts";
+import { REQUEST_FLAGS, readApplyRequest } from "./flags.ts";
 
 export const clusterApplyCommand: CctlCommand = {
   words: ["cluster", "apply"],

@@ -1,9 +1,8 @@
 /** Turns a snapshot of the cluster into the list of phases that makes it match its file. */
 import { changesClusterContent } from "../../diff/cluster-content.ts";
 import { extractClusterWideBlocks } from "../../config/with-blocks.ts";
-import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
-import { formatLabels, runsControlPlane } from "../engine/model.ts";
-import { type NodeChange, restartsController } from "../engine/rolling-change.ts";
+import { formatLabels, restartsController, runsControlPlane } from "../engine/model.ts";
+import type { NodeChange } from "../engine/rolling-change.ts";
 import { changesSharedSettings, lintCluster, listStayingControllers } from "./lint.ts";
 import {
   type ApplyPhase,
@@ -148,7 +147,7 @@ function changeDocuments(snapshot: ClusterSnapshot): ApplyPhase {
 }
 
 const chooseBatchSize = (workerCount: number): number =>
-  Math.min(MAX_CONCURRENT_NODES, Math.max(DEFAULT_BATCH_SIZE, Math.ceil(workerCount / MAX_DEFAULT_BATCHES)));
+  Math.max(DEFAULT_BATCH_SIZE, Math.ceil(workerCount / MAX_DEFAULT_BATCHES));
 
 function joinNewMachines({ machines, founder }: ClusterSnapshot): ApplyPhase {
   const nodes = machines.filter(needsFirstBoot);

@@ -3,7 +3,7 @@
  * side effects, and has `executePhases` run them.
  */
 import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
-import type { NodeAnswer } from "../../api/wire.ts";
+import type { ApplyAnswer, NodeAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -63,6 +63,9 @@ export interface Phase {
 /** Returns true for a node in service whose role runs a control plane, including `single`. */
 export const runsControlPlane = <N extends RunNode>(node: N): node is N & LiveNode =>
   node.client !== undefined && node.status?.bootstrapped === true && node.status.role !== "worker";
+
+export const restartsController = ({ plan }: { readonly plan: ApplyAnswer }): boolean =>
+  plan.restarted.includes("k0scontroller");
 
 export const formatLabels = (nodes: readonly Pick<RunNode, "label">[]): string =>
   nodes.map(({ label }) => label).join(", ");

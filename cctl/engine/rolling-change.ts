@@ -17,7 +17,7 @@ import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { failuresToResult } from "./execute.ts";
 import { type NodeLoop, forEachNode } from "./for-each-node.ts";
-import type { LiveNode, Phase } from "./model.ts";
+import { type LiveNode, type Phase, restartsController } from "./model.ts";
 import type { Run } from "./run.ts";
 
 export const DEFAULT_ROLLOUT_TIME_LIMIT = "30m";
@@ -51,9 +51,6 @@ interface PendingNode extends NodeChange {
 
 /** After these errors the node may still have the change. */
 const UNCERTAIN_CODES: readonly AppError["code"][] = ["unreachable", "interrupted", "stuck", "protocol"];
-
-export const restartsController = ({ plan }: Pick<NodeChange, "plan">): boolean =>
-  plan.restarted.includes("k0scontroller");
 
 const runDirectly: NonNullable<RollingChangePhase["during"]> = (_node, _remaining, work) => work();
 

@@ -11,8 +11,8 @@ import { sendConfirmWithProgress, sendWriteWithProgress } from "../client/follow
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { failuresToResult } from "./execute.ts";
 import { forEachNode } from "./for-each-node.ts";
-import type { Phase } from "./model.ts";
-import { type NodeChange, restartsController } from "./rolling-change.ts";
+import { type Phase, restartsController } from "./model.ts";
+import type { NodeChange } from "./rolling-change.ts";
 import type { Run } from "./run.ts";
 
 export interface SharedChangePhase extends Phase {
