@@ -173,7 +173,15 @@ export async function handleApplyRequest(
   if (plan.diff.result === "unchanged") {
     if (plan.updatesNode === true && !isCoordinated && request.move === undefined) {
       if (request.isDryRun) return { kind: "answer", answer: { ...answer, status: "planned" } };
-      return runNodeUpdateOperation(dependencies, { ...request, baseline, proposal, plan, answer });
+      // A rolling change expects either a change that awaits confirmation or an unchanged document.
+      const status = request.isRollingStep === true ? "unchanged" : "reconciled";
+      return runNodeUpdateOperation(dependencies, {
+        ...request,
+        baseline,
+        proposal,
+        plan,
+        answer: { ...answer, status },
+      });
     }
     // While an apply awaits confirmation, the baseline is not what the node runs.
     const open = request.isDryRun ? undefined : state.operations.running();

@@ -1,17 +1,13 @@
 /** Has a controller make the changes to a worker's Node that the worker may not make itself. */
 import type { ApplyAnswer, KubernetesNodeChange, KubernetesNodePlan, SetTaintsBody } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
-import { formatLabelOrTaintChange, formatTaint } from "../../k0s/labels/model.ts";
+import { formatTaint } from "../../k0s/labels/model.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { escapeControlChars } from "../output/printable.ts";
 import type { NodeClient } from "./client.ts";
 
 export const listControllerChanges = (plan: Pick<ApplyAnswer, "kubernetesNode">): readonly KubernetesNodeChange[] =>
   plan.kubernetesNode?.changes.filter(({ needsController }) => needsController) ?? [];
-
-export const formatKubernetesNodeChanges = (changes: readonly KubernetesNodeChange[]): string =>
-  escapeControlChars(changes.map(formatLabelOrTaintChange).join(", "));
 
 /** The taints come from the operator's document. `shown` are the changes in the plan that the operator approves. */
 export const buildTaintsRequest = (

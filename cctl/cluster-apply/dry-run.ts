@@ -111,7 +111,13 @@ async function dryRunMachine(
       planProblem("no-install", message, "name its system disk, such as install: { disk: { type: nvme } }"),
     );
   }
-  return ok({ ...one, action: answer.status === "unchanged" ? "none" : action, answer, secrets, problems });
+  return ok({
+    ...one,
+    action: answer.status === "unchanged" && answer.kubernetesNode === undefined ? "none" : action,
+    answer,
+    secrets,
+    problems,
+  });
 }
 
 /** Names the flag that allows what the node refused, if there is one. */

@@ -9,6 +9,7 @@ import { executeRollingChange } from "../engine/rolling-change.ts";
 import { type Run, createRun } from "../engine/run.ts";
 import { executeSharedChange } from "../engine/shared-change.ts";
 import { runFirstBoots } from "./first-boots.ts";
+import { executeNodeUpdates } from "./labels.ts";
 import { listStayingControllers } from "./lint.ts";
 import type { ApplyPhase, ClusterPlan, MachinePhase } from "./model.ts";
 import { restartsControllerOnRollback } from "./plan.ts";
@@ -35,6 +36,7 @@ export async function executeClusterPlan(session: ApplySession, plan: ClusterPla
     "store-secrets": storeSecrets,
     "shared-change": executeSharedChange,
     "rolling-change": executeRollingChange,
+    "update-nodes": executeNodeUpdates,
     join: (run, phase) => runFirstBoots(session, run, plan, phase),
   };
   const fresh = await checkPlanIsCurrent(plan);

@@ -1,5 +1,5 @@
 /** The types that `cctl cluster apply` passes from one stage to the next. */
-import type { ApplyAnswer, ResetAnswer, ResetBody } from "../../api/wire.ts";
+import type { ApplyAnswer, KubernetesNodeChange, ResetAnswer, ResetBody } from "../../api/wire.ts";
 import type { ClusterFile, ClusterMachine } from "../../config/cluster/model.ts";
 import type { Document } from "../../config/document.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
@@ -53,6 +53,8 @@ export interface PlannedMachine extends InspectedMachine {
   readonly document: Document;
   /** The node's response to the dry run. Absent if it refused, or if its first boot is already under way. */
   readonly answer?: ApplyAnswer;
+  /** What a controller changes on this worker's Node. Absent if there is nothing. */
+  readonly taints?: readonly KubernetesNodeChange[];
   /** The secrets that the machine lacks, except for the join token. */
   readonly secrets: SecretsByName;
   /** The reasons for which this machine stops the whole plan. */
@@ -121,6 +123,7 @@ export type ApplyPhase =
   | MachinePhase<"store-secrets">
   | SharedChangePhase
   | RollingChangePhase
+  | MachinePhase<"update-nodes">
   | MachinePhase<"join">;
 
 export interface ClusterPlan extends ClusterSnapshot {

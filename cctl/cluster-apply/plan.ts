@@ -13,6 +13,7 @@ import {
   isController,
   needsFirstBoot,
 } from "./model.ts";
+import { changesOnlyNode, updateKubernetesNodes } from "./plan-labels.ts";
 
 const DEFAULT_BATCH_SIZE = 10;
 /** By default the batches grow so that there are no more than this, which keeps a change within its time limit. */
@@ -35,6 +36,7 @@ export function planCluster(snapshot: ClusterSnapshot): ClusterPlan {
     changeSharedSettings(snapshot),
     changeDocuments(snapshot),
     joinNewMachines(snapshot),
+    updateKubernetesNodes(snapshot),
   ];
   return {
     ...snapshot,
@@ -121,7 +123,7 @@ function changeDocuments(snapshot: ClusterSnapshot): ApplyPhase {
   const { machines, request } = snapshot;
   const hasOwnChange = (one: PlannedMachine): boolean =>
     !changesSharedSettings(one) || one.answer?.fields.some((field) => !changesClusterContent([field])) === true;
-  const changed = machines.filter((one) => one.action === "change" && hasOwnChange(one));
+  const changed = machines.filter((one) => one.action === "change" && hasOwnChange(one) && !changesOnlyNode(one));
   const all = toNodeChanges(snapshot, changed, ({ text }) => ({ document: text }));
   const holdsVip = ({ status }: NodeChange): number => Number(status.ha?.holder === true);
   const controllers = all.filter(runsControlPlane).toSorted((a, b) => holdsVip(a) - holdsVip(b));

@@ -11,6 +11,7 @@ import { type RenderedMachine, renderDocuments, toMachineRecord } from "./docume
 import { dryRunMachines } from "./dry-run.ts";
 import { listMisidentifiedMachines } from "./identity.ts";
 import { inspectMachines } from "./inspect.ts";
+import { dryRunTaints } from "./labels.ts";
 import { type ClusterSnapshot, type Departure, type InspectedMachine, isController } from "./model.ts";
 import { savePins } from "./save-pins.ts";
 import { type SecretSources, openSecretReader } from "./secrets.ts";
@@ -84,7 +85,7 @@ export async function takeClusterSnapshot(
   return ok({
     cluster,
     request,
-    machines: machines.value,
+    machines: await dryRunTaints(context, { machines: machines.value, members, departures }),
     founder,
     members,
     departures,

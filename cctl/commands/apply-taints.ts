@@ -7,12 +7,8 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { createNodeClient, type NodeClient } from "../client/client.ts";
 import { refuseIfChangePending } from "../client/confirm.ts";
-import {
-  buildTaintsRequest,
-  formatKubernetesNodeChanges,
-  listControllerChanges,
-  sendTaintsRequest,
-} from "../client/worker-taints.ts";
+import { buildTaintsRequest, listControllerChanges, sendTaintsRequest } from "../client/worker-taints.ts";
+import { formatKubernetesNodeChanges } from "../output/plan.ts";
 import { escapeControlChars } from "../output/printable.ts";
 
 export const controllerFlag: FlagSpec = {

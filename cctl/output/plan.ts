@@ -1,5 +1,6 @@
 /** Formats apply plans and configuration status as text. All values come from a node, so they must be escaped. */
-import type { ApplyAnswer, ConfigStatusAnswer, FieldChange } from "../../api/wire.ts";
+import type { ApplyAnswer, ConfigStatusAnswer, FieldChange, KubernetesNodeChange } from "../../api/wire.ts";
+import { formatLabelOrTaintChange } from "../../k0s/labels/model.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
 import { formatFirstBootPlan, isInstallMissing } from "./first-boot.ts";
 import { type Colorizer, escapeControlChars } from "./printable.ts";
@@ -32,6 +33,9 @@ export function formatApplyPlan(answer: ApplyAnswer, label: string, paint: Color
   lines.push(...warningLines(answer.warnings));
   return `${lines.join("\n")}\n`;
 }
+
+export const formatKubernetesNodeChanges = (changes: readonly KubernetesNodeChange[]): string =>
+  escapeControlChars(changes.map(formatLabelOrTaintChange).join(", "));
 
 /** Returns the changed fields that could lock the operator out, and therefore require `--confirm-within`. */
 export const listLockoutRiskFields = ({ fields }: ApplyAnswer): readonly string[] =>

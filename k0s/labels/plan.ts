@@ -40,6 +40,9 @@ const taintIdOf = ({ key, effect }: StoredTaint): string => `${key}:${effect}`;
 export const recordedLabelsOf = (node: LabelledNode): readonly string[] | undefined =>
   splitList(node.annotations[OWNED_LABELS_ANNOTATION]);
 
+export const recordedTaintsOf = (node: LabelledNode): readonly string[] | undefined =>
+  splitList(node.annotations[OWNED_TAINTS_ANNOTATION]);
+
 /** Returns the taints that a controller has recorded: none if the record was altered, undefined if there never was one. */
 function verifiedTaintsOf({ labels, annotations }: LabelledNode): readonly string[] | undefined {
   const [digest, record = ""] = [labels[TAINTS_DIGEST_LABEL], annotations[OWNED_TAINTS_ANNOTATION]];
@@ -71,7 +74,7 @@ const diffTaints = (node: LabelledNode, desired: readonly string[], unverified: 
 /** `former` is what the machine's earlier documents set, and stands in for the record on a Node that has none. */
 const ownedEntriesOf = (node: LabelledNode, former: LabelsAndTaints): LabelsAndTaints => ({
   labels: recordedLabelsOf(node) ?? former.labels,
-  taints: splitList(node.annotations[OWNED_TAINTS_ANNOTATION]) ?? former.taints,
+  taints: recordedTaintsOf(node) ?? former.taints,
 });
 
 /** Lists how a machine's Node differs from its document. */
@@ -93,7 +96,7 @@ export function isDocumentRecordedOnNode(node: LabelledNode, desired: LabelsAndT
     recorded !== undefined && joinList(recorded) === joinList(wanted);
   return (
     isSame(recordedLabelsOf(node), desired.labels) &&
-    (writer !== "controller" || isSame(splitList(node.annotations[OWNED_TAINTS_ANNOTATION]), desired.taints))
+    (writer !== "controller" || isSame(recordedTaintsOf(node), desired.taints))
   );
 }
 
@@ -140,7 +143,7 @@ export function planWorkerNodeUpdate(
   ];
   // A taint that only the worker has recorded, and that the operator has not listed, must not be forgotten. The record
   // then stays unverified, and the next plan shows the removal.
-  const claimed = diffTaints(node, taints, splitList(node.annotations[OWNED_TAINTS_ANNOTATION]) ?? []);
+  const claimed = diffTaints(node, taints, recordedTaintsOf(node) ?? []);
   const unlisted = claimed.filter(({ text }) => !changes.some((change) => change.text === text));
   const record = joinList([...taints, ...unlisted.map(({ text }) => text)]);
   return buildPlan(node, changes, {

@@ -4,12 +4,14 @@
  * `cctl cluster apply`. Each test continues from the previous one.
  */
 import { describeLife } from "./cluster-life/describe-life.ts";
+import { expectLabelsAndTaintsChanged } from "./cluster-life/labels.ts";
 import * as membership from "./cluster-life/membership.ts";
 import { expectVolumeKept, startPodWithVolume } from "./cluster-life/site.ts";
 
 describeLife("a cluster that starts with one controller", (step, podStep) => {
   step("forms with two workers", membership.expectSmallClusterForms);
   podStep("runs a pod that writes to a volume", (site) => startPodWithVolume(site, "c1", "w1"));
+  step("changes the labels and taints of Nodes in service", expectLabelsAndTaintsChanged);
   step("changes without a worker that is off, which catches up later", membership.expectSkippedWorkerCatchesUp);
   podStep("still has the volume's data", (site) => expectVolumeKept(site, "c1"));
 });

@@ -7,7 +7,7 @@ import { ok } from "../../lib/core/result.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { fakeKube } from "../support/fake-k0s/kube.ts";
-import { joinFakeNodesApi } from "../support/fake-nodes-api.ts";
+import { connectToFakeNodesApi, registeredEntriesOf } from "../support/fake-nodes-api.ts";
 import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, activeFakeUnit, startStoryNode } from "./story-node.ts";
 
@@ -91,7 +91,8 @@ export function createClusterSite() {
     const [machineID, systemUUID] = ["/etc/machine-id", SYSTEM_UUID_PATH].map(
       (path) => machine.text(path)?.trim() ?? "",
     );
-    if (document.role !== "controller" && !hooks.servesNodesApi)
+    const keepsNode = hooks.servesNodesApi && kube.nodes.has(hostname);
+    if (document.role !== "controller" && !keepsNode)
       kube.nodes.set(hostname, {
         isReady: true,
         annotations: {},
@@ -108,7 +109,10 @@ export function createClusterSite() {
       machine.put("/var/lib/k0s/pki/ca.crt", authority);
     }
     Object.assign(k0s, { controlPlane, kube, hasLeftEtcd: false });
-    if (hooks.servesNodesApi) joinFakeNodesApi(machine, kube, { document, name: hostname });
+    if (hooks.servesNodesApi) {
+      connectToFakeNodesApi(machine, kube, document);
+      if (!keepsNode) Object.assign(kube.nodes.get(hostname) ?? {}, registeredEntriesOf(document));
+    }
     if (instrumented.has(node)) return;
     instrumented.add(node);
     const http = machine.http;

@@ -5,7 +5,7 @@ import { applyRefusal } from "../../apply/service/model.ts";
 import { formatLabels, formatTaint, TAINTS_DIGEST_LABEL } from "../../k0s/labels/model.ts";
 import { createLabelsWatcher } from "../../supervisor/watches/labels-watch.ts";
 import { k0sError } from "../support/fake-k0s.ts";
-import { FAKE_CLUSTER_CA, joinFakeNodesApi } from "../support/fake-nodes-api.ts";
+import { connectToFakeNodesApi, FAKE_CLUSTER_CA, registeredEntriesOf } from "../support/fake-nodes-api.ts";
 import { type ClusterSite, createClusterSite, parseStoryDocument } from "./cluster-site.ts";
 import { activeFakeUnit } from "./story-node.ts";
 
@@ -32,7 +32,9 @@ async function start(name: string, fields = OLD, text = documentOf(name, fields)
   k0s.kube = { ...k0s.kube, nodes: site.kubernetesNodes };
   const document = parseStoryDocument(text);
   if (document === undefined) throw new Error("invalid document");
-  joinFakeNodesApi(machine, k0s.kube, { document, name });
+  connectToFakeNodesApi(machine, k0s.kube, document);
+  if (!site.kubernetesNodes.has(name))
+    site.kubernetesNodes.set(name, { isReady: true, annotations: {}, ...registeredEntriesOf(document) });
   machine.put("/var/lib/k0s/pki/ca.crt", FAKE_CLUSTER_CA);
   machine.unitTable.set("k0sworker.service", { ...activeFakeUnit });
 }

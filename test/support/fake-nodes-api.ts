@@ -48,15 +48,8 @@ export function fakeNodesApi(kube: FakeKube, { isKubelet = false } = {}): HttpCl
   };
 }
 
-/**
- * Gives a machine its k0s unit and its credentials for the Nodes API. Like a kubelet, it registers the Node with the
- * document's labels and taints unless the Node already exists.
- */
-export function joinFakeNodesApi(
-  host: FakeHost,
-  kube: FakeKube,
-  { document, name }: { readonly document: Document; readonly name: string },
-): void {
+/** Gives a machine its k0s unit and its credentials for the Nodes API. */
+export function connectToFakeNodesApi(host: FakeHost, kube: FakeKube, document: Document): void {
   const isWorker = document.role === "worker";
   const command = unitCommandFromInstallArgv(k0sInstallArgv(document, {}) ?? []);
   host.put(k0sUnitFilePath(k0sUnitNameOf(document)), `[Service]\n${formatExecStart(command)}\nRestart=always\n`);
@@ -65,8 +58,10 @@ export function joinFakeNodesApi(
   if (document.role === "controller") return;
   if (host.text(KUBELET_KUBECONFIG_PATH) === undefined) host.put(KUBELET_KUBECONFIG_PATH, FAKE_KUBECONFIG);
   host.put("/kubelet.pem", atob(pem("CERTIFICATE")) + atob(pem("PRIVATE KEY")));
-  if (kube.nodes.has(name)) return;
+}
+
+/** Returns the labels and taints of a Node that a kubelet has just registered. */
+export function registeredEntriesOf(document: Document) {
   const { labels, taints } = desiredLabelsAndTaints(document);
-  const registered = { labels: Object.fromEntries(labels.map(parseLabel)), taints: taints.map(parseTaint) };
-  kube.nodes.set(name, { isReady: true, annotations: {}, ...registered });
+  return { labels: Object.fromEntries(labels.map(parseLabel)), taints: taints.map(parseTaint) };
 }

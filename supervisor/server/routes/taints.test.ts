@@ -26,6 +26,18 @@ describe("POST /v1/lifecycle/taints", () => {
     expect(api.state.audit.last().at(-1)).toMatchObject({ outcome: "Node w1: set taint gpu=x:NoSchedule" });
   });
 
+  test("shows a taint that only the worker has recorded in a dry run, and removes it only if the request lists it", async () => {
+    const { api, kube } = await controller();
+    const taints = [{ key: "old", effect: "NoSchedule" }];
+    kube.nodes.set("w1", { isReady: true, annotations: { "corium/taints": "old:NoSchedule" }, taints });
+    const changesOf = async (query: string, more = {}) =>
+      (await api.call("POST", `${PATH}${query}`, { json: { node: "w1", taints: [], ...more } })).json["changes"];
+    const removal = [{ kind: "taint", action: "remove", text: "old:NoSchedule", needsController: true }];
+    expect(await changesOf("?dryRun=true")).toEqual(removal);
+    expect(await changesOf("")).toEqual([]);
+    expect(await changesOf("", { formerTaints: ["old:NoSchedule"] })).toEqual(removal);
+  });
+
   test.each([
     ["the controller's own Node", { ...REQUEST, node: "n1" }, 409],
     ["an unknown Node", { ...REQUEST, node: "w2" }, 404],

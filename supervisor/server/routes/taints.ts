@@ -4,7 +4,7 @@ import type { KubernetesNodePlan } from "../../../api/wire.ts";
 import { formatNodeChanges, toKubernetesNodePlan } from "../../../apply/labels/report.ts";
 import { isDnsName, isKubernetesLabelValue, isKubernetesQualifiedName } from "../../../config/names.ts";
 import { formatTaint, type LabelledNode, parseTaint } from "../../../k0s/labels/model.ts";
-import { planWorkerNodeUpdate } from "../../../k0s/labels/plan.ts";
+import { planWorkerNodeUpdate, recordedTaintsOf } from "../../../k0s/labels/plan.ts";
 import { updateLabelledNode } from "../../../k0s/labels/update.ts";
 import { ADMIN_KUBECONFIG_PATH } from "../../../k0s/paths.ts";
 import { requireController } from "../controller.ts";
@@ -29,7 +29,8 @@ const bodySchema = z.strictObject({
   node: z.string().refine(isDnsName, "expected a hostname").meta({ description: "the name of the worker's Node" }),
   taints: taintList.meta({ description: "all taints in the worker's document, as key[=value]:effect" }),
   formerTaints: taintList.optional().meta({
-    description: "taints of earlier documents to remove; used only until a controller has recorded the Node's taints",
+    description:
+      "the removals from the dry run that you approve; needed only until a controller has recorded the Node's taints",
   }),
 });
 
@@ -63,8 +64,10 @@ async function handleSetTaints({
     });
   }
   const plan = (found: LabelledNode) => {
-    const planned = planWorkerNodeUpdate(found, { taints, formerTaints });
-    return isDryRun ? { changes: planned.changes } : planned;
+    if (!isDryRun) return planWorkerNodeUpdate(found, { taints, formerTaints });
+    // The operator must see what the worker has recorded, in order to approve its removal.
+    const candidates = [...formerTaints, ...(recordedTaintsOf(found) ?? [])];
+    return { changes: planWorkerNodeUpdate(found, { taints, formerTaints: candidates }).changes };
   };
   const changed = await updateLabelledNode(services.host, { name, kubeconfig: ADMIN_KUBECONFIG_PATH }, plan);
   if (!changed.ok) {
