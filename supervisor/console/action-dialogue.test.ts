@@ -1,22 +1,21 @@
 import { describe, expect, test } from "bun:test";
 import type { PowerOrRetryDialogueStep } from "./action-dialogue.ts";
 import { startPowerDialogue, startBootstrapRetryDialogue, advancePowerOrRetryDialogue } from "./action-dialogue.ts";
+import { playInput, responseInput } from "../../test/support/play-dialogue.ts";
 import type { DialogueInput } from "./dialogue.ts";
-import { parseTypedLine } from "./typed-line.ts";
 
 function playDialogue(
   first: PowerOrRetryDialogueStep,
   inputs: readonly (string | DialogueInput)[],
 ): readonly PowerOrRetryDialogueStep[] {
-  const turns = [first];
+  let turn = first;
+  const turns = [turn];
   for (const each of inputs) {
-    const state = turns.at(-1)?.state;
-    if (state === undefined) throw new Error("it was over before");
-    turns.push(advancePowerOrRetryDialogue(state, typeof each === "string" ? parseTypedLine(each) : each));
+    turn = playInput(advancePowerOrRetryDialogue, turn, each);
+    turns.push(turn);
   }
   return turns;
 }
-const responseInput = (json: unknown): DialogueInput => ({ kind: "answer", answer: { ok: true, json } });
 const failedBootstrapResponse = responseInput({
   operations: [
     { id: "x", kind: "reboot", phase: "succeeded" },
@@ -33,7 +32,7 @@ describe("power", () => {
       const turns = playDialogue(startPowerDialogue("n1"), [key, "n1"]);
       expect(turns[1]?.lines).toContain("type: n1");
       expect(turns[1]?.request).toBeUndefined();
-      expect(turns[2]?.request).toEqual({ method: "POST", path });
+      expect<unknown>(turns[2]?.request).toEqual({ method: "POST", path });
       const wrong = playDialogue(startPowerDialogue("n1"), [key, "N1"]).at(-1);
       expect([wrong?.state, wrong?.request, wrong?.lines]).toEqual([
         undefined,

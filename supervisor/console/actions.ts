@@ -25,7 +25,7 @@ import {
 } from "./moved-or-clone-dialogue.ts";
 import { advancePreviousDocumentDialogue, startPreviousDocumentDialogue } from "./previous-dialogue.ts";
 import { type RecoveryKeyPromptPorts, promptForRecoveryKey } from "./recovery-key-gate.ts";
-import type { ConsoleApiRequest } from "./request.ts";
+import type { ConsoleApiCaller, ConsoleApiRequest, ResponseTo } from "./request.ts";
 import { runDialogue } from "./run-dialogue.ts";
 import type { LineBufferedTerminal } from "./terminal.ts";
 import { advanceSetTimeDialogue, startSetTimeDialogue } from "./time-dialogue.ts";
@@ -36,7 +36,7 @@ import { renderFullRepaint, renderSerialOutput } from "./writer.ts";
 export interface ConsoleActionPorts extends RecoveryKeyPromptPorts {
   readonly terminal: LineBufferedTerminal;
   readonly get: LocalApiGetter;
-  readonly call: (request: ConsoleApiRequest) => Promise<DialogueRequestResult>;
+  readonly call: ConsoleApiCaller;
   readonly decideMovedOrClone: (decision: MovedOrCloneDecision) => Promise<DialogueRequestResult>;
   readonly collectView: () => Promise<ConsoleView>;
 }
@@ -54,12 +54,12 @@ const FREE_KEYS: readonly string[] = ["p"];
 const DETAIL_VIEW_ROWS = 22;
 
 const apiDialogue =
-  <S>(
-    start: (name: string) => DialogueStep<S, ConsoleApiRequest>,
-    step: (state: S, input: DialogueInput) => DialogueStep<S, ConsoleApiRequest>,
+  <S, Request extends ConsoleApiRequest>(
+    start: (name: string) => DialogueStep<S, Request>,
+    step: (state: S, input: DialogueInput<NoInfer<ResponseTo<Request>>>) => DialogueStep<S, Request>,
   ): ConsoleAction["run"] =>
   (view, { terminal, call, signal }) =>
-    runDialogue(terminal, start(displayedNodeName(view)), { step, perform: call, signal });
+    runDialogue(terminal, start(displayedNodeName(view)), { step, perform: call<Request>, signal });
 
 const detailView = (key: string): ConsoleAction => ({
   isDetailView: true,

@@ -8,7 +8,10 @@ const arrays: readonly StoppedArrayAnswer[] = [
 ];
 
 function stepAfterTyping(...texts: string[]): ArrayStartDialogueStep {
-  let turn = advanceArrayDialogue({ at: "looking" }, { kind: "answer", answer: { ok: true, json: { arrays } } });
+  let turn = advanceArrayDialogue(
+    { at: "looking" },
+    { kind: "answer", answer: { ok: true, method: "GET", path: "/v1/arrays/stopped", json: { arrays } } },
+  );
   for (const text of texts)
     if (turn.state !== undefined) turn = advanceArrayDialogue(turn.state, { kind: "text", text });
   return turn;

@@ -2,7 +2,7 @@
  * Pure state machine for the console key `a`. It shows what data may be lost, then starts a RAID array that could not
  * be started at boot.
  */
-import type { ArrayStartAnswer, StoppedArrayAnswer, StoppedArraysAnswer } from "../../api/wire.ts";
+import type { StoppedArrayAnswer } from "../../api/wire.ts";
 import type { DialogueRequestResult, DialogueInput, DialogueStep } from "./dialogue.ts";
 import {
   formatConfirmationPrompt,
@@ -10,17 +10,21 @@ import {
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
   endDialogue,
+  endDialogueAfterMismatch,
   endDialogueAfterFailure,
   formatForTerminal,
 } from "./dialogue.ts";
-import type { ConsoleApiRequest } from "./request.ts";
+import type { ApiRequest, ResponseTo } from "./request.ts";
 
 export type ArrayStartDialogueState =
   | { readonly at: "looking" | "sent" }
   | { readonly at: "choosing"; readonly arrays: readonly StoppedArrayAnswer[] }
   | { readonly at: "confirm"; readonly array: StoppedArrayAnswer };
 
-export type ArrayStartDialogueStep = DialogueStep<ArrayStartDialogueState, ConsoleApiRequest>;
+type ArrayStartRequest = ApiRequest<"listStoppedArrays" | "startArray">;
+type ArrayStartResponse = ResponseTo<ArrayStartRequest>;
+
+export type ArrayStartDialogueStep = DialogueStep<ArrayStartDialogueState, ArrayStartRequest>;
 
 const HOW_TO_CHECK = "press a on the status screen to check whether the array is still stopped";
 
@@ -30,7 +34,10 @@ export const startRaidStartDialogue = (): ArrayStartDialogueStep => ({
   request: { method: "GET", path: "/v1/arrays/stopped" },
 });
 
-export function advanceArrayDialogue(state: ArrayStartDialogueState, input: DialogueInput): ArrayStartDialogueStep {
+export function advanceArrayDialogue(
+  state: ArrayStartDialogueState,
+  input: DialogueInput<ArrayStartResponse>,
+): ArrayStartDialogueStep {
   if (input.kind === "answer") return handleResponse(state, input.answer);
   if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   switch (state.at) {
@@ -43,8 +50,7 @@ export function advanceArrayDialogue(state: ArrayStartDialogueState, input: Dial
     }
     case "confirm": {
       const { name, confirmation } = state.array;
-      if (!matchesTypedPhrase(input, `start ${name}`))
-        return endDialogue(`the input does not match "start ${name}"`, NOTHING_CHANGED_MESSAGE);
+      if (!matchesTypedPhrase(input, `start ${name}`)) return endDialogueAfterMismatch(`start ${name}`);
       return {
         state: { at: "sent" },
         lines: ["starting the array"],
@@ -54,17 +60,19 @@ export function advanceArrayDialogue(state: ArrayStartDialogueState, input: Dial
   }
 }
 
-function handleResponse(state: ArrayStartDialogueState, response: DialogueRequestResult): ArrayStartDialogueStep {
+function handleResponse(
+  state: ArrayStartDialogueState,
+  response: DialogueRequestResult<ArrayStartResponse>,
+): ArrayStartDialogueStep {
   if (!response.ok && state.at === "sent" && response.isOperationStarted === true)
     return endDialogueAfterFailure(response, HOW_TO_CHECK);
   // A start that failed late may have left the array running.
   if (!response.ok) return endDialogue(...response.lines, ...(state.at === "sent" ? [] : [NOTHING_CHANGED_MESSAGE]));
-  if (state.at === "sent") {
-    const { message, next, problems } = response.json as ArrayStartAnswer;
+  if (response.method === "POST") {
+    const { message, next, problems } = response.json;
     return endDialogue(message, next, ...problems.map((text) => `warning: ${text}`));
   }
-  if (state.at !== "looking") return { state, lines: [] };
-  const { arrays } = response.json as StoppedArraysAnswer;
+  const { arrays } = response.json;
   const [first] = arrays;
   if (first === undefined) return endDialogue("no RAID 5 or 6 array is waiting to be started", NOTHING_CHANGED_MESSAGE);
   return arrays.length === 1 ? explainRiskAndConfirm(first) : promptForArray(arrays);

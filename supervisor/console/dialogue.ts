@@ -8,24 +8,45 @@ import type { Result } from "../../lib/core/result.ts";
 import { toPrintableAscii, wrapConsoleLine, TERMINAL_COLUMNS } from "./frame.ts";
 import type { TypedLine } from "./typed-line.ts";
 
-export type DialogueRequestResult =
-  | { readonly ok: true; readonly json: unknown }
-  /**
-   * `lines` holds the error message, formatted for display. `isOperationStarted` is set if the change was completed
-   * or started, or may have been because the response was lost. `reason` is the API's reason code.
-   */
-  | {
-      readonly ok: false;
-      readonly lines: readonly string[];
-      readonly isOperationStarted?: true;
-      readonly reason?: ErrorCode | undefined;
-    };
+/** A success response. A dialogue that reads `json` declares a union of these, tagged by what was requested. */
+export interface DialogueResponse {
+  readonly ok: true;
+  readonly json: unknown;
+}
 
-export const toDialogueResponse = (result: Result<unknown, AppError>): DialogueRequestResult =>
-  result.ok ? { ok: true, json: result.value } : { ok: false, lines: formatError(result.error).split("\n") };
+export interface DialogueFailure {
+  readonly ok: false;
+  /** The error message, formatted for display. */
+  readonly lines: readonly string[];
+  /** Set if the change was completed or started, or may have been because the response was lost. */
+  readonly isOperationStarted?: true;
+  /** The API's reason code. */
+  readonly reason?: ErrorCode | undefined;
+}
 
-export type DialogueInput =
-  TypedLine | { readonly kind: "answer"; readonly answer: DialogueRequestResult } | { readonly kind: "timeout" };
+export type DialogueRequestResult<Response extends DialogueResponse = DialogueResponse> = Response | DialogueFailure;
+
+/** The response to a request that the console executes without the API. It repeats the request's `do`. */
+export interface LocalResponse<Action extends string, Json> extends DialogueResponse {
+  readonly do: Action;
+  readonly json: Json;
+}
+
+export const toDialogueFailure = (error: AppError): DialogueFailure => ({
+  ok: false,
+  lines: formatError(error).split("\n"),
+});
+
+export const toLocalResponse = <Action extends string, Json>(
+  request: { readonly do: Action },
+  result: Result<Json, AppError>,
+): DialogueRequestResult<LocalResponse<NoInfer<Action>, NoInfer<Json>>> =>
+  result.ok ? { ok: true, do: request.do, json: result.value } : toDialogueFailure(result.error);
+
+export type DialogueInput<Response extends DialogueResponse = DialogueResponse> =
+  | TypedLine
+  | { readonly kind: "answer"; readonly answer: DialogueRequestResult<Response> }
+  | { readonly kind: "timeout" };
 
 export interface DialogueStep<S, R> {
   /** The next state, or undefined when the dialogue has ended. */
@@ -60,13 +81,17 @@ export function endDialogue(...lines: readonly string[]): { readonly lines: read
  * may have run.
  */
 export function endDialogueAfterFailure(
-  { lines, isOperationStarted }: DialogueRequestResult & { readonly ok: false },
+  { lines, isOperationStarted }: DialogueFailure,
   howToCheck: string | undefined,
 ): { readonly lines: readonly string[] } {
   return isOperationStarted === true && howToCheck !== undefined
     ? endDialogue(...lines, RESULT_UNKNOWN_MESSAGE, howToCheck)
     : endDialogue(...lines, NOTHING_CHANGED_MESSAGE);
 }
+
+/** Ends a dialogue after the operator typed something other than the confirmation phrase. */
+export const endDialogueAfterMismatch = (words: string): { readonly lines: readonly string[] } =>
+  endDialogue(`the input does not match "${words}"`, NOTHING_CHANGED_MESSAGE);
 
 export const isCancelInput = (input: DialogueInput): boolean =>
   input.kind === "cancel" || input.kind === "timeout" || (input.kind === "text" && /^q(uit)?$/i.test(input.text));

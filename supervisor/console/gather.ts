@@ -2,7 +2,6 @@
  * Collects the data for the console screen from the API's Unix socket, and from the files in /run while the API is
  * unreachable.
  */
-import type { ErrorCode } from "../../lib/core/error-code.ts";
 import type { ErrorBody, NodeAnswer } from "../../api/wire.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import { type BootFacts, type NodePaths, serverIdentityPath } from "../../lib/core/paths.ts";
@@ -11,7 +10,7 @@ import type { EventRecord } from "../../api/records.ts";
 import type { DialogueRequestResult } from "./dialogue.ts";
 import type { ConsoleView, ClaimCodeAndFingerprint } from "./model.ts";
 import { isRecoveryKeyRequired } from "./recovery-key-gate.ts";
-import type { ConsoleApiRequest } from "./request.ts";
+import type { ConsoleApiCaller, ConsoleApiRequest, ResponseTo } from "./request.ts";
 import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
 import { readDiskMoveMarker } from "../node/machine-change.ts";
 import { type BootstrapStatus, bootstrapStatusPath, parseBootstrapStatus } from "../node/bootstrap-status.ts";
@@ -45,9 +44,12 @@ export const createLocalApiGetter =
  * console.
  */
 export const createSocketApiCaller =
-  (socket: string, sleep: (ms: number) => Promise<void>) =>
-  async ({ method, path, body, ifMatch, isLong }: ConsoleApiRequest): Promise<DialogueRequestResult> => {
-    const send = async (): Promise<DialogueRequestResult> => {
+  (socket: string, sleep: (ms: number) => Promise<void>): ConsoleApiCaller =>
+  async <Request extends ConsoleApiRequest>({ method, path, body, ifMatch, isLong }: Request) => {
+    type Outcome = DialogueRequestResult<ResponseTo<Request>>;
+    // The node's own API is trusted to send the type that the route table declares.
+    const toResponse = (json: unknown) => ({ ok: true, method, path, isLong, json }) as ResponseTo<Request>;
+    const send = async (): Promise<Outcome> => {
       const response = await fetch(`http://localhost${path}`, {
         unix: socket,
         method,
@@ -60,22 +62,22 @@ export const createSocketApiCaller =
         signal: AbortSignal.timeout(isLong === true ? LONG_REQUEST_TIMEOUT_MS : 120_000),
       });
       const json: unknown = await response.json();
-      if (response.ok) return { ok: true, json };
+      if (response.ok) return toResponse(json);
       // A server error is not a refusal, because it can occur after part of the change was made.
       return {
         ok: false,
         lines: formatApiErrorLines(json, response.status),
-        reason: (json as { readonly reason?: ErrorCode } | null)?.reason,
+        reason: toErrorBody(json).reason,
         ...(response.status >= 500 || didRequestStartOperation(json) ? { isOperationStarted: true } : {}),
       };
     };
-    const pendingResponse = send().catch((error: unknown): DialogueRequestResult => ({
+    const pendingResponse = send().catch((error: unknown): Outcome => ({
       ok: false,
       lines: ["the node's API is not responding"],
       ...(isConnectFailure(error) ? {} : { isOperationStarted: true }),
     }));
     if (isLong !== true) return pendingResponse;
-    const assumedAccepted = sleep(ASSUME_ACCEPTED_AFTER_MS).then((): DialogueRequestResult => ({ ok: true, json: {} }));
+    const assumedAccepted = sleep(ASSUME_ACCEPTED_AFTER_MS).then(() => toResponse({}));
     return Promise.race([pendingResponse, assumedAccepted]);
   };
 
@@ -87,17 +89,19 @@ const isConnectFailure = (error: unknown): boolean =>
 const ASSUME_ACCEPTED_AFTER_MS = 10_000;
 const LONG_REQUEST_TIMEOUT_MS = 3_600_000;
 
+const toErrorBody = (json: unknown): Partial<ErrorBody> => (typeof json === "object" && json !== null ? json : {});
+
 /**
  * Returns true if an error response shows that the request had already started an operation. A plain refusal names no
  * operation, except that `busy` names the one that blocks it.
  */
 export function didRequestStartOperation(json: unknown): boolean {
-  const { operation, reason } = (typeof json === "object" && json !== null ? json : {}) as Partial<ErrorBody>;
+  const { operation, reason } = toErrorBody(json);
   return operation !== undefined && reason !== "busy";
 }
 
 export function formatApiErrorLines(json: unknown, status: number): readonly string[] {
-  const body = (typeof json === "object" && json !== null ? json : {}) as Partial<ErrorBody>;
+  const body = toErrorBody(json);
   return [
     `${status >= 500 ? "failed" : "refused"}: ${body.error ?? `status ${status}`}`,
     ...(body.problems ?? []).flatMap(({ path, message, hint }) => [

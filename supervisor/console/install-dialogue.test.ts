@@ -3,6 +3,7 @@ import fc from "fast-check";
 import type { InstallOffer, InstallOffersAnswer } from "../../api/wire.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { RECOVERY_KEY, WRONG_RECOVERY_KEY, scriptedTerminal } from "../../test/support/fake-encrypted-console.ts";
+import { playInput, withFakeResponses } from "../../test/support/play-dialogue.ts";
 import type { DialogueInput } from "./dialogue.ts";
 import { TERMINAL_COLUMNS } from "./frame.ts";
 import type { InstallDialogueStep } from "./install-dialogue.ts";
@@ -52,8 +53,7 @@ function playDialogue(lines: readonly (string | DialogueInput)[], first: Dialogu
   };
   let turn = record(startInstallDialogue(newKey));
   for (const each of [first, ...lines]) {
-    if (turn.state === undefined) throw new Error(`it was over before ${JSON.stringify(each)}`);
-    turn = record(advanceInstallDialogue(turn.state, typeof each === "string" ? parseTypedLine(each) : each));
+    turn = record(playInput(advanceInstallDialogue, turn, each));
   }
   return { isOver: turn.state === undefined, state: turn.state, last: turn.lines, frames, requests };
 }
@@ -193,7 +193,11 @@ describe("installing from the console", () => {
     );
     fc.assert(
       fc.property(fc.array(noise, { maxLength: 30 }), (lines) => {
-        let turn: InstallDialogueStep = advanceInstallDialogue({ at: "looking", newKey }, offersResponse());
+        let turn: InstallDialogueStep = playInput(
+          advanceInstallDialogue,
+          startInstallDialogue(newKey),
+          offersResponse(),
+        );
         for (const line of lines) {
           if (turn.state === undefined) break;
           turn = advanceInstallDialogue(turn.state, parseTypedLine(line));
@@ -250,10 +254,11 @@ describe("installing an encrypted system", () => {
 
   test.each([[[RECOVERY_KEY]], [["q"]], [[]]])("clears the key from a serial terminal after %p", async (typed) => {
     const { terminal, output } = scriptedTerminal(["1", "encrypt", ...typed]);
-    await runDialogue(terminal, startInstallDialogue(newKey), {
-      step: advanceInstallDialogue,
-      perform: async () => ({ ok: true, json: { ...offers, canEncrypt: true } }),
-    });
+    await runDialogue(
+      terminal,
+      startInstallDialogue(newKey),
+      withFakeResponses(advanceInstallDialogue, async () => ({ ok: true, json: { ...offers, canEncrypt: true } })),
+    );
     const parts = output().split(CLEAR_SCREEN_AND_SCROLLBACK);
     expect(parts.map((part) => part.includes(RECOVERY_KEY))).toEqual([true, false]);
   });

@@ -6,18 +6,19 @@ import type { InstallBody, InstallOffer, InstallOffersAnswer } from "../../api/w
 import type { Secret } from "../../lib/core/secret.ts";
 import { formatSize } from "../../lib/core/size.ts";
 import { TERMINAL_COLUMNS, toPrintableAscii, wrapConsoleLine } from "./frame.ts";
-import type { DialogueInput, DialogueStep } from "./dialogue.ts";
+import type { DialogueInput, DialogueRequestResult, DialogueStep } from "./dialogue.ts";
 import {
   formatConfirmationPrompt,
   isCancelInput,
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
   endDialogue,
+  endDialogueAfterMismatch,
   endDialogueAfterFailure,
   formatForTerminal,
 } from "./dialogue.ts";
 import { parseTypedRecoveryKey, promptForHiddenKey } from "./recovery-key-dialogue.ts";
-import type { ConsoleApiRequest } from "./request.ts";
+import type { ApiRequest, ResponseTo } from "./request.ts";
 
 interface ChosenDisks {
   readonly disk: InstallOffer;
@@ -42,7 +43,10 @@ export type InstallDialogueState =
   | { readonly at: "key-sent" | "key-held"; readonly body: InstallBody; readonly key: Secret }
   | { readonly at: "sent" };
 
-export type InstallDialogueStep = DialogueStep<InstallDialogueState, ConsoleApiRequest>;
+type InstallRequest = ApiRequest<"listInstallOffers" | "setRecoveryKey" | "install">;
+type InstallResponse = ResponseTo<InstallRequest>;
+
+export type InstallDialogueStep = DialogueStep<InstallDialogueState, InstallRequest>;
 
 /** Each disk takes up to three lines, so this many fill one screen together with the header and the prompt. */
 const DISKS_PER_PAGE = 6;
@@ -55,8 +59,11 @@ export const startInstallDialogue = (newKey: Secret): InstallDialogueStep => ({
   request: { method: "GET", path: "/v1/install" },
 });
 
-export function advanceInstallDialogue(state: InstallDialogueState, input: DialogueInput): InstallDialogueStep {
-  if (input.kind === "answer") return handleResponse(state, input);
+export function advanceInstallDialogue(
+  state: InstallDialogueState,
+  input: DialogueInput<InstallResponse>,
+): InstallDialogueStep {
+  if (input.kind === "answer") return handleResponse(state, input.answer);
   if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   switch (state.at) {
     case "looking":
@@ -75,8 +82,7 @@ export function advanceInstallDialogue(state: InstallDialogueState, input: Dialo
       return checkTypedKey(state.disks, state.newKey, input);
     case "confirm": {
       const words = installConfirmationPhrase(state);
-      if (!matchesTypedPhrase(input, words))
-        return endDialogue(`the input does not match "${words}"`, NOTHING_CHANGED_MESSAGE);
+      if (!matchesTypedPhrase(input, words)) return endDialogueAfterMismatch(words);
       const body = buildInstallBody(state);
       return state.savedKey === undefined ? sendInstallRequest(body) : sendRecoveryKey(body, state.savedKey);
     }
@@ -142,10 +148,9 @@ function checkTypedKey(disks: ChosenDisks, newKey: Secret, input: DialogueInput)
 
 function handleResponse(
   state: InstallDialogueState,
-  input: DialogueInput & { readonly kind: "answer" },
+  response: DialogueRequestResult<InstallResponse>,
 ): InstallDialogueStep {
-  const { answer } = input;
-  if (!answer.ok && answer.reason === "recovery-key-held" && state.at === "key-sent") {
+  if (!response.ok && response.reason === "recovery-key-held" && state.at === "key-sent") {
     const lines = [
       "this machine already holds a recovery key, from a client or an earlier attempt",
       "if you replace it with yours, that key will not unlock the node",
@@ -153,11 +158,11 @@ function handleResponse(
     ];
     return { state: { ...state, at: "key-held" }, lines };
   }
-  if (!answer.ok) return endDialogueAfterFailure(answer, state.at === "sent" ? HOW_TO_CHECK : undefined);
+  if (!response.ok) return endDialogueAfterFailure(response, state.at === "sent" ? HOW_TO_CHECK : undefined);
   if (state.at === "sent") return endDialogue("installation started; progress is shown on this console");
   if (state.at === "key-sent") return sendInstallRequest(state.body);
-  if (state.at !== "looking") return { state, lines: [] };
-  const offers = answer.json as InstallOffersAnswer;
+  if (state.at !== "looking" || response.method !== "GET") return { state, lines: [] };
+  const offers = response.json;
   if (offers.disks.length === 0) return endDialogue("no disks found", NOTHING_CHANGED_MESSAGE);
   return listDisks({ at: "disk", offers, page: 0, newKey: state.newKey });
 }

@@ -7,11 +7,12 @@ import { readSystemVolumeHeader, writeResetMarker } from "../../luks/system/head
 import type { SystemVolumeDevices } from "../../luks/system/model.ts";
 import { readTpmFacts } from "../../luks/volumes.ts";
 import { resumeBoot, unlockSystem } from "../encryption/unlock.ts";
-import { toDialogueResponse } from "./dialogue.ts";
+import { type DialogueRequestResult, toLocalResponse } from "./dialogue.ts";
 import { createNodeAddressReader } from "./gather.ts";
 import {
   type LockedNodeView,
   type LockedRequest,
+  type LockedResponse,
   advanceLockedDialogue,
   renderLockedMenu,
   startLockedDialogue,
@@ -31,7 +32,7 @@ export async function runLockedConsole(
 ): Promise<void> {
   const facts = await readLockedNodeFacts(host, devices);
   const readAddresses = createNodeAddressReader(host);
-  const perform = async (request: LockedRequest) => toDialogueResponse(await execute(host, devices, request));
+  const perform = (request: LockedRequest) => execute(host, devices, request);
   let displayed: readonly string[] | undefined;
   while (!signal.aborted) {
     const view = { ...facts, addresses: (await readAddresses()).map(({ link, address }) => `${link} ${address}`) };
@@ -79,19 +80,21 @@ async function execute(
   host: Host,
   devices: SystemVolumeDevices,
   request: LockedRequest,
-): Promise<Result<unknown, AppError>> {
+): Promise<DialogueRequestResult<LockedResponse>> {
   switch (request.do) {
-    case "unlock":
-      return unlockSystem(host, devices, { key: request.key, via: "console", bindToTpm: request.bindToTpm });
+    case "unlock": {
+      const { key, bindToTpm } = request;
+      return toLocalResponse(request, await unlockSystem(host, devices, { key, via: "console", bindToTpm }));
+    }
     case "resume":
-      return resumeBoot(host);
+      return toLocalResponse(request, await resumeBoot(host));
     case "erase": {
       const marked = await writeResetMarker(host, devices.state);
-      return marked.ok ? shutDown(host, "reboot") : marked;
+      return toLocalResponse(request, marked.ok ? await shutDown(host, "reboot") : marked);
     }
     case "reboot":
     case "poweroff":
-      return shutDown(host, request.do);
+      return toLocalResponse(request, await shutDown(host, request.do));
   }
 }
 

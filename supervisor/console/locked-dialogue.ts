@@ -5,8 +5,10 @@ import {
   type DialogueInput,
   type DialogueRequestResult,
   type DialogueStep,
+  type LocalResponse,
   NOTHING_CHANGED_MESSAGE,
   endDialogue,
+  endDialogueAfterMismatch,
   formatConfirmationPrompt,
   formatForTerminal,
   isCancelInput,
@@ -23,9 +25,12 @@ export interface LockedNodeView {
   readonly hasTpm2: boolean;
 }
 
+type LeavingAction = "resume" | "erase" | "reboot" | "poweroff";
+
 export type LockedRequest =
-  | { readonly do: "unlock"; readonly key: Secret; readonly bindToTpm: boolean }
-  | { readonly do: "resume" | "erase" | "reboot" | "poweroff" };
+  { readonly do: "unlock"; readonly key: Secret; readonly bindToTpm: boolean } | { readonly do: LeavingAction };
+
+export type LockedResponse = LocalResponse<"unlock", UnlockSystemAnswer> | LocalResponse<LeavingAction, unknown>;
 
 export type LockedDialogueState =
   | { readonly at: "key"; readonly hasTpm2: boolean }
@@ -97,7 +102,10 @@ export function startLockedDialogue(key: string, view: LockedNodeView): LockedDi
   }
 }
 
-export function advanceLockedDialogue(state: LockedDialogueState, input: DialogueInput): LockedDialogueStep {
+export function advanceLockedDialogue(
+  state: LockedDialogueState,
+  input: DialogueInput<LockedResponse>,
+): LockedDialogueStep {
   if (input.kind === "answer") return handleResponse(state, input.answer);
   if (state.at === "leaving") return input.kind === "timeout" ? { lines: [] } : { state, lines: [] };
   if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
@@ -116,16 +124,22 @@ export function advanceLockedDialogue(state: LockedDialogueState, input: Dialogu
         : promptForBinding(state.key, ["expected bind or skip, in lower case"]);
     }
     case "confirm":
-      if (!matchesTypedPhrase(input, state.words))
-        return endDialogue(`the input does not match "${state.words}"`, NOTHING_CHANGED_MESSAGE);
+      if (!matchesTypedPhrase(input, state.words)) return endDialogueAfterMismatch(state.words);
       return { state: { at: "leaving" }, lines: [state.done], request: state.request };
   }
 }
 
-function handleResponse(state: LockedDialogueState, response: DialogueRequestResult): LockedDialogueStep {
-  if (state.at !== "unlocking") return response.ok ? { state, lines: [] } : endDialogue(...response.lines);
-  if (!response.ok) return promptForHiddenKey({ at: "key", hasTpm2: state.hasTpm2 }, response.lines);
-  const { isBoundToTpm, problem } = response.json as UnlockSystemAnswer;
+function handleResponse(
+  state: LockedDialogueState,
+  response: DialogueRequestResult<LockedResponse>,
+): LockedDialogueStep {
+  if (!response.ok) {
+    return state.at === "unlocking"
+      ? promptForHiddenKey({ at: "key", hasTpm2: state.hasTpm2 }, response.lines)
+      : endDialogue(...response.lines);
+  }
+  if (response.do !== "unlock") return { state, lines: [] };
+  const { isBoundToTpm, problem } = response.json;
   return {
     state: { at: "leaving" },
     lines: formatForTerminal([

@@ -16,12 +16,13 @@ const directory = mkdtempSync(`${tmpdir()}/corium-console-`);
 afterAll(() => rmSync(directory, { recursive: true }));
 
 /** Sends a change to a server that writes `reply` and closes the connection. Without a reply, there is no server. */
-async function sendChange(reply?: string): Promise<DialogueInput> {
+async function sendChange(reply?: string): Promise<DialogueInput<never>> {
   const unix = `${mkdtempSync(`${directory}/`)}/api.sock`;
   const server =
     reply === undefined ? undefined : Bun.listen({ unix, socket: { data: (socket) => void socket.end(reply) } });
-  const answer = await createSocketApiCaller(unix, Bun.sleep)({ method: "POST", path: "/v1/change" });
+  const answer = await createSocketApiCaller(unix, Bun.sleep)({ method: "POST", path: "/v1/lifecycle/reboot" });
   server?.stop(true);
+  if (answer.ok) throw new Error("the request succeeded");
   return { kind: "answer", answer };
 }
 
@@ -29,15 +30,16 @@ const httpResponse = (status: number, body: string, length = body.length): strin
   `HTTP/1.1 ${status} X\r\nContent-Length: ${length}\r\n\r\n${body}`;
 
 const sent = { at: "sent", name: "n1", done: "done", request: { is: "moved" } } as const;
-const DIALOGUES: readonly [string, (input: DialogueInput) => { readonly lines: readonly string[] }, boolean][] = [
-  ["power and retry", (input) => advancePowerOrRetryDialogue(sent, input), true],
-  ["install", (input) => advanceInstallDialogue(sent, input), true],
-  ["unlock", (input) => advanceUnlockDialogue(sent, input), true],
-  ["previous document", (input) => advancePreviousDocumentDialogue(sent, input), true],
-  ["set time", (input) => advanceSetTimeDialogue(sent, input), false],
-  ["start array", (input) => advanceArrayDialogue(sent, input), false],
-  ["moved or clone", (input) => advanceMovedOrCloneDialogue(sent, input), false],
-];
+const DIALOGUES: readonly [string, (input: DialogueInput<never>) => { readonly lines: readonly string[] }, boolean][] =
+  [
+    ["power and retry", (input) => advancePowerOrRetryDialogue(sent, input), true],
+    ["install", (input) => advanceInstallDialogue(sent, input), true],
+    ["unlock", (input) => advanceUnlockDialogue(sent, input), true],
+    ["previous document", (input) => advancePreviousDocumentDialogue(sent, input), true],
+    ["set time", (input) => advanceSetTimeDialogue(sent, input), false],
+    ["start array", (input) => advanceArrayDialogue(sent, input), false],
+    ["moved or clone", (input) => advanceMovedOrCloneDialogue(sent, input), false],
+  ];
 
 describe.each(DIALOGUES)("%s", (_, advance, reportsNoChange) => {
   test.each([

@@ -9,6 +9,7 @@ import {
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
   endDialogue,
+  endDialogueAfterMismatch,
   endDialogueAfterFailure,
   formatForTerminal,
 } from "./dialogue.ts";
@@ -57,8 +58,7 @@ export function advanceMovedOrCloneDialogue(
   if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   if (state.at === "choice") return handleChoice(state.name, input.kind === "text" ? input.text.toLowerCase() : "");
   const { words, request } = state;
-  if (!matchesTypedPhrase(input, words))
-    return endDialogue(`the input does not match "${words}"`, NOTHING_CHANGED_MESSAGE);
+  if (!matchesTypedPhrase(input, words)) return endDialogueAfterMismatch(words);
   return { state: { at: "sent", request }, lines: ["sending the request"], request };
 }
 

@@ -2,14 +2,14 @@
  * Returns a function that executes the operator's "moved or clone" decision (console key `b`). It uses the API, or acts
  * directly on the machine if the API is turned off.
  */
-import { type AppError, formatError } from "../../lib/core/app-error.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { recordMoveToNewMachine, rebootAfterDiskMove } from "../node/machine-change.ts";
 import { RESET_UNIT, writeResetIntent } from "../node/reset-files.ts";
 import type { MovedOrCloneDecision } from "./moved-or-clone-dialogue.ts";
-import type { DialogueRequestResult } from "./dialogue.ts";
+import { type DialogueRequestResult, toDialogueFailure } from "./dialogue.ts";
 import type { ConsoleApiRequest } from "./request.ts";
 
 export const createMovedOrCloneDecisionHandler =
@@ -20,7 +20,7 @@ export const createMovedOrCloneDecisionHandler =
     const probe = await call({ method: "GET", path: "/v1/operations" });
     if (probe.ok) return call(toApiRequest(request));
     const result = await executeWithoutApi(host, paths, request);
-    return result.ok ? { ok: true, json: {} } : { ok: false, lines: formatError(result.error).split("\n") };
+    return result.ok ? { ok: true, json: {} } : toDialogueFailure(result.error);
   };
 
 function toApiRequest(request: MovedOrCloneDecision): ConsoleApiRequest {

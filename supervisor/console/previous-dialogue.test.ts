@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import type { ApplyAnswer, PreviousAnswer } from "../../api/wire.ts";
+import { playInput, responseInput } from "../../test/support/play-dialogue.ts";
 import type { DialogueInput } from "./dialogue.ts";
 import type { PreviousDocumentDialogueStep } from "./previous-dialogue.ts";
 import { startPreviousDocumentDialogue, advancePreviousDocumentDialogue } from "./previous-dialogue.ts";
 import type { ConsoleApiRequest } from "./request.ts";
-import { parseTypedLine } from "./typed-line.ts";
 
 const previous: PreviousAnswer = {
   document: "role: single\n",
@@ -25,14 +25,12 @@ const plan: ApplyAnswer = {
   warnings: [],
   etag: '"7-ab"',
 };
-const responseInput = (json: unknown): DialogueInput => ({ kind: "answer", answer: { ok: true, json } });
 
 function playDialogue(inputs: readonly (string | DialogueInput)[]) {
   const requests: ConsoleApiRequest[] = [];
   let turn: PreviousDocumentDialogueStep = startPreviousDocumentDialogue("n1");
   for (const each of inputs) {
-    if (turn.state === undefined) throw new Error("it was over before");
-    turn = advancePreviousDocumentDialogue(turn.state, typeof each === "string" ? parseTypedLine(each) : each);
+    turn = playInput(advancePreviousDocumentDialogue, turn, each);
     if (turn.request !== undefined) requests.push(turn.request);
   }
   return { turn, applied: requests.filter(({ path }) => path === "/v1/config") };

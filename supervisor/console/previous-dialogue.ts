@@ -3,17 +3,18 @@
  * applies it with the same checks as any other document.
  */
 import type { ApplyAnswer, PreviousAnswer } from "../../api/wire.ts";
-import type { DialogueInput, DialogueStep } from "./dialogue.ts";
+import type { DialogueInput, DialogueRequestResult, DialogueStep } from "./dialogue.ts";
 import {
   formatConfirmationPrompt,
   isCancelInput,
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
   endDialogue,
+  endDialogueAfterMismatch,
   endDialogueAfterFailure,
   formatForTerminal,
 } from "./dialogue.ts";
-import type { ConsoleApiRequest } from "./request.ts";
+import type { ApiRequest, LongApiRequest, ResponseTo } from "./request.ts";
 
 export type PreviousDocumentDialogueState = { readonly name: string } & (
   | { readonly at: "looking" }
@@ -22,7 +23,10 @@ export type PreviousDocumentDialogueState = { readonly name: string } & (
   | { readonly at: "sent" }
 );
 
-export type PreviousDocumentDialogueStep = DialogueStep<PreviousDocumentDialogueState, ConsoleApiRequest>;
+type PreviousDocumentRequest = ApiRequest<"getPreviousConfig" | "applyConfig"> | LongApiRequest<"applyConfig">;
+type PreviousDocumentResponse = ResponseTo<PreviousDocumentRequest>;
+
+export type PreviousDocumentDialogueStep = DialogueStep<PreviousDocumentDialogueState, PreviousDocumentRequest>;
 
 const HOW_TO_CHECK = "press c on the status screen to check whether the node matches its document";
 
@@ -37,14 +41,13 @@ export const startPreviousDocumentDialogue = (name: string): PreviousDocumentDia
 
 export function advancePreviousDocumentDialogue(
   state: PreviousDocumentDialogueState,
-  input: DialogueInput,
+  input: DialogueInput<PreviousDocumentResponse>,
 ): PreviousDocumentDialogueStep {
-  if (input.kind === "answer") return handleResponse(state, input);
+  if (input.kind === "answer") return handleResponse(state, input.answer);
   if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   if (state.at !== "confirm") return { state, lines: [] };
   const { name, previous, etag } = state;
-  if (!matchesTypedPhrase(input, name))
-    return endDialogue(`the input does not match "${name}"`, NOTHING_CHANGED_MESSAGE);
+  if (!matchesTypedPhrase(input, name)) return endDialogueAfterMismatch(name);
   return {
     state: { at: "sent", name },
     lines: ["sending the request"],
@@ -61,30 +64,23 @@ export function advancePreviousDocumentDialogue(
 
 function handleResponse(
   state: PreviousDocumentDialogueState,
-  { answer }: DialogueInput & { readonly kind: "answer" },
+  response: DialogueRequestResult<PreviousDocumentResponse>,
 ): PreviousDocumentDialogueStep {
-  if (!answer.ok) return endDialogueAfterFailure(answer, state.at === "sent" ? HOW_TO_CHECK : undefined);
+  if (!response.ok) return endDialogueAfterFailure(response, state.at === "sent" ? HOW_TO_CHECK : undefined);
   const { name } = state;
-  switch (state.at) {
-    case "looking": {
-      const previous = answer.json as PreviousAnswer;
-      return {
-        state: { at: "planning", name, previous },
-        lines: ["planning"],
-        request: { method: "POST", path: "/v1/config?dryRun=true", body: { document: previous.document } },
-      };
-    }
-    case "planning":
-      return promptForConfirmation(name, state.previous, answer.json as ApplyAnswer);
-    case "confirm":
-      return { state, lines: [] };
-    case "sent": {
-      const { status } = answer.json as Partial<ApplyAnswer>;
-      return endDialogue(
-        status === undefined ? "still applying; progress is shown on this console" : `done: ${status}`,
-      );
-    }
+  if (response.method === "GET") {
+    const previous = response.json;
+    return {
+      state: { at: "planning", name, previous },
+      lines: ["planning"],
+      request: { method: "POST", path: "/v1/config?dryRun=true", body: { document: previous.document } },
+    };
   }
+  if (response.isLong === true) {
+    const { status } = response.json;
+    return endDialogue(status === undefined ? "still applying; progress is shown on this console" : `done: ${status}`);
+  }
+  return state.at === "planning" ? promptForConfirmation(name, state.previous, response.json) : { state, lines: [] };
 }
 
 function promptForConfirmation(

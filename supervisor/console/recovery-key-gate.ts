@@ -4,7 +4,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { readSystemVolumeHeader } from "../../luks/system/header.ts";
 import { testSystemCredential } from "../../luks/system/volumes.ts";
-import { type DialogueRequestResult, toDialogueResponse } from "./dialogue.ts";
+import { type DialogueRequestResult, toDialogueFailure } from "./dialogue.ts";
 import { advanceRecoveryKeyDialogue, startRecoveryKeyDialogue } from "./recovery-key-dialogue.ts";
 import { type DialogueTerminal, runDialogue } from "./run-dialogue.ts";
 
@@ -48,7 +48,7 @@ export async function promptForRecoveryKey(
   const perform = async (key: Secret): Promise<DialogueRequestResult> => {
     const tested = await testSystemCredential(host, { role: "state", path }, key);
     isAccepted = tested.ok;
-    return toDialogueResponse(tested);
+    return tested.ok ? { ok: true, json: undefined } : toDialogueFailure(tested.error);
   };
   await runDialogue(terminal, startRecoveryKeyDialogue(), { step: advanceRecoveryKeyDialogue, perform, signal });
   return isAccepted;

@@ -2,9 +2,9 @@ import { expect, test } from "bun:test";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { InstallationWithRenewalPlan } from "../first-boot/renew-system.ts";
+import { playInput, responseInput } from "../../test/support/play-dialogue.ts";
 import type { DialogueInput } from "./dialogue.ts";
 import { startOsRenewalDialogue, type RenewDialogueRequest, advanceOsRenewalDialogue } from "./renew-dialogue.ts";
-import { parseTypedLine } from "./typed-line.ts";
 
 const offer = (node: string): InstallationWithRenewalPlan => ({
   disks: `the disk of ${node}`,
@@ -14,14 +14,13 @@ const refused: InstallationWithRenewalPlan = {
   disks: "/dev/sdc",
   plan: fail("older", "it is older", { hint: "take a later one" }),
 };
-const responseInput = (json: unknown): DialogueInput => ({ kind: "answer", answer: { ok: true, json } });
 
 function playDialogue(offers: readonly InstallationWithRenewalPlan[], ...inputs: readonly (string | DialogueInput)[]) {
   const requests: RenewDialogueRequest[] = [];
   let turn = startOsRenewalDialogue();
   for (const each of [responseInput(offers), ...inputs]) {
     if (turn.state === undefined) break;
-    turn = advanceOsRenewalDialogue(turn.state, typeof each === "string" ? parseTypedLine(each) : each);
+    turn = playInput(advanceOsRenewalDialogue, turn, each);
     if (turn.request !== undefined) requests.push(turn.request);
   }
   return { lines: turn.lines, requests };

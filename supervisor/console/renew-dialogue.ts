@@ -5,18 +5,22 @@
 import { formatWarningLine } from "../node/bootstrap-status.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { InstallationWithRenewalPlan, OsRenewalResult } from "../first-boot/renew-system.ts";
-import type { DialogueInput, DialogueStep } from "./dialogue.ts";
+import type { DialogueInput, DialogueStep, LocalResponse } from "./dialogue.ts";
 import {
   formatConfirmationPrompt,
   isCancelInput,
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
   endDialogue,
+  endDialogueAfterMismatch,
   formatForTerminal,
 } from "./dialogue.ts";
 
 export type RenewDialogueRequest =
   { readonly do: "list" } | { readonly do: "renew"; readonly installation: string; readonly agreed: readonly string[] };
+
+export type RenewDialogueResponse =
+  LocalResponse<"list", readonly InstallationWithRenewalPlan[]> | LocalResponse<"renew", OsRenewalResult>;
 
 type RenewDialogueState =
   | { readonly at: "looking" }
@@ -32,13 +36,14 @@ export const startOsRenewalDialogue = (): OsRenewalDialogueStep => ({
   request: { do: "list" },
 });
 
-export function advanceOsRenewalDialogue(state: RenewDialogueState, input: DialogueInput): OsRenewalDialogueStep {
+export function advanceOsRenewalDialogue(
+  state: RenewDialogueState,
+  input: DialogueInput<RenewDialogueResponse>,
+): OsRenewalDialogueStep {
   if (input.kind === "answer") {
     const { answer } = input;
     if (!answer.ok) return endDialogue(...answer.lines);
-    return state.at === "looking"
-      ? promptForInstallation(answer.json as readonly InstallationWithRenewalPlan[])
-      : reportOutcome(answer.json as OsRenewalResult);
+    return answer.do === "list" ? promptForInstallation(answer.json) : reportOutcome(answer.json);
   }
   if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   switch (state.at) {
@@ -50,8 +55,7 @@ export function advanceOsRenewalDialogue(state: RenewDialogueState, input: Dialo
       return offer === undefined ? promptForInstallation(state.offers) : promptForConfirmation(offer);
     }
     case "confirm":
-      if (!matchesTypedPhrase(input, state.words))
-        return endDialogue(`the input does not match "${state.words}"`, NOTHING_CHANGED_MESSAGE);
+      if (!matchesTypedPhrase(input, state.words)) return endDialogueAfterMismatch(state.words);
       return { state: { at: "sent" }, lines: ["renewing"], request: state.request };
   }
 }

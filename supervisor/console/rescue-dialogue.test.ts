@@ -2,6 +2,7 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import type { RescueFilesystem } from "../operations/rescue-filesystems.ts";
 import type { RescueTargetSystem, RescueInspection } from "../operations/rescue.ts";
+import { playInput, responseInput } from "../../test/support/play-dialogue.ts";
 import type { DialogueInput } from "./dialogue.ts";
 import type { RescueMenuRequest, RescueMenuStep } from "./rescue-dialogue.ts";
 import { startRescueMenu, advanceRescueMenu } from "./rescue-dialogue.ts";
@@ -28,14 +29,12 @@ const inspection = (more: Partial<RescueInspection> = {}): RescueInspection => (
   problems: [],
   ...more,
 });
-const responseInput = (json: unknown): DialogueInput => ({ kind: "answer", answer: { ok: true, json } });
 
 function playDialogue(inputs: readonly (string | DialogueInput)[], machine = inspection()) {
   const requests: RescueMenuRequest[] = [];
-  let turn: RescueMenuStep = advanceRescueMenu({ at: "looking", before: [] }, responseInput(machine));
+  let turn: RescueMenuStep = playInput(advanceRescueMenu, startRescueMenu(), responseInput(machine));
   for (const each of inputs) {
-    if (turn.state === undefined) throw new Error("the menu never ends by itself");
-    turn = advanceRescueMenu(turn.state, typeof each === "string" ? parseTypedLine(each) : each);
+    turn = playInput(advanceRescueMenu, turn, each);
     if (turn.request !== undefined) requests.push(turn.request);
   }
   return { turn, requests, changes: requests.filter(({ do: what }) => what !== "look" && what !== "volumes") };
@@ -171,7 +170,7 @@ describe("the rescue menu", () => {
 
   test("still shows the menu when inspecting the machine fails", () => {
     const inspectionFailure: DialogueInput = { kind: "answer", answer: { ok: false, lines: ["lsblk failed"] } };
-    const { state: next, lines } = advanceRescueMenu({ at: "looking", before: [] }, inspectionFailure);
+    const { state: next, lines } = playInput(advanceRescueMenu, startRescueMenu(), inspectionFailure);
     expect([next?.at, lines.includes("problem: lsblk failed")]).toEqual(["menu", true]);
   });
 
@@ -186,9 +185,9 @@ describe("the rescue menu", () => {
         let turn: RescueMenuStep = startRescueMenu();
         for (const line of lines) {
           if (turn.request?.do === "look" && turn.state !== undefined)
-            turn = advanceRescueMenu(turn.state, responseInput(inspection()));
+            turn = playInput(advanceRescueMenu, turn, responseInput(inspection()));
           if (turn.request?.do === "volumes" && turn.state !== undefined)
-            turn = advanceRescueMenu(turn.state, responseInput(["v"]));
+            turn = playInput(advanceRescueMenu, turn, responseInput(["v"]));
           const isKeyAsked = turn.state?.at === "key";
           if (turn.state === undefined) throw new Error("the menu never ends by itself");
           turn = advanceRescueMenu(turn.state, parseTypedLine(line));

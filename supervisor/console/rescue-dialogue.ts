@@ -4,7 +4,7 @@
  */
 import type { RescueFilesystem } from "../operations/rescue-filesystems.ts";
 import type { RescueTargetSystem, RescueInspection } from "../operations/rescue.ts";
-import type { DialogueRequestResult, DialogueInput, DialogueStep } from "./dialogue.ts";
+import type { DialogueRequestResult, DialogueInput, DialogueStep, LocalResponse } from "./dialogue.ts";
 import { formatVolumeKeyPrompt } from "./unlock-dialogue.ts";
 import {
   formatConfirmationPrompt,
@@ -25,6 +25,13 @@ export type RescueMenuRequest =
   | { readonly do: "unlock"; readonly name: string; readonly key: string }
   | { readonly do: "addresses" }
   | { readonly do: "leave"; readonly way: "start" | "reboot" | "poweroff" };
+
+export type RescueMenuResponse =
+  | LocalResponse<"look", RescueInspection>
+  | LocalResponse<"volumes", readonly string[]>
+  /** The lines of output are shown above the menu. */
+  | LocalResponse<"reset" | "repair" | "unlock" | "addresses", readonly string[]>
+  | LocalResponse<"re-key" | "ask-about-renewal" | "leave", unknown>;
 
 export type RescueMenuState =
   | { readonly at: "looking"; readonly before: readonly string[] }
@@ -64,7 +71,7 @@ export const startRescueMenu = (before: readonly string[] = []): RescueMenuStep 
   request: { do: "look" },
 });
 
-export function advanceRescueMenu(state: RescueMenuState, input: DialogueInput): RescueMenuStep {
+export function advanceRescueMenu(state: RescueMenuState, input: DialogueInput<RescueMenuResponse>): RescueMenuStep {
   if (input.kind === "answer") return handleResponse(state, input.answer);
   if (state.at === "menu") return handleMenuKey(state.inspection, input);
   if (state.at === "leaving") return input.kind === "timeout" ? startRescueMenu() : { state, lines: [] };
@@ -109,20 +116,34 @@ export function advanceRescueMenu(state: RescueMenuState, input: DialogueInput):
   }
 }
 
-function handleResponse(state: RescueMenuState, response: DialogueRequestResult): RescueMenuStep {
-  if (state.at === "looking") {
-    if (response.ok) return showMenu(response.json as RescueInspection, state.before);
+function handleResponse(state: RescueMenuState, response: DialogueRequestResult<RescueMenuResponse>): RescueMenuStep {
+  const before = state.at === "looking" ? state.before : [];
+  const done = "done" in state ? state.done : "";
+  if (!response.ok) {
+    if (state.at !== "looking") return startRescueMenu(formatForTerminal(response.lines));
     const emptyInspection = { isLive: false, hostname: "corium", systems: [], filesystems: [], addresses: [] };
-    return showMenu({ ...emptyInspection, problems: response.lines }, state.before);
+    return showMenu({ ...emptyInspection, problems: response.lines }, before);
   }
-  if (!response.ok) return startRescueMenu(formatForTerminal(response.lines));
-  if (state.at === "leaving") return { state, lines: [state.done] };
-  if (state.at === "seeking") return chooseVolume(response.json as readonly string[]);
-  const outputLines = Array.isArray(response.json) ? response.json.filter((line) => typeof line === "string") : [];
-  return startRescueMenu(
-    formatForTerminal([...outputLines, state.at === "sent" ? state.done : ""].filter((line) => line !== "")),
-  );
+  switch (response.do) {
+    case "look":
+      return showMenu(response.json, before);
+    case "volumes":
+      return chooseVolume(response.json);
+    case "leave":
+      return { state, lines: [done] };
+    case "re-key":
+    case "ask-about-renewal":
+      return reportOutcome([done]);
+    case "reset":
+    case "repair":
+    case "unlock":
+    case "addresses":
+      return reportOutcome([...response.json, done]);
+  }
 }
+
+const reportOutcome = (lines: readonly string[]): RescueMenuStep =>
+  startRescueMenu(formatForTerminal(lines.filter((line) => line !== "")));
 
 function showMenu(inspection: RescueInspection, before: readonly string[]): RescueMenuStep {
   const { systems, addresses, problems, isLive } = inspection;

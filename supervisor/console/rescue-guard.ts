@@ -1,8 +1,10 @@
 /** Asks for the recovery key before the rescue menu of an encrypted node executes a request. */
-import { type DialogueRequestResult, NOTHING_CHANGED_MESSAGE } from "./dialogue.ts";
+import { type DialogueRequestResult, type DialogueResponse, NOTHING_CHANGED_MESSAGE } from "./dialogue.ts";
 import type { RescueMenuRequest } from "./rescue-dialogue.ts";
 
-type ExecuteRequest = (request: RescueMenuRequest) => Promise<DialogueRequestResult>;
+type ExecuteRequest<Response extends DialogueResponse> = (
+  request: RescueMenuRequest,
+) => Promise<DialogueRequestResult<Response>>;
 
 export interface RescueGuardPorts {
   readonly isKeyRequired: () => Promise<boolean>;
@@ -17,7 +19,10 @@ const isFreeRequest = (request: RescueMenuRequest): boolean =>
   request.do === "look" || request.do === "leave" || (request.do === "reset" && request.isWipingDisks);
 
 /** A correct key is valid for one action. It is forgotten when the menu is drawn again, which begins with `look`. */
-export function guardRescueRequests(execute: ExecuteRequest, ports: RescueGuardPorts): ExecuteRequest {
+export function guardRescueRequests<Response extends DialogueResponse>(
+  execute: ExecuteRequest<Response>,
+  ports: RescueGuardPorts,
+): ExecuteRequest<Response> {
   let isKeyAccepted = false;
   return async (request) => {
     if (request.do === "look") isKeyAccepted = false;

@@ -26,11 +26,16 @@ import type { RescueService } from "../operations/rescue.ts";
 import { createRescueService } from "../operations/rescue.ts";
 import { createEncryptedVolumeService } from "../node/volumes.ts";
 import { runDialogue } from "./run-dialogue.ts";
-import { type DialogueRequestResult, formatForTerminal, toDialogueResponse } from "./dialogue.ts";
+import { type DialogueRequestResult, formatForTerminal, toDialogueFailure, toLocalResponse } from "./dialogue.ts";
 import { isRecoveryKeyRequired, promptForRecoveryKey } from "./recovery-key-gate.ts";
 import { guardRescueRequests } from "./rescue-guard.ts";
-import { startOsRenewalDialogue, type RenewDialogueRequest, advanceOsRenewalDialogue } from "./renew-dialogue.ts";
-import type { RescueMenuRequest } from "./rescue-dialogue.ts";
+import {
+  startOsRenewalDialogue,
+  type RenewDialogueRequest,
+  type RenewDialogueResponse,
+  advanceOsRenewalDialogue,
+} from "./renew-dialogue.ts";
+import type { RescueMenuRequest, RescueMenuResponse } from "./rescue-dialogue.ts";
 import { startRescueMenu, advanceRescueMenu } from "./rescue-dialogue.ts";
 import { createLineBufferedTerminal } from "./terminal.ts";
 import { runWithTty, type Tty } from "./tty.ts";
@@ -66,16 +71,14 @@ async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
   const terminal = createLineBufferedTerminal(tty, host, io.signal);
   const report = (line: string): void => void terminal.write(`\r\n${formatForTerminal([line]).join("\r\n")}`);
   const live = { host, paths, boot, readInventory: readDisks, report };
-  const execute = async (request: RescueMenuRequest): Promise<DialogueRequestResult> => {
-    if (request.do !== "ask-about-renewal") return toDialogueResponse(await executeRescueRequest(rescue, request));
-    const performRenewal = async (renewRequest: RenewDialogueRequest): Promise<DialogueRequestResult> =>
-      toDialogueResponse(await executeRenewRequest(live, renewRequest));
+  const execute = async (request: RescueMenuRequest): Promise<DialogueRequestResult<RescueMenuResponse>> => {
+    if (request.do !== "ask-about-renewal") return executeRescueRequest(rescue, request);
     await runDialogue(terminal, startOsRenewalDialogue(), {
       step: advanceOsRenewalDialogue,
-      perform: performRenewal,
+      perform: (renewRequest) => executeRenewRequest(live, renewRequest),
       signal: io.signal,
     });
-    return { ok: true, json: undefined };
+    return { ok: true, do: request.do, json: undefined };
   };
   const perform = guardRescueRequests(execute, {
     isKeyRequired: () => isRecoveryKeyRequired({ host, paths, boot, isBlank: rescue.isBlank }),
@@ -105,12 +108,12 @@ async function executeRenewRequest(
     readonly boot: BootFacts;
   },
   request: RenewDialogueRequest,
-): Promise<Result<unknown, AppError>> {
+): Promise<DialogueRequestResult<RenewDialogueResponse>> {
   const cmdline = await live.host.files.readText("/proc/cmdline");
   const medium = cmdline.ok ? await readBootMediaRelease({ ...live, version, cmdline: cmdline.value }) : cmdline;
-  if (!medium.ok) return medium;
+  if (!medium.ok) return toDialogueFailure(medium.error);
   const state = await openState(live.paths);
-  if (!state.ok) return state;
+  if (!state.ok) return toDialogueFailure(state.error);
   const requester = { kind: "console" } as const;
   const ports: SystemRenewalDependencies = {
     ...live,
@@ -122,34 +125,34 @@ async function executeRenewRequest(
     registerBootEntries: (registration) => registerUefiBootEntries(live.host, registration),
   };
   try {
-    return await (request.do === "list"
-      ? listRenewableInstallations(ports)
-      : renewInstalledOs(ports, request.installation, request.agreed));
+    return request.do === "list"
+      ? toLocalResponse(request, await listRenewableInstallations(ports))
+      : toLocalResponse(request, await renewInstalledOs(ports, request.installation, request.agreed));
   } finally {
     state.value.close();
   }
 }
 
-function executeRescueRequest(
+async function executeRescueRequest(
   rescue: RescueService,
   request: Exclude<RescueMenuRequest, { readonly do: "ask-about-renewal" }>,
-): Promise<Result<unknown, AppError>> {
+): Promise<DialogueRequestResult<RescueMenuResponse>> {
   switch (request.do) {
     case "look":
-      return rescue.look();
+      return toLocalResponse(request, await rescue.look());
     case "re-key":
-      return rescue.reKey(request.device);
+      return toLocalResponse(request, await rescue.reKey(request.device));
     case "reset":
-      return rescue.reset(request.device, request.isWipingDisks);
+      return toLocalResponse(request, await rescue.reset(request.device, request.isWipingDisks));
     case "repair":
-      return rescue.repair(request.device);
+      return toLocalResponse(request, await rescue.repair(request.device));
     case "volumes":
-      return rescue.lockedVolumes();
+      return toLocalResponse(request, await rescue.lockedVolumes());
     case "unlock":
-      return rescue.unlock(request.name, new Secret("key", request.key));
+      return toLocalResponse(request, await rescue.unlock(request.name, new Secret("key", request.key)));
     case "addresses":
-      return rescue.askForAddresses();
+      return toLocalResponse(request, await rescue.askForAddresses());
     case "leave":
-      return rescue.leave(request.way);
+      return toLocalResponse(request, await rescue.leave(request.way));
   }
 }

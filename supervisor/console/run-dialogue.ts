@@ -1,12 +1,12 @@
 /** Runs a dialogue on a terminal: displays each step, executes its request, and waits for a line of input. */
-import type { DialogueRequestResult, DialogueInput, DialogueStep } from "./dialogue.ts";
+import type { DialogueRequestResult, DialogueInput, DialogueResponse, DialogueStep } from "./dialogue.ts";
 import { DIALOGUE_INPUT_TIMEOUT_MS } from "./dialogue.ts";
 import { parseTypedLine } from "./typed-line.ts";
 import { CLEAR_SCREEN_AND_SCROLLBACK, renderSerialOutput, renderFullRepaint } from "./writer.ts";
 
-export interface DialogueHandlers<S, R> {
-  readonly step: (state: S, input: DialogueInput) => DialogueStep<S, R>;
-  readonly perform: (request: R) => Promise<DialogueRequestResult>;
+export interface DialogueHandlers<S, R, Response extends DialogueResponse> {
+  readonly step: (state: S, input: DialogueInput<Response>) => DialogueStep<S, R>;
+  readonly perform: (request: R) => Promise<DialogueRequestResult<Response>>;
   readonly signal?: AbortSignal;
 }
 
@@ -23,10 +23,10 @@ export interface DialogueTerminal {
 
 const ROWS = 23;
 
-export async function runDialogue<S, R>(
+export async function runDialogue<S, R, Response extends DialogueResponse>(
   terminal: DialogueTerminal,
   first: DialogueStep<S, R>,
-  { step, perform, signal }: DialogueHandlers<S, R>,
+  { step, perform, signal }: DialogueHandlers<S, R, Response>,
 ): Promise<void> {
   let current = first;
   while (signal?.aborted !== true) {

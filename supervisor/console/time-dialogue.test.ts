@@ -1,20 +1,19 @@
 import { expect, test } from "bun:test";
+import { playInput, responseInput } from "../../test/support/play-dialogue.ts";
 import type { DialogueInput } from "./dialogue.ts";
 import { renderKeyHelpLine } from "./frame.ts";
 import type { SetTimeDialogueStep } from "./time-dialogue.ts";
 import { startSetTimeDialogue, advanceSetTimeDialogue } from "./time-dialogue.ts";
-import { parseTypedLine } from "./typed-line.ts";
 
 function playDialogue(inputs: readonly (string | DialogueInput)[]): readonly SetTimeDialogueStep[] {
-  const turns = [startSetTimeDialogue("n1")];
+  let turn = startSetTimeDialogue("n1");
+  const turns = [turn];
   for (const each of inputs) {
-    const state = turns.at(-1)?.state;
-    if (state === undefined) throw new Error("it was over before");
-    turns.push(advanceSetTimeDialogue(state, typeof each === "string" ? parseTypedLine(each) : each));
+    turn = playInput(advanceSetTimeDialogue, turn, each);
+    turns.push(turn);
   }
   return turns;
 }
-const responseInput = (json: unknown): DialogueInput => ({ kind: "answer", answer: { ok: true, json } });
 const wrongClockResponse = responseInput({ now: "1970-01-01T00:03:00.000Z", synchronized: false });
 
 test("sets the clock to a time typed at the console", () => {

@@ -2,18 +2,18 @@
  * Pure state machine for the console key `s`, which lets the operator set the clock of a machine that has no NTP server
  * and no clock battery.
  */
-import type { TimeAnswer } from "../../api/wire.ts";
-import type { DialogueInput, DialogueStep } from "./dialogue.ts";
+import type { DialogueInput, DialogueRequestResult, DialogueStep } from "./dialogue.ts";
 import {
   formatConfirmationPrompt,
   isCancelInput,
   matchesTypedPhrase,
   NOTHING_CHANGED_MESSAGE,
   endDialogue,
+  endDialogueAfterMismatch,
   endDialogueAfterFailure,
   formatForTerminal,
 } from "./dialogue.ts";
-import type { ConsoleApiRequest } from "./request.ts";
+import type { ApiRequest, ResponseTo } from "./request.ts";
 
 export type SetTimeDialogueState = { readonly name: string } & (
   | { readonly at: "looking" }
@@ -22,7 +22,10 @@ export type SetTimeDialogueState = { readonly name: string } & (
   | { readonly at: "sent" }
 );
 
-export type SetTimeDialogueStep = DialogueStep<SetTimeDialogueState, ConsoleApiRequest>;
+type SetTimeRequest = ApiRequest<"getTime" | "setTime">;
+type SetTimeResponse = ResponseTo<SetTimeRequest>;
+
+export type SetTimeDialogueStep = DialogueStep<SetTimeDialogueState, SetTimeRequest>;
 
 const HOW_TO_CHECK = "press s on the status screen to read the clock";
 
@@ -32,8 +35,11 @@ export const startSetTimeDialogue = (name: string): SetTimeDialogueStep => ({
   request: { method: "GET", path: "/v1/time" },
 });
 
-export function advanceSetTimeDialogue(state: SetTimeDialogueState, input: DialogueInput): SetTimeDialogueStep {
-  if (input.kind === "answer") return handleResponse(state, input);
+export function advanceSetTimeDialogue(
+  state: SetTimeDialogueState,
+  input: DialogueInput<SetTimeResponse>,
+): SetTimeDialogueStep {
+  if (input.kind === "answer") return handleResponse(state, input.answer);
   if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   const { name } = state;
   switch (state.at) {
@@ -53,8 +59,7 @@ export function advanceSetTimeDialogue(state: SetTimeDialogueState, input: Dialo
       };
     }
     case "confirm":
-      if (!matchesTypedPhrase(input, name))
-        return endDialogue(`the input does not match "${name}"`, NOTHING_CHANGED_MESSAGE);
+      if (!matchesTypedPhrase(input, name)) return endDialogueAfterMismatch(name);
       return {
         state: { at: "sent", name },
         lines: ["setting the clock"],
@@ -65,12 +70,12 @@ export function advanceSetTimeDialogue(state: SetTimeDialogueState, input: Dialo
 
 function handleResponse(
   state: SetTimeDialogueState,
-  { answer }: DialogueInput & { readonly kind: "answer" },
+  response: DialogueRequestResult<SetTimeResponse>,
 ): SetTimeDialogueStep {
-  if (!answer.ok && state.at === "sent" && answer.isOperationStarted === true)
-    return endDialogueAfterFailure(answer, HOW_TO_CHECK);
-  if (!answer.ok) return endDialogue(...answer.lines);
-  const { now, synchronized, latest } = answer.json as TimeAnswer;
+  if (!response.ok && state.at === "sent" && response.isOperationStarted === true)
+    return endDialogueAfterFailure(response, HOW_TO_CHECK);
+  if (!response.ok) return endDialogue(...response.lines);
+  const { now, synchronized, latest } = response.json;
   if (state.at === "sent") return endDialogue(`the clock is now ${formatUtcMinute(now)}`);
   if (!synchronized) return promptForTime(state.name, now);
   const synchronizedMessage = `the clock is synchronized by NTP and reads ${formatUtcMinute(now)}`;

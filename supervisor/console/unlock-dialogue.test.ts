@@ -1,19 +1,17 @@
 import { describe, expect, test } from "bun:test";
+import { playInput, responseInput, withFakeResponses } from "../../test/support/play-dialogue.ts";
 import type { DialogueRequestResult, DialogueInput } from "./dialogue.ts";
 import { runDialogue, type DialogueTerminal } from "./run-dialogue.ts";
-import { parseTypedLine } from "./typed-line.ts";
 import type { UnlockDialogueStep } from "./unlock-dialogue.ts";
 import { startUnlockDialogue, advanceUnlockDialogue } from "./unlock-dialogue.ts";
 
 function playDialogue(inputs: readonly (string | DialogueInput)[]): UnlockDialogueStep {
   let turn: UnlockDialogueStep = startUnlockDialogue();
   for (const each of inputs) {
-    if (turn.state === undefined) throw new Error("it was over before");
-    turn = advanceUnlockDialogue(turn.state, typeof each === "string" ? parseTypedLine(each) : each);
+    turn = playInput(advanceUnlockDialogue, turn, each);
   }
   return turn;
 }
-const responseInput = (json: unknown): DialogueInput => ({ kind: "answer", answer: { ok: true, json } });
 const node = (states: Readonly<Record<string, string>>): DialogueInput =>
   responseInput({ storage: { volumes: Object.entries(states).map(([name, state]) => ({ name, state })) } });
 
@@ -89,7 +87,7 @@ describe("on a terminal", () => {
       const json = request.body === undefined ? { storage: { volumes: [{ name: "v", state: "locked" }] } } : {};
       return { ok: true, json: { boundAnew: false, problems: [], ...json } };
     };
-    await runDialogue(terminal, startUnlockDialogue(), { step: advanceUnlockDialogue, perform });
+    await runDialogue(terminal, startUnlockDialogue(), withFakeResponses(advanceUnlockDialogue, perform));
     return { echo, asked };
   }
 

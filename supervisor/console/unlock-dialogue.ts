@@ -2,8 +2,7 @@
  * Pure state machine for the console key `u`, which opens a locked encrypted volume with a key that is typed without
  * echo.
  */
-import type { NodeAnswer, UnlockAnswer } from "../../api/wire.ts";
-import type { DialogueInput, DialogueStep } from "./dialogue.ts";
+import type { DialogueInput, DialogueRequestResult, DialogueStep } from "./dialogue.ts";
 import {
   isCancelInput,
   NOTHING_CHANGED_MESSAGE,
@@ -11,7 +10,7 @@ import {
   endDialogueAfterFailure,
   formatForTerminal,
 } from "./dialogue.ts";
-import type { ConsoleApiRequest } from "./request.ts";
+import type { ApiRequest, ResponseTo } from "./request.ts";
 
 export type UnlockDialogueState =
   | { readonly at: "looking" }
@@ -19,7 +18,10 @@ export type UnlockDialogueState =
   | { readonly at: "typing"; readonly name: string }
   | { readonly at: "sent"; readonly name: string };
 
-export type UnlockDialogueStep = DialogueStep<UnlockDialogueState, ConsoleApiRequest>;
+type UnlockRequest = ApiRequest<"getNode" | "unlockVolume">;
+type UnlockResponse = ResponseTo<UnlockRequest>;
+
+export type UnlockDialogueStep = DialogueStep<UnlockDialogueState, UnlockRequest>;
 
 const HOW_TO_CHECK = "check on the status screen whether the volume is still locked";
 
@@ -29,8 +31,11 @@ export const startUnlockDialogue = (): UnlockDialogueStep => ({
   request: { method: "GET", path: "/v1/node" },
 });
 
-export function advanceUnlockDialogue(state: UnlockDialogueState, input: DialogueInput): UnlockDialogueStep {
-  if (input.kind === "answer") return handleResponse(state, input);
+export function advanceUnlockDialogue(
+  state: UnlockDialogueState,
+  input: DialogueInput<UnlockResponse>,
+): UnlockDialogueStep {
+  if (input.kind === "answer") return handleResponse(state, input.answer);
   if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   switch (state.at) {
     case "looking":
@@ -54,19 +59,19 @@ export function advanceUnlockDialogue(state: UnlockDialogueState, input: Dialogu
 
 function handleResponse(
   state: UnlockDialogueState,
-  { answer }: DialogueInput & { readonly kind: "answer" },
+  response: DialogueRequestResult<UnlockResponse>,
 ): UnlockDialogueStep {
-  if (!answer.ok) return endDialogueAfterFailure(answer, state.at === "sent" ? HOW_TO_CHECK : undefined);
-  if (state.at === "sent") {
-    const { boundAnew, problems } = answer.json as UnlockAnswer;
+  if (!response.ok) return endDialogueAfterFailure(response, state.at === "sent" ? HOW_TO_CHECK : undefined);
+  if (state.at === "sent" && response.method === "POST") {
+    const { boundAnew, problems } = response.json;
     return endDialogue(
       `volume ${state.name} is unlocked`,
       ...(boundAnew ? ["the TPM will unlock it automatically again from the next boot"] : []),
       ...problems.map((text) => `warning: ${text}`),
     );
   }
-  if (state.at !== "looking") return { state, lines: [] };
-  const { storage } = answer.json as NodeAnswer;
+  if (state.at !== "looking" || response.method !== "GET") return { state, lines: [] };
+  const { storage } = response.json;
   const names = (storage.volumes ?? []).filter((volume) => volume.state === "locked").map(({ name }) => name);
   const [only, ...more] = names;
   if (only === undefined) return endDialogue("no volume is locked", NOTHING_CHANGED_MESSAGE);

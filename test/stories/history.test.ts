@@ -14,8 +14,8 @@ import {
   advancePreviousDocumentDialogue,
 } from "../../supervisor/console/previous-dialogue.ts";
 import type { ConsoleApiRequest } from "../../supervisor/console/request.ts";
-import { parseTypedLine } from "../../supervisor/console/typed-line.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
+import { playInput } from "../support/play-dialogue.ts";
 import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
@@ -85,10 +85,11 @@ async function typeAtConsole(...words: readonly string[]): Promise<string> {
     output.push(...dialogStep.lines);
     const { state, request } = dialogStep;
     if (state === undefined) return output.join("\n");
-    dialogStep =
+    const input =
       request === undefined
-        ? advancePreviousDocumentDialogue(state, parseTypedLine(remaining.shift() ?? "q"))
-        : advancePreviousDocumentDialogue(state, { kind: "answer", answer: await callApi(request) });
+        ? (remaining.shift() ?? "q")
+        : ({ kind: "answer", answer: await callApi(request) } as const);
+    dialogStep = playInput(advancePreviousDocumentDialogue, dialogStep, input);
   }
 }
 
