@@ -28,7 +28,7 @@ export function findImmutableFieldHint(field: FieldChange, change: DocumentChang
   if (path.startsWith("join.") && running.role === proposal.role)
     return "a node uses join only at its first boot, so undo this change";
   if (isEndpointField(path) && canGrowTo(running, proposal))
-    return "to give the cluster a shared endpoint, set grow in the API request";
+    return "to give the cluster a shared endpoint, put it in the cluster file and run `cctl cluster apply -f FILE --grow`";
   if (path === "storage.type" && proposal.role !== "worker" && running.role !== "worker")
     return `k0s cannot convert a datastore, so set storage.type to ${running.storage.type}; SQLite allows workers, but only one controller`;
   if (path === "role" && running.role === "single" && proposal.role !== "worker") return ROLE_BY_RESTORE_HINT;

@@ -25,7 +25,7 @@ test.each([
   ["cctl disk replace ADDR data", raidOf("B"), raidOf("C")],
   ["only at its first boot", workerWith("a"), workerWith("b")],
   ["install the node again", `${SINGLE}install: {disk: {type: ssd}}`, `${SINGLE}install: {disk: {type: nvme}}`],
-  ["grow", workerWith("a"), `${workerWith("a")}cluster: {endpoint: 192.0.2.100}`],
+  ["--grow", workerWith("a"), `${workerWith("a")}cluster: {endpoint: 192.0.2.100}`],
   ["set storage.type to etcd", "role: controller+worker", "role: controller+worker\nstorage: {type: sqlite}"],
 ])("names a gentler way than a reset: %s", async (way, running, proposal) => {
   const refused = await refuse(running, proposal);

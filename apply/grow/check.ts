@@ -37,6 +37,8 @@ interface GrowthRequest {
   /** Defaults to the proposal's `cluster.endpoint`, which a worker need not have. */
   readonly endpoint?: string | undefined;
   readonly isDryRun: boolean;
+  /** True if a change awaits confirmation. It may be an earlier growth, which gives this node the virtual IP. */
+  readonly isChangePending: boolean;
 }
 
 type PreparedGrowth = Promise<Result<ClusterGrowth | undefined, AppError>>;
@@ -68,7 +70,7 @@ export async function prepareGrowth(
 async function prepareController(
   host: Host,
   { addresses: recorded }: AppliedConfigBaseline,
-  { running, proposal }: GrowthRequest,
+  { running, proposal, isChangePending }: GrowthRequest,
   endpoint: string,
 ): PreparedGrowth {
   const members = await readEtcdMembers(host);
@@ -84,7 +86,8 @@ async function prepareController(
   const network = await readNetwork(host);
   if (!network.ok) return network;
   const kept = checkOldEndpointIsKept(running, proposal, network.value);
-  const usable = kept.ok ? await checkVirtualIp(host, proposal, network.value) : kept;
+  // The real apply runs only after the pending change has ended, and then makes this check.
+  const usable = kept.ok && !isChangePending ? await checkVirtualIp(host, proposal, network.value) : kept;
   if (!usable.ok) return usable;
   const etcdAddress = hostOfPeerUrl(own.url);
   const addresses = chooseControllerAddresses(proposal, { recorded, etcdAddress }, network.value);

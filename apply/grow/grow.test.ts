@@ -71,8 +71,16 @@ describe("the only controller", () => {
 
   test("refuses the same document in a plain apply, and names the flag instead of a reset", async () => {
     const refused = errorOf(await createNode().apply(HA));
-    expect(refused).toMatch(/"reason":"immutable".*set grow/);
+    expect(refused).toMatch(/"reason":"immutable".*cctl cluster apply -f FILE --grow/);
     expect(refused).not.toContain("reset");
+  });
+
+  test("can be planned again while its growth awaits confirmation, although it then has the virtual IP", async () => {
+    const one = createNode();
+    Object.assign(one.service.dependencies, { holdFor: () => new Promise(() => undefined) });
+    await one.grow(HA, { confirmWithinMs: 60_000 });
+    one.network.lease = `${VIP}/24`;
+    expect(await one.grow(HA, { isDryRun: true })).toMatchObject({ answer: { status: "planned" } });
   });
 
   test("records its VRRP source address, so that unicast peers can change later", async () => {
@@ -141,6 +149,7 @@ describe("the only controller", () => {
     ["this one has 2", ({ k0s }) => (k0s.controlPlane = { members: ["n1", "n2"] }), HA],
     ["failed to check whether the cluster has other", ({ k0s }) => k0s.on("etcd", k0sError("no leader")), HA],
     ["is already in use by", ({ network }) => (network.routers = [VIP]), HA],
+    ["is already assigned to this node", ({ network }) => (network.lease = `${VIP}/24`), HA],
     ["VRRP router ID 51 is already in use", ({ fake }) => fake.programs.set("corium", () => advertisement), HA],
     ["are free on eno1", ({ fake }) => fake.programs.set("arping", () => ({ exitCode: 2 })), HA],
     ["are free on eno1", ({ fake }) => fake.programs.set("corium", () => ({ exitCode: 1 })), HA],
@@ -161,7 +170,7 @@ describe("the only controller", () => {
   ])("keeps its endpoint immutable if %s", async (_, running, next) => {
     const refused = errorOf(await createNode(CONTROLLER, running).grow(next));
     expect(refused).toContain('"reason":"immutable"');
-    expect(refused).not.toContain("grow");
+    expect(refused).not.toContain("--grow");
   });
 });
 

@@ -86,8 +86,10 @@ export async function handleApplyRequest(
     );
   }
   const move = moveResult?.value;
+  const isChangePending = request.isDryRun && state.operations.running()?.phase === "awaiting-confirmation";
   const grown =
-    request.grow && (await prepareGrowth(host, baseline, { ...request, running, proposal, ...request.grow }));
+    request.grow &&
+    (await prepareGrowth(host, baseline, { ...request, running, proposal, isChangePending, ...request.grow }));
   if (grown?.ok === false) {
     const { code } = grown.error;
     const status = code === GROWTH_REFUSED_CODE ? 409 : 503;

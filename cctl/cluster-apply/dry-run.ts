@@ -12,6 +12,8 @@ import { runsControlPlane } from "../engine/model.ts";
 import { isInstallMissing } from "../output/first-boot.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import type { RenderedMachine } from "./documents.ts";
+import { explainGrowRefusal, findReachableEndpoint, toGrowFields } from "./plan-grow.ts";
+import { explainLeavingSingle } from "./leave-single.ts";
 import { lintMachine } from "./lint.ts";
 import {
   type ApplyRequest,
@@ -37,13 +39,16 @@ export async function dryRunMachines(
   machines: readonly RenderedMachine[],
   { founder, members, isUnfinished, readSecret }: DryRunOptions,
 ): Promise<Result<readonly PlannedMachine[], AppError>> {
+  const endpoint = findReachableEndpoint(machines);
   const planned = await mapConcurrently(machines, async (one): Promise<Result<PlannedMachine, AppError>> => {
     const problems = lintMachine(one, members, request);
     if (isBeingSetUp(one)) return ok({ ...one, ...one.current, action: "continue", secrets: {}, problems });
     // The founder must come up for the others to finish, even if it has yet to get its document.
     const isPostponed = isUnfinished && one.machine.name !== founder;
+    const leavingSingle = explainLeavingSingle(one, machines, request);
+    if (leavingSingle !== undefined) return ok({ ...one, action: "change", secrets: {}, problems: [leavingSingle] });
     if (problems.length > 0 || isPostponed) return ok({ ...one, action: "none", secrets: {}, problems });
-    const tried = await dryRunMachine(one, readSecret, request);
+    const tried = await dryRunMachine(one, readSecret, request, endpoint);
     if (!tried.ok || !one.status.bootstrapped || !isNamedIn(request.replace, one.machine)) return tried;
     // A machine that accepts its document needs no reset, so the same command can safely run twice.
     const isRefused = tried.value.problems.some(({ code }) => code === "immutable");
@@ -74,10 +79,12 @@ async function dryRunMachine(
   one: RenderedMachine,
   readSecret: ReadSecret,
   request: ApplyRequest,
+  endpoint: string | undefined,
 ): Promise<Result<PlannedMachine, AppError>> {
   const { client, status, text } = one;
   const body = {
     document: text,
+    ...toGrowFields(one, endpoint, request),
     ...(runsControlPlane(one) && { coordinated: true }),
     ...(request.acknowledgesPatch && { acknowledge: true }),
   };
@@ -85,7 +92,11 @@ async function dryRunMachine(
   // A node in service gets only the secrets that it lacks. A new machine may hold a secret of an earlier attempt, so it
   // gets every secret that is at hand, and needs only one dry run, which probes the network for several seconds.
   const first = status.bootstrapped ? await client.post("/v1/config?dryRun=true", body) : undefined;
-  const read = await readSecrets(first === undefined ? files : filterMissingSecrets(files, first), readSecret);
+  const missing = first === undefined ? files : filterMissingSecrets(files, first);
+  // A VRRP password that an earlier attempt to grow has left on the node may not be the one for the new controllers.
+  const isSent = (file: SecretFileRef): boolean =>
+    missing.includes(file) || (body.grow !== undefined && file.field.startsWith("ha."));
+  const read = await readSecrets(files.filter(isSent), readSecret);
   if (!read.ok) return read;
   const secrets = read.value;
   const response =
@@ -96,7 +107,9 @@ async function dryRunMachine(
   const action = status.bootstrapped ? "change" : "set-up";
   if (!response.ok) {
     if (hasErrorCode(response.error, "unreachable", "interrupted", "not-authorised")) return response;
-    return ok({ ...one, action, secrets, problems: [...problems, explainRefusal(one, response.error, request)] });
+    const refusal =
+      explainGrowRefusal(one, endpoint, response.error, request) ?? explainRefusal(one, response.error, request);
+    return ok({ ...one, action, secrets, problems: [...problems, refusal] });
   }
   const answer = response.value.json;
   const { firstBoot } = answer;

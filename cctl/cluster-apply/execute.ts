@@ -9,6 +9,7 @@ import { executeRollingChange } from "../engine/rolling-change.ts";
 import { type Run, createRun } from "../engine/run.ts";
 import { executeSharedChange } from "../engine/shared-change.ts";
 import { runFirstBoots } from "./first-boots.ts";
+import { backUpControllers, growCluster } from "./grow.ts";
 import { executeNodeUpdates } from "./labels.ts";
 import { listStayingControllers } from "./lint.ts";
 import type { ApplyPhase, ClusterPlan, MachinePhase } from "./model.ts";
@@ -34,6 +35,8 @@ export async function executeClusterPlan(session: ApplySession, plan: ClusterPla
     drain: drainMachines,
     reset: (run, phase) => resetMachines(session, run, phase),
     "store-secrets": storeSecrets,
+    backup: backUpControllers,
+    grow: growCluster,
     "shared-change": executeSharedChange,
     "rolling-change": executeRollingChange,
     "update-nodes": executeNodeUpdates,

@@ -16,6 +16,7 @@ export const REQUEST_FLAGS: readonly FlagSpec[] = [
   nameFlag("remove", "Drain, remove and reset this machine, which the file no longer lists"),
   nameFlag("replace", "Remove the member of this name, then join the file's machine in its place"),
   nameFlag("skip", "Leave out this machine, which is off; the next run catches it up"),
+  { name: "grow", help: "Back up a cluster with one controller, then give it the file's virtual IP" },
   { name: "parallel", value: "N", help: "Change this many workers at a time (default 10; more above 200)" },
   { name: "confirm-within", value: "DURATION", help: "Roll a change back unless it ends in time (default 30m)" },
   { name: "own-patch", help: "Allow a k0s patch that overrides settings managed by Corium" },
@@ -39,6 +40,8 @@ export function readApplyRequest(args: ParsedArguments, cluster: ClusterFile): R
   const skip = readNames(args, "skip");
   return ok({
     command: formatCommand(args),
+    file: flags.get("file") ?? "",
+    grows: flags.has("grow"),
     remove: readNames(args, "remove"),
     // A skipped machine is not touched, whatever another flag says.
     replace: new Set([...readNames(args, "replace")].filter((name) => !skip.has(name))),

@@ -16,6 +16,9 @@ import type { PinnedNode } from "../store/pins.ts";
 export interface ApplyRequest {
   /** The command as typed, without `--dry-run` and `--yes`. A hint adds a flag to it. */
   readonly command: string;
+  /** The path of the cluster file, as typed. */
+  readonly file: string;
+  readonly grows: boolean;
   readonly remove: ReadonlySet<string>;
   readonly replace: ReadonlySet<string>;
   readonly skip: ReadonlySet<string>;
@@ -115,12 +118,18 @@ export interface MachinePhase<Kind extends string> extends Phase {
   readonly nodes: readonly PlannedMachine[];
 }
 
+export interface GrowPhase extends Omit<RollingChangePhase, "kind"> {
+  readonly kind: "grow";
+}
+
 export type ApplyPhase =
   | DeparturePhase<"remove-members">
   | MachinePhase<"roll-back">
   | DeparturePhase<"drain">
   | DeparturePhase<"reset">
   | MachinePhase<"store-secrets">
+  | MachinePhase<"backup">
+  | GrowPhase
   | SharedChangePhase
   | RollingChangePhase
   | MachinePhase<"update-nodes">

@@ -2,7 +2,8 @@
 import { changesClusterContent } from "../../diff/cluster-content.ts";
 import { extractClusterWideBlocks } from "../../config/with-blocks.ts";
 import { formatLabels, restartsController, runsControlPlane } from "../engine/model.ts";
-import type { NodeChange } from "../engine/rolling-change.ts";
+import type { NodeChange, RollingChangePhase } from "../engine/rolling-change.ts";
+import { backUpBeforeGrowth, lintGrowth, takesPartInGrowth, withGrowth } from "./plan-grow.ts";
 import { changesSharedSettings, lintCluster, listStayingControllers } from "./lint.ts";
 import {
   type ApplyPhase,
@@ -31,16 +32,17 @@ export function planCluster(snapshot: ClusterSnapshot): ClusterPlan {
     removeResetMembers(snapshot),
   ];
   const staying = [
+    backUpBeforeGrowth(snapshot),
     // Nodes in service change first, so that they know a new machine as a peer and agree with it on shared settings.
     storeSecrets(snapshot),
     changeSharedSettings(snapshot),
-    changeDocuments(snapshot),
+    withGrowth(snapshot, changeDocuments(snapshot)),
     joinNewMachines(snapshot),
     updateKubernetesNodes(snapshot),
   ];
   return {
     ...snapshot,
-    problems: [...snapshot.problems, ...lintCluster(snapshot)],
+    problems: [...snapshot.problems, ...lintCluster(snapshot), ...lintGrowth(snapshot)],
     phases: [...leaving, ...(isResetFirst ? [] : staying)].filter(({ nodes }) => nodes.length > 0),
   };
 }
@@ -119,11 +121,14 @@ function changeSharedSettings(snapshot: ClusterSnapshot): ApplyPhase {
   };
 }
 
-function changeDocuments(snapshot: ClusterSnapshot): ApplyPhase {
+function changeDocuments(snapshot: ClusterSnapshot): RollingChangePhase {
   const { machines, request } = snapshot;
   const hasOwnChange = (one: PlannedMachine): boolean =>
     !changesSharedSettings(one) || one.answer?.fields.some((field) => !changesClusterContent([field])) === true;
-  const changed = machines.filter((one) => one.action === "change" && hasOwnChange(one) && !changesOnlyNode(one));
+  const isGrowing = takesPartInGrowth(snapshot);
+  const changed = machines.filter(
+    (one) => (one.action === "change" && hasOwnChange(one) && !changesOnlyNode(one)) || isGrowing(one),
+  );
   const all = toNodeChanges(snapshot, changed, ({ text }) => ({ document: text }));
   const holdsVip = ({ status }: NodeChange): number => Number(status.ha?.holder === true);
   const controllers = all.filter(runsControlPlane).toSorted((a, b) => holdsVip(a) - holdsVip(b));

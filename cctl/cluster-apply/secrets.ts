@@ -6,6 +6,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { type SecretsByName, readSecretFileToSend } from "../client/secrets.ts";
 import type { RenderedMachine } from "./documents.ts";
+import { isGrowingController } from "./plan-grow.ts";
 import { type InspectedMachine, isController, isNamedIn } from "./model.ts";
 import type { ApplySession } from "./session.ts";
 
@@ -28,16 +29,21 @@ export async function openSecretReader(
   machines: readonly RenderedMachine[],
   { isNewCluster, ...sources }: SecretSources & { readonly isNewCluster: boolean },
 ): Promise<Result<{ readonly read: ReadSecret; readonly vrrpPassword: string | undefined }, AppError>> {
-  const hasNewVipController = machines.some(
-    ({ status, document, machine }) =>
-      (!status.bootstrapped || isNamedIn(request.replace, machine)) && document.ha.enabled,
-  );
+  const getsFirstVip = machines.some((one) => isGrowingController(one) && one.document.ha.enabled);
+  const hasNewVipController =
+    getsFirstVip ||
+    machines.some(
+      ({ status, document, machine }) =>
+        (!status.bootstrapped || isNamedIn(request.replace, machine)) && document.ha.enabled,
+    );
   const password = hasNewVipController ? await readVrrpPasswordInUse(machines) : ok(undefined);
   if (!password.ok) return password;
   const inUse = password.value;
   // In an existing cluster the recorded password may have been rotated, and two passwords mean two holders of the VIP.
   const generated =
-    hasNewVipController && isNewCluster ? (record.get().vrrpPassword ?? generateVrrpPassword(context)) : undefined;
+    hasNewVipController && (isNewCluster || getsFirstVip)
+      ? (record.get().vrrpPassword ?? generateVrrpPassword(context))
+      : undefined;
   const read: ReadSecret = async (file) => {
     const isVrrp = file.field.startsWith("ha.");
     if (isVrrp && inUse !== undefined) return ok(inUse);

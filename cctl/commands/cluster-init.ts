@@ -21,7 +21,7 @@ all:
 
 # Fields for the roles controller and controller+worker. They override those above.
 controllers:
-  ha: # With one controller, you can remove this block and cluster.endpoint.
+  ha: # One controller can do without this block and cluster.endpoint. To add them later, apply with --grow.
     enabled: true
     virtualIP: 192.0.2.100/24 # Choose an unused address in the controllers' subnet.
     # unicastPeers: auto # Use this if the network drops multicast.

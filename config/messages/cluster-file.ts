@@ -114,7 +114,7 @@ export const clusterFileMessages = {
     problem(
       "role",
       "a machine with role single cannot have other machines beside it",
-      "use the role controller+worker; if the node is already in service, `cctl cluster apply` then prints how to change its role and keep its data",
+      "use the role controller+worker; if the node is already in service with SQLite, also add `storage: { type: sqlite }` to the block controllers, and `cctl cluster apply` prints the steps that keep its data",
     ),
   evenControllers: (count: number): ValidationProblem =>
     problem(
