@@ -62,6 +62,8 @@ export type PendingCode =
   | "secret-changed"
   | "renderer-changed"
   | "address-changed"
+  /** The node has moved to another address, but its running pods still use the old one. */
+  | "moved"
   | "k0s-version"
   | "handover"
   /** A change has been applied but not confirmed, and may still be rolled back. */
@@ -197,6 +199,8 @@ export interface ApplyAnswer {
     readonly otherControllers?: readonly string[];
     /** The node's hostname, if it has lost its old address and k0s is waiting for that. */
     readonly stoppedNode?: string;
+    /** Set if running pods keep the old address until the node reboots. */
+    readonly needsReboot?: boolean;
   };
   /** For `grow` requests, the new endpoint. Absent if the node already uses it. */
   readonly grow?: { readonly endpoint: string };

@@ -30,6 +30,7 @@ import type { UncommittedApply, UndoRecord } from "./undo/model.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 import { manifestStackNamesOfFiles, APPLY_STEPS } from "./steps.ts";
 import { applyConfigPartFiles, fillSecretsAndValidateFiles } from "../provision/parts/change.ts";
+import { stopK0sForMove } from "./move/stop-k0s.ts";
 import { resolveWireguardKeys } from "./overlay.ts";
 import { resolveOutboundPasswords } from "./passwords.ts";
 import { checkConfigFileNotDirectory, replaceConfigFile } from "./config-file.ts";
@@ -145,7 +146,8 @@ export async function applyDocument(input: ApplyInput, ports: ApplyDocumentDepen
   const runs =
     ports.hold === undefined ? new Map<K0sUnitName, number>() : await readMainPids(host, snapshot.value.restarts);
   const before = { record: snapshot.value, runs };
-  const written = await writeChanges(ports, changes.value);
+  const stopped = await stopK0sForMove(ports, snapshot.value);
+  const written = stopped.ok ? await writeChanges(ports, changes.value) : stopped;
   if (!written.ok) return rollBack(ports, input, before, written.error);
   const charts = await chartsToAwait(ports, plan.charts, chartsBefore?.ok === true ? chartsBefore.value : new Map());
   const done = await restartUnits(input, ports, snapshot.value);
@@ -355,6 +357,8 @@ async function restoreFilesAndRestart(
   input: Pick<ApplyInput, "timeoutMs">,
   { record, runs }: PreApplyState,
 ): Promise<Result<void, AppError>> {
+  // Restoring the files matters more than a clean stop.
+  await stopK0sForMove(ports, record);
   const restored = await restoreUndoSnapshotWithRetry(ports, ports.paths.stateDir, record);
   if (!restored.ok) return restored;
   const running = runs.size === 0 ? runs : await readMainPids(ports.host, record.restarts);

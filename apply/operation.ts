@@ -277,7 +277,9 @@ function summarizeRenderInputs(
   const isHandedOver = state.handover.done() !== undefined;
   const node = { ...baseline, addresses: (move ?? growth)?.addresses ?? baseline.addresses };
   const hash = hashRenderInputs({ ...node, document: proposal, secrets: fingerprints, fingerprintKey, isHandedOver });
-  const moved = move && { moved: { addresses: move.addresses, hasPeerAddress: move.hasPeerAddress } };
+  const moved = move && {
+    moved: { addresses: move.addresses, hasPeerAddress: move.hasPeerAddress, needsReboot: move.needsReboot === true },
+  };
   const grown = growth && { grown: { addresses: growth.addresses, endpoint: growth.endpoint } };
   return { inputHash: hash, secretFingerprints: fingerprints, ...moved, ...grown };
 }

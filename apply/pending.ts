@@ -119,6 +119,12 @@ export const addressChangedReason = (addresses: readonly string[]): ConfigReason
   class: "unsupported",
 });
 
+export const MOVED_REASON: ConfigReason = {
+  code: "moved",
+  message: "the node has moved, but its running pods still use the old address: restart them with `cctl reboot NODE`",
+  class: "needs-reboot",
+};
+
 export const k0sVersionChangedReason = (now: string, recorded: string): ConfigReason => ({
   code: "k0s-version",
   message: `k0s is ${now}, but the configuration was rendered for ${recorded}`,

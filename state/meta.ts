@@ -50,6 +50,8 @@ export type StateMetadataKey =
   | "disk-add"
   /** The node's new address after a move, until etcd has been updated with it (apply/move/complete.ts). */
   | "peer-address-due"
+  /** The ID of the boot in which the node moved while it ran pods (apply/move/complete.ts). */
+  | "moved-in-boot"
   /**
    * The releases in the slots and those that failed, and the trial boot in progress (supervisor/upgrade/records.ts).
    */

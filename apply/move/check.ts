@@ -1,10 +1,11 @@
 /** Checks the node, its link and its cluster before an address change modifies anything. */
 import type { Document } from "../../config/document.ts";
-import { kubeletNodeIps } from "../../k0s/addresses.ts";
+import { kubeletNodeIps, overlayNodeAddress } from "../../k0s/addresses.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
 import { readClusterNodes } from "../../k0s/nodes/drain.ts";
 import { parseK0sUnitCommand } from "../../k0s/parse.ts";
 import { k0sUnitFilePath } from "../../k0s/paths.ts";
+import { k0sServiceName } from "../../k0s/service/control.ts";
 import { replaceUnitCommand, withKubeletNodeIps } from "../../k0s/unit.ts";
 import { probeAddressOwners } from "../../k0s/vip/probe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -60,9 +61,22 @@ export async function prepareAddressMove(
   );
   return ok({
     ...move,
+    needsReboot: await mayRunPodsWithOldAddress(host, running, move),
     otherControllers: others.value,
     unit: { old: text.value, file: { path, mode: 0o644, content } },
   });
+}
+
+/** A node that booted without its address has started no pod. One that lost it later is still running k0s. */
+async function mayRunPodsWithOldAddress(
+  host: Host,
+  document: Document,
+  { from, to, isHeld }: AddressMove,
+): Promise<boolean> {
+  if (document.role === "controller" || overlayNodeAddress(document) !== undefined) return false;
+  if (from !== undefined && isSameIpAddress(from, to)) return false;
+  const unit = isHeld ? await host.systemd.status(k0sServiceName(k0sUnitNameOf(document))) : undefined;
+  return unit?.ok !== true || unit.value.activeState !== "inactive";
 }
 
 type MoveCheckResult = Promise<Result<never, AppError> | undefined>;

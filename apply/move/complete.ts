@@ -46,17 +46,18 @@ export async function waitForNewNodeAddress(
 }
 
 /**
- * Records the address change's event and any pending etcd update. Call this inside the transaction that records the new
+ * Records the address change's event, and any pending etcd update or reboot. Call this inside the transaction that records the new
  * baseline.
  */
 export function recordAddressMove(
-  { meta, events }: Pick<NodeStateStore, "meta" | "events">,
+  { meta, events, bootId }: Pick<NodeStateStore, "meta" | "events" | "bootId">,
   before: RecordedNodeIps,
-  { addresses, hasPeerAddress }: NonNullable<UncommittedApply["moved"]>,
+  { addresses, hasPeerAddress, needsReboot }: NonNullable<UncommittedApply["moved"]>,
   atMs: number,
 ): void {
   const { peerAddress } = addresses;
   if (hasPeerAddress && peerAddress !== undefined) meta.set("peer-address-due", peerAddress);
+  if (needsReboot === true) meta.set("moved-in-boot", bootId);
   const message = `the node's cluster address changed to ${linkAddressOf(addresses)} (was ${linkAddressOf(before) ?? "chosen by k0s"})`;
   events.add({ atMs, kind: "moved", severity: "info", message });
 }

@@ -19,9 +19,15 @@ export function describeAddressMove(document: Document, move: AddressMove): read
       : [
           `two controllers may hold the virtual IP until the others have ${to} in ha.unicastPeers (\`cctl cluster peers\`)`,
         ]),
-    ...(document.role === "controller" || isOnOverlay
+    ...(move.needsReboot !== true
       ? []
-      : ["running pods, including the CNI's, keep using the old node address: reboot the node afterward"]),
+      : ["running pods, including the CNI's, keep using the old node address until the node reboots"]),
+    ...(document.role === "controller" ||
+    document.role === "single" ||
+    isOnOverlay ||
+    document.network.cni !== "kuberouter"
+      ? []
+      : ["kube-router on the other nodes takes up to five minutes to route to this node's pods again"]),
   ];
 }
 
@@ -38,11 +44,12 @@ function describeEndpoint(document: Document, { to, otherControllers = [] }: Add
 }
 
 export const summarizeAddressMove = (
-  { from, to, isHeld, otherControllers = [] }: AddressMove,
+  { from, to, isHeld, otherControllers = [], needsReboot }: AddressMove,
   hostname: string,
 ): NonNullable<ApplyAnswer["move"]> => ({
   to,
   ...(from === undefined ? {} : { from }),
   ...(otherControllers.length === 0 ? {} : { otherControllers }),
+  ...(needsReboot === true ? { needsReboot } : {}),
   ...(isHeld ? { stoppedNode: hostname } : {}),
 });

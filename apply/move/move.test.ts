@@ -5,6 +5,7 @@ import { fakeKube } from "../../test/support/fake-k0s/kube.ts";
 import { cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { linksYamlForAddress, NEW_NODE_ADDRESS, OLD_NODE_ADDRESS } from "../../test/support/moving-node.ts";
 import { createMovableNode, errorOf } from "../../test/support/movable-node.ts";
+import { recoverInterruptedApplies } from "../recover.ts";
 
 setDefaultTimeout(60_000);
 afterEach(cleanUpApplyTestNodes);
@@ -95,6 +96,28 @@ test("keeps k0s arguments that were added by hand", async () => {
   expect(one.fake.text(one.unitPath)).toMatch(/--debug=true .*--node-ip=192\.0\.2\.11\\x20--v=4 /);
 });
 
+test("stops k0s before the address changes, also in a rollback", async () => {
+  const one = createMovableNode(LONE_CONTROLLER);
+  const addressesAtStop: string[] = [];
+  const stop = one.fake.systemd.stop;
+  one.fake.systemd.stop = (unit) => {
+    if (unit === one.unit) addressesAtStop.push(...one.network.addressesOf("eno1"));
+    return stop(unit);
+  };
+  await one.tell(await one.move(), "take-back");
+  expect(addressesAtStop).toEqual([`${OLD_NODE_ADDRESS}/24`, `${NEW_NODE_ADDRESS}/24`]);
+});
+
+test("starts k0s again if the daemon dies after stopping it", async () => {
+  const one = createMovableNode(LONE_CONTROLLER);
+  const { restart } = one.fake.systemd;
+  one.fake.systemd.restart = (unit) => (unit === one.unit ? Promise.reject(new Error("killed")) : restart(unit));
+  await one.move().catch(() => undefined);
+  expect(one.fake.unitTable.get(one.unit)?.activeState).toBe("inactive");
+  expect(await recoverInterruptedApplies(one.service.reopen())).toMatchObject({ ok: true });
+  expect([one.fake.unitTable.get(one.unit)?.activeState, one.naming(NEW_NODE_ADDRESS)]).toEqual(["active", []]);
+});
+
 test("a restarted daemon records the move and updates etcd", async () => {
   const one = createMovableNode(LONE_CONTROLLER);
   const outcome = await one.move();
@@ -161,7 +184,13 @@ describe("a node whose DHCP lease has changed", () => {
     expect(errorOf(await one.move(""))).toMatch(/rolled back.*crash loop/);
     expect(one.fake.text(K0S_CONFIG_PATH)).not.toContain(NEW_NODE_ADDRESS);
     const k0sCalls = one.fake.calls.filter((call) => /^systemd\.(?:start|stop|restart) k0s/.test(call));
-    expect(k0sCalls.slice(1).map((call) => call.split(/[. ]/)[1])).toEqual(["restart", "stop", "start"]);
+    expect(k0sCalls.slice(1).map((call) => call.split(/[. ]/)[1])).toEqual([
+      "stop",
+      "restart",
+      "stop",
+      "stop",
+      "start",
+    ]);
   });
 });
 

@@ -38,6 +38,8 @@ export interface AddressMove {
   readonly hasPeerAddress: boolean;
   /** The peer addresses of the other etcd members. */
   readonly otherControllers?: readonly string[];
+  /** True if pods may be running. They keep the node address that they read when they started. */
+  readonly needsReboot?: boolean;
   /** The k0s unit file before and after `--node-ip` changes. It is edited in place, not rendered from the document. */
   readonly unit?: { readonly old: string; readonly file: RenderedFile };
 }

@@ -22,7 +22,11 @@ export interface UncommittedApply extends Pick<AppliedConfigBaseline, "rendered"
   /** The document's text as submitted. */
   readonly text: string;
   /** For an address change, the new addresses to record and whether etcd's peer URL must be updated. */
-  readonly moved?: { readonly addresses: AppliedConfigBaseline["addresses"]; readonly hasPeerAddress: boolean };
+  readonly moved?: {
+    readonly addresses: AppliedConfigBaseline["addresses"];
+    readonly hasPeerAddress: boolean;
+    readonly needsReboot?: boolean;
+  };
   /** For a growth, the addresses to record and the cluster's new endpoint. */
   readonly grown?: { readonly addresses: AppliedConfigBaseline["addresses"]; readonly endpoint: string };
   readonly charts: { readonly names: readonly string[]; readonly before: readonly (readonly [string, ChartState])[] };
@@ -70,6 +74,8 @@ export interface UndoRecord {
    * for it to start.
    */
   readonly wasHeld?: true;
+  /** Set if the apply changes the node's address. k0s is then stopped while the files are written. */
+  readonly isMove?: true;
   /**
    * This field and `knownTimers` can be derived from `files`. An older release needs them to undo the apply after an
    * upgrade is rolled back.

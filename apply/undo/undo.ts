@@ -93,6 +93,7 @@ export async function takeUndoSnapshot(host: Host, input: SnapshotInput): Promis
     newStacks: listNewStacksWithObjects([...newFolders], plan.files),
     restarts: input.restarts,
     ...(plan.move?.isHeld === true ? { wasHeld: true } : {}),
+    ...(plan.move === undefined ? {} : { isMove: true }),
     timers: {
       gone: listTimerUnits(files.filter(({ after }) => after === undefined)),
       wanted: listTimerUnits(writtenFiles),
@@ -341,10 +342,14 @@ async function rollBackRecord(
     const status = await host.systemd.status(k0sServiceName(unit));
     if (!status.ok) return status;
     // If k0s is not inactive, only the daemon died, and k0s may be running with the files that were just rolled back.
-    if (status.value.activeState === "inactive") continue;
-    const restarted = await (record.wasHeld
-      ? restartK0sWithoutWaiting(host, unit)
-      : host.systemd.restart(k0sServiceName(unit)));
+    const isInactive = status.value.activeState === "inactive";
+    // A move stops k0s itself. If only the daemon died after that, nothing else would start it.
+    if (isInactive && record.isMove !== true) continue;
+    const restarted = await (isInactive
+      ? host.systemd.start(k0sServiceName(unit), { noBlock: true })
+      : record.wasHeld
+        ? restartK0sWithoutWaiting(host, unit)
+        : host.systemd.restart(k0sServiceName(unit)));
     if (!restarted.ok) return restarted;
   }
   return ok(undefined);

@@ -21,6 +21,9 @@ import {
 } from "./follow.ts";
 import { reconnectTimeoutMs, reconnectIntervalMs } from "./read-stream.ts";
 
+/** A node that cctl does not reach at its new address within this time rolls back. */
+export const DEFAULT_MOVE_TIME_LIMIT = "5m";
+
 export interface NodeMove {
   readonly target: ResolvedNode;
   /** Where cctl reaches the node after the move. */
@@ -60,6 +63,13 @@ export async function moveNode(
 
 export const isOldAddress = ({ host }: NodeApiEndpoint, { move }: ApplyAnswer): boolean =>
   move?.from !== undefined && parseIp(host) !== undefined && isSameIpAddress(host, move.from);
+
+/**
+ * Returns where the node is reached after the move. A DNS name, a forwarded port or another interface's address is
+ * assumed to still work.
+ */
+export const addressAfterMove = (before: NodeApiEndpoint, plan: ApplyAnswer): NodeApiEndpoint =>
+  isOldAddress(before, plan) ? { ...before, host: plan.move?.to ?? before.host } : before;
 
 /**
  * Pins the node at its new address under the same name. The old address is forgotten, because another machine may get

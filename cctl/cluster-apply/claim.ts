@@ -17,7 +17,7 @@ import { proveBootedFromMedia } from "../media/prove.ts";
 import { findRecordedPin } from "../store/cluster-select.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import { withUnsavedNode } from "../store/store.ts";
-import { type Responder, listCandidateAddresses, probeAddresses } from "./locate.ts";
+import { type Responder, listCandidateAddresses, probeAddresses, probeFormerAddresses } from "./locate.ts";
 import { type ApplyRequest, type FoundMachine, type Trust, isNamedIn } from "./model.ts";
 import { type ApplySession, interruptedFailure } from "./session.ts";
 import { mapConcurrently } from "../client/many-nodes.ts";
@@ -130,7 +130,8 @@ async function lookForMachine(session: ApplySession, machine: ClusterMachine): P
   const pins = await context.store.nodes();
   if (!pins.ok) return pins;
   const addresses = listCandidateAddresses(session, machine, pins.value);
-  const responders = await probeAddresses(session, addresses);
+  const listed = await probeAddresses(session, addresses);
+  const responders = listed.length > 0 ? listed : await probeFormerAddresses(session, machine, pins.value);
   const mac = netboot === undefined ? undefined : machine.mac;
   for (const responder of responders) {
     const recognized = await recognizeResponder(session, machine, responder);

@@ -14,6 +14,7 @@ import { stripNodeNameFromError } from "../store/pins.ts";
 import type { RenderedMachine } from "./documents.ts";
 import { explainGrowRefusal, findReachableEndpoint, toGrowFields } from "./plan-grow.ts";
 import { explainLeavingSingle } from "./leave-single.ts";
+import { dryRunMove } from "./dry-run-move.ts";
 import { lintMachine } from "./lint.ts";
 import {
   type ApplyRequest,
@@ -49,7 +50,8 @@ export async function dryRunMachines(
     if (leavingSingle !== undefined) return ok({ ...one, action: "change", secrets: {}, problems: [leavingSingle] });
     if (problems.length > 0 || isPostponed) return ok({ ...one, action: "none", secrets: {}, problems });
     const tried = await dryRunMachine(one, readSecret, request, endpoint);
-    if (!tried.ok || !one.status.bootstrapped || !isNamedIn(request.replace, one.machine)) return tried;
+    if (!tried.ok || !one.status.bootstrapped) return tried;
+    if (!isNamedIn(request.replace, one.machine)) return dryRunMove(tried.value, request);
     // A machine that accepts its document needs no reset, so the same command can safely run twice.
     const isRefused = tried.value.problems.some(({ code }) => code === "immutable");
     const hasLeftEtcd = runsControlPlane(one) && members.ok && !findMemberOfName(one, members.value)?.isController;

@@ -13,6 +13,7 @@ import { backUpControllers, growCluster } from "./grow.ts";
 import { executeNodeUpdates } from "./labels.ts";
 import { listStayingControllers } from "./lint.ts";
 import type { ApplyPhase, ClusterPlan, MachinePhase } from "./model.ts";
+import { executeMoves, executeReboots } from "./move-machines.ts";
 import { restartsControllerOnRollback } from "./plan.ts";
 import { drainMachines, removeMembers, resetMachines } from "./remove-machines.ts";
 import type { ApplySession } from "./session.ts";
@@ -34,6 +35,8 @@ export async function executeClusterPlan(session: ApplySession, plan: ClusterPla
     "roll-back": rollBackInterruptedChanges,
     drain: drainMachines,
     reset: (run, phase) => resetMachines(session, run, phase),
+    move: executeMoves,
+    "reboot-moved": executeReboots,
     "store-secrets": storeSecrets,
     backup: backUpControllers,
     grow: growCluster,

@@ -15,6 +15,7 @@ const nameFlag = (name: string, help: string): FlagSpec => ({ name, value: "NAME
 export const REQUEST_FLAGS: readonly FlagSpec[] = [
   nameFlag("remove", "Drain, remove and reset this machine, which the file no longer lists"),
   nameFlag("replace", "Remove the member of this name, then join the file's machine in its place"),
+  nameFlag("move", "Move this machine to its new address, keeping its data"),
   nameFlag("skip", "Leave out this machine, which is off; the next run catches it up"),
   { name: "grow", help: "Back up a cluster with one controller, then give it the file's virtual IP" },
   { name: "parallel", value: "N", help: "Change this many workers at a time (default 10; more above 200)" },
@@ -23,7 +24,7 @@ export const REQUEST_FLAGS: readonly FlagSpec[] = [
 ];
 
 /** The flags whose names must be machines of the file. */
-const LISTED_NAME_FLAGS = ["replace", "skip"] as const;
+const LISTED_NAME_FLAGS = ["replace", "move", "skip"] as const;
 /** A suggested command has none of these, so that it shows its plan and asks. */
 const FLAGS_NOT_REPEATED = new Set(["file", "dry-run", "yes", "output"]);
 
@@ -45,6 +46,7 @@ export function readApplyRequest(args: ParsedArguments, cluster: ClusterFile): R
     remove: readNames(args, "remove"),
     // A skipped machine is not touched, whatever another flag says.
     replace: new Set([...readNames(args, "replace")].filter((name) => !skip.has(name))),
+    move: readNames(args, "move"),
     skip,
     parallel: parallel === undefined ? undefined : Number(parallel),
     confirmWithin,

@@ -100,7 +100,7 @@ function lintSharedChange(snapshot: ClusterSnapshot): readonly Finding[] {
   const controllers = listStayingControllers(snapshot);
   const hasEtcd = controllers.some(({ document }) => canHaveMultipleControllers(document));
   if (!controllers.some(changesSharedSettings) || !hasEtcd) return [];
-  if (controllers.some(({ answer }) => answer === undefined)) return [];
+  if (controllers.some(({ answer, move }) => answer === undefined || move !== undefined)) return [];
   const leaving = new Set(snapshot.departures.map(({ name }) => name));
   const listed = checkAllControllersListed(
     controllers.map(({ client, status, answer: { controlPlane } = {} }) => ({

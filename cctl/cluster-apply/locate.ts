@@ -1,10 +1,11 @@
 /** Finds the address at which a machine of the file responds. */
-import { type ClusterMachine, getMachineEndpoint } from "../../config/cluster/model.ts";
+import { type ClusterMachine, getMachineEndpoint, listLinkAddresses } from "../../config/cluster/model.ts";
+import { getTreeValue } from "../../config/cluster/tree.ts";
 import { openNodeConnection } from "../../lib/client/connection.ts";
 import { type NodeApiEndpoint, formatNodeAddress } from "../../lib/core/node-address.ts";
 import { findRecordedPin, hasOtherRecordedMac } from "../store/cluster-select.ts";
 import type { PinnedNode } from "../store/pins.ts";
-import type { FoundMachine } from "./model.ts";
+import { type FoundMachine, isNamedIn } from "./model.ts";
 import { savePins } from "./save-pins.ts";
 import type { ApplySession } from "./session.ts";
 
@@ -35,6 +36,28 @@ export function listCandidateAddresses(
   const texts = machine.address === undefined ? [booted, ...pinned, host] : [machine.address, booted];
   const addresses = texts.flatMap((address) => (address === undefined ? [] : (getMachineEndpoint({ address }) ?? [])));
   return [...new Map(addresses.map((address) => [formatNodeAddress(address), address])).values()];
+}
+
+/**
+ * Looks for a machine in service at the addresses that it has had, if the file gives it a new static address or the
+ * operator wants to move it. Its fingerprint identifies it there.
+ */
+export async function probeFormerAddresses(
+  session: ApplySession,
+  machine: ClusterMachine,
+  pins: readonly PinnedNode[],
+): Promise<readonly Responder[]> {
+  const { record, initialPins, request } = session;
+  const host = getMachineEndpoint(machine)?.host;
+  if (host === undefined || isNamedIn(request.replace, machine)) return [];
+  const isStatic = listLinkAddresses(machine).some((address) => String(getTreeValue(address)).startsWith(`${host}/`));
+  const known = findRecordedPin(pins, record.get(), machine) ?? initialPins.get(machine.name);
+  if (!(isStatic || isNamedIn(request.move, machine)) || record.get().machines[machine.name]?.wasInService === false)
+    return [];
+  const former = pins
+    .flatMap((pin) => (pin.fingerprint === known?.fingerprint ? (getMachineEndpoint(pin) ?? []) : []))
+    .filter((address) => address.host !== host);
+  return (await probeAddresses(session, former)).filter(({ fingerprint }) => fingerprint === known?.fingerprint);
 }
 
 /** Connects to each address without sending anything, and returns those that respond, locked nodes last. */

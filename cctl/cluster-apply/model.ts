@@ -4,6 +4,7 @@ import type { ClusterFile, ClusterMachine } from "../../config/cluster/model.ts"
 import type { Document } from "../../config/document.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
+import type { NodeApiEndpoint } from "../../lib/core/node-address.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { SecretsByName } from "../client/secrets.ts";
 import type { ClusterMember, Known, NodeSnapshot, Phase, RunNode } from "../engine/model.ts";
@@ -22,6 +23,7 @@ export interface ApplyRequest {
   readonly remove: ReadonlySet<string>;
   readonly replace: ReadonlySet<string>;
   readonly skip: ReadonlySet<string>;
+  readonly move: ReadonlySet<string>;
   /** How many workers change together. Absent unless the operator chose a number. */
   readonly parallel: number | undefined;
   readonly confirmWithin: string;
@@ -47,8 +49,9 @@ export interface InspectedMachine extends FoundMachine, NodeSnapshot {}
  * - `continue`: the machine already has its document, and is not in service yet.
  * - `change` and `none`: the machine is in service, and its document does or does not change.
  * - `replace`: the machine is in service, and is reset so that it can join again.
+ * - `move`: the machine is in service, and changes its address.
  */
-export type MachineAction = "set-up" | "continue" | "change" | "none" | "replace";
+export type MachineAction = "set-up" | "continue" | "change" | "none" | "replace" | "move";
 
 export interface PlannedMachine extends InspectedMachine {
   readonly action: MachineAction;
@@ -62,6 +65,36 @@ export interface PlannedMachine extends InspectedMachine {
   readonly secrets: SecretsByName;
   /** The reasons for which this machine stops the whole plan. */
   readonly problems: readonly Finding[];
+  /** Present if the action is `move`. */
+  readonly move?: MachineMove;
+  /** True if the machine has moved, and its pods still use the old address. */
+  readonly needsReboot?: boolean;
+}
+
+export interface MachineMove {
+  /**
+   * - `cluster-address`: the address by which the cluster knows the machine changes.
+   * - `links`: only the address at which cctl reaches it changes, as when the cluster runs on the mesh.
+   * - `unconfirmed`: an interrupted run has made the move, which awaits confirmation.
+   */
+  readonly kind: "cluster-address" | "links" | "unconfirmed";
+  /** Where cctl reaches the machine after the move. */
+  readonly place: NodeApiEndpoint;
+  /** The new cluster address. */
+  readonly to?: string;
+  /** True if the machine has already lost its old address, and k0s is waiting for that. */
+  readonly isStopped: boolean;
+}
+
+export interface MovingMachine extends PlannedMachine {
+  readonly move: MachineMove;
+  /** The running document with the new address. */
+  readonly moveText: string;
+}
+
+export interface MovePhase extends Phase {
+  readonly kind: "move";
+  readonly nodes: readonly MovingMachine[];
 }
 
 /** A machine that leaves the cluster. It has a client and a status if it responds. */
@@ -101,7 +134,7 @@ export interface ClusterSnapshot {
   readonly problems: readonly Finding[];
   /**
    * True if another plan follows this one, because a machine is being set up with an earlier version of its document,
-   * or is reset first.
+   * or is reset or moved first.
    */
   readonly isPartial: boolean;
   /** True if the store knows another cluster of this name. */
@@ -127,6 +160,8 @@ export type ApplyPhase =
   | MachinePhase<"roll-back">
   | DeparturePhase<"drain">
   | DeparturePhase<"reset">
+  | MovePhase
+  | MachinePhase<"reboot-moved">
   | MachinePhase<"store-secrets">
   | MachinePhase<"backup">
   | GrowPhase

@@ -20,6 +20,7 @@ import {
   listUnlistedMembers,
   needsFirstBoot,
 } from "./model.ts";
+import { hasMove } from "./plan-move.ts";
 import { canDrain } from "./plan.ts";
 
 const SHARED_NAME_NOTE =
@@ -49,8 +50,8 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
   const { machines, departures } = plan;
   const accepting = machines.filter((one) => !isRefusing(one));
   const isResetFirst = machines.some(({ action }) => action === "replace");
-  const unchanged = accepting.filter(({ action, pending }) =>
-    isResetFirst ? action !== "replace" : action === "none" && pending === undefined,
+  const unchanged = accepting.filter(({ action, pending, needsReboot }) =>
+    isResetFirst ? action !== "replace" : action === "none" && pending === undefined && needsReboot !== true,
   );
   // The ID of a wrong machine would be that of another cluster.
   const label = formatClusterLabel(
@@ -130,7 +131,9 @@ function formatMachine(one: PlannedMachine, plan: ClusterPlan, paint: Colorizer)
 /** Machines whose plans are the same share one section. */
 function formatChanges(machines: readonly PlannedMachine[], paint: Colorizer): readonly (readonly string[])[] {
   const changed = machines.flatMap((one) =>
-    one.action === "change" && one.answer !== undefined ? { ...one, answer: one.answer } : [],
+    (one.action === "change" || one.action === "move") && one.answer !== undefined
+      ? { ...one, answer: one.answer }
+      : [],
   );
   // Findings about the document itself were printed when the file was read, with their positions in the file.
   const withoutPositions = (answer: ApplyAnswer): ApplyAnswer => ({
@@ -142,7 +145,7 @@ function formatChanges(machines: readonly PlannedMachine[], paint: Colorizer): r
   return [...groups].map(([text, group]) => {
     const secrets = [...new Set(group.flatMap((one) => Object.keys(one.secrets)))].join(", ");
     return [
-      `${paint(formatNamesAndAddresses(group), "bold")}: change`,
+      `${paint(formatNamesAndAddresses(group), "bold")}: ${group[0]?.action}`,
       ...text.trimEnd().split("\n").slice(1),
       ...(secrets === "" ? [] : [`  secrets: ${secrets}`]),
     ];
@@ -199,9 +202,11 @@ export function formatResult(plan: ClusterPlan, outcome: "planned" | "unchanged"
 }
 
 function listSteps({ phases, machines, isPartial }: ClusterPlan): readonly string[] {
-  const again = machines.some(({ action }) => action === "replace")
-    ? "plan again after the reset, to join the cluster and to make the other changes"
-    : "plan again, because the file or another machine has changed since these machines got their documents";
+  const again = hasMove({ machines })
+    ? "plan again after the move, to make the other changes"
+    : machines.some(({ action }) => action === "replace")
+      ? "plan again after the reset, to join the cluster and to make the other changes"
+      : "plan again, because the file or another machine has changed since these machines got their documents";
   return [...phases.flatMap(({ steps }) => steps), ...(isPartial ? [again] : [])];
 }
 

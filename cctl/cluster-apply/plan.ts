@@ -15,6 +15,7 @@ import {
   needsFirstBoot,
 } from "./model.ts";
 import { changesOnlyNode, updateKubernetesNodes } from "./plan-labels.ts";
+import { hasMove, moveMachines, openFirewalls, rebootMovedMachines } from "./plan-move.ts";
 
 const DEFAULT_BATCH_SIZE = 10;
 /** By default the batches grow so that there are no more than this, which keeps a change within its time limit. */
@@ -23,10 +24,15 @@ const MAX_DEFAULT_BATCHES = 20;
 export function planCluster(snapshot: ClusterSnapshot): ClusterPlan {
   // A machine that joins again gets new keys, so everything else waits for the plan that follows its reset.
   const isResetFirst = snapshot.machines.some(({ action }) => action === "replace");
-  const leaving = [
+  const repairs = [
     // etcd can spare no other controller while it still counts a dead one.
     removeDeadMembers(snapshot),
     rollBackInterruptedChanges(snapshot),
+  ];
+  // Everything else waits for the plan that finds the machines at their new addresses.
+  const moving = [openFirewalls(snapshot), moveMachines(snapshot)];
+  const leaving = [
+    rebootMovedMachines(snapshot),
     drainLeavingMachines(snapshot),
     resetLeavingMachines(snapshot),
     removeResetMembers(snapshot),
@@ -43,7 +49,9 @@ export function planCluster(snapshot: ClusterSnapshot): ClusterPlan {
   return {
     ...snapshot,
     problems: [...snapshot.problems, ...lintCluster(snapshot), ...lintGrowth(snapshot)],
-    phases: [...leaving, ...(isResetFirst ? [] : staying)].filter(({ nodes }) => nodes.length > 0),
+    phases: [...repairs, ...(hasMove(snapshot) ? moving : [...leaving, ...(isResetFirst ? [] : staying)])].filter(
+      ({ nodes }) => nodes.length > 0,
+    ),
   };
 }
 
@@ -56,7 +64,7 @@ function removeDeadMembers({ departures }: ClusterSnapshot): ApplyPhase {
 }
 
 function rollBackInterruptedChanges({ machines }: ClusterSnapshot): ApplyPhase {
-  const nodes = machines.filter(({ pending }) => pending !== undefined);
+  const nodes = machines.filter(({ pending, move }) => pending !== undefined && move?.kind !== "unconfirmed");
   const steps = [`roll back your unconfirmed change on ${formatLabels(nodes)}`];
   return { kind: "roll-back", nodes, steps, stops: nodes.filter(restartsControllerOnRollback) };
 }

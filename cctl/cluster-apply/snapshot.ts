@@ -13,6 +13,7 @@ import { listMisidentifiedMachines } from "./identity.ts";
 import { inspectMachines } from "./inspect.ts";
 import { dryRunTaints } from "./labels.ts";
 import { type ClusterSnapshot, type Departure, type InspectedMachine, isController } from "./model.ts";
+import { hasMove } from "./plan-move.ts";
 import { savePins } from "./save-pins.ts";
 import { type SecretSources, openSecretReader } from "./secrets.ts";
 import {
@@ -90,7 +91,7 @@ export async function takeClusterSnapshot(
     members,
     departures,
     problems,
-    isPartial: isUnfinished || inPlace.length > 0,
+    isPartial: isUnfinished || inPlace.length > 0 || hasMove({ machines: machines.value }),
     isNameShared: record
       .listOthers()
       .some((other) => Object.values(other.record.machines).some(({ wasInService }) => wasInService)),

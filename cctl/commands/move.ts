@@ -5,7 +5,7 @@
 import { API_PORT, type ApplyAnswer, type ApplyBody } from "../../api/wire.ts";
 import { parseIp } from "../../config/ip.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { formatNodeAddress, type NodeApiEndpoint, parseNodeAddress } from "../../lib/core/node-address.ts";
+import { formatNodeAddress, parseNodeAddress } from "../../lib/core/node-address.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
@@ -14,7 +14,7 @@ import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { refuseIfChangePending } from "../client/confirm.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
-import { isOldAddress, moveNode, planNodeMove } from "../client/move-node.ts";
+import { DEFAULT_MOVE_TIME_LIMIT, addressAfterMove, moveNode, planNodeMove } from "../client/move-node.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 
@@ -58,7 +58,7 @@ async function move(
   if (!client.ok) return client;
   const document = await loadDocumentText(context, client.value, flags.get("file"));
   if (!document.ok) return document;
-  const confirmWithin = flags.get("confirm-within") ?? "5m";
+  const confirmWithin = flags.get("confirm-within") ?? DEFAULT_MOVE_TIME_LIMIT;
   const body: ApplyBody = { document: document.value, move: address === undefined ? {} : { address }, confirmWithin };
   const planned = await planNodeMove(client.value, body);
   if (!planned.ok) return planned;
@@ -102,13 +102,6 @@ async function loadDocumentText(
   const read = await readValidatedDocument(context, file, "node in service");
   return read.ok ? ok(read.value.text) : read;
 }
-
-/**
- * Returns where the node is reached after the move. A DNS name, a forwarded port or another interface's address is
- * assumed to still work.
- */
-const addressAfterMove = (before: NodeApiEndpoint, plan: ApplyAnswer): NodeApiEndpoint =>
-  isOldAddress(before, plan) ? { ...before, host: plan.move?.to ?? before.host } : before;
 
 /** Creates clients for those of the node's fellow controllers that the store knows by their cluster address. */
 async function findOtherControllers(context: CctlContext, { move }: ApplyAnswer): Promise<readonly NodeClient[]> {

@@ -221,6 +221,7 @@ type ListedCode =
   | "named"
   | "needs-confirmation"
   | "needs-controller"
+  | "needs-move"
   | "netboot"
   | "network"
   | "networkd"

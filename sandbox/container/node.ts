@@ -59,6 +59,8 @@ export interface ContainerNode {
   powerOff(): Promise<void>;
   /** Shuts down cleanly, and returns once the next boot's systemd runs. */
   reboot(): Promise<void>;
+  /** Changes `address` to 10.0.2.NUMBER. The node gets it at its next start, as it would get another DHCP lease. */
+  setAddress(number: number): void;
   /** Connects or disconnects the node's network link. */
   setLink(isUp: boolean): Promise<void>;
   /** Runs `k0s kubectl` on this node, and throws if it fails. */
@@ -147,6 +149,7 @@ export function createContainerNode(options: ContainerNodeOptions): ContainerNod
   const mac = `02:00:00:00:00:${number}`;
   prepareDirectory(options, mac);
   const consoleLog = join(directory, "console.log");
+  let address = formatTestNetworkIp(number);
   let launcher: Bun.Subprocess | undefined;
   let serial: SerialSession | undefined;
 
@@ -181,7 +184,14 @@ export function createContainerNode(options: ContainerNodeOptions): ContainerNod
   };
   return {
     name,
-    address: formatTestNetworkIp(number),
+    get address() {
+      return address;
+    },
+    setAddress: (next) => {
+      address = formatTestNetworkIp(next);
+      const path = join(directory, "boot/settings");
+      writeFileSync(path, readFileOrEmpty(path).replace(/^address=.*/m, `address=${address}/24`));
+    },
     mac,
     directory,
     shell,

@@ -12,6 +12,7 @@ import { findOwnNode, readLabelHistory, readOwnNodeDifferences } from "../../app
 import { nodeDiffersReason, nodeUnverifiedReason, toKubernetesNodePlan } from "../../apply/labels/report.ts";
 import {
   addressChangedReason,
+  MOVED_REASON,
   describeConfigFileEdit,
   documentRejectedReason,
   handoverPendingReason,
@@ -54,7 +55,10 @@ export interface ObservedNodeFacts extends Pick<ObservedNodeConfig, "arrays" | "
 export interface ConfigStatusDependencies {
   readonly host: Host;
   readonly paths: Pick<NodePaths, "config">;
-  readonly state: Pick<NodeStateStore, "baseline" | "meta" | "owned" | "replacements" | "operations" | "handover">;
+  readonly state: Pick<
+    NodeStateStore,
+    "baseline" | "meta" | "owned" | "replacements" | "operations" | "handover" | "bootId"
+  >;
   /** Overrides the render version in tests. Defaults to this release's. */
   readonly renderVersion?: number;
 }
@@ -111,6 +115,7 @@ export function createConfigStatusReader(
     }
     const gone = facts.addresses === undefined ? [] : findLostNodeAddresses(baseline.addresses, facts.addresses);
     if (gone.length > 0) reasons.push(addressChangedReason(gone));
+    if (state.meta.get("moved-in-boot") === state.bootId) reasons.push(MOVED_REASON);
     if (facts.k0sVersion !== undefined && facts.k0sVersion !== baseline.k0sVersion) {
       reasons.push(k0sVersionChangedReason(facts.k0sVersion, baseline.k0sVersion));
     }

@@ -61,6 +61,7 @@ export function createClusterSite() {
   }
 
   const memberships = new Map<string, { readonly hostname: string; readonly cluster: typeof cluster }>();
+  const addressReaders = new Map<string, () => readonly string[]>();
   const instrumented = new WeakSet<StoryNode>();
 
   /** Sets whether the machine's cluster sees its kubelet and its controller as running. */
@@ -148,7 +149,10 @@ export function createClusterSite() {
   /** Starts a machine at 127.0.0.`number`, with the MAC address 52:54:00:00:00:`number`. */
   async function boot(name: string, number: number, { isLive = false, isClaimed = true } = {}): Promise<StoryNode> {
     const node = await startStoryNode(
-      { ha: async () => ({ vip: "10.0.0.50", holder: name === "c1" }), addresses: async () => [`127.0.0.${number}`] },
+      {
+        ha: async () => ({ vip: "10.0.0.50", holder: name === "c1" }),
+        addresses: async () => addressReaders.get(name)?.() ?? [`127.0.0.${number}`],
+      },
       `127.0.0.${number}`,
     );
     nodes.set(name, node);
@@ -208,6 +212,8 @@ export function createClusterSite() {
     cctl,
     boot,
     node,
+    /** Replaces the addresses that the machine reports as its own. */
+    setAddresses: (name: string, read: () => readonly string[]) => void addressReaders.set(name, read),
     etcdMembers: (): readonly string[] => cluster.controlPlane.members,
     async powerOff(name: string): Promise<void> {
       setRunning(name, false);

@@ -12,7 +12,7 @@ import { formatTestNetworkIp } from "../../../sandbox/container/network.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 
 export interface SiteMachine extends Omit<TestClusterNodeSpec, "fields"> {
-  readonly document?: { readonly node?: object; readonly network?: object };
+  readonly document?: Readonly<Partial<Record<"node" | "network" | "links" | "dns", object>>>;
 }
 
 export const SITE_CONTROLLERS: readonly SiteMachine[] = [

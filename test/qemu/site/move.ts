@@ -34,6 +34,10 @@ export const CASES: Record<string, (node: SingleVmNode) => Promise<void>> = {
     await moveTo(node, { ...running, links: [{ match: SECOND, addresses: ["192.168.78.2/24"] }] }, "192.168.78.2");
     await run(node, "! ip address | grep -F 192.168.77.2");
     await moveTo(node, running, LEASED);
+    // The node reports the move as pending until its pods have restarted with a new boot.
+    await node.shell.must("sync", SLOW_MS);
+    await node.cut();
+    await node.switchOn();
     expect(await node.operator.must(["diff", "node1", "--output", "json"], SLOW_MS)).toContain("in-sync");
   },
 };
