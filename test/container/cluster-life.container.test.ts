@@ -7,6 +7,7 @@ import { describeLife } from "./cluster-life/describe-life.ts";
 import * as grow from "./cluster-life/grow.ts";
 import { expectLabelsAndTaintsChanged } from "./cluster-life/labels.ts";
 import * as membership from "./cluster-life/membership.ts";
+import * as move from "./cluster-life/move.ts";
 import * as single from "./cluster-life/single.ts";
 import { expectVolumeKept, startPodWithVolume } from "./cluster-life/site.ts";
 
@@ -17,6 +18,9 @@ describeLife("a cluster that starts with one controller", (step, podStep) => {
   step("grows to three controllers with a virtual IP", grow.expectClusterGrows);
   step("keeps its workers without its first controller", grow.expectWorkersSurviveFirstController);
   step("changes without a worker that is off, which catches up later", membership.expectSkippedWorkerCatchesUp);
+  step("moves a controller that came back at another address", move.expectStoppedControllerMoves);
+  step("moves a running controller to a static address", move.expectRunningControllerMoves);
+  step("moves and reboots the worker that has the volume", move.expectWorkerMovesAndReboots);
   podStep("still has the volume's data", (site) => expectVolumeKept(site, "c1"));
 });
 
