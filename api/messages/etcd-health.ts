@@ -1,4 +1,5 @@
 /** Formats the health of etcd for the status and for events. */
+import { formatClusterFileRemovalHint } from "../../config/cluster/removal-hint.ts";
 import type { EtcdAnswer } from "../etcd.ts";
 
 /** The health check that fails when etcd has lost its quorum, which makes the node unhealthy. */
@@ -20,6 +21,7 @@ export function describeDownEtcdMember(
   etcd: EtcdAnswer,
 ): string {
   // Without a quorum etcd can't remove a member.
-  const ifGone = etcd.quorumMargin < 0 ? "restore a backup (`cctl restore`)" : "replace it (`cctl cluster replace`)";
+  const replace = `replace it (\`cctl cluster replace\`); ${formatClusterFileRemovalHint(name)}`;
+  const ifGone = etcd.quorumMargin < 0 ? "restore a backup (`cctl restore`)" : replace;
   return `${name} (${address}) has not responded since ${downSince ?? ""}; ${describeEtcdQuorum(etcd)}; start it, or if it is permanently lost, ${ifGone}`;
 }

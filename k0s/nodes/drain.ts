@@ -1,4 +1,5 @@
 /** Lists, cordons and drains cluster nodes through `k0s kubectl` on a controller. A drain is never forced. */
+import { formatClusterFileRemovalHint } from "../../config/cluster/removal-hint.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -84,7 +85,7 @@ export async function drainNode(
         {
           details: blockers,
           hint: isKubeletDown
-            ? `pods cannot terminate while the kubelet is down: bring the node back or, if the machine is permanently lost, run \`kubectl delete node ${node}\``
+            ? `pods cannot terminate while the kubelet is down: bring the node back or, if the machine is permanently lost, run \`kubectl delete node ${node}\`; ${formatClusterFileRemovalHint(node)}`
             : "add a replica to the application or relax its PodDisruptionBudget, then drain again; evictions are never forced",
         },
       );

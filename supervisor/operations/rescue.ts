@@ -2,6 +2,7 @@
  * Implements the inspection and the actions of the rescue menu. On a rescue boot from the system's own disk it uses the
  * mounted state. From live media it works on each installed disk, which it mounts only for the duration of an action.
  */
+import { formatClusterFileRemovalHint } from "../../config/cluster/removal-hint.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError, fail } from "../../lib/core/app-error.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
@@ -289,7 +290,7 @@ export function createRescueService(input: RescueDependencies): RescueService {
         "this disk came from another machine: it is reset as a clone, and the original keeps its cluster membership",
       ]);
     return ok([
-      `${isLive ? "unless it is a clone, " : ""}other controllers still list this node as an etcd member: ${formatEtcdLeaveCommand("NODE")}`,
+      `${isLive ? "unless it is a clone, " : ""}other controllers still list this node as an etcd member: ${formatEtcdLeaveCommand("NODE")}; ${formatClusterFileRemovalHint("NODE")}`,
     ]);
   }
 

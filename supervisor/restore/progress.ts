@@ -2,6 +2,7 @@
  * Reports the progress of the last restore after its data was put in place. A restore is finished when the workloads
  * are running.
  */
+import { formatClusterFileRemovalHint } from "../../config/cluster/removal-hint.ts";
 import type { RestoreProgress } from "../../api/restore.ts";
 import type { KeyValueRepository } from "../../state/meta.ts";
 import { type PostRestoreWorkloadStatus, readClusterDataTimestamps, readRestoreRecord } from "../../state/restored.ts";
@@ -31,6 +32,6 @@ export function formatMissingWorkerHints(
   return workers.flatMap(({ name, address = "WORKER" }) => [
     `power on ${name}, or if it is already on: cctl restart ${address} k0sworker`,
     `if ${name} reaches the cluster only through an old controller's address, rejoin it: cctl join-token NODE --role worker --output-file join-token, then cctl reset ${address}, then cctl enroll ${address} --config ${name}.yaml --secret join-token=join-token`,
-    `if ${name} is permanently gone: kubectl delete node ${name}`,
+    `if ${name} is permanently gone: kubectl delete node ${name}; ${formatClusterFileRemovalHint(name)}`,
   ]);
 }

@@ -1,5 +1,6 @@
 /** Pure checks of API server responses that determine whether a joining node's name is already in use. */
 import { z } from "zod";
+import { formatClusterFileRemovalHint } from "../../../config/cluster/removal-hint.ts";
 import { formatEtcdLeaveCommand } from "../../../k0s/cluster/members.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { fail } from "../../../lib/core/app-error.ts";
@@ -54,7 +55,7 @@ export function checkNodeNameConflict(text: string, joining: JoiningNodeIdentity
   ];
   return fail("name-taken", `a node named '${joining.node}' already exists in the cluster: ${other.join(", ")}`, {
     details: [`this machine's ID is ${joining.machineId}`],
-    hint: `set a different node.name; or, if the other machine is permanently gone, run \`kubectl delete node ${joining.node}\`, then \`cctl retry\``,
+    hint: `set a different node.name; or, if the other machine is permanently gone, run \`kubectl delete node ${joining.node}\`, then \`cctl retry\`; ${formatClusterFileRemovalHint(joining.node)}`,
   });
 }
 
@@ -109,7 +110,7 @@ export function checkEtcdMemberConflict(
     // A member without an address never joined etcd, so only its resource needs deleting.
     const command =
       peerAddress === "" ? `kubectl delete etcdmember ${metadata.name}` : formatEtcdLeaveCommand(metadata.name);
-    const leave = `run \`${command}\`, wait 30 seconds, then run \`cctl retry\``;
+    const leave = `run \`${command}\`, wait 30 seconds, then run \`cctl retry\`; ${formatClusterFileRemovalHint(metadata.name)}`;
     return fail(
       "member-taken",
       `etcd already has a member '${metadata.name}' at ${peerAddress || "an unknown address"}`,
