@@ -3,9 +3,9 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { createConcurrencyLimiter } from "../../lib/wait/concurrency.ts";
+import { MAX_CONCURRENT_NODES } from "./concurrency-limit.ts";
 
-/** This stays well below the 256 open files that macOS allows a process by default. */
-export const MAX_CONCURRENT_NODES = 128;
+export { MAX_CONCURRENT_NODES };
 
 /** Runs `work` for every item, a bounded number at a time, and returns the results in the same order. */
 export function mapConcurrently<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<R[]> {

@@ -6,7 +6,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { FlagSpec, ParsedArguments } from "../../lib/core/arguments.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { shellQuote } from "../../lib/core/shell-quote.ts";
-import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
+import { readParallelFlag } from "../engine/parallel.ts";
 import { DEFAULT_ROLLOUT_TIME_LIMIT } from "../engine/rolling-change.ts";
 import type { ApplyRequest } from "./model.ts";
 
@@ -33,9 +33,8 @@ export function readApplyRequest(args: ParsedArguments, cluster: ClusterFile): R
   const confirmWithin = flags.get("confirm-within") ?? DEFAULT_ROLLOUT_TIME_LIMIT;
   if (parseConfirmWithin(confirmWithin) === undefined)
     return fail("usage", `invalid --confirm-within: expected ${CONFIRM_WITHIN_RANGE.words}`);
-  const parallel = flags.get("parallel");
-  if (parallel !== undefined && !(/^[1-9]\d*$/.test(parallel) && Number(parallel) <= MAX_CONCURRENT_NODES))
-    return fail("usage", `invalid --parallel '${parallel}': expected a number from 1 to ${MAX_CONCURRENT_NODES}`);
+  const parallel = readParallelFlag(flags);
+  if (!parallel.ok) return parallel;
   const names = checkNames(args, cluster);
   if (!names.ok) return names;
   const skip = readNames(args, "skip");
@@ -48,7 +47,7 @@ export function readApplyRequest(args: ParsedArguments, cluster: ClusterFile): R
     replace: new Set([...readNames(args, "replace")].filter((name) => !skip.has(name))),
     move: readNames(args, "move"),
     skip,
-    parallel: parallel === undefined ? undefined : Number(parallel),
+    parallel: parallel.value,
     confirmWithin,
     acknowledgesPatch: flags.has("own-patch"),
   });

@@ -1,12 +1,11 @@
 /** Executes the phases that take machines out of the cluster. Each can be repeated after an interruption. */
 import { type AppError, hasErrorCode } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { followOperation } from "../client/follow.ts";
 import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
 import { resetNode } from "../client/reset-node.ts";
 import { failuresToResult } from "../engine/execute.ts";
 import { forEachNode } from "../engine/for-each-node.ts";
-import { callAnyController } from "../engine/quorum.ts";
+import { drainNodes, removeMember } from "../engine/members.ts";
 import type { Run } from "../engine/run.ts";
 import type { Departure, DeparturePhase } from "./model.ts";
 import type { ApplySession } from "./session.ts";
@@ -14,31 +13,8 @@ import type { ApplySession } from "./session.ts";
 /** A reset stops the kubelet, and Kubernetes notices about a minute later. etcd may also be electing a leader. */
 const REMOVAL_TIMEOUT_MS = 5 * 60_000;
 
-/** Cordons all machines first, so that no pod moves to one that is drained next. */
 export async function drainMachines(run: Run, { nodes }: DeparturePhase<"drain">): Promise<Result<void, AppError>> {
-  const notCordoned = await forEachNode(run, nodes, {
-    async work(node) {
-      const cordoned = await callAnyController(run, (client) =>
-        client.post("/v1/lifecycle/cordon", { node: node.name }),
-      );
-      if (cordoned.ok) run.changes.set(node, "", "cordoned");
-      return cordoned;
-    },
-  });
-  const failures =
-    notCordoned.length > 0
-      ? notCordoned
-      : await forEachNode(run, nodes, {
-          async work(node) {
-            run.report(node.label, "draining");
-            const drained = await callAnyController(run, async (client) => {
-              const started = await client.post("/v1/lifecycle/drain", { node: node.name });
-              return started.ok ? followOperation(run.context, client, started.value.json.operation) : started;
-            });
-            if (drained.ok) run.changes.set(node, "", "drained");
-            return drained;
-          },
-        });
+  const failures = await drainNodes(run, nodes);
   const undo = `cctl uncordon ${run.controllers[0]?.client.name} --node ${failures[0]?.node.name}`;
   const hint = `run the same command again when the pods can move; to keep the machine instead: ${undo}`;
   return failuresToResult(failures, (label) => `failed to drain ${label}`, hint);
@@ -69,26 +45,18 @@ export async function resetMachines(
   return failuresToResult(failures, (label) => `failed to reset ${label}`);
 }
 
-/** Has a controller delete what etcd and Kubernetes still know of each machine. It refuses one that is running. */
 export async function removeMembers(
   session: ApplySession,
   run: Run,
   { nodes }: DeparturePhase<"remove-members">,
 ): Promise<Result<void, AppError>> {
   const work = async (node: Departure): Promise<Result<unknown, AppError>> => {
-    run.report(node.label, "removing it from the cluster");
-    const removed = await callAnyController(
-      run,
-      (client) => client.post("/v1/lifecycle/remove-node", { node: node.name }),
-      {
-        retryForMs: REMOVAL_TIMEOUT_MS,
-        waitsFor: ["alive"],
-        onWait: () => run.report(node.label, "waiting for the cluster to see it as down"),
-      },
-    );
-    if (!removed.ok) return removed;
-    run.changes.set(node, "removed", "from the cluster");
-    return releaseName(session, node);
+    const removed = await removeMember(run, node, {
+      retryForMs: REMOVAL_TIMEOUT_MS,
+      waitsFor: ["alive"],
+      onWait: () => run.report(node.label, "waiting for the cluster to see it as down"),
+    });
+    return removed.ok ? releaseName(session, node) : removed;
   };
   // etcd changes one member at a time.
   const batchSize = nodes.some(({ member }) => member?.isController === true) ? 1 : MAX_CONCURRENT_NODES;

@@ -11,6 +11,7 @@ import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import { executePhases, withChangeRecord } from "../engine/execute.ts";
 import { type LiveNode, formatLabels } from "../engine/model.ts";
+import { isLeaderHostname, orderLeaderLast } from "../engine/order.ts";
 import type { NodeChange } from "../engine/rolling-change.ts";
 import { createRun } from "../engine/run.ts";
 import { type SharedChangePhase, executeSharedChange } from "../engine/shared-change.ts";
@@ -21,8 +22,6 @@ import {
   checkAllControllersListed,
   checkControllersOfOneCluster,
   findLeaderName,
-  isLeaderHostname,
-  orderLeaderLast,
 } from "./controllers.ts";
 import { connectToNodes, nothingChangedError } from "./rollout.ts";
 

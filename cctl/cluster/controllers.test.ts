@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import type { NodeAnswer } from "../../api/wire.ts";
+import { orderLeaderLast } from "../engine/order.ts";
 import {
   type ControllerWithStatus,
   checkAllControllersListed,
   checkControllersOfOneCluster,
-  orderLeaderLast,
   findLeaderName,
 } from "./controllers.ts";
 
@@ -95,13 +95,15 @@ describe("checkRoles", () => {
 });
 
 describe("restart order", () => {
+  const withStatus = (node: ControllerWithStatus) => ({ ...node, status: { hostname: node.hostname } });
+
   test("keeps the given order with the leader last, matching its lower-case Kubernetes name", () => {
-    const nodes = ["n1", "N2", "n3"].map((name) => controller(name));
+    const nodes = ["n1", "N2", "n3"].map((name) => withStatus(controller(name)));
     expect(orderLeaderLast(nodes, findLeaderName(nodes)).map(({ hostname }) => hostname)).toEqual(["n1", "n3", "N2"]);
   });
 
   test("keeps the given order when there is no leader", () => {
-    const nodes = MEMBERS.map(controllerWithoutK0s);
+    const nodes = MEMBERS.map(controllerWithoutK0s).map(withStatus);
     expect(findLeaderName(nodes)).toBeUndefined();
     expect(orderLeaderLast(nodes, undefined)).toEqual(nodes);
   });

@@ -1,4 +1,4 @@
-/** Checks that the listed nodes are exactly the controllers of one cluster, and determines their restart order. */
+/** Checks that the listed nodes are exactly the controllers of one cluster. */
 import type { ControlPlaneAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -98,7 +98,7 @@ export function checkAllControllersListed(nodes: readonly ControllerWithStatus[]
       "not-all",
       `all controllers of the cluster must be listed, but ${missing.join(", ")} ${missing.length === 1 ? "is" : "are"} missing`,
       {
-        hint: "list every controller, because one that is left out reverts the change when it becomes the leader; remove a permanently lost controller from etcd first",
+        hint: "list every controller, because one that is left out reverts the change when it becomes the leader; first remove a permanently lost one with `cctl cluster apply -f FILE --remove NAME` or `--replace NAME`",
       },
     );
   }
@@ -107,18 +107,3 @@ export function checkAllControllersListed(nodes: readonly ControllerWithStatus[]
 
 export const findLeaderName = (nodes: readonly ControllerWithStatus[]): string | undefined =>
   nodes.find(({ controlPlane }) => controlPlane?.leader !== undefined)?.controlPlane?.leader;
-
-/** Compares in lower case, because Kubernetes names are always lower case. */
-export const isLeaderHostname = (hostname: string, leader: string | undefined): boolean =>
-  hostname.toLowerCase() === leader;
-
-/** Keeps the given order but moves the leader to the end, so that the next leader already has the new content. */
-export function orderLeaderLast<T extends { readonly hostname: string }>(
-  nodes: readonly T[],
-  leader: string | undefined,
-): readonly T[] {
-  return [
-    ...nodes.filter(({ hostname }) => !isLeaderHostname(hostname, leader)),
-    ...nodes.filter(({ hostname }) => isLeaderHostname(hostname, leader)),
-  ];
-}

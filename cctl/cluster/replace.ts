@@ -2,34 +2,29 @@
  * Implements `cctl cluster replace`. It removes a dead node from the cluster, creates a join token, joins the new node
  * and updates the VRRP peers.
  */
+import { isClusterFile } from "../../config/cluster/detect.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
-import type { ApplyAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
-import { ok, type Result } from "../../lib/core/result.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { shellQuote } from "../../lib/core/shell-quote.ts";
 import { isSameIpAddress } from "../../config/ip.ts";
-import { isOperationFinished } from "../../api/records.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
-import { createProgressLine, followOperation, listOperations, waitForNewBootstrap } from "../client/follow.ts";
-import { sendFirstDocument } from "../client/first-document.ts";
 import { describeMachineRemoval } from "../../k0s/cluster/members.ts";
-import { sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
-import { stripNodeNameFromError } from "../store/pins.ts";
+import { readUserText } from "../store/user-text.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readSecretFlags, secretFlagSpec, type SecretsByName } from "../client/secrets.ts";
 import { checkControllersOfOneCluster } from "./controllers.ts";
-import { type JoinRole, createJoinToken } from "./join-tokens.ts";
-import { followFirstBoot } from "./join.ts";
+import { type NewNodePlan, type ReplacePhase, executeReplacement } from "./replace-phases.ts";
 import { formatFirstBootPlan } from "../output/first-boot.ts";
 import { loadClusterControllers } from "./restarts.ts";
 import { createFileFlagSpec, rollOutUnicastPeers } from "./controller-settings.ts";
 import { type ConfigRolloutNode, loadRolloutNodes, CONFIG_ROLLOUT_FLAGS } from "./rollout.ts";
-import { reconnectTimeoutMs } from "../client/read-stream.ts";
 
 export const clusterReplaceCommand: CctlCommand = {
   words: ["cluster", "replace"],
@@ -50,32 +45,23 @@ export const clusterReplaceCommand: CctlCommand = {
   run: replaceNode,
 };
 
-interface NewNodePlan {
-  readonly role: JoinRole;
-  /** False for a node of an older release, which shows its first boot only as an operation. */
-  readonly reportsSetup: boolean;
-  readonly plan: ApplyAnswer;
-}
-
-interface Replacement extends NewNodePlan {
+interface Replacement {
   readonly old: string;
   readonly client: NodeClient;
-  readonly via: ConfigRolloutNode;
-  readonly document: DocumentFile;
-  readonly secrets: SecretsByName;
-  /** The name of the secret from which the document reads its join token. */
-  readonly tokenName: string;
-  readonly issuers: readonly NodeClient[];
+  readonly controllers: readonly ConfigRolloutNode[];
+  readonly firstBoot: NewNodePlan["plan"]["firstBoot"];
+  readonly phases: readonly ReplacePhase[];
   readonly hasPeers: boolean;
-  /** The plan's steps as text for the operator. */
-  readonly steps: readonly string[];
 }
 
 async function replaceNode(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const planned = await planReplacement(context, args);
   if (!planned.ok) return planned;
-  const { old, client, steps, hasPeers } = planned.value;
-  const { firstBoot } = planned.value.plan;
+  const { old, client, controllers, firstBoot, phases, hasPeers } = planned.value;
+  const steps = [
+    ...phases.flatMap((phase) => phase.steps),
+    ...(hasPeers ? ["update the unicast peers on all controllers (a separate plan follows)"] : []),
+  ];
   const isDryRun = args.flags.has("dry-run");
   const disks =
     firstBoot === undefined || firstBoot.disks.length === 0 ? [] : formatFirstBootPlan(firstBoot, context.paint);
@@ -87,7 +73,7 @@ async function replaceNode(context: CctlContext, args: ParsedArguments): Promise
       context,
       `Replace ${old} with ${client.label} (${old} must never start again with its current data)`,
     );
-    const joined = agreed.ok ? await removeOldAndJoinNew(context, planned.value) : agreed;
+    const joined = agreed.ok ? await executeReplacement(context, controllers, phases) : agreed;
     if (!joined.ok) return joined;
     if (context.output === "text") context.io.out(`${client.label} is in service\n`);
     if (hasPeers) return updateUnicastPeers(context, args);
@@ -100,6 +86,15 @@ async function replaceNode(context: CctlContext, args: ParsedArguments): Promise
 async function planReplacement(context: CctlContext, args: ParsedArguments): Promise<Result<Replacement, AppError>> {
   const [old = "", next = ""] = args.positionals;
   const [file, addresses] = [args.flags.get("file"), args.repeated?.get("via") ?? []];
+  const text = file === undefined || file === "-" ? undefined : await readUserText(context.files, file);
+  if (file !== undefined && text?.ok === true && isClusterFile(text.value)) {
+    const command = `cctl cluster apply -f ${shellQuote(file)} --replace ${shellQuote(old)}`;
+    const message = `${file} is a cluster file, but cluster replace needs the document of one node; nothing was sent`;
+    return fail(addresses.length === 0 ? "usage" : "document", message, {
+      details: [`if the file no longer lists ${old}, pass --remove in place of --replace`],
+      hint: command,
+    });
+  }
   if (file === undefined || addresses.length === 0) return fail("usage", "replace requires --file FILE and --via ADDR");
   const document = await readValidatedDocument(context, file, "new node");
   if (!document.ok) return document;
@@ -152,15 +147,36 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
       hint: "list them now: a node that joins without peers cannot get them later, and would hold the virtual IP at the same time as another controller",
     });
   }
-  const steps = [
-    ...(hasNode ? [`delete the Kubernetes Node ${old}; its pods are recreated on other nodes`] : []),
-    ...(isMember ? [`remove ${old} from etcd (cannot be undone)`] : []),
-    ...(hasNode || isMember ? [] : [`${old} was not found in the cluster, so there is nothing to remove`]),
-    `send ${client.value.label} its document and a join token; it joins as a ${role}`,
-    ...(hasPeers ? ["update the unicast peers on all controllers (a separate plan follows)"] : []),
+  const isKnown = hasNode || isMember;
+  const { label } = client.value;
+  const joining = {
+    ...newNode.value,
+    label,
+    client: client.value,
+    text: document.value.text,
+    secrets: secrets.value,
+    tokenName,
+  };
+  const phases: readonly ReplacePhase[] = [
+    // The key goes first, so that the old node stays in the cluster if the new one refuses it.
+    { kind: "send-recovery-key", nodes: [joining], steps: [] },
+    {
+      kind: "remove",
+      nodes: isKnown ? [{ name: old, label: old }] : [],
+      steps: [
+        ...(hasNode ? [`delete the Kubernetes Node ${old}; its pods are recreated on other nodes`] : []),
+        ...(isMember ? [`remove ${old} from etcd (cannot be undone)`] : []),
+        ...(isKnown ? [] : [`${old} was not found in the cluster, so there is nothing to remove`]),
+      ],
+    },
+    {
+      kind: "join",
+      nodes: [joining],
+      steps: [`send ${label} its document and a join token; it joins as a ${role}`],
+    },
   ];
-  const common = { old, via, issuers: members.value.map((member) => member.client), tokenName, hasPeers, steps };
-  return ok({ ...common, client: client.value, document: document.value, secrets: secrets.value, ...newNode.value });
+  const { firstBoot } = newNode.value.plan;
+  return ok({ old, client: client.value, controllers: members.value, firstBoot, phases, hasPeers });
 }
 
 /** Checks that the new node is ready to join, and that its first boot would accept the document. */
@@ -192,48 +208,6 @@ async function checkNewNode(
     return ok({ role: role === "worker" ? "worker" : "controller", reportsSetup: setup !== undefined, plan });
   return fail("secret", `${client.label} is missing these secrets: ${missing.join(", ")}`, {
     hint: "pass each one with --secret NAME=FILE",
-  });
-}
-
-async function removeOldAndJoinNew(context: CctlContext, replacement: Replacement): Promise<Result<unknown, AppError>> {
-  const { old, client, via, document, secrets, tokenName, role, issuers, reportsSetup } = replacement;
-  const keySent = await sendRecoveryKeyIfNeeded(context, client, document.text);
-  if (!keySent.ok) return keySent;
-  const removed = await via.client.post("/v1/lifecycle/remove-node", { node: old });
-  if (!removed.ok) return removed;
-  const partialFailure = (cause: AppError): Result<never, AppError> =>
-    fail(cause.code, `${old} was removed from the cluster, but ${client.label} is not in service`, {
-      cause: stripNodeNameFromError(client.label, cause),
-      hint: "run the same command again to resume",
-    });
-  const [token, before] = [await createJoinToken(context, issuers, role), await listOperations(client)];
-  if (!token.ok) return partialFailure(token.error);
-  if (!before.ok) return partialFailure(before.error);
-  const body = { document: document.text, secrets: { ...secrets, [tokenName]: token.value } };
-  const applied = await sendFirstDocument(client, body, replacement.plan);
-  const finishedIds = before.value.filter(({ phase }) => isOperationFinished(phase)).map(({ id }) => id);
-  if (!applied.ok) return partialFailure(applied.error);
-  const show = createProgressLine(context);
-  const joined = reportsSetup
-    ? await followFirstBoot(context, client, { report: show })
-    : await followBootstrap(context, client, finishedIds);
-  show(undefined);
-  return joined.ok ? joined : partialFailure(joined.error);
-}
-
-/**
- * Follows the bootstrap operation of a node of an older release. `finishedIds` are the operations that had finished
- * before the node got its document.
- */
-async function followBootstrap(
-  context: CctlContext,
-  client: NodeClient,
-  finishedIds: readonly string[],
-): Promise<Result<unknown, AppError>> {
-  const id = await waitForNewBootstrap(context, client, finishedIds, reconnectTimeoutMs);
-  if (id !== undefined) return followOperation(context, client, id);
-  return fail("no-bootstrap", "timed out or was interrupted while waiting for the node's bootstrap to start", {
-    hint: `cctl status ${client.name}`,
   });
 }
 

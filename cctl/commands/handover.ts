@@ -2,29 +2,27 @@
  * Implements `cctl handover`, which stops Corium from managing the bootstrap CNI. In a cluster it runs on one
  * controller at a time, the leader last.
  */
-import type { HandoverAnswer, NodeAnswer } from "../../api/wire.ts";
+import type { HandoverAnswer } from "../../api/wire.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
 import { checkSameClusterId } from "../client/identity.ts";
+import { forEachNode } from "../engine/for-each-node.ts";
+import type { LiveNode } from "../engine/model.ts";
+import { orderForRestart } from "../engine/order.ts";
+import { createRun } from "../engine/run.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import {
-  type ControllerWithStatus,
-  checkAllControllersListed,
-  orderLeaderLast,
-  findLeaderName,
-} from "../cluster/controllers.ts";
+import { type ControllerWithStatus, checkAllControllersListed, findLeaderName } from "../cluster/controllers.ts";
 
 const HANDOVER_PATH = "/v1/handover";
 
-interface PlannedController extends ControllerWithStatus {
-  readonly client: NodeClient;
+interface PlannedController extends ControllerWithStatus, LiveNode {
   readonly answer: HandoverAnswer;
 }
 
@@ -41,8 +39,9 @@ async function handover(context: CctlContext, args: ParsedArguments): Promise<Re
   const planned = await planAll(context, args.positionals);
   if (!planned.ok) return planned;
   const nodes = planned.value;
-  const pending = orderLeaderLast(
+  const pending = orderForRestart(
     nodes.filter(({ answer }) => answer.status !== "unchanged"),
+    "leader",
     findLeaderName(nodes),
   );
   if (context.output === "text") context.io.out(nodes.map(formatHandoverPlan).join(""));
@@ -60,7 +59,7 @@ async function planAll(
   context: CctlContext,
   addresses: readonly string[],
 ): Promise<Result<readonly PlannedController[], AppError>> {
-  const nodes: (PlannedController & { readonly node: NodeAnswer })[] = [];
+  const nodes: PlannedController[] = [];
   for (const address of addresses) {
     const client = await createNodeClient(context, address);
     if (!client.ok) return client;
@@ -76,7 +75,7 @@ async function planAll(
     nodes.push({
       label,
       client: client.value,
-      node: status,
+      status,
       hostname: status.hostname,
       answer: planned,
       ...(controlPlane === undefined ? {} : { controlPlane }),
@@ -84,7 +83,7 @@ async function planAll(
   }
   // A single node with its own datastore has no other controllers to check.
   if (nodes.length === 1 && nodes[0]?.controlPlane === undefined) return ok(nodes);
-  const sameCluster = checkSameClusterId(nodes);
+  const sameCluster = checkSameClusterId(nodes.map(({ label, status }) => ({ label, node: status })));
   const members = sameCluster.ok ? checkAllControllersListed(nodes) : sameCluster;
   return members.ok ? ok(nodes) : members;
 }
@@ -102,17 +101,21 @@ async function handOverAll(
   pending: readonly PlannedController[],
 ): Promise<Result<number, AppError>> {
   const done: PlannedController[] = [];
-  let remaining = pending;
-  for (let next = remaining[0]; next !== undefined; next = remaining[0]) {
-    const node = next;
-    if (context.output === "text") context.io.err(`${escapeControlChars(node.label)}: restarting k0s\n`);
-    const answer = await handOverOne(context, node);
-    remaining = remaining.filter((one) => one !== node);
-    if (!answer.ok)
-      return partialFailure({ node, error: answer.error }, nodes, [...done, ...nodes.filter(isDone)], remaining);
-    done.push({ ...node, answer: answer.value });
-    if (context.output === "text") context.io.out(`${escapeControlChars(node.label)}: handed over\n`);
-    remaining = orderLeaderLast(remaining, await queryLeader(remaining));
+  const run = createRun(context, nodes, { leader: findLeaderName(nodes) });
+  const [failure] = await forEachNode(run, pending, {
+    last: "leader",
+    async work(node) {
+      run.report(node.label, "restarting k0s");
+      const answer = await handOverOne(context, node);
+      if (!answer.ok) return answer;
+      done.push({ ...node, answer: answer.value });
+      if (context.output === "text") context.io.out(`${escapeControlChars(node.label)}: handed over\n`);
+      return answer;
+    },
+  });
+  if (failure !== undefined) {
+    const remaining = pending.filter((node) => ![failure.node, ...done].some(({ label }) => label === node.label));
+    return partialFailure(failure, nodes, [...done, ...nodes.filter(isDone)], remaining);
   }
   printResults(
     context,
@@ -133,12 +136,6 @@ async function handOverOne(
   if (answer.operation === undefined) return ok(answer);
   const followed = await followOperation(context, client, answer.operation);
   return followed.ok ? ok(answer) : followed;
-}
-
-/** Queries the current leader, which may have changed with the restart. */
-async function queryLeader([first]: readonly PlannedController[]): Promise<string | undefined> {
-  const answer = await first?.client.post(`${HANDOVER_PATH}?dryRun=true`, {});
-  return answer?.ok === true ? answer.value.json.controlPlane?.leader : undefined;
 }
 
 function partialFailure(

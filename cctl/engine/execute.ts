@@ -1,10 +1,11 @@
 /** Checks and executes a list of phases, and reports what a run that stopped has changed. */
-import { type AppError, appError, formatError } from "../../lib/core/app-error.ts";
+import { type AppError, appError, formatError, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import type { NodeFailure } from "./for-each-node.ts";
 import type { Phase, RunNode } from "./model.ts";
-import { checkAllControllersUp, checkControllerCanStop, isK0sDown } from "./quorum.ts";
+import { isK0sDown } from "./order.ts";
+import { checkAllControllersUp, checkControllerCanStop } from "./quorum.ts";
 import type { ChangeRecord } from "./record.ts";
 import type { Run } from "./run.ts";
 
@@ -56,6 +57,13 @@ export function withChangeRecord(error: AppError, changes: ChangeRecord, fallbac
   return changes.isEmpty()
     ? appError(error.code, message, { details: [...details, "nothing was changed on any node"], ...more })
     : appError(error.code, message, { details: [...details, ...changes.format()], ...more });
+}
+
+/** Returns the first failure of a loop, for errors that name their node already. The others become its details. */
+export function firstFailureToResult(failures: readonly NodeFailure<RunNode>[]): Result<void, AppError> {
+  const [first, ...others] = failures.map(({ error }) => error);
+  if (first === undefined) return ok(undefined);
+  return err({ ...first, details: [...(first.details ?? []), ...others.map(formatErrorOnOneLine)] });
 }
 
 /** Turns the failures of a loop into one error. `describe` receives the label of the first node that failed. */

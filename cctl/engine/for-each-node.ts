@@ -6,7 +6,8 @@ import { type AppError, appError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { type LiveNode, type RunNode, runsControlPlane } from "./model.ts";
-import { type RetryOptions, checkControllerCanStop, isK0sDown } from "./quorum.ts";
+import { type LastRole, orderForRestart } from "./order.ts";
+import { type RetryOptions, checkControllerCanStopNow, withCurrentStatus } from "./quorum.ts";
 import type { Run } from "./run.ts";
 import { readClusterState } from "./snapshot.ts";
 
@@ -19,7 +20,7 @@ export interface NodeTurn<N> {
 
 export interface NodeLoop<N extends RunNode> {
   /** Has the controllers go first, and this one last among them. Without it, the nodes go in the given order. */
-  readonly last?: "leader" | "vip-holder" | undefined;
+  readonly last?: LastRole | undefined;
   /** How many nodes without a control plane go together. The default is one. */
   readonly batchSize?: number | undefined;
   /** Returns true if the work stops k0s on this controller, which is then checked against etcd's quorum first. */
@@ -64,7 +65,7 @@ async function runNode<N extends RunNode>(
   if (run.context.io.signal.aborted && continuesAfterFailure !== true)
     return [{ node, error: appError("interrupted", "interrupted"), hasStarted: false }];
   if (runsControlPlane(node) && stopsController?.(node) === true && !run.hasSoleController) {
-    const spared = await checkControllerCanStop(run, await withCurrentStatus(node), quorumRetry);
+    const spared = await checkControllerCanStopNow(run, node, quorumRetry);
     if (!spared.ok) return [{ node, error: spared.error, hasStarted: false }];
   }
   const result = await work(node, turn);
@@ -83,39 +84,21 @@ async function chooseNextBatch<N extends RunNode>(
   return firstController === -1 ? batch : batch.slice(0, Math.max(1, firstController));
 }
 
-/**
- * The roles are read again before each choice, because a restart may move them. A controller whose k0s is down goes
- * first, because no other one can be spared until it is back.
- */
+/** The roles are read again before each choice, because a restart may move them. */
 async function chooseNextController<N extends LiveNode>(
   run: Run,
   controllers: readonly N[],
-  last: "leader" | "vip-holder",
+  last: LastRole,
 ): Promise<readonly N[]> {
   if (controllers.length === 1) return controllers;
   if (last === "leader") {
     const state = await readClusterState(run.controllers);
     run.leader = (state.ok ? state.value.controlPlane.leader : undefined) ?? run.leader;
   }
-  const rank = (node: LiveNode): number => {
-    const { hostname, ha } = node.status;
-    if (isK0sDown(node)) return -1;
-    return Number(last === "leader" ? hostname.toLowerCase() === run.leader : ha?.holder === true);
-  };
-  const ranked = await Promise.all(
-    controllers.map(async (node) => ({ node, rank: rank(await withCurrentStatus(node)) })),
-  );
-  return ranked
-    .toSorted((a, b) => a.rank - b.rank)
+  const current = await Promise.all(controllers.map(async (node) => ({ ...(await withCurrentStatus(node)), node })));
+  return orderForRestart(current, last, run.leader)
     .slice(0, 1)
     .map(({ node }) => node);
-}
-
-/** If the node does not respond, nothing is assumed about its k0s, so that no quorum check is skipped. */
-async function withCurrentStatus(node: LiveNode): Promise<LiveNode> {
-  const response = await node.client.get("/v1/node", { isQuiet: true });
-  const { kubernetes: _stale, ...known } = node.status;
-  return { ...node, status: response.ok ? response.value.json : known };
 }
 
 function withoutProgressLine(context: CctlContext): CctlContext {

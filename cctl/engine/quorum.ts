@@ -5,10 +5,11 @@ import { pollUntil } from "../../lib/wait/poll.ts";
 import type { NodeClient } from "../client/client.ts";
 import { reconnectIntervalMs } from "../client/read-stream.ts";
 import type { LiveNode } from "./model.ts";
+import { isK0sDown } from "./order.ts";
 import type { Run } from "./run.ts";
 
 /** With these errors another controller, or the same one a little later, may still succeed. */
-const TRANSIENT_CODES: readonly AppError["code"][] = ["unreachable", "busy", "kubernetes", "etcd"];
+const TRANSIENT_CODES: readonly AppError["code"][] = ["unreachable", "busy", "kubernetes", "etcd", "address-unheld"];
 
 export interface RetryOptions {
   /** How long to keep trying. By default each controller is tried once. */
@@ -19,7 +20,7 @@ export interface RetryOptions {
 }
 
 /** Tries the run's controllers in turn until one gives a definite response. */
-export function callAnyController<T>(
+export async function callAnyController<T>(
   { context, controllers }: Pick<Run, "context" | "controllers">,
   call: (client: NodeClient, controller: LiveNode) => Promise<Result<T, AppError>>,
   { retryForMs = 0, waitsFor = [], onWait }: RetryOptions = {},
@@ -33,16 +34,16 @@ export function callAnyController<T>(
     return last;
   };
   const polling = { intervalMs: reconnectIntervalMs, timeoutMs: retryForMs, signal: context.io.signal };
-  return pollUntil(
+  const isDefinite = (result: Result<T, AppError>): boolean =>
+    result.ok || ![...TRANSIENT_CODES, ...waitsFor].includes(result.error.code);
+  const result = await pollUntil(
     context.clock,
-    { ...polling, onWait: (result) => void (result.ok || onWait?.(result.error)) },
+    { ...polling, onWait: (attempt) => void (attempt.ok || onWait?.(attempt.error)) },
     tryEach,
-    (result) => result.ok || ![...TRANSIENT_CODES, ...waitsFor].includes(result.error.code),
+    isDefinite,
   );
+  return context.io.signal.aborted && !isDefinite(result) ? fail("interrupted", "interrupted") : result;
 }
-
-/** Stopping a controller whose k0s is already down costs etcd nothing. */
-export const isK0sDown = ({ status }: LiveNode): boolean => status.kubernetes?.active === false;
 
 /** Checks that every other controller is up, so that etcd keeps its quorum while this one is away. */
 export async function checkControllerCanStop(
@@ -58,6 +59,20 @@ export async function checkControllerCanStop(
     waitsFor: ["members-silent"],
     ...(onWait && { onWait }),
   });
+}
+
+/** Reads the controller's status again first, because its k0s may have started since the snapshot. */
+export const checkControllerCanStopNow = async (
+  run: Run,
+  node: LiveNode,
+  retry?: RetryOptions,
+): Promise<Result<unknown, AppError>> => checkControllerCanStop(run, await withCurrentStatus(node), retry);
+
+/** If the node does not respond, nothing is assumed about its k0s, so that no quorum check is skipped. */
+export async function withCurrentStatus(node: LiveNode): Promise<LiveNode> {
+  const response = await node.client.get("/v1/node", { isQuiet: true });
+  const { kubernetes: _stale, ...known } = node.status;
+  return { ...node, status: response.ok ? response.value.json : known };
 }
 
 /** Checks that every member of etcd is up. A controller that can vouch for all the others is up itself. */

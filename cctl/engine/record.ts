@@ -15,8 +15,8 @@ export interface ChangeRecord {
   readonly isEmpty: () => boolean;
   /** Returns the changes of each node, in the order in which they were made. */
   readonly list: () => readonly { readonly node: string; readonly changes: readonly string[] }[];
-  /** Returns the record as lines such as `c1: configuration applied`. */
-  readonly format: () => readonly string[];
+  /** Returns the record as lines such as `c1: configuration applied`. By default, equal outcomes are adjacent. */
+  readonly format: (options?: { readonly keepsOrder: boolean }) => readonly string[];
 }
 
 export function createChangeRecord(): ChangeRecord {
@@ -41,13 +41,16 @@ export function createChangeRecord(): ChangeRecord {
     },
     isEmpty: () => [...nodes.values()].every(({ size }) => size === 0),
     list,
-    format() {
-      const groups = Map.groupBy(list(), ({ changes }) => changes.join("; ") || "unchanged");
-      return [...groups].flatMap(([outcome, group]) => {
-        const names = group.map(({ node }) => node);
-        const rows = names.length > MAX_LINES_FOR_ONE_OUTCOME ? [names.join(", ")] : names;
-        return rows.map((row) => `${row}: ${outcome}`);
-      });
+    format({ keepsOrder } = { keepsOrder: false }) {
+      const entries = list().map(({ node, changes }, at) => ({ node, at, outcome: changes.join("; ") || "unchanged" }));
+      const rows = [...Map.groupBy(entries, ({ outcome }) => outcome).values()].flatMap((group) =>
+        group.length > MAX_LINES_FOR_ONE_OUTCOME
+          ? group.slice(0, 1).map((first) => ({ ...first, node: group.map(({ node }) => node).join(", ") }))
+          : group,
+      );
+      return (keepsOrder ? rows.toSorted((a, b) => a.at - b.at) : rows).map(
+        ({ node, outcome }) => `${node}: ${outcome}`,
+      );
     },
   };
 }

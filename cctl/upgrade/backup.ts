@@ -40,7 +40,7 @@ export function withoutPreUpgradeBackup(
  */
 export async function reportPreUpgradeBackup(
   context: CctlContext,
-  { client, status: before }: PlannedUpgradeNode,
+  { client, releases: before }: PlannedUpgradeNode,
 ): Promise<void> {
   const status = await fetchUpgradeStatus(client);
   const backup = status.ok ? status.value.backup : undefined;

@@ -8,7 +8,7 @@ const context = { io: { signal: new AbortController().signal } } as CctlContext;
 const refusingNode = (label: string) =>
   ({
     client: { label, post: async () => fail("busy", "another operation is running") },
-    status: { running: { digest: "a" } },
+    releases: { running: { digest: "a" } },
   }) as unknown as UpgradeNode;
 
 test.each([
@@ -28,8 +28,8 @@ test.each([
 ])(
   "whether a finished node is skipped when an %s node has another image of %s staged",
   async (architecture, version, isSkipped) => {
-    const finished = { ...refusingNode("n1"), status: { running: { version: "2.0.0", digest: "a" } } } as UpgradeNode;
-    const initial = [{ architecture, target: { version, digest: "b" } } as UpgradeNode["status"]];
+    const finished = { ...refusingNode("n1"), releases: { running: { version: "2.0.0", digest: "a" } } } as UpgradeNode;
+    const initial = [{ architecture, target: { version, digest: "b" } } as UpgradeNode["releases"]];
     const source = { options: { way: "apply" } as UpgradeCommandOptions, selectBundle: undefined, initial };
     expect((await planUpgradeOnEachNode(context, [finished], source)).ok).toBe(isSkipped);
   },

@@ -34,7 +34,7 @@ export async function loadUpgradeNodes(
     const client = await createNodeClient({ ...context, output: "text" }, address, { isUpgrading: true });
     if (!client.ok) return client;
     const { label } = client.value;
-    if (nodes.some((one) => one.client.label === label)) return fail("usage", `node ${label} is listed twice`);
+    if (nodes.some((one) => one.label === label)) return fail("usage", `node ${label} is listed twice`);
     const inspected = await inspectNode(client.value);
     if (!inspected.ok) return inspected;
     nodes.push(inspected.value);
@@ -43,10 +43,12 @@ export async function loadUpgradeNodes(
 }
 
 async function inspectNode(client: NodeClient): Promise<Result<UpgradeNode, AppError>> {
-  const status = await fetchUpgradeStatus(client);
-  if (!status.ok) return status;
-  const node = await client.get("/v1/node");
-  return node.ok ? ok({ client, node: node.value.json, status: status.value }) : node;
+  const releases = await fetchUpgradeStatus(client);
+  if (!releases.ok) return releases;
+  const response = await client.get("/v1/node");
+  if (!response.ok) return response;
+  const status = response.value.json;
+  return ok({ label: client.label, name: status.hostname.toLowerCase(), client, status, releases: releases.value });
 }
 
 export async function fetchUpgradeStatus(client: NodeClient): Promise<Result<UpgradeAnswer, AppError>> {
@@ -82,7 +84,7 @@ export async function waitForRunningUpgrade(
 ): Promise<Result<UpgradeNode, AppError>> {
   const {
     client,
-    status: { operation },
+    releases: { operation },
   } = inspected;
   // A rollback does not wait and is refused instead, because its target depends on how the trial boot ends.
   if (operation === undefined || options.isDryRun || options.way === "rollback") return ok(inspected);
@@ -127,7 +129,7 @@ export async function planUpgradeOnEachNode(
   const refusals: (readonly [string, AppError])[] = [];
   for (const inspected of nodes) {
     const { client } = inspected;
-    if (isDone(inspected.status)) {
+    if (isDone(inspected.releases)) {
       checked.push(inspected);
       continue;
     }

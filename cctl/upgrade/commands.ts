@@ -14,6 +14,7 @@ import {
   selectNodes,
 } from "../client/cluster-nodes.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes, clusterFileFlag, globalFlagSpecs } from "../cli/context.ts";
+import { readParallelFlag } from "../engine/parallel.ts";
 import { formatUpgradeStatus } from "./output.ts";
 import { fetchUpgradeStatus } from "./check.ts";
 import type { UpgradeCommandOptions } from "./model.ts";
@@ -49,6 +50,7 @@ export const upgradeCommands: readonly CctlCommand[] = [
       clusterFileFlag,
       ...TRIAL_FLAGS,
       ...STAGE_FLAGS,
+      { name: "parallel", value: "N", help: "Drain and reboot up to this many workers at a time (default 1)" },
       { name: "no-backup", help: "Skip the backup before a Kubernetes minor version upgrade" },
       { name: "kernel-args", help: "Keep the release, and reboot with the kernel arguments of the node's document" },
       { name: "status", help: "Show the running, staged, previous and failed releases" },
@@ -137,6 +139,8 @@ function parseUpgradeOptions(
       `invalid --settle '${settle}': expected a duration from ${least}s to ${most / 3600}h, such as 15m`,
     );
   }
+  const parallel = readParallelFlag(flags);
+  if (!parallel.ok) return parallel;
   return ok({
     way,
     addresses,
@@ -152,6 +156,7 @@ function parseUpgradeOptions(
     isDryRun: flags.has("dry-run"),
     isStageOnly: flags.has("stage-only"),
     mayDrain: !flags.has("no-drain"),
+    parallel: parallel.value ?? 1,
     isClusterIgnored: flags.has("ignore-cluster"),
   });
 }

@@ -1,8 +1,7 @@
 /** The options of `cctl upgrade` and `cctl rollback`, and the state and outcome of each node. */
 import type { StageUpgradeBody, TrialBootBody, UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
-import type { NodeAnswer } from "../../api/wire.ts";
-import type { NodeClient } from "../client/client.ts";
 import type { IdentityCheck } from "../client/cluster-nodes.ts";
+import type { LiveNode } from "../engine/model.ts";
 
 export const TRIAL_BOOT_ROUTES = {
   apply: "/v1/upgrade/apply",
@@ -24,14 +23,16 @@ export interface UpgradeCommandOptions {
   readonly isDryRun: boolean;
   readonly isStageOnly: boolean;
   readonly mayDrain: boolean;
+  /** How many workers may be drained and rebooting at the same time. */
+  readonly parallel: number;
   /** True with `--ignore-cluster`: the cluster may be broken, so it is not contacted. */
   readonly isClusterIgnored: boolean;
 }
 
-export interface UpgradeNode {
-  readonly client: NodeClient;
-  readonly node: NodeAnswer;
-  readonly status: UpgradeAnswer;
+export interface UpgradeNode extends LiveNode {
+  /** The node's name in Kubernetes, which is its host name in lower case. */
+  readonly name: string;
+  readonly releases: UpgradeAnswer;
 }
 
 /** A node that has accepted the release in a dry run. */
@@ -47,3 +48,11 @@ export type PlannedUpgradeNode = Required<CheckedUpgradeNode>;
  * own.
  */
 export type NodeUpgradeOutcome = "unchanged" | "untouched" | "staged" | "good" | "back" | "failed" | "unknown";
+
+/** The rollout's state so far. A node that is missing from `outcomes` is untouched. */
+export interface RolloutProgress {
+  nodes: readonly CheckedUpgradeNode[];
+  readonly outcomes: Map<string, NodeUpgradeOutcome>;
+  /** True if this command may hold the Lease or have cordoned a node. */
+  hasHold: boolean;
+}

@@ -4,17 +4,14 @@ import type { UpgradeAnswer } from "../../api/upgrade.ts";
 import { describeRelease, formatKernelArgsLines, formatReleaseLines } from "../../api/messages/upgrade-lines.ts";
 import { formatClusterLabel } from "../output/cluster-label.ts";
 import { type Colorizer, escapeControlChars } from "../output/printable.ts";
-import { isLeaderHostname } from "../cluster/controllers.ts";
 import type { PlannedUpgradeNode, UpgradeCommandOptions } from "./model.ts";
+import type { UpgradePhase } from "./phases.ts";
 import { decideDrain, isClusteredNode, isControllerNode } from "./plan.ts";
 import { formatColumns } from "../../lib/core/columns.ts";
 
-/**
- * Formats the upgrade plan. `order` lists the nodes in upgrade order, and `makers` those that make a backup first.
- * Identical plans are shown once, with the names of all nodes that share them.
- */
+/** Formats the upgrade plan. Identical plans are shown once, with the names of all nodes that share them. */
 export function formatUpgradeRolloutPlan(
-  order: readonly PlannedUpgradeNode[],
+  phases: readonly UpgradePhase[],
   {
     options,
     backupNodes,
@@ -27,6 +24,7 @@ export function formatUpgradeRolloutPlan(
     readonly paint: Colorizer;
   },
 ): string {
+  const order = phases.flatMap(({ nodes }) => nodes);
   const groups = Map.groupBy(order, (one) =>
     formatNodePlan(one, options.isStageOnly ? [] : clusterLines(one, cluster, options), paint),
   );
@@ -35,28 +33,25 @@ export function formatUpgradeRolloutPlan(
   );
   if (options.isStageOnly)
     return `${plans.join("")}the release is only staged: nothing restarts until you start the upgrade\n`;
-  const names = order.map(({ node: { hostname } }) =>
-    isLeaderHostname(hostname, cluster?.controlPlane.leader) ? `${hostname} (leader)` : hostname,
-  );
   const backups = backupNodes.map(
-    ({ node, plan }) =>
-      `${node.hostname} first creates a backup in ${plan.backupFolder}, encrypted to your key and any keys in its document`,
+    ({ status, plan }) =>
+      `${status.hostname} first creates a backup in ${plan.backupFolder}, encrypted to your key and any keys in its document`,
   );
   if (backupNodes.length === 0 && order.some(({ plan }) => plan.backupFolder !== undefined)) {
     const reason =
       options.trial.skipBackup === true ? "--no-backup was passed" : "a controller already runs that minor version";
     backups.push(`skipping the backup: ${reason}`);
   }
-  const lines = [...plans, ...backups.map((line) => `${escapeControlChars(line)}\n`)];
-  return `${lines.join("")}${order.length === 1 ? "" : `one at a time: ${escapeControlChars(names.join(", "))}\n`}`;
+  const lines = [...backups, ...phases.flatMap(({ steps }) => steps)];
+  return [...plans, ...lines.map((line) => `${escapeControlChars(line)}\n`)].join("");
 }
 
-function formatNodePlan({ node, plan }: PlannedUpgradeNode, extraLines: readonly string[], paint: Colorizer): string {
+function formatNodePlan({ status, plan }: PlannedUpgradeNode, extraLines: readonly string[], paint: Colorizer): string {
   const { from, to, k0s, effects, oneWay } = plan;
   const versions =
     k0s === "same" ? `${to.k0sVersion}, unchanged` : `${from.k0sVersion} → ${to.k0sVersion}, a ${k0s} version change`;
   const lines = [
-    ...(node.cluster === undefined ? [] : [`cluster ${formatClusterLabel(node.cluster, [node])}`]),
+    ...(status.cluster === undefined ? [] : [`cluster ${formatClusterLabel(status.cluster, [status])}`]),
     `release ${describeRelease(from)}${from.digest === to.digest ? ", unchanged" : ` → ${describeRelease(to)}`}`,
     `k0s ${versions}`,
     ...effects,

@@ -1,46 +1,29 @@
-/**
- * Derives from the nodes' cluster roles the upgrade order, which nodes are drained, and which upgrades are not allowed.
- */
+/** Derives from the nodes' cluster roles which nodes are drained or backed up, and which upgrades are not allowed. */
 import semver from "semver";
 import { k0sMinorDistance } from "../../lib/bundle/model.ts";
 import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
-import type { NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { isLeaderHostname } from "../cluster/controllers.ts";
 import type { CheckedUpgradeNode, UpgradeNode, PlannedUpgradeNode, UpgradeCommandOptions } from "./model.ts";
 
-type NodeWithRole = { readonly node: Pick<NodeAnswer, "role" | "hostname"> };
-
-export const isControllerNode = ({ node }: NodeWithRole): boolean =>
-  node.role === "controller" || node.role === "controller+worker";
-export const isWorkerNode = ({ node }: NodeWithRole): boolean => node.role === "worker";
-export const isClusteredNode = (one: NodeWithRole): boolean => isControllerNode(one) || isWorkerNode(one);
-/** Returns the node's name in Kubernetes, which is its host name in lower case. */
-export const kubernetesNodeNameOf = ({ node }: NodeWithRole): string => node.hostname.toLowerCase();
-
-/**
- * Sorts nodes for an upgrade: the other controllers, then the leader, then the workers. The given order is kept within
- * each group.
- */
-export function sortForUpgrade<T extends NodeWithRole>(nodes: readonly T[], leader: string | undefined): readonly T[] {
-  const rank = (one: T): number => (isWorkerNode(one) ? 2 : Number(isLeaderHostname(one.node.hostname, leader)));
-  return nodes.toSorted((a, b) => rank(a) - rank(b));
-}
+export const isControllerNode = ({ status }: UpgradeNode): boolean =>
+  status.role === "controller" || status.role === "controller+worker";
+export const isWorkerNode = ({ status }: UpgradeNode): boolean => status.role === "worker";
+export const isClusteredNode = (one: UpgradeNode): boolean => isControllerNode(one) || isWorkerNode(one);
 
 /**
  * Returns true if the node should be drained before it reboots, or else the reason why not. Returns undefined for a
  * single node or a pure controller, where draining does not apply.
  */
 export function decideDrain(
-  one: NodeWithRole,
+  one: UpgradeNode,
   cluster: UpgradeClusterAnswer | undefined,
   options: Pick<UpgradeCommandOptions, "mayDrain" | "isClusterIgnored">,
 ): true | string | undefined {
-  if (!isClusteredNode(one) || one.node.role === "controller") return undefined;
+  if (!isClusteredNode(one) || one.status.role === "controller") return undefined;
   if (!options.mayDrain || options.isClusterIgnored) return "--no-drain or --ignore-cluster was passed";
   if (cluster === undefined) return "no controller was specified (use --via)";
-  const name = kubernetesNodeNameOf(one);
+  const { name } = one;
   // Pods cannot terminate on a node whose kubelet is down, so a drain would hang.
   if (!cluster.nodes.some((node) => node.name === name && node.ready)) return "its Kubernetes Node is not Ready";
   const hasOtherReadyNode = cluster.nodes.some((node) => node.name !== name && node.ready && node.cordon !== "other");
@@ -61,7 +44,7 @@ export function checkWorkersNotNewer(
     const targetVersion = plan.to.k0sVersion;
     if (!isNewer(targetVersion, plan.from.k0sVersion)) continue;
     for (const controller of controllers) {
-      const controllerVersion = (controller.plan?.to ?? controller.status.running).k0sVersion;
+      const controllerVersion = (controller.plan?.to ?? controller.releases.running).k0sVersion;
       if (!isNewer(targetVersion, controllerVersion)) continue;
       const message = `worker ${client.label} would run k0s ${targetVersion}, which is newer than ${controllerVersion} on its controller ${controller.client.label}`;
       return fail("worker-newer", message, {
@@ -101,6 +84,6 @@ export function selectPreUpgradeBackupNodes(
   const all = order.filter(({ plan }) => plan.backupFolder !== undefined);
   const first = all.find(isControllerNode);
   const isMixed =
-    first !== undefined && controllers.some(({ status }) => k0sMinorDistance(status.running, first.plan.to) <= 0);
+    first !== undefined && controllers.some(({ releases }) => k0sMinorDistance(releases.running, first.plan.to) <= 0);
   return all.filter((one) => !isControllerNode(one) || (one === first && !isMixed));
 }

@@ -31,18 +31,18 @@ export async function openBundleSelector(
   context: CctlContext,
   given: string,
 ): Promise<Result<BundleSelector, AppError>> {
-  if (isUrl(given)) return ok(async (node) => ok({ url: renameBundleFor(given, architectureOf(node.status)) }));
+  if (isUrl(given)) return ok(async (node) => ok({ url: renameBundleFor(given, architectureOf(node.releases)) }));
   const givenFile = await readUpgradeBundleFile(context, given);
   if (!givenFile.ok) return givenFile;
   const files = new Map<string, Result<UpgradeBundleFile, AppError>>([[given, givenFile]]);
   return ok(async (node) => {
-    const path = renameBundleFor(given, architectureOf(node.status));
+    const path = renameBundleFor(given, architectureOf(node.releases));
     const file = files.get(path) ?? (await readUpgradeBundleFile(context, path));
     files.set(path, file);
     if (file.ok || file.error.cause?.code !== "ENOENT") return file;
     return fail(
       "architecture",
-      `${node.client.label} is an ${architectureOf(node.status)} node, but ${path} was not found`,
+      `${node.client.label} is an ${architectureOf(node.releases)} node, but ${path} was not found`,
       {
         hint: `put that bundle in the same directory as ${given}`,
       },

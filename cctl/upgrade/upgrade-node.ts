@@ -1,44 +1,16 @@
-/** Upgrades one node: writes the release to its other slot, drains it, and trial-boots the release. */
+/** The two steps of an upgrade on one node: writing the release to its other slot, and the trial boot. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { describeRelease } from "../../api/messages/upgrade-lines.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { fetchUpgradePlan, fetchUpgradeStatus, printNodeMessage } from "./check.ts";
 import {
-  type ClusterUpgradeContext,
-  checkControllerCanReboot,
-  drainForUpgrade,
-  acquireUpgradeLease,
-  removeUpgradeCordons,
-} from "./cluster.ts";
-import {
   type NodeUpgradeOutcome,
   type PlannedUpgradeNode,
   TRIAL_BOOT_ROUTES,
   type UpgradeCommandOptions,
 } from "./model.ts";
-import { decideDrain, isClusteredNode, isControllerNode } from "./plan.ts";
 import { upgradeUnreachableTimeoutMs, startAndFollowUpgradeOperation } from "./watch.ts";
-
-export async function upgradeOneNode(
-  context: CctlContext,
-  one: PlannedUpgradeNode,
-  {
-    options,
-    cluster: knownCluster,
-  }: { readonly options: UpgradeCommandOptions; readonly cluster: ClusterUpgradeContext | undefined },
-): Promise<{ readonly outcome: NodeUpgradeOutcome; readonly error?: AppError }> {
-  const cluster = isClusteredNode(one) ? knownCluster : undefined;
-  const staged = await stage(context, one, options, cluster !== undefined);
-  if (!staged.ok) return { outcome: upgradeOutcomeFromError(staged.error), error: staged.error };
-  if (options.isStageOnly) return { outcome: "staged" };
-  const prepared = cluster === undefined ? ok(undefined) : await prepareForReboot(cluster, one);
-  if (!prepared.ok) return { outcome: options.way === "apply" ? "staged" : "untouched", error: prepared.error };
-  const booted = await trialBoot(context, one, options);
-  if (!booted.ok) return { outcome: upgradeOutcomeFromError(booted.error), error: booted.error };
-  const uncordoned = cluster === undefined ? ok(undefined) : await removeUpgradeCordons(cluster, [one]);
-  return { outcome: "good", ...(uncordoned.ok ? {} : { error: uncordoned.error }) };
-}
 
 export function upgradeOutcomeFromError({ code }: AppError): NodeUpgradeOutcome {
   if (code === "rolled-back") return "back";
@@ -46,23 +18,10 @@ export function upgradeOutcomeFromError({ code }: AppError): NodeUpgradeOutcome 
 }
 
 /**
- * Drains the node first, which takes minutes, and only then runs the checks that must hold at the moment of the reboot.
- */
-async function prepareForReboot(
-  cluster: ClusterUpgradeContext,
-  one: PlannedUpgradeNode,
-): Promise<Result<unknown, AppError>> {
-  const drained =
-    decideDrain(one, cluster.first, cluster.options) === true ? await drainForUpgrade(cluster, one) : ok(undefined);
-  const spared = drained.ok && isControllerNode(one) ? await checkControllerCanReboot(cluster, one) : drained;
-  return spared.ok ? acquireUpgradeLease(cluster) : spared;
-}
-
-/**
  * Stages the release. On success the other slot holds the confirmed release, and a cluster member has accepted a dry
  * run of booting it.
  */
-async function stage(
+export async function stageRelease(
   context: CctlContext,
   { client, plan }: PlannedUpgradeNode,
   options: UpgradeCommandOptions,
@@ -97,7 +56,7 @@ async function stage(
 /**
  * Reboots the node into the staged release. Succeeds only if the node ends up running the release that was confirmed.
  */
-async function trialBoot(
+export async function trialBootRelease(
   context: CctlContext,
   { client, plan }: PlannedUpgradeNode,
   options: UpgradeCommandOptions,

@@ -99,7 +99,10 @@ test.each(["this", "an older"])("reports a failed join on %s release, and resume
   const withoutSetup = async () => ({ ...(await read()), setup: undefined });
   if (release !== "this") Object.assign(status, { node: withoutSetup, recent: withoutSetup });
   doesJoinFail = true;
-  expect((await site.cctl(REPLACE)).err).toMatch(/n3 was removed from the cluster.*no route/s);
+  const failed = await site.cctl(REPLACE);
+  expect(failed.err).toMatch(/n3 was removed from the cluster.*no route/s);
+  expect(failed.err).toMatch(/n4.*: document sent\n {2}n3: removed from the cluster\n {2}hint: run the same/);
+  expect(failed.out).toMatch(/n3 +removing it from the cluster\n.*n4.* sending its document/);
   doesJoinFail = false;
   const again = await site.cctl(REPLACE);
   expect(again.out).toContain("n3 was not found in the cluster");
@@ -138,4 +141,18 @@ test("removes no node if etcd could not accept the new one, although it has quor
   Object.assign(site.controlPlane, { members: ["n1", "n2", "n3", "n5", "n6"], silent: ["n3", "n6"] });
   expect((await site.cctl(REPLACE)).err).toContain("etcd accepts no new member while n6 is also down");
   expect(removed).toEqual([]);
+});
+
+test("does not claim that nothing changed if the removal fails halfway", async () => {
+  for (const name of ["n1", "n2"]) site.node(name).k0s.on("etcd leave", { exitCode: 1, stderr: "no leader" });
+  expect((await site.cctl(REPLACE)).err).toMatch(/no leader.*n4.*: unchanged\n {2}n3: removal may have started/s);
+});
+
+test.each(["", " --via n1"])("leads from a cluster file to cluster apply, with flags '%s'", async (flags) => {
+  site.operator.put("site.yaml", "machines:\n  - { name: n3, role: controller }\n");
+  const result = await site.cctl(`cluster replace n3 n4 -f site.yaml${flags}`);
+  expect([result.err, removed]).toEqual([
+    expect.stringContaining("hint: cctl cluster apply -f site.yaml --replace n3\n"),
+    [],
+  ]);
 });

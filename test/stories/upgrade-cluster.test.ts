@@ -234,3 +234,36 @@ test("another controller renews and releases the Lease if the first one becomes 
   const result = await cctl("upgrade w1 w2 FILE --via c1 --via c2 --yes");
   expect([result.status, boots, cordoned(), holder()]).toEqual([0, ["w1 -w1", "w2 -w2"], [], ""]);
 });
+
+test("reboots no controller if another dies during its drain", async () => {
+  nodes.c1.k0s.on("kubectl drain", () => void (cluster.controlPlane.silent = ["c2"]));
+  const result = await cctl("upgrade c3 FILE --via c1 --yes");
+  expect(result.err).toContain("cannot safely take c3 down now: no heartbeat from c2");
+  expect([touched(), boots, cordoned(), holder()]).toEqual([["c3"], [], [], ""]);
+});
+
+test("--parallel drains workers in turn and reboots them together, and reports each if one rolls back", async () => {
+  cluster.kube.nodes.set("w3", { isReady: true, annotations: {} });
+  const bothAreRebooting = Promise.withResolvers<void>();
+  const waitForOther = (): Promise<void> => {
+    if (boots.length === 2) bothAreRebooting.resolve();
+    return bothAreRebooting.promise;
+  };
+  duringReboot = { w1: waitForOther, w2: waitForOther };
+  const { onTrial } = nodes.w1.slots;
+  nodes.w1.slots.onTrial = async () => (await onTrial()) ?? "k0s did not answer";
+  const result = await cctl("upgrade w1 w2 FILE --via c1 --parallel 2 --yes");
+  expect(result.out).toContain("together: w1, w2\n");
+  expect(result.err).toContain("  w1: failed and rolled back to the old release\n  w2: done\n");
+  expect([boots.toSorted(), cordoned(), holder()]).toEqual([["w1 -w1 -w2", "w2 -w1 -w2"], [], ""]);
+});
+
+test("--parallel reboots no worker of a batch if one of them cannot be drained", async () => {
+  cluster.kube.nodes.set("w3", { isReady: true, annotations: {} });
+  cluster.kube.pods = [{ namespace: "shop", name: "db", node: "w2", labels: { app: "db" } }];
+  cluster.kube.budgets = [{ namespace: "shop", name: "one", selector: { matchLabels: { app: "db" } }, allowed: 0 }];
+  expect((await cctl("upgrade w1 w2 FILE --parallel 0")).status).toBe(2);
+  const result = await cctl("upgrade w1 w2 FILE --via c1 --parallel 2 --yes -o json");
+  expect(JSON.parse(result.out)).toMatchObject([{ outcome: "staged" }, { outcome: "staged" }]);
+  expect([result.status, boots, cordoned(), holder()]).toEqual([1, [], [], ""]);
+});

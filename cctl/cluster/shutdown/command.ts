@@ -2,24 +2,27 @@
  * Implements `cctl cluster shutdown`. It neither cordons nor drains: pods have nowhere to move to, an eviction hangs once
  * etcd has lost its quorum, and the cluster must come back when the machines are powered on.
  */
-import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
+import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { requireClusterFilePath, requiredClusterFileFlag } from "../../cli/required-cluster-file.ts";
-import { createNodeClient } from "../../client/client.ts";
 import { type ClusterFileNodes, notEnrolledError, readClusterFileNodes } from "../../client/cluster-nodes.ts";
 import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
+import { MAX_CONCURRENT_NODES } from "../../client/many-nodes.ts";
 import { POWER_OFF_CAVEAT, requestPowerOff, waitUntilNodeIsSilent } from "../../client/power-off.ts";
 import { printJsonOrYaml } from "../../client/print-response.ts";
+import { executePhases, firstFailureToResult } from "../../engine/execute.ts";
+import { forEachNode } from "../../engine/for-each-node.ts";
+import { formatLabels } from "../../engine/model.ts";
+import { createRun } from "../../engine/run.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import { withNodeListReadOnce } from "../../store/store.ts";
 import type { RunningMachine, ShutdownRun } from "./model.ts";
 import { SHUTDOWN_OUTCOME_LABELS, formatShutdownPlan } from "./output.ts";
-import { isShuttingDown } from "./plan.ts";
+import { isShuttingDown, listPowerOffGroups } from "./plan.ts";
 import { type ShutdownSurvey, surveyAndPlanShutdown } from "./survey.ts";
 import { releaseClusterVolumes } from "./volumes.ts";
-import { mapConcurrently } from "../../client/many-nodes.ts";
 
 export const clusterShutdownCommand: CctlCommand = {
   words: ["cluster", "shutdown"],
@@ -47,9 +50,10 @@ async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments)
 
   const isDryRun = flags.has("dry-run");
   const result =
-    isDryRun || plan.steps.length === 0 ? ok(undefined) : await confirmAndExecute(run, file.value, survey.value);
+    isDryRun || plan.phases.length === 0 ? ok(undefined) : await confirmAndExecute(run, file.value, survey.value);
+  const groups = listPowerOffGroups(plan);
   const rows = machines.map((machine) => {
-    const step = plan.steps.findIndex((members) => members.some(({ name }) => name === machine.name)) + 1;
+    const step = groups.findIndex((members) => members.some(({ name }) => name === machine.name)) + 1;
     return {
       name: machine.name,
       address: machine.address,
@@ -63,9 +67,10 @@ async function shutDownCluster(context: CctlContext, { flags }: ParsedArguments)
 
   if (!result.ok) {
     if (run.outcomes.size === 0) return result;
+    for (const { name, outcome } of rows) run.changes.set({ label: name }, "", SHUTDOWN_OUTCOME_LABELS[outcome]);
     return fail(result.error.code, "the shutdown stopped before it finished", {
       cause: result.error,
-      details: rows.map(({ name, outcome }) => `${name}: ${SHUTDOWN_OUTCOME_LABELS[outcome]}`),
+      details: run.changes.format(),
       hint: "run the same command again to continue; machines that are off are skipped",
     });
   }
@@ -91,8 +96,9 @@ function createShutdownRun(context: CctlContext): ShutdownRun {
     if (!printed.has(text)) io.err(text);
     printed.add(text);
   };
+  const store = withNodeListReadOnce(context.store);
   return {
-    context: { ...context, output: "text", store: withNodeListReadOnce(context.store), io: { ...io, err: warnOnce } },
+    ...createRun({ ...context, output: "text", store, io: { ...io, err: warnOnce } }, []),
     print: (line) => void (output === "text" && io.out(`${escapeControlChars(line)}\n`)),
     warn(warning) {
       warnings.push(warning);
@@ -109,7 +115,11 @@ async function confirmAndExecute(
   { plan }: ShutdownSurvey,
 ): Promise<Result<void, AppError>> {
   const { context } = run;
-  const names = new Set(plan.steps.flat().map(({ name }) => name));
+  const names = new Set(
+    listPowerOffGroups(plan)
+      .flat()
+      .map(({ name }) => name),
+  );
   const question = `Shut down ${names.size} ${names.size === 1 ? "machine" : "machines"} of cluster ${file.clusterName}`;
   const agreed = await requireUserConfirmation(context, question);
   if (!agreed.ok) return agreed;
@@ -119,29 +129,33 @@ async function confirmAndExecute(
     const again = await surveyAndPlanShutdown(context, { ...file, machines });
     if (!again.ok) return again;
   }
-  const released = await releaseClusterVolumes(run, plan.steps.flat());
-  if (!released.ok) return released;
-  for (const step of plan.steps) {
-    run.print(`shutting down ${step.map(({ name }) => name).join(", ")}`);
-    const results = await mapConcurrently(step, (machine) => shutDownMachine(run, machine));
-    const [first, ...others] = results.flatMap((result) => (result.ok ? [] : result.error));
-    if (first !== undefined)
-      return err({ ...first, details: [...(first.details ?? []), ...others.map(formatErrorOnOneLine)] });
-  }
-  return ok(undefined);
+  return executePhases(run, plan.phases, {
+    "release-volumes": (_run, { nodes }) => releaseClusterVolumes(run, nodes),
+    "power-off": (_run, { nodes }) => powerOffTogether(run, nodes),
+  });
+}
+
+async function powerOffTogether(
+  run: ShutdownRun,
+  machines: readonly RunningMachine[],
+): Promise<Result<void, AppError>> {
+  run.print(`shutting down ${formatLabels(machines)}`);
+  const failures = await forEachNode(run, machines, {
+    batchSize: MAX_CONCURRENT_NODES,
+    work: (machine) => shutDownMachine(run, machine),
+  });
+  return firstFailureToResult(failures);
 }
 
 async function shutDownMachine(
   { context, print, outcomes }: ShutdownRun,
   machine: RunningMachine,
 ): Promise<Result<void, AppError>> {
-  const { name, address } = machine;
-  const client = await createNodeClient(context, address);
-  if (!client.ok) return client;
-  const requested = isShuttingDown(machine) ? ok(undefined) : await requestPowerOff(client.value);
+  const { name, address, client } = machine;
+  const requested = isShuttingDown(machine) ? ok(undefined) : await requestPowerOff(client);
   outcomes.set(name, requested.ok ? "requested" : "failed");
   if (!requested.ok) return requested;
-  const silent = await waitUntilNodeIsSilent(context, { name: address, label: client.value.label });
+  const silent = await waitUntilNodeIsSilent(context, { name: address, label: client.label });
   if (!silent.ok) return silent;
   outcomes.set(name, "stopped");
   print(`${name}: ${SHUTDOWN_OUTCOME_LABELS.stopped}`);

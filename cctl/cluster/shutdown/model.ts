@@ -1,29 +1,34 @@
 /** The types of `cctl cluster shutdown`. */
-import type { NodeAnswer } from "../../../api/wire.ts";
-import type { CctlContext } from "../../cli/context.ts";
+import type { LiveNode, Phase } from "../../engine/model.ts";
+import type { Run } from "../../engine/run.ts";
 
 /** A machine of the cluster file, as the command found it. */
 export type SurveyedMachine = { readonly name: string } & (
-  | { readonly state: "running"; readonly address: string; readonly node: NodeAnswer }
+  | ({ readonly state: "running"; readonly address: string } & LiveNode)
   | { readonly state: "unreachable"; readonly address: string; readonly reason: string }
   | { readonly state: "not-enrolled"; readonly address?: undefined }
 );
 
 export type RunningMachine = Extract<SurveyedMachine, { readonly state: "running" }>;
 
+interface MachinesPhase<Kind extends string> extends Phase {
+  readonly kind: Kind;
+  readonly nodes: readonly RunningMachine[];
+}
+
+/** The machines of a `power-off` phase shut down together, after those of the previous one have stopped responding. */
+export type ShutdownPhase = MachinesPhase<"release-volumes"> | MachinesPhase<"power-off">;
+
 export interface ShutdownPlan {
-  /** The machines of a step shut down together, after those of the previous step have stopped responding. */
-  readonly steps: readonly (readonly RunningMachine[])[];
-  readonly leader: string | undefined;
+  readonly phases: readonly ShutdownPhase[];
   readonly warnings: readonly string[];
 }
 
 /** The values of `outcome` in the JSON output. docs/guides/shut-down.md explains them. */
 export type ShutdownOutcome = "stopped" | "requested" | "failed" | "untouched" | "unreachable" | "not-enrolled";
 
-export interface ShutdownRun {
-  /** The context for calls to nodes. It prints no refusals, because the command prints one JSON document of its own. */
-  readonly context: CctlContext;
+/** Its context prints no refusals, because the command prints one JSON document of its own. */
+export interface ShutdownRun extends Run {
   readonly print: (line: string) => void;
   /** Prints a warning and adds it to `warnings`. */
   readonly warn: (warning: string) => void;

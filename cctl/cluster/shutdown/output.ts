@@ -1,8 +1,6 @@
 /** Formats the plan and the outcomes of `cctl cluster shutdown`. */
 import { formatClusterLabel } from "../../output/cluster-label.ts";
-import { isLeaderHostname } from "../controllers.ts";
-import type { RunningMachine, ShutdownOutcome } from "./model.ts";
-import { isShuttingDown } from "./plan.ts";
+import type { ShutdownOutcome, ShutdownPhase } from "./model.ts";
 import type { ShutdownSurvey } from "./survey.ts";
 
 export const SHUTDOWN_OUTCOME_LABELS: Readonly<Record<ShutdownOutcome, string>> = {
@@ -15,30 +13,21 @@ export const SHUTDOWN_OUTCOME_LABELS: Readonly<Record<ShutdownOutcome, string>> 
 };
 
 export function formatShutdownPlan(clusterName: string, { machines, plan }: ShutdownSurvey): readonly string[] {
-  const describe = (machine: RunningMachine): string => {
-    const { hostname, role, ha } = machine.node;
-    const notes = [
-      machine.address,
-      role ?? "not in service",
-      ...(isLeaderHostname(hostname, plan.leader) ? ["leader"] : []),
-      ...(ha?.holder === true ? ["holds the virtual IP"] : []),
-      ...(isShuttingDown(machine) ? ["already shutting down"] : []),
-    ];
-    return `${machine.name} (${notes.join(", ")})`;
-  };
+  const stepsOf = (kind: ShutdownPhase["kind"]): readonly string[] =>
+    plan.phases.flatMap((phase) => (phase.kind === kind ? phase.steps.map((step) => `  ${step}`) : []));
   const skipped = machines.flatMap((machine) => {
     if (machine.state === "running") return [];
     const reason = machine.state === "unreachable" ? ` (${machine.reason})` : "";
     return `  skipped ${machine.name}: ${SHUTDOWN_OUTCOME_LABELS[machine.state]}${reason}`;
   });
-  if (plan.steps.length === 0)
+  if (plan.phases.length === 0)
     return [`no machine of cluster ${clusterName} responds; nothing was shut down`, ...skipped];
-  const nodes = plan.steps.flat().map(({ node }) => node);
+  const nodes = machines.flatMap((machine) => (machine.state === "running" ? machine.status : []));
   return [
     `plan to shut down cluster ${formatClusterLabel(clusterName, nodes)}`,
-    ...plan.steps.map((step, at) => `  ${at + 1}. ${step.map(describe).join(", ")}`),
+    ...stepsOf("power-off"),
     ...skipped,
-    "  pods that use volumes stop first, on all machines",
+    ...stepsOf("release-volumes"),
     "  pods get their grace period; no node is cordoned or drained",
   ];
 }

@@ -1,11 +1,14 @@
 /** Finds out which machines of a cluster file are running, and what their cluster reports. */
+import type { UpgradeClusterAnswer } from "../../../api/upgrade-cluster.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, collectResults, ok } from "../../../lib/core/result.ts";
 import type { CctlContext } from "../../cli/context.ts";
+import { createNodeClient } from "../../client/client.ts";
 import type { ClusterFileNodes } from "../../client/cluster-nodes.ts";
 import { getWithDeadline } from "../../client/power-off.ts";
+import type { Known } from "../../engine/model.ts";
 import { formatNodeNameAndAddress, stripNodeNameFromError } from "../../store/pins.ts";
-import type { ShutdownPlan, SurveyedMachine } from "./model.ts";
+import type { RunningMachine, ShutdownPlan, SurveyedMachine } from "./model.ts";
 import { isClusterController, planClusterShutdown } from "./plan.ts";
 import { mapConcurrently } from "../../client/many-nodes.ts";
 
@@ -25,16 +28,24 @@ export async function surveyAndPlanShutdown(
   if (!surveyed.ok) return surveyed;
   const machines = surveyed.value;
   const running = machines.filter((machine) => machine.state === "running");
-  const checked = file.checkIdentities(running);
+  const checked = file.checkIdentities(running.map(({ address, status }) => ({ address, node: status })));
   if (!checked.ok) return checked;
-  const controllers = running.filter(isClusterController);
+  const cluster = await readClusterStateInTime(context, running.filter(isClusterController));
+  if (context.io.signal.aborted) return fail("interrupted", "interrupted; nothing was shut down");
+  const plan = planClusterShutdown(file.clusterName, machines, cluster);
+  return plan.ok ? ok({ machines, plan: plan.value }) : plan;
+}
+
+/** Queries all controllers at once and with a deadline, because without a quorum each of them hangs. */
+async function readClusterStateInTime(
+  context: CctlContext,
+  controllers: readonly RunningMachine[],
+): Promise<Known<UpgradeClusterAnswer>> {
   const responses = await Promise.all(
     controllers.map(({ address }) => getWithDeadline(context, address, "/v1/upgrade/cluster")),
   );
-  if (context.io.signal.aborted) return fail("interrupted", "interrupted; nothing was shut down");
-  const cluster = responses.find((response) => response.ok)?.value.json;
-  const plan = planClusterShutdown(file.clusterName, machines, cluster);
-  return plan.ok ? ok({ machines, plan: plan.value }) : plan;
+  const response = responses.find((each) => each.ok) ?? responses[0] ?? fail("no-answer", "no controller responds");
+  return response.ok ? ok(response.value.json) : response;
 }
 
 async function surveyMachine(
@@ -52,6 +63,11 @@ async function surveyMachine(
   const status = health.ok
     ? await getWithDeadline(context, address, "/v1/node", { withinMs: STATUS_TIMEOUT_MS })
     : health;
-  if (status.ok) return ok({ name, state: "running", address, node: status.value.json });
-  return fail(status.error.code, `failed to get the status of ${name}; nothing was shut down`, { cause: status.error });
+  if (!status.ok)
+    return fail(status.error.code, `failed to get the status of ${name}; nothing was shut down`, {
+      cause: status.error,
+    });
+  const client = await createNodeClient(context, address);
+  if (!client.ok) return client;
+  return ok({ name, label: name, state: "running", address, client: client.value, status: status.value.json });
 }

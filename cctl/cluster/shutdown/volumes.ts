@@ -4,7 +4,6 @@ import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
 import type { CctlContext } from "../../cli/context.ts";
-import { createNodeClient } from "../../client/client.ts";
 import { POWER_OFF_TIMEOUT_MS, getWithDeadline } from "../../client/power-off.ts";
 import type { RunningMachine, ShutdownRun } from "./model.ts";
 import { isShuttingDown } from "./plan.ts";
@@ -21,9 +20,10 @@ export async function releaseClusterVolumes(
   if (!selected.ok) return selected;
   if (selected.value.length === 0) return ok(undefined);
   run.print("stopping k0s and the pods that use volumes, and unmounting the volumes");
-  const requested = await runOnEach(selected.value, async ({ address }) => {
-    const client = await createNodeClient(run.context, address);
-    return client.ok ? client.value.post(RELEASE_POD_VOLUMES_ROUTE, {}) : client;
+  const requested = await runOnEach(selected.value, async (machine) => {
+    const response = await machine.client.post(RELEASE_POD_VOLUMES_ROUTE, {});
+    if (response.ok) run.changes.set(machine, "k0s", "told to stop");
+    return response;
   });
   const released = requested.ok ? await runOnEach(selected.value, (each) => waitForRelease(run, each)) : requested;
   if (released.ok) return released;
@@ -46,12 +46,12 @@ async function selectMachinesToRelease(
   machines: readonly RunningMachine[],
 ): Promise<Result<readonly RunningMachine[], AppError>> {
   const found = new Map<RunningMachine, PodVolumesAnswer>();
-  const members = machines.filter((machine) => machine.node.role !== undefined && !isShuttingDown(machine));
+  const members = machines.filter((machine) => machine.status.role !== undefined && !isShuttingDown(machine));
   const read = await runOnEach(members, async (machine) => {
     const volumes = await readVolumes(context, machine);
     if (volumes.ok) return ok(found.set(machine, volumes.value));
     if (volumes.error.code !== "http-404") return volumes;
-    if (machine.node.role !== "controller")
+    if (machine.status.role !== "controller")
       warn(`${machine.name} runs an older release, which cannot unmount its volumes before storage stops; upgrade it`);
     return ok(undefined);
   });

@@ -1,0 +1,131 @@
+/** Executes the phases of `cctl cluster replace`: the old node is removed, and the new one joins. */
+import { isOperationFinished } from "../../api/records.ts";
+import type { ApplyAnswer } from "../../api/wire.ts";
+import { type AppError, appError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
+import { type Result, err } from "../../lib/core/result.ts";
+import type { CctlContext } from "../cli/context.ts";
+import type { NodeClient } from "../client/client.ts";
+import { sendFirstDocument } from "../client/first-document.ts";
+import { followOperation, listOperations, waitForNewBootstrap } from "../client/follow.ts";
+import { reconnectTimeoutMs } from "../client/read-stream.ts";
+import { sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
+import type { SecretsByName } from "../client/secrets.ts";
+import { executePhases, firstFailureToResult, withChangeRecord } from "../engine/execute.ts";
+import { forEachNode } from "../engine/for-each-node.ts";
+import { type MemberNode, removeMember } from "../engine/members.ts";
+import { type LiveNode, type Phase, type RunNode, formatLabels } from "../engine/model.ts";
+import { createProgressReporter } from "../engine/progress.ts";
+import { type Run, createRun } from "../engine/run.ts";
+import { stripNodeNameFromError } from "../store/pins.ts";
+import { type JoinRole, createJoinToken } from "./join-tokens.ts";
+import { followFirstBoot } from "./join.ts";
+
+export interface NewNodePlan {
+  readonly role: JoinRole;
+  /** False for a node of an older release, which shows its first boot only as an operation. */
+  readonly reportsSetup: boolean;
+  readonly plan: ApplyAnswer;
+}
+
+interface JoiningNode extends RunNode, NewNodePlan {
+  readonly client: NodeClient;
+  /** The node's document. */
+  readonly text: string;
+  readonly secrets: SecretsByName;
+  /** The name of the secret from which the document reads its join token. */
+  readonly tokenName: string;
+}
+
+interface NodesPhase<Kind extends string, N extends RunNode> extends Phase {
+  readonly kind: Kind;
+  readonly nodes: readonly N[];
+}
+
+export type ReplacePhase =
+  NodesPhase<"send-recovery-key", JoiningNode> | NodesPhase<"remove", MemberNode> | NodesPhase<"join", JoiningNode>;
+
+export async function executeReplacement(
+  context: CctlContext,
+  controllers: readonly LiveNode[],
+  phases: readonly ReplacePhase[],
+): Promise<Result<void, AppError>> {
+  const { io, output } = context;
+  const labels = phases.flatMap(({ nodes }): readonly string[] => nodes.map(({ label }) => label));
+  // Progress follows the plan on standard output, unless that is reserved for JSON or YAML.
+  const report = createProgressReporter(
+    output === "text" ? { ...context, io: { ...io, err: io.out } } : context,
+    labels,
+  );
+  const run = createRun(context, controllers, { report });
+  const onEach = async <N extends RunNode>(
+    nodes: readonly N[],
+    work: (run: Run, node: N) => Promise<Result<unknown, AppError>>,
+  ): Promise<Result<void, AppError>> =>
+    firstFailureToResult(await forEachNode(run, nodes, { work: (node) => work(run, node) }));
+
+  const removed = phases.find(({ kind }) => kind === "remove")?.nodes ?? [];
+  const prefix = removed.length === 0 ? "" : `${formatLabels(removed)} was removed from the cluster, but `;
+  const result = await executePhases(run, phases, {
+    "send-recovery-key": (_run, { nodes }) => onEach(nodes, sendRecoveryKey),
+    remove: (_run, { nodes }) => onEach(nodes, removeMember),
+    async join(_run, { nodes }) {
+      const joined = await onEach(nodes, joinNewNode);
+      if (joined.ok) return joined;
+      const label = formatLabels(nodes);
+      const cause = stripNodeNameFromError(label, joined.error);
+      return err(
+        appError(cause.code, `${prefix}${label} is not in service`, {
+          cause,
+          hint: "run the same command again to resume",
+        }),
+      );
+    },
+  });
+  return result.ok ? result : err(withChangeRecord(result.error, run.changes));
+}
+
+async function sendRecoveryKey({ context, changes }: Run, node: JoiningNode): Promise<Result<unknown, AppError>> {
+  const sent = await sendRecoveryKeyIfNeeded(context, node.client, node.text);
+  if (sent.ok && sent.value !== undefined) changes.set(node, "recovery key", "set");
+  return sent;
+}
+
+async function joinNewNode(
+  { context, controllers, changes, report }: Run,
+  node: JoiningNode,
+): Promise<Result<unknown, AppError>> {
+  const { label, client, text, secrets, tokenName, role, plan } = node;
+  report(label, "sending its document and a join token");
+  const issuers = controllers.map((controller) => controller.client);
+  const token = await createJoinToken(context, issuers, role);
+  if (!token.ok) return token;
+  const before = await listOperations(client);
+  if (!before.ok) return before;
+  const body = { document: text, secrets: { ...secrets, [tokenName]: token.value } };
+  const sent = await sendFirstDocument(client, body, plan);
+  if (!sent.ok) {
+    if (hasErrorCode(sent.error, "unreachable", "interrupted")) changes.set(node, "document", "may have arrived");
+    return sent;
+  }
+  changes.set(node, "document", "sent");
+  if (node.reportsSetup) return followFirstBoot(context, client, { report: (activity) => report(label, activity) });
+  report(label, "waiting for its first boot");
+  const finishedIds = before.value.filter(({ phase }) => isOperationFinished(phase)).map(({ id }) => id);
+  return followBootstrap(context, client, finishedIds);
+}
+
+/**
+ * Follows the bootstrap operation of a node of an older release. `finishedIds` are the operations that had finished
+ * before the node got its document.
+ */
+async function followBootstrap(
+  context: CctlContext,
+  client: NodeClient,
+  finishedIds: readonly string[],
+): Promise<Result<unknown, AppError>> {
+  const id = await waitForNewBootstrap(context, client, finishedIds, reconnectTimeoutMs);
+  if (id !== undefined) return followOperation(context, client, id);
+  return fail("no-bootstrap", "timed out or was interrupted while waiting for the node's bootstrap to start", {
+    hint: `cctl status ${client.name}`,
+  });
+}
