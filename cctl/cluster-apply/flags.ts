@@ -7,7 +7,7 @@ import type { FlagSpec, ParsedArguments } from "../../lib/core/arguments.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { shellQuote } from "../../lib/core/shell-quote.ts";
 import { readParallelFlag } from "../engine/parallel.ts";
-import { DEFAULT_ROLLOUT_TIME_LIMIT } from "../engine/rolling-change.ts";
+import { DEFAULT_ROLLOUT_TIME_LIMIT } from "../engine/model.ts";
 import type { ApplyRequest } from "./model.ts";
 
 const nameFlag = (name: string, help: string): FlagSpec => ({ name, value: "NAME", help, isRepeatable: true });

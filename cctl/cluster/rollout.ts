@@ -11,13 +11,8 @@ import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { mapConcurrently } from "../client/many-nodes.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import { executePhases, withChangeRecord } from "../engine/execute.ts";
-import type { LiveNode } from "../engine/model.ts";
-import {
-  DEFAULT_ROLLOUT_TIME_LIMIT,
-  type NodeChange,
-  type RollingChangePhase,
-  executeRollingChange,
-} from "../engine/rolling-change.ts";
+import { DEFAULT_ROLLOUT_TIME_LIMIT, type LiveNode } from "../engine/model.ts";
+import { type NodeChange, type RollingChangePhase, executeRollingChange } from "../engine/rolling-change.ts";
 import { createRun } from "../engine/run.ts";
 import { inspectNode } from "../engine/snapshot.ts";
 import { formatApplyPlan } from "../output/plan.ts";

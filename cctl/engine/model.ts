@@ -10,6 +10,9 @@ import type { Result } from "../../lib/core/result.ts";
 import type { Operation } from "../../api/records.ts";
 import type { NodeClient } from "../client/client.ts";
 
+/** How long a rolling change may take before every node rolls it back. */
+export const DEFAULT_ROLLOUT_TIME_LIMIT = "30m";
+
 /** A fact, or the reason why it is unknown. An unknown fact must never be read as an empty one. */
 export type Known<T> = Result<T, AppError>;
 

@@ -20,8 +20,6 @@ import { type NodeLoop, forEachNode } from "./for-each-node.ts";
 import { type LiveNode, type Phase, restartsController } from "./model.ts";
 import type { Run } from "./run.ts";
 
-export const DEFAULT_ROLLOUT_TIME_LIMIT = "30m";
-
 export interface NodeChange extends LiveNode {
   readonly body: ApplyBody;
   /** Builds the body when the node's turn comes, if it depends on earlier nodes. `body` then serves only the dry run. */
