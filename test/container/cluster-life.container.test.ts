@@ -21,6 +21,9 @@ describeLife("a cluster that starts with one controller", (step, podStep) => {
   step("moves a controller that came back at another address", move.expectStoppedControllerMoves);
   step("moves a running controller to a static address", move.expectRunningControllerMoves);
   step("moves and reboots the worker that has the volume", move.expectWorkerMovesAndReboots);
+  step("replaces its dead first controller with new hardware", membership.expectDeadFirstControllerReplaced);
+  step("turns a controller into a worker", membership.expectRoleChanged);
+  step("removes a running worker and a dead one", membership.expectRunningAndDeadWorkerRemoved);
   podStep("still has the volume's data", (site) => expectVolumeKept(site, "c1"));
 });
 

@@ -41,7 +41,7 @@ export async function expectSkippedWorkerCatchesUp(site: LifeSite): Promise<void
 
 export async function expectDeadFirstControllerReplaced(site: LifeSite): Promise<void> {
   await site.lab.destroy(site.node("c1"));
-  site.edit("c1", { number: 14 });
+  site.edit("c1", { number: 16 });
   await site.bootAndClaim(site.file.machines.filter(({ name }) => name === "c1"));
   await site.followHint(await site.expectRefusal());
   await expectOneCluster(site, site.file.machines);
