@@ -15,6 +15,7 @@ export const cctl: CliCommandHandler = async (argv, io) => {
   const isNetboot = argv.some((word) => /^--netboot(=|$)/.test(word));
   const userIo = isNetboot ? (await import("./netboot/sudo.main.ts")).switchToSudoUser(io) : io;
   return runCctlWithEnvironment(argv, userIo, {
+    openConnection: async (options) => (await import("../lib/client/connection.ts")).openNodeConnection(options),
     files: createRealFiles({ takesPipes: true }),
     largeFiles: realLargeFiles,
     clock: realClock,

@@ -4,6 +4,7 @@ import { type AppError, appError, fail, formatError } from "../lib/core/app-erro
 import type { CommandIo } from "../lib/core/command.ts";
 import type { Clock, Files, RandomAccessFileIo, RandomSource } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
+import type { OpenNodeConnection } from "../lib/client/connection.ts";
 import { type ParsedCommandLine, parseCommandLine } from "./cli/command-line.ts";
 import { formatShellCompletions, findDirFlagValue } from "./cli/completion.ts";
 import { type CctlCommand, cctlExitCodes, exitStatusForError } from "./cli/context.ts";
@@ -19,6 +20,7 @@ const NO_STORE_DIRECTORY_ERROR = appError(
 );
 
 export interface CctlHostEnvironment {
+  readonly openConnection: OpenNodeConnection;
   readonly files: Files;
   readonly largeFiles: RandomAccessFileIo;
   readonly clock: Clock;

@@ -5,6 +5,7 @@ import type { CommandIo } from "../../lib/core/command.ts";
 import type { Clock, Files, RandomAccessFileIo, RandomSource } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
+import type { OpenNodeConnection } from "../../lib/client/connection.ts";
 import type { Colorizer } from "../output/printable.ts";
 import type { CctlStore } from "../store/store.ts";
 
@@ -15,6 +16,7 @@ export type OutputFormat = "text" | "json" | "yaml";
 
 export interface CctlContext {
   readonly io: CommandIo;
+  readonly openConnection: OpenNodeConnection;
   readonly files: Files;
   readonly largeFiles: RandomAccessFileIo;
   readonly clock: Clock;

@@ -14,7 +14,7 @@ import type { ApiPath, BodyAt, HttpMethod, OperationsWith, PathOf, ResponseAt } 
 import type { ErrorBody } from "../../api/wire.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { formatTooLarge } from "../../lib/core/size.ts";
-import { type NodeHttpRequest, lockedNodeError, openNodeConnection } from "../../lib/client/connection.ts";
+import { type NodeConnectOptions, type NodeHttpRequest, lockedNodeError } from "../../lib/client/connection.ts";
 import { streamHttpResponseBody } from "../../lib/client/stream-response.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -120,7 +120,7 @@ export async function createNodeClient(
   ): Promise<Result<ApiResponse<Json>, AppError>> => {
     const caughtUp = await catchUp(request.path);
     if (!caughtUp.ok) return caughtUp;
-    const opened = await openNodeConnection({
+    const opened = await context.openConnection({
       address: target.value.address,
       label,
       fingerprint: pinned.fingerprint,
@@ -203,7 +203,7 @@ function explainInterruptedWrite(error: AppError, { method, path }: NodeHttpRequ
   });
 }
 
-type Credentials = NonNullable<Parameters<typeof openNodeConnection>[0]["credentials"]>;
+type Credentials = NonNullable<NodeConnectOptions["credentials"]>;
 
 export async function readCredentials(context: CctlContext): Promise<Result<Credentials, AppError>> {
   const { store } = context;

@@ -3,7 +3,6 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { connectTimeoutMs } from "./client.ts";
-import { openNodeConnection } from "../../lib/client/connection.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { ResolvedNode } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -21,7 +20,7 @@ export async function obtainVerifiedFingerprint(
   if (expected !== undefined) return ok(expected);
   const { ask } = context.io;
   if (ask === undefined && known.length === 0) return noTerminalError();
-  const opened = await openNodeConnection({ address, timeoutMs: connectTimeoutMs, signal: context.io.signal });
+  const opened = await context.openConnection({ address, timeoutMs: connectTimeoutMs, signal: context.io.signal });
   if (!opened.ok) return opened;
   opened.value.close();
   const { fingerprint } = opened.value;

@@ -1,6 +1,5 @@
 /** Finds the known nodes behind addresses that are new in a cluster file. It changes nothing in the store. */
 import { getMachineEndpoint } from "../../config/cluster/model.ts";
-import { openNodeConnection } from "../../lib/client/connection.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { findRecordedPin } from "../store/cluster-select.ts";
@@ -15,7 +14,7 @@ const PROBE_TIMEOUT_MS = 5_000;
  * If nothing responds, the cluster's record says which node is expected there.
  */
 export async function followFileAddresses(
-  { store, io }: CctlContext,
+  { store, io, openConnection }: CctlContext,
   { record, machines }: ClusterPins,
 ): Promise<ClusterPins["machines"]> {
   const known = await store.nodes();
@@ -24,7 +23,7 @@ export async function followFileAddresses(
   return mapConcurrently(machines, async ({ machine, pin }) => {
     const address = getMachineEndpoint(machine);
     if (pin !== undefined || address === undefined) return { machine, pin };
-    const opened = await openNodeConnection({ address, timeoutMs: PROBE_TIMEOUT_MS, signal: io.signal });
+    const opened = await openConnection({ address, timeoutMs: PROBE_TIMEOUT_MS, signal: io.signal });
     if (opened.ok) opened.value.close();
     const moved: PinnedNode | undefined = opened.ok
       ? pins.find(({ fingerprint }) => fingerprint === opened.value.fingerprint)

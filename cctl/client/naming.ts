@@ -1,5 +1,4 @@
 /** Chooses a node's local name after its fingerprint has been verified. A name never makes a fingerprint trusted. */
-import { openNodeConnection } from "../../lib/client/connection.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -98,13 +97,13 @@ export async function pinAndNameNode(
  * Returns the first node that still presents its pinned fingerprint. Such a node was not reinstalled; it merely shares
  * a host name with the new one.
  */
-async function findLiveNode({ store, io }: CctlContext, nodes: readonly PinnedNode[]): Promise<PinnedNode | undefined> {
+async function findLiveNode({ store, io, openConnection }: CctlContext, nodes: readonly PinnedNode[]): Promise<PinnedNode | undefined> {
   for (const node of nodes) {
     const target = await store.resolve(node.address);
     if (!target.ok) continue;
     const { fingerprint } = node;
     const options = { address: target.value.address, fingerprint, timeoutMs: PROBE_TIMEOUT_MS, signal: io.signal };
-    const opened = await openNodeConnection(options);
+    const opened = await openConnection(options);
     if (opened.ok) opened.value.close();
     if (opened.ok || io.signal.aborted) return node;
   }

@@ -1,5 +1,6 @@
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import { type Socket, createServer } from "node:net";
+import { openNodeConnection } from "../../lib/client/connection.ts";
 import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { enrollScriptedNode } from "../../test/support/scripted-apply.ts";
@@ -50,6 +51,7 @@ test("queries all known nodes in parallel, lists each once and prints nothing", 
     io: { out: print, err: print, readStdin: async () => "", env: {}, isTerminal: false, columns: 80, signal },
     files: host.files,
     largeFiles: realLargeFiles,
+    openConnection: openNodeConnection,
     probeApiServer: fakeApiServerProbe,
     clock: host.clock,
     random: realRandom,

@@ -1,7 +1,6 @@
 /** Finds the address at which a machine of the file responds. */
 import { type ClusterMachine, getMachineEndpoint, listLinkAddresses } from "../../config/cluster/model.ts";
 import { getTreeValue } from "../../config/cluster/tree.ts";
-import { openNodeConnection } from "../../lib/client/connection.ts";
 import { type NodeApiEndpoint, formatNodeAddress } from "../../lib/core/node-address.ts";
 import { findRecordedPin, hasOtherRecordedMac } from "../store/cluster-select.ts";
 import type { PinnedNode } from "../store/pins.ts";
@@ -67,7 +66,7 @@ export async function probeAddresses(
 ): Promise<readonly Responder[]> {
   const probes = addresses.map(async (address) => {
     const options = { address, timeoutMs: PROBE_TIMEOUT_MS, signal: context.io.signal };
-    const opened = await openNodeConnection({ ...options, acceptsLockedNode: true });
+    const opened = await context.openConnection({ ...options, acceptsLockedNode: true });
     if (!opened.ok) return [];
     opened.value.close();
     return [{ address, fingerprint: opened.value.fingerprint, isLocked: opened.value.isLocked }];

@@ -15,7 +15,7 @@ import {
   createNodeClient,
   errorFromResponse,
 } from "../client/client.ts";
-import { type NodeHttpResponse, openNodeConnection } from "../../lib/client/connection.ts";
+import type { NodeHttpResponse } from "../../lib/client/connection.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
 import { printRefusalUnlessText, printResponse } from "../client/print-response.ts";
@@ -289,7 +289,7 @@ async function postEnrollment(
   body: EnrollBody,
 ): Promise<Result<NodeHttpResponse, AppError>> {
   const options = { address, fingerprint, timeoutMs: connectTimeoutMs, signal: context.io.signal };
-  const opened = await openNodeConnection(options);
+  const opened = await context.openConnection(options);
   if (!opened.ok) return opened;
   return opened.value.call({
     method: "POST",

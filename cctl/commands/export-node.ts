@@ -4,7 +4,6 @@
  */
 import { X509Certificate } from "node:crypto";
 import { stringify } from "yaml";
-import { openNodeConnection } from "../../lib/client/connection.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
@@ -79,7 +78,7 @@ async function exportNodes(context: CctlContext, args: ParsedArguments): Promise
  * fingerprint.
  */
 async function fetchCertificate(
-  { store, io, clock }: CctlContext,
+  { store, io, clock, openConnection }: CctlContext,
   at: string,
   isUniqueName: (name: string) => boolean,
 ): Promise<Result<Omit<ExportedNode, "file"> & { readonly pem: string }, AppError>> {
@@ -88,7 +87,7 @@ async function fetchCertificate(
   const { address, pinned } = target.value;
   if (pinned === undefined) return fail("not-enrolled", `${at} is not in the local node list`);
   const { fingerprint, name } = pinned;
-  const opened = await openNodeConnection({ address, fingerprint, timeoutMs: connectTimeoutMs, signal: io.signal });
+  const opened = await openConnection({ address, fingerprint, timeoutMs: connectTimeoutMs, signal: io.signal });
   if (!opened.ok) return opened;
   opened.value.close();
   const certificate = new X509Certificate(opened.value.certificate);

@@ -1,6 +1,5 @@
 /** Asks an unknown node to prove that it booted from our media. The node is sent nothing secret. */
 import type { ErrorCode } from "../../lib/core/error-code.ts";
-import { openNodeConnection } from "../../lib/client/connection.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { formatNodeAddress, type NodeApiEndpoint } from "../../lib/core/node-address.ts";
@@ -34,7 +33,7 @@ export async function proveBootedFromMedia(
   const credentials = await readCredentials(context);
   if (!credentials.ok) return credentials;
   const { signal } = context.io;
-  const opened = await openNodeConnection({
+  const opened = await context.openConnection({
     address,
     credentials: credentials.value,
     timeoutMs: connectTimeoutMs,

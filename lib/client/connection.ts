@@ -69,6 +69,8 @@ export interface NodeConnection {
   readonly close: () => void;
 }
 
+export type OpenNodeConnection = (options: NodeConnectOptions) => Promise<Result<NodeConnection, AppError>>;
+
 const maxHeadBytes = 64 * 1024;
 const maxBodyBytes = 64 * 1024 * 1024;
 /** The maximum line length in a stream. The journal truncates its messages well below this. */

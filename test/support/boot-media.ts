@@ -2,6 +2,7 @@
 import type { CctlContext } from "../../cctl/cli/context.ts";
 import { plainColorizer } from "../../cctl/output/printable.ts";
 import { openCctlStore } from "../../cctl/store/store.ts";
+import { openNodeConnection } from "../../lib/client/connection.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
@@ -46,6 +47,7 @@ export const createQuietCctlContext = (
   },
   files,
   largeFiles: large,
+  openConnection: openNodeConnection,
   probeApiServer: fakeApiServerProbe,
   clock,
   random: realRandom,

@@ -2,6 +2,7 @@
  * Runs the whole cctl client in this process, with real TLS and an in-memory store and documents. Large files are real.
  */
 import { runCctlWithEnvironment } from "../../cctl/cctl.main.ts";
+import { type OpenNodeConnection, openNodeConnection } from "../../lib/client/connection.ts";
 import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import type { ApiServerProbe } from "../../lib/core/api-server-probe.ts";
@@ -22,6 +23,10 @@ export interface CctlRunOptions {
   readonly answers?: readonly string[];
   /** Runs while a question is open. */
   readonly beforeAnswer?: () => unknown;
+  /** Replaces TLS, for nodes that exist only in memory. */
+  readonly openConnection?: OpenNodeConnection;
+  /** Receives the output as it is printed, for a run that may never end. */
+  readonly onPrint?: (text: string) => void;
   readonly stdin?: string;
   readonly home?: string;
   readonly isTerminal?: boolean;
@@ -34,7 +39,7 @@ export interface CctlRunOptions {
 export const fakeApiServerProbe: ApiServerProbe = async () => ok(undefined);
 
 export async function runCctl(
-  host: FakeHost,
+  host: Pick<FakeHost, "files" | "clock">,
   argv: readonly string[],
   options: CctlRunOptions = {},
 ): Promise<CctlResult> {
@@ -45,10 +50,12 @@ export async function runCctl(
   const print = (text: string): void => {
     out += text;
     all += text;
+    options.onPrint?.(text);
   };
   const printError = (text: string): void => {
     err += text;
     all += text;
+    options.onPrint?.(text);
   };
   const io: CommandIo = {
     out: print,
@@ -74,6 +81,7 @@ export async function runCctl(
     signal: options.signal ?? new AbortController().signal,
   };
   const status = await runCctlWithEnvironment(argv, io, {
+    openConnection: options.openConnection ?? openNodeConnection,
     files: host.files,
     largeFiles: realLargeFiles,
     clock: host.clock,

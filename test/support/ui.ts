@@ -11,6 +11,7 @@ import {
   type OverviewNodeRow,
   type UiErrorBody,
 } from "../../cctl/ui/model.ts";
+import { openNodeConnection } from "../../lib/client/connection.ts";
 import { realClock } from "../../lib/host/clock.ts";
 import { createRealFiles } from "../../lib/host/files.ts";
 import { realLargeFiles } from "../../lib/host/large-files.ts";
@@ -48,6 +49,7 @@ export async function createUiTestSite(clock: Clock = realClock) {
     const machine = {
       files: createRealFiles(),
       largeFiles: realLargeFiles,
+      openConnection: openNodeConnection,
       probeApiServer: fakeApiServerProbe,
       clock,
       random: realRandom,

@@ -8,7 +8,7 @@ import {
   type UnlockSystemAnswer,
   type UnlockSystemRequest,
 } from "../../../api/encryption.ts";
-import { type NodeConnection, type NodeHttpRequest, openNodeConnection } from "../../../lib/client/connection.ts";
+import type { NodeConnection, NodeHttpRequest } from "../../../lib/client/connection.ts";
 import { type AppError, fail, hasErrorCode } from "../../../lib/core/app-error.ts";
 import { parseJson } from "../../../lib/core/json.ts";
 import { type NodeApiEndpoint, formatNodeAddress } from "../../../lib/core/node-address.ts";
@@ -53,7 +53,7 @@ export async function identifyNode(
   if (!credentials.ok) return credentials;
   const where = formatNodeAddress(address);
   const options = { address, credentials: credentials.value, timeoutMs: connectTimeoutMs, signal: context.io.signal };
-  const opened = await openNodeConnection({ ...options, acceptsLockedNode: true });
+  const opened = await context.openConnection({ ...options, acceptsLockedNode: true });
   if (!opened.ok) return err(withAddressChangeHint(opened.error, MOVED_HINT));
   const { fingerprint, isLocked } = opened.value;
   if (!isLocked) {
@@ -80,7 +80,7 @@ export async function identifyNode(
     );
   }
   const unlock: LockedNodeClient["unlock"] = async (key, bindToTpm) => {
-    const pinned = await openNodeConnection({ ...options, fingerprint });
+    const pinned = await context.openConnection({ ...options, fingerprint });
     if (!pinned.ok) {
       return pinned.error.code === "wrong-peer" || pinned.error.code === "locked"
         ? fail("wrong-peer", `${where} now presents another certificate; the key was not sent`, {

@@ -3,7 +3,6 @@
  * the key is replaced as soon as the node responds with its own identity.
  */
 import type { SystemEncryptionStatus, UnlockSystemAnswer } from "../../../api/encryption.ts";
-import { openNodeConnection } from "../../../lib/client/connection.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { type NodeApiEndpoint, formatNodeAddress } from "../../../lib/core/node-address.ts";
@@ -214,7 +213,7 @@ async function queryBootedNode(
   if (!target.ok) return target;
   const { fingerprint } = pin;
   const { address, pinned } = target.value;
-  const opened = await openNodeConnection({
+  const opened = await context.openConnection({
     address,
     fingerprint,
     timeoutMs: connectTimeoutMs,
