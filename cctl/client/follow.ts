@@ -141,7 +141,7 @@ export async function sendWriteWithProgress<Json>(
 
 /**
  * Confirms a pending operation and shows its progress until the API responds. Returns undefined if the response was
- * lost but the operation succeeded.
+ * lost but the operation succeeded. A confirmation that did not arrive is sent again.
  */
 export async function sendConfirmWithProgress(
   context: CctlContext,
@@ -149,13 +149,24 @@ export async function sendConfirmWithProgress(
   id: string,
   confirm: () => Promise<Result<ApiResponse<ResumeAnswer>, AppError>>,
 ): Promise<Result<ApplyAnswer | undefined, AppError>> {
-  const stop = new AbortController();
-  const progressDone = showRunningOperation(context, client, "apply", stop.signal);
-  const answer = await confirm();
-  stop.abort();
-  await progressDone;
-  if (answer.ok) return ok("cancelled" in answer.value.json ? undefined : answer.value.json);
-  if (answer.error.code !== "unreachable") return answer;
+  const untilMs = context.clock.monotonicMs() + reconnectTimeoutMs;
+  for (let isRepeated = false; ; isRepeated = true) {
+    const stop = new AbortController();
+    const progressDone = showRunningOperation(context, client, "apply", stop.signal);
+    const answer = await confirm();
+    stop.abort();
+    await progressDone;
+    if (answer.ok) return ok("cancelled" in answer.value.json ? undefined : answer.value.json);
+    // An earlier attempt may have arrived late.
+    if (isRepeated && answer.error.code === "not-waiting") break;
+    if (answer.error.code !== "unreachable") return answer;
+    const listed = await listOperationsWithRetry(context, client);
+    if (!listed.ok && listed.error.code === "unreachable") return answer;
+    if (listed.ok && !listed.value.some((each) => each.id === id && each.phase === "awaiting-confirmation")) break;
+    if (context.io.signal.aborted) break;
+    if (context.clock.monotonicMs() > untilMs) return answer;
+    await context.clock.sleep(reconnectIntervalMs, context.io.signal);
+  }
   const followed = await followOperation(context, client, id);
   return followed.ok ? ok(undefined) : followed;
 }
