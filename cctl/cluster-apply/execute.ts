@@ -73,9 +73,8 @@ async function rollBackInterruptedChanges(
     stopsController: restartsControllerOnRollback,
     async work(node) {
       run.report(node.label, "rolling back the unconfirmed change");
-      const result = await rollBackPendingChange(run.context, { client: node.client, id: node.pending?.id ?? "" });
-      if (result.ok) run.changes.set(node, "unconfirmed change", "rolled back");
-      return result;
+      const rollback = rollBackPendingChange(run.context, { client: node.client, id: node.pending?.id ?? "" });
+      return run.changes.track(node, "unconfirmed change", "rolled back", rollback);
     },
   });
   return failuresToResult(failures, (label) => `failed to roll back the unconfirmed change on ${label}`);
@@ -86,9 +85,8 @@ async function storeSecrets(run: Run, { nodes }: MachinePhase<"store-secrets">):
     batchSize: MAX_CONCURRENT_NODES,
     async work(node) {
       const { client, secrets, answer } = node;
-      const stored = await client.post("/v1/config", { secrets }, { "If-Match": answer?.etag ?? "*" });
-      if (stored.ok) run.changes.set(node, "secrets", "stored");
-      return stored;
+      const write = client.post("/v1/config", { secrets }, { "If-Match": answer?.etag ?? "*" });
+      return run.changes.track(node, "secrets", "stored", write);
     },
   });
   return failuresToResult(failures, (label) => `failed to store the secrets on ${label}`);

@@ -22,6 +22,7 @@ import { type ApplySession, interruptedFailure } from "./session.ts";
 
 /** With many machines, each is polled less often, so that the total rate of requests stays the same. */
 const MACHINES_AT_FULL_RATE = 20;
+const WAITING_STATE = "has its document, and is not in service yet";
 
 interface FirstBoots {
   readonly session: ApplySession;
@@ -61,7 +62,11 @@ export async function runFirstBoots(
   };
   const start = async (one: PlannedMachine, after: PlannedMachine | undefined): Promise<void> => {
     const findPredecessor = () => (after === undefined || joined.has(after) ? undefined : after.machine.name);
-    const obtain = () => tokenFor(joinRoleOf(one));
+    const obtain = () => {
+      // The token is a change also for a machine that got its document in an earlier run.
+      run.changes.set(one, "", WAITING_STATE);
+      return tokenFor(joinRoleOf(one));
+    };
     const result = await bringIntoService(boots, one, { findPredecessor, obtain }, () => joined.add(one));
     if (result.ok) {
       joined.add(one);
@@ -105,7 +110,7 @@ async function sendDocuments(session: ApplySession, run: Run, plan: ClusterPlan)
     if (!response.ok && hasErrorCode(response.error, "unreachable", "interrupted"))
       run.changes.set(one, "", "may have its document");
     if (!response.ok && !hasStarted) return void failures.set(one, response.error);
-    run.changes.set(one, "", "has its document, and is not in service yet");
+    run.changes.set(one, "", WAITING_STATE);
     received.push(one);
     if (machine.mac !== undefined) session.installedMacs.add(machine.mac);
     session.report(machine.name, "got its document");

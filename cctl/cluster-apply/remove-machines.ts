@@ -15,6 +15,11 @@ const REMOVAL_TIMEOUT_MS = 5 * 60_000;
 
 export async function drainMachines(run: Run, { nodes }: DeparturePhase<"drain">): Promise<Result<void, AppError>> {
   const failures = await drainNodes(run, nodes);
+  // The record keeps the drain apart, because a machine that joins again gets a new general state.
+  for (const node of failures.length === 0 ? nodes : []) {
+    run.changes.set(node, "", undefined);
+    run.changes.set(node, "drained", "");
+  }
   const undo = `cctl uncordon ${run.controllers[0]?.client.name} --node ${failures[0]?.node.name}`;
   const hint = `run the same command again when the pods can move; to keep the machine instead: ${undo}`;
   return failuresToResult(failures, (label) => `failed to drain ${label}`, hint);

@@ -1,10 +1,11 @@
 /** Drains and removes the members of a cluster, through any of its controllers. */
-import { type AppError, hasErrorCode } from "../../lib/core/app-error.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { followOperation } from "../client/follow.ts";
 import { type NodeFailure, forEachNode } from "./for-each-node.ts";
 import type { RunNode } from "./model.ts";
 import { type RetryOptions, callAnyController } from "./quorum.ts";
+import { isOutcomeUnknown } from "./record.ts";
 import type { Run } from "./run.ts";
 
 export interface MemberNode extends RunNode {
@@ -31,11 +32,12 @@ export async function drainNodes<N extends MemberNode>(
 ): Promise<readonly NodeFailure<N>[]> {
   const cordonPath = isForUpgrade ? "/v1/lifecycle/cordon?upgrade=true" : "/v1/lifecycle/cordon";
   const notCordoned = await forEachNode(run, nodes, {
-    async work(node) {
-      const cordoned = await callAnyController(run, (client) => client.post(cordonPath, { node: node.name }), retry);
-      if (cordoned.ok) run.changes.set(node, "", "cordoned");
-      return cordoned;
-    },
+    work: (node) =>
+      callAnyController(
+        run,
+        (client) => run.changes.track(node, "", "cordoned", client.post(cordonPath, { node: node.name })),
+        retry,
+      ),
   });
   if (notCordoned.length > 0) return notCordoned;
   return forEachNode(run, nodes, {
@@ -66,12 +68,17 @@ export async function removeMember(
   run.report(node.label, "removing it from the cluster");
   const removed = await callAnyController(
     run,
-    (client) => client.post("/v1/lifecycle/remove-node", { node: node.name }),
+    async (client) => {
+      const response = await client.post("/v1/lifecycle/remove-node", { node: node.name });
+      // The Node is deleted before the etcd member, so a failure may leave a part done.
+      if (isOutcomeUnknown(response) || (!response.ok && response.error.code === "kubernetes"))
+        run.changes.set(node, "removal", "may have started");
+      return response;
+    },
     retry,
   );
-  if (removed.ok) run.changes.set(node, "removed", "from the cluster");
-  // The Node is deleted before the etcd member, and a response can be lost.
-  else if (hasErrorCode(removed.error, "kubernetes", "unreachable", "interrupted"))
-    run.changes.set(node, "removal", "may have started");
+  if (!removed.ok) return removed;
+  run.changes.set(node, "removal", undefined);
+  run.changes.set(node, "removed", "from the cluster");
   return removed;
 }

@@ -1,4 +1,6 @@
 /** Keeps track of what a run has changed on which node, for its last lines. */
+import { type AppError, hasErrorCode } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
 import type { RunNode } from "./model.ts";
 
 /** More nodes than this with the same outcome share one line. */
@@ -12,12 +14,23 @@ export interface ChangeRecord {
    * replaces the earlier one, and undefined withdraws it.
    */
   readonly set: (node: Pick<RunNode, "label">, subject: string, state: string | undefined) => void;
+  /** Sets the state if the write succeeds. If its response is lost, the record says that the outcome is unknown. */
+  readonly track: <T>(
+    node: Pick<RunNode, "label">,
+    subject: string,
+    state: string,
+    write: Promise<Result<T, AppError>>,
+  ) => Promise<Result<T, AppError>>;
   readonly isEmpty: () => boolean;
   /** Returns the changes of each node, in the order in which they were made. */
   readonly list: () => readonly { readonly node: string; readonly changes: readonly string[] }[];
   /** Returns the record as lines such as `c1: configuration applied`. By default, equal outcomes are adjacent. */
   readonly format: (options?: { readonly keepsOrder: boolean }) => readonly string[];
 }
+
+/** Returns true if a write failed in a way that does not tell whether the node has executed it. */
+export const isOutcomeUnknown = (result: Result<unknown, AppError>): boolean =>
+  !result.ok && hasErrorCode(result.error, "unreachable", "interrupted", "protocol");
 
 export function createChangeRecord(): ChangeRecord {
   const nodes = new Map<string, Map<string, string>>();
@@ -38,6 +51,12 @@ export function createChangeRecord(): ChangeRecord {
     set({ label }, subject, state) {
       if (state === undefined) statesOf(label).delete(subject);
       else statesOf(label).set(subject, state);
+    },
+    async track({ label }, subject, state, write) {
+      const result = await write;
+      if (result.ok) statesOf(label).set(subject, state);
+      else if (isOutcomeUnknown(result)) statesOf(label).set(subject, `${state} if the request arrived`.trim());
+      return result;
     },
     isEmpty: () => [...nodes.values()].every(({ size }) => size === 0),
     list,

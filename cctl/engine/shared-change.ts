@@ -3,7 +3,7 @@
  * every controller, and only then restarts k0s on one at a time, the leader last. ADR 0402 gives the reasons.
  */
 import type { ApplyAnswer } from "../../api/wire.ts";
-import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { waitForApplyPendingOrDone } from "../client/confirm.ts";
@@ -13,6 +13,7 @@ import { failuresToResult } from "./execute.ts";
 import { forEachNode } from "./for-each-node.ts";
 import { type Phase, restartsController } from "./model.ts";
 import type { NodeChange } from "./rolling-change.ts";
+import { isOutcomeUnknown } from "./record.ts";
 import type { Run } from "./run.ts";
 
 export interface SharedChangePhase extends Phase {
@@ -73,16 +74,20 @@ async function writeFiles(
 ): Promise<Result<string | undefined, AppError>> {
   const { client, body, etag } = node;
   if (body.coordinated !== true) report(node.label, "applying add-ons, manifests and k0s settings");
-  const write = () => client.post("/v1/config", body, { "If-Match": etag });
+  const unknown = body.coordinated === true ? "unknown; if it was written, it rolls back within an hour" : "unknown";
+  const write = async () => {
+    const response = await client.post("/v1/config", body, { "If-Match": etag });
+    if (isOutcomeUnknown(response)) changes.set(node, subject, unknown);
+    return response;
+  };
   const sent = await sendWriteWithProgress(context, client, {
     kind: "apply",
     write,
     follow: waitForApplyPendingOrDone,
   });
   if (!sent.ok) {
-    const isUnknown = hasErrorCode(sent.error, "unreachable", "interrupted");
-    const unknown = body.coordinated === true ? "unknown; if it was written, it rolls back within an hour" : "unknown";
-    changes.set(node, subject, isUnknown ? unknown : NODE_STATE_BY_ERROR[sent.error.code]);
+    const state = NODE_STATE_BY_ERROR[sent.error.code];
+    if (state !== undefined) changes.set(node, subject, state);
     return sent;
   }
   const { value } = sent;
