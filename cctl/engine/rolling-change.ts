@@ -4,7 +4,7 @@
  * own if cctl dies.
  */
 import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { pendingChangeFromOutcome, waitForApplyPendingOrDone } from "../client/confirm.ts";
 import {
@@ -18,6 +18,7 @@ import { stripNodeNameFromError } from "../store/pins.ts";
 import { failuresToResult } from "./execute.ts";
 import { type NodeLoop, forEachNode } from "./for-each-node.ts";
 import { type LiveNode, type Phase, restartsController } from "./model.ts";
+import { isOutcomeUnknown } from "./record.ts";
 import type { Run } from "./run.ts";
 
 export interface NodeChange extends LiveNode {
@@ -47,20 +48,18 @@ interface PendingNode extends NodeChange {
   readonly operation: string;
 }
 
-/** After these errors the node may still have the change. */
-const UNCERTAIN_CODES: readonly AppError["code"][] = ["unreachable", "interrupted", "stuck", "protocol"];
-
 const runDirectly: NonNullable<RollingChangePhase["during"]> = (_node, _remaining, work) => work();
 
 export async function executeRollingChange(run: Run, phase: RollingChangePhase): Promise<Result<void, AppError>> {
   const { nodes, last, batchSize, during = runDirectly } = phase;
   const pending: PendingNode[] = [];
+  const uncertain: NodeChange[] = [];
   const failures = await forEachNode(run, nodes, {
     last,
     batchSize,
     stopsController: restartsController,
     async work(node, { context, remaining }) {
-      const operation = await during(node, remaining, () => applyPending({ ...run, context }, phase, node));
+      const operation = await during(node, remaining, () => applyPending({ ...run, context }, phase, node, uncertain));
       if (operation.ok && operation.value !== undefined) pending.push({ ...node, operation: operation.value });
       return operation;
     },
@@ -68,22 +67,31 @@ export async function executeRollingChange(run: Run, phase: RollingChangePhase):
   const applied = failuresToResult(failures, (label) => `the change failed on ${label}, so no node keeps it`);
   const verified = applied.ok ? await verifyPending(run, phase, pending) : applied;
   if (verified.ok) return confirmAll(run, phase, pending);
-  await rollBackAll(run, phase, pending);
+  await rollBackAll(run, phase, pending, uncertain);
   return verified;
 }
 
-/** Returns the ID of the operation that now awaits confirmation, or undefined if the node already had the change. */
+/**
+ * Returns the ID of the operation that now awaits confirmation, or undefined if the node already had the change. A node
+ * that may have the change despite an error is added to `uncertain`.
+ */
 async function applyPending(
   { context, report, changes, etags }: Run,
   { subject = "", confirmWithin }: RollingChangePhase,
   node: NodeChange,
+  uncertain: NodeChange[],
 ): Promise<Result<string | undefined, AppError>> {
   const { client, label, plan } = node;
   const body = (await node.lateBody?.()) ?? ok(node.body);
   if (!body.ok) return body;
   report(label, plan.restarted.length === 0 ? "applying the change" : "restarting k0s");
   const headers = { "If-Match": etags.get(label) ?? node.etag };
-  const write = () => client.post("/v1/config", { ...body.value, inTurn: true, confirmWithin }, headers);
+  let isResponseLost = false;
+  const write = async () => {
+    const response = await client.post("/v1/config", { ...body.value, inTurn: true, confirmWithin }, headers);
+    isResponseLost = isOutcomeUnknown(response);
+    return response;
+  };
   const sent = await sendWriteWithProgress(context, client, {
     kind: "apply",
     write,
@@ -92,9 +100,11 @@ async function applyPending(
   const operation = toPendingOperation(sent, plan);
   if (operation.ok) {
     changes.set(node, subject, operation.value && `awaiting confirmation; rolls back within ${confirmWithin}`);
-  } else if (UNCERTAIN_CODES.includes(operation.error.code)) {
-    changes.set(node, subject, `unknown; rolls back automatically within ${confirmWithin}, or at its next start`);
   } else if (operation.error.code === "rolled-back") changes.set(node, subject, "failed and was rolled back");
+  else if (isResponseLost || hasErrorCode(operation.error, "stuck", "protocol")) {
+    uncertain.push(node);
+    changes.set(node, subject, `unknown; rolls back automatically within ${confirmWithin}, or at its next start`);
+  }
   return operation;
 }
 
@@ -136,8 +146,11 @@ async function verifyPending(
 const pathOf = <V extends "confirm" | "cancel">({ operation }: PendingNode, verb: V) =>
   `/v1/operations/${encodeURIComponent(operation)}/${verb}` as const;
 
-/** A controller that etcd cannot spare is left to its time limit, which gives the operator time to repair the cluster. */
-async function rollBackAll(run: Run, phase: RollingChangePhase, pending: readonly PendingNode[]): Promise<void> {
+/**
+ * A controller that etcd cannot spare is left to its time limit, which gives the operator time to repair the cluster.
+ * The quorum check cannot see a restart that is about to begin, so none follows a request whose outcome is unknown.
+ */
+async function rollBackAll(run: Run, phase: RollingChangePhase, pending: readonly PendingNode[], uncertain: NodeChange[]): Promise<void> {
   const { subject = "", last, batchSize, confirmWithin, during = runDirectly } = phase;
   const failures = await forEachNode(run, pending, {
     last,
@@ -145,9 +158,12 @@ async function rollBackAll(run: Run, phase: RollingChangePhase, pending: readonl
     stopsController: restartsController,
     continuesAfterFailure: true,
     async work(node, { remaining }) {
+      const restarting = restartsController(node) ? uncertain.find(restartsController) : undefined;
+      if (restarting !== undefined) return fail("quorum", `${restarting.label} may be restarting`);
       run.report(node.label, "rolling back");
       const cancelled = await during(node, remaining, () => node.client.post(pathOf(node, "cancel"), {}));
       if (cancelled.ok) run.changes.set(node, subject, "rolled back");
+      else if (isOutcomeUnknown(cancelled)) uncertain.push(node);
       return cancelled;
     },
   });
