@@ -13,7 +13,7 @@ import type { MachineRecord } from "../store/cluster-record.ts";
 import { findRecordedPin } from "../store/cluster-select.ts";
 import { type PinnedNode, nodeHasName, stripNodeNameFromError } from "../store/pins.ts";
 import { inspectWhenIdle } from "./inspect.ts";
-import { MEMBERS_UNKNOWN_HINT, listStayingControllers } from "./lint.ts";
+import { MEMBERS_UNKNOWN_HINT, lintPendingChange, listStayingControllers } from "./lint.ts";
 import {
   type Departure,
   type InspectedMachine,
@@ -112,9 +112,10 @@ async function findDeparture(
     ...(meshPublicKey && { meshPublicKey }),
     ...(entry?.meshAddress && { meshAddress: entry.meshAddress }),
   };
+  const problems = live === undefined ? [] : lintPendingChange(live);
   const label = flag === "replace" ? `the old ${name}` : name;
   return ok([
-    { ...live, label, name, flag, member, pin, traces, isDown: false, recordAfter: LEFT_SERVICE, problems: [] },
+    { ...live, label, name, flag, member, pin, traces, isDown: false, recordAfter: LEFT_SERVICE, problems },
   ]);
 }
 

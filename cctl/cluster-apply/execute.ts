@@ -12,7 +12,7 @@ import { runFirstBoots } from "./first-boots.ts";
 import { backUpControllers, growCluster } from "./grow.ts";
 import { executeNodeUpdates } from "./labels.ts";
 import { listStayingControllers } from "./lint.ts";
-import type { ApplyPhase, ClusterPlan, MachinePhase } from "./model.ts";
+import type { ApplyPhase, ClusterPlan, MachinePhase, RollBackPhase } from "./model.ts";
 import { executeMoves, executeReboots } from "./move-machines.ts";
 import { restartsControllerOnRollback } from "./plan.ts";
 import { drainMachines, removeMembers, resetMachines } from "./remove-machines.ts";
@@ -65,7 +65,7 @@ async function checkPlanIsCurrent({ machines }: ClusterPlan): Promise<Result<voi
 
 async function rollBackInterruptedChanges(
   run: Run,
-  { nodes }: MachinePhase<"roll-back">,
+  { nodes }: RollBackPhase,
 ): Promise<Result<void, AppError>> {
   const failures = await forEachNode(run, nodes, {
     last: "vip-holder",

@@ -3,7 +3,7 @@ import { canHaveMultipleControllers, changesClusterContent } from "../../diff/cl
 import { getMachineEndpoint, isControllerMachine } from "../../config/cluster/model.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { checkAllControllersListed } from "../cluster/controllers.ts";
-import { type ClusterMember, type Known, runsControlPlane } from "../engine/model.ts";
+import { type ClusterMember, type Known, type NodeSnapshot, runsControlPlane } from "../engine/model.ts";
 import {
   type ApplyRequest,
   type ClusterSnapshot,
@@ -28,13 +28,8 @@ export function lintMachine(
   members: Known<readonly ClusterMember[]>,
   request: ApplyRequest,
 ): readonly Finding[] {
-  const { machine, status, current, pending, client } = one;
-  if (status.bootstrapped) {
-    if (pending === undefined || isOwnChange(one)) return [];
-    const message = `another operator's change is awaiting confirmation (operation ${pending.id})`;
-    const hint = `keep it with \`cctl confirm ${client.name}\`, or roll it back with \`cctl cancel ${client.name}\``;
-    return [planProblem("busy", message, hint)];
-  }
+  const { machine, status, current, client } = one;
+  if (status.bootstrapped) return lintPendingChange(one);
   if (status.phase === "degraded")
     return [planProblem("degraded", "the node is degraded", `cctl status ${client.name}`)];
   if (status.setup === undefined) {
@@ -55,9 +50,14 @@ export function lintMachine(
   return [planProblem("name-taken", message, hint)];
 }
 
-/** True if this operator left a change unconfirmed, as an interrupted run does. */
-const isOwnChange = ({ pending, client }: InspectedMachine): boolean =>
-  pending?.requester.kind === "operator" && pending.requester.fingerprint === client.own;
+/** The plan rolls back a change that this operator left unconfirmed, as an interrupted run does, but nobody else's. */
+export function lintPendingChange({ pending, client }: NodeSnapshot): readonly Finding[] {
+  if (pending === undefined) return [];
+  if (pending.requester.kind === "operator" && pending.requester.fingerprint === client.own) return [];
+  const message = `another operator's change is awaiting confirmation (operation ${pending.id})`;
+  const hint = `keep it with \`cctl confirm ${client.name}\`, or roll it back with \`cctl cancel ${client.name}\``;
+  return [planProblem("busy", message, hint)];
+}
 
 /** Returns the reasons for refusing a plan that concern several machines. */
 export const lintCluster = (snapshot: ClusterSnapshot): readonly Finding[] => {

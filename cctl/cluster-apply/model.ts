@@ -108,6 +108,8 @@ export interface Departure extends RunNode {
   readonly pin: PinnedNode | undefined;
   /** What the other nodes' documents know the machine by, as far as cctl can tell. */
   readonly traces: Pick<MachineRecord, "host" | "meshAddress" | "meshPublicKey">;
+  /** The change that awaits confirmation on the machine, which blocks its reset. */
+  readonly pending?: NodeSnapshot["pending"];
   /** True if the cluster has confirmed that the machine's k0s is down. */
   readonly isDown: boolean;
   /** The other controllers that the cluster found to be down when it checked this one. */
@@ -155,9 +157,14 @@ export interface GrowPhase extends Omit<RollingChangePhase, "kind"> {
   readonly kind: "grow";
 }
 
+export interface RollBackPhase extends Phase {
+  readonly kind: "roll-back";
+  readonly nodes: readonly NodeSnapshot[];
+}
+
 export type ApplyPhase =
   | DeparturePhase<"remove-members">
-  | MachinePhase<"roll-back">
+  | RollBackPhase
   | DeparturePhase<"drain">
   | DeparturePhase<"reset">
   | MovePhase

@@ -1,7 +1,7 @@
 /** Turns a snapshot of the cluster into the list of phases that makes it match its file. */
 import { changesClusterContent } from "../../diff/cluster-content.ts";
 import { extractClusterWideBlocks } from "../../config/with-blocks.ts";
-import { formatLabels, restartsController, runsControlPlane } from "../engine/model.ts";
+import { type NodeSnapshot, formatLabels, restartsController, runsControlPlane } from "../engine/model.ts";
 import type { NodeChange, RollingChangePhase } from "../engine/rolling-change.ts";
 import { backUpBeforeGrowth, lintGrowth, takesPartInGrowth, withGrowth } from "./plan-grow.ts";
 import { changesSharedSettings, lintCluster, listStayingControllers } from "./lint.ts";
@@ -63,13 +63,16 @@ function removeDeadMembers({ departures }: ClusterSnapshot): ApplyPhase {
   return { kind: "remove-members", nodes, steps, repairsControlPlane: nodes.some(isEtcdMember) };
 }
 
-function rollBackInterruptedChanges({ machines }: ClusterSnapshot): ApplyPhase {
-  const nodes = machines.filter(({ pending, move }) => pending !== undefined && move?.kind !== "unconfirmed");
+function rollBackInterruptedChanges({ machines, departures }: ClusterSnapshot): ApplyPhase {
+  const staying = machines.filter(({ move }) => move?.kind !== "unconfirmed");
+  const nodes = [...staying, ...departures].flatMap(({ label, client, status, pending }) =>
+    client && status && pending ? { label, client, status, pending } : [],
+  );
   const steps = [`roll back your unconfirmed change on ${formatLabels(nodes)}`];
   return { kind: "roll-back", nodes, steps, stops: nodes.filter(restartsControllerOnRollback) };
 }
 
-export const restartsControllerOnRollback = ({ pending }: PlannedMachine): boolean =>
+export const restartsControllerOnRollback = ({ pending }: NodeSnapshot): boolean =>
   pending?.steps.some(({ id, state }) => id === "apply:restart:k0scontroller" && state === "done") === true;
 
 /** Returns true if the machine's pods can end, and have another node to go to. */
