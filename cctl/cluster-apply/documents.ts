@@ -14,6 +14,7 @@ import {
   type ClusterSnapshot,
   type Departure,
   type InspectedMachine,
+  isNamedIn,
   listSkippedMachines,
   listUnlistedMembers,
 } from "./model.ts";
@@ -68,7 +69,11 @@ export async function renderDocuments(
   const rendered = renderMachineDocuments(cluster, { founder, machines: facts });
   if (!rendered.ok) return rendered;
   const texts = new Map(rendered.value.map(({ machine, text }) => [machine.name, text]));
-  const others = { absent, leaving: departures.map(({ traces }) => traces) };
+  // An earlier run may have removed a machine from the cluster, but not yet from its peers.
+  const removed = Object.entries(record.get().machines).flatMap(([name, entry]) =>
+    members.ok && isNamedIn(session.request.remove, { name }) ? entry : [],
+  );
+  const others = { absent, leaving: [...departures.map(({ traces }) => traces), ...removed] };
   return collectResults(
     machines.map((one) => {
       const first = parseRendered(one, texts.get(one.machine.name) ?? "");

@@ -209,6 +209,10 @@ export function listUnlistedMembers({
   return { ok: true, value: members.value.filter(({ name }) => !listed.has(name) && !request.remove.has(name)) };
 }
 
+/** True if machines are to leave, but no controller can list the members until a join has finished. */
+export const isDeparturePostponed = ({ request, members }: Pick<ClusterSnapshot, "request" | "members">): boolean =>
+  !members.ok && request.remove.size + request.replace.size > 0;
+
 /** Creates a reason for refusing a plan. `more` are further ways on, for other causes than the hint assumes. */
 export const planProblem = (code: string, message: string, hint: string, ...more: readonly string[]): Finding => ({
   severity: "error",

@@ -15,6 +15,7 @@ import {
   type Departure,
   type PlannedMachine,
   type Trust,
+  isDeparturePostponed,
   isNamedIn,
   listSkippedMachines,
   listUnlistedMembers,
@@ -201,13 +202,17 @@ export function formatResult(plan: ClusterPlan, outcome: "planned" | "unchanged"
   return `cluster ${escapeControlChars(plan.cluster.name)}: ${outcome === "applied" ? "applied" : "no change"}; ${machines} the file\n`;
 }
 
-function listSteps({ phases, machines, isPartial }: ClusterPlan): readonly string[] {
-  const again = hasMove({ machines })
-    ? "plan again after the move, to make the other changes"
-    : machines.some(({ action }) => action === "replace")
-      ? "plan again after the reset, to join the cluster and to make the other changes"
-      : "plan again, because the file or another machine has changed since these machines got their documents";
-  return [...phases.flatMap(({ steps }) => steps), ...(isPartial ? [again] : [])];
+function explainNextPlan(plan: ClusterPlan): string {
+  if (hasMove(plan)) return "plan again after the move, to make the other changes";
+  if (plan.machines.some(({ action }) => action === "replace"))
+    return "plan again after the reset, to join the cluster and to make the other changes";
+  return isDeparturePostponed(plan)
+    ? "plan again when the cluster's members are known, to remove or replace machines"
+    : "plan again, because the file or another machine has changed since these machines got their documents";
+}
+
+function listSteps(plan: ClusterPlan): readonly string[] {
+  return [...plan.phases.flatMap(({ steps }) => steps), ...(plan.isPartial ? [explainNextPlan(plan)] : [])];
 }
 
 function formatSteps(plan: ClusterPlan): readonly string[] {
