@@ -1,7 +1,7 @@
 /** Collects what the file leaves out, such as mesh keys and addresses, and renders every machine's document. */
 import { assignMeshAddresses } from "../../config/cluster/mesh.ts";
 import { getMachineEndpoint, isControllerMachine } from "../../config/cluster/model.ts";
-import { type MachineFacts, readCurrentDocumentFacts, renderMachineDocuments } from "../../config/cluster/render.ts";
+import { type MachineFacts, findDocumentMeshAddress, renderMachineDocuments } from "../../config/cluster/render.ts";
 import type { Document } from "../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { withDocumentField } from "../../config/with-field.ts";
@@ -100,7 +100,8 @@ export function toMachineRecord(one: RenderedMachine): MachineRecord {
 
 type ParsedText = Pick<RenderedMachine, "text" | "document">;
 
-function parseRendered({ machine }: InspectedMachine, text: string): Result<ParsedText, AppError> {
+function parseRendered({ machine, current }: InspectedMachine, text: string): Result<ParsedText, AppError> {
+  if (current?.text === text) return ok({ text, document: current.document });
   const { document, findings } = parseDocument(text, { nowMs: NOW_MS_FOR_APPLIED_DOCUMENT });
   if (document !== undefined) return ok({ text, document });
   return fail("document", `the document for ${machine.name} is invalid`, {
@@ -116,7 +117,7 @@ function listKnownMeshAddresses(
 ): ReadonlyMap<string, string> {
   const known = new Map<string, string>();
   for (const { machine, current } of machines) {
-    const address = current && readCurrentDocumentFacts(cluster, current.text).meshAddress;
+    const address = current && findDocumentMeshAddress(cluster, current.document);
     if (address !== undefined) known.set(machine.name, address);
   }
   const taken = new Set(known.values());

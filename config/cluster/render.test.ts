@@ -10,7 +10,7 @@ import { parseClusterFile } from "./load.ts";
 import { mergeBlocks } from "./merge.ts";
 import { assignMeshAddresses } from "./mesh.ts";
 import type { ClusterFile } from "./model.ts";
-import { type ClusterFacts, readCurrentDocumentFacts, renderMachineDocuments } from "./render.ts";
+import { type ClusterFacts, findDocumentMeshAddress, renderMachineDocuments } from "./render.ts";
 import { type MapTree, readTree, toPlainValue, toTree } from "./tree.ts";
 import { formatWrittenDocument, writeTree } from "./write.ts";
 
@@ -151,7 +151,8 @@ describe("rendering", () => {
     const machines = new Map(buildFactsWithAllKeys(cluster).machines).set("m1", { currentDocument: byHand });
     expect(documentOf(byHand)).toBeDefined();
     expect(documentOf(render(cluster, { founder: undefined, machines })[1]?.text)).toEqual(documentOf(byHand));
-    expect(readCurrentDocumentFacts(cluster, byHand)).toEqual({ isFounder: true, meshAddress: "10.9.7.7" });
+    const parsed = documentOf(byHand);
+    expect(parsed && findDocumentMeshAddress(cluster, parsed)).toBe("10.9.7.7");
   });
 
   test("the facts of 200 machines are read a fixed number of times each", () => {

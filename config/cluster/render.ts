@@ -4,6 +4,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
+import type { Document } from "../document.ts";
 import { cidrContains, parseCidr, parseIp } from "../ip.ts";
 import { clusterFileMessages } from "../messages/cluster-file.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
@@ -117,15 +118,14 @@ export function renderMachineDocuments(
 export const chooseDefaultFounder = (machines: readonly MachineEntry[]): string | undefined =>
   machines.find((machine) => isControllerMachine(machine) && !machine.hasOwnJoin)?.name;
 
-/** Reads from a node's document whether the node created its cluster, and its address in this file's mesh. */
-export function readCurrentDocumentFacts(
+/** Returns a parsed document's address in this file's mesh. */
+export function findDocumentMeshAddress(
   { mesh }: Pick<ClusterFile, "mesh">,
-  text: string,
-): { readonly isFounder: boolean; readonly meshAddress?: string } {
-  const document = readCurrentTree(text);
-  const meshAddress = mesh && findMeshAddress(document, mesh);
-  const isFounder = document !== undefined && getTree(document, "join") === undefined;
-  return { isFounder, ...(meshAddress === undefined ? {} : { meshAddress }) };
+  { wireguard }: Document,
+): string | undefined {
+  return (
+    mesh && findMeshAddress(toTree({ wireguard: wireguard.map(({ name, address }) => ({ name, address })) }), mesh)
+  );
 }
 
 function readCurrentTree(text: string | undefined): MapTree | undefined {
