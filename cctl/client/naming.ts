@@ -97,7 +97,10 @@ export async function pinAndNameNode(
  * Returns the first node that still presents its pinned fingerprint. Such a node was not reinstalled; it merely shares
  * a host name with the new one.
  */
-async function findLiveNode({ store, io, openConnection }: CctlContext, nodes: readonly PinnedNode[]): Promise<PinnedNode | undefined> {
+async function findLiveNode(
+  { store, io, openConnection }: CctlContext,
+  nodes: readonly PinnedNode[],
+): Promise<PinnedNode | undefined> {
   for (const node of nodes) {
     const target = await store.resolve(node.address);
     if (!target.ok) continue;

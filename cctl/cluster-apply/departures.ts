@@ -114,9 +114,7 @@ async function findDeparture(
   };
   const problems = live === undefined ? [] : lintPendingChange(live);
   const label = flag === "replace" ? `the old ${name}` : name;
-  return ok([
-    { ...live, label, name, flag, member, pin, traces, isDown: false, recordAfter: LEFT_SERVICE, problems },
-  ]);
+  return ok([{ ...live, label, name, flag, member, pin, traces, isDown: false, recordAfter: LEFT_SERVICE, problems }]);
 }
 
 /** Describes a machine of the file that is reset, and then joins again. */

@@ -63,10 +63,7 @@ async function checkPlanIsCurrent({ machines }: ClusterPlan): Promise<Result<voi
   return results.find((result) => !result.ok) ?? ok(undefined);
 }
 
-async function rollBackInterruptedChanges(
-  run: Run,
-  { nodes }: RollBackPhase,
-): Promise<Result<void, AppError>> {
+async function rollBackInterruptedChanges(run: Run, { nodes }: RollBackPhase): Promise<Result<void, AppError>> {
   const failures = await forEachNode(run, nodes, {
     last: "vip-holder",
     batchSize: MAX_CONCURRENT_NODES,

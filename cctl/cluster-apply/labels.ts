@@ -73,9 +73,7 @@ export async function executeNodeUpdates(
 }
 
 /** A machine updates its own Node when it gets its document again. */
-async function restoreOwnNode({ changes, etags }: Run, node: PlannedMachine): Promise<Result<unknown, AppError>> {
+function restoreOwnNode({ changes, etags }: Run, node: PlannedMachine): Promise<Result<unknown, AppError>> {
   const headers = { "If-Match": etags.get(node.label) ?? node.answer?.etag ?? "*" };
-  const sent = await node.client.post("/v1/config", { document: node.text }, headers);
-  if (sent.ok) changes.set(node, "Node", "restored");
-  return sent;
+  return changes.track(node, "Node", "restored", node.client.post("/v1/config", { document: node.text }, headers));
 }

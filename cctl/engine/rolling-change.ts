@@ -150,7 +150,12 @@ const pathOf = <V extends "confirm" | "cancel">({ operation }: PendingNode, verb
  * A controller that etcd cannot spare is left to its time limit, which gives the operator time to repair the cluster.
  * The quorum check cannot see a restart that is about to begin, so none follows a request whose outcome is unknown.
  */
-async function rollBackAll(run: Run, phase: RollingChangePhase, pending: readonly PendingNode[], uncertain: NodeChange[]): Promise<void> {
+async function rollBackAll(
+  run: Run,
+  phase: RollingChangePhase,
+  pending: readonly PendingNode[],
+  uncertain: NodeChange[],
+): Promise<void> {
   const { subject = "", last, batchSize, confirmWithin, during = runDirectly } = phase;
   const failures = await forEachNode(run, pending, {
     last,
