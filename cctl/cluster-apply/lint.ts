@@ -101,6 +101,8 @@ function lintSharedChange(snapshot: ClusterSnapshot): readonly Finding[] {
   const hasEtcd = controllers.some(({ document }) => canHaveMultipleControllers(document));
   if (!controllers.some(changesSharedSettings) || !hasEtcd) return [];
   if (controllers.some(({ answer, move }) => answer === undefined || move !== undefined)) return [];
+  // The member whose name a new machine has would count as missing, although the file lists that name.
+  if (snapshot.machines.some(({ problems }) => problems.some(({ code }) => code === "name-taken"))) return [];
   const leaving = new Set(snapshot.departures.map(({ name }) => name));
   const listed = checkAllControllersListed(
     controllers.map(({ client, status, answer: { controlPlane } = {} }) => ({
