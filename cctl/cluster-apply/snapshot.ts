@@ -12,7 +12,13 @@ import { dryRunMachines } from "./dry-run.ts";
 import { listMisidentifiedMachines } from "./identity.ts";
 import { inspectMachines } from "./inspect.ts";
 import { dryRunTaints } from "./labels.ts";
-import { type ClusterSnapshot, type Departure, type InspectedMachine, isController, isDeparturePostponed } from "./model.ts";
+import {
+  type ClusterSnapshot,
+  type Departure,
+  type InspectedMachine,
+  isController,
+  isDeparturePostponed,
+} from "./model.ts";
 import { hasMove } from "./plan-move.ts";
 import { savePins } from "./save-pins.ts";
 import { type SecretSources, openSecretReader } from "./secrets.ts";
@@ -91,7 +97,11 @@ export async function takeClusterSnapshot(
     members,
     departures,
     problems,
-    isPartial: isUnfinished || inPlace.length > 0 || hasMove({ machines: machines.value }) || isDeparturePostponed({ request, members }),
+    isPartial:
+      isUnfinished ||
+      inPlace.length > 0 ||
+      hasMove({ machines: machines.value }) ||
+      isDeparturePostponed({ request, members }),
     isNameShared: record
       .listOthers()
       .some((other) => Object.values(other.record.machines).some(({ wasInService }) => wasInService)),

@@ -1,0 +1,77 @@
+/** The operator's wishes, as a cluster file and as what a machine that matches the file must have. */
+import { isDeepStrictEqual } from "node:util";
+import type { Cluster, Machine } from "./cluster.ts";
+import type { Site } from "./process.ts";
+
+export const APPLY_COMMAND = "cluster apply -f cluster.yaml";
+export const ROLES = ["controller", "controller+worker", "worker"] as const;
+/** `time` and `manifest` restart nothing. `manifest` and `patch` are shared by all controllers. */
+export const SETTINGS = ["time", "altName", "registry", "manifest", "patch", "label", "taint"] as const;
+
+export interface Entry {
+  machine: Machine;
+  role: (typeof ROLES)[number];
+}
+
+export interface ClusterFile {
+  readonly hasMesh: boolean;
+  readonly hasVip: boolean;
+  entries: Entry[];
+  /** How often each setting has been edited. */
+  readonly revisions: Record<(typeof SETTINGS)[number], number>;
+}
+
+export const createClusterFile = (entries: Entry[], { hasMesh = false, hasVip = false } = {}): ClusterFile => ({
+  hasMesh,
+  hasVip,
+  entries,
+  revisions: { time: 0, altName: 0, registry: 0, manifest: 0, patch: 0, label: 0, taint: 0 },
+});
+
+function renderSettings({ revisions: { time, altName, registry, manifest, patch, label, taint } }: ClusterFile) {
+  const passwordFrom = { file: `/etc/corium/secrets/registry-${registry}` };
+  const content = `{apiVersion: v1, kind: Namespace, metadata: {name: a, labels: {revision: r${manifest}}}}`;
+  return {
+    node: { labels: { pool: `p${label}` }, taints: [{ key: `t${taint}`, effect: "NoSchedule" }] },
+    servers: [`ntp${time}.example.net`],
+    subjectAltNames: [`api${altName}.example.net`],
+    registries: registry === 0 ? [] : [{ host: "r.example.net", user: "u", passwordFrom }],
+    manifests: [{ name: "app", files: [{ name: "a.yaml", content }] }],
+    patch: { spec: { api: { extraArgs: { "event-ttl": `${patch + 1}h` } } } },
+  };
+}
+
+export function writeClusterFile({ operator }: Site, file: ClusterFile): void {
+  const { servers, subjectAltNames, registries, manifests, patch, node } = renderSettings(file);
+  const ha = { enabled: true, virtualIP: "10.0.0.50/24" };
+  const content = {
+    all: { cluster: { name: "shop", endpoint: "10.0.0.50", subjectAltNames }, time: { servers }, registries },
+    controllers: { manifests, k0s: { patch }, ...(file.hasVip && { ha }) },
+    workers: { node },
+    ...(file.hasMesh && { mesh: { network: "10.9.0.0/23" } }),
+    machines: file.entries.map(({ machine, role }) => ({ name: machine.name, role, address: machine.host })),
+  };
+  operator.put("cluster.yaml", JSON.stringify(content));
+  operator.put(`secrets/registry-${file.revisions.registry}`, "password", { mode: 0o600 });
+}
+
+/** Lists the settings in which the machine's confirmed document or its Node differs from the file. */
+export function listDifferences({ nodes }: Cluster, file: ClusterFile, { machine, role }: Entry): readonly string[] {
+  const document = machine.stored?.document;
+  const wanted = renderSettings(file);
+  const compared = {
+    role: [document?.role, role],
+    time: [document?.time?.servers, wanted.servers],
+    registry: [document?.registries?.[0]?.passwordFrom?.file, wanted.registries[0]?.passwordFrom.file],
+    ...(role === "worker" && {
+      label: [document?.node.labels["pool"], wanted.node.labels.pool],
+      taint: [nodes.get(machine.name)?.taints, [`t${file.revisions.taint}:NoSchedule`]],
+    }),
+    ...(role !== "worker" && {
+      altName: [document?.cluster.subjectAltNames, wanted.subjectAltNames],
+      manifest: [document?.manifests[0]?.files[0]?.content, wanted.manifests[0]?.files[0]?.content],
+      patch: [JSON.stringify(document?.k0s.patch), JSON.stringify(wanted.patch)],
+    }),
+  };
+  return Object.entries(compared).flatMap(([name, [has, wants]]) => (isDeepStrictEqual(has, wants) ? [] : name));
+}

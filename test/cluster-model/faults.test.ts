@@ -1,0 +1,107 @@
+/** Single cases of bad luck during `cctl cluster apply`. Every run is also checked against invariants.ts. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { powerOff } from "./cluster.ts";
+import { type ChooseFault, type Fault, enrollMachines } from "./process.ts";
+import { createRunningCluster } from "./running-cluster.ts";
+
+setDefaultTimeout(120_000);
+
+/** Has each fault strike in turn, at the next request other than a dry run that matches, such as `confirm on m2`. */
+function strike(...faults: (readonly [request: string, fault: Fault])[]): ChooseFault {
+  return ({ route, machine, isWrite }) =>
+    (isWrite || route.startsWith("GET")) && `${route} on ${machine.name}`.endsWith(faults[0]?.[0] ?? "never")
+      ? faults.shift()?.[1]
+      : undefined;
+}
+
+test.each(["time", "patch"] as const)("sends a lost confirmation of a %s change again", async (setting) => {
+  const { file, apply } = await createRunningCluster({ controllers: 2 });
+  file.revisions[setting] += 1;
+  expect((await apply("", strike(["confirm on m2", "lost-request"]))).status).toBe(0);
+});
+
+test("rolls no controller back while another one may be about to restart", async () => {
+  const { file, apply } = await createRunningCluster({ controllers: 3 });
+  file.revisions.altName += 1;
+  const { output } = await apply("", strike(["POST /v1/config on m2", "lost-response"], ["ID on m2", "error"]));
+  expect(output).toContain("m1: configuration rolls back automatically within 30m (m2 may be restarting)");
+  expect(output).toContain("m2: configuration unknown");
+});
+
+test("rolls no further controller back after a cancellation whose response was lost", async () => {
+  const { file, apply } = await createRunningCluster({ controllers: 3 });
+  file.revisions.altName += 1;
+  const { output } = await apply("", strike(["POST /v1/config on m3", "error"], ["cancel on m1", "lost-response"]));
+  expect(output).toContain("m2: configuration rolls back automatically within 30m (m1 may be restarting)");
+});
+
+test.each([
+  ["cordon on m1", "m2: cordoned if the request arrived"],
+  ["remove-node on m1", "m2: drained; reset; removal may have started"],
+  ["POST /v1/config on m1", "m1: secrets stored if the request arrived"],
+])("admits an interrupted %s in its last lines", async (request, line) => {
+  const { file, apply, deleteFromFile, cluster } = await createRunningCluster({ workers: 2 });
+  file.revisions.registry += 1;
+  deleteFromFile("m2");
+  const isDue = (): boolean => !request.startsWith("remove") || cluster.time.nowMs() - stoppedAtMs() > 40_000;
+  const stoppedAtMs = (): number => cluster.machines[1]?.stoppedAtMs ?? Infinity;
+  const fault = strike([request, "ctrl-c"]);
+  expect((await apply("--remove m2", (sent) => (isDue() ? fault(sent) : undefined))).output).toContain(line);
+});
+
+test("admits an interrupted rollback of an earlier run's change", async () => {
+  const { file, apply } = await createRunningCluster({});
+  file.revisions.time += 1;
+  await apply("", strike(["confirm on m1", "kill-before"]));
+  const { output } = await apply("", strike(["cancel on m1", "ctrl-c"]));
+  expect(output).toContain("m1: unconfirmed change rolled back if the request arrived");
+});
+
+test("keeps the drain in the record of a machine that joins again", async () => {
+  const { file, apply } = await createRunningCluster({ workers: 2 });
+  for (const entry of file.entries.slice(2)) entry.role = "controller";
+  const { output } = await apply("--replace m3");
+  expect(output).toContain("m3: drained; reset; removed from the cluster; joined the cluster");
+});
+
+test("removes a machine that still has the unconfirmed change of a killed run", async () => {
+  const { file, apply, deleteFromFile } = await createRunningCluster({ workers: 1 });
+  file.revisions.time += 1;
+  await apply("", strike(["confirm on m1", "kill-before"]));
+  deleteFromFile("m2");
+  expect((await apply("--remove m2")).status).toBe(0);
+});
+
+test("takes a machine that a killed run removed out of the mesh, also while another is skipped", async () => {
+  const { apply, deleteFromFile, cluster, machine } = await createRunningCluster({ workers: 2, hasMesh: true });
+  for (const name of ["m2", "m3"]) powerOff(cluster, machine(name));
+  deleteFromFile("m2");
+  await apply("--remove m2 --skip m3", strike(["remove-node on m1", "kill-after"]));
+  expect((await apply("--remove m2 --skip m3")).status).toBe(0);
+});
+
+test("does not forget a removal that has to wait for a join", async () => {
+  const { file, apply, deleteFromFile } = await createRunningCluster({ workers: 2 });
+  for (const entry of file.entries.slice(2)) entry.role = "controller";
+  await apply("--replace m3", strike(["POST /v1/config on m3", "kill-after"]));
+  deleteFromFile("m2");
+  expect((await apply("--remove m2", strike(["upgrade/cluster on m1", "error"]))).status).toBe(0);
+});
+
+test("names a machine that got its join token before an interruption", async () => {
+  const { file, apply } = await createRunningCluster({ workers: 1 });
+  for (const entry of file.entries.slice(1)) entry.role = "controller";
+  await apply("--replace m2", strike(["POST /v1/config on m2", "kill-after"]));
+  const { output } = await apply("", strike(["POST /v1/config on m2", "ctrl-c"]));
+  expect(output).toContain("m2: has its document, and is not in service yet");
+});
+
+test("gives only a hint that works if a new controller has a member's name and a shared setting changes", async () => {
+  const site = await createRunningCluster({ controllers: 2 });
+  site.deleteFromFile("m2");
+  for (const machine of await enrollMachines(site, ["m2"])) site.file.entries.push({ machine, role: "controller" });
+  site.file.revisions.manifest += 1;
+  const { output } = await site.apply();
+  expect(output.match(/(?<=cctl cluster apply -f cluster.yaml).*/g)).toEqual([" --replace m2"]);
+  expect((await site.apply("--replace m2")).status).toBe(0);
+});

@@ -1,0 +1,22 @@
+/** The requests and responses of the model's node API. */
+import type { ErrorCode } from "../../lib/core/error-code.ts";
+import type { Target } from "./operations.ts";
+
+export interface ModelRequest<Body = unknown> extends Target {
+  readonly body: Body;
+  readonly isDryRun: boolean;
+  /** The ID in the path of an operation's route. */
+  readonly id: string;
+  readonly etag: string | undefined;
+  /** Sends one line of a stream. Returns false once the client has gone. */
+  readonly sendLine: ((line: object) => boolean) | undefined;
+}
+
+export interface Reply {
+  readonly status: number;
+  readonly json: object;
+}
+
+export const reply = <Json extends object>(json: Json): Reply => ({ status: 200, json });
+
+export const refuse = (reason: ErrorCode, error: string, status = 409): Reply => ({ status, json: { reason, error } });

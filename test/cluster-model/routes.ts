@@ -1,0 +1,97 @@
+/** The routes of the model's node API, which are those that `cctl cluster apply` uses. */
+import type { KubeconfigAnswer, NodeAnswer } from "../../api/wire.ts";
+import { KUBECONFIG } from "../stories/cluster-site.ts";
+import {
+  cordonNode,
+  getCluster,
+  removeNode,
+  resetMachine,
+  setTaints,
+  spareController,
+  withEtcd,
+} from "./cluster-routes.ts";
+import { type Cluster, type Machine, createKey, findOpenOperation, hasQuorum, isK0sUp, work } from "./cluster.ts";
+import { decideChange, getConfig, postConfig } from "./config-routes.ts";
+import { type ModelRequest, type Reply, refuse, reply } from "./reply.ts";
+
+const HEARTBEAT_MS = 5_000;
+
+/** Operation IDs are written as `ID`. */
+export const ROUTES: Readonly<Record<string, (request: ModelRequest<never>) => Reply | Promise<Reply>>> = {
+  "GET /v1/health": () => reply({}),
+  "GET /v1/node": ({ cluster, machine }) => reply(describeMachine(cluster, machine)),
+  "GET /v1/config": getConfig,
+  "GET /v1/config/status": ({ cluster, machine }) => reply(describeMachine(cluster, machine).config),
+  "POST /v1/config": postConfig,
+  "GET /v1/operations": ({ machine }) => reply({ operations: machine.operations }),
+  "GET /v1/operations/ID": getOperation,
+  "POST /v1/operations/ID/confirm": (request) => decideChange(request, true),
+  "POST /v1/operations/ID/cancel": (request) => decideChange(request, false),
+  "POST /v1/overlay/wg0/key": ({ cluster, machine }) => reply({ publicKey: (machine.meshKey ??= createKey(cluster)) }),
+  "GET /v1/ha/password": ({ machine: { secrets } }) =>
+    secrets.has("vrrp") ? reply({ password: secrets.get("vrrp") }) : refuse("secret-missing", "no password"),
+  "GET /v1/kubeconfig": () =>
+    reply<KubeconfigAnswer>({ kubeconfig: KUBECONFIG, server: "https://10.0.0.1:6443", warnings: [] }),
+  "POST /v1/join-token": withEtcd(() => reply({ token: "token" })),
+  "GET /v1/upgrade/cluster": withEtcd(getCluster),
+  "POST /v1/upgrade/spare": withEtcd(spareController),
+  "POST /v1/lifecycle/remove-node": withEtcd(removeNode),
+  "POST /v1/lifecycle/cordon": withEtcd<never>((request) => cordonNode(request, false)),
+  "POST /v1/lifecycle/drain": withEtcd<never>((request) => cordonNode(request, true)),
+  "POST /v1/lifecycle/taints": withEtcd(setTaints),
+  "POST /v1/lifecycle/reset": resetMachine,
+};
+
+async function getOperation({ cluster, machine, id, sendLine }: ModelRequest): Promise<Reply> {
+  const operation = machine.operations.find((each) => each.id === id);
+  if (operation === undefined) return refuse("unknown-operation", `operation ${id} was not found`, 404);
+  while (sendLine?.(operation) === true && operation === findOpenOperation(machine))
+    await work(cluster, machine, HEARTBEAT_MS);
+  return reply(operation);
+}
+
+function checkHealth(cluster: Cluster, machine: Machine): NodeAnswer["health"] {
+  const isMember = cluster.etcd.has(machine);
+  const isForgotten = !isMember && cluster.nodes.get(machine.name)?.machine !== machine;
+  const critical = [...(isK0sUp(machine) ? [] : ["k0s"]), ...(isMember && !hasQuorum(cluster) ? ["etcd quorum"] : [])];
+  const silent = isMember ? [...cluster.etcd].filter((other) => !isK0sUp(other)) : [];
+  const failed = [...critical, ...silent.map(({ name }) => `etcd member ${name}`), ...(isForgotten ? ["cluster"] : [])];
+  const verdict = critical.length > 0 ? "unhealthy" : failed.length > 0 ? "degraded" : "healthy";
+  return { verdict, uptimeSeconds: 0, checks: failed.map((name) => ({ name, ok: false })) };
+}
+
+function describeMachine(cluster: Cluster, machine: Machine): NodeAnswer {
+  const { name, host, isInService, stored, meshKey } = machine;
+  const open = findOpenOperation(machine);
+  const blank: NodeAnswer = {
+    hostname: name,
+    machineID: host,
+    macAddresses: [],
+    bootstrapped: false,
+    phase: "provisioning",
+    os: { name: "", kernel: "", booted: { version: "" } },
+    health: { verdict: "healthy", uptimeSeconds: 0, checks: [] },
+    management: {},
+    storage: { arrays: [], mounts: [] },
+    overlay: [],
+    config: { state: "unconfigured", reasons: [] },
+    ...(open && { operation: { id: open.id, kind: open.kind } }),
+  };
+  const role = stored?.document.role;
+  if (!isInService || role === undefined)
+    return { ...blank, setup: { isLive: false, state: open ? "running" : "idle", macAddresses: [] } };
+  return {
+    ...blank,
+    bootstrapped: true,
+    phase: "in-service",
+    role,
+    clusterID: "model",
+    health: checkHealth(cluster, machine),
+    kubernetes: { version: "", service: "", active: isK0sUp(machine) },
+    overlay: meshKey === undefined ? [] : [{ name: "wg0", up: true, addresses: [], publicKey: meshKey, peers: [] }],
+    config: { state: open?.phase === "awaiting-confirmation" ? "pending" : "in-sync", reasons: [] },
+    ...(stored?.document.ha.enabled === true && {
+      ha: { vip: "", holder: [...cluster.etcd].find(isK0sUp) === machine },
+    }),
+  };
+}
