@@ -67,13 +67,14 @@ export function checkClusterIsReachable(
   if (machines.some(({ status }) => status.bootstrapped && status.role !== "worker")) return [];
   const { remove, replace } = snapshot.request;
   const leaving = [...remove, ...replace].join(", ");
-  if (leaving !== "") {
+  const skipped = listSkippedMachines(snapshot).filter(isControllerMachine);
+  // A skipped controller may only be off, and then nothing has to be restored.
+  if (leaving !== "" && skipped.length === 0) {
     const message = `cannot remove or replace ${leaving}: no controller in the file is in service`;
     const hint =
       "list a controller that stays; the last one needs a restore onto its successor: cctl restore ADDR BACKUP";
     return [planProblem("last-controller", message, hint)];
   }
-  const skipped = listSkippedMachines(snapshot).filter(isControllerMachine);
   if (skipped.length === 0) return [];
   const message = `cannot skip ${skipped.map(({ name }) => name).join(", ")}: no other controller in the file is in service`;
   const hint =

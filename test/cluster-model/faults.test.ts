@@ -1,6 +1,6 @@
 /** Single cases of bad luck during `cctl cluster apply`. Every run is also checked against invariants.ts. */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { powerOff } from "./cluster.ts";
+import { powerOff, powerOn } from "./cluster.ts";
 import { type ChooseFault, type Fault, enrollMachines } from "./process.ts";
 import { createRunningCluster } from "./running-cluster.ts";
 
@@ -104,4 +104,13 @@ test("gives only a hint that works if a new controller has a member's name and a
   const { output } = await site.apply();
   expect(output.match(/(?<=cctl cluster apply -f cluster.yaml).*/g)).toEqual([" --replace m2"]);
   expect((await site.apply("--replace m2")).status).toBe(0);
+});
+
+test("advises starting the only controller that stays, and no restore, if it is skipped", async () => {
+  const { apply, deleteFromFile, cluster, machine } = await createRunningCluster({ workers: 2 });
+  powerOff(cluster, machine("m1"));
+  deleteFromFile("m2");
+  expect((await apply("--remove m2 --skip m1")).output).toContain("hint: start a controller and leave out --skip");
+  powerOn(machine("m1"));
+  expect((await apply("--remove m2")).status).toBe(0);
 });
