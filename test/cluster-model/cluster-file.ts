@@ -5,8 +5,8 @@ import type { Site } from "./process.ts";
 
 export const APPLY_COMMAND = "cluster apply -f cluster.yaml";
 export const ROLES = ["controller", "controller+worker", "worker"] as const;
-/** `time` and `manifest` restart nothing. `manifest` and `patch` are shared by all controllers. */
-export const SETTINGS = ["time", "altName", "registry", "manifest", "patch", "label", "taint"] as const;
+/** `altName` and `patch` restart controllers, and `kubelet` workers. All controllers share `manifest` and `patch`. */
+export const SETTINGS = ["time", "altName", "registry", "manifest", "patch", "kubelet", "label", "taint"] as const;
 
 export interface Entry {
   machine: Machine;
@@ -25,14 +25,20 @@ export const createClusterFile = (entries: Entry[], { hasMesh = false, hasVip = 
   hasMesh,
   hasVip,
   entries,
-  revisions: { time: 0, altName: 0, registry: 0, manifest: 0, patch: 0, label: 0, taint: 0 },
+  revisions: { time: 0, altName: 0, registry: 0, manifest: 0, patch: 0, kubelet: 0, label: 0, taint: 0 },
 });
 
-function renderSettings({ revisions: { time, altName, registry, manifest, patch, label, taint } }: ClusterFile) {
+function renderSettings({
+  revisions: { time, altName, registry, manifest, patch, kubelet, label, taint },
+}: ClusterFile) {
   const passwordFrom = { file: `/etc/corium/secrets/registry-${registry}` };
   const content = `{apiVersion: v1, kind: Namespace, metadata: {name: a, labels: {revision: r${manifest}}}}`;
   return {
-    node: { labels: { pool: `p${label}` }, taints: [{ key: `t${taint}`, effect: "NoSchedule" }] },
+    node: {
+      kubelet: { maxPods: 100 + kubelet },
+      labels: { pool: `p${label}` },
+      taints: [{ key: `t${taint}`, effect: "NoSchedule" }],
+    },
     servers: [`ntp${time}.example.net`],
     subjectAltNames: [`api${altName}.example.net`],
     registries: registry === 0 ? [] : [{ host: "r.example.net", user: "u", passwordFrom }],
@@ -64,6 +70,7 @@ export function listDifferences({ nodes }: Cluster, file: ClusterFile, { machine
     time: [document?.time?.servers, wanted.servers],
     registry: [document?.registries?.[0]?.passwordFrom?.file, wanted.registries[0]?.passwordFrom.file],
     ...(role === "worker" && {
+      kubelet: [document?.node.kubelet?.maxPods, wanted.node.kubelet.maxPods],
       label: [document?.node.labels["pool"], wanted.node.labels.pool],
       taint: [nodes.get(machine.name)?.taints, [`t${file.revisions.taint}:NoSchedule`]],
     }),

@@ -12,5 +12,5 @@ const cases = Array.from({ length: Number(process.env["CORIUM_CLUSTER_CASES"] ??
 test.each(cases)(
   "keeps quorum, follows its plan, reports the truth and converges: case %d",
   (number) => playScenario(`${seed}/${number}`),
-  120_000,
+  300_000,
 );

@@ -1,11 +1,25 @@
 /** Plays an operator who edits a cluster's file at random, applies it with bad luck, and then follows the hints. */
 import { createHash } from "node:crypto";
-import { APPLY_COMMAND, type ClusterFile, type Entry, ROLES, SETTINGS } from "./cluster-file.ts";
-import { createClusterFile, writeClusterFile } from "./cluster-file.ts";
+import {
+  APPLY_COMMAND,
+  type ClusterFile,
+  type Entry,
+  ROLES,
+  SETTINGS,
+  createClusterFile,
+  writeClusterFile,
+} from "./cluster-file.ts";
 import { type Machine, findOpenOperation, isK0sUp, noteFailure, powerOff, powerOn, stopK0s } from "./cluster.ts";
 import { isMember, listViolations, readFlag } from "./invariants.ts";
-import { type ChooseFault, type Fault, type ProcessResult, type Site } from "./process.ts";
-import { createSite, enrollMachines, runProcess } from "./process.ts";
+import {
+  type ChooseFault,
+  type Fault,
+  type ProcessResult,
+  type Site,
+  createSite,
+  enrollMachines,
+  runProcess,
+} from "./process.ts";
 
 const ROUNDS = 4;
 /** Each hint may add one flag, or have the operator start the machines that are down. */
@@ -57,7 +71,8 @@ export async function playScenario(seed: string): Promise<void> {
     scenario.command = `${APPLY_COMMAND}${dice.chance(30) ? " --parallel 1" : ""}`;
     const edited = new Set<string>();
     for (let count = 1 + dice.below(3); count > 0; count -= 1) await editFile(scenario, edited);
-    if (dice.chance(30)) takeDown(scenario);
+    if (dice.chance(40)) takeDown(scenario);
+    else if (dice.chance(25)) skipRunningMachine(scenario, edited);
     for (let count = dice.pick([0, 1, 1, 1, 2]) ?? 0; count > 0; count -= 1) {
       await runWithBadLuck(scenario);
       if (dice.chance(30)) await editFile(scenario, edited);
@@ -93,7 +108,8 @@ async function editFile(scenario: Scenario, edited: Set<string>): Promise<void> 
   const entry = dice.pick(kept.filter((one) => keptControllers.length > 1 || !etcd.has(one.machine)));
   if (kind === "add" && file.entries.length < 7) return addEntry(scenario, dice.pick(ROLES) ?? "worker");
   if (entry === undefined || kind === "setting" || kind === "add") {
-    const setting = dice.pick(SETTINGS) ?? "time";
+    // The settings that restart controllers put the quorum at risk, so they are edited most often.
+    const setting = dice.pick(dice.chance(40) ? (["altName", "patch"] as const) : SETTINGS) ?? "time";
     file.revisions[setting] += 1;
     return void story.push(`# edit ${setting}`);
   }
@@ -125,6 +141,12 @@ function takeDown({ site: { cluster }, dice, story }: Scenario): void {
   if (!isK0sOnly) return powerOff(cluster, machine);
   noteFailure(cluster, machine);
   stopK0s(cluster, machine);
+}
+
+function skipRunningMachine(scenario: Scenario, edited: ReadonlySet<string>): void {
+  const { file, dice } = scenario;
+  const name = dice.pick(file.entries.filter(({ machine }) => !edited.has(machine.name)))?.machine.name;
+  if (name !== undefined && file.entries.length > 1) scenario.command += ` --skip ${name}`;
 }
 
 const withoutSkip = (command: string): string => command.replaceAll(/ --skip \S+/g, "");
