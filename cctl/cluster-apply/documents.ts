@@ -1,6 +1,6 @@
 /** Collects what the file leaves out, such as mesh keys and addresses, and renders every machine's document. */
 import { assignMeshAddresses } from "../../config/cluster/mesh.ts";
-import { getMachineEndpoint, isControllerMachine } from "../../config/cluster/model.ts";
+import { getMachineEndpoint } from "../../config/cluster/model.ts";
 import { type MachineFacts, findDocumentMeshAddress, renderMachineDocuments } from "../../config/cluster/render.ts";
 import type { Document } from "../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
@@ -15,6 +15,7 @@ import {
   type Departure,
   type InspectedMachine,
   isNamedIn,
+  listSkippedControllers,
   listSkippedMachines,
   listUnlistedMembers,
 } from "./model.ts";
@@ -42,8 +43,9 @@ export async function renderDocuments(
 ): Promise<Result<readonly RenderedMachine[], AppError>> {
   const { cluster, record, initialPins } = session;
   const [unlisted, skipped] = [listUnlistedMembers({ ...session, members }), listSkippedMachines(session)];
+  const skippedControllers = listSkippedControllers({ ...session, members });
   const absent = unlisted.ok
-    ? [...unlisted.value, ...skipped.map((machine) => ({ isController: isControllerMachine(machine) }))]
+    ? [...unlisted.value, ...skipped.map((machine) => ({ isController: skippedControllers.includes(machine) }))]
     : undefined;
   const addresses = assignMeshAddresses(cluster, listKnownMeshAddresses(session, machines, absent));
   if (!addresses.ok) return addresses;

@@ -1,6 +1,6 @@
 /** Finds the reasons for refusing a plan, from the state that the machines report. */
 import { canHaveMultipleControllers, changesClusterContent } from "../../diff/cluster-content.ts";
-import { getMachineEndpoint, isControllerMachine } from "../../config/cluster/model.ts";
+import { getMachineEndpoint } from "../../config/cluster/model.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { checkAllControllersListed } from "../cluster/controllers.ts";
 import { type ClusterMember, type Known, type NodeSnapshot, runsControlPlane } from "../engine/model.ts";
@@ -12,7 +12,7 @@ import {
   formatMachineNames,
   isController,
   isNamedIn,
-  listSkippedMachines,
+  listSkippedControllers,
   listUnlistedMembers,
   planProblem,
   problemFromError,
@@ -80,7 +80,7 @@ export const changesSharedSettings = ({ answer }: PlannedMachine): boolean =>
 
 /** A controller that misses a shared change reverts it when it becomes the leader, or takes the virtual IP too. */
 function lintSkippedControllers(snapshot: ClusterSnapshot): readonly Finding[] {
-  const skipped = listSkippedMachines(snapshot).filter(isControllerMachine);
+  const skipped = listSkippedControllers(snapshot);
   const names = skipped.map(({ name }) => name).join(", ");
   const shared = listStayingControllers(snapshot).flatMap(({ answer }) =>
     (answer?.fields ?? []).filter((field) => changesClusterContent([field]) || field.path.startsWith("ha.")),

@@ -198,6 +198,17 @@ export const listSkippedMachines = ({
 }: Pick<ClusterSnapshot, "cluster" | "request">): readonly ClusterMachine[] =>
   cluster.machines.filter((machine) => isNamedIn(request.skip, machine));
 
+/** A skipped machine that the file turns into a worker is still a controller. */
+export function listSkippedControllers(
+  snapshot: Pick<ClusterSnapshot, "cluster" | "request" | "members">,
+): readonly ClusterMachine[] {
+  const members = snapshot.members.ok ? snapshot.members.value : [];
+  const controllers = new Set(members.flatMap((member) => (member.isController ? member.name : [])));
+  return listSkippedMachines(snapshot).filter(
+    (machine) => machine.role !== "worker" || isNamedIn(controllers, machine),
+  );
+}
+
 /** Returns the members that the file does not list and that stay in the cluster. */
 export function listUnlistedMembers({
   cluster,

@@ -114,3 +114,11 @@ test("advises starting the only controller that stays, and no restore, if it is 
   powerOn(machine("m1"));
   expect((await apply("--remove m2")).status).toBe(0);
 });
+
+test("treats a skipped controller as one although the file makes it a worker", async () => {
+  const { file, apply } = await createRunningCluster({ controllers: 3 });
+  for (const entry of file.entries.slice(2)) entry.role = "worker";
+  file.revisions.manifest += 1;
+  expect((await apply("--replace m3 --skip m3")).output).toContain("hint: start m3 and leave out --skip");
+  expect((await apply("--replace m3")).status).toBe(0);
+});
