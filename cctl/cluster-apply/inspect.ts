@@ -1,4 +1,5 @@
 /** Reads the state of the file's machines, once each has finished what it is doing. */
+import { getMachineEndpoint } from "../../config/cluster/model.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, collectResults, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
@@ -22,7 +23,9 @@ export async function inspectMachines(
   const inspected = await mapConcurrently(machines, async (found) => {
     const { client, machine } = found;
     const node = await inspectWhenIdle(session, client, machine.name);
-    if (node.ok) return ok({ ...found, ...node.value });
+    const recordedHost = session.record.get().machines[machine.name]?.host;
+    const isAtRecordedHost = recordedHost !== undefined && recordedHost === getMachineEndpoint(found.pin)?.host;
+    if (node.ok) return ok({ ...found, ...node.value, isAtRecordedHost });
     return fail(node.error.code, `failed to query ${client.label}`, {
       cause: stripNodeNameFromError(client.label, node.error),
     });

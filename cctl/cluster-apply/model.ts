@@ -42,7 +42,10 @@ export interface FoundMachine {
 }
 
 /** The label is the machine's name in the file. */
-export interface InspectedMachine extends FoundMachine, NodeSnapshot {}
+export interface InspectedMachine extends FoundMachine, NodeSnapshot {
+  /** True if the cluster's record has this machine's name at the address where it responds. */
+  readonly isAtRecordedHost?: boolean;
+}
 
 /**
  * - `set-up`: the machine gets its document, and installs and joins.

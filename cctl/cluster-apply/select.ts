@@ -122,6 +122,10 @@ export const findMemberOfName = (
   members: readonly ClusterMember[],
 ): ClusterMember | undefined => members.find(({ name }) => name === machine.name.toLowerCase());
 
+/** A failed first boot has no reason code, so its text is frozen (docs/compatibility.md). */
+const wasRefusedItsName = ({ status }: InspectedMachine): boolean =>
+  status.setup?.error?.some((line) => line.includes("already exists in the cluster")) === true;
+
 /**
  * Returns the member that has the name of this new machine, if it must leave before the machine can join. Like the
  * first boot, this lets a machine that was reset or reinstalled take its own Node back.
@@ -134,7 +138,11 @@ export function findOtherMachineOfName(
   const member = status.bootstrapped ? undefined : findMemberOfName(one, members);
   // A machine that has its document may have added this etcd member itself.
   if (member === undefined || (member.isController && current === undefined)) return member;
+  if (wasRefusedItsName(one)) return member;
   const { machineID = status.machineID, systemUUID, ready } = member.node ?? {};
+  // An older controller does not report which machine holds a Node, so only the address can suggest a reinstallation.
+  if (current === undefined && members.every(({ node }) => node?.machineID === undefined))
+    return one.isAtRecordedHost === true && ready === false ? undefined : member;
   // An older release reports no UUID, so only its first boot can tell.
   const isTooOld = status.macAddresses === undefined;
   const mayBeReinstalled = isTooOld || (systemUUID !== undefined && systemUUID === status.systemUUID);

@@ -1,5 +1,6 @@
 /** Tests that `cctl cluster apply` removes, replaces and skips machines. A refusal's hint is followed as printed. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import type { NodeAnswer } from "../../api/wire.ts";
 import { planLostNodeRemoval } from "../../k0s/cluster/remove.ts";
 import { checkOtherControllersAlive } from "../../k0s/cluster/spare.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -195,6 +196,43 @@ describe("--replace", () => {
     site.write(["c1", "w1"]);
     await apply();
     expect(site.log).toEqual(["join w1"]);
+  });
+
+  describe("with an older controller, which does not report the machine of a Node,", () => {
+    async function putNewWorkerAt(number: number): Promise<void> {
+      await create(["c1", "w1"]);
+      delete site.kubernetesNodes.get("w1")?.machineID;
+      await site.powerOff("w1");
+      await site.boot("w1", number);
+      site.write(["c1", "w1"]);
+    }
+
+    test("is needed for a worker at another address", async () => {
+      await putNewWorkerAt(23);
+      await follow(await refuse());
+      expect(site.log).toEqual(["delete w1", "join w1"]);
+    });
+
+    test("is not needed for a worker at the same address", async () => {
+      await putNewWorkerAt(21);
+      await apply();
+      expect(site.log).toEqual(["join w1"]);
+    });
+
+    test("is offered once the worker's first boot has found its name taken", async () => {
+      await putNewWorkerAt(21);
+      const { status } = site.node("w1").services;
+      const read = status.node.bind(status);
+      const readFailed = async (): Promise<NodeAnswer> => {
+        const node = await read();
+        if (node.setup === undefined || !site.kubernetesNodes.has("w1")) return node;
+        const error = ["a node named 'w1' already exists in the cluster: machine 1, not ready"];
+        return { ...node, setup: { ...node.setup, state: "failed", error } };
+      };
+      Object.assign(status, { node: readFailed, recent: readFailed });
+      await follow(await refuse());
+      expect(site.log).toEqual(["delete w1", "join w1"]);
+    });
   });
 
   test.each([
