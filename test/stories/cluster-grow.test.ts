@@ -1,7 +1,9 @@
 /** Tests that `cctl cluster apply` grows a small cluster. A refusal's hint is followed as printed. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { applyRefusal } from "../../apply/service/model.ts";
 import { KUBELET_KUBECONFIG_PATH } from "../../k0s/paths.ts";
 import { type FakeBackups, installFakeBackups } from "../support/fake-backups.ts";
+import { k0sError } from "../support/fake-k0s.ts";
 import { BALANCER_KUBECONFIG_PATH, createGrowingCluster, prepareGrowth } from "../support/growing-node.ts";
 import { type ClusterSite, createClusterSite } from "./cluster-site.ts";
 
@@ -106,6 +108,31 @@ describe("--grow", () => {
     await site.node("c1").machine.clock.sleep(1000);
     await succeed(site.apply("--grow --yes"));
     expect([site.etcdMembers(), serverOf("w2")]).toEqual([["c1", "c2", "c3"], VIP]);
+  });
+
+  test.each([["c1 w1 w2"], ["w1"]])("continues if %s never got the confirmation", async (names) => {
+    site.write(ALL, GROWN_CONTROLLERS_ONLY);
+    const services = names.split(" ").map((name) => site.node(name).services.apply);
+    const originals = services.map((apply) => ({ ...apply }));
+    for (const apply of services) Object.assign(apply, { resume: async () => applyRefusal(503, "stuck", "lost") });
+    expect((await site.apply("--grow --yes")).status).toBe(1);
+    for (const [at, apply] of services.entries()) Object.assign(apply, originals[at]);
+    await site.node("c1").machine.clock.sleep(1000);
+    await succeed(site.apply("--grow --yes"));
+    expect([serverOf("w1"), serverOf("w2"), site.etcdMembers()]).toEqual([VIP, VIP, ["c1", "c2", "c3"]]);
+  });
+
+  test("refuses while the cluster's members are unknown", async () => {
+    site.write(["c1", "w1", "w2"], GROWN);
+    site.node("c1").k0s.on("kubectl get nodes", k0sError("connection refused"));
+    expect(await refuse("--grow")).toContain("cannot grow the cluster while its members are unknown");
+  });
+
+  test("names the upgrade for a node that does not know the request", async () => {
+    const problems = [{ severity: "error", code: "invalid", path: "", message: 'Unrecognized key: "grow"' }] as const;
+    const apply = async () => applyRefusal(400, "invalid-body", "invalid request body", { problems });
+    Object.assign(site.node("w2").services.apply, { apply });
+    expect(await refuse("--grow")).toContain("upgrade it first: cctl upgrade w2 BUNDLE");
   });
 
   test("refuses to leave out a worker that is in the cluster", async () => {
