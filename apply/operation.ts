@@ -24,7 +24,7 @@ import {
   confirmAndRecordApply,
 } from "./apply-document.ts";
 import { ensureFingerprintKey } from "./fingerprint-key.ts";
-import { waitForNewEndpoint } from "./grow/complete.ts";
+import { GROWTH_TIMEOUT_MS, waitForNewEndpoint, withWorkerTimeoutHint } from "./grow/complete.ts";
 import { type ApplyDecisionGate, CANCELLED_BY_OPERATOR_CODE, type ConfirmationWaitOptions } from "./hold.ts";
 import { hashRenderInputs, computeSecretFingerprints } from "./input-hash.ts";
 import {
@@ -98,8 +98,9 @@ async function recoverAndApply(
   planned: PlannedApply,
   hold?: ApplyDecisionGate,
 ): Promise<ApplyDocumentResult> {
-  const { state, timeoutMs } = dependencies;
   const { baseline, proposal } = planned;
+  const isWorkerGrowing = planned.plan.growth !== undefined && proposal.role === "worker";
+  const { state, timeoutMs = isWorkerGrowing ? GROWTH_TIMEOUT_MS : undefined } = dependencies;
   const recovered = await recoverInterruptedApplies(dependencies);
   if (!recovered.ok) return { status: "failed", error: recovered.error };
   // Recovery may have just finished an earlier apply, which replaces the baseline that this plan was made for.
@@ -121,7 +122,7 @@ async function recoverAndApply(
   const waitForEndpoint = growth && (() => waitForNewEndpoint(ports, { ...baseline, ...growth, document: proposal }));
   const settle = waitForAddress ?? waitForEndpoint ?? (members && (() => waitForEtcdMembers(ports, members)));
   const own = planned.plan.updatesNode && findOwnNode(proposal, baseline.hostname);
-  return applyDocument(
+  const result = await applyDocument(
     {
       ...planned,
       operation: run.id,
@@ -139,6 +140,8 @@ async function recoverAndApply(
       ...(isFollower(planned) ? { isFollower: true as const } : {}),
     },
   );
+  if (!isWorkerGrowing || result.status !== "rolled-back") return result;
+  return { ...result, error: withWorkerTimeoutHint(result.error) };
 }
 
 /**

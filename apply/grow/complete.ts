@@ -14,8 +14,17 @@ import type { AppliedConfigBaseline } from "../../state/model.ts";
 
 const REQUEST_TIMEOUT_MS = 10_000;
 const ENDPOINT_TIMEOUT_MS = 3 * 60_000;
-/** The balancer's image may have to be pulled first. */
-const BALANCER_TIMEOUT_MS = 10 * 60_000;
+/**
+ * The balancer's image may have to be pulled first. A worker without it waits this long for its restart and again for
+ * its rollback, which together must fit into the time that the other nodes wait for their confirmation.
+ */
+export const GROWTH_TIMEOUT_MS = 10 * 60_000;
+const BALANCER_HINT =
+  "with ha, a node that runs pods needs k0s's Envoy image: allow the node to pull it, or add it to an image bundle";
+
+/** A worker reaches the cluster only through its balancer, so without one its k0s already times out while starting. */
+export const withWorkerTimeoutHint = (error: AppError): AppError =>
+  error.code === "timeout" ? { ...error, hint: [BALANCER_HINT, error.hint ?? []].flat().join("; ") } : error;
 
 interface GrowingNode extends Pick<AppliedConfigBaseline, "hostname" | "k0sVersion"> {
   readonly document: Document;
@@ -74,13 +83,12 @@ async function waitForBalancer(
   }
   const waited = await waitForCondition(context, {
     what: "the node's load balancer",
-    timeoutMs: BALANCER_TIMEOUT_MS,
+    timeoutMs: GROWTH_TIMEOUT_MS,
     probe: async () => {
       const response = await probeNodeLocalLb(host);
       if (response !== undefined) return ok(response.ok ? undefined : response.error.message);
       return ok((await isNodeLocalLbMissing(host, k0sVersion)) === false ? undefined : "k0s has not started it");
     },
   });
-  const hint = "the load balancer needs k0s's Envoy image: allow the node to pull it, or add it to an image bundle";
-  return waited.ok ? waited : err({ ...waited.error, hint });
+  return waited.ok || document.role === "worker" ? waited : err({ ...waited.error, hint: BALANCER_HINT });
 }

@@ -208,7 +208,7 @@ describe("a worker", () => {
     const one = createWorker();
     const before = one.files();
     one.cluster.isBalancerImageMissing = true;
-    expect(errorOf(await one.grow(ENDPOINT))).toMatch(/rolled back.*Envoy image/);
+    expect(errorOf(await one.grow(ENDPOINT))).toMatch(/rolled back.*timed out after 10 min.*Envoy image/);
     expect(one.files()).toEqual(before);
   });
 });

@@ -12,6 +12,7 @@ import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { FakeHost } from "./fake-host.ts";
+import { k0sOf } from "./fake-k0s.ts";
 
 export const BALANCER_KUBECONFIG_PATH = "/run/k0s/nllb/kubeconfig.yaml";
 const BALANCER_HOST = "127.0.0.1";
@@ -70,6 +71,8 @@ export function prepareGrowth(fake: FakeHost, state: NodeStateStore, cluster: Gr
     const before = cluster.enablesBalancers;
     if (document.role !== "worker") publishSettings();
     const hasBalancer = document.role !== "controller" && (cluster.isPublishedLate ? before : cluster.enablesBalancers);
+    // A worker's kubelet has no other way to the API server than its balancer.
+    k0sOf(fake).isConnected = !(hasBalancer && cluster.isBalancerImageMissing === true);
     fake.put("/run/k0s/status.sock", "");
     if (hasBalancer) fake.put(BALANCER_KUBECONFIG_PATH, renderKubeconfig(`${BALANCER_HOST}:7450`));
     else fake.drop(BALANCER_KUBECONFIG_PATH);
