@@ -197,8 +197,10 @@ export interface ApplyAnswer {
     readonly to: string;
     /** The peer addresses of the other etcd members. */
     readonly otherControllers?: readonly string[];
-    /** The node's hostname, if it has lost its old address and k0s is waiting for that. */
-    readonly stoppedNode?: string;
+    /** The node's hostname, if the peer address of its etcd member changes. */
+    readonly etcdMember?: string;
+    /** Set if k0s cannot start at the old address. */
+    readonly stopped?: boolean;
     /** Set if running pods keep the old address until the node reboots. */
     readonly needsReboot?: boolean;
   };

@@ -13,6 +13,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import { ADDRESS_MOVE_REFUSED_CODE, type AddressMove, CHANGE_IP_BY_RESTORE_HINT } from "./plan.ts";
 
 export interface EtcdMoveCheck {
@@ -22,6 +23,13 @@ export interface EtcdMoveCheck {
   /** True in a dry run whose caller brings back the other controllers, or opens their firewalls, before the move. */
   readonly skipsQuorumCheck: boolean;
 }
+
+/**
+ * Returns true if a move was rolled back after etcd had been given the new address, and the member is now too far behind
+ * to start at the old one. Moving it again is the way forward, as if it had lost that address.
+ */
+export const isMemberStranded = async (host: Host, { meta }: Pick<NodeStateStore, "meta">): Promise<boolean> =>
+  meta.get("peer-address-due") !== undefined && !(await listEtcdMembersWithIds(host)).ok;
 
 /** Returns the peer addresses of the other etcd members, or the reason why this one cannot move now. */
 export function checkEtcdAllowsMove(

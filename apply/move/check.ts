@@ -17,7 +17,7 @@ import { readNetwork } from "../../provision/network/read.ts";
 import { predictNetworkState } from "../../provision/network/predict.ts";
 import type { AppliedConfigBaseline } from "../../state/model.ts";
 import type { ApplyDependencies } from "../service/model.ts";
-import { checkEtcdAllowsMove } from "./check-etcd.ts";
+import { checkEtcdAllowsMove, isMemberStranded } from "./check-etcd.ts";
 import {
   ADDRESS_MOVE_REFUSED_CODE,
   controllerEndpointOf,
@@ -32,7 +32,7 @@ import {
  * the target address.
  */
 export async function prepareAddressMove(
-  { host, paths }: Pick<ApplyDependencies, "host" | "paths">,
+  { host, paths, state }: Pick<ApplyDependencies, "host" | "paths" | "state">,
   { hostname, addresses: recorded }: AppliedConfigBaseline,
   request: Pick<AddressMoveInput, "running" | "proposal" | "address"> & { readonly skipsQuorumCheck: boolean },
 ): Promise<Result<AddressMove | undefined, AppError>> {
@@ -41,7 +41,8 @@ export async function prepareAddressMove(
   if (!network.ok) return network;
   const planned = planAddressMove({ ...request, recorded, network: network.value });
   if (!planned.ok || planned.value === undefined) return planned;
-  const move = planned.value;
+  const isStranded = planned.value.hasPeerAddress && !planned.value.isHeld && (await isMemberStranded(host, state));
+  const move = isStranded ? { ...planned.value, isHeld: true } : planned.value;
   const others = move.hasPeerAddress
     ? await checkEtcdAllowsMove(host, paths, { document: running, hostname, move, skipsQuorumCheck })
     : ok([]);

@@ -19,11 +19,15 @@ import { type AddressMove, linkAddressOf } from "./plan.ts";
 const NEW_ADDRESS_TIMEOUT_MS = 5 * 60_000;
 
 /**
- * Call this before a move changes anything. While a stopped member starts at its new address, another controller may
- * update its peer URL. If the move then rolls back and the old address returns, the watch restores the URL.
+ * Call this before a move changes anything. While the member starts at its new address, another controller may update
+ * its peer URL. If the move then rolls back, the watch restores the URL.
  */
-export function prepareEtcdPeerRollback({ meta }: Pick<NodeStateStore, "meta">, move: AddressMove): void {
-  if (move.isHeld && move.hasPeerAddress && move.from !== undefined) meta.set("peer-address-due", move.from);
+export function prepareEtcdPeerRollback(
+  { meta }: Pick<NodeStateStore, "meta">,
+  { from, hasPeerAddress, isHeld, otherControllers = [] }: AddressMove,
+): void {
+  const mayHavePeers = hasPeerAddress && (isHeld || otherControllers.length > 0);
+  if (mayHavePeers && from !== undefined) meta.set("peer-address-due", from);
 }
 
 /** Waits until the Node object has the new address. Runs after the restart and before the change can be confirmed. */

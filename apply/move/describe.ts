@@ -44,12 +44,13 @@ function describeEndpoint(document: Document, { to, otherControllers = [] }: Add
 }
 
 export const summarizeAddressMove = (
-  { from, to, isHeld, otherControllers = [], needsReboot }: AddressMove,
+  { from, to, isHeld, hasPeerAddress, otherControllers = [], needsReboot }: AddressMove,
   hostname: string,
 ): NonNullable<ApplyAnswer["move"]> => ({
   to,
   ...(from === undefined ? {} : { from }),
   ...(otherControllers.length === 0 ? {} : { otherControllers }),
   ...(needsReboot === true ? { needsReboot } : {}),
-  ...(isHeld ? { stoppedNode: hostname } : {}),
+  ...(hasPeerAddress ? { etcdMember: hostname } : {}),
+  ...(isHeld ? { stopped: true } : {}),
 });

@@ -31,7 +31,7 @@ export interface AddressMove {
   readonly to: string;
   /** The addresses to record in the baseline after the move. */
   readonly addresses: RecordedNodeIps;
-  /** True if a recorded address is on no interface. k0s then does not start before the move or after a rollback. */
+  /** True if k0s cannot start before the move or after a rollback, usually because a recorded address is gone. */
   readonly isHeld: boolean;
   readonly isLeased: boolean;
   /** True if other controllers could join, and would look for this node at its etcd peer address. */

@@ -29,7 +29,7 @@ function createController(head = HEAD, links = linksYamlForAddress(OLD_NODE_ADDR
 }
 
 describe("a running controller", () => {
-  test("keeps its etcd member, whose peer URL changes only after the confirmation", async () => {
+  test("keeps its etcd member, and changes its peer URL only after the confirmation", async () => {
     const one = createController();
     const outcome = await one.move();
     expect(outcome).toMatchObject({ answer: { move: { to: NEW_NODE_ADDRESS, otherControllers: [SECOND, THIRD] } } });
@@ -48,6 +48,13 @@ describe("a running controller", () => {
     expect(errorOf(await one.move(undefined, { move }))).toContain("no heartbeat from n3");
     expect(await one.move(undefined, { move, isDryRun: true })).toMatchObject({ answer: { status: "planned" } });
     expect(one.naming(NEW_NODE_ADDRESS)).toEqual([]);
+  });
+
+  test("can move again if a rollback left its member unable to start at the old address", async () => {
+    const one = createController();
+    await one.tell(await one.move(), "take-back");
+    one.etcd.refuses = "list";
+    expect(await one.move(undefined, { isDryRun: true })).toMatchObject({ answer: { move: { stopped: true } } });
   });
 
   test("on an overlay changes only its VRRP source address", async () => {
@@ -71,7 +78,9 @@ describe("a controller that has lost its address", () => {
     const one = await createStoppedController();
     one.etcd.silent = [THIRD];
     const outcome = await one.move("");
-    expect(outcome).toMatchObject({ answer: { move: { stoppedNode: "n1", otherControllers: [SECOND, THIRD] } } });
+    expect(outcome).toMatchObject({
+      answer: { move: { stopped: true, etcdMember: "n1", otherControllers: [SECOND, THIRD] } },
+    });
     await one.tell(outcome);
     expect(one.urls.get("n1")).toBe(urlOf(NEW_NODE_ADDRESS));
   });

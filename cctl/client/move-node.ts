@@ -32,7 +32,7 @@ export interface NodeMove {
   readonly body: ApplyBody;
   /** The node's response to a dry run of `body`. */
   readonly plan: ApplyAnswer;
-  /** The cluster's other controllers. One of them updates the etcd member of a controller whose k0s is down. */
+  /** The cluster's other controllers. One of them updates the etcd member of a controller while it starts. */
   readonly controllers: readonly NodeClient[];
 }
 
@@ -127,7 +127,7 @@ async function executeMove(context: CctlContext, request: NodeMove): Promise<Res
     there: there.value,
     isOwn,
     answer: () => answer,
-    whileStarting: member.attempt,
+    whileRunning: member.follow,
   });
   abandon.abort();
   await sent;
@@ -140,28 +140,28 @@ async function executeMove(context: CctlContext, request: NodeMove): Promise<Res
 }
 
 /**
- * Has another controller update the etcd member of one whose k0s is down, which may be too far behind to start without
- * that. A failure does not end the move: a member that is not far behind starts anyway and then updates itself.
+ * Has another controller keep the moving one's etcd member at the address that the node has, because a member that is far
+ * behind cannot start without that. A failure does not end the move: any other member starts anyway and updates itself.
  */
 function createMemberUpdate({ plan: { move }, controllers }: NodeMove): {
-  readonly attempt: () => Promise<void>;
+  readonly follow: MoveSearch["whileRunning"];
   readonly listProblems: () => readonly string[];
 } {
-  const { stoppedNode: node, from, to = "" } = move ?? {};
-  let request = node === undefined || from === undefined ? undefined : { node, from, to };
-  const [other] = move?.otherControllers ?? [];
-  let problems: readonly string[] =
-    other === undefined ? [] : [`no other controller is in the local node list; add one with: cctl trust ${other}`];
+  const { etcdMember: node, from, to = "", otherControllers: [other] = [] } = move ?? {};
+  let listedAt: "old" | "new" = "old";
+  const isUnaided = other !== undefined && controllers.length === 0;
+  let problem = isUnaided ? `no other controller is in the local node list; add one with: cctl trust ${other}` : "";
   let attempts = 0;
   return {
-    async attempt() {
+    async follow(foundAt) {
       const controller = controllers[attempts++ % controllers.length];
-      if (request === undefined || controller === undefined) return;
+      if (foundAt === listedAt || node === undefined || from === undefined || controller === undefined) return;
+      const request = foundAt === "new" ? { node, from, to } : { node, from: to, to: from };
       const updated = await controller.post("/v1/lifecycle/move-member", request);
-      if (updated.ok) request = undefined;
-      problems = updated.ok ? [] : [updated.error.message];
+      if (updated.ok) listedAt = foundAt;
+      problem = updated.ok ? "" : updated.error.message;
     },
-    listProblems: () => (request ? problems.map((problem) => `etcd was not given the new address: ${problem}`) : []),
+    listProblems: () => (problem === "" ? [] : [`failed to update the node's address in etcd: ${problem}`]),
   };
 }
 
@@ -171,8 +171,8 @@ interface MoveSearch {
   readonly isOwn: (operation: Operation) => boolean;
   /** Returns the response to the apply request, once it has arrived. */
   readonly answer: () => Result<ApiResponse, AppError> | undefined;
-  /** Runs at each poll that finds the move in progress at the new address. */
-  readonly whileStarting: () => Promise<void>;
+  /** Runs at each poll that finds the move in progress. A node that rolls back is found at its old address again. */
+  readonly whileRunning: (foundAt: "old" | "new") => Promise<void>;
 }
 
 /**
@@ -204,7 +204,7 @@ async function waitForMovePending(context: CctlContext, search: MoveSearch): Pro
       return end(atNew.ok ? outcome : { ok: false, error: { ...outcome.error, details: [atNew.error.message] } });
     }
     if (atNew.ok && operation?.phase === "awaiting-confirmation") return end(ok(operation.id));
-    if (atNew.ok && operation !== undefined) await search.whileStarting();
+    if (operation !== undefined) await search.whileRunning(atNew.ok ? "new" : "old");
     const hint = "unless the move is confirmed, the node rolls back automatically, at the latest on its next boot";
     if (!atNew.ok && clock.monotonicMs() - lastContactMs > reconnectTimeoutMs) {
       return end(

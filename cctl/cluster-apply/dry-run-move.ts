@@ -11,6 +11,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { addressAfterMove, isOldAddress, planNodeMove } from "../client/move-node.ts";
 import { runsControlPlane } from "../engine/model.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
+import { changesSharedSettings } from "./lint.ts";
 import {
   type ApplyRequest,
   type MachineMove,
@@ -54,11 +55,13 @@ export async function dryRunMove(
   if (!isRefused && !hasLostAddress(one))
     return isAway ? ok(requireFlag(one, move, request)) : checkRebootAfterMove(one, request);
 
+  // A coordinated dry run queries etcd, which takes half a minute to fail on a controller that is down.
+  const mayChangeSharedSettings = runsControlPlane(one) && (one.answer === undefined || changesSharedSettings(one));
   const planned = await planNodeMove(one.client, {
     document: one.text,
     move: canHaveMultipleControllers(document) && hasPeersOrVip(one) ? { skipQuorumCheck: true } : {},
     secrets: one.secrets,
-    ...(runsControlPlane(one) && { coordinated: true }),
+    ...(mayChangeSharedSettings && { coordinated: true }),
     ...(request.acknowledgesPatch && { acknowledge: true }),
   });
   if (!planned.ok && hasErrorCode(planned.error, "unreachable", "interrupted", "not-authorised")) return planned;
@@ -83,13 +86,13 @@ function withPlannedMove(
   move: MachineMove,
   request: ApplyRequest,
 ): PlannedMachine {
-  const { to = "", stoppedNode } = answer.move ?? {};
+  const { to = "", stopped = false } = answer.move ?? {};
   if (isOldAddress(move.place, answer)) {
     const message = `its links give it the address ${to}, but its address in the file is still ${move.place.host}`;
     return { ...one, problems: [planProblem("cannot-move", message, `change its address to ${to}`)] };
   }
   const problems = one.problems.filter(({ code }) => code === "secret-missing");
-  const planned = { ...move, kind: "cluster-address", to, isStopped: stoppedNode !== undefined } as const;
+  const planned = { ...move, kind: "cluster-address", to, isStopped: stopped } as const;
   return requireFlag({ ...one, answer, problems }, planned, request);
 }
 

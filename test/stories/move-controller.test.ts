@@ -56,6 +56,16 @@ test.each(["status n1", "reset n1 --dry-run"])("the command that `cctl %s` sugge
   expect((await cctl("reset n1 --dry-run")).status).toBe(0);
 });
 
+test("a controller that still runs also has its member updated by another one", async () => {
+  operator.put("n1.yaml", "role: controller+worker\nnode: { name: n1 }\ncluster: { endpoint: k8s.example.net }\n");
+  moved.machine.put("/etc/systemd/network/10-old.network", `Name=eno2\nAddress=${OLD}/8\n`);
+  moving.network.boot();
+  await moved.machine.systemd.start(moving.unit);
+  const { status, out } = await cctl(`cluster move n1 --file n1.yaml --address ${NEW} --yes`);
+  expect([status, out.includes("reboot"), urls.get("n1")]).toEqual([0, true, urlOf(NEW)]);
+  expect(other.state.events.last().map(({ kind }) => kind)).toContain("moved");
+});
+
 test("a move that fails without another controller names the command that adds one", async () => {
   await cctl("forget n2 --yes");
   moved.k0s.poison = NEW;
