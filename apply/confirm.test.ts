@@ -226,7 +226,9 @@ describe("a change awaiting confirmation", () => {
       expect(await window.post(document, { isDryRun: true })).toMatchObject({ kind: "answer" });
       expect(await window.post(document)).toMatchObject({ status: 409, body: { reason: "busy", operation: id } });
     }
-    expect([window.one.fake.calls.length, window.phase(id)]).toEqual([calls, "awaiting-confirmation"]);
+    // The only access to the machine is each plan's attempt to compare its Kubernetes Node.
+    expect([...new Set(window.one.fake.calls.slice(calls))]).toEqual(["files.readText /var/lib/k0s/kubelet.conf"]);
+    expect(window.phase(id)).toBe("awaiting-confirmation");
     await window.tell(id);
   });
 });
