@@ -99,7 +99,7 @@ test("keeps k0s arguments that were added by hand", async () => {
 test("stops k0s before the address changes, also in a rollback", async () => {
   const one = createMovableNode(LONE_CONTROLLER);
   const addressesAtStop: string[] = [];
-  const stop = one.fake.systemd.stop;
+  const stop = one.fake.systemd.stop.bind(one.fake.systemd);
   one.fake.systemd.stop = (unit) => {
     if (unit === one.unit) addressesAtStop.push(...one.network.addressesOf("eno1"));
     return stop(unit);
@@ -110,7 +110,7 @@ test("stops k0s before the address changes, also in a rollback", async () => {
 
 test("starts k0s again if the daemon dies after stopping it", async () => {
   const one = createMovableNode(LONE_CONTROLLER);
-  const { restart } = one.fake.systemd;
+  const restart = one.fake.systemd.restart.bind(one.fake.systemd);
   one.fake.systemd.restart = (unit) => (unit === one.unit ? Promise.reject(new Error("killed")) : restart(unit));
   await one.move().catch(() => undefined);
   expect(one.fake.unitTable.get(one.unit)?.activeState).toBe("inactive");

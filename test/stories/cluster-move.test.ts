@@ -64,7 +64,7 @@ async function refuse(flags = ""): Promise<string> {
 /** A node refuses to have a firewall change confirmed from a loopback address, which is all that this test has. */
 function treatOperatorAsRemote(name: string): void {
   const { apply } = site.node(name).services;
-  const { resume } = apply;
+  const resume = apply.resume.bind(apply);
   apply.resume = (id, options) =>
     resume(id, { ...options, ...(options.decidedBy && { decidedBy: { ...options.decidedBy, isLocal: false } }) });
 }
@@ -150,7 +150,7 @@ describe("a machine that gets a new static address", () => {
   test("confirms a move that an interrupted run left unconfirmed", async () => {
     await create(["c1", "c2", "c3"], "c3", VIP);
     const { apply } = site.node("c3").services;
-    const { resume } = apply;
+    const resume = apply.resume.bind(apply);
     apply.resume = async () => ({ kind: "refused", status: 503, body: { error: "lost", reason: "interrupted" } });
     expect((await site.apply("--move c3 --yes")).status).toBe(1);
     apply.resume = resume;
