@@ -134,7 +134,7 @@ export function resetMachine(request: ModelRequest<ResetBody>): Reply {
     if (!isK0sUp(machine) || (cluster.etcd.has(machine) && !hasQuorum(cluster)))
       return refuse("quorum", "this node cannot leave etcd because etcd is not responding");
     if (others.length === 0) return refuse("last-controller", "this is the only controller");
-    if (cluster.etcd.has(machine) && others.filter(({ isOn }) => isOn).filter(isK0sUp).length * 2 <= others.length)
+    if (cluster.etcd.has(machine) && others.filter(isK0sUp).length * 2 <= others.length)
       return refuse("quorum", "etcd would lose quorum without this node");
   }
   const keepsClaim = body.keepClaim === true;
