@@ -71,7 +71,7 @@ async function rollBackInterruptedChanges(run: Run, { nodes }: RollBackPhase): P
     async work(node) {
       run.report(node.label, "rolling back the unconfirmed change");
       const rollback = rollBackPendingChange(run.context, { client: node.client, id: node.pending?.id ?? "" });
-      return run.changes.track(node, "unconfirmed change", "rolled back", rollback);
+      return run.changes.track(node, "unconfirmed change", "rolled back", await rollback);
     },
   });
   return failuresToResult(failures, (label) => `failed to roll back the unconfirmed change on ${label}`);
@@ -83,7 +83,7 @@ async function storeSecrets(run: Run, { nodes }: MachinePhase<"store-secrets">):
     async work(node) {
       const { client, secrets, answer } = node;
       const write = client.post("/v1/config", { secrets }, { "If-Match": answer?.etag ?? "*" });
-      return run.changes.track(node, "secrets", "stored", write);
+      return run.changes.track(node, "secrets", "stored", await write);
     },
   });
   return failuresToResult(failures, (label) => `failed to store the secrets on ${label}`);

@@ -73,7 +73,12 @@ export async function executeNodeUpdates(
 }
 
 /** A machine updates its own Node when it gets its document again. */
-function restoreOwnNode({ changes, etags }: Run, node: PlannedMachine): Promise<Result<unknown, AppError>> {
+async function restoreOwnNode({ changes, etags }: Run, node: PlannedMachine): Promise<Result<unknown, AppError>> {
   const headers = { "If-Match": etags.get(node.label) ?? node.answer?.etag ?? "*" };
-  return changes.track(node, "Node", "restored", node.client.post("/v1/config", { document: node.text }, headers));
+  return changes.track(
+    node,
+    "Node",
+    "restored",
+    await node.client.post("/v1/config", { document: node.text }, headers),
+  );
 }

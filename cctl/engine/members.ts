@@ -35,7 +35,7 @@ export async function drainNodes<N extends MemberNode>(
     work: (node) =>
       callAnyController(
         run,
-        (client) => run.changes.track(node, "", "cordoned", client.post(cordonPath, { node: node.name })),
+        async (client) => run.changes.track(node, "", "cordoned", await client.post(cordonPath, { node: node.name })),
         retry,
       ),
   });

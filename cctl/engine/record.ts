@@ -14,13 +14,13 @@ export interface ChangeRecord {
    * replaces the earlier one, and undefined withdraws it.
    */
   readonly set: (node: Pick<RunNode, "label">, subject: string, state: string | undefined) => void;
-  /** Sets the state if the write succeeds. If its response is lost, the record says that the outcome is unknown. */
+  /** Sets the state if a write has succeeded, or says that its outcome is unknown. Returns the write's result. */
   readonly track: <T>(
     node: Pick<RunNode, "label">,
     subject: string,
     state: string,
-    write: Promise<Result<T, AppError>>,
-  ) => Promise<Result<T, AppError>>;
+    result: Result<T, AppError>,
+  ) => Result<T, AppError>;
   readonly isEmpty: () => boolean;
   /** Returns the changes of each node, in the order in which they were made. */
   readonly list: () => readonly { readonly node: string; readonly changes: readonly string[] }[];
@@ -52,8 +52,7 @@ export function createChangeRecord(): ChangeRecord {
       if (state === undefined) statesOf(label).delete(subject);
       else statesOf(label).set(subject, state);
     },
-    async track({ label }, subject, state, write) {
-      const result = await write;
+    track({ label }, subject, state, result) {
       if (result.ok) statesOf(label).set(subject, state);
       else if (isOutcomeUnknown(result)) statesOf(label).set(subject, `${state} if the request arrived`.trim());
       return result;

@@ -191,7 +191,10 @@ async function runWithBadLuck(scenario: Scenario): Promise<void> {
   await run(scenario, ({ machine, route, isWrite }) => {
     if (isWrite) writesLeft -= 1;
     const isDue = writesLeft <= 0 && (requestsLeft -= 1) === -1;
-    if (isDue && kind === "death") return void takeDown(scenario);
+    if (isDue && kind === "death") {
+      takeDown(scenario);
+      return undefined;
+    }
     if (isDue && kind === "network") percent = dice.pick([0, 10, 40]) ?? 0;
     if (!isDue && (percent === 0 || !dice.chance(percent))) return undefined;
     const fault = dice.pick(kind === "stop" ? STOPPING_FAULTS : NETWORK_FAULTS);
