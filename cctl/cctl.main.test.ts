@@ -9,13 +9,26 @@ import { parseCommandLineLazily } from "./run-command.ts";
 const cctl = (host: FakeHost, argv: readonly string[]): ReturnType<typeof runCctl> => runCctl(host, argv);
 
 describe("usage", () => {
-  test("a flag has the same shape in every command, so it can come before the command", () => {
+  test("every flag but --replace has the same shape in every command, so it can come before the command", () => {
     const seen = new Map<string, string>();
+    const differing = new Set<string>();
     for (const { name, value, short } of [...globalFlagSpecs, ...cctlCommands.flatMap(({ flags }) => flags)]) {
       const shape = `${value === undefined ? "switch" : "value"} ${short ?? ""}`;
-      expect(seen.get(name) ?? shape).toBe(shape);
+      if ((seen.get(name) ?? shape) !== shape) differing.add(name);
       seen.set(name, shape);
     }
+    expect([...differing]).toEqual(["replace"]);
+  });
+
+  test.each([
+    ["--replace luks recovery n1 data", "", ["n1", "data"]],
+    ["luks recovery --replace n1 data", "", ["n1", "data"]],
+    ["--replace c1 cluster apply -f a.yaml", "c1", []],
+    ["cluster apply --replace luks -f recovery", "luks", []],
+  ])("--replace takes a value only for cluster apply: %s", (line, value, positionals) => {
+    const parsed = parseCctlCommandLine(line.split(" "));
+    const given = parsed.ok && "given" in parsed.value ? parsed.value.given : undefined;
+    expect([given?.flags.get("replace"), given?.positionals]).toEqual([value, positionals]);
   });
 
   test("the fast path for status parses every command line the same way as the full parser", async () => {
