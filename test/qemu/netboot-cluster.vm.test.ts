@@ -1,13 +1,13 @@
-// budget: 3000 s
+// budget: 3600 s
 // needs: network namespaces, dnsmasq, kubectl
 /**
  * Follows docs/getting-started.md with its own file and commands: blank machines boot the real image from the network
- * and become a cluster. Each case continues from the previous one.
+ * and become a cluster. The last case removes the worker again. Each case continues from the previous one.
  */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { cctlPath } from "../../sandbox/qemu/node.ts";
+import { CLAIM_LINE_PATTERN, cctlPath } from "../../sandbox/qemu/node.ts";
 import { type Vm, startVm } from "../../sandbox/qemu/vm.ts";
 import { createTestLan } from "../netboot/lan.ts";
 import { testNeeding } from "../runner/needs.ts";
@@ -17,6 +17,7 @@ import { getTestImage } from "./harness/image.ts";
 import { runOnLaptop } from "./harness/laptop.ts";
 
 setDefaultTimeout(1_500_000);
+const REBOOT_TIMEOUT_MS = 600_000;
 
 const MACS = { controller: "52:54:00:00:00:11", worker: "52:54:00:00:00:21", stranger: "52:54:00:00:00:99" };
 
@@ -33,14 +34,25 @@ afterAll(async () => {
 await lan.startRouter({ [MACS.controller]: "192.0.2.11" });
 symlinkSync(image.pxe, join(home, "pxe-amd64"));
 
-/** Runs the page's first command that begins with these words on the laptop, and returns its output if it succeeds. */
-async function runFromGuide(start: string, ...more: readonly string[]): Promise<string> {
-  const [program, ...args] = commands.find((words) => words.join(" ").startsWith(start)) ?? [];
-  if (program === undefined) throw new Error(`the page has no command that begins with: ${start}`);
-  const argv = [program === "cctl" ? cctlPath : program, ...args, ...more];
+/** Runs a command on the laptop, and returns its output if it succeeds. */
+async function runOrThrow([program = "", ...args]: readonly string[]): Promise<string> {
+  const argv = [program === "cctl" ? cctlPath : program, ...args];
   const { exitCode, output } = await runOnLaptop(lan, "netboot-cluster", argv);
   if (exitCode !== 0) throw new Error(`${argv.join(" ")} exited with ${exitCode}:\n${output}`);
   return output;
+}
+
+/** Runs the page's first command that begins with these words. */
+function runFromGuide(start: string, ...more: readonly string[]): Promise<string> {
+  const command = commands.find((words) => words.join(" ").startsWith(start));
+  if (command === undefined) throw new Error(`the page has no command that begins with: ${start}`);
+  return runOrThrow([...command, ...more]);
+}
+
+function findVm(name: keyof typeof MACS): Vm {
+  const vm = vms.find((each) => each.name === `netboot-${name}`);
+  if (vm === undefined) throw new Error(`the ${name} was not started`);
+  return vm;
 }
 
 async function powerOn(name: keyof typeof MACS, firmware: "bios" | "ovmf", path?: string): Promise<Vm> {
@@ -102,4 +114,33 @@ testNeeding(["kubectl"], "the kubeconfig works through the virtual IP", async ()
 
 test("a second run reports no change", async () => {
   expect(await runFromGuide("cctl cluster apply", "--yes")).toContain("cluster harbour: no change");
+});
+
+test("a worker that is deleted from the file leaves the mesh and Kubernetes, and is reset", async () => {
+  const [controller, worker] = [findVm("controller"), findVm("worker")];
+  const listPeers = (): Promise<string> => controller.shell.must("wg show all peers");
+  const listNodes = (): Promise<string> => controller.shell.must("k0s kubectl get nodes");
+  const [, workerKey = ""] = (await worker.shell.must("wg show all public-key")).split("\t");
+  expect(workerKey).toHaveLength(44);
+  const file = join(home, "cluster.yaml");
+  writeFileSync(file, readFileSync(file, "utf8").replace(/^.*name: press-1.*\n?/m, ""));
+
+  const output = await runOrThrow(["cctl", "cluster", "apply", "-f", "cluster.yaml", "--yes"]);
+  expect(await listPeers()).toContain(workerKey);
+  expect(await listNodes()).toContain("press-1");
+
+  worker.console.skip();
+  const hint = [...(/to remove it: (.*)/.exec(output)?.[1]?.split(" ") ?? []), "--yes"];
+  expect(await runOrThrow(hint)).toContain("press-1: drained; reset; removed from the cluster");
+  expect(await listPeers()).toBe("");
+  expect(await controller.shell.must("wg show interfaces")).not.toBe("");
+  expect(await controller.shell.must("cat /etc/corium/config.yaml")).not.toContain(workerKey);
+  const nodes = await listNodes();
+  expect([nodes.includes("harbour-1"), nodes.includes("press-1")]).toEqual([true, false]);
+
+  await worker.console.expect(CLAIM_LINE_PATTERN, REBOOT_TIMEOUT_MS);
+  await worker.shell.waitReady(REBOOT_TIMEOUT_MS);
+  expect(await worker.shell.must("wg show interfaces; ls -A /var/lib/k0s")).toBe("");
+  expect((await worker.shell.run("test -e /etc/corium/config.yaml")).exitCode).toBe(1);
+  expect(await runOrThrow(hint)).toContain("cluster harbour: no change");
 });
