@@ -53,17 +53,27 @@ async function saveLogs(node: ContainerNode): Promise<void> {
   await Bun.write(join(logs, `${node.name}.journal.log`), stdout);
 }
 
-export async function createContainerTestLab({ simulatorSpeed = SIMULATOR_SPEED } = {}): Promise<ContainerLab> {
+export interface ContainerLabOptions {
+  readonly simulatorSpeed?: number;
+  /** The root filesystem of the nodes. Defaults to that of this source tree. */
+  readonly nodeRoot?: string;
+  /** The path of the operator's cctl. Defaults to the one in the nodes' root filesystem. */
+  readonly cctl?: string;
+}
+
+export async function createContainerTestLab(options: ContainerLabOptions = {}): Promise<ContainerLab> {
+  const { simulatorSpeed = SIMULATOR_SPEED } = options;
   const k0s = chooseTestK0s();
   checkInotifyLimit(MAX_TEST_NODES, k0s);
-  const built = process.env["CORIUM_CONTAINER_ROOT"] ?? (await buildContainerNodeRootfs(k0s));
+  const built = options.nodeRoot ?? process.env["CORIUM_CONTAINER_ROOT"] ?? (await buildContainerNodeRootfs(k0s));
   const directory = createLabDirectory();
   // The next build replaces the built directory, so the nodes run from hard links to it.
   const root = join(directory, "root");
   await runProgramOrThrow(["cp", "-al", built, root]);
   const hasInternet = k0s.isReal && k0s.images === undefined;
   const network = await createBridgeNetwork({ log: join(directory, "network.log"), hasInternet, isDetached: false });
-  const operator = await createTestCctlUser({ command: [...network.enter, join(root, "usr/bin/cctl")] });
+  const cctl = options.cctl ?? join(root, "usr/bin/cctl");
+  const operator = await createTestCctlUser({ command: [...network.enter, cctl] });
   const nodes = new Set<ContainerNode>();
   const destroy = async (node: ContainerNode): Promise<void> => {
     nodes.delete(node);

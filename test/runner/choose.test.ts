@@ -28,7 +28,9 @@ test("--release and --shard select their files", () => {
 test("--all selects every file, --only a class, and a part of a path the files of any tier", () => {
   expect(selected("--all")).toEqual(all);
   expect(selected("--only", "vm")).toEqual([MAIN_JOB_TEST_PATH]);
-  expect(selected("--only", "container")).toEqual(all.filter((path) => path.endsWith(".container.test.ts")));
+  expect(selected("--only", "container")).toEqual(
+    all.filter((path) => path.endsWith(".container.test.ts") && !RELEASE_TEST_PATHS.includes(path)),
+  );
   expect(selected("qemu/luks")).toEqual(["test/qemu/luks.vm.test.ts"]);
 });
 

@@ -11,7 +11,7 @@ Runs the checks and the fast tier, which needs neither root nor a system package
 With PART-OF-A-PATH, runs the files of any tier that have it in their path, without the checks.
 
   --system        run the system tier: crash sweeps, fuzzing, real tools, containers and one VM (needs root)
-  --release       run the VM files that must pass before a release (needs root; run it again to resume)
+  --release       run the slow files that must pass before a release (needs root; run it again to resume)
   --all           run the checks and every tier (needs root; run it again to resume)
   --fresh         with --release or --all: ignore the results of earlier runs
   --shard K/N     run only part K of N

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { basename, join } from "node:path";
+import { join } from "node:path";
 import { parse } from "yaml";
 import { findTestFiles, MAIN_JOB_TEST_PATH } from "./files.ts";
 import { describeTiersNotRun, RELEASE_TEST_PATHS, selectShard, selectTiers } from "./tiers.ts";
@@ -10,8 +10,10 @@ const all = findTestFiles(repository);
 const pathsOf = (files: typeof all) => files.map(({ path }) => path).toSorted();
 const read = (path: string) => readFileSync(join(repository, path), "utf8");
 
-test("the fast and system tiers cover every file without a virtual machine, and the main job", () => {
-  const expected = all.filter(({ path }) => !path.endsWith(".vm.test.ts") || path === MAIN_JOB_TEST_PATH);
+test("the fast and system tiers cover the main job, and every file that needs no VM and no earlier release", () => {
+  const expected = all.filter(
+    ({ path }) => !/(?:\.vm|\/released\.container)\.test\.ts$/.test(path) || path === MAIN_JOB_TEST_PATH,
+  );
   const mixed = all.filter(({ isMixed }) => isMixed);
   expect(pathsOf([...selectTiers(all, ["fast"]), ...selectTiers(all, ["system"])])).toEqual(
     pathsOf([...expected, ...mixed]),
@@ -21,7 +23,7 @@ test("the fast and system tiers cover every file without a virtual machine, and 
 test("every file of the release tier exists, and the manual says what it covers", () => {
   expect(pathsOf(selectTiers(all, ["release"]))).toEqual(RELEASE_TEST_PATHS.toSorted());
   const manual = read("docs/development/testing.md");
-  for (const path of RELEASE_TEST_PATHS) expect(manual).toContain(`| \`qemu/${basename(path, ".vm.test.ts")}\``);
+  for (const path of RELEASE_TEST_PATHS) expect(manual).toContain(`| \`${/^test\/([^.]+)/.exec(path)?.[1]}\``);
 });
 
 test.each([1, 2, 7, 1000])("%d shards hold every file exactly once", (count) => {

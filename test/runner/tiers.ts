@@ -11,8 +11,7 @@ const TIER_COMMANDS: Readonly<Record<TestTier, string>> = {
   extended: "sudo ./dev test --all",
 };
 
-/** These files must pass before a release. docs/development/testing.md says which feature each one covers. */
-export const RELEASE_TEST_PATHS: readonly string[] = [
+const RELEASE_VM_TESTS = [
   "array-cuts",
   "backup",
   "boot",
@@ -25,14 +24,21 @@ export const RELEASE_TEST_PATHS: readonly string[] = [
   "ups",
   "verified-boot",
   "write-logs",
-].map((name) => `test/qemu/${name}.vm.test.ts`);
+];
+
+/** These files must pass before a release. docs/development/testing.md says which feature each one covers. */
+export const RELEASE_TEST_PATHS: readonly string[] = [
+  ...RELEASE_VM_TESTS.map((name) => `test/qemu/${name}.vm.test.ts`),
+  // This file first builds the last release, which takes too long for the system tier.
+  "test/container/released.container.test.ts",
+];
 
 /** Returns the tiers of the cases that run for this file. */
 function listTiers({ path, kind, isMixed, part }: TestFile): readonly TestTier[] {
   if (isMixed) return part === undefined ? ["fast", "system"] : [part];
   if (kind === "fast") return ["fast"];
-  if (kind !== "vm" || path === MAIN_JOB_TEST_PATH) return ["system"];
-  return [RELEASE_TEST_PATHS.includes(path) ? "release" : "extended"];
+  if (RELEASE_TEST_PATHS.includes(path)) return ["release"];
+  return [kind !== "vm" || path === MAIN_JOB_TEST_PATH ? "system" : "extended"];
 }
 
 /** Selects the files of these tiers. A mixed file is narrowed to one tier's cases unless both tiers are wanted. */

@@ -1,0 +1,201 @@
+// budget: 3000 s
+/**
+ * Mixes the last release with this source tree: its cctl with these nodes, and this cctl with its nodes and its store.
+ * The release is built from the repository's history. Each test of a group continues from the previous one.
+ */
+import { afterAll, beforeAll, describe, expect } from "bun:test";
+import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
+import { type ContainerLabOptions, createContainerTestLab } from "../../sandbox/container/lab.ts";
+import { formatTestNetworkIp } from "../../sandbox/container/network.ts";
+import { cctlPath } from "../../sandbox/qemu/node.ts";
+import { until } from "../../sandbox/until.ts";
+import { buildReleasedContainerRoot } from "../qemu/harness/released-image.ts";
+import { createTestSequence } from "../support/sequence.ts";
+import { expectApplyChangesNothing, expectNothingPending, expectOneCluster } from "./cluster-file/checks.ts";
+import { runCctlOrThrow } from "./cluster-file/run.ts";
+import { CLUSTER_FILE, KUBECONFIG_FILE, type SiteMachine, createSite } from "./cluster-file/site.ts";
+import { expectSkippedWorkerCatchesUp } from "./cluster-life/membership.ts";
+import { FIREWALL, type LifeSite, createLifeSite } from "./cluster-life/site.ts";
+import { eventually } from "./harness/eventually.ts";
+
+const C1: SiteMachine = { name: "c1", number: 11, role: "controller+worker" };
+const C2: SiteMachine = { name: "c2", number: 12, role: "controller" };
+const W1: SiteMachine = { name: "w1", number: 21, role: "worker" };
+const W2: SiteMachine = { name: "w2", number: 22, role: "worker" };
+/** A site has a virtual IP unless its blocks say otherwise. */
+const VIP_BLOCKS = { all: { firewall: FIREWALL } };
+const SYSCTL = "net.ipv4.tcp_fin_timeout";
+
+const releasedRoot = await buildReleasedContainerRoot();
+const CCTL_PATHS = { released: join(releasedRoot, "usr/bin/cctl"), current: cctlPath };
+const directory = mkdtempSync(join(tmpdir(), "corium-cctl-"));
+afterAll(() => rmSync(directory, { recursive: true }));
+const cctl = join(directory, "cctl");
+
+/** Replaces the operator's cctl. The store and the cluster file stay as they are. */
+function installCctl(version: keyof typeof CCTL_PATHS): void {
+  rmSync(cctl, { force: true });
+  symlinkSync(CCTL_PATHS[version], cctl);
+}
+
+/** Declares a group of tests with machines of its own, whose operator starts with the released cctl. */
+function describeMix(
+  title: string,
+  options: ContainerLabOptions,
+  steps: Readonly<Record<string, (site: LifeSite) => Promise<void>>>,
+): void {
+  describe(title, () => {
+    let site: LifeSite;
+    beforeAll(async () => {
+      installCctl("released");
+      site = createLifeSite(createSite(await createContainerTestLab({ ...options, cctl })));
+    }, FIRST_BOOT_TIMEOUT_MS);
+    afterAll(() => site.lab.close(), FIRST_BOOT_TIMEOUT_MS);
+    const next = createTestSequence(FIRST_BOOT_TIMEOUT_MS);
+    for (const [name, run] of Object.entries(steps)) next(name, () => run(site));
+  });
+}
+
+const waitUntilHealthy = ({ lab }: LifeSite): Promise<string> =>
+  eventually("every node to be healthy", () => lab.operator.must(["status", "-f", CLUSTER_FILE, "--check"]));
+
+async function createClusterWithVip(site: LifeSite, machines: readonly SiteMachine[]): Promise<void> {
+  Object.assign(site.file, { machines, blocks: VIP_BLOCKS });
+  await site.bootAndClaim(machines);
+  expect(await site.apply()).toContain("cluster demo: applied");
+  await expectOneCluster(site, machines);
+}
+
+async function expectSettingChanges(site: LifeSite): Promise<void> {
+  for (const { name } of site.file.machines) site.edit(name, { document: { node: { sysctls: { [SYSCTL]: "45" } } } });
+  await site.apply();
+  for (const { name } of site.file.machines)
+    expect([name, await site.node(name).shell.must(`sysctl -n ${SYSCTL}`)]).toEqual([name, "45"]);
+  await expectNothingPending(site, site.file.machines);
+}
+
+/** Expects a refusal that names the upgrade and no reset, and then undoes the edit of the file. */
+async function expectUpgradeNeeded(site: LifeSite, name: string, edit: () => void, ...flags: string[]): Promise<void> {
+  const before = { ...site.file };
+  edit();
+  const output = await site.expectRefusal(...flags);
+  expect(output).toContain(`cctl upgrade ${name} BUNDLE`);
+  expect(output).not.toContain("reset");
+  Object.assign(site.file, before);
+}
+
+describeMix(
+  "the released cctl with these nodes",
+  {},
+  {
+    "creates a cluster from a file": (site) => createClusterWithVip(site, [C1, C2, W1]),
+    "shows the status of every machine": async (site) => {
+      const output = await waitUntilHealthy(site);
+      for (const { name } of site.file.machines)
+        expect(output).toMatch(new RegExp(`^node +${name}, .*in-service$`, "m"));
+    },
+    "reports no change in a second run": async (site) => void (await expectApplyChangesNothing(site)),
+    "changes a setting of every machine": expectSettingChanges,
+    "applies a document to one node": async (site) => {
+      const { operator } = site.lab;
+      const document = await site.node("w1").shell.must("cat /etc/corium/config.yaml");
+      await Bun.write(join(operator.directory, "w1.yaml"), document.replace(/(fin_timeout"?: *["']?)45/, "$150"));
+      await runCctlOrThrow(operator, ["apply", "w1", "--file", "w1.yaml", "--confirm-within", "10m", "--yes"]);
+      await runCctlOrThrow(operator, ["confirm", "w1"]);
+      expect(await site.node("w1").shell.must(`sysctl -n ${SYSCTL}`)).toBe("50");
+    },
+    "changes a setting that the controllers share": async (site) => {
+      await runCctlOrThrow(site.lab.operator, ["cluster", "sans", "c1", "c2", "--add", "k8s.example.net", "--yes"]);
+      for (const name of ["c1", "c2"])
+        expect(await site.node(name).shell.must("cat /etc/k0s/k0s.yaml")).toContain("k8s.example.net");
+      await expectNothingPending(site, site.file.machines);
+    },
+    "shuts the cluster down, and it comes back": async (site) => {
+      await waitUntilHealthy(site);
+      await runCctlOrThrow(site.lab.operator, ["cluster", "shutdown", "-f", CLUSTER_FILE, "--yes"]);
+      const nodes = [...site.nodes.values()];
+      const areAllOff = async (): Promise<boolean> => nodes.every((node) => node.launcherPid() === undefined);
+      await until("every machine to be off", areAllOff, { limitMs: FIRST_BOOT_TIMEOUT_MS / 2 });
+      await Promise.all(nodes.map((node) => node.start()));
+      await expectOneCluster(site, site.file.machines);
+      await waitUntilHealthy(site);
+    },
+  },
+);
+
+describeMix(
+  "this cctl with released nodes and a released store",
+  { nodeRoot: releasedRoot },
+  {
+    "reports no change in a cluster that the released cctl has created": async (site) => {
+      await createClusterWithVip(site, [C1, W1, W2]);
+      const readKubeconfig = (): string => readFileSync(join(site.lab.operator.directory, KUBECONFIG_FILE), "utf8");
+      const kubeconfig = readKubeconfig();
+      installCctl("current");
+      expect(await expectApplyChangesNothing(site)).toContain("in service, healthy, and match the file");
+      expect(readKubeconfig() === kubeconfig).toBe(true);
+    },
+    "changes a setting of every machine": expectSettingChanges,
+    "skips a worker that is off, which catches up later": expectSkippedWorkerCatchesUp,
+    "removes a running worker": async (site) => {
+      site.file.machines = site.file.machines.filter(({ name }) => name !== "w2");
+      expect(await site.followHint(await site.apply())).toContain("w2: drained; reset; removed from the cluster");
+      await expectOneCluster(site, site.file.machines);
+      await site.lab.destroy(site.node("w2"));
+    },
+    "replaces a dead worker": async (site) => {
+      await site.lab.destroy(site.node("w1"));
+      site.edit("w1", { number: 23 });
+      await site.bootAndClaim(site.file.machines.filter(({ name }) => name === "w1"));
+      await site.followHint(await site.expectRefusal());
+      await expectOneCluster(site, site.file.machines);
+      await expectNothingPending(site, site.file.machines);
+    },
+    "replaces a dead worker at its old address, where only the first boot can tell": async (site) => {
+      await site.lab.destroy(site.node("w1"));
+      await eventually("w1 not to be Ready", async () =>
+        (await site.node("c1").kubectl(["get", "node", "w1"])).includes("NotReady"),
+      );
+      await site.lab.operator.must(["forget", "w1", "--yes"]);
+      await site.bootAndClaim(site.file.machines.filter(({ name }) => name === "w1"));
+      await expect(site.apply()).rejects.toThrow(/already exists in the cluster[^]*run the same command again/);
+      await site.followHint(await site.expectRefusal());
+      await expectOneCluster(site, site.file.machines);
+    },
+    "adds a controller with the VRRP password of the released store": async (site) => {
+      site.file.machines = [...site.file.machines, C2];
+      await site.bootAndClaim([C2]);
+      await site.apply();
+      await expectOneCluster(site, site.file.machines);
+    },
+    "refuses a new label, and names the upgrade": (site) =>
+      expectUpgradeNeeded(site, "w1", () => site.edit("w1", { document: { node: { labels: { rack: "a" } } } })),
+    "refuses to move a controller, and names the upgrade": (site) => {
+      const links = [{ match: "host0", addresses: [`${formatTestNetworkIp(15)}/24`], gateway: "10.0.2.2" }];
+      const document = { ...site.file.machines.find(({ name }) => name === "c2")?.document, links };
+      return expectUpgradeNeeded(site, "c2", () => site.edit("c2", { number: 15, document }), "--move", "c2");
+    },
+    "leaves a store with which the released cctl reports no change": async (site) => {
+      site.writeFile(site.file.machines, site.file.blocks);
+      installCctl("released");
+      await expectApplyChangesNothing({ ...site, nodes: new Map([...site.nodes].filter(([name]) => name !== "w2")) });
+    },
+  },
+);
+
+describeMix(
+  "this cctl with one released controller",
+  { nodeRoot: releasedRoot },
+  {
+    "refuses to grow the cluster, and names the upgrade": async (site) => {
+      site.file.machines = [C1];
+      await site.bootAndClaim([C1]);
+      await site.apply();
+      installCctl("current");
+      await expectUpgradeNeeded(site, "c1", () => (site.file.blocks = VIP_BLOCKS), "--grow");
+    },
+  },
+);
