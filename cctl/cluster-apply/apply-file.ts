@@ -27,7 +27,7 @@ import { planCluster } from "./plan.ts";
 import type { SecretSources } from "./secrets.ts";
 import type { ApplySession } from "./session.ts";
 import { takeClusterSnapshot } from "./snapshot.ts";
-import { verifyMachines } from "./verify.ts";
+import { verifyMachines, warnAboutUnhealthyMachines } from "./verify.ts";
 
 export interface ApplyOptions extends SecretSources {
   /** The cluster file's path, as the operator typed it. */
@@ -78,6 +78,7 @@ async function planAndApply(
     return fail("refused", `the plan was refused${refusing.length === 0 ? "" : ` by ${formatLabels(refusing)}`}`);
   }
   if (options.isDryRun) {
+    warnAboutUnhealthyMachines(session, plan);
     if (!hasWork) print(formatResult(plan, "planned") + formatLeftAlone(plan));
     printJson(hasWork ? "planned" : "unchanged");
     return ok(cctlExitCodes.done);
@@ -139,7 +140,9 @@ function confirmPlan(
     ...(erased === 0 ? [] : [`erase the data on ${erased} ${erased === 1 ? "disk" : "disks"}`]),
   ];
   context.io.err("\n");
-  return requireUserConfirmation(context, [`Apply this plan to cluster ${cluster.name}`, ...losses].join(", and "));
+  const question = [`Apply this plan to cluster ${cluster.name}`, ...losses].join(", and ");
+  // An earlier plan of this run may have changed machines.
+  return requireUserConfirmation(context, question, "this plan was not applied");
 }
 
 const formatNextSteps = ({ file }: ApplyOptions, kubeconfig: string): string =>

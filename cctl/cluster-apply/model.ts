@@ -2,7 +2,7 @@
 import type { ApplyAnswer, KubernetesNodeChange, ResetAnswer, ResetBody } from "../../api/wire.ts";
 import type { ClusterFile, ClusterMachine } from "../../config/cluster/model.ts";
 import type { Document } from "../../config/document.ts";
-import { type AppError, formatError } from "../../lib/core/app-error.ts";
+import { type AppError, flattenError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { NodeApiEndpoint } from "../../lib/core/node-address.ts";
 import type { NodeClient } from "../client/client.ts";
@@ -236,9 +236,4 @@ export const planProblem = (code: string, message: string, hint: string, ...more
   hint: [hint, ...more].join("; "),
 });
 
-export function problemFromError(error: AppError): Finding {
-  const { hint, ...rest } = error;
-  const [message = "", ...below] = formatError(rest).split("\n");
-  const details = below.map((line) => line.replace(/^ {2}/, ""));
-  return { severity: "error", code: error.code, path: "", message, details, ...(hint !== undefined && { hint }) };
-}
+export const problemFromError = (error: AppError): Finding => ({ severity: "error", path: "", ...flattenError(error) });

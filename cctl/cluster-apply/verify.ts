@@ -53,6 +53,14 @@ export async function verifyMachines(session: ApplySession, plan: ClusterPlan): 
   });
 }
 
+/** A dry run does not wait for health, but must not pass over a machine that would fail the real run. */
+export function warnAboutUnhealthyMachines({ context, request }: ApplySession, { machines }: ClusterPlan): void {
+  for (const { label, status, document } of machines.filter((one) => one.status.bootstrapped)) {
+    for (const problem of evaluateMachineHealth(status, { before: status, document, skip: request.skip }).problems)
+      context.io.err(`${escapeControlChars(`${label}: warning: not healthy: ${problem}`)}\n`);
+  }
+}
+
 /** A machine may have taken another address since it was found. */
 async function reconnect(
   { context }: ApplySession,

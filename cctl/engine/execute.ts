@@ -1,5 +1,5 @@
 /** Checks and executes a list of phases, and reports what a run that stopped has changed. */
-import { type AppError, appError, formatError, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
+import { type AppError, appError, flattenError, formatError, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import type { NodeFailure } from "./for-each-node.ts";
@@ -50,13 +50,9 @@ export async function executePhases<P extends Phase>(
 
 /** Returns the error of a run that stopped. It ends with what changed on each node, and then with how to go on. */
 export function withChangeRecord(error: AppError, changes: ChangeRecord, fallbackHint?: string): AppError {
-  const { hint = fallbackHint, ...rest } = error;
-  const [message = "", ...below] = formatError(rest).split("\n");
-  const details = below.map((line) => line.replace(/^ {2}/, ""));
-  const more = hint === undefined ? {} : { hint };
-  return changes.isEmpty()
-    ? appError(error.code, message, { details: [...details, "nothing was changed on any node"], ...more })
-    : appError(error.code, message, { details: [...details, ...changes.format()], ...more });
+  const { hint = fallbackHint, details, ...rest } = flattenError(error);
+  const record = changes.isEmpty() ? ["nothing was changed on any node"] : changes.format();
+  return { ...rest, details: [...details, ...record], ...(hint !== undefined && { hint }) };
 }
 
 /** Returns the first failure of a loop, for errors that name their node already. The others become its details. */

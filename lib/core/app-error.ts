@@ -43,6 +43,13 @@ export function formatError(error: AppError): string {
   return [chain.join(": "), ...below].join("\n");
 }
 
+/** Folds an error's causes into its own message and details, so that further details can follow theirs. */
+export function flattenError({ hint, ...error }: AppError): AppError & { readonly details: readonly string[] } {
+  const [message = "", ...below] = formatError(error).split("\n");
+  const details = below.map((line) => line.replace(/^ {2}/, ""));
+  return { code: error.code, message, details, ...(hint !== undefined && { hint }) };
+}
+
 /** Removes the full stop from a tool's message, so that more text can follow it. */
 export const stripTrailingPeriod = (text: string): string => text.replace(/(?<=[a-z])\.$/, "");
 

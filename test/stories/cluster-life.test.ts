@@ -245,6 +245,14 @@ describe("--replace", () => {
     expect<unknown>([site.log, site.documentOf(name)?.role]).toEqual([log, role]);
   });
 
+  test("says that the reset has happened if the operator declines the second plan", async () => {
+    await create(["c1", "w1"]);
+    site.write(["c1", "w1"], "", { w1: { role: "controller" } });
+    const { err } = await site.apply("--replace w1", { answers: ["y", "n"] });
+    expect(err).toContain("  w1: reset; removed from the cluster\n");
+    expect(err).not.toContain("nothing was changed");
+  });
+
   test("resets no machine whose secrets are not at hand", async () => {
     await create(["c1", "w1"]);
     const registries = [{ host: "r.example.net", user: "u", passwordFrom: { file: "/etc/corium/secrets/registry" } }];
@@ -336,6 +344,7 @@ describe("the result", () => {
     await create(THREE);
     await site.node("c3").machine.systemd.stop("k0scontroller.service");
     expect(await refuse()).toMatch(/c3 is not healthy\n {2}c3: k0s: .* is not active[^]*hint: cctl status c3/);
+    expect(await apply("--dry-run")).toContain("c3: warning: not healthy: k0s: ");
   });
 
   test("lists the changes of an earlier phase when a later one fails", async () => {
