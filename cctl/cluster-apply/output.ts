@@ -77,14 +77,21 @@ export function formatClusterPlan(plan: ClusterPlan, paint: Colorizer): string {
   return `${sections.flatMap((lines) => (lines.length === 0 ? [] : lines.join("\n"))).join("\n\n")}\n`;
 }
 
+function explainMissingReset({ flag, member }: Departure, { machines }: ClusterPlan): string {
+  if (flag === "remove")
+    return "it is down, so it is not reset; if it ever starts again, run this command again to reset it";
+  const machineID = member?.node?.machineID;
+  if (machineID !== undefined && machines.some(({ status }) => status.machineID === machineID))
+    return "it has been reset, but is still a member of the cluster";
+  return "it does not respond, so it is not reset; if it ever starts again with its old data, power it off and wipe its system disk";
+}
+
 function formatDeparture(one: Departure, plan: ClusterPlan, paint: Colorizer): readonly string[] {
-  const { label, pin, flag, reset, member, problems } = one;
+  const { label, pin, reset, member, problems } = one;
   const isInPlace = plan.machines.some((machine) => machine.label === label && machine.action === "replace");
   const goal = problems.length > 0 ? paint("refused", "red") : isInPlace ? "reset, then join again" : "remove";
-  const afterRestart =
-    flag === "remove" ? "run this command again to reset it" : "power it off and wipe its system disk";
   const notes = [
-    ...(reset === undefined ? [`it is down, so it is not reset; if it ever starts again, ${afterRestart}`] : []),
+    ...(reset === undefined ? [explainMissingReset(one, plan)] : []),
     ...(reset !== undefined && member?.node !== undefined && !canDrain(plan, one)
       ? ["its pods are stopped without a drain, because it is not Ready or no other node can take them"]
       : []),

@@ -1,6 +1,6 @@
 /** Executes the phases that take machines out of the cluster. Each can be repeated after an interruption. */
 import { type AppError, hasErrorCode } from "../../lib/core/app-error.ts";
-import type { Result } from "../../lib/core/result.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
 import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
 import { resetNode } from "../client/reset-node.ts";
 import { failuresToResult } from "../engine/execute.ts";
@@ -56,12 +56,14 @@ export async function removeMembers(
   { nodes }: DeparturePhase<"remove-members">,
 ): Promise<Result<void, AppError>> {
   const work = async (node: Departure): Promise<Result<unknown, AppError>> => {
+    const released = await releaseName(session, node);
+    if (!released.ok) return released;
     const removed = await removeMember(run, node, {
       retryForMs: REMOVAL_TIMEOUT_MS,
       waitsFor: ["alive"],
       onWait: () => run.report(node.label, "waiting for the cluster to see it as down"),
     });
-    return removed.ok ? releaseName(session, node) : removed;
+    return removed.ok ? recordDeparture(session, node) : removed;
   };
   // etcd changes one member at a time.
   const batchSize = nodes.some(({ member }) => member?.isController === true) ? 1 : MAX_CONCURRENT_NODES;
@@ -69,13 +71,22 @@ export async function removeMembers(
   return failuresToResult(failures, (label) => `failed to remove ${label} from the cluster`);
 }
 
-/** A dead machine stays in the local node list, so that it can be reset if it starts again. Its successor gets its name. */
+/**
+ * A dead machine stays in the local node list, so that it can be reset if it starts again. Its successor gets its name.
+ * This comes before the removal, because a run that follows an interruption finds no trace of a removed member.
+ */
 async function releaseName(
-  { context: { store, clock }, record, cluster }: ApplySession,
-  { name, pin, flag, client, recordAfter }: Departure,
+  { context: { store, clock } }: ApplySession,
+  { pin, flag, client }: Departure,
+): Promise<Result<void, AppError>> {
+  const hasSuccessor = flag === "replace" && client === undefined;
+  return hasSuccessor && pin !== undefined ? store.rename(pin.address, undefined, clock) : ok(undefined);
+}
+
+function recordDeparture(
+  { record, cluster }: ApplySession,
+  { name, recordAfter }: Departure,
 ): Promise<Result<unknown, AppError>> {
   const names = [...cluster.machines.map((machine) => machine.name), ...Object.keys(record.get().machines)];
-  const saved = await record.save([[names.find((each) => each.toLowerCase() === name) ?? name, recordAfter]]);
-  const hasSuccessor = flag === "replace" && client === undefined;
-  return saved.ok && hasSuccessor && pin !== undefined ? store.rename(pin.address, undefined, clock) : saved;
+  return record.save([[names.find((each) => each.toLowerCase() === name) ?? name, recordAfter]]);
 }

@@ -1,7 +1,7 @@
 /** Single cases of bad luck during `cctl cluster apply`. Every run is also checked against invariants.ts. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { powerOff, powerOn } from "./cluster.ts";
-import { type ChooseFault, type Fault, enrollMachines } from "./process.ts";
+import { type ChooseFault, type Fault, enrollMachines, runProcess } from "./process.ts";
 import { createRunningCluster } from "./running-cluster.ts";
 
 setDefaultTimeout(120_000);
@@ -121,4 +121,24 @@ test("treats a skipped controller as one although the file makes it a worker", a
   file.revisions.manifest += 1;
   expect((await apply("--replace m3 --skip m3")).output).toContain("hint: start m3 and leave out --skip");
   expect((await apply("--replace m3")).status).toBe(0);
+});
+
+test("gives a dead machine's local name to its successor, although the run that removed it was killed", async () => {
+  const site = await createRunningCluster({ workers: 1 });
+  powerOff(site.cluster, site.machine("m2"));
+  site.deleteFromFile("m2");
+  for (const machine of await enrollMachines(site, ["m2"])) site.file.entries.push({ machine, role: "worker" });
+  await site.apply("--replace m2", strike(["remove-node on m1", "kill-after"]));
+  expect((await site.apply("--replace m2")).status).toBe(0);
+  const { output } = await runProcess(site, "nodes --offline");
+  expect(output.match(/^m2 +[\d.]+/gm)).toEqual([expect.stringContaining(site.machine("m2").host)]);
+});
+
+test("does not advise wiping a machine that a killed run has reset for its new role", async () => {
+  const { file, apply } = await createRunningCluster({ workers: 1 });
+  for (const entry of file.entries.slice(1)) entry.role = "controller";
+  await apply("--replace m2", strike(["remove-node on m1", "kill-before"]));
+  const { status, output } = await apply("--replace m2");
+  expect([status, output]).toEqual([0, expect.stringContaining("it has been reset, but is still a member")]);
+  expect(output).not.toContain("wipe");
 });
