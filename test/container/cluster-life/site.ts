@@ -59,7 +59,10 @@ const inShopPod = (site: Site, controller: string, script: string): Promise<stri
 
 /** Starts a pod that writes to a volume on the Node `nodeName`. The simulator runs no pods, so this needs a real k0s. */
 export async function startPodWithVolume(site: Site, controller: string, nodeName: string): Promise<void> {
-  await site.node(controller).kubectl(["apply", "-f", "-"], `---\n${renderVolumeChart(nodeName)}`);
+  // A new cluster may still lack its default namespace, and SQLite may be busy with the system's own objects.
+  await eventually("the pod and its volume to be created", () =>
+    site.node(controller).kubectl(["apply", "-f", "-"], `---\n${renderVolumeChart(nodeName)}`),
+  );
   await inShopPod(site, controller, `echo ${VOLUME_CONTENT} | tee /data/orders`);
 }
 
