@@ -39,6 +39,8 @@ export async function followOperationUntilGone<Gone = never>(
     /** The hint that tells an interrupted user how to resume following. */
     readonly hint?: string;
     readonly gone?: (last: Operation | undefined, streamed: Result<unknown, AppError>) => Gone | undefined;
+    /** Is called whenever the node fails to respond. The progress line says so only on a terminal. */
+    readonly onSilence?: (() => void) | undefined;
   },
 ): Promise<Result<Operation | Gone, AppError>> {
   const show = createProgressLine(context);
@@ -76,11 +78,9 @@ export async function followOperationUntilGone<Gone = never>(
     }
     // Nodes of the first release send no heartbeat and are silent during a long step, so reconnect without reporting
     // them as unreachable.
-    show(
-      streamed.ok || (hasLines && !hasHeartbeats)
-        ? formatOperationProgress(last)
-        : `waiting for ${client.label} to respond again`,
-    );
+    const isSilent = !streamed.ok && !(hasLines && !hasHeartbeats);
+    show(isSilent ? `waiting for ${client.label} to respond again` : formatOperationProgress(last));
+    if (isSilent) options.onSilence?.();
     await context.clock.sleep(reconnectIntervalMs, context.io.signal);
     if (context.io.signal.aborted) {
       show(undefined);

@@ -6,6 +6,12 @@ import type { CctlContext } from "../cli/context.ts";
 import type { ApiResponse, NodeClient } from "./client.ts";
 import { followOperationUntilGone } from "./follow.ts";
 
+interface ResetListeners {
+  readonly onAccepted?: (response: ApiResponse) => void;
+  /** Is called whenever the node fails to respond before its reset has finished. */
+  readonly onSilence?: () => void;
+}
+
 /**
  * Sends a reset, whose `body.confirm` must be the node's host name, and follows it until the node erases itself. The
  * node has yet to reboot when this returns.
@@ -14,14 +20,14 @@ export async function resetNode(
   context: CctlContext,
   client: NodeClient,
   body: ResetBody,
-  onAccepted?: (response: ApiResponse) => void,
+  { onAccepted, onSilence }: ResetListeners = {},
 ): Promise<Result<ResetAnswer, AppError>> {
   const response = await client.post("/v1/lifecycle/reset", body);
   if (!response.ok) return err(explainResetRefusal(response.error, client));
   onAccepted?.(response.value);
   const answer = response.value.json;
   if (answer.operation === undefined) return ok(answer);
-  const followed = await followReset(context, client, answer.operation);
+  const followed = await followReset(context, client, answer.operation, onSilence);
   return followed.ok ? ok(answer) : followed;
 }
 
@@ -39,9 +45,15 @@ export function explainResetRefusal(error: AppError, client: NodeClient): AppErr
  * Follows a reset. The reset erases its own operation record, so it counts as successful once its last steps have
  * started.
  */
-async function followReset(context: CctlContext, client: NodeClient, id: string): Promise<Result<unknown, AppError>> {
+async function followReset(
+  context: CctlContext,
+  client: NodeClient,
+  id: string,
+  onSilence: ResetListeners["onSilence"],
+): Promise<Result<unknown, AppError>> {
   return followOperationUntilGone(context, client, id, {
     name: `the reset of ${client.label}`,
+    onSilence,
     gone(last, streamed) {
       const isErasingFiles =
         last?.steps.some(({ id: step, state }) => step === "reset:files" && state !== "pending") ?? false;

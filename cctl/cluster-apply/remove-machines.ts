@@ -35,8 +35,14 @@ export async function resetMachines(
       const { client, reset } = node;
       if (client === undefined || reset === undefined) throw new Error(`${node.label} has no planned reset`);
       run.report(node.label, "resetting");
-      const onAccepted = (): void => run.changes.set(node, "reset", "started");
-      const result = await resetNode(run.context, client, reset.body, onAccepted);
+      const result = await resetNode(run.context, client, reset.body, {
+        onAccepted: () => run.changes.set(node, "reset", "started"),
+        onSilence: () =>
+          run.report(
+            node.label,
+            "waiting for it to respond again; if it is off for good, press Ctrl-C and run the command again",
+          ),
+      });
       if (!result.ok) {
         if (hasErrorCode(result.error, "unreachable", "interrupted"))
           run.changes.set(node, "reset", "may have started");

@@ -72,7 +72,7 @@ export function checkClusterIsReachable(
   if (leaving !== "" && skipped.length === 0) {
     const message = `cannot remove or replace ${leaving}: no controller in the file is in service`;
     const hint =
-      "list a controller that stays; the last one needs a restore onto its successor: cctl restore ADDR BACKUP";
+      "list a controller that stays, or leave out the flag to create a new cluster; the last one needs a restore onto its successor: cctl restore ADDR BACKUP";
     return [planProblem("last-controller", message, hint)];
   }
   if (skipped.length === 0) return [];

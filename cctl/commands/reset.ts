@@ -75,8 +75,11 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
       "declined",
       `the confirmation does not match the host name ${escapeControlChars(plan.hostname)}; nothing was done`,
     );
-  const done = await resetNode(context, client.value, { ...body, confirm: typed.trim() }, (response) =>
-    printResponseUnlessText(context, response),
+  const done = await resetNode(
+    context,
+    client.value,
+    { ...body, confirm: typed.trim() },
+    { onAccepted: (response) => printResponseUnlessText(context, response) },
   );
   if (!done.ok) return done;
   if (isText)

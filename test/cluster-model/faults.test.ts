@@ -142,3 +142,10 @@ test("does not advise wiping a machine that a killed run has reset for its new r
   expect([status, output]).toEqual([0, expect.stringContaining("it has been reset, but is still a member")]);
   expect(output).not.toContain("wipe");
 });
+
+test("says what it waits for when a machine falls silent during its reset", async () => {
+  const { apply, deleteFromFile } = await createRunningCluster({ workers: 1 });
+  deleteFromFile("m2");
+  const { output } = await apply("--remove m2", strike(["operations/ID on m2", "lost-request"]));
+  expect(output).toMatch(/m2 +waiting for it to respond again/);
+});
