@@ -68,7 +68,9 @@ export async function expectHandoverWaitsForCommand(fleet: HaFleet): Promise<voi
       const found = (await waitForFleetStatus(fleet, name)).handover;
       return found?.reason === "Synced" && found;
     });
-    expect(handover.message).toContain(`\`cctl handover ${FLEET_CONTROLLERS.join(" ")}\``);
+    expect(handover.message).toContain(
+      `\`cctl handover CONTROLLER…\` with the addresses of ${FLEET_CONTROLLERS.join(", ")} `,
+    );
     expect(handover.warning).toContain("each time k0s starts, it reapplies the bootstrap manifest site-cni");
   }
   for (const name of FLEET_CONTROLLERS)
