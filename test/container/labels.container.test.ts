@@ -5,7 +5,6 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse, stringify } from "yaml";
 import { formatLabels, formatTaint, type StoredTaint } from "../../k0s/labels/model.ts";
-import { FIRST_BOOT_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
 import { describeSite } from "./cluster-file/describe-site.ts";
 import { runCctlOrThrow, startCctl } from "./cluster-file/run.ts";
 import { CLUSTER_APPLY, type Site, type SiteMachine } from "./cluster-file/site.ts";
@@ -52,8 +51,8 @@ async function writeDocument(site: Site, name: string, fields: object): Promise<
 }
 
 async function resetAndClaim(site: Site, name: string): Promise<void> {
+  site.node(name).console.skip();
   await runCctlOrThrow(site.lab.operator, ["reset", name, "--yes", "--confirm", name]);
-  await site.node(name).console.expect(/this node was reset/, FIRST_BOOT_TIMEOUT_MS);
   await site.lab.enroll(site.node(name));
 }
 

@@ -26,5 +26,6 @@ registerIsolationCases(lab, node, linksBefore);
 // A restore waits for the workload, so it comes before the gate's cases, which leave broken pods behind.
 registerSqliteBackupCase(lab, node);
 registerGateCases(lab, node);
-registerEtcdBackupCases(lab);
+// A revocation must reach every node, so it comes before the etcd cases, which leave a node without its daemon.
 registerKeepClaimCase(lab, node, SOLO.number);
+registerEtcdBackupCases(lab);
