@@ -97,8 +97,8 @@ function withPlannedMove(
 }
 
 /**
- * Recognizes a move whose cctl was interrupted: the unconfirmed change has started k0s although the recorded address is
- * gone, or a machine named in `--move` responds at a static address that its confirmed links do not give it.
+ * Detects a move that was applied but never confirmed. Either the pending change restarted k0s although the node lost
+ * its recorded address, or a machine named in `--move` responds at a static address that only the new document assigns.
  */
 function hasUnconfirmedMove(one: PlannedMachine, confirmed: Document, host: string, request: ApplyRequest): boolean {
   if (one.pending === undefined) return false;

@@ -84,7 +84,7 @@ export async function startSimEtcd(options: {
   const address = stringAtPath(config, "spec", "storage", "etcd", "peerAddress");
   const listed = readSimEtcdMembers(dataDir);
   const listenUrl = formatSimPeerUrl(address);
-  // A member that has moved, or a sole one that was restored, is listed at its old address until that is updated.
+  // After a move or a restore, the member list still has the old address of this member until Corium updates it.
   const listedUrl = (listed.length === 1 ? listed[0] : listed.find((member) => member.name === name))?.url;
   const findOwnUrl = (members: SimEtcdMemberList): string =>
     members.some(({ url }) => url === listenUrl) ? listenUrl : (listedUrl ?? listenUrl);
