@@ -37,13 +37,14 @@ function xorriso(...args: string[]): string {
 
 function buildSmallIso(
   name: string,
-  { label = "CORIUM", grubConfig = "initrd /corium/media.img", isSigned = false } = {},
+  { label = "CORIUM", grubConfig = "initrd /corium/media.img", isSigned = false, grubConfigLink = "" } = {},
 ): string {
   rmSync(at("tree"), { recursive: true, force: true });
   if (isSigned) put("tree/corium/initrd.sig", "");
   for (const file of ["corium/vmlinuz", "corium/initrd", "corium/root.img", "boot/grub/eltorito.img"])
     put(`tree/${file}`, new Uint8Array(4096));
-  put("tree/boot/grub/grub.cfg", grubConfig);
+  if (grubConfigLink === "") put("tree/boot/grub/grub.cfg", grubConfig);
+  else symlinkSync(grubConfigLink, at("tree/boot/grub/grub.cfg"));
   xorriso(
     "-as",
     "mkisofs",
@@ -239,4 +240,12 @@ test.each([
   const { text } = await customize(released, `encrypted-${role}.iso`, "--config", file);
   expect(text).toMatch(new RegExp(`needs a recovery key[^]*${advice}[^]*wrote [^]*cctl enroll`));
   expect(text).not.toContain("WITHOUT ASKING");
+});
+
+test.each([
+  ["a link", { grubConfigLink: put("outside.cfg", "initrd /corium/media.img") }],
+  ["larger than 1 MiB", { grubConfig: "#".repeat(1024 * 1024 + 1) }],
+])("refuses an ISO whose grub.cfg is %s", async (_, options) => {
+  const { status, text } = await customize(buildSmallIso("odd.iso", options), "odd-out.iso", "--kernel-arg", "nosmt");
+  expect([status, text]).toEqual([1, expect.stringContaining("grub.cfg is not a regular file of at most 1 MiB")]);
 });
