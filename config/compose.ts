@@ -8,6 +8,9 @@ import type { Alias, Document as YamlDocument, Node } from "yaml";
 /** The maximum nesting depth of YAML values. Handwritten documents never reach it, and it keeps recursion bounded. */
 export const MAX_YAML_DEPTH = 100;
 
+/** The most text that the aliases of one file may stand for, in characters. */
+export const MAX_ALIASED_CHARS = 4 * 1024 * 1024;
+
 export interface ParsedYamlStream<T> {
   readonly kind: "composed";
   readonly documents: readonly T[];
@@ -135,4 +138,27 @@ export function resolveAliases(document: YamlDocument.Parsed): ReadonlyMap<Alias
   }
   walk(document.contents);
   return aliases;
+}
+
+/** Returns each alias's offset and the number of characters that it stands for, without expanding anything. */
+export function measureAliases(
+  document: YamlDocument.Parsed,
+): readonly { readonly offset: number; readonly chars: number }[] {
+  const aliases = resolveAliases(document);
+  const sizes = new Map<unknown, number>();
+  function measure(node: unknown): number {
+    if (isAlias(node)) return measure(aliases.get(node));
+    if (isScalar(node)) return 1 + (node.source?.length ?? 0);
+    if (isPair(node)) return measure(node.key) + measure(node.value);
+    if (!isMap(node) && !isSeq(node)) return 0;
+    const known = sizes.get(node);
+    if (known !== undefined) return known;
+    // An alias inside its own anchor finds this value.
+    sizes.set(node, Number.POSITIVE_INFINITY);
+    let size = 1;
+    for (const item of node.items) size += measure(item);
+    sizes.set(node, size);
+    return size;
+  }
+  return [...aliases.keys()].map((alias) => ({ offset: alias.range?.[0] ?? 0, chars: measure(alias) }));
 }

@@ -220,3 +220,39 @@ disks:
   expect(paths(text)).toEqual(["disks[0].mountPoint"]);
   expect(findings(text).map(formatFinding).join("\n")).not.toContain("horse");
 });
+
+const repeat = (item: string, count: number): string => `[${Array.from({ length: count }, () => item).join(", ")}]`;
+const withValues = (anchor: string, aliases: string): string =>
+  `role: single\naddons:\n  - name: a\n    chart: oci://example.org/a\n    version: 1.0.0\n    values:\n      a: &a ${anchor}\n      b: ${aliases}\n`;
+const withManifest = (content: string): string =>
+  JSON.stringify({ role: "single", manifests: [{ name: "a", files: [{ name: "a.yaml", content }] }] });
+const toObject = (spec: string): string =>
+  `apiVersion: example.org/v1\nkind: A\nmetadata: { name: a, namespace: a }\nspec: ${spec}\n`;
+
+describe("the expanded size of aliases", () => {
+  const [large, key] = ["x".repeat(100_000), "k".repeat(1000)];
+
+  test.each([
+    ["a string", withValues(large, repeat("*a", 500))],
+    ["a string in a list", withValues(`[${large}]`, repeat("*a", 500))],
+    ["the keys of a map", withValues(`{ ${key}1: 1, ${key}2: 1 }`, repeat("*a", 3000))],
+    ["an alias that is a key", withValues(key, repeat("{ *a : 1 }", 5000))],
+  ])("is limited for %s", (_, text) => {
+    expect(findings(text)).toMatchObject([{ message: "aliases expand to more than 4 MiB", line: 8 }]);
+  });
+
+  test.each([
+    ["a large string", `[&a ${large}, ${repeat("*a", 45)}]`],
+    ["a small manifest", `[&a ${key}, &b ${repeat("*a", 15)}, ${repeat("*b", 15)}]`],
+    ["an alias inside its own anchor", "&a [*a]"],
+  ])("is limited in a manifest, for %s", (_, spec) => {
+    expect(findings(withManifest(toObject(spec)))).toMatchObject([
+      { severity: "error", message: expect.stringContaining("50 times the manifest's size") },
+    ]);
+  });
+
+  test("may be several times the size of the document", () => {
+    expect(paths(withValues(large, repeat("*a", 10)))).toEqual([]);
+    expect(paths(withManifest(toObject(`[&a ${key}, ${repeat("*a", 30)}]`)))).toEqual([]);
+  });
+});

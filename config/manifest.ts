@@ -2,12 +2,20 @@
  * Parses a file of Kubernetes manifests, both for `corium validate` and for the comparison when a change is applied.
  */
 import { type Document as YamlDocument, LineCounter, visit } from "yaml";
-import { parseYamlStream, checkYamlDepthAndDuplicates, resolveAliases } from "./compose.ts";
+import {
+  parseYamlStream,
+  checkYamlDepthAndDuplicates,
+  MAX_ALIASED_CHARS,
+  measureAliases,
+  resolveAliases,
+} from "./compose.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
 import { describeYamlError, type LocatedYamlProblem } from "./yaml-error.ts";
 
 const MAX_ALIAS_COUNT = 1000;
+/** A document can hold many manifests, so each one's limit also depends on its own size. */
+const MAX_ALIAS_GROWTH = 50;
 
 /** A position in a manifest. `line` starts at 1. */
 export interface ManifestPosition {
@@ -24,7 +32,8 @@ export type ParsedManifest =
 
 export function parseKubernetesManifest(content: string): ParsedManifest {
   const lines = new LineCounter();
-  const composed = parseYamlStream(content, lines, (document) => readObject(document, content, lines));
+  const aliasBudget = { chars: Math.min(MAX_ALIASED_CHARS, MAX_ALIAS_GROWTH * content.length) };
+  const composed = parseYamlStream(content, lines, (document) => readObject(document, content, lines, aliasBudget));
   if (composed.kind !== "composed") {
     const problem = yamlErrorMessages.syntax("OPEN_BRACKET");
     return composed.kind === "too-deep" ? { kind: "too-deep" } : broken(lines, { problem, offset: composed.offset });
@@ -39,7 +48,12 @@ export function parseKubernetesManifest(content: string): ParsedManifest {
   );
 }
 
-function readObject(document: YamlDocument.Parsed, content: string, lines: LineCounter): ParsedManifest {
+function readObject(
+  document: YamlDocument.Parsed,
+  content: string,
+  lines: LineCounter,
+  aliasBudget: { chars: number },
+): ParsedManifest {
   const [error] = document.errors;
   if (error !== undefined) {
     const found = describeYamlError(document, error, content);
@@ -54,6 +68,10 @@ function readObject(document: YamlDocument.Parsed, content: string, lines: LineC
   if (duplicate !== undefined) {
     const problem = yamlErrorMessages.duplicateKey(positionAt(lines, duplicate.firstAt).line);
     return broken(lines, { problem, offset: duplicate.at });
+  }
+  for (const { offset, chars } of measureAliases(document)) {
+    aliasBudget.chars -= chars;
+    if (aliasBudget.chars < 0) return broken(lines, { problem: yamlErrorMessages.manifestAliasesTooLarge(), offset });
   }
   const start = document.contents?.range?.[0] ?? document.range[0];
   try {

@@ -4,7 +4,7 @@
  */
 import { isAlias, isMap, isPair, isScalar, isSeq, LineCounter } from "yaml";
 import type { Alias, Document as YamlDocument, Node, Pair, YAMLMap } from "yaml";
-import { parseYamlStream, resolveAliases, MAX_YAML_DEPTH } from "./compose.ts";
+import { parseYamlStream, resolveAliases, MAX_ALIASED_CHARS, MAX_YAML_DEPTH } from "./compose.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
 import { valueTypeNames } from "./messages/kinds.ts";
@@ -167,7 +167,7 @@ function decodeDocument(
   const aliases = resolveAliases(document);
   const keys = top.items.map((pair) => (isScalar(pair.key) ? pair.key.value : undefined)).filter(isText);
   const corium = top.items.filter((pair) => isScalar(pair.key) && pair.key.value === "corium");
-  const context: Context = { ...decoder, aliases, positionOf, aliased: { count: 0 } };
+  const context: Context = { ...decoder, aliases, positionOf, aliased: { count: 0, chars: 0 } };
   const [block, duplicate] = corium;
   if (duplicate !== undefined) {
     const line = positionOf(startOffset(block?.key)).line;
@@ -208,7 +208,7 @@ function reportForeignKeys(decoder: Decoder, top: YAMLMap): void {
 interface Context extends Decoder {
   readonly aliases: ReadonlyMap<Alias, Node>;
   readonly positionOf: (offset: number) => TextPosition;
-  readonly aliased: { count: number };
+  readonly aliased: { count: number; chars: number };
 }
 
 function resolveAlias(context: Context, node: Node | null, offset: number): Node | null {
@@ -217,6 +217,11 @@ function resolveAlias(context: Context, node: Node | null, offset: number): Node
   if (target === undefined)
     throw new FatalDecodeError(yamlErrorMessages.aliasWithoutAnchor(), node.range?.[0] ?? offset);
   return target;
+}
+
+function countAliasedText({ aliased }: Context, node: Node | null, offset: number): void {
+  aliased.chars += isScalar(node) ? (node.source?.length ?? 0) : 0;
+  if (aliased.chars > MAX_ALIASED_CHARS) throw new FatalDecodeError(yamlErrorMessages.aliasesTooLarge(), offset);
 }
 
 /**
@@ -236,6 +241,7 @@ function readValue(
   const at = aliasAt ?? (isAlias(rawNode) ? startOffset(rawNode) : undefined);
   if (at !== undefined && ++context.aliased.count > MAX_ALIASED_VALUES)
     throw new FatalDecodeError(yamlErrorMessages.aliasBomb(), at);
+  if (at !== undefined) countAliasedText(context, node, at);
   const value = at ?? (node === null ? (key ?? 0) : startOffset(node));
   const isPlain = isScalar(node) && node.type === "PLAIN" && node.tag === undefined;
   const source = isScalar(node) && typeof node.source === "string" ? { source: node.source, isPlain } : {};
@@ -285,6 +291,7 @@ function readMap(
   for (const pair of map.items as Pair<Node, Node | null>[]) {
     const keyNode = resolveAlias(context, pair.key, at ?? 0);
     const offset = at ?? startOffset(pair.key);
+    if (at !== undefined || isAlias(pair.key)) countAliasedText(context, keyNode, offset);
     const key = isScalar(keyNode) ? keyNode.value : undefined;
     if (typeof key !== "string") {
       const written = isScalar(keyNode) ? (keyNode.source ?? "null") : "?";

@@ -280,3 +280,18 @@ test("the text that is validated grows linearly with the machines, up to the lim
   expect(countBytes(1000)).toBeLessThan(countBytes(20) * 51);
   expect(summarize(buildClusterFileText(1001))).toEqual(["8 value machines"]);
 });
+
+test.each([
+  ["values", Object.fromEntries(Array.from({ length: 2000 }, (_, at) => [`k${at}`, "v"]))],
+  ["text", { k: "v".repeat(100_000) }],
+])("refuses shared blocks whose %s would exceed the limit, before it checks any document", (_, labels) => {
+  const machines = Array.from({ length: 1000 }, (_unused, at) => ({
+    name: `m${at}`,
+    role: at === 0 ? "controller" : "worker",
+    address: `m${at}.example.org`,
+  }));
+  const { findings } = parseClusterFile(JSON.stringify({ all: { node: { labels } }, machines }), options, () => {
+    throw new Error("a document was checked");
+  });
+  expect(findings).toMatchObject([{ path: "machines", message: expect.stringContaining("64 MiB") }]);
+});

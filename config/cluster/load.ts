@@ -25,7 +25,16 @@ import { findMeshAddress } from "./mesh.ts";
 import type { ClusterFile, ClusterMachine, ClusterMesh, MachineEntry } from "./model.ts";
 import { chooseDefaultFounder } from "./render.ts";
 import { clusterFileOutlineSchema, MESH_DEFAULTS } from "./schema.ts";
-import { EMPTY_MAP, getTree, getTreeItems, type MapTree, readTree, type Tree } from "./tree.ts";
+import {
+  EMPTY_MAP,
+  getTree,
+  getTreeItems,
+  type MapTree,
+  measureTree,
+  readTree,
+  type Tree,
+  type TreeSize,
+} from "./tree.ts";
 import { formatWrittenDocument, writeTree } from "./write.ts";
 
 export { isClusterFile } from "./detect.ts";
@@ -37,6 +46,8 @@ export interface ParsedClusterFile extends LimitedFindings {
 
 /** Stands in for the machines' addresses, some of which may be unknown until the machines are found. */
 const PLACEHOLDER_MEMBER = "192.0.2.1";
+/** Every machine's document repeats the shared blocks and is validated on its own, so their total bounds the work. */
+const MAX_SHARED = { chars: 64 * 1024 * 1024, values: 1_000_000 };
 
 type DocumentCheck = (text: string) => Pick<ParsedDocument, "findings" | "document">;
 
@@ -58,7 +69,7 @@ export function parseClusterFile(
     outline && !hasErrors(findings) ? checkMachines(decoded, outline, readTree(text), checkDocument) : undefined;
   const all = finishFindings([...findings, ...(checked?.findings ?? [])], decoded, options.file);
   const limited = limitFindings(explainEncryptedFile(addPasteArtifactHints(all, text), text));
-  return checked === undefined || hasErrors(all)
+  return checked?.cluster === undefined || hasErrors(all)
     ? limited
     : { ...limited, cluster: { ...checked.cluster, ...(options.file && { file: options.file }) } };
 }
@@ -147,10 +158,12 @@ function checkMachines(
   outline: Outline,
   file: Tree,
   checkDocument: DocumentCheck,
-): { readonly findings: readonly Finding[]; readonly cluster: ClusterFile } {
+): { readonly findings: readonly Finding[]; readonly cluster?: ClusterFile } {
   const mesh: ClusterMesh | undefined = outline.mesh && { ...MESH_DEFAULTS, ...outline.mesh };
   const problems: DocumentProblem[] = [];
   const entries = mergeMachines(outline, file, mesh, (problem) => problems.push(problem));
+  if (entries === undefined)
+    return { findings: [toFileFinding(decoded, { ...clusterFileMessages.documentsTooLarge(), path: ["machines"] })] };
   const founder = chooseDefaultFounder(entries);
   const found: MachineFinding[] = [];
   const positionOf = (path: DocumentFieldPath) => decoded.positionOf(locateProblem(decoded, { path, code: "" }));
@@ -185,18 +198,24 @@ function checkMachines(
   };
 }
 
+/** Returns undefined if the documents would be too large. */
 function mergeMachines(
   outline: Outline,
   file: Tree,
   mesh: ClusterMesh | undefined,
   report: (problem: DocumentProblem) => void,
-): readonly MachineEntry[] {
+): readonly MachineEntry[] | undefined {
   const blockOf = (parent: Tree | undefined, key: string): MapTree => {
     const block = getTree(parent, key);
     return block?.kind === "map" ? block : EMPTY_MAP;
   };
   const controllers = mergeBlocks(blockOf(file, "all"), blockOf(file, "controllers"), report);
   const workers = mergeBlocks(withoutControllerFields(blockOf(file, "all")), blockOf(file, "workers"), report);
+  const workerCount = outline.machines.filter(({ role }) => role === "worker").length;
+  const [worker, controller] = [measureTree(workers), measureTree(controllers)];
+  const isOver = (unit: keyof TreeSize): boolean =>
+    worker[unit] * workerCount + controller[unit] * (outline.machines.length - workerCount) > MAX_SHARED[unit];
+  if (isOver("chars") || isOver("values")) return undefined;
   const trees = getTreeItems(getTree(file, "machines"));
   return outline.machines.map(({ name, role, address, mac }, index) => {
     const own = blockOf(trees[index], "document");

@@ -91,6 +91,23 @@ export function toPlainValue(tree: Tree | undefined): unknown {
   return objectFromEntriesSafely([...tree.entries].map(([key, item]) => [key, toPlainValue(item)]));
 }
 
+export interface TreeSize {
+  readonly values: number;
+  /** The total length of the keys and scalars. */
+  readonly chars: number;
+}
+
+export function measureTree(tree: Tree): TreeSize {
+  if (tree.kind === "scalar") return { values: 1, chars: (tree.spelling ?? String(tree.value)).length };
+  let [values, chars] = [1, 0];
+  for (const [key, child] of tree.kind === "map" ? tree.entries : tree.items.entries()) {
+    const size = measureTree(child);
+    values += size.values;
+    chars += String(key).length + size.chars;
+  }
+  return { values, chars };
+}
+
 export const isNullTree = (tree: Tree | undefined): boolean => tree?.kind === "scalar" && tree.value === null;
 
 /** Returns true for a key with nothing after its colon, as opposed to an explicit `null`. */

@@ -14,6 +14,12 @@ export const clusterFileMessages = {
       "this is not a cluster file: it has no machines list",
       "`cctl cluster init` writes a cluster file to start from; send one node's document with `cctl apply NODE -f FILE`",
     ),
+  documentsTooLarge: (): ValidationProblem =>
+    problem(
+      "value",
+      "the shared blocks add up to more than 64 MiB or 1,000,000 values over all machines",
+      "move large values to the machines that need them",
+    ),
   noMachines: (): ValidationProblem =>
     problem(
       "missing",

@@ -53,6 +53,18 @@ export const yamlErrorMessages = {
     problem("not-yaml", "an alias (*name) refers to an undefined anchor", "quote values that start with *"),
   aliasBomb: (): ValidationProblem =>
     problem("not-yaml", "aliases expand to more than 10,000 values", "write the values out instead of using aliases"),
+  aliasesTooLarge: (): ValidationProblem =>
+    problem(
+      "not-yaml",
+      "aliases expand to more than 4 MiB",
+      "use fewer aliases of large values; in a cluster file, move shared values to all, controllers or workers",
+    ),
+  manifestAliasesTooLarge: (): ValidationProblem =>
+    problem(
+      "value",
+      "aliases expand to more than 4 MiB or 50 times the manifest's size",
+      "use fewer aliases of large values",
+    ),
   manifestAliasBomb: (): ValidationProblem =>
     problem("value", "aliases expand to too many values", "write the values out instead of using aliases"),
   tooDeep: (code: "not-yaml" | "value" = "not-yaml"): ValidationProblem =>

@@ -34,6 +34,8 @@ const decodeSamples: Samples<typeof yamlErrorMessages> = {
   secondDocument: [[]],
   aliasWithoutAnchor: [[]],
   aliasBomb: [[]],
+  aliasesTooLarge: [[]],
+  manifestAliasesTooLarge: [[]],
   manifestAliasBomb: [[]],
   tooDeep: [[]],
   syntax: [
@@ -368,6 +370,7 @@ const firewallSamples: Samples<typeof firewallMessages> = {
 const clusterFileSamples: Samples<typeof clusterFileMessages> = {
   notADocument: [[]],
   notAClusterFile: [[]],
+  documentsTooLarge: [[]],
   noMachines: [[]],
   address: [["192.0.2.11/24"]],
   mistypedIp: [["192.0.2.011"]],
