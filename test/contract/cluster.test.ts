@@ -3,6 +3,7 @@
  * Tests several simulated controllers on loopback: joining, leader election, the leader's charts and loss of quorum.
  */
 import { afterEach, describe, expect } from "bun:test";
+import { parseJoinToken } from "../../config/token.ts";
 import { parseK0sLeader } from "../../k0s/cluster/parse.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
@@ -43,6 +44,27 @@ describe("controllers", () => {
       expect(["c1", "c2"]).toContain(leader ?? "");
       expect((await leases(b)).leader).toBe(leader ?? "");
       await running.stop();
+    },
+    60_000,
+  );
+
+  testNeeding(
+    ["the stand-in"],
+    "accept a join token as soon as another controller has created it",
+    async () => {
+      const [a, b] = [await controller(1), await controller(2)];
+      await a.start();
+      await b.start(await a.token());
+      await until("both leases", async () => (await leases(b)).names === "k0s-ctrl-c1,k0s-ctrl-c2");
+      const routes = { worker: "6443/version", controller: "9443/v1beta1/ca" };
+      for (const role of ["worker", "controller", "worker", "controller"] as const) {
+        const token = parseJoinToken(await a.token(role));
+        const response = await fetch(`https://${b.address}:${routes[role]}`, {
+          headers: { authorization: `Bearer ${token?.bearer.reveal()}` },
+          tls: { ca: token?.certificateAuthority ?? "" },
+        });
+        expect([role, response.status]).toEqual([role, 200]);
+      }
     },
     60_000,
   );

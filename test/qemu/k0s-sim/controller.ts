@@ -12,6 +12,7 @@ import { publishEtcdMemberObject } from "./etcd/announce.ts";
 import { controllerShutdownMs } from "./shutdown-time.ts";
 import { createSimGarbageCollector } from "./garbage.ts";
 import { createSimHelmController } from "./helm/extension.ts";
+import { findBootstrapTokenRole } from "./api-server.ts";
 import { joinSimControlPlane, startSimJoinApi } from "./join.ts";
 import { listSimListenAddresses, alwaysConnectedTunnel, startSimKonnectivityServer } from "./konnectivity/server.ts";
 import { createKonnectivitySettingsWriter } from "./konnectivity/settings.ts";
@@ -117,10 +118,16 @@ export async function runSimController(argv: readonly string[]): Promise<void> {
   for (const address of listSimListenAddresses(config, isBoundToAddress)) {
     const host = address === undefined ? {} : { host: address };
     const hasLeader = (): boolean => cluster.leader() !== undefined;
+    // Another controller may have created the token since this one last copied the leader's objects.
+    const waitForToken = async (token: string | undefined): Promise<void> => {
+      if (token !== undefined && findBootstrapTokenRole(store, token) === undefined) await cluster.catchUp();
+    };
     const joinPort = numberAtPath(config, 9443, "spec", "api", "k0sApiPort");
     listeners.push(
-      await startSimTlsServer({ port, pair: pki.server, ca: pki.ca.cert, ...host }, handleRequest),
-      await startSimJoinApi({ port: joinPort, dataDir, pki, store, hasLeader, peerAddress, ...host }),
+      await startSimTlsServer({ port, pair: pki.server, ca: pki.ca.cert, ...host }, (call) =>
+        waitForToken(call.bearer).then(() => handleRequest(call)),
+      ),
+      await startSimJoinApi({ port: joinPort, dataDir, pki, store, hasLeader, waitForToken, peerAddress, ...host }),
     );
   }
   writeSimLog("info", `listening on port ${port}`, "kube-apiserver");

@@ -38,6 +38,7 @@ export async function startSimJoinApi(options: {
   readonly pki: SimClusterPki;
   readonly store: SimObjectStore;
   readonly hasLeader: () => boolean;
+  readonly waitForToken: (token: string | undefined) => Promise<void>;
   /** The address on which this controller's etcd listens. */
   readonly peerAddress: string;
   readonly host?: string;
@@ -50,6 +51,7 @@ export async function startSimJoinApi(options: {
     async (call) => {
       // k0s verifies the token with the API server, which does not respond without a quorum.
       while (!hasLeader()) await Bun.sleep(500);
+      await options.waitForToken(call.bearer);
       if (call.bearer === undefined || findBootstrapTokenRole(store, call.bearer) !== "controller")
         return { status: 401, json: { message: "Unauthorized" } };
       if (call.method === "GET" && call.path === "/v1beta1/ca")

@@ -42,6 +42,8 @@ export interface SimEtcdCluster {
   hasLeft(): boolean;
   /** Returns the API URLs of the other members that responded to the last poll. */
   others(): readonly string[];
+  /** Waits for a poll that starts after this call, so that a follower has the leader's earlier writes. */
+  catchUp(): Promise<void>;
   /** Promotes learners to voting members. The k0s leader must call this periodically. */
   promote(): void;
   /** Stops the member. Call this only after all writers have stopped. */
@@ -70,6 +72,7 @@ export const singleNodeEtcdStub: SimEtcdCluster = {
   leader: () => ({}),
   hasLeft: () => false,
   others: () => [],
+  catchUp: () => Promise.resolve(),
   promote: () => undefined,
   stop: () => Promise.resolve(),
 };
@@ -238,11 +241,16 @@ export async function startSimEtcd(options: {
   }
 
   await poll();
+  let nextPoll = Promise.withResolvers<void>();
   void (async () => {
     while (isRunning) {
       await Bun.sleep(POLL_INTERVAL_MS);
+      const current = nextPoll;
+      nextPoll = Promise.withResolvers();
       if (isRunning) await poll().catch((error: unknown) => writeSimLog("warning", String(error), "etcd"));
+      current.resolve();
     }
+    nextPoll.resolve();
   })();
   const nowMs = createScaledClock();
   while (leader === undefined) {
@@ -255,6 +263,7 @@ export async function startSimEtcd(options: {
     leader: () => leader,
     hasLeft: () => isRemoved,
     others: () => others,
+    catchUp: () => (isLeader ? Promise.resolve() : nextPoll.promise),
     promote: () => {
       if (isLeader) promotion.promote();
     },
