@@ -189,3 +189,13 @@ test("a failed build of the image fails the run", async () => {
   });
   expect(outcome).toMatchObject({ status: 1, ran: [], text: expect.stringContaining("no space left") });
 });
+
+test("the end of a run repeats the first error of a failed file", async () => {
+  const { repository } = createTemporaryRepository({
+    "a.test.ts": fileWith({ a: "throw new Error(`cause ${1}`);", b: "throw new Error(`cause ${2}`);" }),
+    "c.test.ts": fileWith({ c: "" }),
+  });
+  const end = (await run(repository, [])).text.split("first failure in a.test.ts:")[1];
+  expect(end).toContain("error: cause 1");
+  expect(end).not.toContain("error: cause 2");
+});

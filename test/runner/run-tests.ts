@@ -23,7 +23,7 @@ import {
 import { type TestFileRun, type TestFileRunOptions, runTestFile } from "./run-file.ts";
 import { runInSharedProcess } from "./run-shared.ts";
 import { runTestSchedule } from "./schedule.ts";
-import { formatSlowestFiles, printTotals, type TestSummaryContext } from "./summary.ts";
+import { formatFirstFailure, formatSlowestFiles, printTotals, type TestSummaryContext } from "./summary.ts";
 
 export interface TestRunContext extends TestSummaryContext {
   readonly repository: string;
@@ -91,6 +91,7 @@ export async function runTests(choice: TestSelection, context: TestRunContext): 
     )
       results.set(file.path, result);
   }
+  const failures: string[] = [];
   const reused = results.size;
   if (reused > 0) print(`${reused} files passed earlier with the same inputs and are not run again`);
 
@@ -132,6 +133,7 @@ export async function runTests(choice: TestSelection, context: TestRunContext): 
       skips: reasons,
     };
     results.set(file.path, result);
+    if (failed > 0) failures.push(...formatFirstFailure(file.path, fileRun.output));
     // Passing some cases says nothing about the whole file, but failing one does.
     if (cases === undefined || failed > 0) writeTestResult(repository, file.path, result);
     for (const line of formatRun(fileRun, `${results.size}/${files.length}`)) print(line);
@@ -167,6 +169,7 @@ export async function runTests(choice: TestSelection, context: TestRunContext): 
   const minutes = ((performance.now() - startedMs) / 60_000).toFixed(1);
   const earlier = reused > 0 ? `; the totals include ${reused} earlier results` : "";
   const paths = files.map(({ path }) => path);
+  if (files.length > 1) for (const line of failures) print(line);
   if (choice.isResumable) for (const line of formatResultsTable(paths, results)) print(line);
   for (const line of formatSlowestFiles(results)) print(line);
   print(`${results.size - reused} of ${files.length} test files ran, in ${minutes} min${earlier}`);

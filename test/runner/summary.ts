@@ -12,6 +12,15 @@ export interface TestSummaryContext {
 
 const EXIT_STOPPED = 130;
 const SLOWEST_FILES_SHOWN = 10;
+const FAILURE_LINES_SHOWN = 40;
+
+/** Repeats the output that led up to a file's first failed case, because CI services show only the end of a long log. */
+export function formatFirstFailure(path: string, output: string): readonly string[] {
+  const lines = output.trimEnd().split("\n");
+  const end = lines.findIndex((line) => line.startsWith("(fail) ")) + 1 || lines.length;
+  const shown = lines.slice(Math.max(0, end - FAILURE_LINES_SHOWN), end);
+  return [`first failure in ${path}:`, ...shown.map((line) => `        | ${line}`)];
+}
 
 export function formatSlowestFiles(results: ReadonlyMap<string, TestFileResult>): readonly string[] {
   if (results.size < 2) return [];
