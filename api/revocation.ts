@@ -1,4 +1,5 @@
 /** API types for revoking client certificates. */
+import type { OperatorKubeconfigsReport } from "./kubeconfigs.ts";
 
 export const REVOKE_CERTIFICATES_ROUTE = "/v1/ca/revoke";
 
@@ -20,6 +21,8 @@ export interface RevokeAnswer {
    * installation.
    */
   readonly kept: boolean;
+  /** What became of the revoked operators' kubeconfigs. Workers and older nodes omit it. */
+  readonly kubeconfigs?: OperatorKubeconfigsReport;
 }
 
 export interface RevokedAnswer {

@@ -1,36 +1,44 @@
-/**
- * The lifetime of the credentials that a joining node uses to query its cluster. They stay in memory only, and k0s
- * creates its own afterwards.
- */
+/** Creates client credentials for the Kubernetes API. */
 import { createPrivateKey } from "node:crypto";
 import type { RandomSource } from "../core/ports.ts";
 import { generateP256KeyPair, generateCertificateSerial, exportCertificateAndKey } from "./issue.ts";
 import type { CertificateAndKey } from "./model.ts";
 import { x509 } from "./x509.ts";
 
+/**
+ * The lifetime of the credentials that a joining node uses to query its cluster. They stay in memory only, and k0s
+ * creates its own afterwards.
+ */
 const LIFETIME_MS = 10 * 60_000;
 /** Certificates are backdated because this node's clock may be ahead of the cluster's. */
 const BACKDATE_MS = 60 * 60_000;
 
-/**
- * Issues a short-lived system:masters client certificate for reading the cluster. It is signed by the cluster CA, which
- * a controller token gives access to.
- */
-export async function issueTemporaryAdminCert(input: {
+interface ClusterCertRequest {
   /** The k0s cluster CA. Its key may be RSA in PKCS #1, or another format that OpenSSL reads. */
   readonly authority: CertificateAndKey;
   readonly name: string;
   readonly nowMs: number;
   readonly random: RandomSource;
-}): Promise<CertificateAndKey> {
+}
+
+/**
+ * Issues a short-lived system:masters client certificate for reading the cluster. It is signed by the cluster CA, which
+ * a controller token gives access to.
+ */
+export const issueTemporaryAdminCert = (input: ClusterCertRequest): Promise<CertificateAndKey> =>
+  issueClusterClientCert({ ...input, groups: ["system:masters"], notAfterMs: input.nowMs + LIFETIME_MS });
+
+export async function issueClusterClientCert(
+  input: ClusterCertRequest & { readonly groups: readonly string[]; readonly notAfterMs: number },
+): Promise<CertificateAndKey> {
   const keys = await generateP256KeyPair();
   const issuer = new x509.X509Certificate(input.authority.certificate);
   const certificate = await x509.X509CertificateGenerator.create({
-    subject: [{ CN: [input.name] }, { O: ["system:masters"] }],
+    subject: [{ CN: [input.name] }, ...input.groups.map((group) => ({ O: [group] }))],
     issuer: issuer.subjectName,
     serialNumber: generateCertificateSerial(input.random),
     notBefore: new Date(input.nowMs - BACKDATE_MS),
-    notAfter: new Date(input.nowMs + LIFETIME_MS),
+    notAfter: new Date(input.notAfterMs),
     publicKey: keys.publicKey,
     signingKey: await importAuthorityKey(input.authority.privateKey),
     extensions: [

@@ -21,15 +21,19 @@ import {
 import { replaceJoinTokenServer } from "../../../k0s/access/token.ts";
 import { overlayNodeAddress, getVirtualIp } from "../../../k0s/addresses.ts";
 import type { JoinTokenAnswer, KubeconfigAnswer } from "../../../api/wire.ts";
+import { err, ok, type Result } from "../../../lib/core/result.ts";
 import { type RunningControllerConfig, requireController } from "../controller.ts";
-import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
+import { type ErrorResponse, jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
+import type { ApiServices } from "../services.ts";
 
 const MAX_TOKEN_LIFETIME_MS = 24 * 3_600_000;
 const MIN_TOKEN_LIFETIME_MS = 60_000;
 const DEFAULT_EXPIRY = "1h";
+
+export const INVALID_SERVER_MESSAGE = "server must be host, host:port or https://host:port";
 
 const tokenSchema = z.strictObject({
   role: z.enum(["worker", "controller"]),
@@ -46,7 +50,7 @@ export const CLUSTER_CREDENTIAL_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/kubeconfig",
     role: "admin",
-    summary: "Get the cluster's admin kubeconfig (controllers only)",
+    summary: "Get the cluster's emergency admin kubeconfig, which cannot be revoked (controllers only)",
     query: [
       {
         name: "server",
@@ -78,28 +82,39 @@ async function handleGetKubeconfig({
   const serverParam = query.get("server");
   const requestedServer = serverParam === null ? undefined : parseApiServerUrl(serverParam);
   if (serverParam !== null && requestedServer === undefined) {
-    return problem(400, "server must be host, host:port or https://host:port", { reason: "invalid-query" });
+    return problem(400, INVALID_SERVER_MESSAGE, { reason: "invalid-query" });
   }
+  const response = await readEmergencyKubeconfig(services, requestedServer);
+  if (!response.ok) return response.error;
+  const atMs = host.clock.nowMs();
+  state.audit.add({ atMs, requester, route: "GET /v1/kubeconfig", status: 200, outcome: "done" });
+  return jsonResponse(200, response.value);
+}
+
+/** Returns k0s's own admin kubeconfig, with the server that clients should use and any warnings about that server. */
+export async function readEmergencyKubeconfig(
+  services: ApiServices,
+  requestedServer: URL | undefined,
+): Promise<Result<KubeconfigAnswer, ErrorResponse>> {
+  const { host } = services;
   const node = requireController(services);
-  if (!node.ok) return node.error;
+  if (!node.ok) return node;
   const read = await readAdminKubeconfig(host);
-  if (!read.ok) return problem(503, formatErrorForResponse(read.error), { reason: read.error.code });
+  if (!read.ok) return err(problem(503, formatErrorForResponse(read.error), { reason: read.error.code }));
   const rewritten = replaceKubeconfigServer(
     read.value,
     (k0sServer) => requestedServer ?? clusterServer(node.value, k0sServer),
   );
-  if (!rewritten.ok) return problem(503, formatErrorForResponse(rewritten.error), { reason: rewritten.error.code });
+  if (!rewritten.ok)
+    return err(problem(503, formatErrorForResponse(rewritten.error), { reason: rewritten.error.code }));
   const { server } = rewritten.value;
   const pem = await readApiServerCertificate(host);
   const sanCheck = pem === undefined ? undefined : checkCertificateCoversHost(pem, urlHostWithoutBrackets(server));
-  const atMs = host.clock.nowMs();
-  state.audit.add({ atMs, requester, route: "GET /v1/kubeconfig", status: 200, outcome: "done" });
-  const response: KubeconfigAnswer = {
+  return ok({
     kubeconfig: rewritten.value.kubeconfig.reveal(),
     server: formatApiServerUrl(server),
     warnings: sanCheck?.isNamed === false ? [missingSanWarning(urlHostWithoutBrackets(server), sanCheck.names)] : [],
-  };
-  return jsonResponse(200, response);
+  });
 }
 
 const missingSanWarning = (host: string, names: string): string =>

@@ -1,18 +1,25 @@
 import { z } from "zod";
 
+import type { OperatorKubeconfigsReport } from "../../../api/kubeconfigs.ts";
 import { REVOKE_CERTIFICATES_ROUTE, type RevokeAnswer, type RevokedAnswer } from "../../../api/revocation.ts";
 import { parseOperatorCa } from "../../../lib/pki/authority.ts";
 import { normalizeCertificateSerial } from "../../../lib/pki/serial.ts";
+import { withTimeoutFallback } from "../../node/deadline.ts";
+import { removeGrantsOfRevokedOperators } from "../../node/kubeconfig-grants.ts";
+import { requireController } from "../controller.ts";
 import { jsonResponse, problem } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
+import type { ApiServices } from "../services.ts";
 
 const MAX_CERTIFICATES_PER_REQUEST = 5_000;
 /** The audit log has one line per request, which lists at most this many serial numbers. */
 const MAX_AUDITED_SERIALS = 8;
+/** cctl sends missed revocations before other requests, which must not wait long for a Kubernetes that is down. */
+const KUBECONFIGS_TIMEOUT_MS = 8_000;
 
-const certificateSchema = z.strictObject({
+export const certificateSchema = z.strictObject({
   serial: z
     .string()
     .refine((text) => normalizeCertificateSerial(text) !== undefined, "expected a hexadecimal serial number"),
@@ -62,13 +69,13 @@ export const CERTIFICATE_REVOCATION_ROUTES: readonly Route[] = [
  * There is no await between checking the caller and writing the revocation, so if two admins revoke each other, one of
  * them keeps access.
  */
-function handleRevoke({
+async function handleRevoke({
   services,
   body,
   requestContext,
   note,
   isStillAllowed,
-}: RouteContext<RevokeRequest>): RouteResult<"revokeCertificates"> {
+}: RouteContext<RevokeRequest>): Promise<RouteResult<"revokeCertificates">> {
   const { state, host, connections } = services;
   if (!isStillAllowed())
     return problem(401, "the client certificate has been revoked or is no longer trusted", { reason: "revoked" });
@@ -97,5 +104,17 @@ function handleRevoke({
   const more = added.length > MAX_AUDITED_SERIALS ? ` and ${added.length - MAX_AUDITED_SERIALS} more` : "";
   note(added.length === 0 ? "already revoked" : `revoked ${serials.join(", ")}${more}`);
   const kept = services.install === undefined;
-  return jsonResponse(200, { added: added.length, ended: affectedConnections.length, kept } satisfies RevokeAnswer);
+  const kubeconfigs = await revokeKubeconfigs(services);
+  const response: RevokeAnswer = { added: added.length, ended: affectedConnections.length, kept };
+  return jsonResponse(200, { ...response, ...(kubeconfigs && { kubeconfigs }) });
+}
+
+/** The kubeconfig watch finishes what fails here. */
+async function revokeKubeconfigs(services: ApiServices): Promise<OperatorKubeconfigsReport | undefined> {
+  if (services.kubeconfigs === undefined || !requireController(services).ok) return undefined;
+  return withTimeoutFallback(removeGrantsOfRevokedOperators(services, services.kubeconfigs), KUBECONFIGS_TIMEOUT_MS, {
+    revoked: [],
+    remaining: [],
+    problem: "the Kubernetes API did not respond in time",
+  });
 }
