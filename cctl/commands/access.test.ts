@@ -25,6 +25,7 @@ const fakeController =
   (request: ReceivedRequest): ScriptedResponse => {
     if (request.path === "/v1/health") return { body: { status: "ok" } };
     if (request.path === "/v1/config") return { body: { document, sha256: "", at: "", etag: "" } };
+    if (request.path === "/v1/kubeconfigs") return { status: 404, body: { error: "not found" } };
     if (request.path.startsWith("/v1/kubeconfig")) {
       const warnings = request.path.includes("server=") ? ["the certificate does not name it"] : [];
       return { body: { kubeconfig: CONFIG, server: "https://192.0.2.10:6443", warnings } };
@@ -54,10 +55,41 @@ const sentRequests = (): string[] =>
     .map(({ method, path, body }) => `${method} ${path} ${body}`.trim())
     .filter((line) => !line.includes("health"));
 
+const EMERGENCY_NOTE =
+  "cctl: note: this is the cluster's emergency key, which has full control and cannot be revoked; for daily use, pass --user NAME\n";
+
+describe("kubeconfig --user", () => {
+  test.each([
+    "--role view",
+    "--lifetime 8h",
+    "--user system:admin",
+    "--user bob --role edit",
+    "--user bob --lifetime 0d",
+    "--user bob --lifetime 366d",
+    "--user bob --lifetime soon",
+  ])("rejects %s without a request", async (flags) => {
+    const { cctl } = await enrollController();
+    expect([(await cctl(`kubeconfig n1 ${flags}`)).status, sentRequests()]).toEqual([2, []]);
+  });
+
+  test("falls back to the emergency key of an older node, and says so", async () => {
+    const { cctl } = await enrollController();
+    const { out, err } = await cctl("kubeconfig n1 --user ann --lifetime 365d --output json");
+    expect(JSON.parse(out)).toMatchObject({ kubeconfig: CONFIG });
+    expect(err).toMatch(/older release.*emergency key/);
+  });
+
+  test.each(["--role view", "--lifetime 8h"])("does not fall back to more than %s allows", async (flags) => {
+    const { cctl } = await enrollController();
+    const { status, out } = await cctl(`kubeconfig n1 --user bob ${flags}`);
+    expect([status, out, sentRequests()]).toEqual([1, "", ["GET /v1/kubeconfigs"]]);
+  });
+});
+
 describe("standard output", () => {
   test("contains only the kubeconfig", async () => {
     const { cctl } = await enrollController();
-    expect(await cctl("kubeconfig n1")).toMatchObject({ status: 0, out: CONFIG, err: "" });
+    expect(await cctl("kubeconfig n1")).toMatchObject({ status: 0, out: CONFIG, err: EMERGENCY_NOTE });
   });
 
   test("contains only the token, and its expiry goes to stderr", async () => {
@@ -80,7 +112,7 @@ test("prints the kubeconfig even if the node warns about the certificate", async
   expect([result.status, result.out, result.err]).toEqual([
     0,
     CONFIG,
-    "cctl: warning: the certificate does not name it\n",
+    `${EMERGENCY_NOTE}cctl: warning: the certificate does not name it\n`,
   ]);
   expect(sentRequests()).toEqual(["GET /v1/kubeconfig?server=163.0.0.1%3A6443"]);
 });

@@ -3,7 +3,6 @@
  * standard output or a private file, and notices go to stderr.
  */
 import { stringify } from "yaml";
-import type { QueryString } from "../../api/requests.ts";
 import type { Document } from "../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT } from "../../config/load.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -16,6 +15,8 @@ import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
+import { parseGrantOptions, requestKubeconfig } from "./kubeconfig-request.ts";
+import { kubeconfigGrantCommands } from "./revocation/kubeconfigs.ts";
 import { buildWorkerDocument, listWorkerNotices, type WorkerSettings } from "./worker-document.ts";
 
 const fileFlags: readonly FlagSpec[] = [
@@ -37,9 +38,12 @@ export const clusterCredentialCommands: readonly CctlCommand[] = [
   {
     words: ["kubeconfig"],
     operands: "ADDR",
-    summary: "Get the cluster's admin kubeconfig from a controller",
-    example: "cctl kubeconfig node1 --output-file kubeconfig",
+    summary: "Get a user's kubeconfig, or without --user the irrevocable emergency key",
+    example: "cctl kubeconfig node1 --user ann --lifetime 365d --output-file kubeconfig",
     flags: [
+      { name: "user", value: "NAME", help: "Issue a kubeconfig that can be revoked to this user" },
+      { name: "role", value: "admin|view", help: "Set the user's role (default: admin)" },
+      { name: "lifetime", value: "DURATION", help: "Set how long it is valid, 1m to 365d (default: 365d)" },
       {
         name: "server",
         value: "HOST[:PORT]",
@@ -49,6 +53,7 @@ export const clusterCredentialCommands: readonly CctlCommand[] = [
     ],
     run: kubeconfig,
   },
+  ...kubeconfigGrantCommands,
   {
     words: ["join-token"],
     operands: "ADDR",
@@ -78,11 +83,11 @@ export const clusterCredentialCommands: readonly CctlCommand[] = [
 ];
 
 async function kubeconfig(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const grant = parseGrantOptions(args);
+  if (!grant.ok) return grant;
   const connected = await checkOutputFileAndConnect(context, args);
   if (!connected.ok) return connected;
-  const server = args.flags.get("server");
-  const query: QueryString = server === undefined ? "" : `?server=${encodeURIComponent(server)}`;
-  const answer = await connected.value.get(`/v1/kubeconfig${query}`);
+  const answer = await requestKubeconfig(context, connected.value, grant.value, args.flags.get("server"));
   if (!answer.ok) return answer;
   const { kubeconfig: text, warnings } = answer.value.json;
   for (const warning of warnings) context.io.err(`cctl: warning: ${escapeControlChars(warning)}\n`);

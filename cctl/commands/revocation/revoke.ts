@@ -39,6 +39,7 @@ import {
   withRevocationsUndelivered,
   withCertificatesRevoked,
 } from "../../store/revocation-model.ts";
+import { printOperatorKubeconfigs } from "./operator-kubeconfigs.ts";
 import { formatCertificateTable } from "./report.ts";
 
 export const pkiRevokeCommand: CctlCommand = {
@@ -134,6 +135,10 @@ async function revoke(context: CctlContext, args: ParsedArguments): Promise<Resu
       return outcome;
     }),
   );
+  const reports = outcomes.flatMap(({ node, told }) =>
+    told.ok && told.value.kubeconfigs !== undefined ? { ...told.value.kubeconfigs, label: node.label } : [],
+  );
+  printOperatorKubeconfigs(context, chosen.value, reports);
   const notified = outcomes.filter(({ told }) => told.ok && told.value.kept).map(({ node }) => node.fingerprint);
   const recorded = await updateCertificateLedger(context, (now) => withRevocationsDelivered(now, all, notified));
   return recorded.ok ? summarizeOutcomes(context, all, outcomes) : recorded;

@@ -10,7 +10,10 @@ import { type HaFleet, waitForFleetStatus, FLEET_WORKER } from "./fleet.ts";
 
 export async function expectKubeconfigUsesVirtualIp({ cctl }: HaFleet): Promise<void> {
   const kubeconfig = await cctl("kubeconfig", "n12");
-  expect([kubeconfig.exitCode, kubeconfig.stderr]).toEqual([0, ""]);
+  expect([kubeconfig.exitCode, kubeconfig.stderr]).toEqual([
+    0,
+    expect.stringMatching(/^cctl: note: .*emergency key.*\n?$/),
+  ]);
   expect(kubeconfig.stdout).toContain(`server: https://${TEST_CLUSTER_VIP}:6443`);
   expect((await cctl("kubeconfig", "n12", "--server", "203.0.113.1")).stderr).toContain("is not valid for 203.0.113.1");
 }

@@ -1,0 +1,89 @@
+/** Requests the kubeconfig that the flags of `cctl kubeconfig` describe, and says which kind it is. */
+import {
+  type IssueKubeconfigBody,
+  KUBECONFIG_USER_PATTERN,
+  MAX_KUBECONFIG_LIFETIME_SECONDS,
+  MIN_KUBECONFIG_LIFETIME_SECONDS,
+} from "../../api/kubeconfigs.ts";
+import type { QueryString } from "../../api/requests.ts";
+import type { KubeconfigAnswer } from "../../api/wire.ts";
+import { parseDuration } from "../../config/duration.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { ParsedArguments } from "../../lib/core/arguments.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import type { CctlContext } from "../cli/context.ts";
+import type { ApiResponse, NodeClient } from "../client/client.ts";
+import { EMERGENCY_KEY, formatFallbackWarning } from "../output/kubeconfig-grants.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { readCertificateLedger } from "../store/revocation-ledger.ts";
+
+type GrantOptions = Required<Pick<IssueKubeconfigBody, "user" | "role" | "lifetimeSeconds">>;
+type KubeconfigResult = Result<ApiResponse<KubeconfigAnswer>, AppError>;
+
+/** The newest certificates suffice, because `pki revoke NAME` revokes them all. */
+const MAX_USER_CERTIFICATES = 20;
+
+/** Returns undefined if the flags ask for the emergency key. */
+export function parseGrantOptions({ flags }: ParsedArguments): Result<GrantOptions | undefined, AppError> {
+  const [user, role = "admin", lifetime = "365d"] = [flags.get("user"), flags.get("role"), flags.get("lifetime")];
+  if (user === undefined)
+    return flags.has("role") || flags.has("lifetime")
+      ? fail("usage", "--role and --lifetime require --user NAME")
+      : ok(undefined);
+  if (!KUBECONFIG_USER_PATTERN.test(user))
+    return fail("usage", `invalid user '${user}': expected 1 to 64 letters, digits, spaces, '_', '.', '@' or '-'`);
+  if (role !== "admin" && role !== "view") return fail("usage", `invalid role '${role}': expected admin or view`);
+  const days = /^(\d+)d$/.exec(lifetime)?.[1];
+  const lifetimeSeconds = days === undefined ? (parseDuration(lifetime) ?? 0) / 1000 : Number(days) * 86_400;
+  if (lifetimeSeconds < MIN_KUBECONFIG_LIFETIME_SECONDS || lifetimeSeconds > MAX_KUBECONFIG_LIFETIME_SECONDS)
+    return fail("usage", `invalid lifetime '${lifetime}': expected a duration from 1m to 365d, such as 8h or 90d`);
+  return ok({ user, role, lifetimeSeconds });
+}
+
+export async function requestKubeconfig(
+  context: CctlContext,
+  client: NodeClient,
+  grant: GrantOptions | undefined,
+  server: string | undefined,
+): Promise<KubeconfigResult> {
+  const fetchEmergencyKey = async (notice: string): Promise<KubeconfigResult> => {
+    const query: QueryString = server === undefined ? "" : `?server=${encodeURIComponent(server)}`;
+    const response = await client.get(`/v1/kubeconfig${query}`);
+    if (response.ok) context.io.err(notice);
+    return response;
+  };
+  if (grant === undefined)
+    return fetchEmergencyKey(`cctl: note: this is ${EMERGENCY_KEY}; for daily use, pass --user NAME\n`);
+  // An older node's refusal of the POST would end up in JSON output, so a quiet request finds out first.
+  const listed = await client.get("/v1/kubeconfigs", { isQuiet: true });
+  if (listed.ok) return issueGrant(context, client, grant, server);
+  if (listed.error.code !== "http-404") return listed;
+  if (grant.role === "admin" && grant.lifetimeSeconds === MAX_KUBECONFIG_LIFETIME_SECONDS)
+    return fetchEmergencyKey(formatFallbackWarning(client.label));
+  return fail("too-old", `${client.label} runs an older release that cannot limit a kubeconfig's role or lifetime`, {
+    hint: `upgrade the node; until then, \`cctl kubeconfig ${client.name}\` gets ${EMERGENCY_KEY}`,
+  });
+}
+
+async function issueGrant(
+  { io, store }: CctlContext,
+  client: NodeClient,
+  grant: GrantOptions,
+  server: string | undefined,
+): Promise<KubeconfigResult> {
+  const ledger = await readCertificateLedger(store);
+  if (!ledger.ok) return ledger;
+  const certificates = ledger.value.certificates
+    .filter(({ name, revoked }) => name?.toLowerCase() === grant.user.toLowerCase() && revoked === undefined)
+    .slice(-MAX_USER_CERTIFICATES)
+    .map(({ issuer, serial }) => ({ issuer, serial }));
+  const issued = await client.post("/v1/kubeconfigs", {
+    ...grant,
+    certificates,
+    ...(server !== undefined && { server }),
+  });
+  if (!issued.ok) return issued;
+  const { id, user, role, expiresAt } = issued.value.json.grant;
+  io.err(`${escapeControlChars(`kubeconfig ${id} gives ${user} the ${role} role until ${expiresAt}`)}\n`);
+  return issued;
+}

@@ -1,0 +1,76 @@
+/** Implements `cctl kubeconfig list` and `cctl kubeconfig revoke`. */
+import type { KubeconfigGrantsAnswer } from "../../../api/kubeconfigs.ts";
+import { type AppError, fail } from "../../../lib/core/app-error.ts";
+import type { ParsedArguments } from "../../../lib/core/arguments.ts";
+import { ok, type Result } from "../../../lib/core/result.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
+import { type ApiResponse, createNodeClient, type NodeClient } from "../../client/client.ts";
+import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
+import { printResponse } from "../../client/print-response.ts";
+import { formatGrantTable, REVOCATION_LIMIT_NOTE } from "../../output/kubeconfig-grants.ts";
+
+export const kubeconfigGrantCommands: readonly CctlCommand[] = [
+  {
+    words: ["kubeconfig", "list"],
+    operands: "ADDR",
+    summary: "List the kubeconfigs that can be revoked",
+    example: "cctl kubeconfig list node1",
+    flags: [],
+    run: list,
+  },
+  {
+    words: ["kubeconfig", "revoke"],
+    operands: "ADDR [ID]",
+    summary: "Revoke one kubeconfig, or all of a user's, in the whole cluster",
+    example: "cctl kubeconfig revoke node1 --user bob",
+    flags: [{ name: "user", value: "NAME", help: "Revoke every kubeconfig that was issued to this user" }],
+    run: revoke,
+  },
+];
+
+async function fetchGrants(client: NodeClient): Promise<Result<ApiResponse<KubeconfigGrantsAnswer>, AppError>> {
+  const listed = await client.get("/v1/kubeconfigs");
+  if (listed.ok || listed.error.code !== "http-404") return listed;
+  return fail("too-old", `${client.label} runs an older release without revocable kubeconfigs`, {
+    hint: "upgrade the node, or use a controller that is already upgraded",
+  });
+}
+
+async function list(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
+  const listed = client.ok ? await fetchGrants(client.value) : client;
+  if (!listed.ok) return listed;
+  printResponse(context, listed.value, ({ grants }) =>
+    grants.length === 0 ? "the cluster has no revocable kubeconfigs\n" : formatGrantTable(grants),
+  );
+  return ok(cctlExitCodes.done);
+}
+
+async function revoke(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const [node = "", id] = args.positionals;
+  const user = args.flags.get("user");
+  if ((id === undefined) === (user === undefined))
+    return fail("usage", "kubeconfig revoke takes either an ID or --user NAME");
+  const client = await createNodeClient(context, node);
+  if (!client.ok) return client;
+  const listed = await fetchGrants(client.value);
+  if (!listed.ok) return listed;
+  const chosen = listed.value.json.grants.filter(
+    (grant) => grant.id === id || grant.user.toLowerCase() === user?.toLowerCase(),
+  );
+  if (chosen.length === 0) {
+    const wanted = id === undefined ? `for the user '${user}'` : `with the ID '${id}'`;
+    return fail("no-such-name", `no kubeconfig found ${wanted}; nothing was revoked`, {
+      hint: `cctl kubeconfig list ${client.value.name}`,
+    });
+  }
+  (context.output === "text" ? context.io.out : context.io.err)(formatGrantTable(chosen));
+  const question = `Revoke ${chosen.length === 1 ? "this kubeconfig" : "these kubeconfigs"}`;
+  const agreed = await requireUserConfirmation(context, question);
+  if (!agreed.ok) return agreed;
+  const revoked = await client.value.post("/v1/kubeconfigs/revoke", { ids: chosen.map((grant) => grant.id) });
+  if (!revoked.ok) return revoked;
+  printResponse(context, revoked.value, () => "revoked\n");
+  if (chosen.some(({ role }) => role === "admin")) context.io.err(REVOCATION_LIMIT_NOTE);
+  return ok(cctlExitCodes.done);
+}
