@@ -1,11 +1,14 @@
 /** Finds how a kubeconfig logs in to a cluster. A user's own file may list many clusters and users. */
+import { X509Certificate } from "node:crypto";
 import { parseDocument } from "yaml";
+import type { KubeconfigGrant } from "../../api/kubeconfigs.ts";
 import { parsePemCertificates } from "../../config/certificate.ts";
 import { getValueAtPath } from "../../config/path.ts";
+import { GRANT_SUBJECT_PREFIX } from "../../k0s/access/model.ts";
 import type { ApiServerCredentials, ApiServerRoute } from "../../lib/core/api-server-probe.ts";
 import { Secret } from "../../lib/core/secret.ts";
 
-type CredentialStatus = "usable" | "expired" | "missing";
+type CredentialStatus = "usable" | "expired" | "revoked" | "missing";
 
 export interface KubeconfigLogin {
   readonly status: CredentialStatus;
@@ -16,9 +19,15 @@ export interface KubeconfigLogin {
 
 /**
  * Returns the best context in `kubeconfig` for the cluster that has this base64-encoded CA: one with usable
- * credentials, and preferably the current one.
+ * credentials, and preferably the current one. With the cluster's `grants`, it recognizes revoked credentials, which
+ * a probe cannot: they may still read /readyz.
  */
-export function findKubeconfigLogin(kubeconfig: string, authority: string, nowMs: number): KubeconfigLogin | undefined {
+export function findKubeconfigLogin(
+  kubeconfig: string,
+  authority: string,
+  nowMs: number,
+  grants?: readonly KubeconfigGrant[],
+): KubeconfigLogin | undefined {
   const root = parseOrIgnore(kubeconfig);
   const listEntries = (key: string): readonly unknown[] => [getValueAtPath(root, [key]) ?? []].flat();
   const findNamed = (kind: "cluster" | "user", context: unknown): unknown => {
@@ -32,11 +41,11 @@ export function findKubeconfigLogin(kubeconfig: string, authority: string, nowMs
     .map((context) => ({ cluster: findNamed("cluster", context), user: findNamed("user", context) }))
     .filter(({ cluster }) => readText(cluster, "certificate-authority-data") === authority)
     .map(({ cluster, user }) => ({
-      status: checkUser(user, nowMs),
+      status: checkUser(user, nowMs, grants),
       route: readRoute(cluster),
       credentials: readCredentials(user),
     }));
-  return logins.find(({ status }) => status === "usable") ?? logins.find(({ status }) => status === "expired");
+  return logins.find(({ status }) => status === "usable") ?? logins.find(({ status }) => status !== "missing");
 }
 
 function readText(map: unknown, key: string): string | undefined {
@@ -64,14 +73,29 @@ function readCredentials(user: unknown): ApiServerCredentials | undefined {
 }
 
 /** A token, a login program or a certificate in another file has no expiry date here, and counts as usable. */
-function checkUser(user: unknown, nowMs: number): CredentialStatus {
+function checkUser(user: unknown, nowMs: number, grants: readonly KubeconfigGrant[] | undefined): CredentialStatus {
   if (Object.keys(user ?? {}).length === 0) return "missing";
   const data = getValueAtPath(user, ["client-certificate-data"]);
   if (typeof data !== "string") return "usable";
   const [certificate] = parsePemCertificates(decodeBase64(data));
   if (certificate === undefined) return "missing";
-  return certificate.validToMs < nowMs ? "expired" : "usable";
+  if (certificate.validToMs < nowMs) return "expired";
+  const name = readSubject(decodeBase64(data)).find((field) => field.startsWith(`CN=${GRANT_SUBJECT_PREFIX}`));
+  if (name === undefined || grants === undefined) return "usable";
+  return grants.some(({ id, state }) => name.endsWith(`:${id}`) && state === "valid") ? "usable" : "revoked";
 }
+
+/** Returns the fields of a certificate's subject, such as `CN=admin`. */
+function readSubject(pem: string): readonly string[] {
+  try {
+    return new X509Certificate(pem).subject.split("\n");
+  } catch {
+    return [];
+  }
+}
+
+export const isEmergencyKey = ({ credentials }: KubeconfigLogin): boolean =>
+  readSubject(credentials?.identity?.certificate ?? "").includes("O=system:masters");
 
 function parseOrIgnore(text: string): unknown {
   const document = parseDocument(text, { logLevel: "silent" });

@@ -1,14 +1,19 @@
 /** Leaves a kubeconfig that reaches the cluster, without losing the content of an existing file. */
-import type { KubeconfigAnswer } from "../../api/wire.ts";
 import { getVirtualIp, overlayNodeAddress } from "../../k0s/addresses.ts";
 import type { ApiServerRoute } from "../../lib/core/api-server-probe.ts";
-import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { createNodeClient } from "../client/client.ts";
+import { EMERGENCY_KEY, formatFallbackWarning } from "../output/kubeconfig-grants.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { type KubeconfigLogin, decodeBase64, findKubeconfigLogin } from "./kubeconfig-credentials.ts";
+import { type KubeconfigLogin, decodeBase64, findKubeconfigLogin, isEmergencyKey } from "./kubeconfig-credentials.ts";
+import {
+  discardKubeconfig,
+  findKubeconfigSource,
+  type IssuedKubeconfig,
+  issueKubeconfig,
+} from "./kubeconfig-source.ts";
 import { type ClusterPlan, isController } from "./model.ts";
 import type { ApplySession } from "./session.ts";
 
@@ -16,10 +21,16 @@ import type { ApplySession } from "./session.ts";
 const RETRY = { timeoutMs: 30_000, intervalMs: 2_000 };
 const PROBE_TIMEOUT_MS = 10_000;
 
-interface IssuedKubeconfig extends KubeconfigAnswer {
-  /** The cluster's CA in base64, as the kubeconfig has it. */
-  readonly authority: string;
-  readonly login: KubeconfigLogin;
+const UNUSABLE_REASONS = {
+  expired: "had an expired certificate",
+  revoked: "was revoked, or is newer than the backup that was restored",
+  missing: "had no credentials for this cluster",
+} as const;
+
+interface KubeconfigFile {
+  readonly path: string;
+  readonly existing: string | undefined;
+  readonly own: KubeconfigLogin | undefined;
 }
 
 type Probe = (login: KubeconfigLogin) => Promise<Result<void, AppError>>;
@@ -42,37 +53,72 @@ export async function writeKubeconfig(
 ): Promise<Result<unknown, AppError>> {
   const { context } = session;
   const { files, io, clock } = context;
-  const fetched = await fetchKubeconfig(session, plan);
-  if (!fetched.ok) return fetched;
-  const issued = fetched.value;
   const read = await files.readText(path);
   if (!read.ok && read.error.code !== "ENOENT") return read;
   const existing = read.ok ? read.value : undefined;
-  const own = existing === undefined ? undefined : findKubeconfigLogin(existing, issued.authority, clock.nowMs());
-  const probe: Probe = ({ route, credentials = issued.login.credentials }) =>
+  const source = await retry(context, () => findKubeconfigSource(context, plan), isKubernetesUp);
+  if (io.signal.aborted) return fail("interrupted", "interrupted");
+  if (!source.ok) return source;
+  const { listed } = source.value;
+  const findOwn = (authority: string): KubeconfigLogin | undefined =>
+    findKubeconfigLogin(existing ?? "", authority, clock.nowMs(), listed?.grants);
+
+  // A file that plainly works needs no new grant, so a run that changes nothing writes nothing to the cluster.
+  const own = listed && findOwn(listed.authority);
+  const isCandidate = own?.status === "usable" && own.credentials !== undefined && !bypassesEndpoint(own.route, plan);
+  if (listed !== undefined && isCandidate && (await createProbe(context, listed.authority)(own)).ok) {
+    if (isEmergencyKey(own))
+      io.err(`cctl: note: ${path} is ${EMERGENCY_KEY}; to get one that can, remove it and run the command again\n`);
+    return ok(undefined);
+  }
+
+  const issued = await retry(context, () => issueKubeconfig(context, source.value), isKubernetesUp);
+  if (!issued.ok) return issued;
+  const file = { path, existing, own: findOwn(issued.value.authority) };
+  const result = await keepOrReplaceFile(context, plan, file, issued.value);
+  const saved = await files.readText(path);
+  const isUnused = saved.ok ? saved.value !== issued.value.kubeconfig : saved.error.code === "ENOENT";
+  if (isUnused) await discardKubeconfig(issued.value);
+  return result;
+}
+
+const isKubernetesUp = (result: Result<unknown, AppError>): boolean => result.ok || result.error.code !== "kubernetes";
+
+const retry = <T>({ clock, io }: CctlContext, attempt: () => Promise<T>, isDone: (result: T) => boolean): Promise<T> =>
+  pollUntil(clock, { ...RETRY, signal: io.signal }, attempt, isDone);
+
+const createProbe =
+  (context: CctlContext, authority: string, fallback?: KubeconfigLogin): Probe =>
+  ({ route, credentials = fallback?.credentials }) =>
     context.probeApiServer({
       ...route,
       ...credentials,
-      authority: decodeBase64(issued.authority),
+      authority: decodeBase64(authority),
       timeoutMs: PROBE_TIMEOUT_MS,
-      signal: io.signal,
+      signal: context.io.signal,
     });
-  const retry = <T>(attempt: () => Promise<T>, isDone: (result: T) => boolean): Promise<T> =>
-    pollUntil(clock, { ...RETRY, signal: io.signal }, attempt, isDone);
 
-  if (own?.status !== "usable" || existing === issued.kubeconfig) {
-    const reason = own?.status === "expired" ? "had an expired certificate" : "had no credentials for this cluster";
-    const written =
-      existing === issued.kubeconfig ? ok(undefined) : await replaceFile(context, path, existing, issued, reason);
+async function keepOrReplaceFile(
+  context: CctlContext,
+  plan: ClusterPlan,
+  { path, existing, own }: KubeconfigFile,
+  issued: IssuedKubeconfig,
+): Promise<Result<unknown, AppError>> {
+  const { io } = context;
+  const probe = createProbe(context, issued.authority, issued.login);
+  if (own?.status !== "usable") {
+    const written = await replaceFile(context, path, existing, issued, UNUSABLE_REASONS[own?.status ?? "missing"]);
     if (!written.ok) return written;
     const reached = await retry(
+      context,
       () => probe(issued.login),
       (result) => result.ok,
     );
     return explainUnreached(context, path, issued.login.route, reached);
   }
-  const isBypassing = bypassesEndpoint(own.route, issued.login.route, plan);
+  const isBypassing = bypassesEndpoint(own.route, plan) && hostOf(own.route.server) !== hostOf(issued.server);
   const { replacedBecause, reached } = await retry(
+    context,
     () => chooseFile(probe, own, issued.login, isBypassing),
     (choice) => choice.reached.ok && (!isBypassing || choice.replacedBecause !== undefined),
   );
@@ -120,26 +166,25 @@ const isTunnelled = (route: ApiServerRoute): boolean =>
   hasOwnRouting(route) || /^(localhost|127\.[\d.]+|::1)$/.test(hostOf(route.server));
 
 /** Returns true if the route leads straight to one controller although the cluster has another endpoint. */
-function bypassesEndpoint(own: ApiServerRoute, issued: ApiServerRoute, { machines }: ClusterPlan): boolean {
+function bypassesEndpoint(own: ApiServerRoute, { machines }: ClusterPlan): boolean {
   const controllers = machines.filter(isController);
   const host = hostOf(own.server);
-  const hasEndpoint = controllers.some(
-    ({ document }) => (document.cluster.endpoint ?? getVirtualIp(document.ha)) !== undefined,
-  );
+  const endpoints = controllers.flatMap(({ document }) => document.cluster.endpoint ?? getVirtualIp(document.ha) ?? []);
   const addresses = controllers.flatMap(({ pin, document }) => [
     hostOf(`https://${pin.address}`),
     overlayNodeAddress(document),
   ]);
-  return hasEndpoint && !hasOwnRouting(own) && host !== hostOf(issued.server) && addresses.includes(host);
+  return endpoints.length > 0 && !hasOwnRouting(own) && !endpoints.includes(host) && addresses.includes(host);
 }
 
 async function replaceFile(
   { files, io }: CctlContext,
   path: string,
   existing: string | undefined,
-  { kubeconfig, warnings }: KubeconfigAnswer,
+  { kubeconfig, warnings, grant, client }: IssuedKubeconfig,
   reason: string,
 ): Promise<Result<void, AppError>> {
+  if (existing === kubeconfig) return ok(undefined);
   for (let number = 1; existing !== undefined; number += 1) {
     const backup = `${path}.old${number === 1 ? "" : number}`;
     const kept = await files.write(backup, existing, { mode: 0o600, isNew: true });
@@ -149,6 +194,7 @@ async function replaceFile(
     break;
   }
   for (const warning of warnings) io.err(`cctl: warning: ${escapeControlChars(warning)}\n`);
+  if (grant === undefined) io.err(formatFallbackWarning(client.label));
   return files.write(path, kubeconfig, { mode: 0o600 });
 }
 
@@ -168,43 +214,4 @@ function explainUnreached(
         ? "check the controllers with `cctl status`, then run the command again"
         : `make that address reachable from this computer, then run the command again; to use a tunnel, a proxy or another address, set server (with tls-server-name: kubernetes) or proxy-url in ${path} first`,
   });
-}
-
-const readAuthority = (kubeconfig: string): string =>
-  /certificate-authority-data: *([\w+/=]+)/.exec(kubeconfig)?.[1] ?? "";
-
-async function fetchKubeconfig(
-  { context }: ApplySession,
-  { machines }: ClusterPlan,
-): Promise<Result<IssuedKubeconfig, AppError>> {
-  const pins = await context.store.nodes();
-  if (!pins.ok) return pins;
-  let cause = appError("not-in-service", "no controller is in service");
-  for (const { pin, machine } of machines.filter(isController)) {
-    // A machine may have taken another address during its first boot.
-    const named = pins.value.find(({ fingerprint, name }) => fingerprint === pin.fingerprint && name !== undefined);
-    const client = await createNodeClient(context, (named ?? pin).address);
-    if (!client.ok) {
-      cause = client.error;
-      continue;
-    }
-    const response = await client.value.get("/v1/kubeconfig");
-    if (!response.ok) {
-      cause = response.error;
-      continue;
-    }
-    const answer = response.value.json;
-    const { kubeconfig } = answer;
-    const authority = readAuthority(kubeconfig);
-    const login = findKubeconfigLogin(kubeconfig, authority, context.clock.nowMs());
-    if (login?.status === "usable") return ok({ ...answer, authority, login });
-    if (login === undefined) {
-      cause = appError("kubeconfig", `the kubeconfig of ${machine.name} has no credentials`);
-      continue;
-    }
-    cause = appError("kubeconfig", `the admin certificate of ${machine.name} has expired`, {
-      hint: `check this computer's clock; k0s renews the certificate when it starts: cctl restart ${client.value.name} k0scontroller`,
-    });
-  }
-  return fail(cause.code, "all machines match the file, but no controller returned a working kubeconfig", { cause });
 }

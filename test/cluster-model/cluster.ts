@@ -34,6 +34,8 @@ export interface Machine {
   isOn: boolean;
   isClaimed: boolean;
   isInService: boolean;
+  /** Set for a release without revocable kubeconfigs. */
+  hasOnlyEmergencyKey?: true;
   /** The time at which k0s stopped. Absent while it runs. */
   stoppedAtMs: number | undefined;
   /** The last confirmed document. */

@@ -1,6 +1,5 @@
 /** The routes of the model's node API, which are those that `cctl cluster apply` uses. */
-import type { KubeconfigAnswer, NodeAnswer } from "../../api/wire.ts";
-import { KUBECONFIG } from "../stories/cluster-site.ts";
+import type { NodeAnswer } from "../../api/wire.ts";
 import {
   cordonNode,
   getCluster,
@@ -12,6 +11,7 @@ import {
 } from "./cluster-routes.ts";
 import { type Cluster, type Machine, createKey, findOpenOperation, hasQuorum, isK0sUp, work } from "./cluster.ts";
 import { decideChange, getConfig, postConfig } from "./config-routes.ts";
+import { KUBECONFIG_ROUTES } from "./kubeconfig-routes.ts";
 import { type ModelRequest, type Reply, refuse, reply } from "./reply.ts";
 
 const HEARTBEAT_MS = 5_000;
@@ -30,8 +30,7 @@ export const ROUTES: Readonly<Record<string, (request: ModelRequest<never>) => R
   "POST /v1/overlay/wg0/key": ({ cluster, machine }) => reply({ publicKey: (machine.meshKey ??= createKey(cluster)) }),
   "GET /v1/ha/password": ({ machine: { secrets } }) =>
     secrets.has("vrrp") ? reply({ password: secrets.get("vrrp") }) : refuse("secret-missing", "no password"),
-  "GET /v1/kubeconfig": () =>
-    reply<KubeconfigAnswer>({ kubeconfig: KUBECONFIG, server: "https://10.0.0.1:6443", warnings: [] }),
+  ...KUBECONFIG_ROUTES,
   "POST /v1/join-token": withEtcd(() => reply({ token: "token" })),
   "GET /v1/upgrade/cluster": withEtcd(getCluster),
   "POST /v1/upgrade/spare": withEtcd(spareController),

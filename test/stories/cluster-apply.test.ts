@@ -246,17 +246,17 @@ describe("the kubeconfig", () => {
     }
   });
 
-  test("does not come from a controller whose own certificate has expired", async () => {
+  test("does not come from a controller that issues expired certificates", async () => {
     const expired = await buildKubeconfig(0);
     site.hooks.kubeconfigOf = () => expired;
     await boot("c1", "c2");
     site.write(["c1", "c2"]);
     expect(await site.apply()).toMatchObject({
       status: 1,
-      err: expect.stringMatching(/c2 has expired[^]*cctl restart c2/),
+      err: expect.stringMatching(/c2 has expired[^]*cctl time c2/),
     });
     await site.cctl("rename c2 shop-c2");
-    expect((await site.apply()).err).toContain("cctl restart shop-c2 ");
+    expect((await site.apply()).err).toContain("cctl time shop-c2\n");
     expect(site.operator.text(PATH)).toBeUndefined();
     site.hooks.kubeconfigOf = (name) => (name === "c1" ? expired : KUBECONFIG);
     await apply();

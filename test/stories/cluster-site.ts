@@ -5,6 +5,7 @@ import { parseDocument } from "../../config/load.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { realRandom } from "../../lib/host/random.ts";
+import { fakeGrantStore } from "../support/fake-grant-store.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { fakeKube } from "../support/fake-k0s/kube.ts";
 import { connectToFakeNodesApi, registeredEntriesOf } from "../support/fake-nodes-api.ts";
@@ -28,6 +29,7 @@ export const parseStoryDocument = (text: string | undefined): Document | undefin
 const createCluster = () => ({
   controlPlane: { members: [] as string[], silent: [] as string[], leader: "c1" },
   kube: fakeKube(),
+  grants: { records: [] },
   authority: crypto.randomUUID(),
 });
 
@@ -110,6 +112,7 @@ export function createClusterSite() {
       machine.put("/var/lib/k0s/pki/ca.crt", authority);
     }
     Object.assign(k0s, { controlPlane, kube, hasLeftEtcd: false });
+    Object.assign(services, { kubeconfigs: fakeGrantStore(cluster.grants, () => hooks.kubeconfigOf(name)) });
     if (hooks.servesNodesApi) {
       connectToFakeNodesApi(machine, kube, document);
       if (!keepsNode) Object.assign(kube.nodes.get(hostname) ?? {}, registeredEntriesOf(document));

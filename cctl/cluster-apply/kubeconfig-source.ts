@@ -1,0 +1,100 @@
+/** Gets a kubeconfig from the cluster's controllers: a revocable one, or the emergency key from an older release. */
+import { type KubeconfigGrantsAnswer, MAX_KUBECONFIG_LIFETIME_SECONDS } from "../../api/kubeconfigs.ts";
+import type { KubeconfigAnswer } from "../../api/wire.ts";
+import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { createNodeClient, type NodeClient } from "../client/client.ts";
+import { type KubeconfigLogin, findKubeconfigLogin } from "./kubeconfig-credentials.ts";
+import { type ClusterPlan, isController } from "./model.ts";
+
+interface Controller {
+  readonly name: string;
+  readonly client: NodeClient;
+}
+
+export interface KubeconfigSource {
+  readonly controllers: readonly Controller[];
+  /** Absent if the controllers run an older release. */
+  readonly listed?: KubeconfigGrantsAnswer;
+}
+
+export interface IssuedKubeconfig extends KubeconfigAnswer {
+  /** The cluster's CA in base64, as the kubeconfig has it. */
+  readonly authority: string;
+  readonly login: KubeconfigLogin;
+  readonly client: NodeClient;
+  /** Absent for the emergency key. */
+  readonly grant?: { readonly id: string };
+}
+
+const NO_CONTROLLER = appError("not-in-service", "no controller is in service");
+
+const noKubeconfigFailure = (cause: AppError): Result<never, AppError> =>
+  fail(cause.code, "all machines match the file, but no controller returned a working kubeconfig", { cause });
+
+/** Falls back to the emergency key only if every controller that responds runs an older release. */
+export async function findKubeconfigSource(
+  context: CctlContext,
+  { machines }: ClusterPlan,
+): Promise<Result<KubeconfigSource, AppError>> {
+  const pins = await context.store.nodes();
+  if (!pins.ok) return pins;
+  const controllers: Controller[] = [];
+  const errors: AppError[] = [];
+  for (const { pin, machine } of machines.filter(isController)) {
+    // A machine may have taken another address during its first boot.
+    const named = pins.value.find(({ fingerprint, name }) => fingerprint === pin.fingerprint && name !== undefined);
+    const client = await createNodeClient(context, (named ?? pin).address);
+    if (client.ok) controllers.push({ name: machine.name, client: client.value });
+    else errors.push(client.error);
+  }
+  const older: Controller[] = [];
+  for (const [index, controller] of controllers.entries()) {
+    const listed = await controller.client.get("/v1/kubeconfigs");
+    if (listed.ok) return ok({ controllers: controllers.slice(index), listed: listed.value.json });
+    if (listed.error.code === "http-404") older.push(controller);
+    else errors.push(listed.error);
+  }
+  const outage = errors.find((error) => error.code !== "unreachable");
+  if (older.length > 0 && outage === undefined) return ok({ controllers: older });
+  return noKubeconfigFailure(outage ?? errors.at(-1) ?? NO_CONTROLLER);
+}
+
+export async function issueKubeconfig(
+  { clock }: CctlContext,
+  { controllers, listed }: KubeconfigSource,
+): Promise<Result<IssuedKubeconfig, AppError>> {
+  let cause = NO_CONTROLLER;
+  for (const { name, client } of controllers) {
+    const response =
+      listed === undefined
+        ? await client.get("/v1/kubeconfig")
+        : await client.post("/v1/kubeconfigs", { role: "admin", lifetimeSeconds: MAX_KUBECONFIG_LIFETIME_SECONDS });
+    if (!response.ok) {
+      if (response.error.code !== "http-404") cause = response.error;
+      continue;
+    }
+    const answer = response.value.json;
+    const authority = /certificate-authority-data: *([\w+/=]+)/.exec(answer.kubeconfig)?.[1] ?? "";
+    const login = findKubeconfigLogin(answer.kubeconfig, authority, clock.nowMs());
+    if (login?.status === "usable") return ok({ ...answer, authority, login, client });
+    await discardKubeconfig({ ...answer, client });
+    const fix =
+      listed === undefined
+        ? `k0s renews the certificate when it starts: cctl restart ${client.name} k0scontroller`
+        : `compare it with the node's: cctl time ${client.name}`;
+    cause =
+      login === undefined
+        ? appError("kubeconfig", `the kubeconfig of ${name} has no credentials`)
+        : appError("kubeconfig", `the admin certificate of ${name} has expired`, {
+            hint: `check this computer's clock; ${fix}`,
+          });
+  }
+  return noKubeconfigFailure(cause);
+}
+
+/** Revokes a kubeconfig that was not saved. A failure leaves only a grant for which nobody has the key. */
+export async function discardKubeconfig({ client, grant }: Pick<IssuedKubeconfig, "client" | "grant">): Promise<void> {
+  if (grant !== undefined) await client.post("/v1/kubeconfigs/revoke", { ids: [grant.id] });
+}
