@@ -9,6 +9,7 @@
 import type { Operation } from "./records.ts";
 import type { BackupBegun, BackupBody, BackupsAnswer, KeptAnswer, KeptBackupsAnswer } from "./backup.ts";
 import type { ImagesAnswer, OfferImagesBody, PushAnswer } from "./images.ts";
+import type * as kubeconfigs from "./kubeconfigs.ts";
 import type { MediaProofAnswer, MediaProofBody } from "./media.ts";
 import type {
   GreetingAnswer,
@@ -78,6 +79,17 @@ export interface ApiRoutes {
   revokeCertificates: { route: "POST /v1/ca/revoke"; body: RevokeCertificatesBody; 200: RevokeAnswer };
   listRevoked: { route: "GET /v1/ca/revoked"; 200: RevokedAnswer };
   getKubeconfig: { route: "GET /v1/kubeconfig"; 200: wire.KubeconfigAnswer };
+  issueKubeconfig: {
+    route: "POST /v1/kubeconfigs";
+    body: kubeconfigs.IssueKubeconfigBody;
+    200: kubeconfigs.IssuedKubeconfigAnswer;
+  };
+  listKubeconfigs: { route: "GET /v1/kubeconfigs"; 200: kubeconfigs.KubeconfigGrantsAnswer };
+  revokeKubeconfigs: {
+    route: "POST /v1/kubeconfigs/revoke";
+    body: kubeconfigs.RevokeKubeconfigsBody;
+    200: kubeconfigs.RevokedKubeconfigsAnswer;
+  };
   createJoinToken: { route: "POST /v1/join-token"; body: wire.JoinTokenBody; 200: wire.JoinTokenAnswer };
   getHaPassword: { route: "GET /v1/ha/password"; 200: wire.HaPasswordAnswer };
   ensureOverlayKey: { route: "POST /v1/overlay/:name/key"; 200: wire.OverlayKeyAnswer };

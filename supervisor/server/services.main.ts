@@ -32,6 +32,7 @@ import { createNodeStatusService } from "../status/status.ts";
 import type { ConfigStatus } from "../status/config-status.ts";
 import { createDaemonWatches } from "../watches/all.ts";
 import { createEncryptedVolumeService } from "../node/volumes.ts";
+import { createGrantStore } from "../../k0s/access/grant-store.ts";
 import { createCaChallengeService } from "./ca-challenge.ts";
 import type { ClaimCodeVerifier } from "./enrollment.ts";
 import type { ApiServices } from "./services.ts";
@@ -160,6 +161,7 @@ export function createDaemonServices(start: DaemonStart) {
     bootloader,
     isInstalled: upgrades !== undefined,
     ...(isKeptEtc ? { backups } : {}),
+    ...(diskMove === undefined ? { kubeconfigs: createGrantStore(host) } : {}),
     caChallenge: createCaChallengeService(host),
     connections,
     volumes,

@@ -3,6 +3,7 @@ import type { ApplyDecisionSender, ConfirmationDecision } from "../../apply/hold
 import type { ApplyOutcome, ApplyRequest } from "../../apply/service/model.ts";
 import type { AdoptDocumentOutcome, AdoptDocumentRequest } from "../../apply/adopt.ts";
 import type { Document } from "../../config/document.ts";
+import type { GrantStore } from "../../k0s/access/model.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
@@ -56,6 +57,8 @@ export interface ApiServices {
   readonly bootloader?: Pick<BootloaderService, "update"> | undefined;
   /** The system booted from its disk. Otherwise /var is in memory or belongs to the host. */
   readonly isInstalled?: boolean;
+  /** Absent while the node may be a clone, which must not change the cluster. */
+  readonly kubeconfigs?: GrantStore;
   readonly caChallenge: CaChallengeNonceIssuer;
   readonly connections: Pick<ConnectionRegistry, "certified">;
   readonly volumes: LuksVolumeService;

@@ -1,6 +1,7 @@
 /** Wires up all of the daemon's watches: their dependencies, their memory files, and where each one runs. */
 import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
+import { createGrantStore } from "../../k0s/access/grant-store.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import { type UnlockRecordWatchDependencies, createUnlockRecordWatcher } from "../encryption/record-watch.ts";
 import { readCertificateExpiries } from "../node/certificates.ts";
@@ -21,6 +22,7 @@ import { createClusterSplitWatcher } from "./split-watch.ts";
 import { createStaleControllerWatcher } from "./stale-controller-watch.ts";
 import { createUnfinishedJoinWatcher } from "./unfinished-join-watch.ts";
 import { createImageBundleOrderReconciler } from "./image-order-watch.ts";
+import { createKubeconfigWatcher } from "./kubeconfig-watch.ts";
 import { createLabelsWatcher } from "./labels-watch.ts";
 import { createManifestStackReconciler } from "./manifest-watch.ts";
 import { createNodeMembershipWatcher } from "./membership-watch.ts";
@@ -97,6 +99,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     imageOrder: createImageBundleOrderReconciler({ host, emit }),
     membership: createNodeMembershipWatcher({ ...ports("membership.json"), node }),
     labels: createLabelsWatcher({ host, state, emit, document: inServiceDocument }),
+    kubeconfigs: createKubeconfigWatcher({ host, state, emit, store: createGrantStore(host), isController }),
     addons: createAddonWatcher({ ...ports("addons.json"), isController }),
     unfinishedJoins: createUnfinishedJoinWatcher({ ...ports("half-members.json"), mayHavePeers }),
     etcd: createEtcdWatcher({ ...ports("etcd.json"), hasEtcd: mayHavePeers }),
@@ -126,9 +129,14 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       Object.values(ownMachineWatches).flatMap((each) => ("healthProblems" in each ? each.healthProblems() : [])),
     /** Wakes the watches that an operation may have affected. Call it when an operation ends. */
     wake: (): void =>
-      [config, ownMachineWatches.addons, ownMachineWatches.etcd, ownMachineWatches.restore, unlockRecord].forEach(
-        (each) => each?.wake(),
-      ),
+      [
+        config,
+        ownMachineWatches.addons,
+        ownMachineWatches.etcd,
+        ownMachineWatches.restore,
+        ownMachineWatches.kubeconfigs,
+        unlockRecord,
+      ].forEach((each) => each?.wake()),
     /** Runs the watches that apply to this machine until the signal aborts. */
     async watch(
       where: Readonly<Record<"hasState" | "isNode" | "isOwnBoard", boolean>>,

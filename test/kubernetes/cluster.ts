@@ -40,6 +40,7 @@ export interface KubernetesTestCluster {
 }
 
 const CONTROLLERS = [
+  "clusterrole-aggregation-controller",
   "disruption-controller",
   "certificatesigningrequest-approving-controller",
   "certificatesigningrequest-signing-controller",

@@ -34,6 +34,8 @@ const PLAN: RestoreAnswer = {
   isOnDataDisk: false,
 };
 
+const GRANT = { id: "5d1c", user: "bob", role: "admin", issuedBy: "ann", state: "valid" };
+
 async function setUpRestore(
   plan: RestoreAnswer | ScriptedResponse = PLAN,
   phase = "succeeded",
@@ -52,6 +54,7 @@ async function setUpRestore(
     if (path === "/v1/restore" && method === "GET")
       return { body: progress.length > 1 ? progress.shift() : progress[0] };
     if (path === "/v1/restore") return { body: { ...plan, ...(plan.onto === "in-service" && { operation: "op1" }) } };
+    if (path === "/v1/kubeconfigs") return { body: { grants: [GRANT] } };
     if (path === "/v1/operations")
       return { body: { operations: begun().length > 0 ? [earlier, operation] : [earlier] } };
     return path.startsWith("/v1/operations/op1") ? { body: `${JSON.stringify(operation)}\n` } : {};
@@ -90,6 +93,7 @@ Each controller's document needs  join: { tokenFrom: { file: /etc/corium/secrets
   cctl enroll 192.0.2.12 --config n2.yaml --secret join-token=join-token
 `);
   expect(result.err).toStartWith(`Restore cluster shop to its state at ${AT}? [y/N] y`);
+  expect(result.err).toMatch(/brought back these kubeconfigs[^]*5d1c +bob +admin[^]*cctl kubeconfig revoke n1 ID/);
   expect([result.status, begun().length]).toEqual([0, 1]);
   expect(peer.requests.map(({ body }) => body).join()).not.toContain("AGE-SECRET-KEY");
 });

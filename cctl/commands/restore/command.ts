@@ -12,6 +12,7 @@ import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { type ByteStream, streamErrorToResult } from "../../../lib/core/byte-stream.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
 import { refuseIfStaleControllersReachable } from "../../../api/messages/stale-controllers.ts";
+import { printRestoredGrants } from "../../client/restored-grants.ts";
 import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { readBackupKey } from "../../cli/backup-key.ts";
@@ -108,6 +109,7 @@ async function restore(
   if (!followed.ok) return followed;
   if (isText)
     context.io.out(`restored: the cluster is responding\n${formatRejoinInstructions(node, answer, isFileManaged)}`);
+  await printRestoredGrants(context, client.value);
   const running = await waitForWorkload(context, client.value, answer, timeoutMs);
   // Workers that are missing may be just what the file has to bring back.
   if (isText && isFileManaged) context.io.out(CLUSTER_APPLY_NEXT_STEP);

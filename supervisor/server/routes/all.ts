@@ -1,5 +1,6 @@
 import type { Route, BackupStoreUploaderRoute } from "../route.ts";
 import { CLUSTER_CREDENTIAL_ROUTES } from "./access.ts";
+import { KUBECONFIG_GRANT_ROUTES } from "./kubeconfigs.ts";
 import { VIP_ANNOUNCE_ROUTES } from "./announce.ts";
 import { ADDON_ROUTES } from "./addons.ts";
 import { ARRAY_START_ROUTES } from "./array-start.ts";
@@ -74,6 +75,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...CNI_HANDOVER_ROUTES,
   ...ADDON_ROUTES,
   ...CLUSTER_CREDENTIAL_ROUTES,
+  ...KUBECONFIG_GRANT_ROUTES,
   ...HA_PASSWORD_ROUTES,
   ...OVERLAY_KEY_ROUTES,
   ...BACKUP_ROUTES,
