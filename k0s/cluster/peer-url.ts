@@ -1,7 +1,7 @@
 /**
  * Reads and updates the peer URLs in etcd. A member runs at any address, but etcd keeps its original URL. While that is
  * wrong, no controller can join and the member cannot receive a snapshot. k0s has no command to change it, so this calls
- * etcd's JSON gateway with the client certificate that k0s creates for the API server.
+ * etcd's JSON gateway.
  */
 import { z } from "zod";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -9,16 +9,9 @@ import { parseJson } from "../../lib/core/json.ts";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { Secret } from "../../lib/core/secret.ts";
-import { K0S_DATA_DIR } from "../paths.ts";
+import { requestLocalEtcd } from "./etcd-gateway.ts";
 import type { EtcdMember } from "./members.ts";
 
-export const LOCAL_ETCD_URL = "https://127.0.0.1:2379";
-export const ETCD_CLIENT_TLS_FILES = {
-  authority: `${K0S_DATA_DIR}/pki/etcd/ca.crt`,
-  certificate: `${K0S_DATA_DIR}/pki/apiserver-etcd-client.crt`,
-  key: `${K0S_DATA_DIR}/pki/apiserver-etcd-client.key`,
-} as const;
 export const ETCD_PEER_PORT = 2380;
 
 export const formatEtcdPeerUrl = (address: string): string =>
@@ -37,26 +30,10 @@ async function callEtcdMemberApi(
   verb: "list" | "update",
   body: object,
 ): Promise<Result<unknown, AppError>> {
-  const pems: string[] = [];
-  for (const path of [ETCD_CLIENT_TLS_FILES.authority, ETCD_CLIENT_TLS_FILES.certificate, ETCD_CLIENT_TLS_FILES.key]) {
-    const text = await host.files.readText(path);
-    if (!text.ok) return fail("etcd", `failed to query etcd: ${text.error.message}`);
-    pems.push(text.value);
-  }
-  const [trust = "", certificate = "", key = ""] = pems;
-  const response = await host.http({
-    url: `${LOCAL_ETCD_URL}/v3/cluster/member/${verb}`,
+  const response = await requestLocalEtcd(host, `member ${verb}`, `/v3/cluster/member/${verb}`, {
     post: JSON.stringify(body),
-    trust,
-    isTrustExclusive: true,
-    identity: { certificate, privateKey: new Secret("the key of etcd's client", key) },
-    timeoutMs: 15_000,
-    maxBytes: 65_536,
   });
-  if (!response.ok) return fail("etcd", `failed to query etcd: ${response.error.message}`);
-  const text = new TextDecoder().decode(response.value.body);
-  if (response.value.status === 200) return ok(parseJson(text));
-  return fail("etcd", `etcd member ${verb} failed with status ${response.value.status}: ${text.trim().slice(0, 200)}`);
+  return response.ok ? ok(parseJson(response.value)) : response;
 }
 
 export interface EtcdMemberList {

@@ -7,12 +7,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { createRealHost } from "../../lib/host/real.ts";
-import {
-  ETCD_CLIENT_TLS_FILES,
-  LOCAL_ETCD_URL,
-  listEtcdMembersWithIds,
-  setEtcdPeerAddress,
-} from "../../k0s/cluster/peer-url.ts";
+import { ETCD_CLIENT_TLS_FILES, LOCAL_ETCD_URL } from "../../k0s/cluster/etcd-gateway.ts";
+import { listEtcdMembersWithIds, setEtcdPeerAddress } from "../../k0s/cluster/peer-url.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { findFreePort } from "../../sandbox/qemu/vm.ts";
 import { createSimAuthority, issueSimCertificate } from "../qemu/k0s-sim/certificates.ts";

@@ -6,7 +6,7 @@ import { stringify } from "yaml";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../config/load.ts";
 import { chooseAddressesToRecord } from "../../k0s/addresses.ts";
 import { k0sInstallArgv, k0sUnitNameOf } from "../../k0s/argv.ts";
-import { ETCD_CLIENT_TLS_FILES } from "../../k0s/cluster/peer-url.ts";
+import { ETCD_CLIENT_TLS_FILES } from "../../k0s/cluster/etcd-gateway.ts";
 import { KUBELET_KUBECONFIG_PATH, k0sUnitFilePath } from "../../k0s/paths.ts";
 import { formatExecStart, unitCommandFromInstallArgv } from "../../k0s/unit.ts";
 import { fail } from "../../lib/core/app-error.ts";
