@@ -1,6 +1,8 @@
-/** Simulates the two calls of etcd's JSON gateway that list the members and change a peer URL. */
+/** Simulates the calls of etcd's JSON gateway that list the members, change a peer URL and report the status. */
+import { statSync } from "node:fs";
 import { join } from "node:path";
 import { issueSimCertificate, type PemCertKeyPair, writeCertKeyPair } from "../certificates.ts";
+import { SIM_DATASTORE_PATHS } from "../store.ts";
 import { type SimHttpResponse, type SimTlsListener, startSimTlsServer } from "../tls-server.ts";
 import { broadcastMemberList, readSimEtcdMembers, type SimEtcdMember, type SimEtcdMemberList } from "./members.ts";
 
@@ -28,6 +30,15 @@ export async function startSimEtcdGateway(options: SimEtcdGatewayOptions): Promi
     return { status: 200, json: { header: { member_id: own && idOf(own) }, members: listed } };
   }
 
+  /** The simulator has etcd's default quota, but never enforces it. */
+  function reportStatus(): SimHttpResponse {
+    const members = readSimEtcdMembers(dataDir);
+    const own = members.find(({ url }) => url === findOwnUrl(members));
+    const header = { cluster_id: String(Bun.hash(ca.cert)), member_id: own ? idOf(own) : "1", revision: "1" };
+    const dbSize = String(statSync(join(dataDir, SIM_DATASTORE_PATHS.etcd)).size);
+    return { status: 200, json: { header, dbSize, dbSizeInUse: dbSize, dbSizeQuota: String(2 * 1024 ** 3) } };
+  }
+
   async function update(body: string): Promise<SimHttpResponse> {
     const { ID, peerURLs } = JSON.parse(body) as { readonly ID: string; readonly peerURLs: readonly [string] };
     const [members, [url]] = [readSimEtcdMembers(dataDir), peerURLs];
@@ -43,6 +54,7 @@ export async function startSimEtcdGateway(options: SimEtcdGatewayOptions): Promi
 
   return startSimTlsServer({ port: 2379, host: "127.0.0.1", pair, ca: ca.cert }, async (call) => {
     if (call.client === undefined) return { status: 401 };
+    if (call.path === "/v3/maintenance/status") return reportStatus();
     if (call.path === "/v3/cluster/member/list") return list();
     return call.path === "/v3/cluster/member/update" ? update(call.body) : refuse(404, "Not Found");
   });
