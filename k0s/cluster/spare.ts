@@ -6,8 +6,11 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
+import { readEtcdStatus } from "../datastore/etcd-maintenance.ts";
+import { hasNoSpaceAlarm } from "../datastore/parse.ts";
+import { isEtcdMemberResponding } from "./etcd-peers.ts";
 import { readNodeLeasesJson, readEtcdMembers } from "./query.ts";
-import { describeMachineRemoval } from "./members.ts";
+import { type EtcdMember, describeMachineRemoval } from "./members.ts";
 import { parseControllerHeartbeats } from "./parse.ts";
 
 const WATCH_MS = 45_000;
@@ -35,6 +38,7 @@ export async function checkOtherControllersAlive(host: Host, hostname: string): 
     );
     // Counts are compared instead of names, because k0s.patch may give members names that differ from their hostnames.
     if (alive.length >= members.value.length - 1) return ok(undefined);
+    if (await areOthersUpWhileFull(host, members.value, leaving)) return ok(undefined);
     if (host.clock.monotonicMs() >= untilMs) {
       const silent = members.value
         .map(({ name }) => name)
@@ -45,4 +49,12 @@ export async function checkOtherControllersAlive(host: Host, hostname: string): 
     }
     await host.clock.sleep(POLL_INTERVAL_MS);
   }
+}
+
+/** A full etcd renews no Lease, but raising its quota needs restarts. The members' peer ports are the evidence then. */
+async function areOthersUpWhileFull(host: Host, members: readonly EtcdMember[], leaving: string): Promise<boolean> {
+  const status = await readEtcdStatus(host);
+  if (!status.ok || !hasNoSpaceAlarm(status.value)) return false;
+  const others = members.filter(({ name }) => name.toLowerCase() !== leaving);
+  return (await Promise.all(others.map(({ url }) => isEtcdMemberResponding(host, url)))).every(Boolean);
 }
