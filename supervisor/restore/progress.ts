@@ -1,6 +1,6 @@
 /**
  * Reports the progress of the last restore after its data was put in place. A restore is finished when the workloads
- * are running.
+ * are running and a write has succeeded.
  */
 import { formatClusterFileRemovalHint } from "../../config/cluster/removal-hint.ts";
 import type { RestoreProgress } from "../../api/restore.ts";

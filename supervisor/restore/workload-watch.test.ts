@@ -63,7 +63,10 @@ function setUpRestoredCluster(notRunning: readonly string[] = []) {
     "/k.pem": "-----BEGIN CERTIFICATE-----\nx\n-----END CERTIFICATE-----\n",
   };
   const host = fakeHost({ nowMs: NOW_MS, files, programs: { k0s: fakeK0s().program } });
-  host.setHttp(async ({ url }) => {
+  const datastore = { isFull: false };
+  host.setHttp(async ({ url, post }) => {
+    if (post !== undefined && datastore.isFull)
+      return ok({ url, status: 500, body: Buffer.from('{"message":"etcdserver: mvcc: database space exceeded"}') });
     const { pathname, searchParams } = new URL(url);
     const [all, at] = [lists[pathname.split("/").at(-1) ?? ""] ?? [], Number(searchParams.get("continue"))];
     const page = { items: all.slice(at, at + 1), metadata: { continue: at + 1 < all.length ? `${at + 1}` : "" } };
@@ -94,7 +97,7 @@ function setUpRestoredCluster(notRunning: readonly string[] = []) {
     await watch.round();
     return readRestoreProgress(state.meta);
   };
-  return { host, lists, balancer, watch, after, events: () => state.events.last().map(({ kind }) => kind) };
+  return { host, lists, datastore, balancer, watch, after, events: () => state.events.last().map(({ kind }) => kind) };
 }
 
 test("keeps the node degraded until the workloads have run for ten seconds, and ignores later failures", async () => {
@@ -108,6 +111,19 @@ test("keeps the node degraded until the workloads have run for ten seconds, and 
   lists["pods"] = [];
   await after(3600);
   expect([watch.healthProblems(), events()]).toEqual([[], ["restore-finished"]]);
+});
+
+test("is not finished until a write has succeeded, even if every workload runs", async () => {
+  const { datastore, after } = setUpRestoredCluster();
+  datastore.isFull = true;
+  await after(0);
+  expect(await after(60)).toEqual({
+    state: "waiting",
+    missing: ["the datastore: a test write failed: etcdserver: mvcc: database space exceeded"],
+    hints: ["cctl cluster defrag NODE"],
+  });
+  datastore.isFull = false;
+  expect([(await after(0)).state, (await after(10)).state]).toEqual(["waiting", "finished"]);
 });
 
 test("reports a worker that is Ready only in the backup as missing, and suggests commands after ten minutes", async () => {

@@ -1,11 +1,14 @@
 /**
- * After a restore, keeps the node degraded until the backup's Nodes and workloads are running again, and reports what
- * is missing.
+ * After a restore, keeps the node degraded until the backup's Nodes and workloads are running again and a write has
+ * succeeded, and reports what is missing.
  */
+import { formatDefragCommand } from "../../api/messages/datastore.ts";
 import type { RestoreProgress } from "../../api/restore.ts";
+import { isQuotaExceededError, writeTestLease } from "../../k0s/datastore/api-server.ts";
 import { findMissingWorkloads } from "../../k0s/workload/missing.ts";
 import { readClusterWorkloads } from "../../k0s/workload/snapshot.ts";
 import { type PostRestoreWorkloadStatus, readRestoreRecord, writeRestoreRecord } from "../../state/restored.ts";
+import { createRestoredAlarmClearer, isRestoredDataStarting } from "./clear-alarms.ts";
 import {
   formatMissingWorkerHints,
   readPostRestoreWorkloadStatus,
@@ -16,7 +19,7 @@ import type { HealthProblem } from "../node/health-problem.ts";
 import { recordWatcherEvents, type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
 export interface RestoredWorkloadWatchDependencies extends Omit<
-  WatcherDependencies<"meta" | "baseline">,
+  WatcherDependencies<"meta" | "baseline" | "operations">,
   "memoryPath"
 > {
   /** Returns this node's Node, or undefined on a controller that runs no pods. */
@@ -47,12 +50,19 @@ export function createRestoredWorkloadWatcher(
   ports: RestoredWorkloadWatchDependencies,
 ): Watcher & { readonly healthProblems: () => readonly HealthProblem[] } {
   const { host, state } = ports;
+  const clearAlarms = createRestoredAlarmClearer(ports);
   let runningSinceMs: number | undefined;
 
   async function inspect({ sinceMs, notRunning }: PostRestoreWorkloadStatus, untilMs: number): Promise<Findings> {
     const balancer = (await ports.isBalancerDown()) ? ["this node's load balancer cannot reach any controller"] : [];
     const snapshot = await readClusterWorkloads(host);
     if (!snapshot.ok) return { missing: [`the Kubernetes API: ${snapshot.error.message}`], hints: [] };
+    const written = await writeTestLease(host);
+    // Without writes no kubelet can report, so the workloads would only be a list of symptoms.
+    if (!written.ok) {
+      const hint = isQuotaExceededError(written.error) ? formatDefragCommand([]) : "cctl logs NODE k0scontroller";
+      return { missing: [`the datastore: ${written.error.message}`], hints: [hint] };
+    }
     const name = ports.node()?.name;
     const isNewMachine = readRestoreRecord(state.meta)?.firstBoot !== undefined;
     const ownNode = name === undefined ? undefined : { name, isNewMachine };
@@ -66,6 +76,7 @@ export function createRestoredWorkloadWatcher(
   }
 
   async function poll(): Promise<void> {
+    await clearAlarms();
     const awaited = readPostRestoreWorkloadStatus(state.meta);
     if (awaited === undefined || awaited.state === "finished") return;
     const findings = await inspect(awaited, awaited.dueMs);
@@ -93,6 +104,7 @@ export function createRestoredWorkloadWatcher(
   const isUrgent = (): boolean =>
     state.meta.get("in-service-at-ms") === undefined ||
     runningSinceMs !== undefined ||
+    isRestoredDataStarting(state) ||
     readPostRestoreWorkloadStatus(state.meta)?.state === "waiting";
 
   return {

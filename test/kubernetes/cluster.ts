@@ -28,6 +28,7 @@ export interface KubernetesTestCluster {
   /** Returns the same host with another kubeconfig, to act as another user or to reach a server that is down. */
   hostWith(kubeconfig: string): Host;
   readonly server: string;
+  readonly etcdUrl: string;
   readonly authority: PemCertKeyPair;
   etcdctl(...argv: readonly string[]): Promise<ExecResult>;
   kubectl(...argv: readonly string[]): Promise<ExecResult>;
@@ -46,7 +47,9 @@ const CONTROLLERS = [
   "garbage-collector-controller",
 ];
 
-export async function startKubernetesTestCluster(): Promise<KubernetesTestCluster> {
+export async function startKubernetesTestCluster(
+  etcdFlags: Readonly<Record<string, string>> = {},
+): Promise<KubernetesTestCluster> {
   const directory = mkdtempSync(join(tmpdir(), "corium-kubernetes-"));
   const file = (name: string, text = ""): string => {
     const path = join(directory, name);
@@ -101,6 +104,7 @@ export async function startKubernetesTestCluster(): Promise<KubernetesTestCluste
     "initial-advertise-peer-urls": peer,
     "initial-cluster": `c1=${peer}`,
     "unsafe-no-fsync": "true",
+    ...etcdFlags,
   });
   start("kube-apiserver", {
     "etcd-servers": etcd,
@@ -174,6 +178,7 @@ export async function startKubernetesTestCluster(): Promise<KubernetesTestCluste
     hostWith: (text) => hostIn({ ...env, KUBECONFIG: file(`${(count += 1)}.conf`, text) }),
     etcdctl: (...argv) => real.exec({ argv: ["etcdctl", ...argv], env }),
     server,
+    etcdUrl: etcd,
     authority,
     kubectl,
     apply: (...objects) => {
