@@ -7,6 +7,9 @@ export const ETCD_QUORUM_CHECK_NAME = "etcd quorum";
 /** The health check that fails when controllers run separate clusters, which also makes the node unhealthy. */
 export const CLUSTER_SPLIT_CHECK_NAME = "split cluster";
 
+const LOST_QUORUM_HINT =
+  "start the other controllers; if they are permanently lost, make this node the whole cluster with `cctl cluster recover NODE`";
+
 /** Describes how many members are up and how many more may fail. */
 export function describeEtcdQuorum({ members, quorum, quorumMargin }: EtcdAnswer): string {
   const count = `${quorum + quorumMargin} of ${members.length} members up`;
@@ -22,6 +25,6 @@ export function describeDownEtcdMember(
 ): string {
   // Without a quorum etcd can't remove a member.
   const replace = `replace it (\`cctl cluster replace\`); ${formatClusterFileRemovalHint(name)}`;
-  const ifGone = etcd.quorumMargin < 0 ? "restore a backup (`cctl restore`)" : replace;
-  return `${name} (${address}) has not responded since ${downSince ?? ""}; ${describeEtcdQuorum(etcd)}; start it, or if it is permanently lost, ${ifGone}`;
+  const advice = etcd.quorumMargin < 0 ? LOST_QUORUM_HINT : `start it, or if it is permanently lost, ${replace}`;
+  return `${name} (${address}) has not responded since ${downSince ?? ""}; ${describeEtcdQuorum(etcd)}; ${advice}`;
 }

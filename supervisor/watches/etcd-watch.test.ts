@@ -88,7 +88,9 @@ test("a controller without a quorum is unhealthy, and never starts by reporting 
   expect(await status()).not.toHaveProperty("etcd");
   await runFor(30);
   expect(await status()).toMatchObject({ health: { verdict: "unhealthy" }, etcd: { quorumMargin: -1 } });
-  expect(events()[0]).toMatch(/^error: .*1 of 3 members up, quorum lost \(needs 2\).*cctl restore/);
+  expect(events()[0]).toMatch(
+    /^error: .*1 of 3 members up, quorum lost \(needs 2\); start the other controllers; .*`cctl cluster recover NODE`/,
+  );
 });
 
 test("controllers that restart one after another, and one that is joining, raise no alarm", async () => {
