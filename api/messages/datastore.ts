@@ -33,7 +33,7 @@ export const formatDefragCommand = (controllers: readonly string[]): string =>
 /** Returns the two ways on when defragmenting does not free enough space. */
 export function formatLiveDataHint({ sizeBytes, quotaBytes = 0 }: Size, command: string): string {
   const suggestedBytes = 2 ** Math.ceil(Math.log2(1.5 * Math.max(sizeBytes, quotaBytes)));
-  return `delete objects with \`kubectl delete\` and run \`${command}\` again; or raise the quota: set k0s.patch.spec.storage.etcd.extraArgs.quota-backend-bytes to "${suggestedBytes}" for all controllers, and run \`cctl cluster apply -f FILE --own-patch\` (without a cluster file, \`cctl apply --own-patch\`)`;
+  return `delete objects with \`kubectl delete\` and run \`${command}\` again; or raise the quota: in k0s.patch, set spec.storage.etcd.extraArgs.quota-backend-bytes to "${suggestedBytes}" for all controllers, and run \`cctl cluster apply -f FILE --own-patch\` (without a cluster file, \`cctl apply --own-patch\`)`;
 }
 
 export interface DatastoreProblem {

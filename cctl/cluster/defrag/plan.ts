@@ -30,7 +30,7 @@ export function planDefrag(controllers: readonly EtcdNode[]): Result<DefragPhase
   const missing = running.filter((name) => controllers.every(({ member }) => member.name !== name));
   if (missing.length > 0) {
     return fail("not-all", `all running etcd members must be defragmented, including ${missing.join(", ")}`, {
-      hint: `check that cctl reaches every controller, and run \`${formatDefragCommand(running)}\``,
+      hint: `check that every controller is reachable, and run \`${formatDefragCommand(running)}\``,
     });
   }
   const nodes = controllers.toSorted((a, b) => Number(a.member.leader) - Number(b.member.leader));
