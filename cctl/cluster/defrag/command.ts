@@ -79,6 +79,7 @@ async function defragmentInTurn(run: Run, { nodes }: DefragPhase): Promise<Resul
       const started = run.changes.track(node, "", "defragmentation started", response);
       const ended = started.ok ? await followOperation(context, node.client, started.value.json.operation) : started;
       if (ended.ok) run.changes.set(node, "", "defragmented");
+      else if (ended.error.code === "operation") run.changes.set(node, "", "its defrag operation failed");
       return ended;
     },
   });
