@@ -14,6 +14,7 @@ import type { CniHandoverCondition } from "./records.ts";
 import type { OverlayReport, WireguardPeerReport } from "../wireguard/report.ts";
 import type { AutomaticAnswer } from "./auto-upgrade.ts";
 import type { BackupStanding } from "./backup.ts";
+import type { DatastoreAnswer } from "./datastore.ts";
 import type { CareAnswer } from "./disk-health.ts";
 import type { SystemEncryptionStatus } from "./encryption.ts";
 import type { EtcdAnswer } from "./etcd.ts";
@@ -71,6 +72,8 @@ export interface NodeAnswer {
   readonly kubernetes?: K0sStanding;
   /** The health of etcd. Present only on a controller that runs etcd, and only while its own member responds. */
   readonly etcd?: EtcdAnswer;
+  /** The datastore's size and alarms, at most a minute old. Present only on a controller that can read them. */
+  readonly datastore?: DatastoreAnswer;
   readonly health: {
     readonly verdict: "healthy" | "degraded" | "unhealthy";
     readonly uptimeSeconds: number;

@@ -33,6 +33,7 @@ export type OperationKind =
   | "disk-add"
   | "reset"
   | "drain"
+  | "defrag"
   | "addon-remove"
   | "handover"
   | "restore"

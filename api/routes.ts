@@ -8,6 +8,7 @@
  */
 import type { Operation } from "./records.ts";
 import type { BackupBegun, BackupBody, BackupsAnswer, KeptAnswer, KeptBackupsAnswer } from "./backup.ts";
+import type { DefragAnswer, DefragBody, EtcdMemberAnswer } from "./datastore.ts";
 import type { ImagesAnswer, OfferImagesBody, PushAnswer } from "./images.ts";
 import type * as kubeconfigs from "./kubeconfigs.ts";
 import type { MediaProofAnswer, MediaProofBody } from "./media.ts";
@@ -105,6 +106,8 @@ export interface ApiRoutes {
   freeMember: { route: "POST /v1/lifecycle/free-member"; 200: wire.FreeMemberAnswer };
   removeNode: { route: "POST /v1/lifecycle/remove-node"; body: wire.RemoveNodeBody; 200: wire.RemoveNodeAnswer };
   moveMember: { route: "POST /v1/lifecycle/move-member"; body: wire.MoveMemberBody; 200: wire.MoveMemberAnswer };
+  getEtcdMember: { route: "GET /v1/etcd"; 200: EtcdMemberAnswer };
+  defragEtcdMember: { route: "POST /v1/etcd/defrag"; body: DefragBody; 202: DefragAnswer };
   setTaints: { route: "POST /v1/lifecycle/taints"; body: wire.SetTaintsBody; 200: wire.KubernetesNodePlan };
   announce: { route: "POST /v1/lifecycle/announce"; 200: wire.AnnounceAnswer };
   handOver: { route: "POST /v1/handover"; 200: wire.HandoverAnswer; 202: wire.HandoverAnswer };

@@ -45,6 +45,7 @@ import { overlayKeyCommands } from "./cluster/keys.ts";
 import { overlayPeerCommands } from "./cluster/overlay-peers.ts";
 import { registryPasswordCommand } from "./cluster/registry-password.ts";
 import { clusterApplyCommand } from "./cluster-apply/command.ts";
+import { clusterDefragCommand } from "./cluster/defrag/command.ts";
 import { clusterMoveCommand } from "./commands/move.ts";
 import { clusterReplaceCommand } from "./cluster/replace.ts";
 import { clusterShutdownCommand } from "./cluster/shutdown/command.ts";
@@ -122,6 +123,7 @@ const commands: readonly CctlCommand[] = [
   clusterReplaceCommand,
   clusterMoveCommand,
   clusterShutdownCommand,
+  clusterDefragCommand,
   statusCommand,
   ...inspectionCommands,
   operationsCommand,

@@ -56,6 +56,7 @@ const INTERRUPTION_POLICIES: Readonly<Record<OperationKind, InterruptionPolicy>>
   backup: { fate: () => "failed" },
   // k0s completes an uninstall on its own once it has been requested.
   "addon-remove": { fate: () => "failed" },
+  defrag: { fate: () => "failed" },
   drain: { fate: () => "failed" },
   enroll: { fate: () => "failed" },
 };

@@ -18,6 +18,7 @@ import { formatDiskHealthRows } from "./disk-health.ts";
 import { formatEncryptionRows, formatSecureBootRows } from "./encryption.ts";
 import { formatResourceUsageRows } from "./usage.ts";
 import { formatRaidMemberCount } from "../../raid/report.ts";
+import { describeDatastore } from "../../api/messages/datastore.ts";
 import { describeEtcdQuorum } from "../../api/messages/etcd-health.ts";
 import { formatKernelArgsLines, formatReleaseLines } from "../../api/messages/upgrade-lines.ts";
 
@@ -88,6 +89,7 @@ export function buildStatusRows(
     );
   }
   add("etcd", node.etcd === undefined ? undefined : escapeControlChars(describeEtcdQuorum(node.etcd)));
+  add("datastore", node.datastore && escapeControlChars(describeDatastore(node.datastore)));
   add("endpoint", node.endpoint === undefined ? undefined : escapeControlChars(node.endpoint));
   const { booted, kernel, name } = node.os;
   add(

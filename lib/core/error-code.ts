@@ -229,6 +229,7 @@ type ListedCode =
   | "no-client-auth"
   | "no-code"
   | "no-configuration"
+  | "no-etcd"
   | "no-firewall"
   | "no-ha"
   | "no-handover"

@@ -1,6 +1,7 @@
 /** Formats the node's status as Prometheus metrics (text format 0.0.4). Unknown values are omitted. */
 import type { AutomaticAnswer } from "../../api/auto-upgrade.ts";
 import type { BackupStanding } from "../../api/backup.ts";
+import type { DatastoreAnswer } from "../../api/datastore.ts";
 import type { CareAnswer } from "../../api/disk-health.ts";
 import type { EtcdAnswer } from "../../api/etcd.ts";
 import type { UsageAnswer } from "../../api/usage.ts";
@@ -89,6 +90,7 @@ export function formatPrometheusMetrics(node: NodeAnswer): string {
       hasKubelet(node) ? [[{}, bit(kubernetes?.nodeReady === true)]] : [],
     ),
     ...(node.etcd === undefined ? [] : etcdFamilies(node.etcd)),
+    ...(node.datastore === undefined ? [] : datastoreFamilies(node.datastore)),
     ...family(
       "corium_array_state",
       "Always 1, labeled with the RAID array's state.",
@@ -260,6 +262,17 @@ function etcdFamilies({ members, quorumMargin }: EtcdAnswer): readonly string[] 
     ...family("corium_etcd_quorum_margin", "Number of etcd members that can still fail; negative if quorum is lost.", [
       [{}, quorumMargin],
     ]),
+  ];
+}
+
+function datastoreFamilies({ type, sizeBytes, inUseBytes, quotaBytes, alarms }: DatastoreAnswer): readonly string[] {
+  const one = familiesOver([type], () => ({ type }));
+  const each = familiesOver(type === "etcd" ? ["NOSPACE", "CORRUPT"] : [], (alarm) => ({ alarm }));
+  return [
+    ...one("corium_datastore_size_bytes", "Size of the datastore on this node's disk.", () => sizeBytes),
+    ...one("corium_datastore_in_use_bytes", "Bytes of etcd's database that hold data.", () => inUseBytes),
+    ...one("corium_datastore_quota_bytes", "Size at which etcd refuses writes.", () => quotaBytes),
+    ...each("corium_datastore_alarm", "1 if the etcd alarm is active.", (alarm) => bit(alarms.includes(alarm))),
   ];
 }
 

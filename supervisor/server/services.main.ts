@@ -103,6 +103,7 @@ export function createDaemonServices(start: DaemonStart) {
     lost: watches.membership.lost,
     addons: watches.addons.addons,
     etcd: watches.etcd.health,
+    datastore: watches.datastore.datastore,
     healthProblems: watches.healthProblems,
     collectors: createStatusCollectors(host, state, {
       hardware: createHardwareReader(),

@@ -11,6 +11,7 @@ import {
 } from "../node/machine-change-hold.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { formatRaidMemberCount } from "../../raid/report.ts";
+import { DATASTORE_ALARM_CHECK_NAME } from "../../api/messages/datastore.ts";
 import { CLUSTER_SPLIT_CHECK_NAME, ETCD_QUORUM_CHECK_NAME } from "../../api/messages/etcd-health.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 
@@ -165,6 +166,7 @@ export function overallHealthVerdict(checks: readonly Check[]): NodeAnswer["heal
   const isCritical = failed.some(
     ({ name, message }) =>
       ["k0s", "state", "board", ETCD_QUORUM_CHECK_NAME, CLUSTER_SPLIT_CHECK_NAME].includes(name) ||
+      name === DATASTORE_ALARM_CHECK_NAME ||
       FAILED_ARRAY_STATES.has(message?.split(",")[0] ?? ""),
   );
   return isCritical ? "unhealthy" : "degraded";

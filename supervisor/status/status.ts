@@ -84,6 +84,7 @@ export interface NodeStatusDependencies {
   readonly addons?: () => NodeAnswer["addons"];
   /** Returns the etcd members from the etcd watch. */
   readonly etcd?: () => NodeAnswer["etcd"];
+  readonly datastore?: () => NodeAnswer["datastore"];
   /** Returns the other cluster problems that watches have detected. */
   readonly healthProblems?: () => readonly HealthProblem[];
 }
@@ -216,6 +217,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     // An overlay address never counts as lost. A down overlay has its own check, and a DHCP reservation would not help.
     const overlayAddresses = overlay.flatMap((each) => each.addresses.map((cidr) => cidr.split("/")[0] ?? ""));
     const etcd = input.etcd?.();
+    const datastore = input.datastore?.();
     const checks = evaluateNodeHealthChecks({
       problems: [...problems(), ...(await findInterruptedReset()), ...(await findStateDiskSpaceProblems(host, paths))],
       diskMove: input.diskMove,
@@ -271,6 +273,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       ...(usage && { usage }),
       ...(kubernetes === undefined ? {} : { kubernetes }),
       ...(etcd && { etcd }),
+      ...(datastore && { datastore }),
       health: { verdict: overallHealthVerdict(checks), uptimeSeconds: machine.uptimeSeconds, checks },
       management: {
         ...(claim === undefined ? {} : { claimedBy: claim.fingerprint }),

@@ -17,6 +17,7 @@ import { createBalancerReachabilityWatcher } from "./balancer-reach-watch.ts";
 import { createCertificateWatcher } from "./certificate-watch.ts";
 import { type CniHandoverWatchDependencies, createCniHandoverReconciler } from "./cni-handover.ts";
 import { type ConfigWatchDependencies, createConfigDriftWatcher } from "./config-watch.ts";
+import { createDatastoreWatcher } from "./datastore-watch.ts";
 import { createEtcdWatcher } from "./etcd-watch.ts";
 import { createClusterSplitWatcher } from "./split-watch.ts";
 import { createStaleControllerWatcher } from "./stale-controller-watch.ts";
@@ -79,6 +80,9 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
   const arrays = createRaidArrayService({ ...daemon, ...ports("arrays.json") });
   const unlockRecord = encryption && createUnlockRecordWatcher({ host, state, paths, emit, encryption });
   const balancerReach = createBalancerReachabilityWatcher({ ...ports("balancer-reach.json"), node });
+  const datastoreType = () => (isController() ? document()?.storage.type : undefined);
+  const etcd = createEtcdWatcher({ ...ports("etcd.json"), hasEtcd: () => datastoreType() === "etcd" });
+  const datastore = createDatastoreWatcher({ ...ports("datastore.json"), type: datastoreType, etcd: etcd.health });
   const ownMachineWatches = {
     overlays: createOverlayWatcher({ ...ports("overlays.json"), overlays: () => document()?.wireguard ?? [] }),
     vip: createVipWatcher({ ...ports("vip.json"), document: inServiceDocument }),
@@ -102,7 +106,8 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     kubeconfigs: createKubeconfigWatcher({ host, state, emit, store: createGrantStore(host), isController }),
     addons: createAddonWatcher({ ...ports("addons.json"), isController }),
     unfinishedJoins: createUnfinishedJoinWatcher({ ...ports("half-members.json"), mayHavePeers }),
-    etcd: createEtcdWatcher({ ...ports("etcd.json"), hasEtcd: mayHavePeers }),
+    etcd,
+    datastore,
     split: createClusterSplitWatcher({
       ...ports("split.json"),
       document: () => (mayHavePeers() ? document() : undefined),
@@ -132,7 +137,8 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       [
         config,
         ownMachineWatches.addons,
-        ownMachineWatches.etcd,
+        etcd,
+        datastore,
         ownMachineWatches.restore,
         ownMachineWatches.kubeconfigs,
         unlockRecord,

@@ -11,6 +11,7 @@ import { BOOTLOADER_ROUTES } from "./bootloader.ts";
 import { CA_ROTATION_ROUTES } from "./ca.ts";
 import { CONFIG_ROUTES } from "./config.ts";
 import { CORDON_ROUTES } from "./cordon.ts";
+import { DATASTORE_ROUTES } from "./datastore.ts";
 import { DISK_ROUTES } from "./disks.ts";
 import { SYSTEM_ENCRYPTION_ROUTES } from "./encryption.ts";
 import { EVENT_ROUTES } from "./events.ts";
@@ -70,6 +71,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...ETCD_JOIN_CLEANUP_ROUTES,
   ...REMOVE_NODE_ROUTES,
   ...MOVE_MEMBER_ROUTES,
+  ...DATASTORE_ROUTES,
   ...VIP_ANNOUNCE_ROUTES,
   ...UPGRADE_CLUSTER_ROUTES,
   ...CNI_HANDOVER_ROUTES,
