@@ -20,6 +20,8 @@ export const K0S_BACKUP_ARCHIVE_NAME = "k0s.tar.gz";
 
 const DATASTORE_FILES = { etcd: ["etcd/member/snap/db"], sqlite: ["db/state.db", "db/state.db-wal"] } as const;
 
+export const ETCD_DATABASE_PATH = `${K0S_DATA_DIR}/${DATASTORE_FILES.etcd[0]}`;
+
 export type DatastoreKind = keyof typeof DATASTORE_FILES;
 
 /** Returns the staging directory that is on the same filesystem as the datastore. */

@@ -25,6 +25,9 @@ export function formatBackupManifest(manifest: BackupManifest): string {
     ["release", `${release}, k0s ${k0sVersion}`],
     ["controllers", controllers.map(({ name }) => name).join(", ")],
     ["nodes", nodes === undefined ? "unknown" : nodes.join(", ") || "none"],
+    ...(manifest.withoutQuorum === true
+      ? [["warning", "etcd had no quorum, so the last writes may be missing"] as const]
+      : []),
   ] as const;
   const escaped = rows.map(([label, text]) => [label, escapeControlChars(text)] as const);
   return formatColumns(escaped, { width: 13, indent: "  " });

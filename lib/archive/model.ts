@@ -52,6 +52,8 @@ export const backupManifestSchema = z.object({
   }),
   /** The etcd members with their peer addresses, including this node. With SQLite the list holds only this node. */
   controllers: z.array(z.object({ name: z.string(), address: optionalText, isSelf: z.boolean() })),
+  /** True if the node's etcd had no quorum, so that the data may be older than `at`. */
+  withoutQuorum: z.boolean().exactOptional(),
   /** The names of the cluster's Nodes. Absent if the Kubernetes API did not respond. */
   nodes: z.array(z.string()).exactOptional(),
   /**

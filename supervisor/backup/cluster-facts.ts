@@ -4,6 +4,7 @@
  */
 import type { BackupManifest } from "../../lib/archive/model.ts";
 import { readChartStates } from "../../k0s/charts/query.ts";
+import { readClusterNodes } from "../../k0s/nodes/drain.ts";
 import { findMissingWorkloads, missingWorkloadKey } from "../../k0s/workload/missing.ts";
 import { readClusterWorkloads } from "../../k0s/workload/snapshot.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -13,10 +14,17 @@ const LEASE_STALE_AFTER_MS = 120_000;
 /** This limit keeps the manifest small. A restore waits for any entries that were left out, and reports them. */
 const MAX_NOT_RUNNING = 1_000;
 
-export async function readClusterStateForBackup(host: Host): Promise<Pick<BackupManifest, "addons" | "notRunning">> {
+export async function readClusterStateForBackup(
+  host: Host,
+): Promise<Pick<BackupManifest, "nodes" | "addons" | "notRunning">> {
+  const nodes = await readClusterNodes(host);
   const charts = await readChartStates(host);
   const notRunning = await listNotRunning(host);
-  return { ...(charts.ok && { addons: [...charts.value.keys()] }), ...(notRunning && { notRunning }) };
+  return {
+    ...(nodes.ok && { nodes: nodes.value.map(({ name }) => name) }),
+    ...(charts.ok && { addons: [...charts.value.keys()] }),
+    ...(notRunning && { notRunning }),
+  };
 }
 
 async function listNotRunning(host: Host): Promise<string[] | undefined> {

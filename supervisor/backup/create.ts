@@ -47,6 +47,7 @@ export interface BackupPlan {
   readonly staging: string;
   readonly keep: number;
   readonly isScheduled: boolean;
+  readonly acceptsLostQuorum: boolean;
 }
 
 export interface CreatedBackup {
@@ -120,6 +121,7 @@ export async function planBackup(
         ? backup.keep
         : ON_DEMAND_BACKUPS_TO_KEEP,
     isScheduled,
+    acceptsLostQuorum: options.acceptsLostQuorum === true && datastore === "etcd",
   });
 }
 
@@ -200,7 +202,7 @@ async function encryptAndStore(
 ): Promise<Result<CreatedBackup, AppError>> {
   const collected = await run.step(COLLECT_STEP, async () => {
     const prepared = await prepareStaging(ports, plan);
-    return prepared.ok ? collectBackupContent(ports, plan.source, plan.staging) : prepared;
+    return prepared.ok ? collectBackupContent(ports, plan.source, plan) : prepared;
   });
   if (!collected.ok) return collected;
   const encrypted = await run.step(ENCRYPT_STEP, () => encryptToFile(ports, plan, collected.value));

@@ -6,7 +6,6 @@ import { drainStream, tapStream } from "../../lib/archive/stream.ts";
 import { takeK0sBackup } from "../../k0s/backup.ts";
 import { readEtcdMembers } from "../../k0s/cluster/query.ts";
 import { findOwnEtcdMember, hostOfPeerUrl } from "../../k0s/cluster/members.ts";
-import { readClusterNodes } from "../../k0s/nodes/drain.ts";
 import { readK0sVersion } from "../../k0s/service/control.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type ByteStream, type RereadablePayload, streamErrorToResult } from "../../lib/core/byte-stream.ts";
@@ -20,6 +19,7 @@ import type { AppliedConfigBaseline } from "../../state/model.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 import { readClusterStateForBackup } from "./cluster-facts.ts";
 import type { BackupDependencies } from "./model.ts";
+import { listControllersIfQuorumLost, takeBackupWithoutQuorum } from "./without-quorum.ts";
 
 /** The backup metadata that is known before `k0s backup` runs. */
 export type PreBackupMetadata = Pick<BackupMetadata, "at" | "role" | "cluster"> & {
@@ -38,10 +38,11 @@ const MAX_FILE_BYTES = 16 * 1024 * 1024;
 export async function collectBackupContent(
   ports: BackupDependencies,
   { baseline, ...metadata }: PreBackupMetadata,
-  staging: string,
+  { staging, acceptsLostQuorum }: { readonly staging: string; readonly acceptsLostQuorum: boolean },
 ): Promise<CollectResult> {
   const { host, paths, version } = ports;
-  const path = await takeK0sBackup(host, staging);
+  const withoutQuorum = acceptsLostQuorum ? await listControllersIfQuorumLost(host) : undefined;
+  const path = await (withoutQuorum ? takeBackupWithoutQuorum : takeK0sBackup)(host, staging);
   if (!path.ok) return path;
   const k0s = await hashWhileReading(host.files, path.value, inspectK0sArchive);
   if (!k0s.ok) return k0s.error.code === "backup-changed" ? fail("k0s-backup", k0s.error.message) : k0s;
@@ -57,9 +58,8 @@ export async function collectBackupContent(
   }
   const k0sVersion = await readK0sVersion(host);
   if (!k0sVersion.ok) return k0sVersion;
-  const controllers = await readControllers(ports, baseline, datastore);
+  const controllers = withoutQuorum ? ok(withoutQuorum) : await readControllers(ports, baseline, datastore);
   if (!controllers.ok) return controllers;
-  const nodes = await readClusterNodes(host);
   const { hostname, machineId, addresses } = baseline;
   return ok({
     facts: {
@@ -72,8 +72,7 @@ export async function collectBackupContent(
       datastore,
       addresses,
       controllers: controllers.value,
-      ...(nodes.ok ? { nodes: nodes.value.map(({ name }) => name) } : {}),
-      ...(await readClusterStateForBackup(host)),
+      ...(withoutQuorum ? { withoutQuorum: true } : await readClusterStateForBackup(host)),
     },
     content: { k0s: archive, database: database.value, document: baseline.document.text, files },
   });

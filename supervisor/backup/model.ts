@@ -24,6 +24,11 @@ export interface BackupOptions {
   readonly isScheduled: boolean;
   /** Public keys to encrypt the backup to, in addition to those in the document. */
   readonly recipients?: readonly string[];
+  /**
+   * If true, an etcd member without quorum saves the data that it has. Unattended backups fail instead, because a
+   * controller that is cut off would store old data as the cluster's newest backup.
+   */
+  readonly acceptsLostQuorum?: boolean;
 }
 
 /** The directory for on-demand backups, which is on the data partition. */

@@ -99,7 +99,11 @@ async function handleCreateBackup({
   if (!node.ok) return node.error;
   const [ports] = node.value;
   const isScheduled = body.scheduled === true;
-  const plan = await planBackup(ports, { isScheduled, recipients: body.recipients ?? [] });
+  const plan = await planBackup(ports, {
+    isScheduled,
+    recipients: body.recipients ?? [],
+    acceptsLostQuorum: !isScheduled,
+  });
   if (!plan.ok) return problem(409, formatErrorForResponse(plan.error), { reason: plan.error.code });
   const started = startBackupOperation(ports, plan.value, requester);
   if (started.kind === "busy") return problem(409, started.message, { reason: "busy", operation: started.operation });
