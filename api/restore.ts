@@ -80,3 +80,17 @@ export interface RestoreProgress {
   /** Commands that you can run to bring the missing workers back. */
   readonly hints: readonly string[];
 }
+
+/** The response of `GET /v1/restore/quorum`, which a controller can give without quorum. */
+export interface QuorumAnswer {
+  /** True if etcd has just served a request that needs quorum. */
+  readonly hasQuorum: boolean;
+  /** The voting members that this controller knows. Without quorum, the list may be out of date. */
+  readonly members: readonly {
+    readonly name: string;
+    readonly address: string;
+    readonly isSelf: boolean;
+    /** True if the member has just responded to this controller. */
+    readonly isUp: boolean;
+  }[];
+}

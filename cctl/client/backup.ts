@@ -55,14 +55,18 @@ export async function createBackup(
   return finished.ok ? ok(name) : finished;
 }
 
-export async function refuseExistingFile(context: CctlContext, file: string): Promise<Result<void, AppError>> {
+export async function refuseExistingFile(
+  context: CctlContext,
+  file: string,
+  flag = "--file",
+): Promise<Result<void, AppError>> {
   const directory = await requireParentDirectory(context, file);
   if (!directory.ok) return directory;
   const existing = await context.files.stat(file, { noFollow: true });
   if (!existing.ok) return existing;
   return existing.value === null
     ? ok(undefined)
-    : fail("exists", `${file} already exists`, { hint: "pass a different --file" });
+    : fail("exists", `${file} already exists`, { hint: `pass a different ${flag}` });
 }
 
 /** Downloads a backup and returns the path of the local file. */

@@ -7,6 +7,7 @@ import type { Document } from "../../config/document.ts";
 import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { K0S_CONFIG_PATH } from "../../k0s/paths.ts";
 import { waitUntilK0sReady } from "../../k0s/service/control.ts";
+import type { BackupManifest } from "../../lib/archive/model.ts";
 import { type AppError, appError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -19,7 +20,7 @@ import {
   RESTORE_UNPACK_STEP,
 } from "../../provision/first-boot/restore-plan.ts";
 import { ACCEPTED_BACKUP_PATH, readStagedBackupRange, type StagedBackupRange } from "./datastore/staged.ts";
-import { createRestoreEntryFilter, listEmptyK0sStacks } from "./datastore/stacks.ts";
+import { createRestoreEntryFilter, listEmptyK0sStacks, withoutEtcdCertificates } from "./datastore/stacks.ts";
 import {
   commitDatastoreSwap,
   deleteOldDatastore,
@@ -60,7 +61,9 @@ interface NodePorts extends DatastoreSwapDependencies {
   readonly state: NodeStateStore;
 }
 
-type Planned = Pick<PlannedRestore, "restored" | "hostname"> & { readonly backup: { readonly k0s: StagedBackupRange } };
+type Planned = Pick<PlannedRestore, "restored" | "hostname"> & {
+  readonly backup: { readonly k0s: StagedBackupRange; readonly manifest?: Pick<BackupManifest, "withoutQuorum"> };
+};
 
 export function startInServiceRestore(
   node: NodePorts & { readonly version: string },
@@ -90,7 +93,9 @@ async function executeRestore(
   if (!config.ok) return failUnchanged(config.error);
   const warn = (message: string): void => recordWatcherEvents(node, { kind: "restore", severity: "warning", message });
   const k0s = readStagedBackupRange(host.files, ACCEPTED_BACKUP_PATH, backup.k0s);
-  const archive = buildK0sRestoreArchive(k0s, config.value, createRestoreEntryFilter(stacks.value), { host, warn });
+  const filter = createRestoreEntryFilter(stacks.value);
+  const keep = backup.manifest?.withoutQuorum === true ? withoutEtcdCertificates(filter) : filter;
+  const archive = buildK0sRestoreArchive(k0s, config.value, keep, { host, warn });
   const tidy = async (): Promise<Result<void, AppError>> => {
     for (const message of await deleteStaleControllerObjects(host, restored, hostname)) warn(message);
     writeRestoreRecord(state.meta, restored);

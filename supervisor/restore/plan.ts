@@ -22,6 +22,10 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
     backup: { at: manifest.at, hostname: manifest.hostname, cluster: manifest.cluster.name },
     lost: [
       `every change to the cluster's objects since ${manifest.at}: objects created since then disappear, and deleted ones return`,
+      ...when(
+        manifest.withoutQuorum === true,
+        `possibly earlier changes too: ${manifest.hostname} had no etcd quorum when it made the backup`,
+      ),
       ...removals.lost,
       ...when(
         newerNodes.length > 0,

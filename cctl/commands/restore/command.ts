@@ -2,33 +2,24 @@
  * Implements `cctl restore`. It decrypts a backup locally, shows what will be lost, prompts, and follows the restore
  * until the workload runs.
  */
-import { createHash } from "node:crypto";
-import { decryptAgeStream } from "../../../lib/archive/age.ts";
-import { decryptAndValidateBackup, prefixErrorWithFileName } from "../../../lib/archive/archive.ts";
-import { rechunkStream } from "../../../lib/archive/stream.ts";
-import { parseDuration } from "../../../config/duration.ts";
-import type { RestoreAnswer, RestoreBody } from "../../../api/restore.ts";
+import type { RestoreBody } from "../../../api/restore.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
-import { type ByteStream, streamErrorToResult } from "../../../lib/core/byte-stream.ts";
-import { err, ok, type Result } from "../../../lib/core/result.ts";
+import { ok, type Result } from "../../../lib/core/result.ts";
 import { refuseIfStaleControllersReachable } from "../../../api/messages/stale-controllers.ts";
 import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
-import { readBackupKey } from "../../cli/backup-key.ts";
 import { type NodeClient, createNodeClient } from "../../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { readValidatedDocument } from "../../cli/document-file.ts";
 import { followOperation, listOperations, waitForNewBootstrap } from "../../client/follow.ts";
 import { printResponse, printResponseUnlessText } from "../../client/print-response.ts";
 import { sendRecoveryKeyIfNeeded } from "../../client/recovery-key.ts";
-import { formatShortDuration } from "../../output/printable.ts";
 import { readClusterRecords } from "../../store/cluster-record.ts";
 import { isManagedMachine } from "../../store/managed-nodes.ts";
 import { CLUSTER_APPLY_NEXT_STEP, formatRejoinInstructions, formatRestorePlan } from "./output.ts";
-import { waitForRestoredWorkload } from "./wait.ts";
+import { uploadBackup, verifyAndDecrypt } from "./upload.ts";
+import { parseWorkloadTimeout, waitForWorkload, WORKLOAD_TIMEOUT_FLAG } from "./wait.ts";
 
-/** Each chunk is copied several times on its way. With 4 MiB, cctl peaks at over 200 MiB. */
-const CHUNK_BYTES = 1024 * 1024;
 /** The time a slow machine may need from receiving its document to starting the first-boot operation. */
 const FIRST_BOOT_START_TIMEOUT_MS = 5 * 60_000;
 
@@ -40,7 +31,7 @@ export const restoreCommand: CctlCommand = {
   flags: [
     { name: "config", value: "FILE", help: "Use this document instead of the backup's (unconfigured machines only)" },
     { name: "key", value: "FILE", help: "Decrypt with this age key file (default: your backup key)" },
-    { name: "timeout", value: "DURATION", help: "Wait this long for the workload to run again (default: 10m)" },
+    WORKLOAD_TIMEOUT_FLAG,
     { name: "dry-run", help: "Show what would be lost and which nodes must be powered off" },
   ],
   run: restore,
@@ -51,11 +42,8 @@ async function restore(
   { positionals, flags }: ParsedArguments,
 ): Promise<Result<number, AppError>> {
   const [node = "", file = ""] = positionals;
-  const timeout = flags.get("timeout");
-  const timeoutMs = timeout === undefined ? undefined : parseDuration(timeout);
-  if (timeout !== undefined && timeoutMs === undefined) {
-    return fail("usage", `--timeout expects a duration such as 90s or 15m, got ${JSON.stringify(timeout)}`);
-  }
+  const timeoutMs = parseWorkloadTimeout(flags);
+  if (!timeoutMs.ok) return timeoutMs;
   const plaintext = await verifyAndDecrypt(context, file, flags.get("key"));
   if (!plaintext.ok) return plaintext;
   const config = flags.get("config");
@@ -108,69 +96,10 @@ async function restore(
   if (!followed.ok) return followed;
   if (isText)
     context.io.out(`restored: the cluster is responding\n${formatRejoinInstructions(node, answer, isFileManaged)}`);
-  const running = await waitForWorkload(context, client.value, answer, timeoutMs);
+  const running = await waitForWorkload(context, client.value, answer, timeoutMs.value);
   // Workers that are missing may be just what the file has to bring back.
   if (isText && isFileManaged) context.io.out(CLUSTER_APPLY_NEXT_STEP);
   return running.ok ? ok(cctlExitCodes.done) : running;
-}
-
-async function waitForWorkload(
-  context: CctlContext,
-  client: NodeClient,
-  { workloadTimeoutSeconds }: RestoreAnswer,
-  timeoutMs: number | undefined,
-): Promise<Result<unknown, AppError>> {
-  // A node with an earlier release does not check the workload.
-  if (workloadTimeoutSeconds === undefined) return ok(undefined);
-  const waitMs = timeoutMs ?? workloadTimeoutSeconds * 1000;
-  const print = (text: string): void => void (context.output === "text" && context.io.out(text));
-  print(`waiting up to ${formatShortDuration(waitMs / 1000)} for the Nodes and pods of the backup\n`);
-  const running = await waitForRestoredWorkload(context, client, waitMs);
-  if (running.ok) print("finished: the workload is running\n");
-  return running;
-}
-
-/**
- * Verifies the backup file and returns a stream that decrypts it again; the key never leaves this machine. A pipe can
- * be read only once, so only the node verifies its content. The node also decides whether the backup is too new.
- */
-async function verifyAndDecrypt(
-  context: CctlContext,
-  file: string,
-  keyFile?: string,
-): Promise<Result<ByteStream, AppError>> {
-  const { files } = context;
-  const found = await files.stat(file);
-  if (!found.ok) return found;
-  if (found.value === null) return fail("ENOENT", `backup file not found: ${file}`);
-  const key = await readBackupKey(context, keyFile);
-  if (!key.ok) return key;
-  if (found.value.kind !== "other") {
-    const opened = await decryptAndValidateBackup({ name: file, chunks: files.readChunks(file) }, key.value);
-    if (!opened.ok) return opened;
-  }
-  return ok(decryptAgeStream(files.readChunks(file), key.value));
-}
-
-/** Uploads the decrypted backup and returns its SHA-256. */
-async function uploadBackup(
-  client: NodeClient,
-  file: string,
-  plaintext: ByteStream,
-): Promise<Result<string, AppError>> {
-  const hash = createHash("sha256");
-  let offset = 0;
-  try {
-    for await (const chunk of rechunkStream(plaintext, CHUNK_BYTES)) {
-      const sent = await client.put(`/v1/restore/backup?offset=${offset}`, chunk);
-      if (!sent.ok) return sent;
-      hash.update(chunk);
-      offset += chunk.length;
-    }
-  } catch (thrown) {
-    return err(prefixErrorWithFileName(file, streamErrorToResult(thrown).error));
-  }
-  return ok(hash.digest("hex"));
 }
 
 /** Waits for the first-boot operation, which a different process on the node starts, and returns its ID. */

@@ -1,7 +1,8 @@
-/** Formats the plan that `cctl restore` shows before it prompts, and the remaining steps that it prints afterwards. */
+/** Formats the plan that a restore or a recovery shows before it prompts, and the steps that remain afterwards. */
 import type { RestoreAnswer } from "../../../api/restore.ts";
 import { formatShortDuration, escapeControlChars } from "../../output/printable.ts";
 import { formatPlanSection } from "../../output/plan-section.ts";
+import type { Survivor } from "./survey.ts";
 
 const formatAge = (ms: number): string =>
   ms < 0 ? "ahead of this machine's clock" : `${formatShortDuration(ms / 1000)} ago`;
@@ -69,3 +70,42 @@ export function formatRejoinInstructions(node: string, plan: RestoreAnswer, isFi
 
 export const CLUSTER_APPLY_NEXT_STEP =
   "Next: a cluster file manages this cluster; update the addresses in it, then run cctl cluster apply -f FILE\n";
+
+export function formatRecoveryPlan({ client, others }: Survivor): string {
+  return [
+    `recovery of the cluster from ${client.label}, which becomes its only controller`,
+    ...formatPlanSection("lost", [
+      `the last writes may be missing: everything that the cluster stored after ${client.name} lost contact with it`,
+      "the Nodes of the other controllers and their pods (Kubernetes recreates pods that have an owner)",
+    ]),
+    ...formatPlanSection("kept", [
+      "a copy of the old data, as an encrypted backup on this machine and on the node",
+      "the node's document, secrets and volumes",
+    ]),
+    ...formatPlanSection(
+      "must be powered off",
+      others.map(({ name, address }) => `${name} (${address})`),
+    ),
+    ...formatPlanSection("warnings", [
+      `every container on ${client.name} restarts`,
+      `k0s uninstalls any add-on that is not in the document of ${client.name}, with its volume claims`,
+    ]),
+    "",
+  ].join("\n");
+}
+
+export function formatRecoveryNextSteps(
+  { client, others }: Survivor,
+  restored: RestoreAnswer,
+  isFileManaged: boolean,
+): string {
+  const outcome = `recovered: ${client.name} is the only controller; the last writes before the outage may be missing\n`;
+  const names = escapeControlChars(others.map(({ name }) => name).join(","));
+  const next = `Next: boot the old controllers or new machines in their place, then run \`cctl cluster apply -f FILE --replace ${names}\`\n`;
+  // `cluster apply` resets a fenced controller itself, but never wipes a data disk.
+  const rejoin =
+    isFileManaged && !restored.isOnDataDisk
+      ? `Keep ${client.name} on: an old controller that returns is fenced as soon as the two can reach each other.\n`
+      : formatRejoinInstructions(client.name, restored, isFileManaged);
+  return `${outcome}${rejoin}${isFileManaged ? next : ""}`;
+}

@@ -1,5 +1,7 @@
-/** The last part of `cctl restore`: waits until the restored node reports that the workload runs. */
-import type { RestoreProgress } from "../../../api/restore.ts";
+/** The last part of a restore: waits until the restored node reports that the workload runs. */
+import type { RestoreAnswer, RestoreProgress } from "../../../api/restore.ts";
+import { parseDuration } from "../../../config/duration.ts";
+import type { FlagSpec, ParsedArguments } from "../../../lib/core/arguments.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import type { NodeClient } from "../../client/client.ts";
@@ -8,7 +10,38 @@ import { createProgressLine } from "../../client/follow.ts";
 import { formatShortDuration } from "../../output/printable.ts";
 import { reconnectIntervalMs } from "../../client/read-stream.ts";
 
-export async function waitForRestoredWorkload(
+export const WORKLOAD_TIMEOUT_FLAG: FlagSpec = {
+  name: "timeout",
+  value: "DURATION",
+  help: "Wait this long for the workload to run again (default: 10m)",
+};
+
+export function parseWorkloadTimeout(flags: ParsedArguments["flags"]): Result<number | undefined, AppError> {
+  const timeout = flags.get("timeout");
+  const timeoutMs = timeout === undefined ? undefined : parseDuration(timeout);
+  if (timeout !== undefined && timeoutMs === undefined) {
+    return fail("usage", `--timeout expects a duration such as 90s or 15m, got ${JSON.stringify(timeout)}`);
+  }
+  return ok(timeoutMs);
+}
+
+export async function waitForWorkload(
+  context: CctlContext,
+  client: NodeClient,
+  { workloadTimeoutSeconds }: RestoreAnswer,
+  timeoutMs: number | undefined,
+): Promise<Result<unknown, AppError>> {
+  // A node with an earlier release does not check the workload.
+  if (workloadTimeoutSeconds === undefined) return ok(undefined);
+  const waitMs = timeoutMs ?? workloadTimeoutSeconds * 1000;
+  const print = (text: string): void => void (context.output === "text" && context.io.out(text));
+  print(`waiting up to ${formatShortDuration(waitMs / 1000)} for the Nodes and pods of the backup\n`);
+  const running = await waitForRestoredWorkload(context, client, waitMs);
+  if (running.ok) print("finished: the workload is running\n");
+  return running;
+}
+
+async function waitForRestoredWorkload(
   context: CctlContext,
   client: NodeClient,
   timeoutMs: number,

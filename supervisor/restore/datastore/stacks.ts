@@ -26,6 +26,16 @@ export const createRestoreEntryFilter =
     return top === "pki" || (stack === undefined && top.endsWith(".db"));
   };
 
+/**
+ * Also leaves out etcd's CA and its certificates, so that k0s creates new ones. Every `k0s restore` at one address gives
+ * etcd the same cluster and member IDs. After a second one, the member would otherwise follow an old leader that
+ * reaches it before that leader is fenced.
+ */
+export const withoutEtcdCertificates =
+  (filter: K0sArchiveEntryFilter): K0sArchiveEntryFilter =>
+  (name) =>
+    filter(name) && !name.startsWith("pki/etcd/") && !name.startsWith("pki/apiserver-etcd-client.");
+
 async function listNames(files: Files, directory: string): Promise<Result<readonly string[], AppError>> {
   const found = await files.stat(directory);
   if (!found.ok) return found;

@@ -4,6 +4,7 @@
 import { z } from "zod";
 
 import type { RestoreAnswer, UploadAnswer } from "../../../api/restore.ts";
+import { readEtcdQuorum } from "../../../k0s/cluster/quorum.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { formatError } from "../../../lib/core/app-error.ts";
 import { refuseIfStaleControllersReachable } from "../../../api/messages/stale-controllers.ts";
@@ -16,6 +17,7 @@ import { toRestoreResponse } from "../../restore/plan.ts";
 import { readRestoreProgress } from "../../restore/progress.ts";
 import { acceptFirstBootDocument } from "../accept-document.ts";
 import { bodyErrorResponse } from "../body.ts";
+import { requireController } from "../controller.ts";
 import { runApiChangeExclusively } from "../one-at-a-time.ts";
 import { jsonResponse, problem, type ErrorResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut } from "../address-filter.ts";
@@ -63,6 +65,14 @@ export const RESTORE_ROUTES: readonly Route[] = [
     run: async ({ services }): Promise<RouteResult<"getRestore">> =>
       jsonResponse(200, readRestoreProgress(services.state.meta)),
   },
+  {
+    id: "getQuorum",
+    method: "GET",
+    path: "/v1/restore/quorum",
+    role: "admin",
+    summary: "Check whether this controller's etcd has quorum, and which members respond; this can take a minute",
+    run: handleGetQuorum,
+  },
   defineRouteWithBody({
     id: "restore",
     method: "POST",
@@ -87,6 +97,17 @@ const liveSystemProblem = (): ErrorResponse =>
 
 const toProblemResponse = (error: AppError): ErrorResponse =>
   problem(error.code.startsWith("backup-") ? 400 : 409, formatError(error), { reason: error.code });
+
+async function handleGetQuorum({ services }: RouteContext): Promise<RouteResult<"getQuorum">> {
+  const controller = requireController(services);
+  if (!controller.ok) return controller.error;
+  if (controller.value.document.storage.type !== "etcd") {
+    const message = "this node uses SQLite, which has no quorum to lose; run `cctl status NODE` to find the problem";
+    return problem(409, message, { reason: "last-controller" });
+  }
+  const quorum = await readEtcdQuorum(services.host);
+  return quorum.ok ? jsonResponse(200, quorum.value) : toProblemResponse(quorum.error);
+}
 
 async function handleUploadRestore({
   services,

@@ -1,0 +1,147 @@
+/**
+ * Implements `cctl cluster recover`, which backs up a controller that has lost quorum and restores that backup onto it.
+ * The restore makes it the only member, rolls back if it fails, and fences the other controllers if they return.
+ */
+import type { RestoreAnswer } from "../../../api/restore.ts";
+import { type AppError, fail } from "../../../lib/core/app-error.ts";
+import type { ParsedArguments } from "../../../lib/core/arguments.ts";
+import { ok, type Result } from "../../../lib/core/result.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
+import { refuseExistingFile, takeVerifiedBackup } from "../../client/backup.ts";
+import { createNodeClient } from "../../client/client.ts";
+import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
+import { followOperation } from "../../client/follow.ts";
+import { printJsonOrYaml } from "../../client/print-response.ts";
+import { escapeControlChars } from "../../output/printable.ts";
+import { findManagedNodes } from "../../store/managed-nodes.ts";
+import { formatRecoveryNextSteps, formatRecoveryPlan } from "./output.ts";
+import {
+  checkAllNamedPoweredOff,
+  checkNamesAreMembers,
+  checkNoControllerRuns,
+  formatRecoverCommand,
+  hasQuorumFailure,
+} from "./recover-guards.ts";
+import { findRunningControllers, type Survivor } from "./survey.ts";
+import { uploadBackup, verifyAndDecrypt } from "./upload.ts";
+import { parseWorkloadTimeout, waitForWorkload, WORKLOAD_TIMEOUT_FLAG } from "./wait.ts";
+
+export const clusterRecoverCommand: CctlCommand = {
+  words: ["cluster", "recover"],
+  operands: "ADDR",
+  summary: "Rebuild a cluster that has lost quorum from one surviving controller",
+  example: "cctl cluster recover node1 --powered-off node2,node3",
+  flags: [
+    {
+      name: "powered-off",
+      value: "NAMES",
+      help: "Confirm that these controllers are off (--yes does not imply it)",
+      isRepeatable: true,
+    },
+    { name: "backup-file", value: "FILE", help: "Save the old data to FILE (default: in the current directory)" },
+    WORKLOAD_TIMEOUT_FLAG,
+    { name: "dry-run", help: "Check the other controllers and show the plan" },
+  ],
+  run: recoverCluster,
+};
+
+const printText = (context: CctlContext, text: string): void =>
+  void (context.output === "text" && context.io.out(text));
+
+async function recoverCluster(
+  context: CctlContext,
+  { positionals: [node = ""], flags, repeated }: ParsedArguments,
+): Promise<Result<number, AppError>> {
+  const timeoutMs = parseWorkloadTimeout(flags);
+  if (!timeoutMs.ok) return timeoutMs;
+  const file = flags.get("backup-file");
+  const available = file === undefined ? ok(undefined) : await refuseExistingFile(context, file, "--backup-file");
+  if (!available.ok) return available;
+  const inspected = await inspectSurvivor(context, node);
+  if (!inspected.ok) return inspected;
+  const survivor = inspected.value;
+  const { client, status, others } = survivor;
+  const poweredOff = (repeated?.get("powered-off") ?? []).flatMap((names) => names.toLowerCase().split(","));
+  const named = checkNamesAreMembers(survivor, poweredOff);
+  const alone = named.ok ? await requireNoControllerRuns(context, survivor) : named;
+  if (!alone.ok) return alone;
+  printText(context, formatRecoveryPlan(survivor));
+  const summary = { hostname: status.hostname, former: others.map(({ name, address }) => ({ name, address })) };
+  if (flags.has("dry-run")) {
+    printText(context, `Next: ${escapeControlChars(formatRecoverCommand(survivor))}\n`);
+    if (context.output !== "text") printJsonOrYaml(context, { status: "planned", ...summary });
+    return ok(cctlExitCodes.done);
+  }
+  const off = checkAllNamedPoweredOff(survivor, poweredOff);
+  const agreed = off.ok ? await requireUserConfirmation(context, `Make ${client.name} the only controller`) : off;
+  if (!agreed.ok) return agreed;
+
+  const saved = await saveOldData(context, survivor, file);
+  if (!saved.ok) return saved;
+  const restored = await restoreOwnBackup(context, survivor, saved.value);
+  if (!restored.ok) return restored;
+  const managed = await findManagedNodes(context, [client.pin]);
+  printText(context, formatRecoveryNextSteps(survivor, restored.value, managed.ok && managed.value.length > 0));
+  if (context.output !== "text") printJsonOrYaml(context, { status: "restored", ...summary, file: saved.value });
+  const running = await waitForWorkload(context, client, restored.value, timeoutMs.value);
+  return running.ok ? ok(cctlExitCodes.done) : running;
+}
+
+/** Fails unless the node is one of several etcd members and has no quorum. */
+async function inspectSurvivor(context: CctlContext, node: string): Promise<Result<Survivor, AppError>> {
+  const created = await createNodeClient(context, node);
+  if (!created.ok) return created;
+  const client = created.value;
+  printText(context, `checking ${client.name} and the other controllers for quorum; this can take a minute\n`);
+  const [status, quorum] = await Promise.all([client.get("/v1/node"), client.get("/v1/restore/quorum")]);
+  if (!status.ok) return status;
+  if (!quorum.ok && quorum.error.code === "http-404") {
+    return fail("too-old", `${client.label} runs an older release that cannot save its data without quorum`, {
+      hint: `start the other controllers, or restore an earlier backup: cctl restore ${client.name} FILE`,
+    });
+  }
+  if (!quorum.ok) return quorum;
+  const { hasQuorum, members } = quorum.value.json;
+  if (hasQuorum) return hasQuorumFailure(client);
+  const others = members.filter(({ isSelf }) => !isSelf);
+  if (others.length > 0) return ok({ client, status: status.value.json, others });
+  return fail("last-controller", `${client.name} is already the only etcd member; nothing was changed`, {
+    hint: `run \`cctl status ${client.name}\` to see why its etcd does not work`,
+  });
+}
+
+async function requireNoControllerRuns(context: CctlContext, survivor: Survivor): Promise<Result<void, AppError>> {
+  const running = await findRunningControllers(context, survivor);
+  return running.ok ? checkNoControllerRuns(survivor, running.value) : running;
+}
+
+/** Downloads and verifies a backup of the survivor, and returns the path of its file. */
+async function saveOldData(
+  context: CctlContext,
+  { client }: Survivor,
+  file: string | undefined,
+): Promise<Result<string, AppError>> {
+  const backup = await takeVerifiedBackup(context, client, { file });
+  if (!backup.ok) return backup;
+  printText(context, `saved a copy of the old data as ${escapeControlChars(backup.value.file)}\n`);
+  return backup.value.manifest.withoutQuorum === true ? ok(backup.value.file) : hasQuorumFailure(client);
+}
+
+async function restoreOwnBackup(
+  context: CctlContext,
+  survivor: Survivor,
+  file: string,
+): Promise<Result<RestoreAnswer, AppError>> {
+  const { client } = survivor;
+  const plaintext = await verifyAndDecrypt(context, file);
+  const sha256 = plaintext.ok ? await uploadBackup(client, file, plaintext.value) : plaintext;
+  if (!sha256.ok) return sha256;
+  // A controller may have come back during the prompt or the transfers. The node checks its own side again too.
+  const alone = await requireNoControllerRuns(context, survivor);
+  const started = alone.ok ? await client.post("/v1/restore", { sha256: sha256.value }) : alone;
+  if (!started.ok) return started;
+  const { operation } = started.value.json;
+  if (operation === undefined) return fail("protocol", `${client.label} did not name the restore's operation`);
+  const followed = await followOperation(context, client, operation);
+  return followed.ok ? ok(started.value.json) : followed;
+}
