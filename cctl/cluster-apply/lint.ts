@@ -20,7 +20,7 @@ import {
 import { findOtherMachineOfName, isBeingSetUp } from "./select.ts";
 
 export const MEMBERS_UNKNOWN_HINT =
-  "run `cctl status` on the controllers to find the cause, then run this command again";
+  "run `cctl status` on the controllers to find the cause, then run this command again; if etcd has permanently lost quorum, first run `cctl cluster recover CONTROLLER`";
 
 /** Returns the reasons for refusing a machine before its dry run. `text` is its new document. */
 export function lintMachine(

@@ -34,7 +34,10 @@ export async function planLostNodeRemoval(
   hasEtcd: boolean,
 ): Promise<Result<LostNodeRecords, AppError>> {
   const [members, nodes] = [hasEtcd ? await readEtcdMembers(host) : ok([]), await readClusterNodes(host)];
-  if (!members.ok) return members;
+  if (!members.ok) {
+    const hint = "if `cctl status NODE` shows that etcd has lost quorum, first run `cctl cluster recover NODE`";
+    return fail(members.error.code, members.error.message, { hint });
+  }
   if (!nodes.ok) return nodes;
   const isNamed = (one: { readonly name: string }): boolean => one.name.toLowerCase() === name;
   const [member, node] = [members.value.find(isNamed), nodes.value.find(isNamed)];

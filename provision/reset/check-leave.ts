@@ -36,7 +36,7 @@ export function checkMayLeaveCluster(
         });
       }
       return fail("quorum", `this node cannot leave etcd because etcd is not responding: ${membership.reason}`, {
-        hint: `start the other controllers, or k0s on this node, and try again; ${DESTROY_CLUSTER_HINT}`,
+        hint: `start the other controllers, or k0s on this node, and try again; if they are permanently lost, \`cctl cluster recover NODE\` keeps the cluster; ${DESTROY_CLUSTER_HINT}`,
       });
     case "member": {
       const alive = membership.others.filter(({ isReachable }) => isReachable).length;
