@@ -47,6 +47,7 @@ async function recover({ lab }: LifeSite): Promise<void> {
   expect(output).toContain("`cctl cluster apply -f FILE --replace c1,c3`");
   const copy = /saved a copy of the old data as (\S+)/.exec(output)?.[1] ?? "";
   expect(await lab.operator.must(["backup", "check", copy])).toContain("the last writes may be missing");
+  expect(await lab.operator.must(["events", SURVIVOR])).not.toContain("failed to raise");
 }
 
 /** Follows the hint with which a recovery ends. */
