@@ -16,6 +16,7 @@ import type {
   GreetingAnswer,
   GreetingBody,
   OverruleAnswer,
+  QuorumAnswer,
   RestoreAnswer,
   RestoreBody,
   RestoreProgress,
@@ -173,6 +174,7 @@ export interface ApiRoutes {
   uploadRestore: { route: "PUT /v1/restore/backup"; body: "bytes"; 200: UploadAnswer };
   restore: { route: "POST /v1/restore"; body: RestoreBody; 200: RestoreAnswer; 202: RestoreAnswer };
   getRestore: { route: "GET /v1/restore"; 200: RestoreProgress };
+  getQuorum: { route: "GET /v1/restore/quorum"; 200: QuorumAnswer };
   overruleRestore: { route: "POST /v1/restore/overrule"; 202: OverruleAnswer };
   greet: { route: "POST /v1/restore/greeting"; body: GreetingBody; 200: GreetingAnswer };
 

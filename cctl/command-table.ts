@@ -41,6 +41,7 @@ import { resetCommand } from "./commands/reset.ts";
 import { unfenceCommand } from "./commands/unfence.ts";
 import { restoreCommand } from "./commands/restore/command.ts";
 import { pkiRevokeCommand } from "./commands/revocation/revoke.ts";
+import { clusterRecoverCommand } from "./commands/restore/recover.ts";
 import { overlayKeyCommands } from "./cluster/keys.ts";
 import { overlayPeerCommands } from "./cluster/overlay-peers.ts";
 import { registryPasswordCommand } from "./cluster/registry-password.ts";
@@ -121,6 +122,7 @@ const commands: readonly CctlCommand[] = [
   ...overlayKeyCommands,
   ...overlayPeerCommands,
   clusterReplaceCommand,
+  clusterRecoverCommand,
   clusterMoveCommand,
   clusterShutdownCommand,
   clusterDefragCommand,

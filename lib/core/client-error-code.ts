@@ -3,6 +3,7 @@ export type ClientErrorCode =
   | "address-unheld"
   | "declined"
   | "exists"
+  | "has-quorum"
   | "key-file"
   | "login-refused"
   | "members-unknown"
