@@ -18,6 +18,8 @@ export interface K0sStanding {
   readonly nodeStarting?: true;
   /** The reason why the Node is not ready, or why the query failed. */
   readonly nodeMessage?: string;
+  /** The pressure conditions that the kubelet reports, such as `DiskPressure`. Absent if there are none. */
+  readonly nodePressure?: readonly string[];
   /** Set if this image contains the k0s simulator used by tests instead of real Kubernetes. */
   readonly standIn?: true;
 }

@@ -23,6 +23,8 @@ export interface KubernetesNodeReadiness {
   readonly why?: string;
   /** The cluster has no Node of this name. */
   readonly isAbsent?: true;
+  /** The pressure conditions that are true. Absent if there are none. */
+  readonly pressure?: readonly string[];
 }
 
 /** A Node's readiness, with the time of its last status update. */
@@ -93,6 +95,21 @@ const nodeObject = z.looseObject({
     .optional(),
 });
 
+export const PRESSURE_CONDITIONS: readonly string[] = ["DiskPressure", "MemoryPressure", "PIDPressure"];
+
+const listPressureWith = (wanted: string, node: z.infer<typeof nodeObject>): readonly string[] =>
+  PRESSURE_CONDITIONS.filter((name) =>
+    node.status?.conditions.some(({ type, status }) => type === name && status === wanted),
+  );
+
+/** Returns a Node's pressure conditions that are true, or undefined if its kubelet has stopped reporting them. */
+export function parseNodePressure(text: string): readonly string[] | undefined {
+  const node = nodeObject.safeParse(parseJson(text)).data;
+  return node === undefined || listPressureWith("Unknown", node).length > 0
+    ? undefined
+    : listPressureWith("True", node);
+}
+
 /**
  * Parses `GET /api/v1/nodes/NAME`. After a reboot a Node stays `Ready` for more than a minute without any kubelet, so a
  * status with another boot ID does not count. A kubelet that stopped reporting has the condition `Unknown`, which is
@@ -110,7 +127,8 @@ export function parseNodeReadiness(status: number, text: string, bootId: string)
   }
   const ready = parsed.data.status?.conditions.find(({ type }) => type === "Ready");
   const posted = ready?.status === "Unknown" ? undefined : ready?.lastHeartbeatTime;
-  const current = posted ? { postedAtMs: Date.parse(posted) } : {};
+  const pressure = listPressureWith("True", parsed.data);
+  const current = { ...(posted ? { postedAtMs: Date.parse(posted) } : {}), ...(pressure.length > 0 && { pressure }) };
   if (ready?.status === "True") return { isReady: true, ...current };
   const conditionMessage = ready?.message.trim() ?? "";
   return {

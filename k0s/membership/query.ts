@@ -15,6 +15,7 @@ import {
   type PemSource,
   extractPemBlock,
   parseNodeInternalIps,
+  parseNodePressure,
   parseLeaseExpiryMs,
   membershipFromHttpStatus,
   parseNodeReadiness,
@@ -39,13 +40,19 @@ interface KubeconfigRequest extends Pick<HttpRequest, "timeoutMs" | "post" | "is
 
 /**
  * Asks the cluster whether it still accepts this node. Returns undefined if that is unknown: there is no kubelet here,
- * no response, or an unexpected one.
+ * no response, or an unexpected one. `onPressure` receives the pressure conditions from the same response.
  */
-export async function queryClusterMembership(host: Host, node: string): Promise<NodeMembershipStatus | undefined> {
+export async function queryClusterMembership(
+  host: Host,
+  node: string,
+  onPressure?: (conditions: readonly string[]) => void,
+): Promise<NodeMembershipStatus | undefined> {
   const response = await requestAsKubelet(host, nodePath(node), MEMBERSHIP_TIMEOUT_MS);
   if (response === undefined) return undefined;
-  if (response.ok) return membershipFromHttpStatus(response.value.status);
-  return response.error.code === "tls" ? "foreign" : undefined;
+  if (!response.ok) return response.error.code === "tls" ? "foreign" : undefined;
+  const pressure = parseNodePressure(new TextDecoder().decode(response.value.body));
+  if (pressure !== undefined) onPressure?.(pressure);
+  return membershipFromHttpStatus(response.value.status);
 }
 
 /**

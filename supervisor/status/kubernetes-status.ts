@@ -45,6 +45,7 @@ export async function readKubernetesStatus(
     ...(readiness?.isReady === undefined ? {} : { nodeReady: readiness.isReady }),
     ...(readiness?.isStarting === undefined ? {} : { nodeStarting: readiness.isStarting }),
     ...(readiness?.why === undefined ? {} : { nodeMessage: readiness.why }),
+    ...(readiness?.pressure === undefined ? {} : { nodePressure: readiness.pressure }),
     ...(version.endsWith("-sim") ? { standIn: true } : {}),
   };
 }

@@ -22,6 +22,7 @@ import { type ClusterMembershipLoss, MEMBERSHIP_LOSS_MESSAGES } from "../status/
 export interface NodeMembershipWatchDependencies extends WatcherDependencies<"meta" | "bootId"> {
   /** Returns the node's Kubernetes name and k0s unit, or undefined unless it is in service with a kubelet. */
   readonly node: () => ReturnType<typeof findKubeletIdentity>;
+  readonly onPressure?: (conditions: readonly string[]) => void;
 }
 
 export interface NodeMembershipWatcher extends Watcher {
@@ -48,7 +49,7 @@ export function createNodeMembershipWatcher(watch: NodeMembershipWatchDependenci
 
   const poll = async (): Promise<void> => {
     const node = watch.node();
-    const now = node === undefined ? undefined : await queryClusterMembership(host, node.name);
+    const now = node === undefined ? undefined : await queryClusterMembership(host, node.name, watch.onPressure);
     // A restarting controller or an unplugged cable proves nothing about membership.
     if (node === undefined || now === undefined) return;
     if (now === "known") advanceNodeRegistrationStage(state, "registered");
