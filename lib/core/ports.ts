@@ -93,6 +93,14 @@ export interface Files {
   keep(path: string): Promise<Result<void, AppError>>;
 }
 
+export interface FilesystemStat {
+  readonly sizeBytes: number;
+  /** The space that an unprivileged process can still use. */
+  readonly availableBytes: number;
+  readonly inodes: number;
+  readonly freeInodes: number;
+}
+
 /**
  * Provides random access to files and devices that do not fit in memory. Writes are in place, and are neither atomic
  * nor durable.
@@ -108,6 +116,8 @@ export interface RandomAccessFileIo {
   freeBytes(path: string): Promise<Result<number, AppError>>;
   /** Returns the total size of the filesystem that holds this path. */
   sizeBytes(path: string): Promise<Result<number, AppError>>;
+  /** Returns the space and the inodes of the filesystem that holds this path. */
+  statFilesystem(path: string): Promise<Result<FilesystemStat, AppError>>;
 }
 
 /**

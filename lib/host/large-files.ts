@@ -41,4 +41,9 @@ export const realLargeFiles: RandomAccessFileIo = {
       const { blocks, bsize } = await statfs(path);
       return blocks * bsize;
     }),
+  statFilesystem: (path) =>
+    tryFileOperation(path, async () => {
+      const { blocks, bavail, bsize, files, ffree } = await statfs(path);
+      return { sizeBytes: blocks * bsize, availableBytes: bavail * bsize, inodes: files, freeInodes: ffree };
+    }),
 };

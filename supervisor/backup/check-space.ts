@@ -63,13 +63,21 @@ export function checkBackupDirectory(facts: BackupDirectoryFacts): Result<Mounte
   return ok(containingMount);
 }
 
+interface HeldSpace {
+  /** The size of the datastore's reserve on this filesystem, which counts as part of the margin. */
+  readonly heldBytes?: number;
+}
+
+const computeMarginBytes = (sizeBytes: number, { heldBytes = 0 }: HeldSpace): number =>
+  Math.max(0, Math.floor(Math.min(sizeBytes / 10, GIB)) - heldBytes);
+
 /**
  * Checks that a backup leaves enough space free: half of the state partition, or a tenth (at most 1 GiB) of any other
  * filesystem. A backup from another node must leave a fifth of k0s's filesystem free, so that it cannot push free space
  * below the 15% at which the kubelet evicts pods.
  */
 export function checkBackupFreeSpace(
-  facts: BackupDirectoryFacts & { readonly isForOtherNode: boolean },
+  facts: BackupDirectoryFacts & HeldSpace & { readonly isForOtherNode: boolean },
   requiredBytes: number,
 ): Result<void, AppError> {
   const containingMount = checkBackupDirectory(facts);
@@ -79,7 +87,7 @@ export function checkBackupFreeSpace(
   const sharesK0sFilesystem =
     facts.isForOtherNode && containingMount.value === findContainingMount(K0S_DATA_DIR, facts.mounts);
   const reserve = Math.floor(
-    isState ? sizeBytes / 2 : sharesK0sFilesystem ? sizeBytes / 5 : Math.min(sizeBytes / 10, GIB),
+    isState ? sizeBytes / 2 : sharesK0sFilesystem ? sizeBytes / 5 : computeMarginBytes(sizeBytes, facts),
   );
   if (availableBytes - requiredBytes >= reserve) return ok(undefined);
   const [required, free, reserved] = [requiredBytes, availableBytes, reserve].map(formatSize);
@@ -100,9 +108,9 @@ export function checkBackupFreeSpace(
 export function checkBackupStagingSpace(
   directory: string,
   datastoreBytes: number,
-  filesystem: { readonly sizeBytes: number; readonly freeBytes: number },
+  filesystem: HeldSpace & { readonly sizeBytes: number; readonly freeBytes: number },
 ): Result<void, AppError> {
-  const reserve = Math.floor(Math.min(filesystem.sizeBytes / 10, GIB));
+  const reserve = computeMarginBytes(filesystem.sizeBytes, filesystem);
   if (filesystem.freeBytes - 2 * datastoreBytes >= reserve) return ok(undefined);
   const [required, free, reserved] = [2 * datastoreBytes, filesystem.freeBytes, reserve].map(formatSize);
   return fail(

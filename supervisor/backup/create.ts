@@ -36,6 +36,7 @@ import {
 } from "./model.ts";
 import { createOnDemandBackupDestination, createScheduledBackupDestinations } from "./destinations.ts";
 import { recordBackupFailure, recordBackupSuccess } from "./records.ts";
+import { readReserveBytesAt } from "../space/filesystems.ts";
 
 export interface BackupPlan {
   readonly name: string;
@@ -164,7 +165,12 @@ async function prepareStaging(
   const [size, free] = [await host.large.sizeBytes(parent), await host.large.freeBytes(parent)];
   if (!size.ok) return size;
   if (!free.ok) return free;
-  return checkBackupStagingSpace(parent, datastoreBytes.value, { sizeBytes: size.value, freeBytes: free.value });
+  const filesystem = {
+    sizeBytes: size.value,
+    freeBytes: free.value,
+    heldBytes: await readReserveBytesAt(host, parent),
+  };
+  return checkBackupStagingSpace(parent, datastoreBytes.value, filesystem);
 }
 
 type EncryptedFile = RereadablePayload & { readonly opener: AgeDecryptionKey };

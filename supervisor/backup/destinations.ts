@@ -20,6 +20,7 @@ import {
 } from "./model.ts";
 import { createPeerBackupDestination } from "./node-destination.ts";
 import { resolveOutboundSettings } from "../../provision/outbound/read.ts";
+import { readReserveBytesAt } from "../space/filesystems.ts";
 
 type S3 = NonNullable<NonNullable<Document["backup"]>["s3"]>;
 
@@ -112,7 +113,11 @@ export async function writeBackupToDirectory(
   for (const partial of listed.value.filter(isHalfWritten)) await files.remove(`${directory}/${partial}`);
   const facts = await readDirectoryFacts(ports, document, directory);
   const spaceCheck = checkBackupFreeSpace(
-    { ...facts, isForOtherNode: reservedBytes !== undefined },
+    {
+      ...facts,
+      isForOtherNode: reservedBytes !== undefined,
+      heldBytes: await readReserveBytesAt(ports.host, directory),
+    },
     sizeBytes + (reservedBytes ?? 0),
   );
   if (!spaceCheck.ok) return spaceCheck;

@@ -9,6 +9,7 @@ import { formatMovedDiskBlockReason, MOVED_OR_CLONED_DISK_HINT } from "../node/m
 import type { ConsoleView } from "./model.ts";
 import { formatWarningLine } from "../node/bootstrap-status.ts";
 import { formatReleaseLines } from "../../api/messages/upgrade-lines.ts";
+import { PRESSURE_CHECK_NAME, SPACE_CHECK_PREFIX } from "../../api/space.ts";
 
 /** Every terminal has at least this width and height. */
 export const TERMINAL_COLUMNS = 80;
@@ -77,6 +78,7 @@ export function renderFullStatusLines(view: ConsoleView): readonly string[] {
     ...renderWork(view),
     ...renderClaim(view),
     ...renderWarnings(view),
+    ...renderSpace(view.node),
     ...renderConfig(view.node),
     ...renderReleases(view.node),
     ...renderKubernetes(view.node),
@@ -284,6 +286,12 @@ const renderMounts = (node: NodeAnswer | undefined): string[] =>
   (node?.storage.mounts ?? [])
     .filter((mount) => !mount.mounted)
     .map(({ path, source }) => `mount: ${path} is not mounted${source === "" ? "" : ` (${source})`}`);
+
+const renderSpace = (node: NodeAnswer | undefined): string[] =>
+  (node?.health.checks ?? [])
+    .filter(({ name, ok }) => !ok && (name.startsWith(SPACE_CHECK_PREFIX) || name === PRESSURE_CHECK_NAME))
+    // The free amount is left out, because a serial console prints a line again whenever it changes.
+    .map(({ name, message = "" }) => `problem: ${name}: ${message.replace(/, [^;]* free;/, ";")}`);
 
 const renderVolumes = (node: NodeAnswer | undefined): string[] =>
   (node?.storage.volumes ?? [])

@@ -27,6 +27,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { formatTooLarge, formatSize } from "../../lib/core/size.ts";
 import type { UpgradeDependencies } from "./model.ts";
 import { findSlotDevices, type SlotDevices } from "./slots.ts";
+import { readReserveBytesAt } from "../space/filesystems.ts";
 
 export const INCOMING_BUNDLE_PATH = `${UPGRADE_BUNDLE_DIRECTORY}/bundle.raucb`;
 
@@ -47,7 +48,7 @@ export const deleteIncomingUpgradeBundle = ({
 
 /** Fails unless the data partition has room for `moreBytes` plus a reserve. */
 export async function checkUpgradeBundleSpace(
-  { host }: UpgradeDependencies,
+  { host }: Pick<UpgradeDependencies, "host">,
   moreBytes: number,
 ): Promise<Result<void, AppError>> {
   const created = await host.files.mkdir(UPGRADE_BUNDLE_DIRECTORY, { mode: 0o700 });
@@ -55,11 +56,12 @@ export async function checkUpgradeBundleSpace(
   if (!free.ok) return free;
   const needed = moreBytes + RESERVED_BYTES;
   if (free.value >= needed) return ok(undefined);
+  if (free.value + (await readReserveBytesAt(host, UPGRADE_BUNDLE_DIRECTORY)) >= needed) return ok(undefined);
   return fail(
     "no-room",
     `not enough space for the bundle: ${formatSize(needed)} needed, /var has ${formatSize(free.value)} free`,
     {
-      hint: "free some space in /var; container images and pod logs usually use the most",
+      hint: "free some space in /var; `cctl disk usage NODE` shows what uses it",
     },
   );
 }

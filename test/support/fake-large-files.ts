@@ -28,5 +28,7 @@ export function fakeLargeFiles(
     resize: (path, sizeBytes) => change(path, sizeBytes),
     freeBytes: async () => ok(freeBytes()),
     sizeBytes: async () => ok(2 ** 40),
+    statFilesystem: async () =>
+      ok({ sizeBytes: 2 ** 40, availableBytes: freeBytes(), inodes: 2 ** 20, freeInodes: 2 ** 19 }),
   };
 }

@@ -1,0 +1,111 @@
+/** Frees disk space on request. Nothing here writes to the disk that it frees, and an interrupted run can be repeated. */
+import type { FreedSpaceAnswer } from "../../api/space.ts";
+import { listUnusedImages, removeImage } from "../../k0s/pods/images.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { GrpcClient, Host } from "../../lib/core/ports.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { OLD_LOGS, deleteDataArgv, oldLogsArgv } from "./argv.ts";
+import type { SpaceSnapshot } from "./filesystems.ts";
+import { RESERVE_PATH, classifyPath, isBelow } from "./model.ts";
+import { parseAmountsByPath } from "./parse.ts";
+import { WALK_TIMEOUT_MS, checkDataPath, describeToolFailure, measurePaths } from "./usage.ts";
+
+export type Removal = Omit<FreedSpaceAnswer, "filesystems">;
+
+const removedOne = (name: string, sizeBytes: number): Removal => ({ removed: [{ name, sizeBytes }], problems: [] });
+const failedWith = (problem: string): Removal => ({ removed: [], problems: [problem] });
+
+async function removeOldLogs(host: Host, isDryRun: boolean): Promise<readonly Removal[]> {
+  const removals: Removal[] = [];
+  for (const logs of OLD_LOGS) {
+    const directory = await host.files.stat(logs.directory);
+    if (directory.ok && directory.value === null) continue;
+    const result = await host.exec({ argv: oldLogsArgv(logs, isDryRun), timeoutMs: WALK_TIMEOUT_MS });
+    const sizesKiB = [...parseAmountsByPath(result.stdout).values()];
+    if (result.exitCode !== 0)
+      removals.push(failedWith(`failed to remove ${logs.name}: ${describeToolFailure(result)}`));
+    else if (sizesKiB.length > 0) removals.push(removedOne(logs.name, 1024 * sizesKiB.reduce((a, b) => a + b)));
+  }
+  return removals;
+}
+
+async function removeUnusedImages(containerd: GrpcClient, isDryRun: boolean): Promise<readonly Removal[]> {
+  const images = await listUnusedImages(containerd);
+  if (!images.ok)
+    return [failedWith(`failed to list the unused images (${images.error.message}); try again once k0s is running`)];
+  const removals: Removal[] = [];
+  for (const { id, name, sizeBytes } of images.value) {
+    const removed = isDryRun ? ok(undefined) : await removeImage(containerd, id);
+    removals.push(
+      removed.ok
+        ? removedOne(`unused image ${name}`, sizeBytes)
+        : failedWith(`failed to remove image ${name}: ${removed.error.message}`),
+    );
+  }
+  return removals;
+}
+
+/** The logs go first, because containerd needs some space to record a removal. `containerd` is undefined without pods. */
+export async function removeLogsAndImages(
+  host: Host,
+  containerd: GrpcClient | undefined,
+  isDryRun: boolean,
+): Promise<Removal> {
+  const logs = await removeOldLogs(host, isDryRun);
+  const all = [...logs, ...(containerd === undefined ? [] : await removeUnusedImages(containerd, isDryRun))];
+  return { removed: all.flatMap(({ removed }) => removed), problems: all.flatMap(({ problems }) => problems) };
+}
+
+export async function releaseReserve({ files }: Host, isDryRun: boolean): Promise<Result<Removal, AppError>> {
+  const stat = await files.stat(RESERVE_PATH);
+  if (!stat.ok) return stat;
+  if (stat.value === null) return ok({ removed: [], problems: [] });
+  const removed = isDryRun ? ok(undefined) : await files.remove(RESERVE_PATH);
+  return removed.ok ? ok(removedOne("the datastore's reserve", stat.value.sizeBytes)) : removed;
+}
+
+export interface DeleteDataRequest {
+  readonly path: string;
+  readonly isDryRun: boolean;
+  /** Says which operation is running, if any. It may be using backups and uploads. */
+  readonly busyMessage: string | undefined;
+}
+
+/** Deletes a file or empties a directory. The directory stays, because a volume needs it with its owner and mode. */
+export async function deleteData(
+  host: Host,
+  space: SpaceSnapshot,
+  { path: given, isDryRun, busyMessage }: DeleteDataRequest,
+): Promise<Result<Removal, AppError>> {
+  const checked = await checkDataPath(host, space, given);
+  if (!checked.ok) return checked;
+  const path = checked.value;
+  const kind = classifyPath(path);
+  if (kind !== "volume" && kind !== "backups" && kind !== "uploads") {
+    return fail("in-use", `${path} holds files of the system or of k0s; nothing was deleted`, {
+      hint: "only volumes, backups and uploads can be deleted; `cctl disk free NODE` removes old logs and unused images",
+    });
+  }
+  if (kind !== "volume" && busyMessage !== undefined) return fail("busy", busyMessage);
+  const inner = [...space.mounts.keys()].find((point) => isBelow(point, path));
+  if (inner !== undefined)
+    return fail("mounted", `${path} contains the mount point ${inner}; nothing was deleted`, {
+      hint: "name a path further down",
+    });
+  const stat = await host.files.stat(path, { noFollow: true });
+  if (!stat.ok) return stat;
+  if (stat.value === null) return fail("missing", `${path} does not exist`);
+  const measured = await measurePaths(host, space, [path], 0);
+  if (!measured.ok) return measured;
+  const isDirectory = stat.value.kind === "directory";
+  const name = isDirectory ? `everything in ${path}` : path;
+  if (!isDryRun) {
+    const result = await host.exec({ argv: deleteDataArgv(path, isDirectory), timeoutMs: WALK_TIMEOUT_MS });
+    if (result.exitCode !== 0) {
+      return fail("tool-failed", `failed to delete ${name}: ${describeToolFailure(result)}`, {
+        hint: "some files may be gone; stop the pod that writes there, and run the command again",
+      });
+    }
+  }
+  return ok(removedOne(name, measured.value.consumers[0]?.sizeBytes ?? 0));
+}

@@ -1,0 +1,54 @@
+/** Says whose data is where on a node, and therefore what an operator may delete. */
+import type { SpaceConsumer } from "../../api/space.ts";
+import { INCOMING_IMAGES_DIRECTORY, K0S_DATA_DIR, K0S_IMAGES_DIR } from "../../k0s/paths.ts";
+import { PENDING_IMAGES_DIRECTORY, RESTORE_UPLOAD_DIRECTORY, UPGRADE_BUNDLE_DIRECTORY } from "../../lib/core/paths.ts";
+
+/** The reserve is in k0s's directory so that it follows the datastore to a data disk, and so that a reset removes it. */
+export const RESERVE_PATH = `${K0S_DATA_DIR}/corium-reserve`;
+export const DATASTORE_DIRECTORIES = [`${K0S_DATA_DIR}/etcd`, `${K0S_DATA_DIR}/db`];
+export const KUBELET_DIRECTORIES = [`${K0S_DATA_DIR}/kubelet`, "/var/lib/kubelet"];
+export const CONTAINERD_DIRECTORY = `${K0S_DATA_DIR}/containerd`;
+export const POD_LOG_DIRECTORY = "/var/log/pods";
+export const JOURNAL_DIRECTORY = "/var/log/journal";
+/** The initramfs binds these to the directories of the same name in /var/corium. */
+export const BOUND_DIRECTORIES = ["/srv", "/opt", "/mnt"];
+/** The initramfs mounts small filesystems in memory here. */
+export const MEMORY_MOUNT_POINTS = ["/etc", "/root"];
+
+type Kind = SpaceConsumer["kind"];
+
+const withKind = (kind: Kind, paths: readonly string[]): readonly (readonly [string, Kind])[] =>
+  paths.map((path) => [path, kind]);
+
+const SYSTEM_STATE = "calico cni corium corium-log-upload dbus iscsi k0s kubelet nfs private systemd".split(" ");
+
+const KIND_BY_DIRECTORY: ReadonlyMap<string, Kind> = new Map([
+  ...withKind("system", ["/var/corium", "/opt/cni", ...SYSTEM_STATE.map((name) => `/var/lib/${name}`)]),
+  ...withKind("images", [CONTAINERD_DIRECTORY, K0S_IMAGES_DIR, PENDING_IMAGES_DIRECTORY]),
+  ...withKind("logs", [POD_LOG_DIRECTORY, JOURNAL_DIRECTORY, "/var/log/containers"]),
+  ...withKind("datastore", DATASTORE_DIRECTORIES),
+  ...withKind("reserve", [RESERVE_PATH]),
+  ...withKind("backups", ["/var/lib/corium/backups", "/var/corium/asked-backups", "/var/corium/received-backups"]),
+  ...withKind("uploads", [UPGRADE_BUNDLE_DIRECTORY, RESTORE_UPLOAD_DIRECTORY, INCOMING_IMAGES_DIRECTORY]),
+]);
+
+const EMPTY_DIR_VOLUME = /^\/var\/lib\/(?:k0s\/)?kubelet\/pods\/[^/]+\/volumes\/kubernetes\.io~empty-dir\/[^/]/;
+
+export const isBelow = (path: string, directory: string): boolean =>
+  path !== directory && path.startsWith(directory === "/" ? "/" : `${directory}/`);
+
+export const isAtOrBelow = (path: string, directory: string): boolean => path === directory || isBelow(path, directory);
+
+/** Returns the innermost of the directories that holds the path. */
+export const findInnermost = (path: string, directories: Iterable<string>): string | undefined =>
+  [...directories].filter((each) => isAtOrBelow(path, each)).toSorted((a, b) => b.length - a.length)[0];
+
+/** Checks whether a directory holds data of several kinds, as /var/lib does. */
+export const isMixedDirectory = (path: string): boolean =>
+  [...KIND_BY_DIRECTORY.keys()].some((each) => isBelow(each, path));
+
+export function classifyPath(path: string): Kind {
+  if (EMPTY_DIR_VOLUME.test(path)) return "volume";
+  if (isMixedDirectory(path)) return "system";
+  return KIND_BY_DIRECTORY.get(findInnermost(path, KIND_BY_DIRECTORY.keys()) ?? "") ?? "volume";
+}

@@ -1,0 +1,101 @@
+/** Decides when a filesystem is low on space, how large the reserve is, and what the health checks say. */
+import { type FilesystemSpace, PRESSURE_CHECK_NAME, SPACE_CHECK_PREFIX } from "../../api/space.ts";
+import type { K0sStanding } from "../../k0s/status.ts";
+import type { FilesystemStat } from "../../lib/core/ports.ts";
+import { formatSize } from "../../lib/core/size.ts";
+import type { HealthProblem } from "../node/health-problem.ts";
+import { MEMORY_MOUNT_POINTS } from "./model.ts";
+
+const MIB = 1024 * 1024;
+const WARNING_PERCENT = 10;
+/** The kubelet removes images until 20 % is free, so a wider margin above its 15 % would warn about normal use. */
+const EVICTION_MARGIN_PERCENT = 3;
+/** A warning ends only this far above its threshold, so that a filesystem at the threshold causes one event. */
+const RECOVERY_MARGIN_PERCENT = 1;
+/** etcd allocates its log in files of this size. */
+const FULL_BYTES = 64 * MIB;
+const FULL_INODES = 16;
+/** A percentage says little about a filesystem that the node shares with its host. */
+const SHARED_WARNING_BYTES = 256 * MIB;
+
+const percentOf = (amount: number, percent: number): number => Math.floor((amount * percent) / 100);
+
+/** The reserve is never larger than the margin that backups and upgrades leave free, so it can count as part of it. */
+export const planReserveBytes = (sizeBytes: number): number =>
+  Math.min(256, Math.floor(percentOf(sizeBytes, 5) / MIB)) * MIB;
+
+const isLowOnInodes = ({ inodes, freeInodes }: FilesystemStat, marginPercent = 0): boolean =>
+  freeInodes < percentOf(inodes, WARNING_PERCENT + marginPercent);
+const isOutOfInodes = ({ inodes, freeInodes }: FilesystemStat): boolean => inodes > 0 && freeInodes < FULL_INODES;
+
+export function evaluateFilesystem(
+  path: string,
+  stat: FilesystemStat,
+  { isShared, evictionPercent }: { readonly isShared: boolean; readonly evictionPercent: number | undefined },
+): FilesystemSpace {
+  const { sizeBytes, availableBytes } = stat;
+  const percent = evictionPercent === undefined ? WARNING_PERCENT : evictionPercent + EVICTION_MARGIN_PERCENT;
+  const warningBytes = Math.min(percentOf(sizeBytes, percent), isShared ? SHARED_WARNING_BYTES : sizeBytes);
+  const isFull = availableBytes < Math.min(FULL_BYTES, percentOf(sizeBytes, 2)) || isOutOfInodes(stat);
+  const isLow = availableBytes < warningBytes || (!isShared && isLowOnInodes(stat));
+  return {
+    path,
+    state: isFull ? "full" : isLow ? "low" : "ok",
+    ...stat,
+    warningBytes,
+    ...(evictionPercent !== undefined && { evictionBytes: percentOf(sizeBytes, evictionPercent) }),
+  };
+}
+
+/** Checks whether the filesystem stays clear of a warning after `moreBytes` are written. */
+export const hasSpaceToSpare = (space: FilesystemSpace, moreBytes = 0): boolean =>
+  space.availableBytes - moreBytes >= space.warningBytes + percentOf(space.sizeBytes, RECOVERY_MARGIN_PERCENT) &&
+  !isLowOnInodes(space, RECOVERY_MARGIN_PERCENT);
+
+/** Describes a filesystem that is low or full, and the way out. */
+export function describeShortage(space: FilesystemSpace): string {
+  const { path, state, availableBytes, evictionBytes, reserve } = space;
+  const isInodes = isOutOfInodes(space) || availableBytes >= space.warningBytes;
+  const nearly = state === "full" ? "" : "almost ";
+  const parts = [
+    isInodes
+      ? `${nearly}out of inodes, ${space.freeInodes} of ${space.inodes} free`
+      : `${nearly}full, ${formatSize(availableBytes)} of ${formatSize(space.sizeBytes)} free`,
+  ];
+  if (MEMORY_MOUNT_POINTS.includes(path)) return `${parts[0]}; it is in memory, and \`cctl reboot NODE\` clears it`;
+  if (!isInodes && evictionBytes !== undefined) parts.push(`pods are evicted below ${formatSize(evictionBytes)}`);
+  parts.push("see what uses it with `cctl disk usage NODE`");
+  if (state === "full" && !isInodes && (reserve?.heldBytes ?? 0) > 0)
+    parts.push("if Kubernetes refuses writes, run `cctl disk release-reserve NODE`");
+  return parts.join("; ");
+}
+
+const PRESSURE_HINTS: Readonly<Record<string, string>> = {
+  DiskPressure: "see what uses the disk with `cctl disk usage NODE`",
+  MemoryPressure: "find the pods that use the memory with `kubectl top pods -A`",
+  PIDPressure: "a pod runs too many processes; see `kubectl get events -A --field-selector reason=Evicted`",
+};
+
+export const describePressure = (condition: string): string =>
+  `the kubelet reports ${condition}, so it evicts pods and refuses new ones; ${PRESSURE_HINTS[condition]}`;
+
+export function findSpaceProblems(
+  filesystems: readonly FilesystemSpace[],
+  kubernetes: Pick<K0sStanding, "nodePressure" | "service"> | undefined,
+): readonly HealthProblem[] {
+  const ofKubelet = filesystems.filter(({ evictionBytes }) => evictionBytes !== undefined);
+  const hasSpace =
+    ofKubelet.length > 0 &&
+    ofKubelet.every(({ state, availableBytes, evictionBytes = 0 }) => state === "ok" && availableBytes > evictionBytes);
+  const pressure = (kubernetes?.nodePressure ?? []).map((condition) =>
+    condition === "DiskPressure" && hasSpace
+      ? `the kubelet still reports DiskPressure and refuses new pods; that ends five minutes after space was freed, or with \`cctl restart NODE ${kubernetes?.service}\``
+      : describePressure(condition),
+  );
+  return [
+    ...filesystems
+      .filter(({ state }) => state !== "ok")
+      .map((space) => ({ name: `${SPACE_CHECK_PREFIX}${space.path}`, message: describeShortage(space) })),
+    ...(pressure.length === 0 ? [] : [{ name: PRESSURE_CHECK_NAME, message: pressure.join("; ") }]),
+  ];
+}
