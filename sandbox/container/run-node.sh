@@ -71,13 +71,15 @@ while [ "$status" = "$reboot_status" ]; do
   create_cgroups
   unplug
   # The time namespace starts the node's uptime at zero. The PID namespace makes every process of the node exit with
-  # this one process. The private /run keeps the state of systemd-nspawn off the host.
+  # this one process. The private /run keeps the state of systemd-nspawn off the host. The mount of var.img ends with the
+  # namespace, so a killed test leaves no loop device behind.
   uptime=$(cut -d. -f1 /proc/uptime)
   # shellcheck disable=SC2016 # The inner shell expands these variables.
-  CGROUPS=$cgroups setpriv --pdeathsig KILL \
+  CGROUPS=$cgroups NODE=$node setpriv --pdeathsig KILL \
     unshare --mount --pid --mount-proc --kill-child --time --boottime "-$uptime" \
     sh -ec 'for cgroup in $CGROUPS; do echo 0 >"$cgroup/cgroup.procs"; done
       mount -t tmpfs -o mode=0755 run /run
+      [ ! -e "$NODE/var.img" ] || mount -o loop,noatime "$NODE/var.img" "$NODE/var"
       SYSTEMD_NSPAWN_LOCK=0 exec systemd-nspawn "$@"' sh "$@" </dev/null &
   echo $! >"$node/boot.pid"
   status=0

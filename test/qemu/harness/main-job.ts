@@ -13,6 +13,7 @@ import { buildTestRelease, NEXT_RELEASE_EDITS, NEXT_RELEASE_MARKER } from "./rel
 import { createUpgradeDataDisks, UPGRADE_TIMEOUT_MS, SYSCTL_FILE_PATH, wrapUpgradeTestNode } from "./upgraded-node.ts";
 import { withVm } from "../../../sandbox/qemu/vm.ts";
 import { countFlushesWithData } from "./commit-order.ts";
+import type { SpaceUsageAnswer } from "../../../api/space.ts";
 
 export async function defineMainJobTests(name: string, architecture: Architecture): Promise<void> {
   const buildOptions = ["--arch", architecture];
@@ -86,6 +87,19 @@ export async function defineMainJobTests(name: string, architecture: Architectur
     await node.switchOn();
     expect(await belongings()).toEqual(afterApply);
     expect(await countFlushesWithData(run, "/var/lib/k0s")).toBe(0);
+  });
+
+  step("the datastore's reserve is on the array, and cctl shows what uses the disks", async () => {
+    const reserve = await node.until("the reserve", async () => {
+      const space = (await operator.status("node1"))?.storage.space?.find(({ path }) => path === "/var/lib/k0s");
+      return space?.reserve?.heldBytes === space?.reserve?.sizeBytes && space?.reserve;
+    });
+    expect(reserve.heldBytes).toBeGreaterThan(0);
+    const output = await operator.must(["disk", "usage", "node1", "-o", "json"], UPGRADE_TIMEOUT_MS);
+    const { filesystems, consumers } = JSON.parse(output) as SpaceUsageAnswer;
+    expect(filesystems.map(({ path }) => path)).toEqual(["/var", "/var/lib/corium", "/var/lib/k0s", "/etc", "/root"]);
+    // du counts allocated blocks, so a sparse file would fail this.
+    expect(consumers.find(({ kind }) => kind === "reserve")?.sizeBytes).toBeGreaterThanOrEqual(reserve.heldBytes);
   });
 
   step("an upgrade boots the next release, marks it good and keeps the data", async () => {
