@@ -129,6 +129,7 @@ export const createRootedLargeFiles = (k0s: K0sUnderTest): Host["large"] => ({
   writeAt: (path, offset, bytes) => realLargeFiles.writeAt(k0s.host(path), offset, bytes),
   resize: (path, sizeBytes) => realLargeFiles.resize(k0s.host(path), sizeBytes),
   freeBytes: (path) => realLargeFiles.freeBytes(k0s.host(path)),
+  statFilesystem: (path) => realLargeFiles.statFilesystem(k0s.host(path)),
   sizeBytes: (path) => realLargeFiles.sizeBytes(k0s.host(path)),
 });
 
