@@ -27,6 +27,12 @@ test.each([
     { availableBytes: 0 },
     "full, 0 B of 100 GiB free",
   ],
+  [
+    "9 % free and eviction at 1 %",
+    { text: EARLY_EVICTION.text.replace("30", "1") },
+    { availableBytes: 9 * GIB },
+    "almost full, 9 GiB of 100 GiB free",
+  ],
   ["few inodes", {}, { freeInodes: 900 }, "almost out of inodes, 900 of 10000 free"],
   ["no inodes", {}, { freeInodes: 0 }, "out of inodes, 0 of 10000 free"],
   ["no fixed number of inodes", {}, { inodes: 0, freeInodes: 0 }, undefined],

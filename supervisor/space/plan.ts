@@ -34,7 +34,7 @@ export function evaluateFilesystem(
   { isShared, evictionPercent }: { readonly isShared: boolean; readonly evictionPercent: number | undefined },
 ): FilesystemSpace {
   const { sizeBytes, availableBytes } = stat;
-  const percent = evictionPercent === undefined ? WARNING_PERCENT : evictionPercent + EVICTION_MARGIN_PERCENT;
+  const percent = Math.max(WARNING_PERCENT, (evictionPercent ?? 0) + EVICTION_MARGIN_PERCENT);
   const warningBytes = Math.min(percentOf(sizeBytes, percent), isShared ? SHARED_WARNING_BYTES : sizeBytes);
   const isFull = availableBytes < Math.min(FULL_BYTES, percentOf(sizeBytes, 2)) || isOutOfInodes(stat);
   const isLow = availableBytes < warningBytes || (!isShared && isLowOnInodes(stat));

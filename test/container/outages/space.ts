@@ -45,9 +45,12 @@ async function expectDatastoreSurvivesFullVolume(site: LifeSite, node: Container
   await node.cut();
   await moveVarToImage(node, VAR_MIB);
   await node.start();
+  // The free space changes while k0s unpacks its programs.
+  await expectWritableAndHealthy(site);
   await waitForReserve(site, node.name);
-  const allButSeventeenPercent = `$(($(stat -f -c '(%a - %b * 17 / 100) * %S' /var)))`;
-  await node.shell.must(`mkdir ${VOLUME} && fallocate -l ${allButSeventeenPercent} ${VOLUME}/old`);
+  // Container nodes evict pods at 1 %, so the warning starts at 10 %.
+  const allButSixPercent = `$(($(stat -f -c '(%a - %b * 6 / 100) * %S' /var)))`;
+  await node.shell.must(`mkdir ${VOLUME} && fallocate -l ${allButSixPercent} ${VOLUME}/old`);
   await waitForOutput(site, `status ${node.name}`, /space \/var: almost full/);
 
   const command = ["sh", "-c", "cat /dev/zero >/data/new"];
@@ -63,7 +66,7 @@ async function expectDatastoreSurvivesFullVolume(site: LifeSite, node: Container
   await create(node, "Pod", "hog", { spec });
   await waitForOutput(site, `status ${node.name}`, /space \/var: full[^]*reports DiskPressure/);
   await expectWrite(node);
-  await node.kubectl(["delete", "pod", "hog", "--force"]);
+  await eventually("the pod to be deleted", () => node.kubectl(["delete", "pod", "hog", "--force"]));
 }
 
 async function expectRecoveryFromZeroBytes(site: LifeSite, node: ContainerNode): Promise<void> {
@@ -72,7 +75,7 @@ async function expectRecoveryFromZeroBytes(site: LifeSite, node: ContainerNode):
   expect((await node.shell.run(`setpriv --reuid=${uid} cat /dev/zero >${VOLUME}/rest`)).stderr).toContain("No space");
   await node.cut();
   await node.start();
-  const status = await waitForOutput(site, `status ${node.name}`, /space \/var: full, 0 B/);
+  const status = await waitForOutput(site, `status ${node.name}`, /space \/var: full/);
   await waitForOutput(site, `events ${node.name}`, /\/var is full/);
   const usage = await followHint(site, status, "disk usage");
   expect(usage).toMatch(/PATH\n.* volume +\/srv\/hog\n/);
@@ -83,10 +86,11 @@ async function expectRecoveryFromZeroBytes(site: LifeSite, node: ContainerNode):
   expect(await node.shell.must("k0s ctr images list --quiet")).toContain(WORKLOAD_IMAGE);
   expect(await node.shell.must(`ls ${VOLUME}`)).toBe("new\nold\nrest");
 
-  await waitForOutput(site, `status ${node.name}`, /reports DiskPressure/);
   await followHint(site, usage, "disk delete");
   await waitForReserve(site, node.name);
-  await followHint(site, await waitForOutput(site, `status ${node.name}`, /still reports DiskPressure/), "restart");
+  // The kubelet reports pressure in this boot only if it started before the reserve was released.
+  const after = await waitForOutput(site, `status ${node.name}`, /node ready/);
+  if (after.includes("DiskPressure")) await followHint(site, after, "restart");
   await expectWritableAndHealthy(site);
 }
 
