@@ -18,6 +18,7 @@ import type { DatastoreAnswer } from "./datastore.ts";
 import type { CareAnswer } from "./disk-health.ts";
 import type { SystemEncryptionStatus } from "./encryption.ts";
 import type { EtcdAnswer } from "./etcd.ts";
+import type { FilesystemSpace } from "./space.ts";
 import type { BootloaderAnswer, UpgradeAnswer } from "./upgrade.ts";
 import type { UsageAnswer } from "./usage.ts";
 
@@ -83,6 +84,8 @@ export interface NodeAnswer {
   readonly storage: {
     readonly arrays: readonly ArrayAnswer[];
     readonly mounts: readonly MountReport[];
+    /** The free space and inodes of each filesystem that Corium has mounted. Absent on the live system. */
+    readonly space?: readonly FilesystemSpace[];
     /** Disk health: scrub, trim and SMART results. Absent until the disks have been checked for the first time. */
     readonly care?: CareAnswer;
     /** The encrypted volumes. Absent if the node has none. */

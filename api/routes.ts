@@ -12,6 +12,7 @@ import type { DefragAnswer, DefragBody, EtcdMemberAnswer } from "./datastore.ts"
 import type { ImagesAnswer, OfferImagesBody, PushAnswer } from "./images.ts";
 import type * as kubeconfigs from "./kubeconfigs.ts";
 import type { MediaProofAnswer, MediaProofBody } from "./media.ts";
+import type { DeleteDataBody, FreedSpaceAnswer, SpaceUsageAnswer } from "./space.ts";
 import type {
   GreetingAnswer,
   GreetingBody,
@@ -135,6 +136,10 @@ export interface ApiRoutes {
     200: wire.AddStorageAnswer;
     202: wire.AddStorageAnswer;
   };
+  getSpaceUsage: { route: "GET /v1/space"; 200: SpaceUsageAnswer };
+  freeSpace: { route: "POST /v1/space/free"; 200: FreedSpaceAnswer };
+  releaseReserve: { route: "POST /v1/space/release-reserve"; 200: FreedSpaceAnswer };
+  deleteData: { route: "POST /v1/space/delete"; body: DeleteDataBody; 200: FreedSpaceAnswer };
   listStoppedArrays: { route: "GET /v1/arrays/stopped"; 200: wire.StoppedArraysAnswer };
   startArray: { route: "POST /v1/arrays/:name/start"; body: wire.ArrayStartBody; 200: wire.ArrayStartAnswer };
   createRecoveryKey: { route: "POST /v1/luks/:name/recovery"; body: wire.RecoveryBody; 200: wire.RecoveryAnswer };

@@ -54,7 +54,11 @@ describe("usage", () => {
   test.each([
     [[], 2, "usage: cctl COMMAND"],
     [["frobnicate"], 2, "cctl: unknown command 'frobnicate'"],
-    [["disk"], 2, "cctl: disk requires a subcommand: list or replace or add\n  hint: cctl disk --help\n"],
+    [
+      ["disk"],
+      2,
+      "cctl: disk requires a subcommand: list or replace or add or usage or free or release-reserve or delete\n  hint: cctl disk --help\n",
+    ],
     [["luks"], 2, "cctl: luks requires a subcommand: recovery or unlock or recovery-system or unlock-system\n"],
     [["luks", "open"], 2, "cctl: unknown command 'luks open'"],
     [["access", "ssh"], 2, "cctl: access ssh requires a subcommand: add or list or revoke\n"],

@@ -22,6 +22,7 @@ import { createNodeClient } from "./client/client.ts";
 import { clusterInitCommand } from "./commands/cluster-init.ts";
 import { clusterRenderCommand } from "./commands/cluster-write-documents.ts";
 import { diskAddCommand } from "./commands/disk-add.ts";
+import { diskSpaceCommands } from "./commands/disk-space.ts";
 import { recoveryKeyCommand } from "./commands/encryption/recovery-key.ts";
 import { unlockCommand } from "./commands/encryption/unlock.ts";
 import { enrollCommand } from "./commands/enroll.ts";
@@ -148,6 +149,7 @@ const commands: readonly CctlCommand[] = [
   restoreCommand,
   unfenceCommand,
   diskAddCommand,
+  ...diskSpaceCommands,
   arrayStartCommand,
   ...luksCommands,
   recoveryKeyCommand,

@@ -6,6 +6,7 @@ import type { CareAnswer } from "../../api/disk-health.ts";
 import type { EtcdAnswer } from "../../api/etcd.ts";
 import type { UsageAnswer } from "../../api/usage.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
+import { listSpaceGauges } from "../space/metrics.ts";
 
 export const METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -42,7 +43,7 @@ export function formatPrometheusMetrics(node: NodeAnswer): string {
     overlayPeers.map((peer) => ({ name, ...peer })),
   );
   const { os, health, config, kubernetes } = node;
-  const systemFilesystems = (node.usage?.filesystems ?? []).filter(({ path }) =>
+  const systemFilesystems = (node.storage.space ?? node.usage?.filesystems ?? []).filter(({ path }) =>
     mounts.every((mount) => mount.path !== path),
   );
   const filesystems = [...systemFilesystems, ...mounts];
@@ -120,6 +121,7 @@ export function formatPrometheusMetrics(node: NodeAnswer): string {
       "1 if the encrypted volume is unlocked.",
       volumes.map(({ name, state }) => [{ volume: name }, bit(state === "open")]),
     ),
+    ...listSpaceGauges(node).flatMap((gauge) => family(...gauge)),
     ...family(
       "corium_mounted",
       "1 if the filesystem that the document declares is mounted.",

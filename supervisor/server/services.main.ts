@@ -28,6 +28,9 @@ import { createFirstBootPlanner } from "../first-boot/preview.ts";
 import { createDiskIdentityReader } from "../node/disk-identities.ts";
 import { createResetService } from "../operations/reset-service.ts";
 import { createRestoreUploadReceiver } from "../restore/upload.ts";
+import { CONTAINERD_SOCKET_PATH } from "../../k0s/pods/cri.ts";
+import { createCurrentDocumentReader } from "../node/current-document.ts";
+import { createSpaceService } from "../space/service.ts";
 import { createNodeStatusService } from "../status/status.ts";
 import type { ConfigStatus } from "../status/config-status.ts";
 import { createDaemonWatches } from "../watches/all.ts";
@@ -90,7 +93,20 @@ export function createDaemonServices(start: DaemonStart) {
   });
   const backups = { host, state, paths, version, openBucket: openS3Bucket };
   const upgrades = isNode && boot?.mode === "disk" ? createUpgradeService({ ...gate, boot, backups }) : undefined;
+  const readKnown = createCurrentDocumentReader(state);
+  const space = isKeptEtc
+    ? createSpaceService({
+        host,
+        state,
+        document: () => readKnown()?.document,
+        // HTTP/2 is loaded on first use, so that it takes no memory in an idle daemon.
+        containerd: async (...call) =>
+          (await import("../../lib/host/grpc.ts")).createGrpcClient(CONTAINERD_SOCKET_PATH)(...call),
+        onFreed: watches.space.wake,
+      })
+    : undefined;
   const status = createNodeStatusService({
+    space,
     upgrades,
     bootloader,
     encryption,
@@ -167,6 +183,7 @@ export function createDaemonServices(start: DaemonStart) {
     connections,
     volumes,
     encryption,
+    space,
     disks: watches.arrays.disks,
     ...(isKeptEtc ? { diskAdditions: watches.arrays.additions } : {}),
     arrayStarts: watches.arrays.starts,

@@ -24,6 +24,7 @@ import type { ResetService } from "../operations/reset-service.ts";
 import type { RestoreService } from "../restore/model.ts";
 import type { ConfigStatusAnswer, DiskAnswer, HealthAnswer, NodeAnswer } from "../../api/wire.ts";
 import type { BootloaderService } from "../upgrade/bootloader/service.ts";
+import type { SpaceService } from "../space/service.ts";
 import type { UpgradeService } from "../upgrade/model.ts";
 import type { CaChallengeNonceIssuer } from "./ca-challenge.ts";
 import type { ConnectionRegistry } from "./connections.ts";
@@ -64,6 +65,8 @@ export interface ApiServices {
   readonly volumes: LuksVolumeService;
   /** Present only on a node that was installed with `install.encrypt`. */
   readonly encryption?: SystemEncryptionService | undefined;
+  /** Present only on an installed node. */
+  readonly space?: SpaceService | undefined;
   /** Replaces a disk of an array. */
   readonly disks: RaidArrayService["disks"];
   /** Present only on a node. Elsewhere the disks belong to the host. */

@@ -14,6 +14,7 @@ import { formatRaidMemberCount } from "../../raid/report.ts";
 import { DATASTORE_ALARM_CHECK_NAME } from "../../api/messages/datastore.ts";
 import { CLUSTER_SPLIT_CHECK_NAME, ETCD_QUORUM_CHECK_NAME } from "../../api/messages/etcd-health.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
+import { findSpaceProblems } from "../space/plan.ts";
 
 type Check = NodeAnswer["health"]["checks"][number];
 
@@ -25,6 +26,7 @@ export interface NodeHealthInputs {
   readonly kubernetes: NodeAnswer["kubernetes"];
   /** The parts that could not be read in time. They are never reported as healthy. */
   readonly unread: readonly string[];
+  readonly space?: NodeAnswer["storage"]["space"];
   readonly arrays: NodeAnswer["storage"]["arrays"];
   readonly mounts: NodeAnswer["storage"]["mounts"];
   readonly volumes: NonNullable<NodeAnswer["storage"]["volumes"]>;
@@ -74,6 +76,8 @@ export function evaluateNodeHealthChecks(inputs: NodeHealthInputs): readonly Che
   }
   if (isServing) {
     const { kubernetes } = inputs;
+    // A full disk comes first, because it causes many of the failures below.
+    for (const problem of findSpaceProblems(inputs.space ?? [], kubernetes)) checks.push({ ...problem, ok: false });
     const isActive = kubernetes?.active === true;
     const missingPrerequisites = [
       ...inputs.gone,

@@ -42,6 +42,7 @@ import { createStatusCache } from "./snapshot-cache.ts";
 import { createResourceUsageReader } from "./usage.ts";
 import { isResetErasing } from "../node/reset-files.ts";
 import { findStateDiskSpaceProblems } from "../node/state-disk.ts";
+import type { SpaceService } from "../space/service.ts";
 
 type Volumes = NonNullable<NodeAnswer["storage"]["volumes"]>;
 
@@ -75,6 +76,7 @@ export interface NodeStatusDependencies {
   readonly version: string;
   readonly bootstrap: BootstrapControl;
   readonly collectors: StatusCollectors;
+  readonly space?: Pick<SpaceService, "filesystems"> | undefined;
   readonly upgrades?: Pick<UpgradeService, "status"> | undefined;
   readonly bootloader?: { readonly status: () => NodeAnswer["bootloader"] } | undefined;
   readonly encryption?: Pick<SystemEncryptionService, "status"> | undefined;
@@ -161,6 +163,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const overlays = readPendingDocument().then((awaited) => collectors.overlay(awaited ?? document));
     const pendingIdentity = readIdentityStatus(host, isInService() ? document?.role : undefined);
     const pendingUsage = awaitStatusPart(readUsage(), undefined);
+    const pendingSpace = input.space && awaitStatusPart(input.space.filesystems(), undefined);
     const pendingDiskHealth = awaitStatusPart(collectors.care(), null);
     const pendingFirewall = awaitStatusPart(collectors.firewall(document), null);
     const pendingEncryption = input.encryption && awaitStatusPart(input.encryption.status(), null);
@@ -194,6 +197,8 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       awaitStatusPart(collectors.hardware(), undefined),
       awaitStatusPart(readCertificateExpiries(host, paths, state), []),
     ]);
+    const space = await pendingSpace;
+    if (input.space !== undefined && space === undefined) unread.push("space");
     const care = await pendingDiskHealth;
     if (care === null) unread.push("disk health");
     const backup = await pendingBackup;
@@ -225,6 +230,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       bootstrap,
       kubernetes,
       unread,
+      space,
       arrays,
       mounts,
       volumes,
@@ -279,7 +285,13 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
         ...(claim === undefined ? {} : { claimedBy: claim.fingerprint }),
         ...(claim?.by === "insecure" ? { unauthenticated: true } : {}),
       },
-      storage: { arrays, mounts, ...(volumes.length === 0 ? {} : { volumes }), ...(care && { care }) },
+      storage: {
+        arrays,
+        mounts,
+        ...(volumes.length === 0 ? {} : { volumes }),
+        ...(care && { care }),
+        ...(space && { space }),
+      },
       ...(secureBoot && { secureBoot }),
       ...(encryption && { encryption }),
       overlay,

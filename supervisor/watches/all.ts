@@ -35,6 +35,7 @@ import { createDatabasePruneWatcher } from "./prune-watch.ts";
 import { createRestoredWorkloadWatcher } from "../restore/workload-watch.ts";
 import { createRestoreFenceWatcher } from "../restore/fence-watch.ts";
 import { createUpgradeLockGrantWatcher } from "../upgrade/auto/grant-watch.ts";
+import { createSpaceWatcher } from "../space/watch.ts";
 import { createUpsWatcher } from "./ups-watch.ts";
 import { createVipWatcher } from "./vip-watch.ts";
 import { type Watcher, recordWatcherEvents } from "../node/watch-loop.ts";
@@ -83,7 +84,9 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
   const datastoreType = () => (isController() ? document()?.storage.type : undefined);
   const etcd = createEtcdWatcher({ ...ports("etcd.json"), hasEtcd: () => datastoreType() === "etcd" });
   const datastore = createDatastoreWatcher({ ...ports("datastore.json"), type: datastoreType, etcd: etcd.health });
+  const space = createSpaceWatcher({ ...ports("space.json"), document: inServiceDocument });
   const ownMachineWatches = {
+    space,
     overlays: createOverlayWatcher({ ...ports("overlays.json"), overlays: () => document()?.wireguard ?? [] }),
     vip: createVipWatcher({ ...ports("vip.json"), document: inServiceDocument }),
     ups: createUpsWatcher({ ...ports("ups.json"), ups: () => inServiceDocument()?.ups }),
@@ -101,7 +104,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
     }),
     handover: createCniHandoverReconciler(daemon),
     imageOrder: createImageBundleOrderReconciler({ host, emit }),
-    membership: createNodeMembershipWatcher({ ...ports("membership.json"), node }),
+    membership: createNodeMembershipWatcher({ ...ports("membership.json"), node, onPressure: space.reportPressure }),
     labels: createLabelsWatcher({ host, state, emit, document: inServiceDocument }),
     kubeconfigs: createKubeconfigWatcher({ host, state, emit, store: createGrantStore(host), isController }),
     addons: createAddonWatcher({ ...ports("addons.json"), isController }),

@@ -105,7 +105,7 @@ describe("with its kubelet's credentials a node finds out", () => {
     return { ...cluster.host, files: { ...files, readText } };
   };
 
-  testNeeding(KUBERNETES_BINARIES, "whether it is known, ready or deleted", async () => {
+  testNeeding(KUBERNETES_BINARIES, "whether it is known, ready, under pressure or deleted", async () => {
     const host = await onNode();
     expect(await queryClusterMembership(host, "w1")).toBe("deleted");
     await cluster.apply(makeNodeObject("w1"));
@@ -121,6 +121,12 @@ describe("with its kubelet's credentials a node finds out", () => {
     expect(await queryNodeReadiness(host, "w1", "boot-1")).toEqual({ isReady: true });
     const why = "the kubelet has not reported since this boot";
     expect(await queryNodeReadiness(host, "w1", "boot-2")).toEqual({ isReady: false, why });
+    const pressed = ["Ready", "DiskPressure"].map((type) => ({ type, status: "True" }));
+    await cluster.patchStatus("node", "w1", { conditions: [...pressed, { type: "PIDPressure", status: "False" }] });
+    expect(await queryNodeReadiness(host, "w1", "boot-1")).toEqual({ isReady: true, pressure: ["DiskPressure"] });
+    const reported: string[] = [];
+    await queryClusterMembership(host, "w1", (pressure) => reported.push(...pressure));
+    expect(reported).toEqual(["DiskPressure"]);
   });
 
   testNeeding(

@@ -38,6 +38,7 @@ import { RESET_ROUTES } from "./reset.ts";
 import { RESTORE_ROUTES } from "./restore.ts";
 import { CERTIFICATE_REVOCATION_ROUTES } from "./revoke.ts";
 import { SERVICE_ROUTES } from "./services.ts";
+import { SPACE_ROUTES } from "./space.ts";
 import { STATUS_ROUTES } from "./status.ts";
 import { SUPPORT_ARCHIVE_ROUTES } from "./support.ts";
 import { TAINT_ROUTES } from "./taints.ts";
@@ -90,6 +91,7 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...ENCRYPTED_VOLUME_ROUTES,
   ...SYSTEM_ENCRYPTION_ROUTES,
   ...DISK_ROUTES,
+  ...SPACE_ROUTES,
   ...ARRAY_START_ROUTES,
   ...METRICS_ROUTES,
   OPENAPI_ROUTE,
