@@ -9,8 +9,10 @@ import type { CertificateAndKey } from "../../lib/pki/model.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
+import { createStatusTestHost, createTestStatusService, markBootstrapped } from "../../test/support/status-fixture.ts";
 import { planCertificateWarnings, createCertificateWatcher } from "../watches/certificate-watch.ts";
-import { type CertificateExpiry, DAY_MS, readCertificateExpiries, formatCertificateExpiries } from "./certificates.ts";
+import { type CertificateExpiry, DAY_MS, needsAttention } from "./certificate-validity.ts";
+import { readCertificateExpiries, formatCertificateExpiries } from "./certificates.ts";
 import { loadOrCreateServerIdentity } from "./server-identity.ts";
 
 const paths = nodePaths();
@@ -36,7 +38,8 @@ async function createNode(nowMs: number) {
       "/var/lib/k0s/pki/ca.key": authority.privateKey,
       "/var/lib/k0s/pki/server.crt": leaf.certificate,
       "/var/lib/k0s/pki/admin.crt": leaf.certificate,
-      "/var/lib/k0s/pki/half.crt": "-----BEGIN CERTIFICATE-----\nMII",
+      "/var/lib/k0s/pki/alice.crt": leaf.certificate,
+      "/var/lib/k0s/pki/ccm.crt": "-----BEGIN CERTIFICATE-----\nMII",
       "/var/lib/k0s/pki/etcd/peer.crt": leaf.certificate,
       "/var/lib/k0s/kubelet/pki/kubelet-client-current.pem": leaf.certificate + leaf.privateKey,
     },
@@ -51,7 +54,7 @@ async function createNode(nowMs: number) {
 const daysBefore = (days: number): number => CREATED_MS + YEAR_MS - days * DAY_MS + 1000;
 
 describe("certificate expiry", () => {
-  test("finds every certificate with its kind and skips a partly written one", async () => {
+  test("finds every certificate with its kind and skips a partly written one and a user's", async () => {
     const { read } = await createNode(CREATED_MS);
     const ends = await read();
     expect(ends.map(({ name, kind }) => `${name}: ${kind}`)).toEqual([
@@ -139,11 +142,35 @@ describe("certificate expiry", () => {
   });
 
   test("emits only one event if the node was off from 61 to 5 days before expiry", () => {
-    const end: CertificateExpiry = { name: "operator CA", kind: "operator-ca", notAfterMs: CREATED_MS };
+    const end: CertificateExpiry = { name: "operator CA", kind: "operator-ca", notBeforeMs: 0, notAfterMs: CREATED_MS };
     const { events, told } = planCertificateWarnings({}, [end], CREATED_MS - 5 * DAY_MS);
     expect(events).toHaveLength(1);
     expect(events[0]?.message).toContain("pin a new operator CA at the node's console");
     expect(planCertificateWarnings(told, [end], CREATED_MS - 4 * DAY_MS).events).toEqual([]);
+  });
+
+  test.each([
+    ["operator-ca", "cctl ca rotate NODE"],
+    ["cluster-ca", "cctl cluster init"],
+  ] as const)("warns a year before the %s expires, and names the next step", (kind, command) => {
+    const expiry: CertificateExpiry = { name: "ca", kind, notBeforeMs: 0, notAfterMs: CREATED_MS };
+    const eventsAt = (days: number) => planCertificateWarnings({}, [expiry], CREATED_MS - days * DAY_MS).events;
+    expect(eventsAt(366)).toEqual([]);
+    expect(eventsAt(364)).toMatchObject([{ severity: "warning", message: expect.stringContaining(command) }]);
+  });
+
+  test.each([
+    ["k0s", 365, 31, false],
+    ["k0s", 365, 29, true],
+    ["k0s", 365, 366, true],
+    ["k0s", 12, 3, false],
+    ["k0s", 12, 1, true],
+    ["kubelet", 30, 3, false],
+    ["operator-ca", 40, 29, true],
+    ["api", 365, -1, false],
+  ] as const)("a %s certificate of %d days with %d left degrades the node: %p", (kind, days, left, expected) => {
+    const expiry: CertificateExpiry = { name: "x", kind, notBeforeMs: 0, notAfterMs: days * DAY_MS };
+    expect(needsAttention(expiry, (days - left) * DAY_MS)).toBe(expected);
   });
 
   test("groups certificates that expire within 60 days in the status text, and lists all of them in the metrics", () => {
@@ -162,11 +189,14 @@ describe("certificate expiry", () => {
         { ...one, name: "k0s server" },
         { ...one, name: "etcd peer" },
         { ...one, name: "operator CA", daysLeft: 900 },
+        { ...one, name: "k0s admin", daysLeft: 300 },
+        { ...one, name: "k0s ca", daysLeft: 300, renewal: "rebuild" },
       ],
     } as unknown as NodeAnswer;
     const lines = formatNodeStatus(answer, (text) => text).split("\n");
     expect(lines.filter((line) => line.startsWith("certificate"))).toEqual([
       "certificate  k0s server, etcd peer expiring in 12 days (2027-01-01): k0s renews it when it starts",
+      "certificate  k0s ca expiring in 300 days (2027-01-01): rebuild",
     ]);
     expect(formatPrometheusMetrics(answer)).toContain(
       'corium_certificate_not_after_timestamp_seconds{certificate="operator CA"} 1798761600\n',
@@ -179,4 +209,15 @@ test("lists only the API certificate on an unclaimed node without k0s", async ()
   await loadOrCreateServerIdentity(host, paths, "n1");
   const state: Pick<NodeStateStore, "claim"> = createInMemoryState();
   expect((await readCertificateExpiries(host, paths, state)).map(({ name }) => name)).toEqual(["api"]);
+});
+
+test("a node becomes degraded 30 days before a certificate expires, and stays in service", async () => {
+  const state = createInMemoryState();
+  markBootstrapped(state);
+  const host = createStatusTestHost({ files: { "/var/lib/k0s/pki/server.crt": leaf.certificate } });
+  const status = createTestStatusService(state, { host });
+  host.setNow(daysBefore(31));
+  expect((await status.node()).health.verdict).toBe("healthy");
+  host.setNow(daysBefore(29));
+  expect(await status.node()).toMatchObject({ phase: "in-service", health: { verdict: "degraded" } });
 });

@@ -8,31 +8,33 @@ import type { NodeAnswer } from "../../api/wire.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NodeStateStore } from "../../state/open.ts";
+import {
+  type CertificateExpiry,
+  type CertificateKind,
+  DAY_MS,
+  isFromTheFuture,
+  KUBELET_CLIENT_CERTIFICATE_PATH,
+  KUBELET_SERVER_CERTIFICATE_PATH,
+} from "./certificate-validity.ts";
 
-/** Classifies a certificate by who renews it and when, which determines what an operator must do before it expires. */
-export type CertificateKind = "api" | "operator-ca" | "k0s" | "cluster-ca" | "kubelet";
-
-export interface CertificateExpiry {
-  /** A name that is unique on the node, such as `k0s server`, `etcd peer`, `kubelet client`, `api` or `operator CA`. */
-  readonly name: string;
-  readonly kind: CertificateKind;
-  readonly path?: string;
-  readonly notAfterMs: number;
-}
+export const RENEW_KUBELET_HINT = "run `cctl pki renew-kubelet NODE`, which keeps the node's volumes";
 
 /** For each kind of certificate, explains how it is renewed or what to do when it expires. */
 export const CERTIFICATE_RENEWAL_HINTS: Readonly<Record<CertificateKind, string>> = {
   api: "clients pin this certificate and ignore its expiry date",
   "operator-ca":
-    "once it has expired, nobody can manage this node over the network: pin a new operator CA at the node's console",
+    "replace it before then with `cctl --dir NEW pki init` and `cctl ca rotate NODE --to NEW`; once it has expired, you must pin a new operator CA at the node's console",
   k0s: "k0s renews it at startup: run `cctl restart NODE k0scontroller`",
-  "cluster-ca": "k0s never renews it: rebuild the cluster before it expires",
-  kubelet:
-    "the kubelet renews it automatically while it runs and can reach the cluster; if it has expired, run `cctl reset` and rejoin the node with a new join token",
+  "cluster-ca":
+    "k0s never renews it, and a restore keeps it: create a new cluster with `cctl cluster init`, and move the workloads there before it expires",
+  kubelet: `the kubelet renews it automatically while it runs and can reach the cluster; otherwise ${RENEW_KUBELET_HINT}`,
 };
 
 const MAX_BYTES = 64 * 1024;
-const KUBELET = `${K0S_DATA_DIR}/kubelet/pki`;
+
+/** `k0s kubeconfig create` leaves its users' certificates beside these. Nothing renews those, and nothing here uses them. */
+const K0S_OWN_CERTIFICATE =
+  /^(?:etcd .*|k0s (?:admin|apiserver-(?:etcd|kubelet)-client|ccm|front-proxy-client|k0s-api|konnectivity|scheduler|server))$/;
 
 /** Skips any certificate that cannot be read, because k0s may be writing it. */
 export async function readCertificateExpiries(
@@ -45,8 +47,10 @@ export async function readCertificateExpiries(
     const [certificate] = parsePemCertificates(pem);
     if (certificate === undefined) return;
     const isClusterCa = kind === "k0s" && certificate.isCa;
+    if (kind === "k0s" && !isClusterCa && !K0S_OWN_CERTIFICATE.test(name)) return;
+    const validity = { notBeforeMs: certificate.validFromMs, notAfterMs: certificate.validToMs };
     const pathField = path === undefined ? {} : { path };
-    found.push({ name, kind: isClusterCa ? "cluster-ca" : kind, notAfterMs: certificate.validToMs, ...pathField });
+    found.push({ name, kind: isClusterCa ? "cluster-ca" : kind, ...validity, ...pathField });
   };
   const addFile = async (name: string, kind: CertificateKind, path: string): Promise<void> => {
     const pem = await host.files.readText(path, { maxBytes: MAX_BYTES });
@@ -64,12 +68,10 @@ export async function readCertificateExpiries(
       await addFile(`${owner} ${file.slice(0, -4)}`, "k0s", `${directory}/${file}`);
     }
   }
-  await addFile("kubelet client", "kubelet", `${KUBELET}/kubelet-client-current.pem`);
-  await addFile("kubelet server", "kubelet", `${KUBELET}/kubelet-server-current.pem`);
+  await addFile("kubelet client", "kubelet", KUBELET_CLIENT_CERTIFICATE_PATH);
+  await addFile("kubelet server", "kubelet", KUBELET_SERVER_CERTIFICATE_PATH);
   return found;
 }
-
-export const DAY_MS = 86_400_000;
 
 /** The result is negative once the certificate has expired. */
 export const daysUntilExpiry = ({ notAfterMs }: CertificateExpiry, nowMs: number): number =>
@@ -92,6 +94,12 @@ export function formatCertificateExpiries(expiries: readonly CertificateExpiry[]
     if (first === undefined) return [];
     const days = daysUntilExpiry(first, nowMs);
     const names = group.map(({ name }) => name).join(", ");
+    if (isFromTheFuture(first, nowMs)) {
+      const start = new Date(first.notBeforeMs).toISOString();
+      return [
+        `${names}: not valid before ${start}; check the clock with \`cctl time NODE\`; ${CERTIFICATE_RENEWAL_HINTS[first.kind]}`,
+      ];
+    }
     const when =
       days < 0 ? `expired on ${formatExpiryDate(first)}` : `expires on ${formatExpiryDate(first)}, in ${days} days`;
     return [`${names}: ${when}; ${CERTIFICATE_RENEWAL_HINTS[first.kind]}`];

@@ -1,6 +1,7 @@
-/** Emits one event each at 60, 30 and 7 days before a certificate expires, and one on expiry. */
+/** Emits one event each at 60, 30 and 7 days before a certificate expires, and one on expiry. A CA gets its first a year ahead. */
 import type { NewEvent } from "../../state/model.ts";
-import { type CertificateExpiry, DAY_MS, formatCertificateExpiries } from "../node/certificates.ts";
+import { type CertificateExpiry, type CertificateKind, expiresWithin } from "../node/certificate-validity.ts";
+import { formatCertificateExpiries } from "../node/certificates.ts";
 import { recordWatcherEvents, type Watcher, createWatcher, type WatcherDependencies } from "../node/watch-loop.ts";
 
 export interface CertificateWatchDependencies extends Omit<WatcherDependencies<"meta">, "memoryPath"> {
@@ -18,9 +19,15 @@ export interface CertificateWarningPlan {
   readonly events: readonly NewEvent[];
 }
 
-const THRESHOLDS = [0, 7, 30, 60] as const;
-/** Kubelet certificates are renewed in the last third of their year, so a warning at 60 days would be noise. */
-const KUBELET_THRESHOLDS = [0, 7, 30] as const;
+const CA_THRESHOLDS = [0, 7, 30, 60, 180, 365];
+const THRESHOLDS: Readonly<Record<CertificateKind, readonly number[]>> = {
+  api: [],
+  "operator-ca": CA_THRESHOLDS,
+  "cluster-ca": CA_THRESHOLDS,
+  k0s: [0, 7, 30, 60],
+  // Kubelet certificates are renewed in the last third of their year, so a warning at 60 days would be noise.
+  kubelet: [0, 7, 30],
+};
 const POLL_MS = 60 * 60_000;
 /**
  * k0s renews expired certificates when it starts, so the watch waits. Otherwise a machine that was off for a year would
@@ -39,9 +46,8 @@ export function planCertificateWarnings(
 ): CertificateWarningPlan {
   const next: Record<string, readonly [number, number]> = {};
   const due = new Map<number, CertificateExpiry[]>();
-  for (const expiry of expiries.filter(({ kind }) => kind !== "api")) {
-    const thresholds = expiry.kind === "kubelet" ? KUBELET_THRESHOLDS : THRESHOLDS;
-    const reached = thresholds.find((days) => expiry.notAfterMs - nowMs < days * DAY_MS || expiry.notAfterMs <= nowMs);
+  for (const expiry of expiries) {
+    const reached = THRESHOLDS[expiry.kind].find((days) => expiresWithin(expiry, days, nowMs));
     const before = reported[expiry.name];
     const isKnown = before?.[0] === expiry.notAfterMs;
     if (reached === undefined) continue;
