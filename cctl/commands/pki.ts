@@ -7,6 +7,7 @@ import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { CLIENT_CERTIFICATE_LIFETIME_MS, issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
+import { parseOperatorCa } from "../../lib/pki/authority.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { CertificateAndKey } from "../../lib/pki/model.ts";
 import { OPERATOR_ROLES, type OperatorRole } from "../../lib/core/operator-role.ts";
@@ -19,6 +20,8 @@ import { readCertificateLedger, updateCertificateLedger } from "../store/revocat
 import { listRevokedCertificates, withCertificatesInLedger } from "../store/revocation-model.ts";
 import { buildIssuedCertificateReport, formatIssuedCertificateReport } from "./revocation/report.ts";
 import { openCctlStore } from "../store/store.ts";
+
+const CA_WARNING_MS = 365 * 86_400_000;
 
 const identityFlags: readonly FlagSpec[] = [
   { name: "name", value: "NAME", help: "Set the certificate holder's name (default: $USER)" },
@@ -74,7 +77,7 @@ export async function ensureOperatorCredentials(context: CctlContext): Promise<R
   if (!nodes.ok) return nodes;
   const request = readRequest(context, new Map());
   if (ca.value !== undefined) {
-    const authority = await readAuthority(store);
+    const authority = await readAuthority(context);
     if (!authority.ok) return authority;
     return request.ok ? issueInto(context, store, authority.value, request.value) : request;
   }
@@ -151,7 +154,8 @@ async function init(context: CctlContext, args: ParsedArguments): Promise<Result
   return ok(cctlExitCodes.done);
 }
 
-async function readAuthority(store: CctlContext["store"]): Promise<Result<CertificateAndKey, AppError>> {
+/** Reads the CA in order to issue a certificate, which cannot outlive it. */
+async function readAuthority({ store, clock, io }: CctlContext): Promise<Result<CertificateAndKey, AppError>> {
   const owned = await store.checkOwnership();
   if (!owned.ok) return owned;
   const certificate = await store.readText("ca");
@@ -167,12 +171,51 @@ async function readAuthority(store: CctlContext["store"]): Promise<Result<Certif
           : "ask the person who created this directory to issue the certificate; they hold the CA key",
     });
   }
+  const parsed = parseOperatorCa(certificate.value);
+  if (!parsed.ok) return parsed;
+  const [{ notAfterMs }, nowMs] = [parsed.value, clock.nowMs()];
+  const [expiry, today] = [notAfterMs, nowMs].map((ms) => new Date(ms).toISOString().slice(0, 10));
+  if (notAfterMs <= nowMs) {
+    return fail("ca-expired", `the operator CA expired on ${expiry}, so it cannot issue a valid certificate`, {
+      hint: `this machine's clock says ${today}; if that is correct, run \`cctl --dir NEW pki init\`, re-key each node from its rescue menu, and enroll it again`,
+    });
+  }
+  if (notAfterMs - nowMs < CA_WARNING_MS) {
+    const hint = "replace it before then with `cctl --dir NEW pki init` and `cctl pki rotate-ca --to NEW`";
+    io.err(`cctl: warning: the operator CA and all its certificates expire on ${expiry}\n  hint: ${hint}\n`);
+  }
   return ok({ certificate: certificate.value, privateKey: key.value.reveal() });
+}
+
+/** Replaces the store's own certificate, with the same name and role, if it has expired and the store has the CA key. */
+export async function reissueExpiredCertificate(context: CctlContext): Promise<Result<unknown, AppError>> {
+  const { store } = context;
+  const [ca, own, key] = [
+    await store.readText("ca"),
+    await store.readText("certificate"),
+    await store.readKey("caKey"),
+  ];
+  // The first request to a node reports what is wrong with such a store.
+  if (!ca.ok || !own.ok || !key.ok || key.value === undefined) return ok(undefined);
+  const entry = ledgerEntryFromPem(own.value ?? "", ca.value ?? "");
+  if (!entry.ok) return ok(undefined);
+  const { name = "operator", expires = "" } = entry.value;
+  const role = OPERATOR_ROLES.find((known) => known === entry.value.role);
+  if (role === undefined || Date.parse(expires) > context.clock.nowMs()) return ok(undefined);
+  const authority = await readAuthority(context);
+  if (!authority.ok) return authority;
+  const issued = await issueInto(context, store, authority.value, {
+    name,
+    role,
+    lifetimeMs: CLIENT_CERTIFICATE_LIFETIME_MS,
+  });
+  if (issued.ok) context.io.err(`your client certificate had expired; issued one that expires on ${issued.value}\n`);
+  return issued;
 }
 
 async function issue(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const { store } = context;
-  const stored = await readAuthority(store);
+  const stored = await readAuthority(context);
   if (!stored.ok) return stored;
   const request = readRequest(context, args.flags);
   if (!request.ok) return request;
