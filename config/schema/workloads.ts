@@ -185,9 +185,18 @@ export const k0sSchema = z
       rule: "keys that k0s does not recognize cause warnings",
       examples: [PATCH_EXAMPLE],
     }),
+    renewCertificates: z
+      .boolean()
+      .optional()
+      .meta({
+        class: "safe",
+        description:
+          "Whether a controller restarts k0s by itself to renew its certificates, 90 days before they expire. Pods keep running. Default: true.",
+        examples: [false],
+      }),
   })
   .meta({
-    description: "Direct k0s configuration, for settings that Corium has no field for.",
+    description: "Certificate renewal, and direct k0s configuration for settings that Corium has no field for.",
     examples: [{ patch: PATCH_EXAMPLE }],
   });
 

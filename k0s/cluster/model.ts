@@ -81,10 +81,17 @@ export interface UpgradeRequestUpdate {
 }
 
 export const UPGRADE_LEASE_NAME = "corium-upgrade";
+/** A controller that renews its certificates holds the Lease under this prefix and its name. */
+export const RENEWAL_LEASE_HOLDER_PREFIX = "the certificate renewal of ";
 export const UPGRADE_LEASE_NAMESPACE = "kube-system";
 
 export function upgradeLeaseHeldFailure({ holder, untilMs }: UpgradeLease): Result<never, AppError> {
   const until = new Date(untilMs).toISOString().replace(/\.\d+/, "");
+  if (holder.startsWith(RENEWAL_LEASE_HOLDER_PREFIX)) {
+    return fail("lease-held", `${holder} is restarting k0s and holds the upgrade Lease until ${until}`, {
+      hint: "try again in a few minutes",
+    });
+  }
   return fail("lease-held", `${holder} is upgrading this cluster and holds the upgrade Lease until ${until}`, {
     hint: `wait for that upgrade to finish; if it was abandoned and no node is in a trial boot, run: kubectl delete lease -n ${UPGRADE_LEASE_NAMESPACE} ${UPGRADE_LEASE_NAME}`,
   });

@@ -32,6 +32,8 @@ const REQUEST_TIMEOUT_MS = 10_000;
 /** The cluster normally approves a kubelet's certificate request within a second or two. */
 const SIGNING_POLLING = { intervalMs: 200, timeoutMs: 30_000 };
 const API_SERVER_PORT = 6443;
+const TEMPORARY_LIFETIME_SECONDS = 3600;
+const NOT_SIGNED = "the cluster did not sign the kubelet certificate request";
 
 /** A temporary failure: the cluster is unreachable or cannot respond yet. */
 interface RetryLater {
@@ -99,17 +101,45 @@ export async function checkClusterAcceptsNode(
  */
 async function checkAsWorker(host: Host, token: JoinToken, joining: JoiningNodeIdentity): Promise<CheckOutcome> {
   const send = createClusterClient(host, token, token.server);
-  const { request, privateKey } = await createKubeletCsr(joining.node);
+  const identity = await signKubeletCertificate(host, token, joining.node, TEMPORARY_LIFETIME_SECONDS);
+  if ("kind" in identity) return identity;
+  const asNode = (apiPath: string): Promise<ClusterResponse | CheckOutcome> => send(apiPath, { identity });
+  return (await checkWorkerVersion(asNode, joining)) ?? checkNodeName(asNode, joining);
+}
+
+export type KubeletCredentials = NonNullable<HttpRequest["identity"]>;
+
+/** Gets a kubelet certificate of the cluster's usual lifetime, unless another machine has taken this node's name. */
+export async function requestKubeletCertificate(
+  host: Host,
+  token: JoinToken,
+  joining: JoiningNodeIdentity,
+): Promise<Result<KubeletCredentials, AppError>> {
+  const send = createClusterClient(host, token, token.server);
+  const identity = await signKubeletCertificate(host, token, joining.node);
+  const outcome = "kind" in identity ? identity : await checkNodeName((path) => send(path, { identity }), joining);
+  if (outcome.kind !== "told") return fail("join-silent", outcome.why);
+  if (!outcome.verdict.ok) return outcome.verdict;
+  return "kind" in identity ? fail("join-silent", NOT_SIGNED) : ok(identity);
+}
+
+async function signKubeletCertificate(
+  host: Host,
+  token: JoinToken,
+  node: string,
+  lifetimeSeconds?: number,
+): Promise<KubeletCredentials | CheckOutcome> {
+  const send = createClusterClient(host, token, token.server);
+  const { request, privateKey } = await createKubeletCsr(node);
   const path = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
-  const response = await send(path, { bearer: token.bearer, post: JSON.stringify(signingRequest(request)) });
+  const post = JSON.stringify(signingRequest(request, lifetimeSeconds));
+  const response = await send(path, { bearer: token.bearer, post });
   if (isOutcome(response)) return response;
   const name = getJsonString(response.text, "metadata", "name");
   if (response.status !== 201 || name === undefined) return unexpectedStatus(response, path);
   const certificate = await waitForCertificate(host, () => send(`${path}/${name}`, { bearer: token.bearer }));
   if (typeof certificate !== "string") return certificate;
-  const identity = { certificate, privateKey: new Secret("a kubelet's key", privateKey) };
-  const asNode = (apiPath: string): Promise<ClusterResponse | CheckOutcome> => send(apiPath, { identity });
-  return (await checkWorkerVersion(asNode, joining)) ?? checkNodeName(asNode, joining);
+  return { certificate, privateKey: new Secret("a kubelet's key", privateKey) };
 }
 
 /**
@@ -132,7 +162,7 @@ async function checkWorkerVersion(
   return conclusive(fail("join-version", message, { hint: JOIN_VERSION_HINT }));
 }
 
-const signingRequest = (request: string): object => ({
+const signingRequest = (request: string, expirationSeconds: number | undefined): object => ({
   apiVersion: "certificates.k8s.io/v1",
   kind: "CertificateSigningRequest",
   metadata: { generateName: "corium-join-" },
@@ -141,7 +171,7 @@ const signingRequest = (request: string): object => ({
     signerName: "kubernetes.io/kube-apiserver-client-kubelet",
     // The automatic approver requires exactly these usages.
     usages: ["digital signature", "client auth"],
-    expirationSeconds: 3600,
+    expirationSeconds,
   },
 });
 
@@ -155,7 +185,7 @@ async function waitForCertificate(
     const certificate = getJsonString(response.text, "status", "certificate");
     return certificate === undefined ? undefined : Buffer.from(certificate, "base64").toString("utf8");
   });
-  return signed ?? { kind: "unknown", why: "the cluster did not sign the kubelet certificate request" };
+  return signed ?? { kind: "unknown", why: NOT_SIGNED };
 }
 
 /**
