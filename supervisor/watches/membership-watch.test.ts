@@ -171,10 +171,10 @@ describe("a node that has lost its cluster membership", () => {
     ]);
   });
 
-  test("advises a reset and a new token when the cluster rejects the certificate", async () => {
+  test("advises a renewal, or else a reset, when the cluster rejects the certificate", async () => {
     const { told } = await runWatch([401, 401]);
     expect(told.at(-1)).toContain("the cluster rejects this node");
-    expect(told.at(-1)).toContain("cctl reset");
+    expect(told.at(-1)).toMatch(/cctl pki renew-kubelet NODE.*cctl reset/);
     expect(told.at(-1)).toContain("cctl join-token");
     expect((await runWatch(["tls", "tls"])).told.at(-1)).toContain("certificate does not belong to the cluster");
   });

@@ -4,6 +4,7 @@
  */
 import { queryClusterMembership } from "../../k0s/membership/query.ts";
 import type { NodeMembershipStatus } from "../../k0s/membership/parse.ts";
+import { RENEW_KUBELET_HINT } from "../node/certificates.ts";
 import {
   type findKubeletIdentity,
   advanceNodeRegistrationStage,
@@ -29,6 +30,7 @@ export interface NodeMembershipWatcher extends Watcher {
 }
 
 const POLL_MS = 60_000;
+const CONFIRM_RECOVERY_MS = 5_000;
 
 /** A reset is needed, because k0s ignores a new token while the kubelet's kubeconfig exists. */
 const REJOIN_HINT =
@@ -37,7 +39,7 @@ const REJOIN_HINT =
 function recoveryHint(membership: Exclude<NodeMembershipStatus, "known">, unit: string): string {
   if (membership === "deleted") return `restart k0s so that the kubelet registers again: \`cctl restart NODE ${unit}\``;
   return membership === "refused"
-    ? REJOIN_HINT
+    ? `${RENEW_KUBELET_HINT}; if the cluster was recreated, ${REJOIN_HINT}`
     : `check that the API server address points to the right cluster; if the cluster was recreated, ${REJOIN_HINT}`;
 }
 
@@ -72,8 +74,9 @@ export function createNodeMembershipWatcher(watch: NodeMembershipWatchDependenci
     }
   };
 
+  const pollMs = (): number => (before === "known" && memory.value.is !== undefined ? CONFIRM_RECOVERY_MS : POLL_MS);
   return {
     lost: () => memory.value,
-    ...createWatcher(watch, { poll, memory, pollMs: POLL_MS, failure: "failed to check cluster membership" }),
+    ...createWatcher(watch, { poll, memory, pollMs, failure: "failed to check cluster membership" }),
   };
 }

@@ -22,6 +22,10 @@ import { Secret } from "../../lib/core/secret.ts";
 import { issueTemporaryAdminCert } from "../../lib/pki/issue-joining.ts";
 import { checkClusterAcceptsNode } from "../../provision/first-boot/join/query.ts";
 import { isKubernetesApiResponding } from "../../provision/first-boot/probe-network.ts";
+import { parseJoinToken } from "../../config/token.ts";
+import { replaceKubeletCertificate } from "../../supervisor/certificates/kubelet.ts";
+import { KUBELET_CLIENT_CERTIFICATE_PATH } from "../../supervisor/node/certificate-validity.ts";
+import { fakeHost } from "../support/fake-host.ts";
 import { createSimAuthority, issueSimCertificate } from "../qemu/k0s-sim/certificates.ts";
 import { findFreePort } from "../../sandbox/qemu/vm.ts";
 import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
@@ -230,6 +234,10 @@ testNeeding(
 );
 
 describe("with a worker's join token", () => {
+  const BOOTSTRAP_ROLES = [
+    "system:node-bootstrapper",
+    "system:certificates.k8s.io:certificatesigningrequests:nodeclient",
+  ];
   const bind = (name: string, role: string): object => ({
     apiVersion: "rbac.authorization.k8s.io/v1",
     kind: "ClusterRoleBinding",
@@ -273,8 +281,10 @@ describe("with a worker's join token", () => {
     KUBERNETES_BINARIES,
     "a node can check whether its name is free, and detects a revoked token",
     async () => {
-      const roles = ["system:node-bootstrapper", "system:certificates.k8s.io:certificatesigningrequests:nodeclient"];
-      await cluster.apply(makeNodeObject("w7"), ...roles.map((role, index) => bind(`bootstrap-${index}`, role)));
+      await cluster.apply(
+        makeNodeObject("w7"),
+        ...BOOTSTRAP_ROLES.map((role, index) => bind(`bootstrap-${index}`, role)),
+      );
       await cluster.patchStatus("node", "w7", { nodeInfo: { machineID: "another" } });
       const joinToken = await token("abcdef");
       expect(await checkJoin(joinToken, "w8")).toBe("free");
@@ -287,5 +297,38 @@ describe("with a worker's join token", () => {
       );
     },
     60_000,
+  );
+
+  testNeeding(
+    KUBERNETES_BINARIES,
+    "or with the CA's key, a node replaces its expired kubelet certificate and is accepted again",
+    async () => {
+      await cluster.apply(
+        makeNodeObject("w1"),
+        ...BOOTSTRAP_ROLES.map((role, index) => bind(`bootstrap-${index}`, role)),
+      );
+      await cluster.patchStatus("node", "w1", { nodeInfo: { machineID: "own" } });
+      const joinToken = parseJoinToken((await token("renew1")).reveal());
+      if (joinToken === undefined) throw new Error("the token is invalid");
+      const expired = await issueSimCertificate(cluster.authority, kubelet, -1 / 1440);
+      const kubeconfig = (await cluster.kubeconfig(kubelet)).replace(
+        /(client-\w+)-data: .*/g,
+        `$1: ${KUBELET_CLIENT_CERTIFICATE_PATH}`,
+      );
+      for (const credentials of [{}, { token: joinToken }]) {
+        const files = {
+          [`${K0S_DATA_DIR}/kubelet.conf`]: kubeconfig,
+          [`${K0S_DATA_DIR}/pki/ca.crt`]: cluster.authority.cert,
+          [`${K0S_DATA_DIR}/pki/ca.key`]: "token" in credentials ? "" : cluster.authority.key,
+          [KUBELET_CLIENT_CERTIFICATE_PATH]: `${expired.cert}\n${expired.key}`,
+        };
+        const host = { ...cluster.host, files: fakeHost({ files }).files };
+        expect(await queryClusterMembership(host, "w1")).toBe("refused");
+        const renewal = { node: "w1", machineId: "own", ...credentials };
+        await until("the token to be known", async () => (await replaceKubeletCertificate(host, renewal)).ok);
+        expect(await queryClusterMembership(host, "w1")).toBe("known");
+      }
+    },
+    120_000,
   );
 });
