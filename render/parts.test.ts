@@ -60,7 +60,7 @@ test("every field that may change in service is rendered by some part", () => {
   const unrendered = changeableFields
     .filter((pattern) => !changeableFields.some((parent) => /^[.[]/.test(pattern.replace(parent, ""))))
     // The daemon reads these fields directly from the document.
-    .filter((pattern) => !pattern.startsWith("api.") && pattern !== "k0s.renewCertificates")
+    .filter((pattern) => !pattern.startsWith("api.") && pattern !== "k0s.certificateRenewal")
     // A secret is always rendered as a placeholder, whatever its value or source.
     .filter((pattern) => !/\.(?:authPass|password|privateKey)/.test(pattern))
     .filter((pattern) => {

@@ -185,14 +185,14 @@ export const k0sSchema = z
       rule: "keys that k0s does not recognize cause warnings",
       examples: [PATCH_EXAMPLE],
     }),
-    renewCertificates: z
-      .boolean()
+    certificateRenewal: z
+      .enum(["automatic", "manual"])
       .optional()
       .meta({
         class: "safe",
         description:
-          "Whether a controller restarts k0s by itself to renew its certificates, 90 days before they expire. Pods keep running. Default: true.",
-        examples: [false],
+          "With automatic, a controller restarts k0s 90 days before its certificates expire; pods keep running. With manual, you restart it. Default: automatic.",
+        examples: ["manual"],
       }),
   })
   .meta({

@@ -5,7 +5,7 @@ api:
   enabled: true # The insecure mode requires you to enable the API explicitly.
   insecure: true
 k0s:
-  renewCertificates: false # The node never restarts k0s by itself, so you must do that once a year.
+  certificateRenewal: manual # The node never restarts k0s by itself, so you must do that once a year.
   patch:
     spec:
       telemetry: { enabled: false } # This value is already the default, so the patch changes nothing.

@@ -1,5 +1,7 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { ConfigReason } from "../../api/wire.ts";
+import { parseDocument } from "../../config/load.ts";
+import { diffFields } from "../../diff/fields.ts";
 import { runK0sCommand } from "../../k0s/call.ts";
 import { acquireUpgradeLease } from "../../k0s/cluster/lease.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
@@ -146,7 +148,7 @@ test("replaces the controller's own expired kubelet certificate behind its symli
 
 describe("even with expired certificates, it does not restart", () => {
   test("if the document turns renewal off", async () => {
-    const { pollWithDaysLeft } = await createController({ fields: "k0s: { renewCertificates: false }" });
+    const { pollWithDaysLeft } = await createController({ fields: "k0s: { certificateRenewal: manual }" });
     expect(await pollWithDaysLeft(-1)).toBe(0);
   });
 
@@ -164,6 +166,12 @@ describe("even with expired certificates, it does not restart", () => {
     expect([await pollWithDaysLeft(-1), problem()]).toEqual([0, expect.stringContaining(text)]);
     reasons.pop();
     expect(await pollWithDaysLeft(-2)).toBe(1);
+  });
+
+  test("if k0s has renewed them in the meantime", async () => {
+    const { k0s, issue, pollWithDaysLeft } = await createController();
+    k0s.on("kubectl get lease", () => issue("server"));
+    expect(await pollWithDaysLeft(-1)).toBe(0);
   });
 
   test("if k0s would reinstall an add-on", async () => {
@@ -217,4 +225,10 @@ describe("there is no loop of restarts", () => {
     expect(problem()).toContain("did not renew k0s ccm");
     expect(await pollWithDaysLeft(-200)).toBe(2);
   });
+});
+
+test("turning renewal off counts as a change, so that an apply records it", () => {
+  const parse = (fields: string) => parseDocument(`role: single\n${fields}`, { nowMs: START_MS }).document ?? {};
+  const { changes } = diffFields(parse(""), parse("k0s: { certificateRenewal: manual }"));
+  expect(changes).toMatchObject([{ path: "k0s.certificateRenewal", new: "manual" }]);
 });

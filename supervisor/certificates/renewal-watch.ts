@@ -70,8 +70,8 @@ const POLL_MS = 60_000;
 const FAST_POLL_MS = 10_000;
 /** An attempt runs kubectl for up to a minute, so it is repeated only this often while there is plenty of time. */
 const SLOW_RETRY_MS = 15 * 60_000;
-/** A k0s that has just started is still writing its new certificates. */
-const STARTUP_MS = 30_000;
+/** After a long time off, a k0s that has just started gets this long to replace its expired certificates. */
+const STARTUP_MS = 15_000;
 const LEASE_SECONDS = 20 * 60;
 /** In the last days, the watch waits only this long for the Lease. A node that upgrades holds it for up to an hour. */
 const LEASE_PATIENCE_MS = 2 * 3_600_000;
@@ -126,7 +126,8 @@ export function createCertificateRenewalWatcher(watch: RenewalWatchDependencies)
 
   async function poll(): Promise<void> {
     const document = watch.document();
-    const isEnabled = document !== undefined && document.role !== "worker" && document.k0s.renewCertificates !== false;
+    const isEnabled =
+      document !== undefined && document.role !== "worker" && document.k0s.certificateRenewal !== "manual";
     const due = isEnabled ? await readDueRenewal() : undefined;
     const isShortLived = expiries.some((each) => each.kind === "k0s" && usableLifetimeMs(each) < DAY_MS);
     pollMs = isEnabled && isShortLived ? FAST_POLL_MS : POLL_MS;
@@ -146,7 +147,7 @@ export function createCertificateRenewalWatcher(watch: RenewalWatchDependencies)
     });
     problems = [];
     if (result.ok) return;
-    retryAtMs = isShortLived ? 0 : host.clock.monotonicMs() + SLOW_RETRY_MS;
+    retryAtMs = isShortLived || result.error.code === "lease-held" ? 0 : host.clock.monotonicMs() + SLOW_RETRY_MS;
     reportObstacle(result.error, due);
   }
 
@@ -161,8 +162,14 @@ export function createCertificateRenewalWatcher(watch: RenewalWatchDependencies)
 async function isK0sRunningUndisturbed({ host, paths, state }: RenewalWatchDependencies): Promise<boolean> {
   if (state.operations.running() !== undefined || (await readK0sBlockReason(host, paths)) !== undefined) return false;
   const unit = await host.systemd.status(k0sServiceName(UNIT));
-  if (!unit.ok || unit.value.activeState !== "active") return false;
-  return host.clock.monotonicMs() - (unit.value.startedMs ?? 0) >= STARTUP_MS;
+  return unit.ok && unit.value.activeState === "active";
+}
+
+/** While an attempt waits, k0s may renew the certificates, or an operator may stop it or turn renewal off. */
+async function isStillWanted({ watch, due }: Attempt): Promise<boolean> {
+  if (watch.document()?.k0s.certificateRenewal === "manual" || !(await isK0sRunningUndisturbed(watch))) return false;
+  const current = (await readCertificateExpiries(watch.host, watch.paths, watch.state)).map(certificateKey);
+  return due.certificates.every((each) => current.includes(certificateKey(each)));
 }
 
 /** These conditions hold however little time is left. */
@@ -202,6 +209,8 @@ async function attemptRenewal(attempt: Attempt): Promise<Result<void, AppError>>
   const { host, state } = attempt.watch;
   const baseline = state.baseline.get();
   if (baseline === undefined || !(await isK0sRunningUndisturbed(attempt.watch))) return ok(undefined);
+  if (attempt.due.urgency === "invalid") await host.clock.sleep(STARTUP_MS);
+  if (!(await isStillWanted(attempt))) return ok(undefined);
   const allowed = await checkNode(attempt);
   if (!allowed.ok) return allowed;
   const node = baseline.hostname.toLowerCase();
@@ -222,10 +231,9 @@ async function attemptRenewal(attempt: Attempt): Promise<Result<void, AppError>>
   return result;
 }
 
-async function restart({ watch, memory, due }: Attempt, plan: RenewalPlan): Promise<Result<void, AppError>> {
-  // The cluster's checks can take a minute, in which an operator may have stopped k0s or turned renewal off.
-  if (watch.document()?.k0s.renewCertificates === false || !(await isK0sRunningUndisturbed(watch)))
-    return ok(undefined);
+async function restart(attempt: Attempt, plan: RenewalPlan): Promise<Result<void, AppError>> {
+  const { watch, memory, due } = attempt;
+  if (!(await isStillWanted(attempt))) return ok(undefined);
   // The restart is saved first, so that a daemon that crashes does not repeat it.
   memory.value = withRestart(memory.value, due, watch.host.clock.monotonicMs());
   const saved = await memory.save();

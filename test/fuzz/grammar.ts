@@ -94,7 +94,7 @@ function workloads(generator: GeneratorState): PlainMap {
   return {
     ...seldom(generator, "addons", () => list(generator, 2, addon)),
     ...seldom(generator, "manifests", () => list(generator, 2, stack)),
-    ...seldom(generator, "k0s", () => ({ patch: freeFormMap(generator, 3), renewCertificates: false })),
+    ...seldom(generator, "k0s", () => ({ patch: freeFormMap(generator, 3), certificateRenewal: "manual" })),
     ...seldom(generator, "backup", () => ({
       enabled: true,
       ...maybe(generator, "schedule", () => pickRandom(generator.draw, SCHEDULES)),
