@@ -35,6 +35,7 @@ export type OperationKind =
   | "drain"
   | "defrag"
   | "addon-remove"
+  | "certificate-renew"
   | "handover"
   | "restore"
   | "backup"

@@ -94,6 +94,12 @@ export interface ApiRoutes {
     200: kubeconfigs.RevokedKubeconfigsAnswer;
   };
   createJoinToken: { route: "POST /v1/join-token"; body: wire.JoinTokenBody; 200: wire.JoinTokenAnswer };
+  renewKubeletCertificate: {
+    route: "POST /v1/kubelet/certificate";
+    body: wire.RenewKubeletBody;
+    200: wire.RenewKubeletAnswer;
+    202: wire.RenewKubeletAnswer;
+  };
   getHaPassword: { route: "GET /v1/ha/password"; 200: wire.HaPasswordAnswer };
   ensureOverlayKey: { route: "POST /v1/overlay/:name/key"; 200: wire.OverlayKeyAnswer };
 

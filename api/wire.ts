@@ -9,6 +9,7 @@ import type { ConfigReason, Refusal } from "./config.ts";
 
 export type * from "./activity.ts";
 export type * from "./arrays.ts";
+export type * from "./certificates.ts";
 export type * from "./cluster.ts";
 export type * from "./config.ts";
 export type * from "./encryption.ts";

@@ -38,6 +38,7 @@ import { luksCommands } from "./commands/luks.ts";
 import { pkiCommands } from "./commands/pki.ts";
 import { inspectionCommands } from "./commands/inspect.ts";
 import { confirmHardwareMoveCommand } from "./commands/confirm-move.ts";
+import { renewKubeletCommand } from "./commands/renew-kubelet.ts";
 import { resetCommand } from "./commands/reset.ts";
 import { unfenceCommand } from "./commands/unfence.ts";
 import { restoreCommand } from "./commands/restore/command.ts";
@@ -108,6 +109,7 @@ const commands: readonly CctlCommand[] = [
   ...pkiCommands,
   pkiRevokeCommand,
   pkiExportCommand,
+  renewKubeletCommand,
   isoCustomizeCommand,
   enrollCommand,
   trustCommand,

@@ -57,6 +57,8 @@ const INTERRUPTION_POLICIES: Readonly<Record<OperationKind, InterruptionPolicy>>
   // k0s completes an uninstall on its own once it has been requested.
   "addon-remove": { fate: () => "failed" },
   defrag: { fate: () => "failed" },
+  // Each certificate is replaced atomically, and the next start of k0s uses it.
+  "certificate-renew": { fate: () => "failed" },
   drain: { fate: () => "failed" },
   enroll: { fate: () => "failed" },
 };

@@ -255,6 +255,7 @@ export const isAwaitingDocument = ({ management, role, config, operation, health
   !health.checks.some(({ name, ok }) => name === "bootstrap" && !ok);
 
 const EXPIRY_WARNING_DAYS = 60;
+const CA_EXPIRY_WARNING_DAYS = 365;
 
 /**
  * Lists the certificates that expire soon. Those with the same expiry share a line, because k0s creates a dozen at
@@ -263,7 +264,7 @@ const EXPIRY_WARNING_DAYS = 60;
 function formatExpiringCertificates({ certificates = [] }: NodeAnswer): readonly string[] {
   const groups = new Map<string, string[]>();
   for (const { name, notAfter, daysLeft, renewal } of certificates) {
-    if (daysLeft >= EXPIRY_WARNING_DAYS || name === "api") continue;
+    if (daysLeft >= (/\bca$/i.test(name) ? CA_EXPIRY_WARNING_DAYS : EXPIRY_WARNING_DAYS) || name === "api") continue;
     const when = daysLeft < 0 ? "expired" : `expiring in ${daysLeft} days`;
     const key = `${when} (${escapeControlChars(notAfter.slice(0, 10))}): ${escapeControlChars(renewal)}`;
     groups.set(key, [...(groups.get(key) ?? []), escapeControlChars(name)]);

@@ -185,9 +185,18 @@ export const k0sSchema = z
       rule: "keys that k0s does not recognize cause warnings",
       examples: [PATCH_EXAMPLE],
     }),
+    certificateRenewal: z
+      .enum(["automatic", "manual"])
+      .optional()
+      .meta({
+        class: "safe",
+        description:
+          "With automatic, a controller restarts k0s 90 days before its certificates expire; pods keep running. With manual, you restart it. Default: automatic.",
+        examples: ["manual"],
+      }),
   })
   .meta({
-    description: "Direct k0s configuration, for settings that Corium has no field for.",
+    description: "Certificate renewal, and direct k0s configuration for settings that Corium has no field for.",
     examples: [{ patch: PATCH_EXAMPLE }],
   });
 

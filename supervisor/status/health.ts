@@ -39,7 +39,7 @@ export interface NodeHealthInputs {
   readonly gone: readonly string[];
   /** Set if the node has lost its cluster membership. The text says since when and how to recover. */
   readonly lost: string | undefined;
-  /** One message for each expired certificate. */
+  /** One message for each certificate that has expired or will soon. */
   readonly ended: readonly string[];
   /** Problems reported by the cluster watches. */
   readonly healthProblems: readonly HealthProblem[];

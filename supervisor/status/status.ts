@@ -16,6 +16,7 @@ import type { BootstrapControl } from "../node/bootstrap-control.ts";
 import { readIdentityStatus } from "./identity.ts";
 import { readSetupStatus } from "./setup.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
+import { needsAttention } from "../node/certificate-validity.ts";
 import { toCertificateStatus, readCertificateExpiries, formatCertificateExpiries } from "../node/certificates.ts";
 import { readAutoUpgradeStatus } from "./auto-upgrade-status.ts";
 import { createPendingDocumentReader } from "./pending-document.ts";
@@ -247,7 +248,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
         ...detectClockSetBack(nowMs, state.meta.timeFloorMs()),
       ],
       ended: formatCertificateExpiries(
-        certificateExpiries.filter((end) => end.kind !== "api" && end.notAfterMs <= nowMs),
+        certificateExpiries.filter((end) => needsAttention(end, nowMs)),
         nowMs,
       ),
       gone:

@@ -14,6 +14,7 @@ import { createAddressWatcher } from "./address-watch.ts";
 import { createRaidArrayService } from "./array-service.ts";
 import { createMissingBalancerWatcher } from "./balancer-watch.ts";
 import { createBalancerReachabilityWatcher } from "./balancer-reach-watch.ts";
+import { createCertificateRenewalWatcher } from "../certificates/renewal-watch.ts";
 import { createCertificateWatcher } from "./certificate-watch.ts";
 import { type CniHandoverWatchDependencies, createCniHandoverReconciler } from "./cni-handover.ts";
 import { type ConfigWatchDependencies, createConfigDriftWatcher } from "./config-watch.ts";
@@ -102,6 +103,12 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
       emit,
       read: () => readCertificateExpiries(host, paths, state),
     }),
+    renewal: createCertificateRenewalWatcher({
+      ...daemon,
+      ...ports("certificate-renewal.json"),
+      document: inServiceDocument,
+      readConfig: daemon.config.read,
+    }),
     handover: createCniHandoverReconciler(daemon),
     imageOrder: createImageBundleOrderReconciler({ host, emit }),
     membership: createNodeMembershipWatcher({ ...ports("membership.json"), node, onPressure: space.reportPressure }),
@@ -142,6 +149,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
         ownMachineWatches.addons,
         etcd,
         datastore,
+        ownMachineWatches.membership,
         ownMachineWatches.restore,
         ownMachineWatches.kubeconfigs,
         unlockRecord,
