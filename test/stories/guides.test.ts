@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { parseBlockCommands, guidePaths, readGuideCodeBlocks, repositoryRoot } from "../support/guides.ts";
 import { runCctl } from "../support/run-cctl.ts";
-import { type StoryNode, startStoryNode } from "./story-node.ts";
+import { type StoryNode, activeFakeUnit, startStoryNode } from "./story-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -89,4 +89,23 @@ describe("the commands in the guides work", () => {
       expect(count).toBeGreaterThan(2);
     });
   }
+});
+
+test("the cron job of the monitoring guide sends mail only for a problem, also one with its own certificate", async () => {
+  const guide = await Bun.file(join(repositoryRoot, "docs/guides/monitoring.md")).text();
+  const argv = /report=\$\(cctl (.*)\) \|\| echo "\$report"$/m.exec(guide)?.[1]?.split(" ") ?? [];
+  const issuedMs = operator.clock.nowMs();
+  const readMail = async (day: number): Promise<string> => {
+    operator.setNow(issuedMs + day * 86_400_000);
+    const { status, err, all } = await runCctl(operator, argv);
+    return status === 0 ? err : all;
+  };
+  await enrollNode();
+  await runCctl(operator, "pki issue --to monitor --name cron --role readonly --lifetime 365d".split(" "));
+  expect(await readMail(350)).toBe("");
+  expect(await readMail(352)).toContain("your client certificate expires on");
+  expect(await readMail(366)).toContain("your client certificate expired on");
+  node.machine.unitTable.set("k0scontroller.service", { ...activeFakeUnit, activeState: "failed" });
+  node.services.status.invalidate();
+  expect(await readMail(0)).toContain("k0scontroller.service is not active");
 });

@@ -1,0 +1,123 @@
+# Prometheus alert rules for Corium nodes. The names of the scrape jobs must start with "corium".
+groups:
+  - name: corium
+    rules:
+      - alert: CoriumNodeDown
+        expr: up{job=~"corium.*"} == 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: The node does not respond to Prometheus
+          description: Run `cctl status`. If the node responds there, check whether the client certificate of Prometheus has expired.
+
+      - alert: CoriumCheckFailing
+        expr: corium_check_ok == 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The health check {{ $labels.check }} is failing
+          description: Run `cctl status` for the cause and the fix.
+
+      - alert: CoriumKubernetesDown
+        expr: corium_kubernetes_active == 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: k0s is not running
+          description: Run `cctl status` for the cause and the fix.
+
+      - alert: CoriumNodeNotReady
+        expr: corium_kubernetes_node_ready == 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: The Node is not Ready
+          description: Run `cctl status` for the cause and the fix.
+
+      - alert: CoriumCertificateExpiring
+        expr: min without (certificate) (corium_certificate_not_after_timestamp_seconds{certificate!="api"}) - time() < 30 * 86400
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: A certificate has less than 30 days left
+          description: Run `cctl status` to see which one, and how to renew it.
+
+      - alert: CoriumCertificateExpired
+        expr: min without (certificate) (corium_certificate_not_after_timestamp_seconds{certificate!="api"}) - time() <= 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: A certificate has expired
+          description: Run `cctl status` to see which one, and how to renew it.
+
+      - alert: CoriumCAExpiring
+        expr: corium_certificate_not_after_timestamp_seconds{certificate=~"operator CA|.*[ -]ca"} - time() < 365 * 86400
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The certificate of {{ $labels.certificate }} has less than a year left
+          description: Nothing renews a CA. Run `cctl status` to see how to replace it.
+
+      - alert: CoriumFilesystemLow
+        expr: corium_mount_low == 1 unless corium_mount_full == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The filesystem {{ $labels.mount }} is low on space or inodes
+          description: Run `cctl disk usage NODE`.
+
+      - alert: CoriumFilesystemFull
+        expr: corium_mount_full == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The filesystem {{ $labels.mount }} is out of space or inodes
+          description: Run `cctl disk usage NODE`.
+
+      - alert: CoriumNodePressure
+        expr: corium_node_pressure == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The kubelet reports {{ $labels.condition }}
+          description: The kubelet may evict pods. Run `cctl status` for the cause and the fix.
+
+      - alert: CoriumDatastoreNearQuota
+        expr: corium_datastore_size_bytes / corium_datastore_quota_bytes >= 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: etcd has reached 80% of its quota
+          description: Run `cctl cluster defrag -f FILE`.
+
+      - alert: CoriumDatastoreAlarm
+        expr: corium_datastore_alarm == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: etcd refuses writes because of its {{ $labels.alarm }} alarm
+          description: For NOSPACE, run `cctl cluster defrag -f FILE`. For CORRUPT, restore a backup.
+
+      - alert: CoriumEtcdMemberDown
+        expr: corium_etcd_member_up == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The etcd member {{ $labels.member }} is down
+          description: Start that controller, or replace it with `cctl cluster apply -f FILE --replace NAME`.
+
+      - alert: CoriumEtcdQuorumLost
+        expr: corium_etcd_quorum_margin < 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: etcd has lost quorum
+          description: Start the other controllers. If they are lost, run `cctl cluster recover NODE`.
+
+      - alert: CoriumBackupFailing
+        expr: corium_backup_ok == 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The scheduled backup has failed or is overdue
+          description: Run `cctl status` for the cause and the fix.

@@ -1,0 +1,104 @@
+// needs: promtool
+/** Evaluates the shipped alert rules with Prometheus's own tool, on the metrics that a node's status gives. */
+import { afterAll, expect, test } from "bun:test";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { NodeAnswer } from "../../api/wire.ts";
+import { formatPrometheusMetrics } from "../../supervisor/server/metrics.ts";
+
+const RULES = join(import.meta.dir, "../../docs/monitoring/alerts.yaml");
+const directory = mkdtempSync(join(tmpdir(), "corium-alerts-"));
+afterAll(() => rmSync(directory, { recursive: true }));
+
+/** promtool's clock starts at the Unix epoch. */
+const expiring = (daysByName: Record<string, number>) => ({
+  certificates: Object.entries(daysByName).map(([name, daysLeft]) => ({
+    name,
+    daysLeft,
+    notAfter: new Date(daysLeft * 86_400_000).toISOString(),
+    renewal: "",
+  })),
+});
+const filesystem = (state: "ok" | "low" | "full") => ({
+  storage: {
+    arrays: [],
+    mounts: [],
+    space: [{ path: "/var", state, sizeBytes: 9, availableBytes: 1, warningBytes: 1, inodes: 9, freeInodes: 1 }],
+  },
+});
+const members = (quorumMargin: number, up: boolean) => ({
+  etcd: { quorum: 2, quorumMargin, members: [{ name: "c2", address: "192.0.2.12", up }] },
+});
+const kubernetes = { service: "k0scontroller", version: "v1", active: true, nodeReady: true, nodePressure: [] };
+const datastore = { type: "etcd", sizeBytes: 79, quotaBytes: 100, alarms: [] } as const;
+const healthy: NodeAnswer = {
+  hostname: "c1",
+  machineID: "m",
+  role: "controller+worker",
+  bootstrapped: true,
+  phase: "in-service",
+  os: { name: "Corium", kernel: "6.12", booted: { version: "1.2.3" } },
+  health: { verdict: "healthy", uptimeSeconds: 1, checks: [{ name: "k0s", ok: true }] },
+  management: {},
+  overlay: [],
+  config: { state: "in-sync", reasons: [] },
+  kubernetes,
+  datastore,
+  ...filesystem("ok"),
+  ...members(0, true),
+  // Clients pin the API's certificate and ignore its dates.
+  ...expiring({ api: -1, "k0s server": 31, "operator CA": 366, "k0s ca": 366 }),
+};
+
+/** Expects exactly these alerts after the node has reported the same metrics for `minutes`. */
+function expectAlerts(metrics: string, alerts: readonly string[], minutes = 31): void {
+  const series = [...metrics.matchAll(/^(\w.*) (\S+)$/gm)].map(([, name, value]) => ({
+    series: name,
+    values: `${value}+0x${minutes}`,
+  }));
+  const query = {
+    expr: 'group by (alertname) (ALERTS{alertstate="firing"})',
+    eval_time: `${minutes}m`,
+    exp_samples: alerts.map((name) => ({ labels: `{alertname="Corium${name}"}`, value: 1 })),
+  };
+  const tests = [{ interval: "1m", input_series: series, promql_expr_test: [query] }];
+  const path = join(directory, "test.json");
+  writeFileSync(path, JSON.stringify({ rule_files: [RULES], tests }));
+  const { exitCode, stderr } = Bun.spawnSync(["promtool", "test", "rules", path]);
+  expect([exitCode, stderr.toString()]).toEqual([0, ""]);
+}
+
+const CASES: [string, Partial<NodeAnswer>, string[]][] = [
+  ["a healthy node just short of every threshold", {}, []],
+  ["a failed check", { health: { ...healthy.health, checks: [{ name: "array a", ok: false }] } }, ["CheckFailing"]],
+  ["a stopped k0s", { kubernetes: { ...kubernetes, active: false } }, ["KubernetesDown"]],
+  ["a Node that is not Ready", { kubernetes: { ...kubernetes, nodeReady: false } }, ["NodeNotReady"]],
+  ["a certificate with 29 days left", expiring({ "k0s server": 29 }), ["CertificateExpiring"]],
+  ["an expired certificate", expiring({ "kubelet client": -1 }), ["CertificateExpiring", "CertificateExpired"]],
+  ["the operator CA's last year", expiring({ "operator CA": 364 }), ["CAExpiring"]],
+  ["the cluster CA's last year", expiring({ "k0s ca": 364 }), ["CAExpiring"]],
+  ["a filesystem that is low", filesystem("low"), ["FilesystemLow"]],
+  ["a filesystem that is full", filesystem("full"), ["FilesystemFull"]],
+  ["disk pressure", { kubernetes: { ...kubernetes, nodePressure: ["DiskPressure"] } }, ["NodePressure"]],
+  ["etcd at 80% of its quota", { datastore: { ...datastore, sizeBytes: 80 } }, ["DatastoreNearQuota"]],
+  ["an etcd alarm", { datastore: { ...datastore, alarms: ["NOSPACE"] } }, ["DatastoreAlarm"]],
+  ["a member that is down", members(0, false), ["EtcdMemberDown"]],
+  ["lost quorum", members(-1, false), ["EtcdMemberDown", "EtcdQuorumLost"]],
+  ["a failed backup", { backup: { schedule: "daily", problem: "overdue" } }, ["BackupFailing"]],
+];
+
+test.each(CASES)("raises the right alerts for %s", (_, change, alerts) => {
+  expectAlerts(formatPrometheusMetrics({ ...healthy, ...change }), alerts);
+});
+
+test("a silent node raises an alert, but a reboot or another job does not", () => {
+  expectAlerts('up{job="corium-c1"} 0', ["NodeDown"]);
+  expectAlerts('up{job="corium-c1"} 0', [], 9);
+  expectAlerts('up{job="other"} 0', []);
+});
+
+test("every rule has a case", () => {
+  const names = [...readFileSync(RULES, "utf8").matchAll(/alert: Corium(\w+)/g)].map(([, name]) => name);
+  expect(new Set(names)).toEqual(new Set(["NodeDown", ...CASES.flatMap(([, , alerts]) => alerts)]));
+});
