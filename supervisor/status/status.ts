@@ -196,7 +196,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       awaitStatusPart(collectors.ha(document), undefined),
       awaitStatusPart(collectors.addresses(), undefined),
       awaitStatusPart(collectors.hardware(), undefined),
-      awaitStatusPart(readCertificateExpiries(host, paths, state), []),
+      collectList("certificates", readCertificateExpiries(host, paths, state)),
     ]);
     const space = await pendingSpace;
     if (input.space !== undefined && space === undefined) unread.push("space");
