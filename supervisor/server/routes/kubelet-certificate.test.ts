@@ -7,8 +7,7 @@ import { fakeCluster } from "../../../test/support/fake-cluster.ts";
 import { fakeK0s } from "../../../test/support/fake-k0s.ts";
 import { createFakeJoinToken } from "../../../test/support/first-boot.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
-import { DAY_MS } from "../../node/certificate-validity.ts";
-import { KUBELET_CLIENT_CERTIFICATE_PATH as PEM_PATH } from "../../node/certificates.ts";
+import { DAY_MS, KUBELET_CLIENT_CERTIFICATE_PATH as PEM_PATH } from "../../node/certificate-validity.ts";
 
 setDefaultTimeout(120_000);
 
