@@ -99,6 +99,16 @@ describe("checking the cluster with the join token", () => {
     );
   });
 
+  test("tries a refused token once more, because it may be too new for this API server", async () => {
+    let count = 0;
+    const { said } = await runJoinCheck("worker", (cluster) => {
+      Object.defineProperty(cluster, "status", { get: () => (++count < 3 ? 401 : undefined) });
+    });
+    expect(said).toBe("free");
+    const refused = await runJoinCheck("worker", (cluster) => (cluster.status = 401));
+    expect([refused.said, refused.asked.length]).toEqual([expect.stringContaining("expired or was revoked"), 2]);
+  });
+
   test("retries while the controller is unavailable", async () => {
     let count = 0;
     const { said, messages } = await runJoinCheck("worker", (cluster) => {

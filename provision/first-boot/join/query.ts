@@ -77,10 +77,22 @@ export async function checkClusterAcceptsNode(
   const token = parseJoinToken(request.token.reveal());
   if (token === undefined) return fail("secret-form", "the join token is malformed");
   const deadlineMs = host.clock.monotonicMs() + MAX_WAIT_MS;
+  let wasRefused = false;
   for (;;) {
     const outcome = await (token.role === "worker"
       ? checkAsWorker(host, token, joining)
       : checkAsController(host, token, request));
+    // An API server reads tokens from a cache, which may lack one that another controller has just created.
+    if (
+      outcome.kind === "told" &&
+      !outcome.verdict.ok &&
+      outcome.verdict.error.code === "join-refused" &&
+      !wasRefused
+    ) {
+      wasRefused = true;
+      await host.clock.sleep(POLL_MS);
+      continue;
+    }
     if (outcome.kind === "told") return outcome.verdict.ok ? ok(undefined) : outcome.verdict;
     if (outcome.kind === "unknown") {
       return ok(`could not check whether a node named '${joining.node}' already exists in the cluster: ${outcome.why}`);
