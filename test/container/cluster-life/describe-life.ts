@@ -10,17 +10,25 @@ import { type LifeSite, createLifeSite } from "./site.ts";
 type DeclareStep = (name: string, run: (site: LifeSite) => Promise<void>) => void;
 
 /** Declares a group of tests with machines of its own. A step that needs pods is skipped with the simulator. */
-export function describeLife(title: string, declare: (step: DeclareStep, podStep: DeclareStep) => void): void {
+export function describeLife(
+  title: string,
+  declare: (step: DeclareStep, podStep: DeclareStep) => void,
+  stepTimeoutMs = FIRST_BOOT_TIMEOUT_MS,
+): void {
   describe(title, () => {
     let site: LifeSite;
     beforeAll(async () => {
       site = createLifeSite(createSite(await createContainerTestLab()));
     }, FIRST_BOOT_TIMEOUT_MS);
     afterAll(() => site.lab.close(), FIRST_BOOT_TIMEOUT_MS);
-    const next = createTestSequence(FIRST_BOOT_TIMEOUT_MS);
+    const next = createTestSequence(stepTimeoutMs);
     const step: DeclareStep = (name, run) => next(name, () => run(site));
     const podStep: DeclareStep = (name, run) =>
       isPrerequisiteMet(NEEDS_REAL_PODS) ? step(name, run) : testNeeding([NEEDS_REAL_PODS], name, () => run(site));
     declare(step, podStep);
   });
 }
+
+/** Declares a group in which every step needs a real k0s. Such a step may restart each controller several times. */
+export const describeRealLife = (title: string, declare: (step: DeclareStep) => void): void =>
+  describeLife(title, (_, podStep) => declare(podStep), 2 * FIRST_BOOT_TIMEOUT_MS);

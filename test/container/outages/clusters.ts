@@ -1,4 +1,4 @@
-/** The two clusters that the outages are tried on, and the check with which every outage ends. */
+/** The clusters that the outages are tried on, and the check with which every outage ends. */
 import { expect } from "bun:test";
 import { SITE_CONTROLLERS } from "../cluster-file/site.ts";
 import { FIREWALL, type LifeSite } from "../cluster-life/site.ts";
@@ -12,6 +12,11 @@ async function expectClusterForms(site: LifeSite): Promise<void> {
 export async function expectSingleNodeForms(site: LifeSite): Promise<void> {
   site.file.machines = [{ name: "s1", number: 11, role: "single" }];
   await expectClusterForms(site);
+}
+
+export async function expectSingleEtcdNodeForms(site: LifeSite): Promise<void> {
+  site.file.blocks = { ...site.file.blocks, controllers: { ha: undefined, storage: { type: "etcd" } } };
+  await expectSingleNodeForms(site);
 }
 
 export async function expectThreeControllersForm(site: LifeSite): Promise<void> {
