@@ -12,8 +12,8 @@ export const POD_LOG_DIRECTORY = "/var/log/pods";
 export const JOURNAL_DIRECTORY = "/var/log/journal";
 /** The initramfs binds these to the directories of the same name in /var/corium. */
 export const BOUND_DIRECTORIES = ["/srv", "/opt", "/mnt"];
-/** The initramfs mounts small filesystems in memory here. */
-export const MEMORY_MOUNT_POINTS = ["/etc", "/root"];
+/** /etc is in memory. So is /root, but kubectl's cache may fill that without harm. */
+export const MEMORY_MOUNT_POINTS = ["/etc"];
 
 type Kind = SpaceConsumer["kind"];
 

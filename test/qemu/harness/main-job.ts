@@ -97,7 +97,7 @@ export async function defineMainJobTests(name: string, architecture: Architectur
     expect(reserve.heldBytes).toBeGreaterThan(0);
     const output = await operator.must(["disk", "usage", "node1", "-o", "json"], UPGRADE_TIMEOUT_MS);
     const { filesystems, consumers } = JSON.parse(output) as SpaceUsageAnswer;
-    expect(filesystems.map(({ path }) => path)).toEqual(["/var", "/var/lib/corium", "/var/lib/k0s", "/etc", "/root"]);
+    expect(filesystems.map(({ path }) => path)).toEqual(["/var", "/var/lib/corium", "/var/lib/k0s", "/etc"]);
     // du counts allocated blocks, so a sparse file would fail this.
     expect(consumers.find(({ kind }) => kind === "reserve")?.sizeBytes).toBeGreaterThanOrEqual(reserve.heldBytes);
   });
