@@ -9,6 +9,7 @@ import { formatMovedDiskBlockReason, MOVED_OR_CLONED_DISK_HINT } from "../node/m
 import type { ConsoleView } from "./model.ts";
 import { formatWarningLine } from "../node/bootstrap-status.ts";
 import { formatReleaseLines } from "../../api/messages/upgrade-lines.ts";
+import { DATASTORE_ALARM_CHECK_NAME, DATASTORE_SIZE_CHECK_NAME } from "../../api/messages/datastore.ts";
 import { PRESSURE_CHECK_NAME, SPACE_CHECK_PREFIX } from "../../api/space.ts";
 
 /** Every terminal has at least this width and height. */
@@ -78,7 +79,7 @@ export function renderFullStatusLines(view: ConsoleView): readonly string[] {
     ...renderWork(view),
     ...renderClaim(view),
     ...renderWarnings(view),
-    ...renderSpace(view.node),
+    ...renderCapacity(view.node),
     ...renderConfig(view.node),
     ...renderReleases(view.node),
     ...renderKubernetes(view.node),
@@ -287,11 +288,14 @@ const renderMounts = (node: NodeAnswer | undefined): string[] =>
     .filter((mount) => !mount.mounted)
     .map(({ path, source }) => `mount: ${path} is not mounted${source === "" ? "" : ` (${source})`}`);
 
-const renderSpace = (node: NodeAnswer | undefined): string[] =>
+const CAPACITY_CHECK_NAMES = new Set([PRESSURE_CHECK_NAME, DATASTORE_ALARM_CHECK_NAME, DATASTORE_SIZE_CHECK_NAME]);
+/** The amounts are left out, because a serial console prints a line again whenever it changes. */
+const CHANGING_AMOUNTS = /, [^;]* free(?=;)|; this member has [^;]*/;
+
+const renderCapacity = (node: NodeAnswer | undefined): string[] =>
   (node?.health.checks ?? [])
-    .filter(({ name, ok }) => !ok && (name.startsWith(SPACE_CHECK_PREFIX) || name === PRESSURE_CHECK_NAME))
-    // The free amount is left out, because a serial console prints a line again whenever it changes.
-    .map(({ name, message = "" }) => `problem: ${name}: ${message.replace(/, [^;]* free;/, ";")}`);
+    .filter(({ name, ok }) => !ok && (name.startsWith(SPACE_CHECK_PREFIX) || CAPACITY_CHECK_NAMES.has(name)))
+    .map(({ name, message = "" }) => `problem: ${name}: ${message.replace(CHANGING_AMOUNTS, "")}`);
 
 const renderVolumes = (node: NodeAnswer | undefined): string[] =>
   (node?.storage.volumes ?? [])

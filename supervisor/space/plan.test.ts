@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { GIB, createSpaceTestNode } from "../../test/support/space-fixture.ts";
 import { createTestStatusService, markBootstrapped } from "../../test/support/status-fixture.ts";
 import { checkBackupStagingSpace } from "../backup/check-space.ts";
+import { findDatastoreProblem } from "../../api/messages/datastore.ts";
 import { renderFullStatusLines } from "../console/frame.ts";
 import { formatPrometheusMetrics } from "../server/metrics.ts";
 import { checkUpgradeBundleSpace } from "../upgrade/inbox.ts";
@@ -68,6 +69,18 @@ test("status, the console and the metrics show a full disk, and an unreadable on
     ok: false,
     message: "could not be read",
   });
+});
+
+test.each([
+  [[], "datastore size: etcd is close to its quota, at which it refuses all writes"],
+  [["NOSPACE"], "datastore alarm: etcd has reached its quota and refuses all writes (alarm NOSPACE)"],
+])("the console shows a full etcd with the alarms %j, without its changing size", async (alarms, text) => {
+  const { state } = createSpaceTestNode();
+  markBootstrapped(state);
+  const problem = findDatastoreProblem({ type: "etcd", sizeBytes: 9, inUseBytes: 1, quotaBytes: 10, alarms }, []);
+  const node = await createTestStatusService(state, { healthProblems: () => (problem ? [problem] : []) }).node();
+  const lines = renderFullStatusLines({ version: "1", hostname: "n1", addresses: [], events: [], node });
+  expect(lines).toContain(`problem: ${text}; run \`cctl cluster defrag NODE\``);
 });
 
 test("the reserve does not change whether a backup fits", () => {
