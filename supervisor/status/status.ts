@@ -8,8 +8,6 @@ import { createLastValueCache } from "../../lib/core/memoize.ts";
 import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Document } from "../../config/document.ts";
-import type { AppliedConfigBaseline } from "../../state/model.ts";
-import type { Operation } from "../../api/records.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { DiskMoveBetweenMachines } from "../node/machine-change-hold.ts";
 import type { BootstrapControl } from "../node/bootstrap-control.ts";
@@ -30,7 +28,13 @@ import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
 import { detectClockSetBack, describeFailedChecks, evaluateNodeHealthChecks, overallHealthVerdict } from "./health.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import { readCniHandoverStatus } from "./handover-status.ts";
-import type { CurrentNodeDocument } from "../node/current-document.ts";
+import {
+  awaitingConfirmationStatus,
+  bootedReleaseOf,
+  clusterIdentityOf,
+  formatConfigReason,
+  summarizeOperation,
+} from "./fields.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { type ClusterMembershipLoss, formatMembershipLoss } from "./membership-status.ts";
 import type { NodeReadiness } from "../node/first-start.ts";
@@ -362,53 +366,5 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     node,
     recent: snapshots.recent,
     invalidate: snapshots.invalidate,
-  };
-}
-
-const formatConfigReason = ({ message, class: effect }: ConfigStatus["reasons"][number]): string =>
-  effect === undefined ? message : `${message} (${effect})`;
-
-/** While an apply awaits confirmation, the files differ from the baseline because of that apply, which is not drift. */
-function awaitingConfirmationStatus({ id, message }: Operation): ConfigStatus {
-  const detail = message === undefined ? "" : `: ${message}`;
-  return {
-    state: "pending",
-    reasons: [{ code: "awaiting-confirmation", message: `operation ${id} is awaiting confirmation${detail}` }],
-  };
-}
-
-function clusterIdentityOf(
-  known: CurrentNodeDocument | undefined,
-  baseline: AppliedConfigBaseline | undefined,
-): Partial<NodeAnswer> {
-  // A document that has not been applied yet describes the desired state, not the current one.
-  if (known === undefined || baseline === undefined) return {};
-  const { role, cluster } = known.document;
-  return {
-    ...(role === undefined ? {} : { role }),
-    cluster: cluster.name,
-    ...(cluster.endpoint === undefined ? {} : { endpoint: cluster.endpoint }),
-  };
-}
-
-function bootedReleaseOf(
-  { boot, version }: NodeStatusDependencies,
-  variant: string | undefined,
-): NodeAnswer["os"]["booted"] {
-  return {
-    ...(boot?.slot === undefined ? {} : { slot: boot.slot }),
-    version,
-    ...(boot?.rootHash === undefined ? {} : { digest: boot.rootHash }),
-    ...(variant === undefined ? {} : { variant }),
-  };
-}
-
-function summarizeOperation(operation: Operation): NonNullable<NodeAnswer["operation"]> {
-  const step = operation.steps.find(({ state }) => state === "running");
-  return {
-    id: operation.id,
-    kind: operation.kind,
-    ...(step === undefined ? {} : { step: step.title }),
-    ...(operation.message === undefined ? {} : { message: operation.message }),
   };
 }
