@@ -60,6 +60,7 @@ async function createSite(overrides: Routes = {}, others: Record<number, Machine
     "GET /v1/operations/op1": { id: "op1", kind: "backup", phase: "succeeded", steps: [] },
     "GET /v1/operations/op2": { id: "op2", kind: "restore", phase: "succeeded", steps: [] },
     "GET /v1/restore": { state: "finished", missing: [], hints: [] },
+    "GET /v1/kubeconfigs": { grants: [] },
     ...overrides,
   };
   const machines: Record<number, Machine> = { 1: { routes }, ...others };
@@ -102,6 +103,12 @@ test("keeps a copy of the old data, restores it, and warns that the last writes 
   expect([status, writes]).toEqual([0, ["POST /v1/backup", "PUT /v1/restore/backup", "POST /v1/restore"]]);
   expect(out).toMatch(/last writes may be missing[^]*old data as \/old.age\n[^]*cctl reset 192.0.2.2 [^]*finished: /);
   expect((await runCctl(host, ["backup", "check", "/old.age"])).out).toContain("etcd had no quorum");
+});
+
+test("lists the kubeconfigs that work, because a revocation may be among the missing writes", async () => {
+  const grants = [{ id: "0a1b", user: "eve", role: "admin", issuedBy: "ann", state: "valid" }];
+  const { err } = await (await createSite({ "GET /v1/kubeconfigs": { grants } })).recover(CONFIRMED);
+  expect(err).toMatch(/brought back these kubeconfigs[^]*0a1b +eve/);
 });
 
 test("prints one JSON document", async () => {

@@ -9,6 +9,7 @@ import { ok, type Result } from "../../../lib/core/result.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { refuseExistingFile, takeVerifiedBackup } from "../../client/backup.ts";
 import { createNodeClient } from "../../client/client.ts";
+import { printRestoredGrants } from "../../client/restored-grants.ts";
 import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
 import { followOperation } from "../../client/follow.ts";
 import { printJsonOrYaml } from "../../client/print-response.ts";
@@ -83,6 +84,7 @@ async function recoverCluster(
   const managed = await findManagedNodes(context, [client.pin]);
   printText(context, formatRecoveryNextSteps(survivor, restored.value, managed.ok && managed.value.length > 0));
   if (context.output !== "text") printJsonOrYaml(context, { status: "restored", ...summary, file: saved.value });
+  await printRestoredGrants(context, client);
   const running = await waitForWorkload(context, client, restored.value, timeoutMs.value);
   return running.ok ? ok(cctlExitCodes.done) : running;
 }
