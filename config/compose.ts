@@ -162,3 +162,7 @@ export function measureAliases(
   }
   return [...aliases.keys()].map((alias) => ({ offset: alias.range?.[0] ?? 0, chars: measure(alias) }));
 }
+
+/** Returns the number of spaces that a multi-line value gains when it is written as a block at this depth. */
+export const measureIndentation = (value: unknown, depth: number): number =>
+  typeof value === "string" ? 2 * depth * (value.length - value.replaceAll("\n", "").length) : 0;

@@ -251,6 +251,15 @@ describe("the expanded size of aliases", () => {
     ]);
   });
 
+  test("includes the indentation of multi-line values, which is limited without aliases too", () => {
+    const lines = JSON.stringify("a\n".repeat(50_000));
+    for (const value of ["*a", lines]) {
+      expect(findings(withValues(lines, `${"{ a: ".repeat(85)}${value}${" }".repeat(85)}`))).toMatchObject([
+        { message: "multi-line values need more than 4 MiB of indentation", line: 8 },
+      ]);
+    }
+  });
+
   test("may be several times the size of the document", () => {
     expect(paths(withValues(large, repeat("*a", 10)))).toEqual([]);
     expect(paths(withManifest(toObject(`[&a ${key}, ${repeat("*a", 30)}]`)))).toEqual([]);

@@ -4,7 +4,7 @@
  */
 import { isAlias, isMap, isPair, isScalar, isSeq, LineCounter } from "yaml";
 import type { Alias, Document as YamlDocument, Node, Pair, YAMLMap } from "yaml";
-import { parseYamlStream, resolveAliases, MAX_ALIASED_CHARS, MAX_YAML_DEPTH } from "./compose.ts";
+import { measureIndentation, parseYamlStream, resolveAliases, MAX_ALIASED_CHARS, MAX_YAML_DEPTH } from "./compose.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
 import { yamlErrorMessages } from "./messages/decode.ts";
 import { valueTypeNames } from "./messages/kinds.ts";
@@ -15,6 +15,7 @@ import { describeYamlError } from "./yaml-error.ts";
 
 const MAX_BYTES = 1024 * 1024;
 const MAX_ALIASED_VALUES = 10_000;
+const MAX_INDENTATION_CHARS = 4 * 1024 * 1024;
 /** YAML's limit for single-line keys is applied to explicit `? key` too, because every path below a key repeats it. */
 const MAX_KEY_LENGTH = 1024;
 
@@ -167,7 +168,13 @@ function decodeDocument(
   const aliases = resolveAliases(document);
   const keys = top.items.map((pair) => (isScalar(pair.key) ? pair.key.value : undefined)).filter(isText);
   const corium = top.items.filter((pair) => isScalar(pair.key) && pair.key.value === "corium");
-  const context: Context = { ...decoder, aliases, positionOf, aliased: { count: 0, chars: 0 } };
+  const context: Context = {
+    ...decoder,
+    aliases,
+    positionOf,
+    aliased: { count: 0, chars: 0 },
+    indentation: { chars: 0 },
+  };
   const [block, duplicate] = corium;
   if (duplicate !== undefined) {
     const line = positionOf(startOffset(block?.key)).line;
@@ -209,6 +216,7 @@ interface Context extends Decoder {
   readonly aliases: ReadonlyMap<Alias, Node>;
   readonly positionOf: (offset: number) => TextPosition;
   readonly aliased: { count: number; chars: number };
+  readonly indentation: { chars: number };
 }
 
 function resolveAlias(context: Context, node: Node | null, offset: number): Node | null {
@@ -255,6 +263,9 @@ function readValue(
     context.problems.push({ ...yamlErrorMessages.tag(), path });
   }
   if (isScalar(node)) {
+    context.indentation.chars += measureIndentation(node.value, depth);
+    if (context.indentation.chars > MAX_INDENTATION_CHARS)
+      throw new FatalDecodeError(yamlErrorMessages.indentationTooLarge(), value);
     if (isText(node.value) && !node.value.isWellFormed())
       context.problems.push({ ...yamlErrorMessages.halfCharacter("value"), path });
     return node.value;

@@ -283,6 +283,7 @@ test("the text that is validated grows linearly with the machines, up to the lim
 
 test.each([
   ["values", Object.fromEntries(Array.from({ length: 2000 }, (_, at) => [`k${at}`, "v"]))],
+  ["indentation", { k: "v\n".repeat(20_000) }],
   ["text", { k: "v".repeat(100_000) }],
 ])("refuses shared blocks whose %s would exceed the limit, before it checks any document", (_, labels) => {
   const machines = Array.from({ length: 1000 }, (_unused, at) => ({

@@ -3,7 +3,7 @@
  * lose both: `0644` and `no` mean one thing to Helm and another to YAML 1.2.
  */
 import { type Alias, isAlias, isMap, isScalar, isSeq, LineCounter, type Node } from "yaml";
-import { parseYamlStream, resolveAliases } from "../compose.ts";
+import { measureIndentation, parseYamlStream, resolveAliases } from "../compose.ts";
 import type { DocumentFieldPath } from "../path.ts";
 import { objectFromEntriesSafely } from "../schema/walk.ts";
 
@@ -93,15 +93,16 @@ export function toPlainValue(tree: Tree | undefined): unknown {
 
 export interface TreeSize {
   readonly values: number;
-  /** The total length of the keys and scalars. */
+  /** The total length of the keys and scalars, with the indentation of multi-line values. */
   readonly chars: number;
 }
 
-export function measureTree(tree: Tree): TreeSize {
-  if (tree.kind === "scalar") return { values: 1, chars: (tree.spelling ?? String(tree.value)).length };
+export function measureTree(tree: Tree, depth = 0): TreeSize {
+  if (tree.kind === "scalar")
+    return { values: 1, chars: (tree.spelling ?? String(tree.value)).length + measureIndentation(tree.value, depth) };
   let [values, chars] = [1, 0];
   for (const [key, child] of tree.kind === "map" ? tree.entries : tree.items.entries()) {
-    const size = measureTree(child);
+    const size = measureTree(child, depth + 1);
     values += size.values;
     chars += String(key).length + size.chars;
   }

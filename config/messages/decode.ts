@@ -59,6 +59,8 @@ export const yamlErrorMessages = {
       "aliases expand to more than 4 MiB",
       "use fewer aliases of large values; in a cluster file, move shared values to all, controllers or workers",
     ),
+  indentationTooLarge: (): ValidationProblem =>
+    problem("not-yaml", "multi-line values need more than 4 MiB of indentation", "use fewer lines, or less nesting"),
   manifestAliasesTooLarge: (): ValidationProblem =>
     problem(
       "value",

@@ -35,6 +35,7 @@ const decodeSamples: Samples<typeof yamlErrorMessages> = {
   aliasWithoutAnchor: [[]],
   aliasBomb: [[]],
   aliasesTooLarge: [[]],
+  indentationTooLarge: [[]],
   manifestAliasesTooLarge: [[]],
   manifestAliasBomb: [[]],
   tooDeep: [[]],
