@@ -22,6 +22,7 @@ const refusal: ScriptedResponse = { status: 409, body: { error: "another operati
 
 function accept(path: string): ScriptedResponse {
   if (path === "/v1/operations") return { body: { operations: [] } };
+  if (path === "/v1/kubeconfigs") return { body: { grants: [] } };
   if (path.startsWith("/v1/operations/op1")) return { body: `${JSON.stringify(operation)}\n` };
   return { body: { hostname: "n1", steps: [], warnings: [], former: [], backup: {}, operation: "op1" } };
 }
