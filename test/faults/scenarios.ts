@@ -28,7 +28,7 @@ import {
 import { runCctl } from "../support/run-cctl.ts";
 import { NEW_RELEASE, OLD_RELEASE, TwoSlotMachine } from "../support/two-slots.ts";
 import { recordConfirmedDisks } from "../../supervisor/first-boot/confirmed-disks.ts";
-import { reportFullDisk } from "./full-disk.ts";
+import * as outages from "./outages.ts";
 
 const SINGLE = "role: single\ncluster: { name: shop }\nnode: { name: node1 }\n";
 const WITH_ADDON = `${SINGLE}addons: [{ name: web, chart: "oci://r.example.com/web", version: 1.0.0, namespace: web }]\n`;
@@ -211,7 +211,7 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
     status(array({ level: "raid6", state: "inactive", active: 3, expected: 4, awaitsStart: "at-risk" })),
   "A filesystem is not mounted": () =>
     status({ mounts: async () => [{ path: "/var/lib/k0s", source: "", filesystem: "", mounted: false }] }),
-  "A disk is full": reportFullDisk,
+  "A disk is full": outages.reportFullDisk,
   "An encrypted volume stays locked": () =>
     status({ volumes: async () => [{ name: "vault", unlock: "tpm2", state: "locked" }] }),
   "The join token is rejected": () =>
@@ -224,6 +224,10 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
       const nodeInfo = { machineID: "other", systemUUID: "u" };
       nodes.set("w1", { status: { nodeInfo, conditions: [{ type: "Ready", status: "True" }] } });
     }),
+  "A certificate of the cluster has expired": outages.reportExpiredCertificate,
+  "etcd refuses all writes": outages.reportFullEtcd,
+  "etcd has lost quorum": outages.reportLostQuorum,
+  "A kubeconfig has leaked, or kubectl reports Forbidden": outages.fetchEmergencyKubeconfig,
   "An add-on fails to install": () =>
     withNodeInService(({ node, cctl }) => {
       node.k0s.charts.fails = () => "no matches for kind";

@@ -1,0 +1,77 @@
+/** Reproduces the troubleshooting page's entries about the outages of a running cluster. */
+import { fail } from "../../lib/core/app-error.ts";
+import { ok } from "../../lib/core/result.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { describeFailedChecks } from "../../supervisor/status/health.ts";
+import type { NodeStatusDependencies } from "../../supervisor/status/status.ts";
+import { createDatastoreWatcher } from "../../supervisor/watches/datastore-watch.ts";
+import { createEtcdWatcher } from "../../supervisor/watches/etcd-watch.ts";
+import { createSimAuthority, issueSimCertificate } from "../qemu/k0s-sim/certificates.ts";
+import { createClusterSite } from "../stories/cluster-site.ts";
+import { createFakeEtcd, fillFakeEtcd, joinFakeEtcd } from "../support/fake-etcd.ts";
+import { createSpaceTestNode } from "../support/space-fixture.ts";
+import { createStatusTestHost, createTestStatusService, markBootstrapped } from "../support/status-fixture.ts";
+
+const PKI = "/var/lib/k0s/pki";
+const createWatchPorts = () => ({ state: createInMemoryState(), memoryPath: "/run/corium/watch.json", emit: () => {} });
+
+async function reportFailedChecks(dependencies: Partial<NodeStatusDependencies>): Promise<string> {
+  const state = createInMemoryState();
+  markBootstrapped(state);
+  const { health } = await createTestStatusService(state, dependencies).node();
+  return describeFailedChecks(health.checks).join("\n");
+}
+
+async function issueCertificate(): Promise<string> {
+  const subject = { commonName: "192.0.2.1", organization: "etcd-peer", sans: ["192.0.2.1"] };
+  return (await issueSimCertificate(await createSimAuthority("ca"), subject)).cert;
+}
+
+export function reportFullDisk(): Promise<string> {
+  const { disk, space } = createSpaceTestNode();
+  disk.availableBytes = 0;
+  return reportFailedChecks({ space });
+}
+
+export async function reportExpiredCertificate(): Promise<string> {
+  const files = { [`${PKI}/server.crt`]: await issueCertificate() };
+  return reportFailedChecks({ host: createStatusTestHost({ nowMs: Date.UTC(2200, 0, 1), files }) });
+}
+
+export async function reportFullEtcd(): Promise<string> {
+  const [host, etcd] = [createStatusTestHost(), createFakeEtcd()];
+  await joinFakeEtcd(etcd, host);
+  fillFakeEtcd(etcd);
+  const watch = createDatastoreWatcher({ ...createWatchPorts(), host, type: () => "etcd", etcd: () => undefined });
+  await watch.round();
+  return reportFailedChecks({ healthProblems: watch.healthProblems });
+}
+
+export async function reportLostQuorum(): Promise<string> {
+  const members = [1, 2, 3].map((number) => ({ name: `n${number}`, peerURLs: [`https://192.0.2.${number}:2380`] }));
+  const pem = await issueCertificate();
+  const host = createStatusTestHost({
+    files: { [`${PKI}/etcd/ca.crt`]: pem, [`${PKI}/etcd/peer.crt`]: pem, [`${PKI}/etcd/peer.key`]: "key" },
+    http: async ({ url }) =>
+      url.includes("192.0.2.1:")
+        ? ok({ status: 200, url, body: Buffer.from(JSON.stringify(members)) })
+        : fail("refused", "connection refused"),
+  });
+  const watch = createEtcdWatcher({ ...createWatchPorts(), host, hasEtcd: () => true });
+  await watch.round();
+  await host.clock.sleep(60_000);
+  await watch.round();
+  return reportFailedChecks({ healthProblems: watch.healthProblems });
+}
+
+export async function fetchEmergencyKubeconfig(): Promise<string> {
+  const site = createClusterSite();
+  try {
+    await site.boot("c1", 11);
+    site.write(["c1"]);
+    await site.apply();
+    return (await site.cctl("kubeconfig c1")).err;
+  } finally {
+    await site.close();
+  }
+}
