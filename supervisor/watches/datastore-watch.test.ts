@@ -7,7 +7,7 @@ import { formatPrometheusMetrics } from "../server/metrics.ts";
 import { createDatastoreWatcher } from "./datastore-watch.ts";
 
 async function setUpController(type: DatastoreAnswer["type"] = "etcd") {
-  const [host, state, etcd] = [createStatusTestHost({}), createInMemoryState(), createFakeEtcd()];
+  const [host, state, etcd] = [createStatusTestHost({ nowMs: Date.now() }), createInMemoryState(), createFakeEtcd()];
   const member = await joinFakeEtcd(etcd, host);
   markBootstrapped(state, "role: controller\n");
   const members = ["n1", "n2", "n3"].map((name) => ({ name, address: name, up: name !== "n3" }));

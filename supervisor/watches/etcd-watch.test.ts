@@ -6,6 +6,7 @@ import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { beginOperation } from "../../state/runner.ts";
 import { createSimAuthority, issueSimCertificate } from "../../test/qemu/k0s-sim/certificates.ts";
+import { redateCertificate } from "../../test/support/redate-certificate.ts";
 import { markBootstrapped, createStatusTestHost, createTestStatusService } from "../../test/support/status-fixture.ts";
 import { createEtcdWatcher } from "./etcd-watch.ts";
 
@@ -15,7 +16,12 @@ const PKI = "/var/lib/k0s/pki/etcd";
 const authority = await createSimAuthority("etcd-ca");
 const certificateFor = async (address: string): Promise<string> =>
   (await issueSimCertificate(authority, { commonName: address, organization: "etcd-peer", sans: [address] })).cert;
-const certificate = await certificateFor("192.0.2.1");
+const certificate = await redateCertificate(
+  await certificateFor("192.0.2.1"),
+  authority.key,
+  Date.UTC(2025, 11, 1),
+  Date.UTC(2026, 11, 1),
+);
 
 /** Creates controller n1 of three. Its `k0s.yaml` has no peer address. */
 function controller() {
