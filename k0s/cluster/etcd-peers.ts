@@ -10,7 +10,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { K0S_DATA_DIR } from "../paths.ts";
-import { type EtcdMember, hostOfPeerUrl } from "./members.ts";
+import { type EtcdMember, etcdQuorumSize, hostOfPeerUrl } from "./members.ts";
 import { formatEtcdPeerUrl } from "./peer-url.ts";
 
 /** A voting member of etcd and whether it responded. */
@@ -104,13 +104,16 @@ export async function probeEtcdPeers(
 ): Promise<Result<readonly EtcdPeerStatus[], AppError>> {
   const members = await requestMembers(host, formatEtcdPeerUrl(ownAddress));
   if (!members.ok) return members;
-  // A member that is still joining has no name or no vote yet.
-  const voters = members.value.filter(({ name, isLearner }) => name !== "" && !isLearner);
-  const probes = voters.map(async ({ name, peerURLs: [url] }) => {
+  // A member that is still joining has no name or no vote yet. An older k0s gives it a vote at once, and it then counts
+  // if there can be no quorum without it.
+  const voters = members.value.filter(({ isLearner }) => !isLearner);
+  const started = voters.filter(({ name }) => name !== "");
+  const counted = started.length < etcdQuorumSize(voters.length) ? voters : started;
+  const probes = counted.map(async ({ name, peerURLs: [url] }) => {
     const address = hostOfPeerUrl(url);
     // A lone member that has moved is still listed at its old address.
     const isSelf = address === ownAddress || members.value.length === 1;
-    return { name, address, isUp: isSelf || (await requestMembers(host, url)).ok };
+    return { name: name || address, address, isUp: isSelf || (await requestMembers(host, url)).ok };
   });
   return ok((await Promise.all(probes)).toSorted((a, b) => (a.name < b.name ? -1 : 1)));
 }

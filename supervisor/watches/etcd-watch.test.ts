@@ -111,6 +111,16 @@ test("controllers that restart one after another, and one that is joining, raise
   expect([events(), (await status()).etcd?.members.length]).toEqual([[], 3]);
 });
 
+test("a second member that got a vote but never started costs the quorum", async () => {
+  const { cluster, runFor, status } = controller();
+  Object.assign(cluster, { members: [member(1), { peerURLs: member(2).peerURLs }], down: [2] });
+  await runFor(40);
+  expect(await status()).toMatchObject({
+    health: { verdict: "unhealthy" },
+    etcd: { quorumMargin: -1, members: [{ name: "192.0.2.2", up: false }, { name: "n1" }] },
+  });
+});
+
 test("a lost member that is removed no longer counts", async () => {
   const { cluster, runFor, status, events } = controller();
   cluster.down = [3];

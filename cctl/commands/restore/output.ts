@@ -100,7 +100,8 @@ export function formatRecoveryNextSteps(
   isFileManaged: boolean,
 ): string {
   const outcome = `recovered: ${client.name} is the only controller; the last writes before the outage may be missing\n`;
-  const names = escapeControlChars(others.map(({ name }) => name).join(","));
+  // A member that never started is known only by its address.
+  const names = escapeControlChars(others.map(({ name, address }) => (name === address ? "NAME" : name)).join(","));
   const next = `Next: boot the old controllers or new machines in their place, then run \`cctl cluster apply -f FILE --replace ${names}\`\n`;
   // `cluster apply` resets a fenced controller itself, but never wipes a data disk.
   const rejoin =
