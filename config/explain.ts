@@ -31,6 +31,7 @@ const ADDED_FIELDS: Readonly<Record<string, string>> = {
   "backup.s3.addressingStyle": "0.2",
   firewall: "0.2",
   "install.encrypt": "0.2",
+  "k0s.certificateRenewal": "0.2",
   "links[].bond.lacpRate": "0.2",
   "links[].bond.transmitHashPolicy": "0.2",
   "node.kernelArgs": "0.2",
