@@ -67,7 +67,9 @@ async function confirmAndExecute(
   const run = createRun(context, phase.nodes);
   const executed = await executePhases(run, [phase], { defrag: defragmentInTurn });
   const verified = executed.ok ? await verifyMembers(context, phase.nodes) : executed;
-  return verified.ok ? verified : err(withChangeRecord(verified.error, run.changes));
+  return verified.ok
+    ? verified
+    : err(withChangeRecord(verified.error, run.changes, "fix the cause, then run the same command again"));
 }
 
 /** Each node checks the other members again when its turn comes. */
