@@ -41,7 +41,9 @@ export async function checkDataPath(
   const path = given.replace(/(?<=.)\/$/, "");
   const hint = "use a path that `cctl disk usage NODE` shows";
   if (!/^(?:\/(?!\.\.?(?:\/|$))[^/]+)+$/.test(path) || path.includes("\0"))
-    return fail("argument", `invalid path '${given}': expected an absolute path below / without . or ..`, { hint });
+    return fail("argument", `invalid path '${given}': expected an absolute path other than /, without . or ..`, {
+      hint,
+    });
   if (!listDataRoots(space).includes(findInnermost(path, space.mounts.keys()) ?? ""))
     return fail("outside", `${path} is not on one of the node's data filesystems`, { hint });
   const real = await host.files.realpath(path);
