@@ -12,7 +12,7 @@ import {
   checkUniqueNames,
 } from "./rule.ts";
 
-const FIELDS = ["recipients", "schedule", "path", "s3", "receiver", "keep"];
+const FIELDS = ["recipients", "schedule", "path", "s3", "receiver", "volumes", "keep"];
 const S3 = ["backup", "s3"];
 
 export function validateBackupConfig(context: ValidationRuleContext): void {
@@ -25,7 +25,8 @@ export function validateBackupConfig(context: ValidationRuleContext): void {
     }
     return;
   }
-  if (role === "worker") return context.report(["backup"], crossFieldValidationMessages.notOnWorker("backup"));
+  if (role === "worker" && !context.given(["backup", "volumes"]))
+    return context.report(["backup"], crossFieldValidationMessages.notOnWorker("backup"));
   const count = backup.recipients?.length ?? 0;
   // This is only a warning, because documents written before backups were implemented have no recipients and must stay
   // valid.

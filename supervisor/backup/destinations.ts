@@ -6,7 +6,7 @@ import { collectInlineSecrets } from "../../config/secrets.ts";
 import { listMountedFilesystems } from "../../disks/read-inventory.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type SizedStream, StreamError } from "../../lib/core/byte-stream.ts";
-import type { S3BucketClient } from "../../lib/core/ports.ts";
+import type { Host, S3BucketClient, S3BucketOpener } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { parseTemporaryFilePid } from "../../lib/core/temporary.ts";
 import { resolveSecrets } from "../../provision/first-boot/read-inputs.ts";
@@ -23,6 +23,11 @@ import { resolveOutboundSettings } from "../../provision/outbound/read.ts";
 import { readReserveBytesAt } from "../space/filesystems.ts";
 
 type S3 = NonNullable<NonNullable<Document["backup"]>["s3"]>;
+
+interface DirectoryDependencies {
+  readonly host: Host;
+  readonly paths: { readonly stateDir: string };
+}
 
 const S3_SECRET = "backup.s3.secretAccessKey";
 
@@ -41,7 +46,7 @@ export function createScheduledBackupDestinations(
 }
 
 const readDirectoryFacts = async (
-  { host, paths: { stateDir } }: BackupDependencies,
+  { host, paths: { stateDir } }: DirectoryDependencies,
   document: Document,
   directory: string,
 ) => ({
@@ -53,7 +58,7 @@ const readDirectoryFacts = async (
 
 /** Lists the file names in a backup directory. A directory that does not exist yet counts as empty. */
 export async function listBackupDirectory(
-  ports: BackupDependencies,
+  ports: DirectoryDependencies,
   document: Document,
   directory: string,
 ): Promise<Result<readonly string[], AppError>> {
@@ -132,24 +137,30 @@ const isHalfWritten = (name: string): boolean =>
   parseTemporaryFilePid(name) !== undefined &&
   parseBackupFileName(name.slice(1, name.lastIndexOf(".tar.age") + 8)) !== undefined;
 
-function createBucketDestination(
-  { host, openBucket, signal }: BackupDependencies,
+/** Fetches the secret key, and adds it and the proxy and trust settings to the bucket's address. */
+export async function resolveBucketSettings(
+  { host, signal }: Pick<BackupDependencies, "host" | "signal">,
   document: Document,
   s3: S3,
-): BackupDestination {
+): Promise<Result<Parameters<S3BucketOpener>[0], AppError>> {
+  const { secretAccessKeyFrom: source } = s3;
+  const fetched =
+    source === undefined
+      ? ok(collectInlineSecrets(document))
+      : await resolveSecrets(host, [{ path: `${S3_SECRET}From`, source }], { report: () => undefined, document });
+  if (!fetched.ok) return fetched;
+  const secretAccessKey = fetched.value.get(source === undefined ? S3_SECRET : `${S3_SECRET}From`);
+  if (secretAccessKey === undefined) return fail("secret", `no value for ${S3_SECRET}`);
+  const outbound = await resolveOutboundSettings(host, document);
+  if (!outbound.ok) return outbound;
+  return ok({ ...s3, secretAccessKey, ...outbound.value, clock: host.clock, ...(signal && { signal }) });
+}
+
+function createBucketDestination(ports: BackupDependencies, document: Document, s3: S3): BackupDestination {
   const prefix = s3.folder === undefined ? "" : `${s3.folder}/`;
   const open = async (): Promise<Result<S3BucketClient, AppError>> => {
-    const { secretAccessKeyFrom: source } = s3;
-    const fetched =
-      source === undefined
-        ? ok(collectInlineSecrets(document))
-        : await resolveSecrets(host, [{ path: `${S3_SECRET}From`, source }], { report: () => undefined, document });
-    if (!fetched.ok) return fetched;
-    const secretAccessKey = fetched.value.get(source === undefined ? S3_SECRET : `${S3_SECRET}From`);
-    if (secretAccessKey === undefined) return fail("secret", `no value for ${S3_SECRET}`);
-    const outbound = await resolveOutboundSettings(host, document);
-    if (!outbound.ok) return outbound;
-    return ok(openBucket({ ...s3, secretAccessKey, ...outbound.value, clock: host.clock, ...(signal && { signal }) }));
+    const settings = await resolveBucketSettings(ports, document, s3);
+    return settings.ok ? ok(ports.openBucket(settings.value)) : settings;
   };
   let opened: ReturnType<typeof open> | undefined;
   const withBucket = async <T>(

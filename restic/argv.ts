@@ -1,0 +1,36 @@
+/** Builds restic's command lines and environment. The password goes on standard input. */
+import type { ResticBackupRequest, ResticRepository } from "./model.ts";
+
+/**
+ * restic allocates buffers for each CPU that it uses, and Go lets the heap grow to twice its live size. The memory
+ * limit is soft, so a repository with a larger index still works.
+ */
+export const RESTIC_RESOURCE_LIMITS = { GOMAXPROCS: "2", GOMEMLIMIT: "150MiB" } as const;
+
+export const resticArgv = ({ location, options }: ResticRepository, args: readonly string[]): readonly string[] => [
+  "restic",
+  `--repo=${location}`,
+  ...options.map((option) => `--option=${option}`),
+  ...args,
+];
+
+export const resticEnvironment = ({ env }: ResticRepository): Readonly<Record<string, string>> => ({
+  ...RESTIC_RESOURCE_LIMITS,
+  ...Object.fromEntries(
+    Object.entries(env).map(([name, value]) => [name, typeof value === "string" ? value : value.reveal()]),
+  ),
+});
+
+/** restic stores symbolic links as links, and `--one-file-system` keeps it out of other filesystems below the path. */
+export const resticBackupArgs = ({ path, hostname, tags, parent }: ResticBackupRequest): readonly string[] => [
+  "backup",
+  "--json",
+  "--quiet",
+  "--one-file-system",
+  "--cleanup-cache",
+  `--host=${hostname}`,
+  ...tags.map((tag) => `--tag=${tag}`),
+  ...(parent === undefined ? [] : [`--parent=${parent}`]),
+  "--",
+  path,
+];

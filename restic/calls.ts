@@ -1,0 +1,141 @@
+/**
+ * Runs restic. Listing and restoring take no lock, so they work on a full or read-only destination, and on the
+ * repository of a machine that died while it held one.
+ */
+import { type AppError, fail } from "../lib/core/app-error.ts";
+import type { ExecResult, Host } from "../lib/core/ports.ts";
+import { err, ok, type Result } from "../lib/core/result.ts";
+import { resticArgv, resticBackupArgs, resticEnvironment } from "./argv.ts";
+import type {
+  ResticBackupRequest,
+  ResticBackupSummary,
+  ResticLock,
+  ResticRepository,
+  ResticSnapshot,
+  SkippedFile,
+} from "./model.ts";
+import { parseBackupSummary, parseIds, parseLock, parseSkippedFiles, parseSnapshots, resticError } from "./parse.ts";
+
+type ExecHost = Pick<Host, "exec">;
+type Outcome<T = void> = Promise<Result<T, AppError>>;
+
+const METADATA_TIMEOUT_MS = 10 * 60_000;
+const TRANSFER_TIMEOUT_MS = 48 * 60 * 60_000;
+const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
+/** With this exit status, `restic backup` has saved a snapshot that lacks some files. */
+const INCOMPLETE_SNAPSHOT = 3;
+
+async function callRestic(
+  host: ExecHost,
+  repository: ResticRepository,
+  args: readonly string[],
+  timeoutMs: number = METADATA_TIMEOUT_MS,
+): Outcome<ExecResult> {
+  const { password, signal } = repository;
+  const [command = ""] = args;
+  const result = await host.exec({
+    argv: resticArgv(repository, args),
+    env: resticEnvironment(repository),
+    stdin: password,
+    timeoutMs,
+    maxOutputBytes: MAX_OUTPUT_BYTES,
+    ...(signal && { signal }),
+  });
+  if (signal?.aborted === true) return fail("stopped", `restic ${command} was stopped`);
+  const isDone = result.exitCode === 0 || (command === "backup" && result.exitCode === INCOMPLETE_SNAPSHOT);
+  return isDone && !result.timedOut ? ok(result) : err(resticError(command, result));
+}
+
+async function runRestic(...call: Parameters<typeof callRestic>): Outcome {
+  const result = await callRestic(...call);
+  return result.ok ? ok(undefined) : result;
+}
+
+const unexpectedOutput = (command: string): Result<never, AppError> =>
+  fail("tool-failed", `failed to parse the output of restic ${command}`);
+
+export const initRepository = (host: ExecHost, repository: ResticRepository): Outcome =>
+  runRestic(host, repository, ["init"]);
+
+/** Saves one directory. The snapshot is complete only if `skipped` is empty. */
+export async function createSnapshot(
+  host: ExecHost,
+  repository: ResticRepository,
+  request: ResticBackupRequest,
+): Outcome<ResticBackupSummary & { readonly skipped: readonly SkippedFile[] }> {
+  const result = await callRestic(host, repository, resticBackupArgs(request), TRANSFER_TIMEOUT_MS);
+  if (!result.ok) return result;
+  const { exitCode, stdout, stderr, truncated } = result.value;
+  const summary = parseBackupSummary(stdout);
+  const skipped = exitCode === 0 ? [] : parseSkippedFiles(stderr);
+  if (summary === undefined || truncated || (exitCode !== 0 && skipped.length === 0)) return unexpectedOutput("backup");
+  return ok({ ...summary, skipped });
+}
+
+/** Lists the snapshots, newest first. */
+export async function listSnapshots(host: ExecHost, repository: ResticRepository): Outcome<readonly ResticSnapshot[]> {
+  const result = await callRestic(host, repository, ["snapshots", "--json", "--no-lock"]);
+  if (!result.ok) return result;
+  // restic skips an unreadable snapshot and succeeds, which would make an older snapshot look like the latest.
+  if (/^Ignoring |(could not|failed to) load snapshot/m.test(result.value.stderr))
+    return err(resticError("snapshots", result.value));
+  const snapshots = parseSnapshots(result.value.stdout);
+  return snapshots === undefined ? unexpectedOutput("snapshots") : ok(snapshots);
+}
+
+/** Adds tags to a snapshot, which gives it a new ID. restic only warns if that fails, so list the snapshots afterwards. */
+export const tagSnapshot = (
+  host: ExecHost,
+  repository: ResticRepository,
+  id: string,
+  tags: readonly string[],
+): Outcome => runRestic(host, repository, ["tag", ...tags.map((tag) => `--add=${tag}`), "--", id]);
+
+/**
+ * Restores a snapshot, and returns the restored directory, which has its original owner and mode. restic recreates the
+ * snapshot's whole path below `target`, and does not flush the files.
+ */
+export async function restoreSnapshot(
+  host: ExecHost,
+  repository: ResticRepository,
+  { id, path }: Pick<ResticSnapshot, "id" | "path">,
+  target: string,
+): Outcome<string> {
+  if (!/^(\/(?!\.\.?(\/|$))[^/]+)+$/.test(path)) return fail("damaged", `snapshot ${id} has an invalid path`);
+  const args = ["restore", "--no-lock", "--quiet", `--target=${target}`, "--", id];
+  const restored = await runRestic(host, repository, args, TRANSFER_TIMEOUT_MS);
+  return restored.ok ? ok(`${target}${path}`) : restored;
+}
+
+/** Deletes snapshots, and the data that no snapshot uses any more. */
+export const forgetSnapshots = (host: ExecHost, repository: ResticRepository, ids: readonly string[]): Outcome =>
+  runRestic(host, repository, ["forget", "--quiet", "--prune", "--", ...ids], TRANSFER_TIMEOUT_MS);
+
+/** Deletes the files that hold only unused data. This needs almost no free space. */
+export const pruneWithoutRepacking = (host: ExecHost, repository: ResticRepository): Outcome =>
+  runRestic(host, repository, ["prune", "--quiet", "--max-repack-size=0"], TRANSFER_TIMEOUT_MS);
+
+/** Reads and verifies everything in the repository. */
+export const checkRepository = (host: ExecHost, repository: ResticRepository): Outcome =>
+  runRestic(host, repository, ["check", "--quiet", "--no-lock", "--read-data"], TRANSFER_TIMEOUT_MS);
+
+export async function listLocks(host: ExecHost, repository: ResticRepository): Outcome<readonly ResticLock[]> {
+  const listed = await callRestic(host, repository, ["list", "--no-lock", "locks"]);
+  if (!listed.ok) return listed;
+  const locks: ResticLock[] = [];
+  for (const id of parseIds(listed.value.stdout)) {
+    const printed = await callRestic(host, repository, ["cat", "--no-lock", "lock", id]);
+    if (!printed.ok) return printed;
+    const lock = parseLock(printed.value.stdout);
+    if (lock === undefined) return unexpectedOutput("cat");
+    locks.push(lock);
+  }
+  return ok(locks);
+}
+
+/**
+ * Removes every lock. restic's own test for a stale lock signals the process ID in it, which after a reboot may belong
+ * to any other process.
+ */
+export const removeAllLocks = (host: ExecHost, repository: ResticRepository): Outcome =>
+  runRestic(host, repository, ["unlock", "--remove-all"]);

@@ -1,0 +1,113 @@
+/** Parses restic's output, and turns its failures into errors. */
+import { z } from "zod";
+
+import { type AppError, appError } from "../lib/core/app-error.ts";
+import { parseJson } from "../lib/core/json.ts";
+import type { ExecResult } from "../lib/core/ports.ts";
+import type { ResticBackupSummary, ResticLock, ResticSnapshot, SkippedFile } from "./model.ts";
+
+const ENOENT = 2;
+const MAX_REASON_LENGTH = 300;
+
+const idSchema = z.string().regex(/^[0-9a-f]{8,64}$/);
+const timeSchema = z.string().transform(Date.parse).pipe(z.number());
+const snapshotsSchema = z.array(
+  z.object({ id: idSchema, time: timeSchema, paths: z.array(z.string()), tags: z.array(z.string()).nullish() }),
+);
+const summarySchema = z.object({
+  snapshot_id: idSchema,
+  total_files_processed: z.number(),
+  total_bytes_processed: z.number(),
+});
+const fileErrorSchema = z.object({
+  item: z.string(),
+  // restic 0.14 prints the fields of Go's error instead of its message.
+  error: z.object({ message: z.string().optional(), Err: z.unknown().optional() }),
+});
+const exitErrorSchema = z.object({ message_type: z.literal("exit_error"), message: z.string() });
+const lockSchema = z.object({ time: timeSchema, hostname: z.string() });
+
+/** restic mixes lines of text into its JSON output. */
+const parseJsonLines = <T>(text: string, schema: z.ZodType<T>): readonly T[] =>
+  text.split("\n").flatMap((line) => {
+    const parsed = schema.safeParse(parseJson(line));
+    return parsed.success ? [parsed.data] : [];
+  });
+
+/** Returns the snapshots, newest first, or undefined if the output has no list. */
+export const parseSnapshots = (stdout: string): readonly ResticSnapshot[] | undefined =>
+  parseJsonLines(stdout, snapshotsSchema)[0]
+    ?.toSorted((a, b) => b.time - a.time)
+    .map(({ id, time, paths, tags }) => ({
+      id,
+      at: new Date(time).toISOString(),
+      path: paths[0] ?? "",
+      tags: tags ?? [],
+    }));
+
+export function parseBackupSummary(stdout: string): ResticBackupSummary | undefined {
+  const [found] = parseJsonLines(stdout, summarySchema);
+  return found && { id: found.snapshot_id, files: found.total_files_processed, sizeBytes: found.total_bytes_processed };
+}
+
+export const parseSkippedFiles = (stderr: string): readonly SkippedFile[] =>
+  parseJsonLines(stderr, fileErrorSchema).map(({ item, error }) => ({
+    path: item,
+    reason: error.message?.split(": ").at(-1) ?? "read error",
+    hasVanished: error.Err === ENOENT || error.message?.endsWith(": no such file or directory") === true,
+  }));
+
+export const parseIds = (stdout: string): readonly string[] => stdout.match(/^[0-9a-f]{64}$/gm) ?? [];
+
+export function parseLock(stdout: string): ResticLock | undefined {
+  const lock = lockSchema.safeParse(parseJson(stdout.slice(stdout.indexOf("{")))).data;
+  return lock && { hostname: lock.hostname, atMs: lock.time };
+}
+
+/** The first match decides. A request that failed makes restic report damage too, so damage comes last. */
+const KNOWN_FAILURES: readonly (readonly [RegExp, AppError])[] = [
+  [
+    /no space left on device|quota exceeded|QuotaExceeded|minimum free (drive|disk) threshold/i,
+    appError("backup-room", "no space is left", { hint: "free some space there, then try again" }),
+  ],
+  [
+    /dial tcp|connection reset|i\/o timeout|proxyconnect|x509:|TLS handshake/,
+    appError("unreachable", "the backup destination is unreachable", {
+      hint: "check backup.s3.endpoint, the network, and the proxy and trust settings",
+    }),
+  ],
+  [
+    /wrong password or no key found/,
+    appError("wrong-key", "the password does not open the repository", {
+      hint: "check that the password file belongs to this repository, and that the repository's keys directory is intact",
+    }),
+  ],
+  [/repository is already locked/, appError("locked", "the repository is locked")],
+  [
+    /ciphertext verification failed|invalid data returned|not found in (repository|index)|does not match|contains errors|is damaged|<(data|index|snapshot)\/.*(no such file|does not exist|too short|unexpected EOF)/,
+    appError("damaged", "the repository is damaged", {
+      hint: "see docs/guides/backup-volumes.md#a-damaged-repository",
+    }),
+  ],
+];
+
+export function resticError(command: string, result: ExecResult): AppError {
+  if (result.failure !== undefined) return appError("tool", `failed to start restic: ${result.failure}`);
+  if (result.timedOut) return appError("timeout", `restic ${command} timed out`);
+  if (result.signal !== null) return appError("tool-failed", `restic ${command} was killed by ${result.signal}`);
+  const lines = result.stderr
+    .split("\n")
+    .flatMap((line) => (exitErrorSchema.safeParse(parseJson(line)).data?.message ?? line).split("\n"))
+    .filter((line) => line.trim() !== "" && !line.startsWith("reading repository password"));
+  const quote = (line: string): string =>
+    line
+      .replace(/^Fatal: /, "")
+      .replaceAll(/(?<=:\/\/)[^\s/]*@|\p{Cc}/gu, "")
+      .slice(0, MAX_REASON_LENGTH);
+  for (const [pattern, error] of KNOWN_FAILURES) {
+    const line = lines.find((each) => pattern.test(each));
+    if (line !== undefined) return { ...error, message: `${error.message} (restic ${command}: ${quote(line)})` };
+  }
+  const reason = lines.find((line) => line.startsWith("Fatal: ")) ?? lines[0] ?? `exit status ${result.exitCode}`;
+  return appError("tool-failed", `restic ${command} failed: ${quote(reason)}`);
+}

@@ -1,0 +1,75 @@
+/** Defines the layout of a destination for volume backups, and the tags that say what a snapshot holds. */
+import type { Host, S3BucketOpener } from "../../lib/core/ports.ts";
+import type { ResticSnapshot } from "../../restic/model.ts";
+
+/** restic's cache and temporary files are on the data partition, because the state partition is too small for them. */
+export const RESTIC_WORK_DIRECTORY = "/var/corium/restic";
+
+export interface RepositoryDependencies {
+  readonly host: Host;
+  readonly paths: { readonly stateDir: string };
+  readonly openBucket: S3BucketOpener;
+  /** Aborts restic and the requests to a bucket. */
+  readonly signal?: AbortSignal;
+  /** Replaces `RESTIC_WORK_DIRECTORY`. */
+  readonly workDirectory?: string;
+}
+
+export const PASSWORD_FILE_PREFIX = "password-";
+
+/** A repository's name is `NODE-SUFFIX`. The suffix is random, so each installation of a node has its own. */
+export const passwordFileName = (repository: string): string => `${PASSWORD_FILE_PREFIX}${repository}.age`;
+export const repositoryDirectoryName = (repository: string): string => `restic-${repository}`;
+
+export function parsePasswordFileName(file: string): { readonly name: string; readonly node: string } | undefined {
+  const [, name, node] = /^password-(([A-Za-z0-9.-]+)-[0-9a-f]{12})\.age$/.exec(file) ?? [];
+  return name === undefined || node === undefined ? undefined : { name, node };
+}
+
+/** What one snapshot holds. */
+export interface CopySource {
+  readonly kind: "volume" | "directory";
+  /** The name of a volume's directory (`PV_NAMESPACE_CLAIM`), or an entry of `backup.volumes.directories`. */
+  readonly name: string;
+}
+
+export type CopyConsistency = "live" | "paused";
+
+/** A snapshot that is known to be complete. */
+export interface GoodCopy extends ResticSnapshot {
+  readonly source: CopySource;
+  readonly consistency: CopyConsistency;
+  readonly sizeBytes: number;
+  /** The ID that the cluster's backups have too. It tells clusters of the same name apart. */
+  readonly clusterId?: string;
+}
+
+/** restic splits a tag at commas and trims it. */
+export const sourceTag = ({ kind, name }: CopySource): string =>
+  `${kind}=${encodeURIComponent(name).replaceAll("%2F", "/")}`;
+
+/** These tags are added to a finished snapshot, because restic also saves one that is incomplete or outlasted its pause. */
+export const goodCopyTags = (consistency: CopyConsistency, sizeBytes: number): readonly string[] => [
+  "good",
+  `consistency=${consistency}`,
+  `bytes=${sizeBytes}`,
+];
+
+const findTagValue = ({ tags }: ResticSnapshot, key: string): string | undefined =>
+  tags.find((tag) => tag.startsWith(`${key}=`))?.slice(key.length + 1);
+
+function parseSource(snapshot: ResticSnapshot): CopySource | undefined {
+  const kind = findTagValue(snapshot, "volume") === undefined ? "directory" : "volume";
+  const name = new URLSearchParams(`name=${findTagValue(snapshot, kind) ?? ""}`).get("name");
+  return name ? { kind, name } : undefined;
+}
+
+/** Returns the snapshots that may be restored, in the given order. */
+export const selectGoodCopies = (snapshots: readonly ResticSnapshot[]): readonly GoodCopy[] =>
+  snapshots.flatMap((snapshot): GoodCopy[] => {
+    const [source, clusterId] = [parseSource(snapshot), findTagValue(snapshot, "cluster")];
+    if (source === undefined || !snapshot.tags.includes("good")) return [];
+    const consistency = findTagValue(snapshot, "consistency") === "paused" ? "paused" : "live";
+    const sizeBytes = Number(findTagValue(snapshot, "bytes")) || 0;
+    return [{ ...snapshot, source, consistency, sizeBytes, ...(clusterId && { clusterId }) }];
+  });

@@ -1,0 +1,94 @@
+/** Finds and opens the repositories of a cluster's nodes. Nothing here writes to the destination. */
+import type { Document } from "../../config/document.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import type { Secret } from "../../lib/core/secret.ts";
+import { listSnapshots } from "../../restic/calls.ts";
+import type { ResticRepository } from "../../restic/model.ts";
+import { openVolumeDestination, type VolumeDestination } from "./destination.ts";
+import {
+  type GoodCopy,
+  PASSWORD_FILE_PREFIX,
+  parsePasswordFileName,
+  type RepositoryDependencies,
+  repositoryDirectoryName,
+  RESTIC_WORK_DIRECTORY,
+  selectGoodCopies,
+} from "./model.ts";
+
+export interface StoredRepository {
+  /** `NODE-SUFFIX`. */
+  readonly name: string;
+  readonly node: string;
+  /** An age file that holds the password as text, without a newline. */
+  readonly encryptedPassword: Uint8Array;
+}
+
+/** Lists the cluster's repositories that have snapshots, including those of machines that no longer exist. */
+export async function listRepositories(
+  ports: RepositoryDependencies,
+  document: Document,
+): Promise<Result<readonly StoredRepository[], AppError>> {
+  const destination = await openVolumeDestination(ports, document);
+  if (!destination.ok) return destination;
+  const files = await destination.value.list(PASSWORD_FILE_PREFIX);
+  if (!files.ok) return files;
+  const repositories: StoredRepository[] = [];
+  for (const file of files.value) {
+    const parsed = parsePasswordFileName(file);
+    if (parsed === undefined) continue;
+    const snapshots = await destination.value.list(`${repositoryDirectoryName(parsed.name)}/snapshots/`);
+    if (!snapshots.ok) return snapshots;
+    if (snapshots.value.length === 0) continue;
+    const content = await destination.value.read(file);
+    if (!content.ok) return content;
+    repositories.push({ ...parsed, encryptedPassword: content.value });
+  }
+  return ok(repositories);
+}
+
+/** Prepares the calls to one repository. The first call fails with `wrong-key` if the password is wrong. */
+export async function openRepository(
+  ports: RepositoryDependencies,
+  document: Document,
+  name: string,
+  password: Secret,
+): Promise<Result<ResticRepository, AppError>> {
+  const destination = await openVolumeDestination(ports, document);
+  return destination.ok ? openRepositoryAt(ports, destination.value, name, password) : destination;
+}
+
+export async function openRepositoryAt(
+  { host: { files }, signal, workDirectory = RESTIC_WORK_DIRECTORY }: RepositoryDependencies,
+  { location, options, env, trust }: VolumeDestination,
+  name: string,
+  password: Secret,
+): Promise<Result<ResticRepository, AppError>> {
+  const [temporary, trustFile] = [`${workDirectory}/tmp`, `${workDirectory}/trust.pem`];
+  const created = await files.mkdir(temporary, { mode: 0o700 });
+  const written = created.ok && trust !== undefined ? await files.write(trustFile, trust, { mode: 0o600 }) : created;
+  if (!written.ok) return written;
+  return ok({
+    location: `${location}/${repositoryDirectoryName(encodeURIComponent(name))}`,
+    password,
+    options,
+    env: {
+      ...env,
+      RESTIC_CACHE_DIR: `${workDirectory}/cache`,
+      TMPDIR: temporary,
+      // Go reads /etc/ssl/certs in addition to this file, whereas restic's --cacert would replace the public CAs.
+      ...(trust && { SSL_CERT_FILE: trustFile }),
+    },
+    ...(signal && { signal }),
+  });
+}
+
+/** Lists the snapshots that may be restored, newest first. */
+export async function listGoodCopies(
+  host: Pick<Host, "exec">,
+  repository: ResticRepository,
+): Promise<Result<readonly GoodCopy[], AppError>> {
+  const snapshots = await listSnapshots(host, repository);
+  return snapshots.ok ? ok(selectGoodCopies(snapshots.value)) : snapshots;
+}
