@@ -12,6 +12,7 @@ import { apiSchema, haSchema } from "./service.ts";
 import { upgradesSchema } from "./upgrades.ts";
 import { upsSchema } from "./ups.ts";
 import { dataDisksSchema, installBlockSchema, luksSchema, raidSchema, zfsSchema } from "./storage.ts";
+import { volumesSchema } from "./volumes.ts";
 import { wireguardSchema } from "./wireguard.ts";
 import { addonsSchema, k0sSchema, kubernetesSchema, manifestsSchema } from "./workloads.ts";
 
@@ -38,6 +39,7 @@ export const documentSchema = z.strictObject({
   luks: luksSchema,
   disks: dataDisksSchema,
   zfs: zfsSchema,
+  volumes: volumesSchema.optional(),
   links: networkLinksSchema,
   dns: dnsSchema,
   time: timeSyncSchema,

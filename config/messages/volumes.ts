@@ -1,0 +1,22 @@
+import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
+
+const PATH_HINT = "use a directory such as /srv/data/volumes, or omit path to use the data partition";
+
+/** Messages about the `volumes` block. */
+export const volumesValidationMessages = {
+  invalidPath: (path: string): ValidationProblem =>
+    problem(
+      "value",
+      `expected a directory under /var, /srv, /mnt or /opt, in up to 200 letters, digits and ._-/ without a trailing slash, got ${quoteUserText(path)}`,
+      PATH_HINT,
+    ),
+  reservedPath: (path: string, reserved: string): ValidationProblem =>
+    problem("value", `${quoteUserText(path)} overlaps ${reserved}, which the system manages and may erase`, PATH_HINT),
+  /** The value is not quoted, because it might contain a password. */
+  invalidImage: (): ValidationProblem =>
+    problem(
+      "value",
+      "expected an image name with a tag or a digest",
+      "write it like registry.example.net/library/busybox:1.37.0, without https:// or credentials",
+    ),
+};

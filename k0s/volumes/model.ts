@@ -1,0 +1,43 @@
+/**
+ * Describes the volumes of the default StorageClass. Each is the directory `PATH/VOLUME_NAMESPACE_CLAIM`, so a node can
+ * name its claims without Kubernetes.
+ */
+import type { Document } from "../../config/document.ts";
+import { listDocumentMountPoints } from "../../config/mount-points.ts";
+
+export const VOLUMES_STORAGE_CLASS = "corium-local";
+
+export interface LocalVolume {
+  /** The name of the PersistentVolume. */
+  readonly volume: string;
+  readonly namespace: string;
+  /** The name of the PersistentVolumeClaim. */
+  readonly claim: string;
+  /** The absolute path of the volume's directory. */
+  readonly path: string;
+}
+
+/** Returns the directory that holds the volumes, or undefined if the document has no `volumes` block. */
+export const volumesDirectory = (document: Document): string | undefined => document.volumes?.path;
+
+/** Returns the declared mount points at or above the volumes' directory, outermost first. */
+export function listVolumesMountPoints(document: Document): readonly string[] {
+  const directory = volumesDirectory(document);
+  if (directory === undefined) return [];
+  return listDocumentMountPoints(document)
+    .filter((point) => `${directory}/`.startsWith(`${point}/`))
+    .toSorted();
+}
+
+/** No Kubernetes name contains an underscore, and the provisioner names every volume `pvc-UID`. */
+const VOLUME_DIRECTORY = /(?:^|\/)(pvc-[a-z0-9-]+)_([a-z0-9][a-z0-9-]*)_([a-z0-9][a-z0-9.-]*)$/;
+
+/** Returns the volume that a directory holds, or undefined if the provisioner would not have chosen its name. */
+export function parseVolumeDirectory(path: string): LocalVolume | undefined {
+  const [, volume, namespace, claim] = VOLUME_DIRECTORY.exec(path) ?? [];
+  if (volume === undefined || namespace === undefined || claim === undefined) return undefined;
+  return { volume, namespace, claim, path };
+}
+
+export const formatClaimName = ({ namespace, claim }: Pick<LocalVolume, "namespace" | "claim">): string =>
+  `${namespace}/${claim}`;
