@@ -1,4 +1,5 @@
 import type { Document } from "../config/document.ts";
+import { DEFAULT_KUBELET_DIRECTORY, kubeletDirectoryOf } from "../config/kubelet-directory.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import { kubeletNodeIps } from "./addresses.ts";
 import { formatLabels, formatTaint } from "./labels/model.ts";
@@ -37,6 +38,8 @@ export function k0sInstallArgv(document: Document, addresses: RecordedNodeIps): 
   // The update prober contacts the k0s project for newer versions regardless of the `telemetry` setting.
   if (document.role !== "worker") argv.push("--disable-components", "update-prober");
   if (joinsExistingCluster(document)) argv.push("--token-file", K0S_JOIN_TOKEN_PATH);
+  const kubeletDirectory = kubeletDirectoryOf(document);
+  if (kubeletDirectory !== DEFAULT_KUBELET_DIRECTORY) argv.push("--kubelet-root-dir", kubeletDirectory);
   const ips = kubeletNodeIps(document, addresses);
   if (ips.length > 0) argv.push("--kubelet-extra-args", `--node-ip=${ips.join(",")}`);
   const { labels, taints } = document.node;

@@ -1,5 +1,6 @@
 import * as z from "zod";
 import { clearCidrHostBits, parseCidr } from "../ip.ts";
+import { DEFAULT_KUBELET_DIRECTORY, KUBELET_DIRECTORIES, STANDARD_KUBELET_DIRECTORY } from "../kubelet-directory.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { invalidValueMessages } from "../messages/values.ts";
 import {
@@ -44,6 +45,16 @@ export const clusterSchema = z
         description: "Additional names and addresses for the Kubernetes API server's certificate.",
         rule: "DNS names (no wildcards) and IP addresses; a change restarts k0s",
         examples: [["k8s.example.net", "203.0.113.7"]],
+      }),
+    kubeletDirectory: z
+      .enum(KUBELET_DIRECTORIES)
+      .optional()
+      .meta({
+        class: "immutable",
+        normal: (directory?: string) => (directory === DEFAULT_KUBELET_DIRECTORY ? undefined : directory),
+        description: `Root directory of the kubelet. Most CSI drivers expect ${STANDARD_KUBELET_DIRECTORY}. Default: ${DEFAULT_KUBELET_DIRECTORY}.`,
+        rule: "must be the same on all nodes of a cluster, including workers",
+        examples: [STANDARD_KUBELET_DIRECTORY],
       }),
   })
   .meta({
