@@ -7,6 +7,8 @@ import { decodeMountPoint } from "../../lib/core/mount-point.ts";
 export interface MountTableEntry {
   /** The filesystem's device number. Bind mounts share it. */
   readonly device: string;
+  /** The directory of that filesystem which is mounted. It is "/" except for a bind mount. */
+  readonly root: string;
   readonly point: string;
   readonly type: string;
 }
@@ -31,9 +33,10 @@ export async function readMountTable(files: Files): Promise<Result<readonly Moun
   const text = await files.readText("/proc/self/mountinfo", { maxBytes: MAX_MOUNT_TABLE_BYTES });
   if (!text.ok) return fail("mounts", "failed to read the mount table", { cause: text.error });
   return ok(
-    [...text.value.matchAll(/^\d+ \d+ (\S+) \S+ (\S+) .*? - (\S+)/gm)].map(
-      ([, device = "", point = "", type = ""]) => ({
+    [...text.value.matchAll(/^\d+ \d+ (\S+) (\S+) (\S+) .*? - (\S+)/gm)].map(
+      ([, device = "", root = "", point = "", type = ""]) => ({
         device,
+        root: decodeMountPoint(root),
         point: decodeMountPoint(point),
         type,
       }),
