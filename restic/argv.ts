@@ -30,7 +30,7 @@ export const resticBackupArgs = ({ path, hostname, tags, parent }: ResticBackupR
   "--cleanup-cache",
   `--host=${hostname}`,
   ...tags.map((tag) => `--tag=${tag}`),
-  ...(parent === undefined ? [] : [`--parent=${parent}`]),
+  ...(parent === undefined ? [] : [parent === null ? "--force" : `--parent=${parent}`]),
   "--",
   path,
 ];

@@ -24,6 +24,7 @@ const TRANSFER_TIMEOUT_MS = 48 * 60 * 60_000;
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 /** With this exit status, `restic backup` has saved a snapshot that lacks some files. */
 const INCOMPLETE_SNAPSHOT = 3;
+const NO_REPACKING = "--max-repack-size=0";
 
 async function callRestic(
   host: ExecHost,
@@ -108,12 +109,19 @@ export async function restoreSnapshot(
 }
 
 /** Deletes snapshots, and the data that no snapshot uses any more. */
-export const forgetSnapshots = (host: ExecHost, repository: ResticRepository, ids: readonly string[]): Outcome =>
-  runRestic(host, repository, ["forget", "--quiet", "--prune", "--", ...ids], TRANSFER_TIMEOUT_MS);
+export function forgetSnapshots(
+  host: ExecHost,
+  repository: ResticRepository,
+  ids: readonly string[],
+  { mayRepack }: { readonly mayRepack: boolean } = { mayRepack: true },
+): Outcome {
+  const args = ["forget", "--quiet", "--prune", ...(mayRepack ? [] : [NO_REPACKING]), "--", ...ids];
+  return runRestic(host, repository, args, TRANSFER_TIMEOUT_MS);
+}
 
 /** Deletes the files that hold only unused data. This needs almost no free space. */
 export const pruneWithoutRepacking = (host: ExecHost, repository: ResticRepository): Outcome =>
-  runRestic(host, repository, ["prune", "--quiet", "--max-repack-size=0"], TRANSFER_TIMEOUT_MS);
+  runRestic(host, repository, ["prune", "--quiet", NO_REPACKING], TRANSFER_TIMEOUT_MS);
 
 /** Reads and verifies everything in the repository. */
 export const checkRepository = (host: ExecHost, repository: ResticRepository): Outcome =>

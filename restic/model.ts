@@ -27,8 +27,8 @@ export interface ResticBackupRequest {
   readonly path: string;
   readonly hostname: string;
   readonly tags: readonly string[];
-  /** The snapshot to compare the files with. By default, restic uses the latest one of the same path. */
-  readonly parent?: string;
+  /** The snapshot to compare the files' times with, or null to read every file. Default: the latest of the same path. */
+  readonly parent?: string | null | undefined;
 }
 
 export interface ResticBackupSummary {

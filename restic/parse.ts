@@ -64,6 +64,8 @@ export function parseLock(stdout: string): ResticLock | undefined {
   return lock && { hostname: lock.hostname, atMs: lock.time };
 }
 
+export const DAMAGED_REPOSITORY_HINT = "repair or replace it, see docs/guides/backup-volumes.md#a-damaged-repository";
+
 /** The first match decides. A request that failed makes restic report damage too, so damage comes last. */
 const KNOWN_FAILURES: readonly (readonly [RegExp, AppError])[] = [
   [
@@ -86,7 +88,7 @@ const KNOWN_FAILURES: readonly (readonly [RegExp, AppError])[] = [
   [
     /ciphertext verification failed|invalid data returned|not found in (repository|index)|does not match|contains errors|is damaged|<(data|index|snapshot)\/.*(no such file|does not exist|too short|unexpected EOF)/,
     appError("damaged", "the repository is damaged", {
-      hint: "see docs/guides/backup-volumes.md#a-damaged-repository",
+      hint: DAMAGED_REPOSITORY_HINT,
     }),
   ],
 ];

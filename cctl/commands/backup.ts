@@ -5,8 +5,8 @@
 import { deriveAgeRecipients } from "../../lib/archive/age.ts";
 import { isAgeRecipient } from "../../config/age-key.ts";
 import { formatSize } from "../../lib/core/size.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { ok, type Result } from "../../lib/core/result.ts";
+import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
 import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { readOrCreateBackupKey, readBackupKey } from "../cli/backup-key.ts";
@@ -22,6 +22,9 @@ import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatBackupList, formatBackupManifest } from "../output/backup.ts";
+import { backUpVolumesIfScheduled } from "../client/volume-backup.ts";
+import { formatVolumeTable } from "../output/volume-backup.ts";
+import { checkVolumeCopies } from "./volume-backup.ts";
 
 type CommandResult = Promise<Result<number, AppError>>;
 
@@ -32,6 +35,7 @@ const FILE_FLAG = {
   help: "Save the backup to FILE (default: its name, in the current directory)",
 };
 const KEY_FLAG = { name: "key", value: "FILE", help: "Decrypt with this age key file (default: your backup key)" };
+const VOLUMES_FLAG = { name: "volumes", help: "Instead, have node ADDR read and verify all copies of its volumes" };
 const SENDER_FLAG = {
   name: "sender",
   value: "NAME",
@@ -80,14 +84,16 @@ export const backupCommands: readonly CctlCommand[] = [
   },
   {
     words: ["backup", "check"],
-    operands: "FILE",
+    operands: "FILE|ADDR",
     summary: "Decrypt and verify a backup file offline, and show its contents",
     example: "cctl backup check node1.tar.age",
-    flags: [KEY_FLAG],
+    flags: [KEY_FLAG, VOLUMES_FLAG],
     isStoreOptional: true,
-    async run(context, { positionals: [file = ""], flags }) {
+    async run(context, { positionals: [target = ""], flags }) {
       const key = await readBackupKey(context, flags.get("key"));
-      return key.ok ? printBackup(context, await verifyBackup(context, file, key.value)) : key;
+      if (!key.ok) return key;
+      if (flags.has("volumes")) return checkVolumeCopies(context, target, key.value);
+      return printBackup(context, await verifyBackup(context, target, key.value));
     },
   },
   {
@@ -109,13 +115,27 @@ async function printKey(context: CctlContext): CommandResult {
   return ok(cctlExitCodes.done);
 }
 
+/** Backs up the control plane and then the volumes. A failure of one does not prevent the other. */
 async function runScheduled(context: CctlContext, { positionals: [node = ""] }: ParsedArguments): CommandResult {
   const client = await createNodeClient(context, node);
-  const name = client.ok ? await createBackup(context, client.value, { scheduled: true }) : client;
-  if (!name.ok) return name;
-  if (context.output === "text")
+  if (!client.ok) return client;
+  const isText = context.output === "text";
+  const name = await createBackup(context, client.value, { scheduled: true });
+  if (!name.ok && (context.io.signal.aborted || name.error.code === "unreachable")) return name;
+  if (name.ok && isText)
     context.io.out(`backup ${escapeControlChars(name.value)} was stored and verified by reading it back\n`);
-  else printJsonOrYaml(context, { name: name.value });
+  const copied = await backUpVolumesIfScheduled(context, client.value);
+  if (copied?.ok === true && isText) context.io.out(formatVolumeTable(copied.value, context.clock.nowMs()));
+  if (!name.ok && (copied === undefined || name.error.code !== "not-a-controller")) {
+    if (copied?.ok !== false || copied.error.code === name.error.code) return name;
+    return err({ ...name.error, details: [...(name.error.details ?? []), formatErrorOnOneLine(copied.error)] });
+  }
+  if (copied?.ok === false) return copied;
+  if (!isText)
+    printJsonOrYaml(context, {
+      ...(name.ok && { name: name.value }),
+      ...(copied && { volumes: copied.value.volumes }),
+    });
   return ok(cctlExitCodes.done);
 }
 

@@ -36,6 +36,7 @@ import {
   type TreeSize,
 } from "./tree.ts";
 import { formatWrittenDocument, writeTree } from "./write.ts";
+import { withWorkerBackup } from "./worker-backup.ts";
 
 export { isClusterFile } from "./detect.ts";
 
@@ -219,7 +220,9 @@ function mergeMachines(
   const trees = getTreeItems(getTree(file, "machines"));
   return outline.machines.map(({ name, role, address, mac }, index) => {
     const own = blockOf(trees[index], "document");
-    const fields = mergeBlocks(role === "worker" ? workers : controllers, own, report);
+    const merged = mergeBlocks(role === "worker" ? workers : controllers, own, report);
+    const fields =
+      role === "worker" ? withWorkerBackup(merged, blockOf(file, "all"), [blockOf(file, "workers"), own]) : merged;
     const fixedMeshAddress = mesh && findMeshAddress(fields, mesh);
     return {
       index,

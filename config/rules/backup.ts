@@ -2,6 +2,7 @@ import { MAX_AGE_RECIPIENTS } from "../age-key.ts";
 import { parseIp } from "../ip.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import { s3ValidationMessages } from "../messages/s3.ts";
+import { volumeBackupValidationMessages } from "../messages/volume-backup.ts";
 import { isDnsName } from "../names.ts";
 import { MAX_BACKUP_SENDERS } from "../schema/backup-store.ts";
 import {
@@ -11,6 +12,7 @@ import {
   type ValidationRuleContext,
   checkUniqueNames,
 } from "./rule.ts";
+import { validateVolumeBackupConfig } from "./volume-backup.ts";
 
 const FIELDS = ["recipients", "schedule", "path", "s3", "receiver", "volumes", "keep"];
 const S3 = ["backup", "s3"];
@@ -26,7 +28,8 @@ export function validateBackupConfig(context: ValidationRuleContext): void {
     return;
   }
   if (role === "worker" && !context.given(["backup", "volumes"]))
-    return context.report(["backup"], crossFieldValidationMessages.notOnWorker("backup"));
+    return context.report(["backup"], volumeBackupValidationMessages.workerWithoutVolumes());
+  validateVolumeBackupConfig(context);
   const count = backup.recipients?.length ?? 0;
   // This is only a warning, because documents written before backups were implemented have no recipients and must stay
   // valid.

@@ -121,3 +121,20 @@ groups:
         annotations:
           summary: The scheduled backup has failed or is overdue
           description: Run `cctl status` for the cause and the fix.
+
+      - alert: CoriumVolumeBackupFailing
+        expr: corium_volume_backup_ok == 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The backup of the volumes has failed, is overdue or is damaged
+          description: Run `cctl volume list NODE` for the cause and the fix.
+
+      # A new volume has no copy until the next run. Raise both times if you back up less often than daily.
+      - alert: CoriumVolumeNotBackedUp
+        expr: time() - corium_volume_backup_timestamp_seconds > 26 * 3600
+        for: 26h
+        labels: { severity: warning }
+        annotations:
+          summary: Volume {{ $labels.volume }} has no recent backup
+          description: Run `cctl volume list NODE` for the cause and the fix.

@@ -38,6 +38,7 @@ const DISK_HEALTH_UNIT = "corium-disk-care.service";
 /** These units may wait for hours, and would then write into the erased state. */
 const WAITING_UNITS = [
   "corium-backup.service",
+  "corium-volume-backup.service",
   "corium-upgrade.service",
   "corium-upgrade-finish.service",
   "corium-upgrade-grant.service",

@@ -68,7 +68,7 @@ interface HeldSpace {
   readonly heldBytes?: number;
 }
 
-const computeMarginBytes = (sizeBytes: number, { heldBytes = 0 }: HeldSpace): number =>
+export const computeMarginBytes = (sizeBytes: number, { heldBytes = 0 }: HeldSpace): number =>
   Math.max(0, Math.floor(Math.min(sizeBytes / 10, GIB)) - heldBytes);
 
 /**

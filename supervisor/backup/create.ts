@@ -95,7 +95,7 @@ export async function planBackup(
   }
   const { role, backup } = document;
   if (role === "worker")
-    return fail("not-a-controller", "a worker has nothing to back up; run the backup on a controller");
+    return fail("not-a-controller", "a worker has no control plane to back up; run the backup on a controller");
   if (isScheduled && backup === undefined) {
     return fail("not-scheduled", "scheduled backups are not enabled in the document", {
       hint: "set backup.enabled: true",

@@ -15,6 +15,8 @@ import { removeStaleBackupStaging } from "./staging-cleanup.ts";
 import { type BackupPlan, executeBackupPlan, planBackup, listBackupSteps } from "./create.ts";
 import type { BackupDependencies } from "./model.ts";
 import { recordBackupFailure } from "./records.ts";
+import { requestVolumeTask } from "./volume-requests.ts";
+import { createCurrentDocumentReader } from "../node/current-document.ts";
 
 /** How long a scheduled backup waits for other operations to finish and for k0s to start. */
 export const SCHEDULED_BACKUP_MAX_WAIT_MS = 60 * 60_000;
@@ -42,13 +44,30 @@ const failedEvent = (error: AppError) =>
   ({ kind: "backup-failed", severity: "error", message: `the backup failed: ${formatErrorOnOneLine(error)}` }) as const;
 
 /**
- * Runs the backup that the timer triggers. It waits for k0s, because a node that was powered off catches up on a missed
- * backup at boot, before k0s responds.
+ * Runs the backups that the timer triggers. The volumes come second, so that every claim in the cluster backup gets a
+ * copy. They are copied whatever became of that backup, by another unit that this one does not wait for.
  */
 export async function runScheduledBackup(
   ports: BackupDependencies,
   signal: AbortSignal,
 ): Promise<Result<void, AppError>> {
+  const document = createCurrentDocumentReader(ports.state)()?.document;
+  if (document?.backup?.volumes === undefined) return backUpControlPlane(ports, signal);
+  let cluster: Result<void, AppError> = ok(undefined);
+  let volumes: Result<unknown, AppError> = ok(undefined);
+  try {
+    if (document.role !== "worker") cluster = await backUpControlPlane(ports, signal);
+  } finally {
+    if (!signal.aborted) volumes = await requestVolumeTask(ports.host, "backup");
+  }
+  return volumes.ok ? cluster : volumes;
+}
+
+/**
+ * Backs up the control plane. It waits for k0s, because a node that was powered off catches up on a missed
+ * backup at boot, before k0s responds.
+ */
+async function backUpControlPlane(ports: BackupDependencies, signal: AbortSignal): Promise<Result<void, AppError>> {
   const { host, state } = ports;
   // Mark interrupted backups as failed here, because the daemon does so only when it starts and it may be disabled.
   for (const { id } of listInterruptedOperations(state).filter(({ kind }) => kind === "backup")) {

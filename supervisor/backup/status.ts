@@ -7,18 +7,26 @@ import { type BackupDependencies, NO_BACKUP_KEY_ERROR } from "./model.ts";
 import { readScheduledBackupRecord } from "./records.ts";
 
 /** This grace period is longer than a scheduled backup can wait for other operations and then take to run. */
-const OVERDUE_GRACE_MS = 2 * 60 * 60_000;
+export const OVERDUE_GRACE_MS = 2 * 60 * 60_000;
 
 const stripMilliseconds = (at: string): string => at.replace(/\.\d+Z$/, "Z");
 
-/** Returns a function that reads the backup status. That function rejects if the next due time cannot be determined. */
-export function createBackupStatusReader({ host, state, paths }: Pick<BackupDependencies, "host" | "state" | "paths">) {
+export const NO_FUTURE_RUN =
+  "the backup schedule has no future run time; correct backup.schedule and apply the document";
+
+export type BackupStatusDependencies = Pick<BackupDependencies, "host" | "state" | "paths">;
+
+/**
+ * Returns a function that asks systemd, which runs the timer, when the backup after the one at `lastMs` is due. The
+ * result is cached until the next backup, and is undefined if the schedule never fires again.
+ */
+export function createDueTimeReader({ host, state, paths }: BackupStatusDependencies) {
   let cached: { readonly question: string; readonly due: string | undefined } | undefined;
-  /**
-   * Asks systemd, which runs the timer, when the next backup is due. The result is cached until the next backup.
-   * Returns undefined if the schedule never fires again.
-   */
-  async function findNextDueTime(schedule: string, sinceMs: number): Promise<string | undefined> {
+  return async (schedule: string, lastMs: number): Promise<string | undefined> => {
+    // The modification time of the persisted timer file shows when the schedule last changed.
+    const timer = await host.files.stat(BACKUP_TIMER_PATH.replace("/etc", paths.keptEtc));
+    const scheduledMs = (timer.ok ? timer.value?.mtimeMs : undefined) ?? state.baseline.get()?.atMs ?? 0;
+    const sinceMs = Math.max(scheduledMs, lastMs);
     const argv = ["systemd-analyze", "calendar", `--base-time=@${Math.floor(sinceMs / 1000)}`, "--", schedule];
     const question = argv.join(" ");
     if (cached?.question === question) return cached.due;
@@ -27,27 +35,29 @@ export function createBackupStatusReader({ host, state, paths }: Pick<BackupDepe
     const [, day, time] = /Next elapse:[^]*?(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d) UTC/.exec(stdout) ?? [];
     cached = { question, due: day === undefined ? undefined : `${day}T${time}Z` };
     return cached.due;
-  }
+  };
+}
 
+/** Returns a function that reads the backup status. That function rejects if the next due time cannot be determined. */
+export function createBackupStatusReader(ports: BackupStatusDependencies) {
+  const { host, state } = ports;
+  const readDueTime = createDueTimeReader(ports);
   return async (document: Document | undefined): Promise<BackupStanding | undefined> => {
     const baseline = state.baseline.get();
-    if (document?.backup === undefined || baseline === undefined) return undefined;
+    if (document?.backup === undefined || document.role === "worker" || baseline === undefined) return undefined;
     const { schedule, recipients } = document.backup;
     const { good, failed } = readScheduledBackupRecord(state);
     const status = { schedule, ...(good && { good }) };
     if (usableAgeRecipients(recipients).length === 0) {
       return { ...status, problem: `${NO_BACKUP_KEY_ERROR.message}; ${NO_BACKUP_KEY_ERROR.hint}` };
     }
-    // The modification time of the persisted timer file shows when the schedule last changed.
-    const timer = await host.files.stat(BACKUP_TIMER_PATH.replace("/etc", paths.keptEtc));
-    const scheduledMs = (timer.ok ? timer.value?.mtimeMs : undefined) ?? baseline.atMs;
-    const due = await findNextDueTime(schedule, Math.max(scheduledMs, good === undefined ? 0 : Date.parse(good.at)));
+    const due = await readDueTime(schedule, good === undefined ? 0 : Date.parse(good.at));
     const isOverdue = due !== undefined && host.clock.nowMs() > Date.parse(due) + OVERDUE_GRACE_MS;
     const overdue = isOverdue ? `the backup due at ${due} was not created` : undefined;
     if (due === undefined && failed === undefined) {
       return {
         ...status,
-        problem: "the backup schedule has no future run time; correct backup.schedule and apply the document",
+        problem: NO_FUTURE_RUN,
       };
     }
     const problem =

@@ -9,7 +9,7 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 import type { ResticRepository } from "../../restic/model.ts";
 import { listBackupDirectory, resolveBucketSettings } from "../backup/destinations.ts";
 import { REMOTE_BACKUP_REQUEST_TIMEOUT_MS as TIMEOUT_MS } from "../backup/model.ts";
-import type { RepositoryDependencies } from "./model.ts";
+import { type RepositoryDependencies, VOLUMES_NOT_SCHEDULED } from "./model.ts";
 
 /** File names are relative to `location`. */
 export interface VolumeDestination extends Pick<ResticRepository, "location" | "options" | "env"> {
@@ -45,11 +45,7 @@ export async function openVolumeDestination(
   document: Document,
 ): Promise<Result<VolumeDestination, AppError>> {
   const location = volumeDestinationLocation(document);
-  if (location === undefined) {
-    return fail("not-scheduled", "the node's document does not back up volumes", {
-      hint: "add backup.volumes to the document and apply it",
-    });
-  }
+  if (location === undefined) return VOLUMES_NOT_SCHEDULED;
   const s3 = document.backup?.s3;
   if (s3 === undefined || location.startsWith("/")) return ok(openDirectory(ports, document, location));
   const settings = await resolveBucketSettings(ports, document, s3);

@@ -1,6 +1,10 @@
 /** Defines the layout of a destination for volume backups, and the tags that say what a snapshot holds. */
+import type { Document } from "../../config/document.ts";
+import { fail } from "../../lib/core/app-error.ts";
 import type { Host, S3BucketOpener } from "../../lib/core/ports.ts";
 import type { ResticSnapshot } from "../../restic/model.ts";
+import type { AppliedConfigBaseline } from "../../state/model.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
 /** restic's cache and temporary files are on the data partition, because the state partition is too small for them. */
 export const RESTIC_WORK_DIRECTORY = "/var/corium/restic";
@@ -14,6 +18,28 @@ export interface RepositoryDependencies {
   /** Replaces `RESTIC_WORK_DIRECTORY`. */
   readonly workDirectory?: string;
 }
+
+export interface VolumeTaskDependencies extends RepositoryDependencies {
+  readonly state: NodeStateStore;
+  readonly signal: AbortSignal;
+}
+
+export interface VolumeTaskPlan {
+  readonly baseline: AppliedConfigBaseline;
+  readonly document: Document;
+  /** The destination in restic's notation. */
+  readonly location: string;
+  readonly settings: { readonly consistency: CopyConsistency; readonly maxPauseSeconds: number; readonly keep: number };
+}
+
+/** A running backup or check. */
+export interface VolumeTask extends VolumeTaskDependencies, VolumeTaskPlan {
+  readonly id: string;
+}
+
+export const VOLUMES_NOT_SCHEDULED = fail("not-scheduled", "the node's document does not back up volumes", {
+  hint: "add backup.volumes to the document and apply it",
+});
 
 export const PASSWORD_FILE_PREFIX = "password-";
 

@@ -1,0 +1,65 @@
+/** API types for the backups of volumes. */
+
+/** A complete copy of a volume or directory. */
+export interface VolumeCopy {
+  /** The ID of the restic snapshot. */
+  readonly snapshot: string;
+  readonly at: string;
+  readonly sizeBytes: number;
+  /** With `paused`, the copy is from one point in time. */
+  readonly consistency: "live" | "paused";
+}
+
+export interface BackedUpVolume {
+  /** `NAMESPACE/CLAIM`, or an entry of `backup.volumes.directories`. */
+  readonly name: string;
+  readonly path: string;
+  /** The last good copy in this node's repository. Absent if there is none. */
+  readonly good?: VolumeCopy;
+  /** How long the last run paused the pods. */
+  readonly pausedMs?: number;
+  /** True if the last run found no files, and therefore made no copy. */
+  readonly isEmpty?: boolean;
+  /** Why the last run failed to copy it. */
+  readonly problem?: string;
+}
+
+/** A finished backup or check. */
+export interface VolumeBackupOutcome {
+  readonly id: string;
+  /** When it started. */
+  readonly at: string;
+  /** Present if it failed. */
+  readonly problem?: string;
+}
+
+/** The node's volumes and their backups, as `volumeBackup` in `GET /v1/node`. */
+export interface VolumeBackupStatus {
+  /** Absent if the node's document does not back up volumes. */
+  readonly schedule?: string;
+  /** The node's repository in restic's notation, once it exists. */
+  readonly repository?: string;
+  /** The public keys to which the repository's password was last encrypted. */
+  readonly recipients?: readonly string[];
+  readonly volumes: readonly BackedUpVolume[];
+  readonly lastBackup?: VolumeBackupOutcome;
+  readonly lastCheck?: VolumeBackupOutcome;
+  /** Present if the last backup failed, one is overdue, a check found damage, or the volumes cannot be listed. */
+  readonly problem?: string;
+}
+
+/** The response of `GET /v1/volume-backup`. */
+export interface VolumeBackupAnswer extends VolumeBackupStatus {
+  /** True while a backup or a check runs. */
+  readonly isRunning: boolean;
+}
+
+/** The request body of `POST /v1/volume-backup`. */
+export interface VolumeBackupBody {
+  readonly task: "backup" | "check";
+}
+
+export interface VolumeBackupStarted {
+  /** When the task has finished, `lastBackup` or `lastCheck` has this ID. */
+  readonly id: string;
+}

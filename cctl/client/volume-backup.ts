@@ -1,0 +1,67 @@
+/** Starts a backup or a check of a node's volumes, and waits for it. */
+import type { VolumeBackupAnswer, VolumeBackupBody } from "../../api/volume-backup.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
+import { choosePauseMs } from "../../lib/wait/poll.ts";
+import type { CctlContext } from "../cli/context.ts";
+import type { NodeClient } from "./client.ts";
+import { createProgressLine, MAX_NODE_POLL_INTERVAL_MS } from "./follow.ts";
+import { reconnectIntervalMs, reconnectTimeoutMs } from "./read-stream.ts";
+
+type Task = VolumeBackupBody["task"];
+type TaskResult = Promise<Result<VolumeBackupAnswer, AppError>>;
+
+export const explainMissingRoute = (client: NodeClient, error: AppError): Result<never, AppError> =>
+  error.code === "http-404"
+    ? fail("too-old", `the release on ${client.label} has no volumes`, { hint: "upgrade the node with `cctl upgrade`" })
+    : err(error);
+
+/** Returns the status after the task, or an error if the task failed or was interrupted. */
+export async function runVolumeTaskOnNode(context: CctlContext, client: NodeClient, task: Task): TaskResult {
+  const started = await client.post("/v1/volume-backup", { task });
+  if (!started.ok) return explainMissingRoute(client, started.error);
+  const show = createProgressLine(context);
+  const onPoll = (): void => show(task === "backup" ? "copying the volumes" : "reading and verifying all copies");
+  return waitForTask(context, client, { task, id: started.value.json.id, onPoll }).finally(() => show(undefined));
+}
+
+/** Returns undefined if the node's document or release does not back up volumes. */
+export async function backUpVolumesIfScheduled(
+  context: CctlContext,
+  client: NodeClient,
+): Promise<Awaited<TaskResult> | undefined> {
+  const status = await client.get("/v1/volume-backup");
+  if (!status.ok) return status.error.code === "http-404" ? undefined : status;
+  return status.value.json.schedule === undefined ? undefined : runVolumeTaskOnNode(context, client, "backup");
+}
+
+async function waitForTask(
+  { clock, io }: CctlContext,
+  client: NodeClient,
+  { task, id, onPoll }: { readonly task: Task; readonly id: string; readonly onPoll: () => void },
+): TaskResult {
+  const hint = `see \`cctl volume list ${client.name}\` and \`cctl events ${client.name}\``;
+  let respondedAtMs = clock.monotonicMs();
+  while (!io.signal.aborted) {
+    onPoll();
+    const sentAtMs = clock.monotonicMs();
+    const response = await client.get("/v1/volume-backup");
+    if (io.signal.aborted) break;
+    if (response.ok) {
+      respondedAtMs = clock.monotonicMs();
+      const status = response.value.json;
+      const outcome = task === "backup" ? status.lastBackup : status.lastCheck;
+      if (outcome?.id === id)
+        return outcome.problem === undefined
+          ? ok(status)
+          : fail("backup", `the volume ${task} failed: ${outcome.problem}`);
+      if (!status.isRunning)
+        return fail("stopped", `the volume ${task} was interrupted on the node`, { hint: `${hint}, then try again` });
+    } else if (response.error.code !== "unreachable" || sentAtMs - respondedAtMs > reconnectTimeoutMs) {
+      return fail(response.error.code, `failed to follow the volume ${task}`, { cause: response.error, hint });
+    }
+    const pauseMs = choosePauseMs(clock.monotonicMs() - sentAtMs, reconnectIntervalMs, MAX_NODE_POLL_INTERVAL_MS);
+    await clock.sleep(pauseMs, io.signal);
+  }
+  return fail("interrupted", `stopped watching; the volume ${task} continues on the node`, { hint });
+}

@@ -1,0 +1,58 @@
+/** Formats volumes and their copies as text. All values come from a node, so they must be escaped. */
+import type { BackedUpVolume, VolumeBackupAnswer, VolumeBackupStatus } from "../../api/volume-backup.ts";
+import { formatSize } from "../../lib/core/size.ts";
+import { formatTimestamp } from "./lists.ts";
+import { escapeControlChars, formatAlignedTable, formatShortDuration } from "./printable.ts";
+
+const MAX_NAMES_IN_STATUS = 5;
+
+function formatCells({ name, good, pausedMs, isEmpty, problem }: BackedUpVolume, nowMs: number): readonly string[] {
+  const pause = pausedMs ? `copied, paused for ${(pausedMs / 1000).toFixed(1)} s` : "copied";
+  const lastRun = problem !== undefined ? "failed" : isEmpty === true ? "empty, not copied" : good ? pause : "-";
+  if (good === undefined) return [name, "none", "-", "-", lastRun];
+  const age = formatShortDuration(Math.max(0, Math.round((nowMs - Date.parse(good.at)) / 1000)));
+  return [name, `${age} ago`, formatSize(good.sizeBytes), good.consistency, lastRun];
+}
+
+export function formatVolumeTable({ volumes }: VolumeBackupStatus, nowMs: number): string {
+  if (volumes.length === 0) return "no volumes\n";
+  const rows = volumes.map((volume) => formatCells(volume, nowMs));
+  return formatAlignedTable(["VOLUME", "LAST GOOD COPY", "SIZE", "CONSISTENCY", "LAST RUN"], rows);
+}
+
+export function formatVolumeList(status: VolumeBackupAnswer, nowMs: number): string {
+  const { volumes, schedule, repository, lastCheck, problem, isRunning } = status;
+  const failures = volumes.flatMap((each) => (each.problem === undefined ? [] : [`${each.name}: ${each.problem}`]));
+  const notes = [
+    repository && `repository: ${repository}`,
+    lastCheck && `last check: ${formatTimestamp(Date.parse(lastCheck.at))}, ${lastCheck.problem ? "failed" : "passed"}`,
+    isRunning && "a backup or check is running",
+    schedule === undefined &&
+      volumes.length > 0 &&
+      "these volumes are not backed up; add backup.volumes to the document",
+    problem,
+    ...failures.filter((failure) => problem?.includes(failure) !== true),
+  ];
+  const table = volumes.length === 0 && problem !== undefined ? "" : formatVolumeTable(status, nowMs);
+  return table + notes.map((note) => (note ? `${escapeControlChars(note)}\n` : "")).join("");
+}
+
+/** Formats the row of `cctl status`, or returns false if there are no volumes. Problems appear among the health checks. */
+export function formatVolumeBackupStatus(status: VolumeBackupStatus | undefined): string | false {
+  if (status === undefined || status.volumes.length === 0) return false;
+  const listNames = (names: readonly string[]): string =>
+    names.slice(0, MAX_NAMES_IN_STATUS).join(", ") +
+    (names.length > MAX_NAMES_IN_STATUS ? ` and ${names.length - MAX_NAMES_IN_STATUS} more` : "");
+  const copied = status.volumes
+    .flatMap(({ name, good }) => (good === undefined ? [] : [{ name, atMs: Date.parse(good.at) }]))
+    .toSorted((a, b) => a.atMs - b.atMs)
+    .map(({ name, atMs }) => `${name} ${formatTimestamp(atMs)}`);
+  const uncopied = status.volumes.flatMap(({ name, good, isEmpty }) =>
+    good ? [] : isEmpty ? `${name} (empty)` : name,
+  );
+  const parts = [
+    uncopied.length > 0 && `no backup of ${listNames(uncopied)}`,
+    copied.length > 0 && `last backup of ${listNames(copied)}`,
+  ];
+  return escapeControlChars(parts.filter(Boolean).join("; "));
+}

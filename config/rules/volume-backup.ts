@@ -1,0 +1,69 @@
+import { RESERVED_STATE_DIR_ENTRIES } from "../../lib/core/paths.ts";
+import type { ValidationProblem } from "../messages/codes.ts";
+import { volumeBackupValidationMessages as messages } from "../messages/volume-backup.ts";
+import { DEFAULT_VOLUMES_PATH } from "../schema/volumes.ts";
+import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
+
+const BLOCK = ["backup", "volumes"];
+const STATE_DIRECTORY = "/var/lib/corium";
+
+/** A node can read its own volume backups, so these directories go only into the age-encrypted cluster backup. */
+const SYSTEM_DIRECTORIES: readonly string[] = [
+  "/var/lib/k0s",
+  "/var/lib/kubelet",
+  "/var/lib/cloud",
+  "/var/lib/iscsi",
+  "/var/corium",
+  "/var/run",
+  STATE_DIRECTORY,
+  ...RESERVED_STATE_DIR_ENTRIES.map((name) => `${STATE_DIRECTORY}/${name}`),
+];
+
+const isWithin = (path: string, directory: string): boolean => `${path}/`.startsWith(`${directory}/`);
+const overlaps = (a: string, b: string): boolean => isWithin(a, b) || isWithin(b, a);
+
+function findPathProblem({ draft }: ValidationRuleContext, path: string): ValidationProblem | undefined {
+  // A data disk may be mounted below the state directory.
+  const isOnOwnDisk = [...(draft.disks ?? []), ...(draft.raid ?? []), ...(draft.luks ?? [])].some(
+    (entry) => entry?.mountPoint?.startsWith(`${STATE_DIRECTORY}/`) === true && isWithin(path, entry.mountPoint),
+  );
+  const reserved = SYSTEM_DIRECTORIES.find(
+    (each) => overlaps(path, each) && !(isOnOwnDisk && each === STATE_DIRECTORY),
+  );
+  if (reserved !== undefined) return messages.systemDirectory(path, reserved);
+  return /^\/(var|srv|mnt|opt)\//.test(path) ? undefined : messages.notOnDataDisk(path);
+}
+
+export function validateVolumeBackupConfig(context: ValidationRuleContext): void {
+  const { backup, role, volumes } = context.draft;
+  if (backup?.volumes === undefined) return;
+  for (const field of role === "worker" ? ["path", "receiver"] : []) {
+    if (context.given(["backup", field])) context.report(["backup", field], messages.unusedOnWorker(field));
+  }
+  const { directories = [] } = backup.volumes;
+  if (directories.length === 0 && !context.given(["volumes"]) && context.isValidAt(BLOCK))
+    context.report(BLOCK, messages.nothingToCopy());
+  const sources = volumes === undefined ? [] : [volumes.path ?? DEFAULT_VOLUMES_PATH];
+  for (const [index, directory] of definedEntriesWithIndex(directories)) {
+    const other = sources.find((source) => overlaps(source, directory));
+    const found = findPathProblem(context, directory) ?? (other && messages.alreadyCopied(directory, other));
+    if (found) context.report([...BLOCK, "directories", index], found);
+    else sources.push(directory);
+  }
+  checkDestination(context, sources);
+}
+
+function checkDestination(context: ValidationRuleContext, sources: readonly string[]): void {
+  const { volumes, s3 } = context.draft.backup ?? {};
+  const field = [...BLOCK, "path"];
+  if (volumes?.path !== undefined) {
+    const destination = `${volumes.path}/volumes`;
+    const source = sources.find((each) => overlaps(each, destination));
+    const found = findPathProblem(context, volumes.path) ?? (source && messages.copiesItself(destination, source));
+    if (found) context.report(field, found);
+  }
+  if (context.given(field)) return;
+  if (!context.given(["backup", "s3"])) context.report(field, messages.noDestination());
+  else if (s3?.endpoint !== undefined && /[^/]/.test(new URL(s3.endpoint).pathname))
+    context.report(["backup", "s3", "endpoint"], messages.endpointWithPath());
+}

@@ -1,0 +1,38 @@
+/** Passes tasks to the unit that backs up volumes. systemd runs it once at a time, so a repository has one writer. */
+import type { VolumeBackupBody } from "../../api/volume-backup.ts";
+import { isUnitActiveOrStarting } from "../../k0s/service/control.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+
+export const VOLUME_BACKUP_UNIT = "corium-volume-backup.service";
+const REQUEST_DIRECTORY = "/run/corium/volume-backup";
+
+export interface VolumeTaskRequest extends VolumeBackupBody {
+  readonly id: string;
+}
+
+/** Returns the task's ID without waiting for it. If the unit is busy, the task runs next. */
+export async function requestVolumeTask(host: Host, task: VolumeBackupBody["task"]): Promise<Result<string, AppError>> {
+  const id = host.random.uuid();
+  const written = await host.files.write(`${REQUEST_DIRECTORY}/${task}`, id, { mode: 0o600 });
+  const started = written.ok ? await host.systemd.start(VOLUME_BACKUP_UNIT) : written;
+  return started.ok ? ok(id) : started;
+}
+
+/** Removes the next request and returns it. */
+export async function takeVolumeTask({ files }: Host): Promise<Result<VolumeTaskRequest | undefined, AppError>> {
+  for (const task of ["backup", "check"] as const) {
+    const id = await files.readText(`${REQUEST_DIRECTORY}/${task}`);
+    if (!id.ok && id.error.code === "ENOENT") continue;
+    if (!id.ok) return id;
+    const removed = await files.remove(`${REQUEST_DIRECTORY}/${task}`);
+    return removed.ok ? ok({ task, id: id.value }) : removed;
+  }
+  return ok(undefined);
+}
+
+export async function isVolumeTaskRunning({ systemd }: Host): Promise<Result<boolean, AppError>> {
+  const status = await systemd.status(VOLUME_BACKUP_UNIT);
+  return status.ok ? ok(isUnitActiveOrStarting(status.value)) : status;
+}

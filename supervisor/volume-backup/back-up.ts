@@ -1,0 +1,175 @@
+/** Backs up all of a node's volumes and named directories, records their copies, and deletes the expired ones. */
+import type { BackedUpVolume } from "../../api/volume-backup.ts";
+import { K0S_DATA_DIR } from "../../k0s/paths.ts";
+import { computeClusterId } from "../../lib/archive/cluster-id.ts";
+import { type AppError, appError, fail, formatErrorOnOneLine, hasErrorCode } from "../../lib/core/app-error.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
+import { formatSize } from "../../lib/core/size.ts";
+import { forgetSnapshots, listSnapshots, pruneWithoutRepacking } from "../../restic/calls.ts";
+import type { ResticSnapshot } from "../../restic/model.ts";
+import { computeMarginBytes } from "../backup/check-space.ts";
+import { type CopyOutcome, copySource } from "./copy-source.ts";
+import { runGuarded } from "./guard.ts";
+import { repositoryDirectoryName, selectGoodCopies, sourceTag, type VolumeTask } from "./model.ts";
+import { type OwnRepository, prepareOwnRepository, removeStaleLocks } from "./own-repository.ts";
+import { readVolumeBackupRecord, updateVolumeBackupRecord } from "./records.ts";
+import { selectExpiredSnapshots, sortRunFirst } from "./retention.ts";
+import { type BackupSource, checkSourcePath, listBackupSources } from "./sources.ts";
+
+/** A container that starts during a pause spoils the copy, which is likely soon after a boot or a rollout. */
+const RETRY_DELAY_MS = 20_000;
+
+interface Attempt extends BackupSource {
+  readonly result: Result<CopyOutcome, AppError>;
+}
+
+const runTagOf = ({ id }: VolumeTask): string => `run=${id.slice(-12)}`;
+
+/** Returns a message for the event. A volume that fails does not keep the others from being copied. */
+export async function backUpVolumes(task: VolumeTask): Promise<Result<string, AppError>> {
+  const { host, state, location } = task;
+  const { sources, error } = await listBackupSources(host, task.document);
+  if (sources.length === 0 && readVolumeBackupRecord(state, location).repository === undefined)
+    return error === undefined ? ok("this node has no volumes to back up") : err(error);
+  const own = await prepareOwnRepository(task);
+  if (!own.ok) return own;
+  const attempts = await copyAll(task, own.value, sources);
+  if (!attempts.ok) return attempts;
+  const snapshots = await listSnapshots(host, own.value.restic);
+  if (!snapshots.ok) return snapshots;
+  const volumes = attempts.value.map((attempt) => describeAttempt(attempt, snapshots.value, runTagOf(task)));
+  const { volumes: earlier = [], damage } = readVolumeBackupRecord(state, location);
+  const unlisted = error === undefined ? [] : earlier.filter(({ name, path }) => name !== path);
+  updateVolumeBackupRecord(state, location, { volumes: [...unlisted, ...volumes] });
+  // New snapshots reuse stored data, so in a damaged repository an older one may be the only one that is intact.
+  if (damage !== undefined) return fail("damaged", `the new copies may be unusable: ${damage}`);
+  const pruned = await deleteExpired(task, own.value, attempts.value, snapshots.value);
+  if (error !== undefined) return err(error);
+  const [failed, ...others] = volumes.filter(({ problem }) => problem !== undefined);
+  if (failed !== undefined) {
+    const details = others.length === 0 ? [] : [`${others.length} more failed, see \`cctl volume list NODE\``];
+    return fail("backup", `${failed.name}: ${failed.problem}`, { details });
+  }
+  if (!pruned.ok)
+    return fail("backup-retention", "the volumes were copied, but deleting older copies failed", {
+      cause: pruned.error,
+    });
+  const empty = volumes.filter(({ isEmpty }) => isEmpty).map(({ name }) => name);
+  const skipped = empty.length === 0 ? "" : `; empty and not copied: ${empty.join(", ")}`;
+  return ok(`copied ${volumes.length - empty.length} of ${volumes.length} volumes to ${location}${skipped}`);
+}
+
+async function copyAll(
+  task: VolumeTask,
+  own: OwnRepository,
+  sources: readonly BackupSource[],
+): Promise<Result<readonly Attempt[], AppError>> {
+  const { host } = task;
+  const authority = await host.files.readText(`${K0S_DATA_DIR}/pki/ca.crt`);
+  const tags = [runTagOf(task), ...(authority.ok ? [`cluster=${computeClusterId(authority.value)}`] : [])];
+  const attempts: Attempt[] = [];
+  for (const source of sources) {
+    let result = await copyOne(task, own, source, tags);
+    if (!result.ok && result.error.code === "containerd") {
+      await host.clock.sleep(RETRY_DELAY_MS, task.signal);
+      result = await copyOne(task, own, source, tags);
+    }
+    if (!result.ok && (task.signal.aborted || hasErrorCode(result.error, "unreachable", "locked", "wrong-key")))
+      return result;
+    // A claim may be deleted while the run is in progress.
+    const stat = await host.files.stat(source.path, { noFollow: true });
+    const isDeleted = stat.ok && stat.value === null && source.source.kind === "volume";
+    if (!isDeleted || (await listBackupSources(host, task.document)).error) attempts.push({ ...source, result });
+  }
+  return ok(attempts);
+}
+
+async function copyOne(
+  task: VolumeTask,
+  own: OwnRepository,
+  { source, path }: BackupSource,
+  tags: readonly string[],
+): Promise<Attempt["result"]> {
+  const { host, document, settings } = task;
+  const unlocked = await removeStaleLocks(host, own);
+  if (!unlocked.ok) return unlocked;
+  const parent = settings.consistency === "paused" ? await findPausedParent(task, own, path) : ok(undefined);
+  if (!parent.ok) return parent;
+  const request = {
+    parent: parent.value,
+    source,
+    path,
+    tags,
+    hostname: task.baseline.hostname,
+    consistency: settings.consistency,
+    maxPauseMs: settings.maxPauseSeconds * 1000,
+    checkPath: () => checkSourcePath(host, document, path),
+  };
+  return runGuarded(
+    host.clock,
+    () => findSpaceShortage(task),
+    (isFull) => copySource(host, { ...own.restic, signal: AbortSignal.any([isFull, task.signal]) }, request),
+  );
+}
+
+/** Any snapshot but a good paused one may hold a file that then changed through mmap without getting new times. */
+async function findPausedParent(
+  { state, location }: VolumeTask,
+  own: OwnRepository,
+  path: string,
+): Promise<Result<string | null, AppError>> {
+  const good = readVolumeBackupRecord(state, location).volumes?.find((volume) => volume.path === path)?.good;
+  if (good?.consistency !== "paused") return ok(null);
+  const files = await own.destination.list(`${repositoryDirectoryName(own.name)}/snapshots/${good.snapshot}`);
+  return files.ok ? ok(files.value.length > 0 ? good.snapshot : null) : files;
+}
+
+/** A local destination may share its filesystem with applications or the datastore, so a copy must not fill it. */
+async function findSpaceShortage({ host, location }: VolumeTask): Promise<AppError | undefined> {
+  if (!location.startsWith("/")) return undefined;
+  const space = await host.large.statFilesystem(location);
+  if (!space.ok) return space.error;
+  const marginBytes = computeMarginBytes(space.value.sizeBytes, {});
+  if (space.value.availableBytes >= marginBytes) return undefined;
+  return appError("backup-room", `no space is left in ${location}, where ${formatSize(marginBytes)} must stay free`, {
+    hint: "free some space there, or lower backup.volumes.keep",
+  });
+}
+
+/** Takes the last good copy from the repository's own listing, so that the status shows what a restore would find. */
+function describeAttempt(
+  { name, path, source, result }: Attempt,
+  snapshots: readonly ResticSnapshot[],
+  runTag: string,
+): BackedUpVolume {
+  const own = snapshots.filter(({ tags }) => tags.includes(sourceTag(source)));
+  const [copy] = selectGoodCopies(sortRunFirst(own, runTag));
+  const good = copy && { snapshot: copy.id, at: copy.at, sizeBytes: copy.sizeBytes, consistency: copy.consistency };
+  const volume = { name, path, ...(good && { good }) };
+  if (!result.ok) return { ...volume, problem: formatErrorOnOneLine(result.error) };
+  if (result.value.isEmpty) return { ...volume, isEmpty: true };
+  if (copy?.tags.includes(runTag) !== true) return { ...volume, problem: "restic failed to tag the snapshot as good" };
+  return { ...volume, pausedMs: result.value.pausedMs };
+}
+
+/** The copies of a volume that is empty or gone are never deleted, because they may be all that is left of it. */
+async function deleteExpired(
+  task: VolumeTask,
+  own: OwnRepository,
+  attempts: readonly Attempt[],
+  snapshots: readonly ResticSnapshot[],
+): Promise<Result<void, AppError>> {
+  const errors = attempts.flatMap(({ result }) => (result.ok ? [] : [result.error.code]));
+  if (errors.includes("damaged")) return ok(undefined);
+  const policy = { keep: task.settings.keep, runTag: runTagOf(task) };
+  const expired = attempts
+    .filter(({ result }) =>
+      result.ok ? !result.value.isEmpty : !hasErrorCode(result.error, "backup-folder", "not-mounted"),
+    )
+    .flatMap(({ source }) => selectExpiredSnapshots(snapshots, source, policy));
+  const unlocked = await removeStaleLocks(task.host, own);
+  if (!unlocked.ok) return unlocked;
+  const isFull = errors.includes("backup-room");
+  if (expired.length > 0) return forgetSnapshots(task.host, own.restic, expired, { mayRepack: !isFull });
+  return isFull ? pruneWithoutRepacking(task.host, own.restic) : ok(undefined);
+}

@@ -1,0 +1,42 @@
+/** Stores what the node knows about its repository. A reset erases it, and a restore does not bring it back. */
+import type { BackedUpVolume, VolumeBackupOutcome } from "../../api/volume-backup.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+
+type MetaStore = Pick<NodeStateStore, "meta">;
+
+export interface RepositoryIdentity {
+  readonly name: string;
+  readonly password: string;
+  /** A clone of the system disk gets a new machine ID, and must not share the repository. */
+  readonly machineId: string;
+}
+
+export const readRepositoryIdentity = ({ meta }: MetaStore): RepositoryIdentity | undefined =>
+  parseJson(meta.get("volume-repository") ?? "") as RepositoryIdentity | undefined;
+
+export const recordRepositoryIdentity = ({ meta }: MetaStore, identity: RepositoryIdentity): void =>
+  meta.set("volume-repository", JSON.stringify(identity));
+
+export interface VolumeBackupRecord {
+  readonly repository?: string;
+  /** The password file that was last written and verified. */
+  readonly passwordFile?: { readonly sha256: string; readonly recipients: readonly string[] };
+  readonly volumes?: readonly BackedUpVolume[];
+  readonly lastBackup?: VolumeBackupOutcome;
+  readonly lastCheck?: VolumeBackupOutcome;
+  /** What a check found. It stays until a check passes or the repository is replaced. */
+  readonly damage?: string | undefined;
+}
+
+/** Returns an empty record if the stored one is about another destination, where a restore would not look. */
+export function readVolumeBackupRecord({ meta }: MetaStore, destination: string | undefined): VolumeBackupRecord {
+  const stored: VolumeBackupRecord & { destination?: string } = parseJson(meta.get("volume-backups") ?? "") ?? {};
+  return stored.destination === destination ? stored : {};
+}
+
+export const updateVolumeBackupRecord = (state: MetaStore, destination: string, change: VolumeBackupRecord): void =>
+  state.meta.set(
+    "volume-backups",
+    JSON.stringify({ ...readVolumeBackupRecord(state, destination), ...change, destination }),
+  );

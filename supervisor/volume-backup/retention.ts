@@ -1,0 +1,22 @@
+import type { ResticSnapshot } from "../../restic/model.ts";
+import { type CopySource, selectGoodCopies, sourceTag } from "./model.ts";
+
+/**
+ * Selects the snapshots of one source to delete, from a list that is sorted newest first. The snapshots with `runTag`
+ * count as the newest, even if the clock was set back.
+ */
+export function selectExpiredSnapshots(
+  snapshots: readonly ResticSnapshot[],
+  source: CopySource,
+  { keep, runTag }: { readonly keep: number; readonly runTag: string },
+): readonly string[] {
+  const own = sortRunFirst(snapshots, runTag).filter(({ tags }) => tags.includes(sourceTag(source)));
+  const good = selectGoodCopies(own).slice(0, keep);
+  // After a failure, the newest snapshot spares the next attempt from transferring its data again.
+  const unfinished = good[0]?.tags.includes(runTag) === true ? [] : own.slice(0, 1);
+  const kept = new Set([...good, ...unfinished].map(({ id }) => id));
+  return own.map(({ id }) => id).filter((id) => !kept.has(id));
+}
+
+export const sortRunFirst = (snapshots: readonly ResticSnapshot[], runTag: string): readonly ResticSnapshot[] =>
+  snapshots.toSorted((a, b) => Number(b.tags.includes(runTag)) - Number(a.tags.includes(runTag)));

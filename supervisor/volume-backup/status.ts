@@ -1,0 +1,76 @@
+/** Reports the node's volumes and their last good copies, without contacting the destination. */
+import type { VolumeBackupStatus } from "../../api/volume-backup.ts";
+import { usableAgeRecipients } from "../../config/age-key.ts";
+import type { Document } from "../../config/document.ts";
+import { formatErrorOnOneLine } from "../../lib/core/app-error.ts";
+import { NO_BACKUP_KEY_ERROR } from "../backup/model.ts";
+import {
+  type BackupStatusDependencies,
+  createDueTimeReader,
+  NO_FUTURE_RUN,
+  OVERDUE_GRACE_MS,
+} from "../backup/status.ts";
+import { isVolumeTaskRunning } from "../backup/volume-requests.ts";
+import { volumeDestinationLocation } from "./destination.ts";
+import { readVolumeBackupRecord, type VolumeBackupRecord } from "./records.ts";
+import { listBackupSources } from "./sources.ts";
+
+/** A first copy over a slow link takes many hours. */
+const RUNNING_GRACE_MS = 24 * 60 * 60_000;
+const RUN_HINT = "run `cctl volume backup NODE` to back up the volumes now";
+
+/** The returned function rejects if the next due time cannot be determined. */
+export function createVolumeBackupStatusReader(
+  ports: BackupStatusDependencies,
+): (document: Document | undefined) => Promise<VolumeBackupStatus | undefined> {
+  const { host, state } = ports;
+  const readDueTime = createDueTimeReader(ports);
+
+  async function findProblem(
+    { schedule, recipients }: NonNullable<Document["backup"]>,
+    { lastBackup, damage }: VolumeBackupRecord,
+    appliedAtMs: number,
+  ): Promise<string | undefined> {
+    if (usableAgeRecipients(recipients).length === 0)
+      return `${NO_BACKUP_KEY_ERROR.message}; ${NO_BACKUP_KEY_ERROR.hint}`;
+    if (damage !== undefined) return damage;
+    if (lastBackup?.problem !== undefined) return `the last run failed: ${lastBackup.problem}; ${RUN_HINT}`;
+    // The timer may be older than backup.volumes, so the first backup is due only after the document was applied.
+    const due = await readDueTime(schedule, lastBackup === undefined ? appliedAtMs : Date.parse(lastBackup.at));
+    if (due === undefined) return NO_FUTURE_RUN;
+    const lateMs = host.clock.nowMs() - Date.parse(due);
+    if (lateMs <= OVERDUE_GRACE_MS) return undefined;
+    const running = await isVolumeTaskRunning(host);
+    if (!running.ok || !running.value) return `the backup due at ${due} did not run or was interrupted; ${RUN_HINT}`;
+    return lateMs > RUNNING_GRACE_MS ? `the backup due at ${due} is still running; check its destination` : undefined;
+  }
+
+  return async (document) => {
+    if (document === undefined || (document.volumes ?? document.backup?.volumes) === undefined) return undefined;
+    const baseline = state.baseline.get();
+    if (baseline === undefined) return undefined;
+    const backup = document.backup?.volumes && document.backup;
+    const record = readVolumeBackupRecord(state, volumeDestinationLocation(document));
+    const { repository, passwordFile, lastBackup, lastCheck, volumes = [] } = record;
+    const { sources, error } = await listBackupSources(host, document);
+    const problem = error ? formatErrorOnOneLine(error) : backup && (await findProblem(backup, record, baseline.atMs));
+    const recorded = new Map(volumes.map((volume) => [volume.path, volume]));
+    return {
+      ...(backup && { schedule: backup.schedule }),
+      ...(repository && { repository }),
+      ...(passwordFile && { recipients: passwordFile.recipients }),
+      volumes: error ? volumes : sources.map(({ name, path }) => recorded.get(path) ?? { name, path }),
+      ...(lastBackup && { lastBackup }),
+      ...(lastCheck && { lastCheck }),
+      ...(problem && { problem }),
+    };
+  };
+}
+
+/** Volumes that the document does not back up are no health problem. */
+export const findVolumeBackupProblems = (
+  status: VolumeBackupStatus | null | undefined,
+): readonly { readonly name: string; readonly message: string }[] =>
+  status?.schedule === undefined || status.problem === undefined
+    ? []
+    : [{ name: "volume-backup", message: status.problem }];
