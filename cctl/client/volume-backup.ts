@@ -42,6 +42,7 @@ async function waitForTask(
 ): TaskResult {
   const hint = `see \`cctl volume list ${client.name}\` and \`cctl events ${client.name}\``;
   let respondedAtMs = clock.monotonicMs();
+  let hasWaitedForExit = false;
   while (!io.signal.aborted) {
     onPoll();
     const sentAtMs = clock.monotonicMs();
@@ -51,7 +52,9 @@ async function waitForTask(
       respondedAtMs = clock.monotonicMs();
       const status = response.value.json;
       const outcome = task === "backup" ? status.lastBackup : status.lastCheck;
-      if (outcome?.id === id)
+      // The unit exits just after it has recorded the outcome, and until then the node would refuse the next task.
+      if (outcome?.id === id && status.isRunning && !hasWaitedForExit) hasWaitedForExit = true;
+      else if (outcome?.id === id)
         return outcome.problem === undefined
           ? ok(status)
           : fail("backup", `the volume ${task} failed: ${outcome.problem}`);

@@ -86,6 +86,11 @@ const CASES: [string, Partial<NodeAnswer>, string[]][] = [
   ["a member that is down", members(0, false), ["EtcdMemberDown"]],
   ["lost quorum", members(-1, false), ["EtcdMemberDown", "EtcdQuorumLost"]],
   ["a failed backup", { backup: { schedule: "daily", problem: "overdue" } }, ["BackupFailing"]],
+  [
+    "a failed volume backup",
+    { volumeBackup: { schedule: "daily", volumes: [], problem: "full" } },
+    ["VolumeBackupFailing"],
+  ],
 ];
 
 test.each(CASES)("raises the right alerts for %s", (_, change, alerts) => {
@@ -98,7 +103,19 @@ test("a silent node raises an alert, but a reboot or another job does not", () =
   expectAlerts('up{job="other"} 0', []);
 });
 
+test("a volume without a copy raises an alert after days, but an empty one does not", () => {
+  const format = (isEmpty: boolean): string =>
+    formatPrometheusMetrics({ ...healthy, volumeBackup: { volumes: [{ name: "a/b", path: "/v", isEmpty }] } })
+      .split("\n")
+      .filter((line) => line.startsWith("corium_volume_backup"))
+      .join("\n");
+  expectAlerts(format(false), ["VolumeNotBackedUp"], 53 * 60);
+  expectAlerts(format(true), [], 53 * 60);
+});
+
 test("every rule has a case", () => {
   const names = [...readFileSync(RULES, "utf8").matchAll(/alert: Corium(\w+)/g)].map(([, name]) => name);
-  expect(new Set(names)).toEqual(new Set(["NodeDown", ...CASES.flatMap(([, , alerts]) => alerts)]));
+  expect(new Set(names)).toEqual(
+    new Set(["NodeDown", "VolumeNotBackedUp", ...CASES.flatMap(([, , alerts]) => alerts)]),
+  );
 });

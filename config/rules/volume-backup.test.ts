@@ -1,0 +1,45 @@
+import { describe } from "bun:test";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
+
+const KEY = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
+const WORKER = "role: worker\njoin: {tokenFrom: {file: /t}}\nvolumes: {}";
+const withBackup = (fields: string, head = "role: single\nvolumes: {}"): string =>
+  `${head}\nbackup: {enabled: true, recipients: [${KEY}], ${fields}}\n`;
+const copying = (directories: string, head?: string): string =>
+  withBackup(`volumes: {path: /mnt/b, directories: [${directories}]}`, head);
+const toBucket = (endpoint: string): string =>
+  withBackup(
+    `volumes: {}, s3: {endpoint: "${endpoint}", bucket: shop, accessKeyId: a, secretAccessKeyFrom: {file: /s}}`,
+  );
+
+describe("backup.volumes", () =>
+  testRuleCases([
+    ["accepts a bucket", toBucket("https://s3.lan/")],
+    ["accepts a worker", copying("/srv/a, /srv/ab, /var/lib/k0s-data", WORKER)],
+    ["needs a destination", withBackup("volumes: {}"), "missing backup.volumes.path"],
+    ["refuses an endpoint with a path", toBucket("https://s3.lan/s3"), "conflict backup.s3.endpoint"],
+    ["warns if there is nothing to copy", copying("", "role: single"), "no-effect backup.volumes"],
+    [
+      "warns about a worker's backup.path",
+      withBackup("path: /srv/b, volumes: {path: /srv/b}", WORKER),
+      "no-effect backup.path",
+    ],
+    ...[
+      "/var",
+      "/var/lib",
+      "/var/lib/k0s/pki",
+      "/var/lib/kubelet",
+      "/var/lib/corium/api",
+      "/var/run/k0s",
+      "/etc",
+      "/srv/../etc",
+    ].map((path) => [`keeps the keys in ${path} out`, copying(path), "value backup.volumes.directories[0]"] as const),
+    ["refuses nested directories", copying("/srv/a, /srv/a/b"), "conflict backup.volumes.directories[1]"],
+    ["refuses the volumes' directory", copying("/var/lib/volumes"), "conflict backup.volumes.directories[0]"],
+    ["refuses to copy the destination", copying("/mnt/b"), "conflict backup.volumes.path"],
+    [
+      "refuses the state partition",
+      withBackup("volumes: {path: /var/lib/corium/backups}"),
+      "value backup.volumes.path",
+    ],
+  ]));

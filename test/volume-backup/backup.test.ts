@@ -1,0 +1,107 @@
+// budget: 600 s
+// needs: root, restic, age
+import { afterAll, expect, test } from "bun:test";
+import { execFileSync } from "node:child_process";
+import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { generateBackupKeyPair } from "../support/sample-backup.ts";
+import { createVolumeNode, operator, removeTemporaryDisks, resticCommandOf } from "./node.ts";
+
+afterAll(removeTemporaryDisks);
+
+test("keeps the newest paused copies, which plain age and restic can read", async () => {
+  const node = createVolumeNode({ volumes: { consistency: "paused" } });
+  const commandLines: string[] = [];
+  node.hooks.restic = ({ argv }) => void commandLines.push(argv.join(" "));
+  for (const rows of ["1", "2", "3"]) {
+    node.write("db", rows);
+    expect(await node.run()).toBe("ok");
+  }
+  expect(await node.restoreRows("db")).toEqual(["3", "2"]);
+  expect(await node.run("check")).toBe("ok");
+  const { repository = "", ...status } = await node.status();
+  expect(status.volumes).toMatchObject([{ name: "shop/db", good: { consistency: "paused", sizeBytes: 1 } }]);
+  expect(readdirSync(`${repository}/snapshots`)).toHaveLength(2);
+  expect(readdirSync(`${node.root}/work/cache`)).toContain("CACHEDIR.TAG");
+
+  writeFileSync(`${node.root}/key`, operator.key.reveal());
+  const decrypt = ["-d", "-i", `${node.root}/key`, `${repository.replace("restic-", "password-")}.age`];
+  const open = ["--no-cache", "-r", repository, "--password-command", `age ${decrypt.join(" ")}`];
+  const select = ["latest", "--tag", "good,volume=pvc-1_shop_db"];
+  execFileSync("restic", [...open, "restore", ...select, "--target", `${node.root}/plain`]);
+  expect(readFileSync(`${node.root}/plain${node.pathOf("db")}/rows`, "utf8")).toBe("3");
+  expect(JSON.stringify([commandLines, status])).not.toContain(String(execFileSync("age", decrypt)));
+});
+
+test("neither an emptied volume nor a new machine of the same name displaces a copy", async () => {
+  const node = createVolumeNode({ volumes: { keep: 1 } });
+  node.write("db", "old machine");
+  expect(await node.run()).toBe("ok");
+  rmSync(`${node.pathOf("db")}/rows`);
+  mkdirSync(`${node.pathOf("db")}/sub-path`);
+  expect(await node.run()).toBe("ok");
+  const { volumes, repository } = await node.status();
+  expect(volumes).toMatchObject([{ isEmpty: true, good: { sizeBytes: 11 } }]);
+  expect(readdirSync(`${repository}/snapshots`)).toHaveLength(1);
+
+  const successor = createVolumeNode({ volumes: { keep: 1 } }, node.disk);
+  successor.write("db", "new machine");
+  expect(await successor.run()).toBe("ok");
+  expect((await successor.restoreRows("db")).toSorted()).toEqual(["new machine", "old machine"]);
+});
+
+test("a volume that is emptied during its copy gets no good copy", async () => {
+  const node = createVolumeNode();
+  node.write("db", "1");
+  node.hooks.restic = (request) => void (resticCommandOf(request) === "backup" && rmSync(`${node.pathOf("db")}/rows`));
+  expect(await node.run()).toBe("ok");
+  expect((await node.status()).volumes).toEqual([{ name: "shop/db", path: node.pathOf("db"), isEmpty: true }]);
+});
+
+test("copies nothing until the password is verified, and encrypts it again for new recipients", async () => {
+  const node = createVolumeNode();
+  node.write("db", "1");
+  const { files } = node.host;
+  node.host.files = { ...files, write: (path, _, options) => files.write(path, "garbled", options) };
+  expect(await node.run()).toContain("differs from what was written");
+  const [file, ...others] = readdirSync(`${node.disk}/volumes/corium`);
+  expect(others).toEqual([]);
+  node.host.files = files;
+  expect(await node.run()).toBe("ok");
+
+  rmSync(node.pathOf("db"), { recursive: true });
+  rmSync(`${node.disk}/volumes/corium/${file}`);
+  expect(await node.run("check")).toContain("password file has changed or cannot be read");
+  expect(await node.run()).toBe("ok");
+  expect(await node.restoreRows("db")).toEqual(["1"]);
+
+  const bob = await generateBackupKeyPair();
+  node.configure({ backup: { recipients: [bob.recipient] } });
+  expect(await node.run()).toBe("ok");
+  expect(await node.restoreRows("db", bob.key)).toEqual(["1"]);
+  await expect(node.openAll(operator.key)).rejects.toMatchObject({ error: { code: "backup-key" } });
+});
+
+test("follows no symbolic link, and copies the other directories when some are refused", async () => {
+  const node = createVolumeNode();
+  const { root } = node;
+  const odd = `${root}/a, "b" 100%+*`;
+  for (const path of [`${root}/keys/pki`, odd, `${root}/parent`, `${root}/disk`]) {
+    mkdirSync(path, { recursive: true });
+    writeFileSync(`${path}/rows`, "1");
+  }
+  for (const link of [`${root}/link`, `${root}/via`, `${odd}/link`]) symlinkSync(`${root}/keys`, link);
+  const directories = [odd, ...["disk", "link", "parent", "typo", "via/pki"].map((name) => `${root}/${name}`)];
+  const disks = [
+    { name: "a", device: "/dev/disk/by-id/a", mountPoint: `${root}/disk` },
+    { name: "b", device: "/dev/disk/by-id/b", mountPoint: `${root}/parent/disk` },
+  ];
+  node.configure({ volumes: { directories }, document: { disks } });
+  expect(await node.run()).toContain("4 more failed");
+  expect((await node.status()).volumes.map(({ good, problem }) => good?.sizeBytes ?? problem)).toEqual([
+    1,
+    ...["is not mounted", "follow no links", "is a mount point", "directory not found", "follow no links"].map((text) =>
+      expect.stringContaining(text),
+    ),
+  ]);
+  expect(await node.restoreRows(odd)).toEqual(["1"]);
+});
