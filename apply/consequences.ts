@@ -186,7 +186,9 @@ export function describeApplyEffects(running: Document, proposal: Document, diff
   lines.push(...describeImages(running, proposal));
   lines.push(...describeHost(running, proposal), ...describeFirewall(running, proposal));
   for (const override of diff.overrides) {
-    lines.push(`k0s.patch now overrides ${override}; you are responsible for the effect on the running cluster`);
+    lines.push(
+      `the change to k0s.patch affects ${override}, which Corium manages; you are responsible for the effect on the running cluster`,
+    );
   }
   for (const field of diff.fields) {
     if (field.class === "spent") lines.push(`${field.path} has no effect: it applies only to the first boot`);
