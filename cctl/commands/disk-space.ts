@@ -63,7 +63,7 @@ const explainFailure = (error: AppError, { name }: NodeClient): Result<never, Ap
   err(
     error.code === "http-404"
       ? {
-          code: error.code,
+          code: "too-old",
           message: `${name}: this node's release cannot show or free disk space`,
           hint: `upgrade it with \`cctl upgrade ${name} BUNDLE\`; if its disk is too full for that, get a shell with \`cctl access ssh add\``,
         }

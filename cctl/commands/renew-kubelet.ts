@@ -87,7 +87,7 @@ async function renewNode(
   if (!plan.ok && plan.error.code === "http-404") {
     const hasExpired = node.certificates?.some((each) => each.name === "kubelet client" && each.daysLeft < 0);
     if (hasExpired === false) return ok("unchanged");
-    return fail("http-404", `${name} runs a release that cannot renew its kubelet certificate`, {
+    return fail("too-old", `${name} runs a release that cannot renew its kubelet certificate`, {
       hint: `run \`cctl reset ${name}\`, which keeps only the data disks, and join the node again`,
     });
   }
