@@ -63,3 +63,18 @@ test.each([
     `run \`cctl ${command?.words.join(" ")} n1\``,
   );
 });
+
+test("no new subcommand takes a word that was a node's name in an earlier release", () => {
+  const takingNodes = cctlCommands
+    .filter(({ operands }) => /^\[?ADDR/.test(operands))
+    .map(({ words }) => words.join(" "));
+  const hiding = cctlCommands.filter(({ words }) => takingNodes.includes(words.slice(0, -1).join(" ")));
+  expect(hiding.map(({ words }) => words.join(" ")).toSorted()).toEqual([
+    "backup check",
+    "backup fetch",
+    "backup key",
+    "backup list",
+    "backup run",
+    "time set",
+  ]);
+});

@@ -13,13 +13,13 @@ export async function printRestoredGrants({ io }: CctlContext, client: NodeClien
     if (listed.error.code === "http-404") return;
     const reason = escapeControlChars(formatErrorOnOneLine(listed.error));
     io.err(
-      `cctl: warning: failed to list the kubeconfigs that the restore brought back: ${reason}\n  hint: cctl kubeconfig list ${node}\n`,
+      `cctl: warning: failed to list the kubeconfigs that the restore brought back: ${reason}\n  hint: cctl access kubeconfig list ${node}\n`,
     );
     return;
   }
   const grants = listed.value.json.grants.filter(({ state }) => state !== "expired");
   if (grants.length === 0) return;
   io.err(
-    `The restore brought back these kubeconfigs, even if you revoked them since. Newer ones no longer work.\n${formatGrantTable(grants)}To revoke one: cctl kubeconfig revoke ${node} ID\n`,
+    `The restore brought back these kubeconfigs, even if you revoked them since. Newer ones no longer work.\n${formatGrantTable(grants)}To revoke one: cctl access kubeconfig revoke ${node} ID\n`,
   );
 }

@@ -58,7 +58,7 @@ async function issue(flags: string): Promise<string> {
 testNeeding(KUBERNETES_BINARIES, "a revoked kubeconfig is refused, even after its user gets a new one", async () => {
   const leaked = await issue("--user eve");
   expect(await tryAs(leaked, WRITE)).toBe("allowed");
-  await cctl("kubeconfig revoke n2 --user eve --yes");
+  await cctl("access kubeconfig revoke n2 --user eve --yes");
   await issue("--user eve");
   expect([await tryAs(leaked, READ), await tryAs(leaked, WRITE)]).toEqual(["forbidden", "forbidden"]);
 });
@@ -68,7 +68,9 @@ testNeeding(KUBERNETES_BINARIES, "the view role neither writes nor reads Secrets
   expect([await tryAs(viewer, WRITE), await tryAs(viewer, ["get", "secrets"])]).toEqual(["forbidden", "forbidden"]);
   const { validTo } = new X509Certificate(atob(/client-certificate-data: (\S+)/.exec(viewer)?.[1] ?? ""));
   expect(Math.round((Date.parse(validTo) - Date.now()) / 3_600_000)).toBe(8);
-  expect(await cctl("kubeconfig list n3")).toMatch(new RegExp(`v +view .* ${new Date(validTo).toISOString()} +valid`));
+  expect(await cctl("access kubeconfig list n3")).toMatch(
+    new RegExp(`v +view .* ${new Date(validTo).toISOString()} +valid`),
+  );
 });
 
 testNeeding(
@@ -87,6 +89,6 @@ testNeeding(KUBERNETES_BINARIES, "a grant whose annotation was damaged can still
   const kubeconfig = await issue("--user dan");
   const id = /corium:kubeconfig:dan:(\w+)/.exec(kubeconfig)?.[1];
   await cluster.kubectl("annotate", "clusterrolebinding", `corium-kubeconfig-${id}`, "corium/kubeconfig-");
-  expect(await cctl(`kubeconfig revoke n1 ${id} --yes`)).toMatch(/ \? +admin /);
+  expect(await cctl(`access kubeconfig revoke n1 ${id} --yes`)).toMatch(/ \? +admin /);
   await untilReading(kubeconfig, "forbidden");
 });

@@ -49,16 +49,16 @@ test("revokes one kubeconfig by its ID, or all of a user's, after confirmation",
     ["--yes", 2],
     ["1 --user bob --yes", 2],
   ])
-    expect([operands, (await site.cctl(`kubeconfig revoke c1 ${operands}`)).status]).toEqual([operands, status]);
+    expect([operands, (await site.cctl(`access kubeconfig revoke c1 ${operands}`)).status]).toEqual([operands, status]);
   const id = grants.records[0]?.id;
-  expect(await run(`kubeconfig revoke c1 ${id} --yes`)).toContain("does not undo what an admin created");
+  expect(await run(`access kubeconfig revoke c1 ${id} --yes`)).toContain("does not undo what an admin created");
   expect(listUsers()).toEqual(["bob", "bob", "eve"]);
-  await run("kubeconfig revoke c1 --user Bob --yes");
-  expect(await run("kubeconfig list c1")).toMatch(/^ID .*\n\w+ +eve +admin .* valid\n$/);
+  await run("access kubeconfig revoke c1 --user Bob --yes");
+  expect(await run("access kubeconfig list c1")).toMatch(/^ID .*\n\w+ +eve +admin .* valid\n$/);
   expect(await run("audit c1")).toContain(`revoked ${id} (bob)`);
 
   grants.failing = "writes";
-  expect((await site.cctl("kubeconfig revoke c1 --user eve --yes")).status).toBe(1);
+  expect((await site.cctl("access kubeconfig revoke c1 --user eve --yes")).status).toBe(1);
 });
 
 test("lists an expired kubeconfig for a month, and then removes it when another is issued", async () => {
@@ -72,7 +72,7 @@ test("lists an expired kubeconfig for a month, and then removes it when another 
   }));
   await run("kubeconfig c1 --user bob");
   expect(listUsers()).toEqual(["days1", "bob"]);
-  expect(await run("kubeconfig list c1")).toMatch(/days1 .* expired/);
+  expect(await run("access kubeconfig list c1")).toMatch(/days1 .* expired/);
 });
 
 test("revoking an operator revokes what was issued by and to them, and names what only shares the name", async () => {
@@ -82,7 +82,7 @@ test("revoking an operator revokes what was issued by and to them, and names wha
   for (const flags of ["--user bob", "--user friend --dir bob", "--user eve"]) await run(`kubeconfig c1 ${flags}`);
   const output = await run("pki revoke bob --yes");
   expect(output).toMatch(/Revoked their kubeconfigs:\n.*\n\w+ +bob .* revoked\n\w+ +friend .* revoked\n/);
-  expect(output).toContain(`cctl kubeconfig revoke ADDR ${earlier}`);
+  expect(output).toContain(`cctl access kubeconfig revoke ADDR ${earlier}`);
   expect(listUsers()).toEqual(["bob", "eve"]);
 
   await run("kubeconfig c1 --user bob");
@@ -103,7 +103,7 @@ test("revokes an operator while Kubernetes is down, and catches up when it is ba
   grants.failing = "writes";
   await watch.round();
   expect(watch.healthProblems()[0]?.message).toMatch(/still work: \w+ \(bob\); /);
-  expect(await run("kubeconfig list c1")).toMatch(/bob .* revoking/);
+  expect(await run("access kubeconfig list c1")).toMatch(/bob .* revoking/);
   grants.failing = undefined;
   await watch.round();
   expect([listUsers(), watch.healthProblems()]).toEqual([["eve"], []]);
@@ -129,7 +129,7 @@ test("cluster apply keeps one grant, replaces a revoked file, and never fetches 
   expect([(await site.apply()).status, site.operator.text(PATH), grants.records]).toEqual([0, first, records]);
 
   grants.failing = undefined;
-  await run(`kubeconfig revoke c1 ${records[0]?.id} --yes`);
+  await run(`access kubeconfig revoke c1 ${records[0]?.id} --yes`);
   expect((await site.apply()).err).toContain(`${PATH} was revoked`);
   expect([site.operator.text(`${PATH}.old`), grants.records.length]).toEqual([first, 1]);
 

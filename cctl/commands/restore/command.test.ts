@@ -93,7 +93,9 @@ Each controller's document needs  join: { tokenFrom: { file: /etc/corium/secrets
   cctl enroll 192.0.2.12 --config n2.yaml --secret join-token=join-token
 `);
   expect(result.err).toStartWith(`Restore cluster shop to its state at ${AT}? [y/N] y`);
-  expect(result.err).toMatch(/brought back these kubeconfigs[^]*5d1c +bob +admin[^]*cctl kubeconfig revoke n1 ID/);
+  expect(result.err).toMatch(
+    /brought back these kubeconfigs[^]*5d1c +bob +admin[^]*cctl access kubeconfig revoke n1 ID/,
+  );
   expect([result.status, begun().length]).toEqual([0, 1]);
   expect(peer.requests.map(({ body }) => body).join()).not.toContain("AGE-SECRET-KEY");
 });

@@ -1,4 +1,4 @@
-/** Implements `cctl kubeconfig list` and `cctl kubeconfig revoke`. */
+/** Implements `cctl access kubeconfig list` and `cctl access kubeconfig revoke`. */
 import type { KubeconfigGrantsAnswer } from "../../../api/kubeconfigs.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../../lib/core/arguments.ts";
@@ -11,18 +11,18 @@ import { formatGrantTable, REVOCATION_LIMIT_NOTE } from "../../output/kubeconfig
 
 export const kubeconfigGrantCommands: readonly CctlCommand[] = [
   {
-    words: ["kubeconfig", "list"],
+    words: ["access", "kubeconfig", "list"],
     operands: "ADDR",
     summary: "List the kubeconfigs that can be revoked",
-    example: "cctl kubeconfig list node1",
+    example: "cctl access kubeconfig list node1",
     flags: [],
     run: list,
   },
   {
-    words: ["kubeconfig", "revoke"],
+    words: ["access", "kubeconfig", "revoke"],
     operands: "ADDR [ID]",
     summary: "Revoke one kubeconfig, or all of a user's, in the whole cluster",
-    example: "cctl kubeconfig revoke node1 --user bob",
+    example: "cctl access kubeconfig revoke node1 --user bob",
     flags: [{ name: "user", value: "NAME", help: "Revoke every kubeconfig that was issued to this user" }],
     run: revoke,
   },
@@ -50,7 +50,7 @@ async function revoke(context: CctlContext, args: ParsedArguments): Promise<Resu
   const [node = "", id] = args.positionals;
   const user = args.flags.get("user");
   if ((id === undefined) === (user === undefined))
-    return fail("usage", "kubeconfig revoke takes either an ID or --user NAME");
+    return fail("usage", "access kubeconfig revoke takes either an ID or --user NAME");
   const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   const listed = await fetchGrants(client.value);
@@ -61,7 +61,7 @@ async function revoke(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (chosen.length === 0) {
     const wanted = id === undefined ? `for the user '${user}'` : `with the ID '${id}'`;
     return fail("no-such-name", `no kubeconfig found ${wanted}; nothing was revoked`, {
-      hint: `cctl kubeconfig list ${client.value.name}`,
+      hint: `cctl access kubeconfig list ${client.value.name}`,
     });
   }
   (context.output === "text" ? context.io.out : context.io.err)(formatGrantTable(chosen));

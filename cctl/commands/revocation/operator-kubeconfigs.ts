@@ -31,7 +31,7 @@ export function printOperatorKubeconfigs(
     .filter(({ state, user, issuedBy }) => state === "valid" && (isChosen(user) || isChosen(issuedBy)));
   for (const { id, user, issuedBy, label } of withoutDuplicates(namesakes)) {
     warn(
-      `kubeconfig ${id} on ${label}, issued to ${user} by ${issuedBy}, still works because it is not tied to these certificates; to revoke it, run \`cctl kubeconfig revoke ADDR ${id}\``,
+      `kubeconfig ${id} on ${label}, issued to ${user} by ${issuedBy}, still works because it is not tied to these certificates; to revoke it, run \`cctl access kubeconfig revoke ADDR ${id}\``,
     );
   }
   if (reports.length > 0 && [...revoked, ...chosen].some(({ role }) => role === "admin")) io.err(REVOCATION_LIMIT_NOTE);
