@@ -6,7 +6,12 @@
 import { describeRealLife } from "./cluster-life/describe-life.ts";
 import * as access from "./outages/access.ts";
 import * as certificates from "./outages/certs.ts";
-import { expectSingleEtcdNodeForms, expectSingleNodeForms, expectThreeControllersForm } from "./outages/clusters.ts";
+import {
+  expectSingleEtcdNodeForms,
+  expectSingleNodeForms,
+  expectThreeControllersForm,
+  expectTwoControllersForm,
+} from "./outages/clusters.ts";
 import * as datastore from "./outages/datastore.ts";
 import * as recover from "./outages/recover.ts";
 import * as space from "./outages/space.ts";
@@ -53,4 +58,9 @@ describeRealLife("three controllers that lose quorum", (step) => {
   step("become three again with new machines", recover.expectThreeControllersAgain);
   step("fence the old majority when a partition heals", recover.expectHealedPartitionFenced);
   step("become three again with the fenced machines", recover.expectThreeControllersAgain);
+});
+
+describeRealLife("two controllers", (step) => {
+  step("form a cluster", expectTwoControllersForm);
+  step("fail over to one, and become two again", recover.expectFailoverAndReturn);
 });

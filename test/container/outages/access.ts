@@ -7,12 +7,9 @@ import { runCctlOrThrow } from "../cluster-file/run.ts";
 import { KUBECONFIG_FILE } from "../cluster-file/site.ts";
 import type { LifeSite } from "../cluster-life/site.ts";
 import { eventually } from "../harness/eventually.ts";
-import { expectWritableAndHealthy } from "./clusters.ts";
+import { expectWritableAndHealthy, listControllers } from "./clusters.ts";
 
 const cctl = (site: LifeSite, line: string): Promise<string> => runCctlOrThrow(site.lab.operator, line.split(" "));
-
-const listControllers = ({ file }: LifeSite): readonly string[] =>
-  file.machines.filter(({ role }) => role !== "worker").map(({ name }) => name);
 
 const readOperatorFile = ({ lab }: LifeSite, file: string): string =>
   readFileSync(join(lab.operator.directory, file), "utf8");
@@ -42,12 +39,12 @@ export async function expectRevokedKubeconfigRefused(site: LifeSite): Promise<vo
   await cctl(site, `kubeconfig ${first} --user eve --role view --lifetime 8h --output-file eve.conf`);
   await expectListStatus(site, "eve.conf", "pods", 200);
   await expectListStatus(site, "eve.conf", "secrets", 403);
-  await cctl(site, `kubeconfig revoke ${last} --user eve --yes`);
+  await cctl(site, `access kubeconfig revoke ${last} --user eve --yes`);
   await expectListStatus(site, "eve.conf", "pods", 403);
 
   await expectListStatus(site, KUBECONFIG_FILE, "secrets", 200);
   const id = /corium:kubeconfig:.*:(\w+)/.exec(readOperatorFile(site, KUBECONFIG_FILE))?.[1];
-  await cctl(site, `kubeconfig revoke ${last} ${id} --yes`);
+  await cctl(site, `access kubeconfig revoke ${last} ${id} --yes`);
   await expectListStatus(site, KUBECONFIG_FILE, "secrets", 403);
   expect(await site.apply()).toContain(`${KUBECONFIG_FILE} was revoked`);
   await expectListStatus(site, KUBECONFIG_FILE, "secrets", 200);
@@ -84,13 +81,13 @@ export async function expectRestoreListsKubeconfigs(site: LifeSite): Promise<voi
   for (const user of ["dan", "fay"]) await cctl(site, `kubeconfig ${node} --user ${user} --output-file ${user}.conf`);
   await cctl(site, `backup ${node} --file grants.age --yes`);
   expect(await cctl(site, "pki revoke dan --yes")).toContain("Revoked their kubeconfigs");
-  await cctl(site, `kubeconfig revoke ${node} --user fay --yes`);
+  await cctl(site, `access kubeconfig revoke ${node} --user fay --yes`);
 
   const output = await cctl(site, `restore ${node} grants.age --yes`);
   const id = /brought back these kubeconfigs[^]*\n(\w+) +fay .* valid/.exec(output)?.[1];
   await expectListStatus(site, "fay.conf", "secrets", 200);
   await expectListStatus(site, "dan.conf", "secrets", 403);
-  await cctl(site, `kubeconfig revoke ${node} ${id} --yes`);
+  await cctl(site, `access kubeconfig revoke ${node} ${id} --yes`);
   await expectListStatus(site, "fay.conf", "secrets", 403);
   await expectWritableAndHealthy(site);
 }

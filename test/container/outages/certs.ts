@@ -9,10 +9,7 @@ import { runCctlOrThrow, startCctl } from "../cluster-file/run.ts";
 import { expectVolumeKept, type LifeSite, startPodWithVolume } from "../cluster-life/site.ts";
 import { eventually } from "../harness/eventually.ts";
 import { renderWebServerManifest } from "../harness/workload.ts";
-import { expectWritableAndHealthy } from "./clusters.ts";
-
-const listControllers = ({ file }: LifeSite): readonly string[] =>
-  file.machines.filter(({ role }) => role !== "worker").map(({ name }) => name);
+import { expectWritableAndHealthy, listControllers } from "./clusters.ts";
 
 const firstController = (site: LifeSite): ContainerNode => site.node(listControllers(site)[0] ?? "");
 

@@ -4,6 +4,9 @@ import { SITE_CONTROLLERS } from "../cluster-file/site.ts";
 import { FIREWALL, type LifeSite } from "../cluster-life/site.ts";
 import { eventually } from "../harness/eventually.ts";
 
+export const listControllers = ({ file }: LifeSite): readonly string[] =>
+  file.machines.filter(({ role }) => role !== "worker").map(({ name }) => name);
+
 async function expectClusterForms(site: LifeSite): Promise<void> {
   await site.bootAndClaim(site.file.machines);
   expect(await site.apply()).toContain("in service, healthy, and match");
@@ -25,10 +28,15 @@ export async function expectThreeControllersForm(site: LifeSite): Promise<void> 
   await expectClusterForms(site);
 }
 
+export async function expectTwoControllersForm(site: LifeSite): Promise<void> {
+  site.file.machines = SITE_CONTROLLERS.slice(0, 2);
+  await expectClusterForms(site);
+}
+
 /** Expects that the cluster stores a new object, and that every machine of the file reports healthy. */
 export async function expectWritableAndHealthy(site: LifeSite): Promise<void> {
   const { machines } = site.file;
-  const controller = site.node(machines.find(({ role }) => role !== "worker")?.name ?? "");
+  const controller = site.node(listControllers(site)[0] ?? "");
   const object = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: crypto.randomUUID(), namespace: "default" } };
   await eventually("a write to succeed", () => controller.kubectl(["apply", "-f", "-"], JSON.stringify(object)));
   for (const { name } of machines) {

@@ -5,15 +5,13 @@ import { runCctlOrThrow, startCctl } from "../cluster-file/run.ts";
 import { CLUSTER_FILE, type SharedBlocks } from "../cluster-file/site.ts";
 import type { LifeSite } from "../cluster-life/site.ts";
 import { eventually } from "../harness/eventually.ts";
-import { expectWritableAndHealthy } from "./clusters.ts";
+import { expectWritableAndHealthy, listControllers } from "./clusters.ts";
 
 export const SMALL_QUOTA_BYTES = 24 * 1024 ** 2;
 const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3;
 const FILLER_BYTES = 900_000;
 const BACKUP_FILE = "under-alarm.age";
 
-const listControllers = ({ file }: LifeSite): readonly string[] =>
-  file.machines.flatMap(({ name, role }) => (role === "worker" ? [] : name));
 const findFirstController = (site: LifeSite): string => listControllers(site)[0] ?? "";
 
 /** Only edits the file. Call it before the cluster forms to save a restart of every controller. */

@@ -114,3 +114,17 @@ add rule ip partition input ip saddr { ${addresses.join(", ")} } drop'`);
   const markers = await listMarkers(site, SURVIVOR);
   expect([markers.includes("only-on-the-survivor"), markers.includes("on-the-majority")]).toEqual([true, false]);
 }
+
+/** Follows the manual failover of a site with two machines, in which the failed machine comes back. */
+export async function expectFailoverAndReturn(site: LifeSite): Promise<void> {
+  await writeMarker(site, SURVIVOR, "before-the-failure");
+  await site.node("c1").cut();
+  await waitForStatus(site, SURVIVOR, `cctl ${RECOVER.join(" ")}`);
+  await runCctlOrThrow(site.lab.operator, [...RECOVER, "--powered-off", "c1", "--yes"]);
+  await site.node("c1").start();
+  await waitForStatus(site, "c1", "this controller is fenced");
+  await runCctlOrThrow(site.lab.operator, [...CLUSTER_APPLY, "--replace", "c1", "--yes"]);
+  await expectOneCluster(site, site.file.machines);
+  await expectWritableAndHealthy(site);
+  expect(await listMarkers(site, "c1")).toContain("before-the-failure");
+}
