@@ -50,6 +50,8 @@ export const IMAGE_PACKAGES = [
   // A restore uses these two to raise the datastore's revision.
   "etcd-client",
   "sqlite3",
+  // restic backs up and restores the data in volumes.
+  "restic",
   // RAUC verifies an upgrade bundle's signature and writes the bundle to the inactive slot.
   "rauc",
   "rauc-service",
