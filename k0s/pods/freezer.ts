@@ -49,7 +49,7 @@ export async function freezeContainers(
   const waitForCaller = ["tail", `--pid=${pid.value}`, "--sleep-interval=0.2", "--follow", "/dev/null"];
   const result = await host.exec({
     argv: ["systemd-run", "--quiet", "--collect", `--unit=${unit}`, ...properties, "--", ...waitForCaller],
-    timeoutMs,
+    timeoutMs: RUNC_TIMEOUT_SECONDS * 1000,
   });
   if (result.exitCode === 0) return ok(undefined);
   const journal = await host.systemd.journalTail(unit, 10);

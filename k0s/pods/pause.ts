@@ -107,7 +107,7 @@ async function findWriters(host: Host, scan: DirectoryUserScanner): Promise<Resu
 async function superviseWork<T>(pause: Pause, working: Promise<Result<T, AppError>>): Promise<Result<T, AppError>> {
   const { host, directory } = pause;
   const settled = signalWhenSettled(working);
-  for (let hasEnded = false; !hasEnded; ) {
+  for (let hasEnded = false; !hasEnded;) {
     await host.clock.sleep(SCAN_INTERVAL_MS, settled);
     hasEnded = settled.aborted;
     if (host.clock.monotonicMs() >= pause.deadlineMs)

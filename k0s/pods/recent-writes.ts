@@ -28,7 +28,7 @@ export async function trackWrittenFiles(host: Host, directory: string): Promise<
   const since = `@${((host.clock.nowMs() - MARGIN_MS) / 1000).toFixed(3)}`;
   const flushed = await run("flush", ["sync", "--file-system", directory]);
   if (!flushed.ok) return flushed;
-  const find = ["find", "-H", directory, "-ignore_readdir_race", "-type", "f", "-newerct", since];
+  const find = ["find", "-H", directory, "-xdev", "-ignore_readdir_race", "-type", "f", "-newerct", since];
   const touch = ["touch", "--time=atime", "--no-create", "--no-dereference"];
   return ok((signal) => run("mark the changed files in", [...find, "-exec", ...touch, "{}", "+"], signal));
 }
