@@ -1,0 +1,88 @@
+/** The servers that outlive the shop's machines: SeaweedFS for the backups, and a web server for the image bundles. */
+import { readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { sha256Of } from "../../../lib/core/sha256.ts";
+import type { ContainerLab } from "../../../sandbox/container/lab.ts";
+import { CONTAINER_LAB_GATEWAY_ADDRESS } from "../../../sandbox/container/network.ts";
+import { startSeaweedFs } from "../../s3/seaweedfs.ts";
+import { issueTestCertificate, presentChain } from "../../support/certificate-chain.ts";
+import { TEST_S3_CREDENTIALS } from "../../support/s3-server.ts";
+import { packSqliteImage } from "./shop-application.ts";
+
+const BUCKET = "shop";
+const TRAEFIK_VALUES = {
+  service: { spec: { type: "ClusterIP" } },
+  ports: { web: { hostPort: 80 } },
+  updateStrategy: { rollingUpdate: { maxUnavailable: 1, maxSurge: 0 } },
+  global: { checkNewVersion: false },
+};
+
+export interface ShopDepot {
+  /** The values of the document's fields of the same names. */
+  readonly images: readonly object[];
+  readonly addons: readonly object[];
+  readonly backup: object;
+  /** Downloads the newest backup of the cluster from the bucket, and returns the file's path. */
+  readonly downloadNewestBackup: () => Promise<string>;
+}
+
+/**
+ * Starts the servers, which stop when the lab closes. Traefik's chart and image must be beside the lab's image bundle,
+ * as traefik.tgz and traefik-image.tar. Traefik runs on the Node `ingressNode`, if that is set.
+ */
+export async function startShopDepot(lab: ContainerLab, ingressNode?: string): Promise<ShopDepot> {
+  const readInput = (name: string) => readFileSync(join(dirname(lab.k0s.images ?? ""), name));
+  const chart = readInput("traefik.tgz");
+  writeFileSync(join(lab.operator.directory, "traefik.tgz"), chart);
+  const bundles = new Map([
+    ["sqlite", await packSqliteImage()],
+    ["traefik", readInput("traefik-image.tar")],
+  ]);
+  const store = await startSeaweedFs(presentChain(await issueTestCertificate("store", { hosts: ["localhost"] })));
+  const web = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    fetch: ({ url }) => new Response(bundles.get(new URL(url).pathname.slice(1))),
+  });
+  const closeLab = lab.close.bind(lab);
+  lab.close = async () => void (await Promise.all([closeLab(), store.stop(), web.stop(true)]));
+  await store.request(`/${BUCKET}`, { method: "PUT" });
+
+  const origin = `http://${CONTAINER_LAB_GATEWAY_ADDRESS}`;
+  const login = { accessKeyId: TEST_S3_CREDENTIALS.id, secretAccessKey: TEST_S3_CREDENTIALS.secret };
+  const values = { ...TRAEFIK_VALUES, nodeSelector: { "kubernetes.io/hostname": ingressNode } };
+  return {
+    images: [...bundles].map(([name, bytes]) => ({
+      name,
+      url: `${origin}:${web.port}/${name}`,
+      sha256: sha256Of(bytes),
+    })),
+    addons: [
+      {
+        name: "traefik",
+        namespace: "traefik",
+        chart: "./traefik.tgz",
+        version: "41.3.0",
+        sha256: sha256Of(chart),
+        values,
+      },
+    ],
+    backup: {
+      enabled: true,
+      recipients: [(await lab.operator.must(["backup", "key"])).trim()],
+      schedule: "yearly",
+      s3: { endpoint: `${origin}:${store.httpPort}`, bucket: BUCKET, ...login },
+      volumes: {},
+    },
+    async downloadNewestBackup() {
+      const listing = await (await store.request(`/${BUCKET}?list-type=2`)).text();
+      const [newest] = [...listing.matchAll(/<Key>([^<]*\.tar\.age)<\/Key>.*?<LastModified>(.*?)</gs)].toSorted(
+        (one, other) => Date.parse(other[2] ?? "") - Date.parse(one[2] ?? ""),
+      );
+      if (newest === undefined) throw new Error(`the bucket has no backup:\n${listing}`);
+      const path = join(lab.operator.directory, "shop.age");
+      writeFileSync(path, await (await store.request(`/${BUCKET}/${newest[1]}`)).bytes());
+      return path;
+    },
+  };
+}
