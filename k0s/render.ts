@@ -9,6 +9,7 @@ import { lintHelmCharts, lintHelmRepositories } from "./lint-charts.ts";
 import { lintClusterConfig, lintControllerLoadBalancing } from "./lint.ts";
 import { K0S_CONFIG_PATH, K0S_JOIN_TOKEN_PATH, K0S_MANIFESTS_DIR } from "./paths.ts";
 import { formatPortableYaml } from "./yaml.ts";
+import { listManifestStacks } from "./volumes/render.ts";
 
 export interface RenderedK0sConfig {
   readonly files: readonly RenderedFile[];
@@ -21,7 +22,7 @@ export interface RenderedK0sConfig {
 const PRIVATE_MODE = 0o600;
 
 export function renderManifests(document: Document): readonly RenderedFile[] {
-  return document.manifests.flatMap((stack) =>
+  return listManifestStacks(document).flatMap((stack) =>
     stack.files.map((file) => ({
       path: `${K0S_MANIFESTS_DIR}/${stack.name}/${file.name}`,
       mode: PRIVATE_MODE,

@@ -66,7 +66,7 @@ export const volumesSchema = z
         }),
         helper: imageSchema.optional().meta({
           class: "safe",
-          description: `Image that creates and deletes a volume's directory. It needs sh, mkdir, rm and sync. Default: ${DEFAULT_VOLUME_IMAGES.helper}.`,
+          description: `Image that creates and deletes a volume's directory. It needs sh, mkdir, mv, rm and sync. Default: ${DEFAULT_VOLUME_IMAGES.helper}.`,
           rule: IMAGE_RULE,
           examples: ["registry.example.net/library/busybox:1.37.0"],
         }),

@@ -6,6 +6,8 @@ import type { Document } from "../../config/document.ts";
 import { listDocumentMountPoints } from "../../config/mount-points.ts";
 
 export const VOLUMES_STORAGE_CLASS = "corium-local";
+/** This differs from upstream's name, so that a cluster can also run its own local-path-provisioner. */
+export const VOLUMES_PROVISIONER = "corium/local-path";
 
 export interface LocalVolume {
   /** The name of the PersistentVolume. */
@@ -41,3 +43,7 @@ export function parseVolumeDirectory(path: string): LocalVolume | undefined {
 
 export const formatClaimName = ({ namespace, claim }: Pick<LocalVolume, "namespace" | "claim">): string =>
   `${namespace}/${claim}`;
+
+/** Returns true if k0s may start only once the volumes' disk is mounted. The role `controller` runs no pods. */
+export const isK0sWaitingForVolumes = (document: Document): boolean =>
+  document.role !== undefined && document.role !== "controller" && listVolumesMountPoints(document).length > 0;

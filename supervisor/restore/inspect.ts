@@ -13,6 +13,7 @@ import { hostOfPeerUrl } from "../../k0s/cluster/members.ts";
 import { readClusterNodes } from "../../k0s/nodes/drain.ts";
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { readK0sVersion } from "../../k0s/service/control.ts";
+import { listManifestStacks } from "../../k0s/volumes/render.ts";
 import type { RecordedNodeIps } from "../../lib/core/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { streamErrorToResult } from "../../lib/core/byte-stream.ts";
@@ -129,7 +130,7 @@ async function inspectInService(
   if (!former.ok) return former;
   const strayStacks = await listUnknownManifestStacks(
     host.files,
-    document.manifests.map(({ name }) => name),
+    listManifestStacks(document).map(({ name }) => name),
   );
   if (!strayStacks.ok) return strayStacks;
   return ok({

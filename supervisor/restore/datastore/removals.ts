@@ -6,6 +6,7 @@ import type { Document } from "../../../config/document.ts";
 import { buildClusterConfig } from "../../../k0s/cluster-config.ts";
 import { valueAt } from "../../../k0s/merge.ts";
 import { parseManifestObjects, formatObjectName } from "../../../k0s/objects/batch.ts";
+import { VOLUMES_STACK, listManifestStacks } from "../../../k0s/volumes/render.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 
 export interface RestoreDocumentComparison {
@@ -66,12 +67,16 @@ const objectsOf = (stack: Document["manifests"][number]): ReadonlyMap<string, st
   );
 
 function stackRemovals({ before, after, handedOver, strayStacks }: RestoreDocumentComparison): ResourcesLostByRestore {
-  const lost = strayStacks.map(
-    (name) => `the objects of stack ${name}: its directory is still on this node, but the stack is not in the document`,
-  );
+  // Removing the volumes block leaves an empty directory, which matters only if the backup still has the block.
+  const lost = strayStacks
+    .filter((name) => name !== VOLUMES_STACK || before?.volumes !== undefined)
+    .map(
+      (name) =>
+        `the objects of stack ${name}: its directory is still on this node, but the stack is not in the document`,
+    );
   const warnings: string[] = [];
-  for (const stack of after.manifests.filter(({ name }) => name !== handedOver)) {
-    const old = before?.manifests.find(({ name }) => name === stack.name);
+  for (const stack of listManifestStacks(after).filter(({ name }) => name !== handedOver)) {
+    const old = listManifestStacks(before).find(({ name }) => name === stack.name);
     const wanted = objectsOf(stack);
     const pruned = [...(old === undefined ? [] : objectsOf(old))].flatMap(([id, name]) =>
       wanted.has(id) ? [] : [name],
@@ -83,8 +88,8 @@ function stackRemovals({ before, after, handedOver, strayStacks }: RestoreDocume
       `stack ${stack.name} is not in the backup's document: k0s applies it, and deletes any other object labeled k0s.k0sproject.io/stack=${stack.name}`,
     );
   }
-  const present = new Set([...after.manifests.map(({ name }) => name), ...strayStacks, handedOver]);
-  for (const { name } of (before?.manifests ?? []).filter((stack) => !present.has(stack.name))) {
+  const present = new Set([...listManifestStacks(after).map(({ name }) => name), ...strayStacks, handedOver]);
+  for (const { name } of listManifestStacks(before).filter((stack) => !present.has(stack.name))) {
     warnings.push(
       `stack ${name} is not in the document: its objects stay in the cluster, and k0s no longer manages them`,
     );

@@ -1,0 +1,14 @@
+# This document gives a node a default StorageClass whose volumes are on a mirror of two data disks.
+role: single
+cluster:
+  kubeletDirectory: /var/lib/kubelet
+raid:
+  - name: data
+    level: 1
+    devices: [{ serial: EXAMPLE0001 }, { serial: EXAMPLE0002 }]
+    mountPoint: /srv/data
+volumes:
+  path: /srv/data/volumes # k0s waits for the array. Without a path, the volumes are on the system disk.
+  images: # Leave this out to pull the pinned images from Docker Hub.
+    provisioner: registry.example.net/rancher/local-path-provisioner:v0.0.37
+    helper: registry.example.net/library/busybox:1.37.0

@@ -1,0 +1,190 @@
+/** Renders the manifest of local-path-provisioner, and the drop-in that makes k0s wait for the volumes' disk. */
+import type { Document, ManifestStack } from "../../config/document.ts";
+import { DEFAULT_VOLUME_IMAGES } from "../../config/schema/volumes.ts";
+import type { RenderedFile } from "../../lib/core/rendered.ts";
+import { renderUnitFile } from "../../lib/core/unit-file.ts";
+import { k0sUnitNameOf } from "../argv.ts";
+import { SYSTEMD_UNIT_DIRECTORY } from "../paths.ts";
+import { formatPortableYaml } from "../yaml.ts";
+import { VOLUMES_PROVISIONER, VOLUMES_STORAGE_CLASS, isK0sWaitingForVolumes } from "./model.ts";
+
+/** The name of a stack under `manifests` cannot contain an underscore, so it never collides with this one. */
+export const VOLUMES_STACK = "corium_volumes";
+export const VOLUMES_DROP_IN_NAME = "55-corium-volumes.conf";
+
+const NAMESPACE = "corium-volumes";
+const NAME = "local-path-provisioner";
+const RBAC_GROUP = "rbac.authorization.k8s.io";
+const READ_VERBS = ["get", "list", "watch"];
+
+/** The directory is flushed, because the kubelet could never mount a volume whose directory a power loss has undone. */
+const SETUP_SCRIPT = `set -eu
+mkdir -m 0777 -p "$VOL_DIR"
+sync "$VOL_DIR" "\${VOL_DIR%/*}"
+`;
+
+/** The directory is renamed first, so that a half-deleted one is not taken for a volume. */
+const TEARDOWN_SCRIPT = `set -eu
+name=\${VOL_DIR##*/}
+deleted="\${VOL_DIR%/*}/.deleted-\${name%%_*}"
+if [ -e "$VOL_DIR" ]; then mv "$VOL_DIR" "$deleted"; fi
+rm -rf "$deleted"
+`;
+
+function buildRoleWithBinding(
+  kind: "Role" | "ClusterRole",
+  metadata: { readonly name: string; readonly namespace?: string },
+  rules: readonly object[],
+): readonly object[] {
+  const apiVersion = `${RBAC_GROUP}/v1`;
+  const roleRef = { apiGroup: RBAC_GROUP, kind, name: metadata.name };
+  const subjects = [{ kind: "ServiceAccount", name: NAME, namespace: NAMESPACE }];
+  return [
+    { apiVersion, kind, metadata, rules },
+    { apiVersion, kind: `${kind}Binding`, metadata, roleRef, subjects },
+  ];
+}
+
+const buildAccessObjects = (): readonly object[] => [
+  {
+    apiVersion: "v1",
+    kind: "Namespace",
+    // The helper pods mount a directory of the host.
+    metadata: { name: NAMESPACE, labels: { "pod-security.kubernetes.io/enforce": "privileged" } },
+  },
+  { apiVersion: "v1", kind: "ServiceAccount", metadata: { name: NAME, namespace: NAMESPACE } },
+  ...buildRoleWithBinding("Role", { name: NAME, namespace: NAMESPACE }, [
+    { apiGroups: [""], resources: ["pods"], verbs: [...READ_VERBS, "create", "delete"] },
+    { apiGroups: [""], resources: ["configmaps", "pods/log"], verbs: READ_VERBS },
+  ]),
+  ...buildRoleWithBinding("ClusterRole", { name: NAMESPACE }, [
+    { apiGroups: [""], resources: ["nodes"], verbs: READ_VERBS },
+    // The provisioner updates a claim to have it scheduled again when its chosen node is gone.
+    { apiGroups: [""], resources: ["persistentvolumeclaims"], verbs: [...READ_VERBS, "update"] },
+    {
+      apiGroups: [""],
+      resources: ["persistentvolumes"],
+      verbs: [...READ_VERBS, "create", "patch", "update", "delete"],
+    },
+    { apiGroups: [""], resources: ["events"], verbs: ["create", "patch"] },
+    { apiGroups: ["storage.k8s.io"], resources: ["storageclasses"], verbs: READ_VERBS },
+  ]),
+];
+
+function buildHelperConfig(image: string): object {
+  const pod = {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name: "helper" },
+    spec: {
+      // Deleting a volume must work on a node whose disk is full.
+      priorityClassName: "system-node-critical",
+      tolerations: [{ operator: "Exists" }],
+      automountServiceAccountToken: false,
+      containers: [{ name: "helper", image, imagePullPolicy: "IfNotPresent" }],
+    },
+  };
+  return {
+    apiVersion: "v1",
+    kind: "ConfigMap",
+    metadata: { name: NAME, namespace: NAMESPACE },
+    data: { setup: SETUP_SCRIPT, teardown: TEARDOWN_SCRIPT, "helperPod.yaml": formatPortableYaml(pod) },
+  };
+}
+
+/** The path and the helper image are arguments, so that a change of either replaces the pod. */
+function buildDeployment(path: string, images: { readonly provisioner: string; readonly helper: string }): object {
+  const labels = { "app.kubernetes.io/name": NAME };
+  const config = { nodePathMap: [{ node: "DEFAULT_PATH_FOR_NON_LISTED_NODES", paths: [path] }] };
+  const container = {
+    name: NAME,
+    image: images.provisioner,
+    imagePullPolicy: "IfNotPresent",
+    command: [
+      NAME,
+      "start",
+      `--config=${JSON.stringify(config)}`,
+      `--helper-image=${images.helper}`,
+      `--provisioner-name=${VOLUMES_PROVISIONER}`,
+      `--namespace=${NAMESPACE}`,
+      `--configmap-name=${NAME}`,
+      `--service-account-name=${NAME}`,
+      // With 0, it never gives up on a node that is off or lacks the helper image.
+      "--provisioning-retry-count=0",
+      "--deletion-retry-count=0",
+    ],
+    resources: { requests: { cpu: "10m", memory: "32Mi" } },
+    securityContext: {
+      runAsNonRoot: true,
+      runAsUser: 65_534,
+      allowPrivilegeEscalation: false,
+      readOnlyRootFilesystem: true,
+      capabilities: { drop: ["ALL"] },
+    },
+  };
+  const spec = {
+    serviceAccountName: NAME,
+    priorityClassName: "system-cluster-critical",
+    nodeSelector: { "kubernetes.io/os": "linux" },
+    tolerations: [
+      "node-role.kubernetes.io/control-plane",
+      "node.kubernetes.io/disk-pressure",
+      "CriticalAddonsOnly",
+    ].map((key) => ({ key, operator: "Exists" })),
+    // The provisioner keeps no state, so it need not delay a shutdown.
+    terminationGracePeriodSeconds: 2,
+    containers: [container],
+  };
+  return {
+    apiVersion: "apps/v1",
+    kind: "Deployment",
+    metadata: { name: NAME, namespace: NAMESPACE },
+    spec: {
+      replicas: 1,
+      // The provisioner has no leader election.
+      strategy: { type: "Recreate" },
+      selector: { matchLabels: labels },
+      template: { metadata: { labels }, spec },
+    },
+  };
+}
+
+/** Unlike a `hostPath` volume, a `local` one is not mounted while its directory is missing, so no pod starts empty. */
+const STORAGE_CLASS = {
+  apiVersion: "storage.k8s.io/v1",
+  kind: "StorageClass",
+  metadata: {
+    name: VOLUMES_STORAGE_CLASS,
+    annotations: { "storageclass.kubernetes.io/is-default-class": "true", defaultVolumeType: "local" },
+  },
+  provisioner: VOLUMES_PROVISIONER,
+  volumeBindingMode: "WaitForFirstConsumer",
+  reclaimPolicy: "Delete",
+};
+
+/** Returns every stack that the document has k0s apply: those under `manifests`, and the one for `volumes`. */
+export function listManifestStacks(document: Document | undefined): readonly ManifestStack[] {
+  if (document?.volumes === undefined || document.role === "worker") return document?.manifests ?? [];
+  const images = { ...DEFAULT_VOLUME_IMAGES, ...document.volumes.images };
+  const objects = [
+    ...buildAccessObjects(),
+    buildHelperConfig(images.helper),
+    buildDeployment(document.volumes.path, images),
+    STORAGE_CLASS,
+  ];
+  const content = objects.map((object) => formatPortableYaml(object)).join("---\n");
+  return [...document.manifests, { name: VOLUMES_STACK, files: [{ name: `${NAME}.yaml`, content }] }];
+}
+
+export function renderVolumesDropIn(document: Document): readonly RenderedFile[] {
+  if (document.volumes === undefined || !isK0sWaitingForVolumes(document)) return [];
+  return [
+    {
+      path: `${SYSTEMD_UNIT_DIRECTORY}/${k0sUnitNameOf(document)}.service.d/${VOLUMES_DROP_IN_NAME}`,
+      mode: 0o644,
+      content: renderUnitFile("Written by corium: k0s waits for the disk that holds the volumes.", [
+        ["Unit", [["RequiresMountsFor", document.volumes.path]]],
+      ]),
+    },
+  ];
+}
