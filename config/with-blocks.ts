@@ -11,7 +11,7 @@ import { ok } from "../lib/core/result.ts";
 import { parseEditableYaml } from "./editable-yaml.ts";
 
 /** These blocks are the same on every controller. An omitted one is removed from the document. */
-const CLUSTER_WIDE_BLOCKS = ["addons", "manifests", "k0s"] as const;
+const CLUSTER_WIDE_BLOCKS = ["addons", "manifests", "volumes", "k0s"] as const;
 /** These blocks can differ per node. An omitted one is left unchanged. */
 const PER_NODE_BLOCKS = ["upgrades", "backup"] as const;
 const SHAREABLE_BLOCKS: readonly string[] = [...CLUSTER_WIDE_BLOCKS, ...PER_NODE_BLOCKS];

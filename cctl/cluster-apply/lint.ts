@@ -75,8 +75,9 @@ export const lintCluster = (snapshot: ClusterSnapshot): readonly Finding[] => {
 export const listStayingControllers = ({ machines }: Pick<ClusterSnapshot, "machines">): readonly PlannedMachine[] =>
   machines.filter((one) => runsControlPlane(one) && one.action !== "replace");
 
-export const changesSharedSettings = ({ answer }: PlannedMachine): boolean =>
-  changesClusterContent(answer?.fields ?? []);
+/** A worker has the `volumes` block too, but changes it with the rest of its document. */
+export const changesSharedSettings = (one: PlannedMachine): boolean =>
+  isController(one) && changesClusterContent(one.answer?.fields ?? []);
 
 /** A controller that misses a shared change reverts it when it becomes the leader, or takes the virtual IP too. */
 function lintSkippedControllers(snapshot: ClusterSnapshot): readonly Finding[] {

@@ -249,6 +249,8 @@ const SHARED_SETTINGS: readonly SharedSetting[] = [
     field: "manifests",
     read: ({ manifests }) => sortByName(manifests).map(({ name, files }) => [name, sortByName(files)]),
   },
+  { field: "volumes", read: ({ volumes }) => volumes?.path, isForWorkersToo: true },
+  { field: "volumes.images" },
   { field: "k0s.patch", read: ({ k0s }) => new Map(listSharedPatchValues(k0s.patch)) },
   { field: "kubernetes.version", isWarning: true },
 ];

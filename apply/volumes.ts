@@ -1,0 +1,43 @@
+/** Checks a change of the `volumes` block against the volumes that exist, because an apply never moves data. */
+import type { Document } from "../config/document.ts";
+import { readClusterVolumes } from "../k0s/volumes/cluster-volumes.ts";
+import { checkVolumesMounted, listLocalVolumes } from "../k0s/volumes/list.ts";
+import { formatClaimName, isK0sWaitingForVolumes, volumesDirectory } from "../k0s/volumes/model.ts";
+import { type AppError, formatError } from "../lib/core/app-error.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { type ApplyRefusal, applyRefusal } from "./service/model.ts";
+
+const MAX_NAMED_CLAIMS = 10;
+
+const refuseFor = (error: AppError): ApplyRefusal =>
+  applyRefusal(503, error.code, `nothing was changed: ${formatError(error)}`);
+
+/**
+ * Refuses to leave volumes behind in the old directory, where they would silently drop out of backups and reset plans.
+ * A worker cannot query the cluster, so it checks its own directory.
+ */
+export async function checkVolumesChange(
+  host: Host,
+  running: Document,
+  proposal: Document,
+): Promise<ApplyRefusal | undefined> {
+  const [old, next] = [volumesDirectory(running), volumesDirectory(proposal)];
+  if (old === next) return undefined;
+  // Without its new disk, k0s would not come back from its next restart.
+  const mounted = isK0sWaitingForVolumes(proposal) ? await checkVolumesMounted(host, proposal) : undefined;
+  if (mounted?.ok === false) return refuseFor(mounted.error);
+  if (old === undefined) return undefined;
+  const isWorker = running.role === "worker";
+  const volumes = await (isWorker ? listLocalVolumes(host, running) : readClusterVolumes(host, old));
+  if (!volumes.ok) return refuseFor(volumes.error);
+  const claims = [...new Set(volumes.value.map(formatClaimName))].toSorted();
+  if (claims.length === 0) return undefined;
+  const more = claims.length > MAX_NAMED_CLAIMS ? ` and ${claims.length - MAX_NAMED_CLAIMS} more` : "";
+  const change = next === undefined ? "remove the volumes block" : "change volumes.path";
+  const leftovers = isWorker ? "directories that remain there" : "volumes that `kubectl get pv` still lists for them";
+  return applyRefusal(
+    409,
+    "volumes",
+    `cannot ${change} while ${old} holds the data of volume claims: ${claims.slice(0, MAX_NAMED_CLAIMS).join(", ")}${more}; undo this change, or copy the data elsewhere and then delete the claims and any ${leftovers}; nothing was changed`,
+  );
+}
