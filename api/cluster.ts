@@ -112,6 +112,8 @@ export interface RemoveNodeAnswer {
    * until they are back or removed.
    */
   readonly silent?: readonly string[];
+  /** In a dry run, the volume claims whose data is in the node's `volumes.path`, as `NAMESPACE/NAME`, if there are any. */
+  readonly volumeClaims?: readonly string[];
 }
 
 export interface MoveMemberBody {

@@ -10,6 +10,7 @@ import type { Disk, DiskIdentity, DiskInventory, OwnedStorage } from "../../lib/
 import { isSameDisk } from "../../lib/core/disk.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { formatEtcdLeaveCommand } from "../../k0s/cluster/members.ts";
+import { type VolumesBeforeReset, describeVolumesAfterReset } from "../../k0s/volumes/plan.ts";
 import { luksDevicePathByUuid } from "../../luks/argv.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
 import type { ResetErasePhaseStep, ClusterExitStep, ResetWipeHeadersStep, ClusterMembership } from "./model.ts";
@@ -28,6 +29,8 @@ export interface ResetInput {
   readonly owned: readonly OwnedStorage[];
   readonly inventory: DiskInventory;
   readonly mounts: readonly DocumentMountUnit[];
+  /** Present if the document has a `volumes` block. */
+  readonly volumes?: VolumesBeforeReset | undefined;
   readonly hasLinks?: boolean;
   /** The names of the volumes whose passphrase is stored in a file. */
   readonly passphraseVolumes: readonly string[];
@@ -69,6 +72,10 @@ export function planReset(input: ResetInput): ResetPlan {
   const wipes = isWipingDisks ? here.map((disk) => planDiskWipeStep(`reset:wipe:${diskId(disk.identity)}`, disk)) : [];
   const obstacle = keepClaim && findKeepClaimObstacle({ ...keepClaim, isClone, isEncrypted: encryption !== undefined });
   const isKeepingClaim = keepClaim !== undefined && obstacle === undefined;
+  const volumes = describeVolumesAfterReset(input.volumes, {
+    isWipingDisks,
+    isFormattingSystem: encryption !== undefined,
+  });
   return {
     isKeepingClaim,
     leave: leaveSteps(input),
@@ -87,7 +94,7 @@ export function planReset(input: ResetInput): ResetPlan {
     ],
     erased: [
       `the configuration of node ${hostname}${input.cluster === undefined ? "" : ` in cluster ${input.cluster}`}: its document, rendered files, units, timers, overlay keys and stored secrets`,
-      "k0s and its data on the system disk: certificates, the etcd or SQLite datastore, images, pods and their volumes",
+      `k0s and its data on the system disk: certificates, the etcd or SQLite datastore, images, pods and their ${input.volumes === undefined ? "volumes" : "temporary files"}`,
       isKeepingClaim
         ? "events, the audit log and operations"
         : "the claim and its operator CA, the API key pair (the node gets a new fingerprint), events, the audit log and operations",
@@ -101,6 +108,7 @@ export function planReset(input: ResetInput): ResetPlan {
       ...(isWipingDisks
         ? here.map((disk) => `data disk ${describeDisk(disk)}, with ${describeDiskUses(disk.identity, input)}`)
         : []),
+      ...volumes.erased,
     ],
     kept: [
       `the installed system, both slots, the boot environment${isClone ? "" : ", the machine-id"}`,
@@ -111,6 +119,7 @@ export function planReset(input: ResetInput): ResetPlan {
         ? ["the network links and their addresses, until the node gets a new document"]
         : []),
       ...(isWipingDisks ? [] : describeKeptStorage(input)),
+      ...volumes.kept,
     ],
     left: [
       ...(encryption === undefined ? [USER_FILES] : []),

@@ -14,6 +14,8 @@ import { planReset } from "../../provision/reset/plan.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { readHostnameAndOsInfo } from "../node/machine.ts";
+import { listLocalVolumes } from "../../k0s/volumes/list.ts";
+import { listVolumesMountPoints } from "../../k0s/volumes/model.ts";
 
 export interface ResetInspectionDependencies {
   readonly host: Host;
@@ -75,6 +77,11 @@ export async function inspectAndPlanReset(
     owned: state?.owned.list() ?? [],
     inventory: inventory.value,
     mounts: mounts.value,
+    volumes: document?.volumes && {
+      directory: document.volumes.path,
+      isOnDataDisk: listVolumesMountPoints(document).length > 0,
+      listed: await listLocalVolumes(host, document),
+    },
     hasLinks: (document?.links ?? []).length > 0,
     passphraseVolumes: (document?.luks ?? []).filter(({ unlock }) => unlock === "passphrase").map(({ name }) => name),
     ...(encryption !== undefined && { encryption: { isUnlockedByTpm: encryption.unlockedBy === "tpm" } }),

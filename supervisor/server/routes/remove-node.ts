@@ -5,6 +5,8 @@ import { canHaveMultipleControllers } from "../../../diff/cluster-content.ts";
 import { isDnsName } from "../../../config/names.ts";
 import type { RemoveNodeAnswer } from "../../../api/wire.ts";
 import { planLostNodeRemoval, removeLostNode } from "../../../k0s/cluster/remove.ts";
+import { readClusterVolumes } from "../../../k0s/volumes/cluster-volumes.ts";
+import { formatClaimName, volumesDirectory } from "../../../k0s/volumes/model.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { requireController } from "../controller.ts";
 import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
@@ -55,6 +57,13 @@ async function handleRemoveNode({
   const found = await planLostNodeRemoval(host, name, canHaveMultipleControllers(controller.value.document));
   if (!found.ok) return toProblemResponse(found.error);
   const { member, hasNode, others, silent } = found.value;
+  const directory = volumesDirectory(controller.value.document);
+  const volumes = isDryRun && directory !== undefined ? await readClusterVolumes(host, directory) : undefined;
+  if (volumes?.ok === false) return toProblemResponse(volumes.error);
+  const volumeClaims = (volumes?.value ?? [])
+    .filter(({ nodes }) => nodes.includes(name))
+    .map(formatClaimName)
+    .toSorted();
   if (!isDryRun && (hasNode || member !== undefined)) {
     const removed = await removeLostNode(host, found.value);
     if (!removed.ok) return toProblemResponse(removed.error);
@@ -66,5 +75,6 @@ async function handleRemoveNode({
     hasNode,
     controllers: others,
     ...(silent.length === 0 ? {} : { silent }),
+    ...(volumeClaims.length === 0 ? {} : { volumeClaims }),
   } satisfies RemoveNodeAnswer);
 }
