@@ -16,8 +16,11 @@ all:
   cluster:
     name: my-cluster
     endpoint: 192.0.2.100 # Nodes and kubectl use this address. Here it is the virtual IP below.
+    kubeletDirectory: /var/lib/kubelet # Most storage drivers expect this. You cannot change it later.
   install:
     disk: { type: nvme } # The system is installed on this disk. The selector must match exactly one.
+  volumes: # This gives the cluster a default StorageClass. Each volume is a directory on one machine.
+    path: /var/lib/volumes # This is on the system disk. To use a data disk, choose a path below its mountPoint.
 
 # Fields for the roles controller and controller+worker. They override those above.
 controllers:
