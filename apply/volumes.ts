@@ -1,16 +1,13 @@
 /** Checks a change of the `volumes` block against the volumes that exist, because an apply never moves data. */
 import type { Document } from "../config/document.ts";
 import { readClusterVolumes } from "../k0s/volumes/cluster-volumes.ts";
-import { checkVolumesMounted, listLocalVolumes } from "../k0s/volumes/list.ts";
-import { formatClaimName, isK0sWaitingForVolumes, volumesDirectory } from "../k0s/volumes/model.ts";
-import { type AppError, formatError } from "../lib/core/app-error.ts";
+import { listLocalVolumes } from "../k0s/volumes/list.ts";
+import { formatClaimName, volumesDirectory } from "../k0s/volumes/model.ts";
+import { formatError } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { type ApplyRefusal, applyRefusal } from "./service/model.ts";
 
 const MAX_NAMED_CLAIMS = 10;
-
-const refuseFor = (error: AppError): ApplyRefusal =>
-  applyRefusal(503, error.code, `nothing was changed: ${formatError(error)}`);
 
 /**
  * Refuses to leave volumes behind in the old directory, where they would silently drop out of backups and reset plans.
@@ -22,14 +19,10 @@ export async function checkVolumesChange(
   proposal: Document,
 ): Promise<ApplyRefusal | undefined> {
   const [old, next] = [volumesDirectory(running), volumesDirectory(proposal)];
-  if (old === next) return undefined;
-  // Without its new disk, k0s would not come back from its next restart.
-  const mounted = isK0sWaitingForVolumes(proposal) ? await checkVolumesMounted(host, proposal) : undefined;
-  if (mounted?.ok === false) return refuseFor(mounted.error);
-  if (old === undefined) return undefined;
+  if (old === undefined || old === next) return undefined;
   const isWorker = running.role === "worker";
   const volumes = await (isWorker ? listLocalVolumes(host, running) : readClusterVolumes(host, old));
-  if (!volumes.ok) return refuseFor(volumes.error);
+  if (!volumes.ok) return applyRefusal(503, volumes.error.code, `nothing was changed: ${formatError(volumes.error)}`);
   const claims = [...new Set(volumes.value.map(formatClaimName))].toSorted();
   if (claims.length === 0) return undefined;
   const more = claims.length > MAX_NAMED_CLAIMS ? ` and ${claims.length - MAX_NAMED_CLAIMS} more` : "";

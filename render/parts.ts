@@ -13,7 +13,6 @@ import {
 } from "../k0s/paths.ts";
 import { POD_MTU_DROP_IN_NAME, renderPodMtuDropIn } from "../k0s/pod-network.ts";
 import type { RenderedK0sConfig } from "../k0s/render.ts";
-import { VOLUMES_DROP_IN_NAME, renderVolumesDropIn } from "../k0s/volumes/render.ts";
 import type { RecordedNodeIps } from "../lib/core/addresses.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { CRYPTTAB_PATH } from "../luks/render.ts";
@@ -252,13 +251,6 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
     shown: () => ({ title: "fit the pods' MTU to the overlay" }),
     render: ({ document }) => renderPodMtuDropIn(document),
     places: [`${SYSTEMD_UNIT_DIRECTORY}/k0s*.d/${POD_MTU_DROP_IN_NAME}`],
-  },
-  {
-    ...PART_DEFAULTS,
-    name: "volumes",
-    shown: () => ({ title: "make k0s wait for the volumes' disk" }),
-    render: ({ document }) => renderVolumesDropIn(document),
-    places: [`${SYSTEMD_UNIT_DIRECTORY}/k0s*.d/${VOLUMES_DROP_IN_NAME}`],
   },
   {
     ...PART_DEFAULTS,

@@ -52,7 +52,7 @@ export const volumesSchema = z
       .meta({
         class: "safe",
         description:
-          "Directory that holds the volumes. The default is on the data partition. If it is on a declared disk, array or encrypted volume, k0s waits for that mount.",
+          "Directory that holds the volumes. The default is on the data partition. If it is on a declared disk, array or encrypted volume, pods with a volume wait for that mount.",
         rule: "under /var, /srv, /mnt or /opt; the same on every node; cannot change while volumes exist",
         examples: ["/srv/data/volumes"],
       }),

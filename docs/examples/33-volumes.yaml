@@ -8,7 +8,7 @@ raid:
     devices: [{ serial: EXAMPLE0001 }, { serial: EXAMPLE0002 }]
     mountPoint: /srv/data
 volumes:
-  path: /srv/data/volumes # k0s waits for the array. Without a path, the volumes are on the system disk.
+  path: /srv/data/volumes # Without a path, the volumes are on the system disk.
   images: # Leave this out to pull the pinned images from Docker Hub.
     provisioner: registry.example.net/rancher/local-path-provisioner:v0.0.37
     helper: registry.example.net/library/busybox:1.37.0

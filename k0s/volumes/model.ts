@@ -43,7 +43,3 @@ export function parseVolumeDirectory(path: string): LocalVolume | undefined {
 
 export const formatClaimName = ({ namespace, claim }: Pick<LocalVolume, "namespace" | "claim">): string =>
   `${namespace}/${claim}`;
-
-/** Returns true if k0s may start only once the volumes' disk is mounted. The role `controller` runs no pods. */
-export const isK0sWaitingForVolumes = (document: Document): boolean =>
-  document.role !== undefined && document.role !== "controller" && listVolumesMountPoints(document).length > 0;

@@ -15,7 +15,7 @@ export function describeVolumesChange({ volumes: old }: Document, proposal: Docu
       ? `${VOLUMES_STORAGE_CLASS} becomes the default StorageClass; every node needs the same volumes.path`
       : "the volume provisioner restarts; pods keep running";
   const point = listVolumesMountPoints(proposal).at(-1);
-  const disk = point === undefined ? "the data partition" : `the storage at ${point}, without which k0s does not start`;
+  const disk = point === undefined ? "the data partition" : `the storage at ${point}`;
   return [
     ...(role === "worker" ? [] : [inCluster]),
     ...(role === "controller" || old?.path === next.path ? [] : [`volumes are stored in ${next.path}, on ${disk}`]),

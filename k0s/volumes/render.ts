@@ -1,16 +1,11 @@
-/** Renders the manifest of local-path-provisioner, and the drop-in that makes k0s wait for the volumes' disk. */
+/** Renders the manifest of local-path-provisioner and its StorageClass. */
 import type { Document, ManifestStack } from "../../config/document.ts";
 import { DEFAULT_VOLUME_IMAGES } from "../../config/schema/volumes.ts";
-import type { RenderedFile } from "../../lib/core/rendered.ts";
-import { renderUnitFile } from "../../lib/core/unit-file.ts";
-import { k0sUnitNameOf } from "../argv.ts";
-import { SYSTEMD_UNIT_DIRECTORY } from "../paths.ts";
 import { formatPortableYaml } from "../yaml.ts";
-import { VOLUMES_PROVISIONER, VOLUMES_STORAGE_CLASS, isK0sWaitingForVolumes } from "./model.ts";
+import { VOLUMES_PROVISIONER, VOLUMES_STORAGE_CLASS } from "./model.ts";
 
 /** The name of a stack under `manifests` cannot contain an underscore, so it never collides with this one. */
 export const VOLUMES_STACK = "corium_volumes";
-export const VOLUMES_DROP_IN_NAME = "55-corium-volumes.conf";
 
 const NAMESPACE = "corium-volumes";
 const NAME = "local-path-provisioner";
@@ -174,17 +169,4 @@ export function listManifestStacks(document: Document | undefined): readonly Man
   ];
   const content = objects.map((object) => formatPortableYaml(object)).join("---\n");
   return [...document.manifests, { name: VOLUMES_STACK, files: [{ name: `${NAME}.yaml`, content }] }];
-}
-
-export function renderVolumesDropIn(document: Document): readonly RenderedFile[] {
-  if (document.volumes === undefined || !isK0sWaitingForVolumes(document)) return [];
-  return [
-    {
-      path: `${SYSTEMD_UNIT_DIRECTORY}/${k0sUnitNameOf(document)}.service.d/${VOLUMES_DROP_IN_NAME}`,
-      mode: 0o644,
-      content: renderUnitFile("Written by corium: k0s waits for the disk that holds the volumes.", [
-        ["Unit", [["RequiresMountsFor", document.volumes.path]]],
-      ]),
-    },
-  ];
 }

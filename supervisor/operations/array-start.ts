@@ -9,7 +9,6 @@ import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { overlapsK0sDirectory } from "../../disks/mount.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
-import { isK0sWaitingForVolumes, listVolumesMountPoints } from "../../k0s/volumes/model.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
@@ -167,9 +166,7 @@ async function startDependentUnits({ systemd }: Host, document: Document, name: 
     arrayMountPoints.some((top) => `${point}/`.startsWith(`${top}/`)),
   );
   const units = mountPoints.map((point) => `${escapeSystemdPath(point)}.mount`);
-  const holdsVolumes = listVolumesMountPoints(document).some((point) => mountPoints.includes(point));
-  if (mountPoints.some(overlapsK0sDirectory) || (holdsVolumes && isK0sWaitingForVolumes(document)))
-    units.push(`${k0sUnitNameOf(document)}.service`);
+  if (mountPoints.some(overlapsK0sDirectory)) units.push(`${k0sUnitNameOf(document)}.service`);
   const problems: string[] = [];
   for (const unit of units) {
     await systemd.resetFailed(unit);

@@ -161,11 +161,6 @@ function findMountPointProblem(
       `${point} is inside, or contains, a directory that k0s uses`,
       `${chooseAnother}; storage for k0s can only be added at first boot`,
     ];
-  if (running.volumes !== undefined && `${running.volumes.path}/`.startsWith(`${point}/`))
-    return [
-      `mounting ${point} would hide ${running.volumes.path}, where Kubernetes may create a volume at any time`,
-      `${chooseAnother}; while no volumes exist, you can then change volumes.path to it`,
-    ];
   if (nonDirectories.includes(point))
     return [`${point} is not a directory, or its path contains a symbolic link`, chooseAnother];
   const below = [...mounted, ...listDocumentMountPoints(running)].find(
