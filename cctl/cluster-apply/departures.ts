@@ -164,7 +164,7 @@ export async function checkDepartures(
     session.report(one.label, "does not respond; checking that it is down");
     const down = await confirmDown(one, Math.max(session.waitMs, MIN_DEATH_WAIT_MS));
     return down.ok
-      ? { ...one, isDown: true, alsoDown: down.value.json.silent }
+      ? { ...one, isDown: true, alsoDown: down.value.json.silent, volumeClaims: down.value.json.volumeClaims }
       : { ...one, problems: [explainNotDown(one, down.error)] };
   });
   const hasDeadController = silent.some(({ isDown, member }) => isDown && member?.isController === true);
