@@ -118,8 +118,8 @@ export interface AdoptAnswer {
 export interface ApplyBody {
   readonly document?: string;
   /**
-   * YAML with only the blocks `addons`, `manifests`, `k0s`, `upgrades` and `backup`, to merge into the node's current
-   * document. Omitting `addons`, `manifests` or `k0s` removes that block; omitting `upgrades` or `backup` keeps it.
+   * YAML with only the blocks `addons`, `manifests`, `volumes`, `k0s`, `upgrades` and `backup`, to merge into the
+   * node's current document. Omitting `upgrades` or `backup` keeps that block; omitting another one removes it.
    */
   readonly blocks?: string;
   /**
