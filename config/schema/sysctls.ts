@@ -94,5 +94,5 @@ export const sysctlsSchema = z
       ),
     description: "Kernel parameters (sysctls). A parameter that is removed returns to its previous value.",
     rule: "names, with dots or slashes, that exist in the node's kernel and are not set by Kubernetes; each value is an integer or one line of text",
-    examples: [{ "vm.max_map_count": 262144, "net.ipv4.tcp_rmem": "4096 131072 16777216" }],
+    examples: [{ "vm.max_map_count": 2097152, "net.ipv4.tcp_rmem": "4096 131072 16777216" }],
   });

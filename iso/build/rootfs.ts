@@ -135,7 +135,7 @@ export function buildRootfs(
     for (const tree of trees) copyTreeIntoRootfs(root, tree);
     configure(root, boot);
     const kernel = findInstalledKernel(root).release;
-    // `/boot` is removed below. k0s also looks for the kernel config here when it checks for the kernel features it
+    // `/boot` is emptied below. k0s also looks for the kernel config here when it checks for the kernel features it
     // needs.
     renameSync(join(root, `boot/config-${kernel}`), join(root, `usr/lib/modules/${kernel}/config`));
     const modules = join(root, "usr/lib/modules", kernel);
@@ -144,6 +144,8 @@ export function buildRootfs(
     runInChroot(root, ["depmod", kernel]);
     const keptFiles = listPackageFiles(root, options.additions.packages);
     removeMatchingPaths(root, PRUNED_IMAGE_PATHS, keptFiles);
+    // Longhorn mounts only /boot to read the kernel config, so a symbolic link would not do.
+    cpSync(join(modules, "config"), join(root, `boot/config-${kernel}`));
     if (!existsSync(join(root, "usr/sbin/keepalived")))
       removeMatchingPaths(root, ROOTFS_PATHS_ONLY_FOR_KEEPALIVED, keptFiles);
     checkLibraries(root, base.architecture);
