@@ -1,6 +1,6 @@
 /**
- * Renders `node.modules`, `logs`, `access` and the API's access limits as files. The units that read them are part of
- * the image.
+ * Renders `node.modules`, `node.lvmVolumeGroups`, `logs`, `access` and the API's access limits as files. The units that
+ * read them are part of the image.
  */
 import type { Document } from "../config/document.ts";
 import { getKernelModuleName } from "../config/kernel-args.ts";
@@ -10,6 +10,7 @@ import type { RenderedFile } from "../lib/core/rendered.ts";
 export const MODULES_LOAD_FILE = "/etc/modules-load.d/90-corium.conf";
 export const JOURNALD_CONFIG_FILE = "/etc/systemd/journald.conf.d/90-corium.conf";
 export const LOG_UPLOAD_CONFIG_FILE = "/etc/default/corium-log-upload";
+export const LVM_GROUPS_FILE = "/etc/default/corium-lvm";
 export const SSH_KEYS_FILE = "/etc/ssh/corium_authorized_keys";
 export const API_ACCESS_FILE = "/etc/default/corium-api";
 
@@ -24,6 +25,9 @@ export const listNonCommentLines = (content = ""): readonly string[] => content.
 
 export const renderKernelModules = ({ node }: Document): readonly RenderedFile[] =>
   renderLinesFile(MODULES_LOAD_FILE, node.modules?.map(getKernelModuleName));
+
+export const renderLvmGroups = ({ node }: Document): readonly RenderedFile[] =>
+  renderLinesFile(LVM_GROUPS_FILE, node.lvmVolumeGroups);
 
 export const renderSshKeys = ({ access }: Document): readonly RenderedFile[] =>
   renderLinesFile(SSH_KEYS_FILE, access?.ssh);

@@ -23,9 +23,11 @@ import { renderFirewall } from "./firewall/render.ts";
 import { IMAGE_BUNDLE_LIST_PATH, renderImageBundleListFile } from "./images.ts";
 import {
   JOURNALD_CONFIG_FILE,
+  LVM_GROUPS_FILE,
   MODULES_LOAD_FILE,
   API_ACCESS_FILE,
   renderLogConfig,
+  renderLvmGroups,
   renderKernelModules,
   renderApiAccess,
   renderSshKeys,
@@ -83,6 +85,7 @@ export interface NodeConfigPart {
     | "hostname"
     | "images"
     | "logs"
+    | "lvm"
     | "modules"
     | "ssh"
     | "peers"
@@ -174,6 +177,14 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
     render: ({ document }) => renderKernelModules(document),
     places: [MODULES_LOAD_FILE],
     notice: "modules",
+  },
+  {
+    ...PART_DEFAULTS,
+    name: "lvm",
+    shown: () => ({ title: "activate the LVM volume groups" }),
+    render: ({ document }) => renderLvmGroups(document),
+    places: [LVM_GROUPS_FILE],
+    notice: "lvm",
   },
   {
     ...PART_DEFAULTS,

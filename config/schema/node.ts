@@ -1,7 +1,14 @@
 import * as z from "zod";
 import { invalidValueMessages } from "../messages/values.ts";
+import { workloadStorageMessages } from "../messages/workload-storage.ts";
 import { isKubernetesLabelValue, isKubernetesQualifiedName } from "../names.ts";
-import { dnsLabelSchema, checkedStringSchema } from "./fields.ts";
+import {
+  boundedListSchema,
+  checkedStringSchema,
+  createUnorderedListNormalizer,
+  dnsLabelSchema,
+  MAX_DOCUMENT_LIST_ENTRIES,
+} from "./fields.ts";
 import { kubeletSchema } from "./host.ts";
 import { kernelArgsSchema, kernelModulesSchema } from "./kernel.ts";
 import { sysctlsSchema } from "./sysctls.ts";
@@ -14,6 +21,10 @@ const labelValue = z
     context.addIssue({ code: "custom", message: found.message, params: { problem: found } });
   })
   .meta({ pattern: "^([A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?)?$", maxLength: 63 });
+
+const volumeGroupName = checkedStringSchema((value) =>
+  /^(?!-|\.\.?$)[\w+.-]{1,127}$/.test(value) ? undefined : workloadStorageMessages.volumeGroupName(value),
+);
 
 export const nodeBlockSchema = z
   .strictObject({
@@ -65,6 +76,16 @@ export const nodeBlockSchema = z
     modules: kernelModulesSchema,
     kernelArgs: kernelArgsSchema,
     kubelet: kubeletSchema,
+    lvmVolumeGroups: boundedListSchema(MAX_DOCUMENT_LIST_ENTRIES, volumeGroupName)
+      .optional()
+      .meta({
+        class: "host",
+        normal: createUnorderedListNormalizer((name) => name),
+        description:
+          "LVM volume groups to activate immediately and at every boot, before k0s starts. Corium does not create them. A group removed from the list stays active until the next boot.",
+        rule: `names of volume groups; at most ${MAX_DOCUMENT_LIST_ENTRIES}`,
+        examples: [["openebs"]],
+      }),
   })
   .meta({
     description: "The node's name, labels and taints, and its kernel and kubelet settings.",

@@ -11,8 +11,9 @@ node:
   taints:
     - { key: dedicated, value: press, effect: NoSchedule } # This taint keeps all other pods away.
   sysctls:
-    vm.max_map_count: 262144 # You can change this on a running node with --confirm-within.
+    vm.max_map_count: 2097152 # You can change this on a running node with --confirm-within.
   modules: [nbd] # The node loads these modules immediately and at every boot.
+  lvmVolumeGroups: [openebs] # The node activates these groups before k0s starts. It does not create them.
   kernelArgs: [intel_iommu=on] # On an installed node, `cctl upgrade --kernel-args` puts a change into effect.
   kubelet: # A change restarts k0s, but the pods keep running.
     maxPods: 60

@@ -15,7 +15,12 @@ import type { ConfigPartStep } from "../../render/part-step.ts";
 import { dnsConfigChangeHooks, networkLinkChangeHooks, ntpConfigChangeHooks } from "../network/hooks.ts";
 import { checkKubeletLimits } from "./check-kubelet.ts";
 import { kernelModuleChangeHooks } from "./load-modules.ts";
-import { logConfigChangeHooks, sshConfigChangeHooks, upsConfigChangeHooks } from "./set-services.ts";
+import {
+  logConfigChangeHooks,
+  lvmGroupChangeHooks,
+  sshConfigChangeHooks,
+  upsConfigChangeHooks,
+} from "./set-services.ts";
 import { addressWaitChangeHooks } from "./set-address-waits.ts";
 import { hostnameChangeHooks } from "./set-hostname.ts";
 import { timerUnitChangeHooks } from "./set-timers.ts";
@@ -44,6 +49,7 @@ const HOOKS: Readonly<Record<NodeConfigPart["notice"], FileChangeHooks | undefin
   hostname: hostnameChangeHooks,
   images: imageBundleChangeHooks,
   logs: logConfigChangeHooks,
+  lvm: lvmGroupChangeHooks,
   modules: kernelModuleChangeHooks,
   ssh: sshConfigChangeHooks,
   peers: wireguardPeerChangeHooks,

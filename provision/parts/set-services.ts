@@ -10,6 +10,13 @@ import { JOURNALD_CONFIG_FILE, listNonCommentLines } from "../../render/host-fil
 export const SSH_UNIT = "corium-ssh.service";
 export const LOG_UPLOAD_UNIT = "corium-log-upload.service";
 export const UPS_UNIT = "corium-ups.service";
+export const LVM_UNIT = "corium-lvm.service";
+
+/** Stopping the unit deactivates nothing, because pods may be using the volumes. */
+export const lvmGroupChangeHooks: FileChangeHooks = {
+  after: async ([file], context) =>
+    file === undefined ? ok(undefined) : syncUnitWithFile(LVM_UNIT, file, true, context),
+};
 
 export const upsConfigChangeHooks: FileChangeHooks = {
   after: async ([file], context) =>

@@ -3,7 +3,7 @@ import type { AppError } from "../../../lib/core/app-error.ts";
 import type { LogBatch } from "../../../lib/core/log-batch.ts";
 import { roleSatisfies } from "../../../lib/core/operator-role.ts";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
-import { SSH_UNIT, LOG_UPLOAD_UNIT, UPS_UNIT } from "../../../provision/parts/set-services.ts";
+import { SSH_UNIT, LOG_UPLOAD_UNIT, LVM_UNIT, UPS_UNIT } from "../../../provision/parts/set-services.ts";
 import { isJournalPosition, type JournalSelector, journalPositionAtTime, normalizeUnitName } from "../../logs/argv.ts";
 import { readJournalPage } from "../../logs/journal.ts";
 import type { SecretMasker } from "../../logs/mask.ts";
@@ -81,6 +81,7 @@ export const CORIUM_LOG_UNITS = [
   ...TRIAL_UNITS,
   SSH_UNIT,
   LOG_UPLOAD_UNIT,
+  LVM_UNIT,
   UPS_UNIT,
   "rauc.service",
 ];

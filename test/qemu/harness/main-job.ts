@@ -13,6 +13,13 @@ import { buildTestRelease, NEXT_RELEASE_EDITS, NEXT_RELEASE_MARKER } from "./rel
 import { createUpgradeDataDisks, UPGRADE_TIMEOUT_MS, SYSCTL_FILE_PATH, wrapUpgradeTestNode } from "./upgraded-node.ts";
 import { withVm } from "../../../sandbox/qemu/vm.ts";
 import { countFlushesWithData } from "./commit-order.ts";
+import {
+  createLvmDisks,
+  createVolumeGroups,
+  expectKernelSettingsForWorkloads,
+  expectOnlyNamedGroupActive,
+  LVM_NODE_FIELD,
+} from "./workload-host.ts";
 import type { SpaceUsageAnswer } from "../../../api/space.ts";
 
 export async function defineMainJobTests(name: string, architecture: Architecture): Promise<void> {
@@ -22,7 +29,11 @@ export async function defineMainJobTests(name: string, architecture: Architectur
   const systemPath = join(operator.directory, "system.qcow2");
   await createQcow2Image(systemPath, { sizeMiB: 6144 });
   const system: VmDiskOptions = { serial: "system", path: systemPath, format: "qcow2", bootIndex: 0 };
-  const disks = [system, ...(await createUpgradeDataDisks(operator.directory))];
+  const disks = [
+    system,
+    ...(await createUpgradeDataDisks(operator.directory)),
+    ...(await createLvmDisks(operator.directory)),
+  ];
   // An emulated arm64 CPU is so slow that a single one can miss the five minutes in which systemd expects a disk.
   const cpus = architecture === "arm64" ? 2 : 1;
   const machine = { architecture, cpus, disks, firmwareVars: join(operator.directory, "vars.fd") };
@@ -71,9 +82,17 @@ export async function defineMainJobTests(name: string, architecture: Architectur
     expect(await run("wg show wg0 allowed-ips")).toEndWith("\t10.9.0.2/32");
   });
 
+  step("the kernel's configuration is in /boot, and Debian's usual sysctls are set", () =>
+    expectKernelSettingsForWorkloads(run),
+  );
+
+  step("LVM volume groups can be created on spare disks", () => createVolumeGroups(run));
+
   step("a change that is applied and confirmed takes effect", async () => {
     expect(await run("cat /proc/sys/vm/swappiness")).toBe("7");
-    const changed = (await run("cat /etc/corium/config.yaml")).replace("swappiness: 7", "swappiness: 8");
+    const changed = (await run("cat /etc/corium/config.yaml"))
+      .replace("swappiness: 7", "swappiness: 8")
+      .replace("sysctls:", `${LVM_NODE_FIELD}, sysctls:`);
     const file = node.file("changed.yaml", changed);
     await operator.must(["apply", "node1", "--file", file, "--yes", "--confirm-within", "1h"], UPGRADE_TIMEOUT_MS);
     await operator.must(["confirm", "node1"], UPGRADE_TIMEOUT_MS);
@@ -88,6 +107,8 @@ export async function defineMainJobTests(name: string, architecture: Architectur
     expect(await belongings()).toEqual(afterApply);
     expect(await countFlushesWithData(run, "/var/lib/k0s")).toBe(0);
   });
+
+  step("only the LVM volume group that the document names is active again", () => expectOnlyNamedGroupActive(run));
 
   step("the datastore's reserve is on the array, and cctl shows what uses the disks", async () => {
     const reserve = await node.until("the reserve", async () => {
