@@ -25,6 +25,8 @@ export function findImmutableFieldHint(field: FieldChange, change: DocumentChang
   if (array !== undefined)
     return `to replace a disk, run \`cctl disk replace ADDR ${array}\`; the number of disks is fixed`;
   if (path.startsWith("install.")) return "install the node again to change how it is installed, or undo this change";
+  if (path === "cluster.kubeletDirectory")
+    return "the kubelet's directory is fixed when a cluster is created, so undo this change, and set the directory in your storage driver's values";
   if (path.startsWith("join.") && running.role === proposal.role)
     return "a node uses join only at its first boot, so undo this change";
   if (isEndpointField(path) && canGrowTo(running, proposal))

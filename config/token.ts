@@ -3,6 +3,7 @@ import { parseYamlStream } from "./compose.ts";
 import { loadNodeZlib } from "../lib/core/builtin.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { parseIp } from "./ip.ts";
+import { DEFAULT_KUBELET_DIRECTORY } from "./kubelet-directory.ts";
 import type { ValidationProblem } from "./messages/codes.ts";
 import { crossFieldValidationMessages } from "./messages/rules.ts";
 import { getValueAtPath } from "./path.ts";
@@ -17,7 +18,12 @@ export interface JoinToken {
   readonly server: string;
   /** The cluster CA in PEM. Absent if the token has no CA data. */
   readonly certificateAuthority?: string;
+  /** The cluster's kubelet directory. A token names it only if it is not the default. */
+  readonly kubeletDirectory: string;
 }
+
+/** The name of the kubeconfig extension in which a controller passes cluster settings to a joining node. */
+export const JOIN_TOKEN_EXTENSION = "corium";
 
 const ROLES: ReadonlyMap<string, JoinToken["role"]> = new Map([
   ["kubelet-bootstrap", "worker"],
@@ -63,7 +69,16 @@ export function decodeJoinToken(text: string): JoinToken | { readonly why: strin
     return { why: "the token's kubeconfig has no valid bootstrap token" };
   const bearer = new Secret("join token", bearerText);
   const pem = typeof authority === "string" ? Buffer.from(authority, "base64").toString("utf8") : undefined;
-  return { id, role, bearer, server, ...(pem === undefined ? {} : { certificateAuthority: pem }) };
+  const kubeletDirectory = findKubeletDirectory(kubeconfig);
+  return { id, role, bearer, server, kubeletDirectory, ...(pem === undefined ? {} : { certificateAuthority: pem }) };
+}
+
+function findKubeletDirectory(kubeconfig: unknown): string {
+  const extensions = getValueAtPath(kubeconfig, ["extensions"]);
+  const list: readonly unknown[] = Array.isArray(extensions) ? extensions : [];
+  const own = list.find((item) => getValueAtPath(item, ["name"]) === JOIN_TOKEN_EXTENSION);
+  const directory = getValueAtPath(own, ["extension", "kubeletDirectory"]);
+  return typeof directory === "string" ? directory : DEFAULT_KUBELET_DIRECTORY;
 }
 
 /** The reason to report when a join token has no usable CA certificate. */

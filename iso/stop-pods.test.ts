@@ -92,7 +92,8 @@ describe("stop-pods", () => {
     const read = (name: string): string => readFileSync(join(tree, "systemd/system", name), "utf8");
     for (const key of ["Conflicts", "Before"])
       expect(read("corium-release-volumes.service")).toContain(`\n${key}=k0scontroller.service k0sworker.service\n`);
-    expect(read("var-lib-k0s-kubelet-.mount.d/50-corium.conf")).toContain("\nBefore=corium-pods.service\n");
+    for (const directory of ["var-lib-k0s-kubelet", "var-lib-kubelet"])
+      expect(read(`${directory}-.mount.d/50-corium.conf`)).toContain("\nBefore=corium-pods.service\n");
   });
 
   test("does not wait for grace periods during a reset or a fence", async () => {

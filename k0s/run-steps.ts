@@ -2,6 +2,7 @@
  * The step executors that store k0s's join token and install and start its unit. The waiting logic is in
  * service/control.ts.
  */
+import { DEFAULT_KUBELET_DIRECTORY } from "../config/kubelet-directory.ts";
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
@@ -16,6 +17,7 @@ import {
 } from "./cluster/split.ts";
 import { escapeSystemdArgument } from "./exec-start.ts";
 import { fillK0sSecrets, redactKnownSecrets } from "./fill.ts";
+import { removeOrphanedKubeletCredentials } from "./kubelet-credentials.ts";
 import type { K0sInstallStep, K0sReadyStep, K0sStep, StartK0sUnitStep, K0sTokenStep } from "./model.ts";
 import { parseK0sUnitCommand } from "./parse.ts";
 import { runK0sCommand } from "./call.ts";
@@ -138,6 +140,9 @@ async function install(step: K0sInstallStep, context: StepContext): Promise<Resu
     if (!enabled.ok) return enabled;
     return persistUnit(step.unit, host);
   }
+  const kubeletDirectory = unitCommandFromInstallArgv(step.argv).flags.get("kubelet-root-dir");
+  const cleaned = await removeOrphanedKubeletCredentials(host, kubeletDirectory ?? DEFAULT_KUBELET_DIRECTORY);
+  if (!cleaned.ok) return cleaned;
   // --force is only for replacing a unit, because on a first install k0s would warn that the unit is missing.
   const force = found.value === "other" ? ["--force"] : [];
   const result = await runK0sCommand(host, [...step.argv.map(escapeSystemdArgument), ...force], {

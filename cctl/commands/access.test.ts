@@ -189,6 +189,11 @@ images: [{name: web, sha256: ${sha256}, url: "https://s.example.com/web.tar"}, {
     expect(result.out + result.err).not.toContain("hunter");
   });
 
+  test("carries over the kubelet's directory", async () => {
+    const { cctl } = await enrollController("role: controller\ncluster: {kubeletDirectory: /var/lib/kubelet}\n");
+    expect((await cctl("worker-config n1")).out).toContain("kubeletDirectory: /var/lib/kubelet");
+  });
+
   test("creates no token for an invalid disk", async () => {
     const { cctl } = await enrollController();
     expect((await cctl("worker-config n1 --install-disk nvme")).status).toBe(2);

@@ -28,7 +28,7 @@ export function buildWorkerDocument(controller: Document, settings: WorkerSettin
   // The YAML writer omits undefined values.
   return {
     role: "worker",
-    cluster: { name: cluster.name, endpoint: cluster.endpoint },
+    cluster: { name: cluster.name, endpoint: cluster.endpoint, kubeletDirectory: cluster.kubeletDirectory },
     network: ranges.length === 0 ? undefined : Object.fromEntries(ranges.map((key) => [key, network[key]])),
     node: name === undefined && !hasLabels ? undefined : { name, labels: hasLabels ? labels : undefined },
     install: installDisk === undefined ? generalizeInstall(controller) : { disk: installDisk },

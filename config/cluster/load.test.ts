@@ -43,6 +43,16 @@ describe("findings", () => {
     ["no shared endpoint", trio(), ["1 missing all.cluster.endpoint"]],
     ["a role in a block", `all: { role: worker }\n${PAIR}`, ["1 conflict all.role"]],
     ["a name in a block", `workers: { node: { name: x } }\n${PAIR}`, ["1 conflict workers.node.name"]],
+    [
+      "two kubelet directories",
+      `controllers: { cluster: { kubeletDirectory: /var/lib/kubelet } }\n${PAIR}`,
+      ["1 conflict controllers.cluster.kubeletDirectory"],
+    ],
+    [
+      "the default kubelet directory, written out",
+      `workers: { cluster: { kubeletDirectory: /var/lib/k0s/kubelet } }\n${PAIR}`,
+      [],
+    ],
     ["two cluster names", `workers: { cluster: { name: x } }\n${PAIR}`, ["1 conflict workers.cluster.name"]],
     [
       "two CNIs",

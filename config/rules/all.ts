@@ -9,6 +9,7 @@ import { validateImageBundlesConfig } from "./images.ts";
 import { checkHostSettings } from "./host.ts";
 import { validateJoinConfig } from "./join.ts";
 import { checkK0sPatch } from "./k0s.ts";
+import { checkKubeletDataEncrypted } from "./kubelet-directory.ts";
 import { checkKubernetesVersion } from "./kubernetes.ts";
 import { checkLinkLocalServers } from "./link-local.ts";
 import { validateLinksConfig } from "./links.ts";
@@ -60,6 +61,7 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   (context) => checkUniqueNames(context, ["disks"], context.draft.disks, "disks"),
   validateRaidConfig,
   validateLuksConfig,
+  checkKubeletDataEncrypted,
   validateZfsConfig,
   validateNoDiskUsedTwice,
   validateMountPoints,

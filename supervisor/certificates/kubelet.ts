@@ -3,18 +3,15 @@
  * obtained first and written atomically, so a failure or a power loss leaves the old one in place.
  */
 import type { JoinToken } from "../../config/token.ts";
-import { K0S_DATA_DIR } from "../../k0s/paths.ts";
+import { readKubeletDirectory } from "../../k0s/kubelet-credentials.ts";
+import { K0S_DATA_DIR, kubeletCertificatePath } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { issueClusterClientCert } from "../../lib/pki/issue-joining.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import { requestKubeletCertificate } from "../../provision/first-boot/join/query.ts";
-import {
-  DAY_MS,
-  KUBELET_CLIENT_CERTIFICATE_PATH,
-  KUBELET_SERVER_CERTIFICATE_PATH,
-} from "../node/certificate-validity.ts";
+import { DAY_MS } from "../node/certificate-validity.ts";
 
 export interface KubeletRenewal {
   readonly node: string;
@@ -29,15 +26,16 @@ const LIFETIME_MS = 365 * DAY_MS;
 const POLLING = { intervalMs: 5_000, timeoutMs: 120_000 };
 
 export async function replaceKubeletCertificate(host: Host, renewal: KubeletRenewal): Promise<Result<void, AppError>> {
+  const kubeletDirectory = await readKubeletDirectory(host);
   // The kubelet stops rotating its certificate unless this path remains a symlink.
-  const target = await host.files.realpath(KUBELET_CLIENT_CERTIFICATE_PATH);
+  const target = await host.files.realpath(kubeletCertificatePath(kubeletDirectory, "client"));
   if (!target.ok) return target;
   const { token, node } = renewal;
   const pem = token === undefined ? await signLocally(host, node) : await requestFromCluster(host, token, renewal);
   if (!pem.ok) return pem;
   const written = await host.files.write(target.value, pem.value, { mode: 0o600 });
   // The kubelet requests a missing serving certificate when it starts, but would keep one that is not valid yet.
-  return written.ok ? host.files.remove(KUBELET_SERVER_CERTIFICATE_PATH) : written;
+  return written.ok ? host.files.remove(kubeletCertificatePath(kubeletDirectory, "server")) : written;
 }
 
 async function signLocally({ files, clock, random }: Host, node: string): Promise<Result<string, AppError>> {

@@ -1,4 +1,5 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { KUBELET_DIRECTORIES } from "../../config/kubelet-directory.ts";
 import type { ConfigReason } from "../../api/wire.ts";
 import { parseDocument } from "../../config/load.ts";
 import { diffFields } from "../../diff/fields.ts";
@@ -14,7 +15,7 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeK0s, k0sError } from "../../test/support/fake-k0s.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { redateCertificate } from "../../test/support/redate-certificate.ts";
-import { DAY_MS, KUBELET_CLIENT_CERTIFICATE_PATH } from "../node/certificate-validity.ts";
+import { DAY_MS } from "../node/certificate-validity.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { createCertificateRenewalWatcher } from "./renewal-watch.ts";
 
@@ -132,19 +133,22 @@ test("restarts at once if the certificates have expired and the API server is th
   expect(await pollWithDaysLeft(-365)).toBe(1);
 });
 
-test("replaces the controller's own expired kubelet certificate behind its symlink", async () => {
-  const { host, state, pollAfter } = await createController();
-  const [path, target] = [KUBELET_CLIENT_CERTIFICATE_PATH, "/var/lib/k0s/kubelet/pki/dated.pem"];
-  host.put(target, await redateCertificate(leaf.certificate, authority.privateKey, START_MS - YEAR_MS, START_MS));
-  await host.files.symlink(target, path);
-  const clusters = [{ cluster: { server: "https://localhost:6443", "certificate-authority": `${PKI}/ca.crt` } }];
-  const users = [{ user: { "client-certificate": path, "client-key": path } }];
-  host.put("/var/lib/k0s/kubelet.conf", JSON.stringify({ clusters, users }));
-  host.setHttp(async ({ url }) => ok({ url, status: 200, body: new Uint8Array() }));
-  expect([await pollAfter(MINUTE_MS), await pollAfter(DAY_MS)]).toEqual([1, 1]);
-  expect(state.operations.list()).toMatchObject([{ phase: "succeeded" }]);
-  expect(await host.files.readlink(path)).toEqual(ok(target));
-});
+test.each([...KUBELET_DIRECTORIES])(
+  "replaces its own expired kubelet certificate behind the symlink in %s",
+  async (root) => {
+    const { host, state, pollAfter } = await createController();
+    const [path, target] = [`${root}/pki/kubelet-client-current.pem`, `${root}/pki/dated.pem`];
+    host.put(target, await redateCertificate(leaf.certificate, authority.privateKey, START_MS - YEAR_MS, START_MS));
+    await host.files.symlink(target, path);
+    const clusters = [{ cluster: { server: "https://localhost:6443", "certificate-authority": `${PKI}/ca.crt` } }];
+    const users = [{ user: { "client-certificate": path, "client-key": path } }];
+    host.put("/var/lib/k0s/kubelet.conf", JSON.stringify({ clusters, users }));
+    host.setHttp(async ({ url }) => ok({ url, status: 200, body: new Uint8Array() }));
+    expect([await pollAfter(MINUTE_MS), await pollAfter(DAY_MS)]).toEqual([1, 1]);
+    expect(state.operations.list()).toMatchObject([{ phase: "succeeded" }]);
+    expect(await host.files.readlink(path)).toEqual(ok(target));
+  },
+);
 
 describe("even with expired certificates, it does not restart", () => {
   test("if the document turns renewal off", async () => {

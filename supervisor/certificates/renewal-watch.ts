@@ -16,7 +16,7 @@ import { pollUntil } from "../../lib/wait/poll.ts";
 import {
   type CertificateExpiry,
   DAY_MS,
-  KUBELET_CLIENT_CERTIFICATE_PATH,
+  KUBELET_CLIENT_CERTIFICATE_PATHS,
   needsAttention,
   usableLifetimeMs,
 } from "../node/certificate-validity.ts";
@@ -80,7 +80,7 @@ const RELEASE_POLLING = { intervalMs: 5_000, timeoutMs: 60_000 };
 const WATCHED_PATHS = [
   `${K0S_DATA_DIR}/pki/server.crt`,
   `${K0S_DATA_DIR}/pki/etcd/peer.crt`,
-  KUBELET_CLIENT_CERTIFICATE_PATH,
+  ...KUBELET_CLIENT_CERTIFICATE_PATHS,
 ];
 
 interface Attempt {

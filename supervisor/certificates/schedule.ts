@@ -4,7 +4,7 @@ import {
   DAY_MS,
   expiresWithin,
   isInvalidAt,
-  KUBELET_CLIENT_CERTIFICATE_PATH,
+  KUBELET_CLIENT_CERTIFICATE_PATHS,
   usableLifetimeMs,
 } from "../node/certificate-validity.ts";
 
@@ -39,7 +39,7 @@ export function findDueRenewal(expiries: readonly CertificateExpiry[], nowMs: nu
     each.kind === "k0s"
       ? isInvalidAt(each, nowMs) || expiresWithin(each, DUE_DAYS, nowMs)
       : // The kubelet renews its own certificate for as long as that is valid.
-        each.path === KUBELET_CLIENT_CERTIFICATE_PATH && isInvalidAt(each, nowMs),
+        KUBELET_CLIENT_CERTIFICATE_PATHS.includes(each.path ?? "") && isInvalidAt(each, nowMs),
   );
   if (certificates.length === 0) return undefined;
   const common = { certificates, lifetimeMs: Math.min(...certificates.map(usableLifetimeMs)) };

@@ -1,5 +1,6 @@
 /** Describes the certificates of a node, and evaluates their dates. */
-import { K0S_DATA_DIR } from "../../k0s/paths.ts";
+import { KUBELET_DIRECTORIES } from "../../config/kubelet-directory.ts";
+import { kubeletCertificatePath } from "../../k0s/paths.ts";
 
 /** Classifies a certificate by who renews it and when, which determines what an operator must do before it expires. */
 export type CertificateKind = "api" | "operator-ca" | "k0s" | "cluster-ca" | "kubelet";
@@ -13,8 +14,9 @@ export interface CertificateExpiry {
   readonly notAfterMs: number;
 }
 
-export const KUBELET_CLIENT_CERTIFICATE_PATH = `${K0S_DATA_DIR}/kubelet/pki/kubelet-client-current.pem`;
-export const KUBELET_SERVER_CERTIFICATE_PATH = `${K0S_DATA_DIR}/kubelet/pki/kubelet-server-current.pem`;
+export const KUBELET_CLIENT_CERTIFICATE_PATHS: readonly string[] = KUBELET_DIRECTORIES.map((directory) =>
+  kubeletCertificatePath(directory, "client"),
+);
 
 export const DAY_MS = 86_400_000;
 

@@ -3,19 +3,13 @@
  * requests.
  */
 import { parsePemCertificates } from "../../config/certificate.ts";
-import { K0S_DATA_DIR } from "../../k0s/paths.ts";
+import { readKubeletDirectory } from "../../k0s/kubelet-credentials.ts";
+import { K0S_DATA_DIR, kubeletCertificatePath } from "../../k0s/paths.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import {
-  type CertificateExpiry,
-  type CertificateKind,
-  DAY_MS,
-  isFromTheFuture,
-  KUBELET_CLIENT_CERTIFICATE_PATH,
-  KUBELET_SERVER_CERTIFICATE_PATH,
-} from "./certificate-validity.ts";
+import { type CertificateExpiry, type CertificateKind, DAY_MS, isFromTheFuture } from "./certificate-validity.ts";
 
 export const RENEW_KUBELET_HINT = "run `cctl pki renew-kubelet NODE`, which keeps the node's volumes";
 
@@ -68,8 +62,9 @@ export async function readCertificateExpiries(
       await addFile(`${owner} ${file.slice(0, -4)}`, "k0s", `${directory}/${file}`);
     }
   }
-  await addFile("kubelet client", "kubelet", KUBELET_CLIENT_CERTIFICATE_PATH);
-  await addFile("kubelet server", "kubelet", KUBELET_SERVER_CERTIFICATE_PATH);
+  const kubeletDirectory = await readKubeletDirectory(host);
+  await addFile("kubelet client", "kubelet", kubeletCertificatePath(kubeletDirectory, "client"));
+  await addFile("kubelet server", "kubelet", kubeletCertificatePath(kubeletDirectory, "server"));
   return found;
 }
 

@@ -2,7 +2,7 @@
 import type { FilesystemSpace } from "../../api/space.ts";
 import type { Document } from "../../config/document.ts";
 import { listDocumentMountPoints } from "../../config/mount-points.ts";
-import { K0S_DATA_DIR } from "../../k0s/paths.ts";
+import { kubeletDirectoryOf } from "../../config/kubelet-directory.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -37,7 +37,7 @@ export const listDiskMountPoints = (document: Document | undefined): readonly st
 function findEvictionPercent(point: string, document: Document | undefined): number | undefined {
   if (document?.role === undefined || document.role === "controller") return undefined;
   const holds = (path: string): boolean => findInnermost(path, listDiskMountPoints(document)) === point;
-  const preset = holds(CONTAINERD_DIRECTORY) ? "15%" : holds(`${K0S_DATA_DIR}/kubelet`) ? "10%" : undefined;
+  const preset = holds(CONTAINERD_DIRECTORY) ? "15%" : holds(kubeletDirectoryOf(document)) ? "10%" : undefined;
   return preset && Number.parseInt(document.node.kubelet?.eviction?.disk ?? preset, 10);
 }
 

@@ -6,7 +6,6 @@ import { PENDING_IMAGES_DIRECTORY, RESTORE_UPLOAD_DIRECTORY, UPGRADE_BUNDLE_DIRE
 /** The reserve is in k0s's directory so that it follows the datastore to a data disk, and so that a reset removes it. */
 export const RESERVE_PATH = `${K0S_DATA_DIR}/corium-reserve`;
 export const DATASTORE_DIRECTORIES = [`${K0S_DATA_DIR}/etcd`, `${K0S_DATA_DIR}/db`];
-export const KUBELET_DIRECTORIES = [`${K0S_DATA_DIR}/kubelet`, "/var/lib/kubelet"];
 export const CONTAINERD_DIRECTORY = `${K0S_DATA_DIR}/containerd`;
 export const POD_LOG_DIRECTORY = "/var/log/pods";
 export const JOURNAL_DIRECTORY = "/var/log/journal";

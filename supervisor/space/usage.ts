@@ -1,4 +1,5 @@
 /** Measures what uses the disks. It reads only directories, so it works while Kubernetes is down. */
+import { KUBELET_DIRECTORIES } from "../../config/kubelet-directory.ts";
 import type { SpaceConsumer, SpaceUsageAnswer } from "../../api/space.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
@@ -7,7 +8,6 @@ import { duArgv } from "./argv.ts";
 import type { SpaceSnapshot } from "./filesystems.ts";
 import {
   BOUND_DIRECTORIES,
-  KUBELET_DIRECTORIES,
   MEMORY_MOUNT_POINTS,
   POD_LOG_DIRECTORY,
   classifyPath,

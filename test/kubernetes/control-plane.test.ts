@@ -24,7 +24,6 @@ import { checkClusterAcceptsNode } from "../../provision/first-boot/join/query.t
 import { isKubernetesApiResponding } from "../../provision/first-boot/probe-network.ts";
 import { parseJoinToken } from "../../config/token.ts";
 import { replaceKubeletCertificate } from "../../supervisor/certificates/kubelet.ts";
-import { KUBELET_CLIENT_CERTIFICATE_PATH } from "../../supervisor/node/certificate-validity.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { createSimAuthority, issueSimCertificate } from "../qemu/k0s-sim/certificates.ts";
 import { findFreePort } from "../../sandbox/qemu/vm.ts";
@@ -33,6 +32,8 @@ import { until } from "../../sandbox/until.ts";
 import { KUBERNETES_BINARIES, type KubernetesTestCluster, startKubernetesTestCluster } from "./cluster.ts";
 import { chartCrd, makeEtcdMemberObject, etcdMemberCrd, ETCD_MEMBER_RESOURCE } from "./kinds.ts";
 import { TEST_NAMESPACE, testNamespaceObject, makeNodeObject, createRunningPod } from "./objects.ts";
+
+const KUBELET_CLIENT_CERTIFICATE_PATH = "/var/lib/k0s/kubelet/pki/kubelet-client-current.pem";
 
 let cluster: KubernetesTestCluster;
 

@@ -1,6 +1,8 @@
-/** Pure checks of API server responses that determine whether a joining node's name is already in use. */
+/** Pure checks of whether a joining node fits the cluster, and whether its name is already in use. */
 import { z } from "zod";
 import { formatClusterFileRemovalHint } from "../../../config/cluster/removal-hint.ts";
+import { DEFAULT_KUBELET_DIRECTORY } from "../../../config/kubelet-directory.ts";
+import type { JoinToken } from "../../../config/token.ts";
 import { formatEtcdLeaveCommand } from "../../../k0s/cluster/members.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { fail } from "../../../lib/core/app-error.ts";
@@ -20,6 +22,20 @@ export interface JoiningNodeIdentity {
   readonly peerAddress?: string;
   /** The version that the node's k0s reports, such as `v1.36.3+k0s.2`. */
   readonly k0sVersion?: string;
+  /** The document's kubelet directory, unless it is the default. */
+  readonly kubeletDirectory?: string;
+}
+
+/** A storage driver has one setting for the whole cluster, so it could not mount volumes on a node that differs. */
+export function checkKubeletDirectory(
+  token: JoinToken,
+  { kubeletDirectory = DEFAULT_KUBELET_DIRECTORY }: JoiningNodeIdentity,
+): Result<void, AppError> {
+  if (token.kubeletDirectory === kubeletDirectory) return ok(undefined);
+  const message = `cluster.kubeletDirectory: this node would use ${kubeletDirectory}, but the join token is for a cluster that uses ${token.kubeletDirectory}`;
+  return fail("join-mismatch", message, {
+    hint: `set cluster.kubeletDirectory to ${token.kubeletDirectory} and apply the document again; if the token is not from \`cctl join-token\`, use one that is`,
+  });
 }
 
 const nodeSchema = z.looseObject({

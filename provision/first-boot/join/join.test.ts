@@ -61,6 +61,14 @@ describe("checking the cluster with the join token", () => {
     ]);
   });
 
+  test("refuses a node whose kubelet directory differs from the cluster's, before any request", async () => {
+    for (const role of ["worker", "controller"] as const) {
+      const joining = { ...thisNode, kubeletDirectory: "/var/lib/kubelet" };
+      const { said, asked } = await runJoinCheck(role, () => undefined, joining);
+      expect([said, asked]).toEqual([expect.stringContaining("kubeletDirectory to /var/lib/k0s/kubelet"), []]);
+    }
+  });
+
   test("refuses a server of another cluster without sending it the token", async () => {
     for (const role of ["worker", "controller"] as const) {
       const { said, asked } = await runJoinCheck(role, (cluster) => (cluster.isForeign = true));

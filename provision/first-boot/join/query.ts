@@ -18,6 +18,7 @@ import { pollUntil } from "../../../lib/wait/poll.ts";
 import {
   type JoiningNodeIdentity,
   checkEtcdMemberConflict,
+  checkKubeletDirectory,
   checkNodeNameConflict,
   findMinorVersionMismatch,
 } from "./check.ts";
@@ -76,6 +77,8 @@ export async function checkClusterAcceptsNode(
   const { joining } = request;
   const token = parseJoinToken(request.token.reveal());
   if (token === undefined) return fail("secret-form", "the join token is malformed");
+  const sameDirectory = checkKubeletDirectory(token, joining);
+  if (!sameDirectory.ok) return sameDirectory;
   const deadlineMs = host.clock.monotonicMs() + MAX_WAIT_MS;
   let wasRefused = false;
   for (;;) {

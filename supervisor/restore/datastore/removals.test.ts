@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Document } from "../../../config/document.ts";
 import { NOW_MS_FOR_APPLIED_DOCUMENT, parseDocument } from "../../../config/load.ts";
-import { type RestoreDocumentComparison, lintRestoreCniChange, listResourcesLostByRestore } from "./removals.ts";
+import { type RestoreDocumentComparison, lintRestoreFixedSettings, listResourcesLostByRestore } from "./removals.ts";
 
 function documentWith(fields: object): Document {
   const { document, findings } = parseDocument(JSON.stringify({ role: "single", ...fields }), {
@@ -79,6 +79,16 @@ test("lists the components that k0s.patch removes", () => {
 
 test("reports a different CNI as an error, even if k0s.patch sets it", () => {
   const patched = documentWith({ k0s: { patch: { spec: { network: { provider: "calico" } } } } });
-  expect(lintRestoreCniChange(documentWith({}), patched)).toMatchObject([{ severity: "error", path: "network.cni" }]);
-  expect(lintRestoreCniChange(documentWith({ network: { cni: "calico" } }), patched)).toEqual([]);
+  expect(lintRestoreFixedSettings(documentWith({}), patched)).toMatchObject([
+    { severity: "error", path: "network.cni" },
+  ]);
+  expect(lintRestoreFixedSettings(documentWith({ network: { cni: "calico" } }), patched)).toEqual([]);
+});
+
+test("reports a different kubelet directory as an error", () => {
+  const standard = documentWith({ cluster: { kubeletDirectory: "/var/lib/kubelet" } });
+  const error = { severity: "error", path: "cluster.kubeletDirectory" };
+  expect(lintRestoreFixedSettings(standard, documentWith({}))).toMatchObject([error]);
+  expect(lintRestoreFixedSettings(documentWith({}), standard)).toMatchObject([error]);
+  expect(lintRestoreFixedSettings(standard, standard)).toEqual([]);
 });

@@ -1,4 +1,6 @@
 import { describe, expect, test } from "bun:test";
+import { KUBELET_DIRECTORIES } from "../../../config/kubelet-directory.ts";
+import { parseJoinToken } from "../../../config/token.ts";
 import { RENDER_VERSION } from "../../../apply/render-version.ts";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { parse } from "yaml";
@@ -114,6 +116,12 @@ describe("POST /v1/join-token", () => {
       expect(recordedOutput(api)).not.toContain(TOKEN_SECRET);
     },
   );
+
+  test.each([...KUBELET_DIRECTORIES])("tells a joining node that the cluster uses %s", async (directory) => {
+    const { api } = await createNode(`role: controller\ncluster: { kubeletDirectory: ${directory} }\n`);
+    const { json } = await api.call("POST", "/v1/join-token", { json: { role: "worker" } });
+    expect(parseJoinToken(String(json["token"]))?.kubeletDirectory).toBe(directory);
+  });
 
   test("with HA, returns a valid token that points to the virtual IP instead of this controller", async () => {
     const ha = "ha: {enabled: true, virtualIP: 192.0.2.100/24, authPass: x}\n";

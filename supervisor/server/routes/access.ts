@@ -4,6 +4,7 @@
  */
 import { z } from "zod";
 import { parseDuration } from "../../../config/duration.ts";
+import { kubeletDirectoryOf } from "../../../config/kubelet-directory.ts";
 import { parseJoinToken } from "../../../config/token.ts";
 import {
   createK0sJoinToken,
@@ -18,7 +19,7 @@ import {
   parseApiServerUrl,
   replaceKubeconfigServer,
 } from "../../../k0s/access/server.ts";
-import { replaceJoinTokenServer } from "../../../k0s/access/token.ts";
+import { addKubeletDirectoryToToken, replaceJoinTokenServer } from "../../../k0s/access/token.ts";
 import { overlayNodeAddress, getVirtualIp } from "../../../k0s/addresses.ts";
 import type { JoinTokenAnswer, KubeconfigAnswer } from "../../../api/wire.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
@@ -166,7 +167,8 @@ async function handleCreateJoinToken({
   }
   const { host } = services;
   const atMs = host.clock.nowMs();
-  const created = await createK0sJoinToken(host, { role: body.role, lifetimeMs });
+  const plain = await createK0sJoinToken(host, { role: body.role, lifetimeMs });
+  const created = plain.ok ? addKubeletDirectoryToToken(plain.value, kubeletDirectoryOf(document)) : plain;
   // With HA, k0s puts this controller's address in the token, but the controller may be gone when the token is used.
   const rewritten =
     created.ok && document.ha.enabled

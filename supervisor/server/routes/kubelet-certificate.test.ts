@@ -7,11 +7,12 @@ import { fakeCluster } from "../../../test/support/fake-cluster.ts";
 import { fakeK0s } from "../../../test/support/fake-k0s.ts";
 import { createFakeJoinToken } from "../../../test/support/first-boot.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
-import { DAY_MS, KUBELET_CLIENT_CERTIFICATE_PATH as PEM_PATH } from "../../node/certificate-validity.ts";
+import { DAY_MS } from "../../node/certificate-validity.ts";
 
 setDefaultTimeout(120_000);
 
 const PATH = "/v1/kubelet/certificate";
+const PEM_PATH = "/var/lib/k0s/kubelet/pki/kubelet-client-current.pem";
 const createCa = () => createOperatorCa({ commonName: "ca", nowMs: Date.UTC(2022, 0, 1), random: realRandom });
 const [authority, otherAuthority] = [await createCa(), await createCa()];
 const token = createFakeJoinToken("kubelet-bootstrap", authority.certificate);

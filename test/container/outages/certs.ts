@@ -90,6 +90,7 @@ async function expireCertificates(site: LifeSite, name: string, patterns: string
 }
 
 const K0S_CERTIFICATES = "pki/*.crt pki/etcd/*.crt";
+const KUBELET_CERTIFICATES = "kubelet/pki/*-current.pem ../kubelet/pki/*-current.pem";
 
 /** Expects that status names the expired certificate, and runs the command that it suggests. */
 async function followStatusHint(site: LifeSite, name: string, certificate: string): Promise<void> {
@@ -117,7 +118,7 @@ export async function expectBackAfterTwoYearsOff(site: LifeSite): Promise<void> 
   const { machines } = site.file;
   await startPodWithVolume(site, firstController(site).name, machines.at(-1)?.name ?? "");
   await Promise.all(
-    machines.map(({ name }) => expireCertificates(site, name, `${K0S_CERTIFICATES} kubelet/pki/*-current.pem`)),
+    machines.map(({ name }) => expireCertificates(site, name, `${K0S_CERTIFICATES} ${KUBELET_CERTIFICATES}`)),
   );
   await Promise.all(machines.map(({ name }) => site.node(name).cut()));
   const sinceMs = Date.now();

@@ -103,8 +103,11 @@ function status(options: SimKubeletOptions, name: string): unknown {
 }
 
 /** The real kubelet exits at every start, before it posts a status, if it can't create one of its directories. */
-const canKubeletStart = (dataDir: string): boolean =>
-  statSync(join(dataDir, "kubelet/pod-resources"), { throwIfNoEntry: false })?.isFile() !== true;
+function canKubeletStart({ parsed, dataDir }: SimKubeletOptions): boolean {
+  const given = parsed.text("kubelet-root-dir");
+  const directory = given === "" ? join(dataDir, "kubelet") : resolveUnderSimRoot(given);
+  return statSync(join(directory, "pod-resources"), { throwIfNoEntry: false })?.isFile() !== true;
+}
 
 function machineId(): string {
   const path = resolveUnderSimRoot("/etc/machine-id");
@@ -177,7 +180,7 @@ export function startSimKubelet(options: SimKubeletOptions): Promise<SimKubelet>
         if (!existsSync(kubelet))
           writeSimFileAtomically(kubelet, renderSimKubeConfig(config, "default-context"), 0o600);
         // k0s itself keeps running and responding while its kubelet is down.
-        if (!canKubeletStart(options.dataDir)) {
+        if (!canKubeletStart(options)) {
           resolve();
           await Bun.sleep(HEARTBEAT_MS);
           continue;
