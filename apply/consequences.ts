@@ -11,6 +11,7 @@ import { isSameFieldValue } from "../diff/fields.ts";
 import { listImageBundlesToImport, isSameImageBundle } from "../lib/images/bundle.ts";
 import { listConfigPartsForFiles, type NodeConfigPart } from "../render/parts.ts";
 import { findPeerByKey } from "../wireguard/peer-changes.ts";
+import { isChartFileUpgrade } from "../config/chart-files.ts";
 
 const findByName = <T extends { readonly name: string }>(list: readonly T[], name: string): T | undefined =>
   list.find((one) => one.name === name);
@@ -21,13 +22,16 @@ function describeAddon(addon: Addon, before: Addon | undefined): string | undefi
     const version = addon.version === undefined ? "" : ` ${addon.version}`;
     return `helm installs ${name}${version} (${addon.chart}) in namespace ${addon.namespace}`;
   }
-  if (addon.namespace !== before.namespace || addon.chart !== before.chart) {
+  const isOtherChart = addon.chart !== before.chart && !isChartFileUpgrade(before.chart, addon.chart);
+  if (addon.namespace !== before.namespace || isOtherChart) {
     return `helm reinstalls ${name} (${addon.chart}) in namespace ${addon.namespace}; the old release is already uninstalled`;
   }
   if (addon.version !== before.version) {
     return `helm changes ${name} from ${before.version ?? "the newest version"} to ${addon.version ?? "the newest version"}`;
   }
-  return isSameJson(addon, before) ? undefined : `helm upgrades ${name} with its changed settings`;
+  if (addon.sha256 !== before.sha256) return `helm upgrades ${name} from ${addon.chart}`;
+  const isSame = isSameJson([addon.values, addon.repository?.url], [before.values, before.repository?.url]);
+  return isSame ? undefined : `helm upgrades ${name} with its changed settings`;
 }
 
 function describePeers(running: Document, proposal: Document): readonly string[] {

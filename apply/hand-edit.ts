@@ -7,6 +7,7 @@ import { K0S_CONFIG_PATH, K0S_MANIFESTS_DIR } from "../k0s/paths.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { fingerprintSecret } from "../diff/fingerprint.ts";
 import { formatMaskedDiff } from "../diff/files.ts";
+import { unfillRepositoryPasswords } from "../k0s/repository-passwords.ts";
 
 export interface HandEditDiffInput {
   /** The file as rendered, with each secret shown as `<secret:FIELD>`. */
@@ -50,11 +51,21 @@ export function formatHandEditDiff({
       const field = fieldByFingerprint.get(digest);
       return `${head}"${field === undefined ? digest : `<secret:${field}>`}"`;
     });
-  return formatMaskedDiff(path, masked(content), masked(found), fingerprintKey);
+  const unfilled = restoreRepositoryPlaceholders(found, { secretFingerprints, fingerprintKey });
+  return formatMaskedDiff(path, masked(content), masked(unfilled), fingerprintKey);
 }
 
+const restoreRepositoryPlaceholders = (
+  found: string,
+  { secretFingerprints, fingerprintKey }: Pick<HandEditDiffInput, "secretFingerprints" | "fingerprintKey">,
+): string =>
+  unfillRepositoryPasswords(
+    found,
+    (field, password) => secretFingerprints[field] === fingerprintSecret(fingerprintKey, password),
+  );
+
 /**
- * Replaces the known VRRP password in the text of k0s.yaml with its placeholder, so that the text can be compared with
+ * Replaces the known passwords in the text of k0s.yaml with their placeholders, so that the text can be compared with
  * a freshly rendered file.
  */
 export function restoreSecretPlaceholders(
@@ -62,7 +73,8 @@ export function restoreSecretPlaceholders(
   edit: Pick<HandEditDiffInput, "secretFingerprints" | "fingerprintKey">,
 ): string {
   const fieldByFingerprint = new Map(Object.entries(edit.secretFingerprints).map(([field, digest]) => [digest, field]));
-  return found.replace(/^([ \t]*(?:- )?authPass: )(\S.*)$/gm, (line, head: string, value: string) => {
+  const unfilled = restoreRepositoryPlaceholders(found, edit);
+  return unfilled.replace(/^([ \t]*(?:- )?authPass: )(\S.*)$/gm, (line, head: string, value: string) => {
     const field = fieldByFingerprint.get(fingerprintSecret(edit.fingerprintKey, scalarOf(value)));
     return field === undefined ? line : `${head}"<secret:${field}>"`;
   });

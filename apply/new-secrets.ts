@@ -32,6 +32,7 @@ import { hostnameAndEtcdAddressOf } from "./cluster-content.ts";
 import { fingerprintSecret } from "../diff/fingerprint.ts";
 import type { SecretUpdate } from "./plan.ts";
 import type { ApplyRequest } from "./service/model.ts";
+import { isRepositoryPasswordField } from "../k0s/repository-passwords.ts";
 
 interface SecretComparison extends ApplyRequest {
   readonly running: Document;
@@ -60,6 +61,12 @@ export interface SecretChanges {
  */
 const rotationNameOf = (path: string): string => path.replace(/From$/, "");
 
+const isVrrpPassword = ({ path }: SecretField): boolean => path.startsWith("ha.");
+
+/** Identifies a secret across two documents. Only k0s.yaml holds several. */
+const identityOf = ({ path, usedIn }: UsedSecret): string =>
+  usedIn === K0S_CONFIG_PATH ? rotationNameOf(path) : usedIn;
+
 function usedSecrets(document: Document): readonly UsedSecret[] {
   const keyFiles = overlayKeyPathsByField(document);
   // A k0s patch may replace keepalived's VRRP instances, and with them the password.
@@ -87,9 +94,9 @@ export async function findSecretChanges(host: Host, input: SecretComparison): Pr
     }
   }
   for (const field of after) {
-    const previous = before.find(({ usedIn }) => usedIn === field.usedIn);
+    const previous = before.find((old) => identityOf(old) === identityOf(field));
     if (previous === undefined) {
-      const isFirstVrrpPassword = input.grow !== undefined && field.usedIn === K0S_CONFIG_PATH;
+      const isFirstVrrpPassword = input.grow !== undefined && isVrrpPassword(field);
       const first = isFirstVrrpPassword ? await readFirstVrrpPassword(host, field, input) : ok([]);
       if (!first.ok) return first;
       taken.push(...first.value);
@@ -142,8 +149,8 @@ async function readFirstVrrpPassword(
   return checked.ok ? ok([{ field: field.path, usedIn: field.usedIn, secret }]) : checked;
 }
 
-function checkSecretFormat({ clock }: Host, { path, usedIn }: UsedSecret, secret: Secret): Result<unknown, AppError> {
-  if (usedIn === K0S_CONFIG_PATH && /^[#!]/.test(secret.reveal()))
+function checkSecretFormat({ clock }: Host, { path }: UsedSecret, secret: Secret): Result<unknown, AppError> {
+  if (isVrrpPassword({ path }) && /^[#!]/.test(secret.reveal()))
     return fail("secret-form", `${path} must not begin with # or !, which keepalived reads as a comment`);
   return checkResolvedSecret(path, secret, { nowMs: clock.nowMs() });
 }
@@ -155,7 +162,8 @@ async function findSkipReason(
   { path, usedIn }: UsedSecret,
   input: SecretComparison,
 ): Promise<SkipReason | undefined> {
-  if (isOutboundPasswordField(path)) return undefined;
+  const isRepository = isRepositoryPasswordField(path);
+  if (isRepository ? input.isCoordinated === true : isOutboundPasswordField(path)) return undefined;
   if (usedIn !== K0S_CONFIG_PATH) {
     if (input.confirmWithinMs !== undefined) return undefined;
     return { message: "a new key could lock you out", hint: "to use the new key, apply with --confirm-within 2m" };
@@ -163,6 +171,10 @@ async function findSkipReason(
   if (!canHaveMultipleControllers(input.proposal)) return undefined;
   const found = await readControlPlaneMembers(host, hostnameAndEtcdAddressOf(input.baseline));
   if (found.ok && found.value.members.length < 2) return undefined;
+  if (isRepository) {
+    const hint = "send the secret to each controller, then run `cctl apply N1 N2 N3 --file FILE`";
+    return { message: "all controllers must have the same add-ons", hint };
+  }
   return {
     message:
       "if its VRRP password differed from the other controllers', this controller would hold the virtual IP at the same time as another",
@@ -207,14 +219,16 @@ async function wantedSecret(
   if (field.inline !== undefined) return ok(field.inline);
   if (!isSameJson(field.source, previous.source)) {
     // Secrets other than the VRRP password are fetched when their files are written (overlay.ts, passwords.ts).
-    if (field.usedIn !== K0S_CONFIG_PATH) return ok(undefined);
+    if (!isVrrpPassword(field)) return ok(undefined);
     const fetched = await readSecretWithoutWaiting(host, field, input);
     // A dry run tolerates a missing source file, because the real apply may upload it.
     return fetched.ok || !input.isDryRun ? fetched : ok(undefined);
   }
   // A multi-node change or a CA rotation must not pick up a changed secret file that no operator has seen in a plan.
   const isPlain = ![input.isCoordinated, input.isRollingStep, input.isConfirmedByConnection].includes(true);
-  if (field.source?.file === undefined || !isPlain) return ok(undefined);
+  // A repository's password is part of the add-ons, which several controllers can change only together.
+  const isSharedChange = input.isCoordinated === true && isRepositoryPasswordField(field.path);
+  if (field.source?.file === undefined || !(isPlain || isSharedChange)) return ok(undefined);
   const read = await readSecretWithoutWaiting(host, field, input);
   // A missing source file does not count as a change.
   return read.ok ? read : ok(undefined);

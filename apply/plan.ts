@@ -240,7 +240,10 @@ function changedCharts(diff: DocumentDiff): readonly string[] {
   const rendered = new Set(diff.charts);
   const changed = new Set(
     diff.fields.flatMap(
-      ({ path }) => /^addons\[([^\]]+)\](?:\.(?:version|values|namespace|chart))?$/.exec(path)?.[1] ?? [],
+      ({ path }) =>
+        /^addons\[([^\]]+)\](?:\.(?:version|values|namespace|chart|sha256|timeout|repository\.(?:user|password.*)))?$/.exec(
+          path,
+        )?.[1] ?? [],
     ),
   );
   return [...changed].filter((name) => rendered.has(name));

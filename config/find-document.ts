@@ -17,7 +17,8 @@ import { describeMissingDocument } from "./search-hints.ts";
 import {
   SECRETS_SUBDIRECTORY_NAME,
   isSecretName,
-  MAX_SECRET_BYTES,
+  encodeMediaSecretFile,
+  maxSecretFileBytes,
   MAX_SECRET_FILES,
   validateSecretFile,
 } from "./secret-files.ts";
@@ -256,10 +257,12 @@ async function tryCandidate(candidate: Candidate, notes: string[]): Promise<Docu
 async function withSecretsFromMedia(host: Host, candidate: Candidate, directory: string): Promise<Candidate> {
   const listed = await host.files.list(`${directory}/${SECRETS_SUBDIRECTORY_NAME}`);
   const secrets = new Map<string, Secret>();
-  for (const name of listed.ok ? listed.value.filter(isSecretName).slice(0, MAX_SECRET_FILES) : []) {
-    const path = `${directory}/${SECRETS_SUBDIRECTORY_NAME}/${name}`;
-    const text = await host.files.readText(path, { maxBytes: MAX_SECRET_BYTES });
-    if (text.ok && validateSecretFile(name, text.value) === undefined) secrets.set(name, new Secret(name, text.value));
+  for (const file of listed.ok ? listed.value.filter(isSecretName).slice(0, MAX_SECRET_FILES) : []) {
+    const path = `${directory}/${SECRETS_SUBDIRECTORY_NAME}/${file}`;
+    const read = await host.files.read(path, { maxBytes: maxSecretFileBytes(file) });
+    if (!read.ok) continue;
+    const [name, text] = encodeMediaSecretFile(file, read.value);
+    if (validateSecretFile(name, text) === undefined) secrets.set(name, new Secret(name, text));
   }
   return secrets.size === 0 ? candidate : { ...candidate, secrets };
 }

@@ -6,6 +6,7 @@ import { type AppError, appError } from "../lib/core/app-error.ts";
 import { formatTooLarge } from "../lib/core/size.ts";
 import type { Document, SecretSource } from "./document.ts";
 import { listSecretFields } from "./secrets.ts";
+import { MAX_CHART_FILES_BYTES, encodeChartFile, isChartFileName } from "./chart-files.ts";
 
 /** The node's secrets directory. It persists across reboots, like the rest of /etc/corium. */
 export const NODE_SECRETS_DIRECTORY = "/etc/corium/secrets";
@@ -32,11 +33,34 @@ export const secretFilePath = (name: string): string => `${NODE_SECRETS_DIRECTOR
  */
 export function validateSecretFile(name: string, text: string): AppError | undefined {
   if (!isSecretName(name)) return appError("secret-name", `a secret's name must be ${SECRET_NAME_RULE_TEXT}`);
+  if (isChartFileName(name)) return validateChartFile(name, Buffer.from(text, "base64"));
   if (text.trim() === "") return appError("secret-empty", `the secret ${name} is empty`);
   if (Buffer.byteLength(text) <= MAX_SECRET_BYTES) return undefined;
   return appError("secret-size", formatTooLarge(`the secret ${name}`, Buffer.byteLength(text), MAX_SECRET_BYTES), {
     hint: "check that this is the right file: a secret is a password, key, token or certificate",
   });
+}
+
+function validateChartFile(name: string, bytes: Uint8Array): AppError | undefined {
+  if (bytes.length > MAX_CHART_FILES_BYTES)
+    return appError("secret-size", formatTooLarge(name, bytes.length, MAX_CHART_FILES_BYTES));
+  if (encodeChartFile(bytes)[0] === name) return undefined;
+  return appError("secret-form", `the content of ${name} does not have the checksum in its name`, {
+    hint: "name the chart file in the document's addons, and cctl sends it",
+  });
+}
+
+/** Returns what is written to the file of a secret or a chart. */
+export const decodeSecretFile = (name: string, text: string): string | Uint8Array =>
+  isChartFileName(name) ? Buffer.from(text, "base64") : text;
+
+export const maxSecretFileBytes = (name: string): number =>
+  name.endsWith(".tgz") ? MAX_CHART_FILES_BYTES : MAX_SECRET_BYTES;
+
+/** Returns the name and text of a file in `secrets/` on boot media, where a chart file may keep its own name. */
+export function encodeMediaSecretFile(name: string, bytes: Uint8Array): readonly [name: string, text: string] {
+  const isGzip = bytes[0] === 0x1f && bytes[1] === 0x8b;
+  return name.endsWith(".tgz") && isGzip ? encodeChartFile(bytes) : [name, Buffer.from(bytes).toString()];
 }
 
 export interface SecretFileRef {

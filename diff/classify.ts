@@ -19,6 +19,8 @@ import { findRemovedManifestObjects } from "./objects.ts";
 import { findManagedPathsChangedByPatch, listChartNames, isEquivalentK0sConfig } from "./overrides.ts";
 import { requestsOtherK0sVersion, alignEquivalentFields } from "./same-meaning.ts";
 import { renderProxyAndTrustFiles } from "../render/outbound/render.ts";
+import { isChartFileUpgrade } from "../config/chart-files.ts";
+import { isRepositoryPasswordField } from "../k0s/repository-passwords.ts";
 
 export interface DocumentDiff {
   readonly result: "unchanged" | "reconcilable" | "guarded" | "refused";
@@ -116,6 +118,9 @@ const movedAddonName = (path: string): string | undefined => /^addons\[(.+)\]\.(
 const isChartUninstalled = (name: string | undefined, { chartPresences }: DiffOptions): boolean =>
   name !== undefined && chartPresences?.get(name)?.is === "gone";
 
+const isNewChartFile = ({ name, old, new: next }: RawFieldChange): boolean =>
+  name === "chart" && isChartFileUpgrade(String(old), String(next));
+
 /** Reclassifies removals that delete nothing from the cluster as ordinary safe changes. */
 function allowHarmlessRemovals({ changes, gone }: DocumentFieldChanges, options: DiffOptions): DocumentFieldChanges {
   const { handedOver } = options;
@@ -131,7 +136,7 @@ function allowHarmlessRemovals({ changes, gone }: DocumentFieldChanges, options:
   const relaxed = changes.map((change) =>
     handedOver !== undefined && change.path.startsWith("network.handover.") && !("new" in change)
       ? { ...change, class: "host" as const }
-      : isChartUninstalled(movedAddonName(change.path), options)
+      : isChartUninstalled(movedAddonName(change.path), options) || isNewChartFile(change)
         ? { ...change, class: "safe" as const }
         : change,
   );
@@ -234,7 +239,10 @@ function hintOf(path: string, fieldClass: FieldClass, { chartPresences }: DiffOp
  * its change.
  */
 const isPassword = ({ path }: FieldChange): boolean =>
-  path === "ha.authPass" || path === "ha.authPassFrom" || path.startsWith("proxy.password");
+  path === "ha.authPass" ||
+  path === "ha.authPassFrom" ||
+  path.startsWith("proxy.password") ||
+  isRepositoryPasswordField(path);
 
 export function diffDocuments(running: Document, proposal: Document, options: DiffOptions): DocumentDiff {
   const replaced = options.replaced ?? [];

@@ -4,6 +4,8 @@ import { isDualStack, overlayNodeAddress } from "./addresses.ts";
 import { deepMergeK0sConfig, type PlainMap, valueAt } from "./merge.ts";
 import { computeKubeRouterPodMtu, findNodeOverlayMtu } from "./pod-network.ts";
 import { quoteYamlString, formatPortableYaml } from "./yaml.ts";
+import { chartFileName } from "../config/chart-files.ts";
+import { secretFilePath } from "../config/secret-files.ts";
 
 /** VXLAN adds this much to each IPv4 pod packet. */
 const VXLAN_BYTES = 50;
@@ -96,19 +98,34 @@ function nodeLocalBalancing({ ha, k0s }: Document): PlainMap | undefined {
 const chart = (addon: Addon): PlainMap =>
   withoutUndefined({
     name: addon.name,
-    chartname: addon.chart,
+    chartname: addon.sha256 === undefined ? addon.chart : secretFilePath(chartFileName(addon.sha256)),
     version: addon.version === undefined ? undefined : quoteYamlString(addon.version),
     namespace: addon.namespace,
     forceUpgrade: false,
-    values: Object.keys(addon.values ?? {}).length === 0 ? undefined : formatPortableYaml(addon.values),
+    timeout: addon.timeout,
+    values: chartValues(addon),
   });
+
+/** k0s upgrades a release only for a new version or a new text of its values, so the text names the chart file. */
+function chartValues({ values = {}, sha256 }: Addon): string | undefined {
+  if (sha256 !== undefined) return `# chart file ${sha256}\n${formatPortableYaml(values)}`;
+  return Object.keys(values).length === 0 ? undefined : formatPortableYaml(values);
+}
+
+/** k0s pastes the user name verbatim too. */
+function repositoryLogin({ name, repository }: Addon): PlainMap {
+  if (repository?.user === undefined) return {};
+  const field = repository.password === undefined ? "passwordFrom" : "password";
+  return { username: quoteYamlString(repository.user), password: `<secret:addons[${name}].repository.${field}>` };
+}
 
 function extensionsSection(addons: readonly Addon[]): PlainMap | undefined {
   const repositories = new Map<string, PlainMap>();
-  for (const { repository } of addons) {
-    if (repository !== undefined && !repositories.has(repository.name)) {
-      repositories.set(repository.name, { name: repository.name, url: repository.url });
-    }
+  for (const addon of addons) {
+    if (addon.repository === undefined) continue;
+    const { name, url } = addon.repository;
+    const key = url.startsWith("oci://") ? url : name;
+    repositories.set(key, { name, url, ...repositories.get(key), ...repositoryLogin(addon) });
   }
   const helm = withoutUndefined({
     repositories: repositories.size === 0 ? undefined : [...repositories.values()],

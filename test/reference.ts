@@ -198,7 +198,7 @@ function apiPage(): string {
     ["request head", `${DEFAULT_LISTENER_LIMITS.headMs / 1000} s, ${DEFAULT_LISTENER_LIMITS.headBytes / 1024} KiB`],
     [
       "request body",
-      `${DEFAULT_LISTENER_LIMITS.bodyMs / 1000} s; ${MAX_SMALL_BODY_BYTES / 1024} KiB, documents ${MAX_DOCUMENT_BODY_BYTES / 1024} KiB`,
+      `${DEFAULT_LISTENER_LIMITS.bodyMs / 1000} s; ${MAX_SMALL_BODY_BYTES / 1024} KiB, documents ${MAX_DOCUMENT_BODY_BYTES / 1024} KiB plus chart files`,
     ],
     ["idle connection", `${DEFAULT_LISTENER_LIMITS.idleMs / 1000} s`],
     ["client that stops reading", `${DEFAULT_LISTENER_LIMITS.slowReaderMs / 1000} s`],

@@ -40,6 +40,7 @@ import {
   type PlannedApply,
 } from "./model.ts";
 import { lintNewOverlayPeers } from "../overlay.ts";
+import { checkNewChartFilesPresent } from "../chart-files.ts";
 
 /** Handles one apply request, from the document's text to the response. A dry run or a refusal leaves no trace. */
 export async function handleApplyRequest(
@@ -190,6 +191,8 @@ export async function handleApplyRequest(
     if (open?.phase === "awaiting-confirmation") return busyApplyRefusal(open);
     return { kind: "answer", answer: { ...answer, status: "unchanged" } };
   }
+  const charts = await checkNewChartFilesPresent(host, running, proposal);
+  if (!charts.ok) return applyRefusal(409, charts.error.code, `nothing was changed: ${formatError(charts.error)}`);
   const newCa = await readNewCa(dependencies, proposal, plan);
   if ("kind" in newCa) return newCa;
   const planned: PlannedApply = { ...request, baseline, proposal, plan, answer, ...newCa };

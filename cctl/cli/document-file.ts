@@ -6,6 +6,8 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { checkDocumentOffline } from "../../offline/check-document.ts";
 import { readCheckedFile } from "./checked-file.ts";
 import type { CctlContext } from "./context.ts";
+import { listChartFiles } from "../../config/chart-files.ts";
+import { type LocalChartFile, readLocalChartFiles } from "./chart-files.ts";
 
 export interface DocumentFile {
   readonly text: string;
@@ -15,6 +17,7 @@ export interface DocumentFile {
   readonly cluster?: string;
   /** The files that the document references in the node's secrets directory. */
   readonly secretFiles: readonly SecretFileRef[];
+  readonly chartFiles: readonly LocalChartFile[];
   /** The directory that contains the file. Absent for standard input. */
   readonly directory?: string;
 }
@@ -39,8 +42,11 @@ export async function readValidatedDocument(
   if (!read.ok) return read;
   const { text, value: document } = read.value;
   const { name } = document.node;
+  const chartFiles = await readLocalChartFiles(context, listChartFiles(document), dirname(file));
+  if (!chartFiles.ok) return chartFiles;
   return ok({
     text,
+    chartFiles: chartFiles.value,
     secretFiles: listReferencedSecretFiles(document),
     ...(file === "-" ? {} : { directory: dirname(file) }),
     ...(name === undefined ? {} : { name }),

@@ -20,6 +20,7 @@ import type { CctlContext } from "../cli/context.ts";
 import type { DocumentFile } from "../cli/document-file.ts";
 import { isYesReply } from "./fingerprint.ts";
 import { readUserText } from "../store/user-text.ts";
+import { selectChartFilesToSend } from "../cli/chart-files.ts";
 
 export type SecretsByName = Readonly<Record<string, string>>;
 
@@ -53,6 +54,18 @@ export async function readSecretFlags(
     secrets.set(name, text.value);
   }
   return ok(Object.fromEntries(secrets));
+}
+
+/** Reads what a new node gets without a prompt: the files passed as `--secret`, and the document's chart files. */
+export async function readSecretFlagsAndCharts(
+  context: CctlContext,
+  args: ParsedArguments,
+  document: DocumentFile | undefined,
+): Promise<Result<SecretsByName, AppError>> {
+  const secrets = await readSecretFlags(context, args, document);
+  if (!secrets.ok) return secrets;
+  const charts = selectChartFilesToSend(document?.chartFiles ?? []);
+  return charts.ok ? ok({ ...secrets.value, ...charts.value }) : charts;
 }
 
 /**
@@ -101,15 +114,15 @@ export async function readSecretFileToSend(
 }
 
 /**
- * Collects the secrets to send with a claim. `isAskedFor` is true if any was passed with `--secret`; the claim must
- * then not go ahead without them.
+ * Collects the secrets to send with a claim. `isAskedFor` is true if any was passed with `--secret` or is a chart
+ * file; the claim must then not go ahead without them.
  */
 export async function collectEnrollmentSecrets(
   context: CctlContext,
   args: ParsedArguments,
   document: DocumentFile | undefined,
 ): Promise<Result<{ readonly all: SecretsByName; readonly isAskedFor: boolean }, AppError>> {
-  const explicit = await readSecretFlags(context, args, document);
+  const explicit = await readSecretFlagsAndCharts(context, args, document);
   if (!explicit.ok) return explicit;
   const isAskedFor = Object.keys(explicit.value).length > 0;
   if (document === undefined) return ok({ all: explicit.value, isAskedFor });

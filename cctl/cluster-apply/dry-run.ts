@@ -27,6 +27,8 @@ import {
 import type { ReadSecret } from "./secrets.ts";
 import { findMemberOfName, isBeingSetUp } from "./select.ts";
 import type { ApplySession } from "./session.ts";
+import { MISSING_CHART_FILE_HINT } from "../cli/chart-files.ts";
+import { isChartFileName, listChartFiles } from "../../config/chart-files.ts";
 
 interface DryRunOptions extends Pick<ClusterSnapshot, "founder" | "members"> {
   /** True if a machine is being set up with an earlier version of its document. */
@@ -62,7 +64,9 @@ export async function dryRunMachines(
 
 /** Only secrets that the document refers to are read, so a node cannot request any other file. */
 const listSecretFiles = ({ document }: RenderedMachine): readonly SecretFileRef[] =>
-  listReferencedSecretFiles(document).filter(({ name }) => name !== JOIN_TOKEN_SECRET);
+  [...listReferencedSecretFiles(document), ...listChartFiles(document)].filter(
+    ({ name }) => name !== JOIN_TOKEN_SECRET,
+  );
 
 async function readSecrets(
   files: readonly SecretFileRef[],
@@ -171,9 +175,11 @@ const lintMissingSecrets = (needed: readonly SecretFileRef[], secrets: SecretsBy
   needed
     .filter(({ name }) => !Object.hasOwn(secrets, name))
     .map(({ name, field }) =>
-      planProblem(
-        "secret-missing",
-        `${field} needs the secret ${name}, which the machine must be given`,
-        `pass --secret ${name}=FILE, or put it in ${SECRETS_SUBDIRECTORY_NAME}/${name} next to the cluster file`,
-      ),
+      isChartFileName(name)
+        ? planProblem("secret-missing", `the chart file of ${field} was not found`, MISSING_CHART_FILE_HINT)
+        : planProblem(
+            "secret-missing",
+            `${field} needs the secret ${name}, which the machine must be given`,
+            `pass --secret ${name}=FILE, or put it in ${SECRETS_SUBDIRECTORY_NAME}/${name} next to the cluster file`,
+          ),
     );

@@ -1,6 +1,7 @@
 /** Decides which of a machine's failed health checks fail `cctl cluster apply`, and which are only warnings. */
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
+import { getValueAtPath } from "../../config/path.ts";
 
 /** Without these, the machine does not do its part in the cluster, no matter since when they have failed. */
 const MEMBERSHIP_CHECKS = /^(?:k0s|node|address|cluster|virtual address|stood down|overlay .*)$/;
@@ -46,4 +47,18 @@ export function evaluateMachineHealth(status: NodeAnswer, { before, document, sk
     // The plan has already warned about a configuration that differed before the run.
     warnings: checks.filter(([name]) => isTolerated(name) && name !== CONFIG_CHECK).map(format),
   };
+}
+
+/**
+ * Lists the document's add-ons that Helm has not installed yet, for a machine that this run has set up. A first boot
+ * does not wait for them, and they fail no health check until Helm gives up.
+ */
+export function listUnfinishedAddons({ addons = [] }: NodeAnswer, document: Document): readonly string[] {
+  // A patch that sets charts replaces the add-ons.
+  if (getValueAtPath(document.k0s.patch, ["spec", "extensions", "helm", "charts"]) !== undefined) return [];
+  return document.addons.flatMap(({ name }) => {
+    const { state = "pending", problem, waitingFor = [] } = addons.find((one) => one.name === name) ?? {};
+    if (state === "released" || problem !== undefined) return [];
+    return `add-on ${name} is ${state}${waitingFor.length === 0 ? "" : `: ${waitingFor.join("; ")}`}`;
+  });
 }

@@ -9,6 +9,8 @@ import type { RenderedMachine } from "./documents.ts";
 import { isGrowingController } from "./plan-grow.ts";
 import { type InspectedMachine, isController, isNamedIn } from "./model.ts";
 import type { ApplySession } from "./session.ts";
+import { readLocalChartFiles } from "../cli/chart-files.ts";
+import { isChartFileName, listChartFiles } from "../../config/chart-files.ts";
 
 /** VRRP uses at most eight characters. 64 symbols make each of them uniformly random. */
 const PASSWORD_ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._";
@@ -29,6 +31,10 @@ export async function openSecretReader(
   machines: readonly RenderedMachine[],
   { isNewCluster, ...sources }: SecretSources & { readonly isNewCluster: boolean },
 ): Promise<Result<{ readonly read: ReadSecret; readonly vrrpPassword: string | undefined }, AppError>> {
+  // All controllers have the same add-ons.
+  const named = new Map(machines.flatMap(({ document }) => listChartFiles(document)).map((file) => [file.field, file]));
+  const charts = await readLocalChartFiles(context, [...named.values()], sources.directory);
+  if (!charts.ok) return charts;
   const getsFirstVip = machines.some((one) => isGrowingController(one) && one.document.ha.enabled);
   const hasNewVipController =
     getsFirstVip ||
@@ -45,6 +51,7 @@ export async function openSecretReader(
       ? (record.get().vrrpPassword ?? generateVrrpPassword(context))
       : undefined;
   const read: ReadSecret = async (file) => {
+    if (isChartFileName(file.name)) return ok(charts.value.find(({ name }) => name === file.name)?.text);
     const isVrrp = file.field.startsWith("ha.");
     if (isVrrp && inUse !== undefined) return ok(inUse);
     const supplied = await readSuppliedSecret(context, sources, file);

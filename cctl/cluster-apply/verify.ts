@@ -7,9 +7,10 @@ import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { mapConcurrently } from "../client/many-nodes.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { withNodeListReadOnce } from "../store/store.ts";
-import { type HealthEvaluation, evaluateMachineHealth } from "./health.ts";
+import { listUnfinishedAddons, type HealthEvaluation, evaluateMachineHealth } from "./health.ts";
 import type { ClusterPlan, PlannedMachine } from "./model.ts";
 import { type ApplySession, interruptedFailure } from "./session.ts";
+import { parseDuration } from "../../config/duration.ts";
 
 /** After a change, images may have to be pulled before a node is Ready or an add-on is installed. */
 const SETTLE_TIMEOUT_MS = 10 * 60_000;
@@ -19,17 +20,26 @@ export async function verifyMachines(session: ApplySession, plan: ClusterPlan): 
   const { context, changes, report, initialStatuses, request, waitMs } = session;
   const clients = await reconnect(session, plan.machines);
   if (!clients.ok) return clients;
-  const evaluate = (one: PlannedMachine, status: NodeAnswer): HealthEvaluation =>
-    evaluateMachineHealth(status, {
-      before: initialStatuses.get(one.label),
-      document: one.document,
-      skip: request.skip,
-    });
+  const documents = plan.machines.map(({ document }) => document);
+  // Without a worker, or before the operator has installed a CNI, waiting for an add-on's pods would be in vain.
+  const canRunPods =
+    documents.some(({ role }) => role !== "controller") && documents.every(({ network }) => network.cni !== "custom");
+  const evaluate = ({ label, document }: PlannedMachine, status: NodeAnswer): HealthEvaluation => {
+    const before = initialStatuses.get(label);
+    const { problems, warnings } = evaluateMachineHealth(status, { before, document, skip: request.skip });
+    const addons = before?.bootstrapped === true ? [] : listUnfinishedAddons(status, document);
+    return canRunPods
+      ? { problems: [...problems, ...addons], warnings }
+      : { problems, warnings: [...warnings, ...addons] };
+  };
   // If nothing has changed, the snapshot is still current.
   const results = new Map(changes.isEmpty() ? plan.machines.map((one) => [one, evaluate(one, one.status)]) : []);
   const listFailing = (): readonly PlannedMachine[] =>
     plan.machines.filter((one) => results.get(one)?.problems.length !== 0);
-  const timeoutMs = changes.isEmpty() ? waitMs : Math.max(waitMs, SETTLE_TIMEOUT_MS);
+  const addonTimeoutsMs = documents.flatMap(({ addons }) =>
+    addons.flatMap(({ timeout = "" }) => parseDuration(timeout) ?? []),
+  );
+  const timeoutMs = changes.isEmpty() ? waitMs : Math.max(waitMs, SETTLE_TIMEOUT_MS, ...addonTimeoutsMs);
   await pollUntil(context.clock, { ...POLLING, timeoutMs, signal: context.io.signal }, async () => {
     await mapConcurrently(listFailing(), async (one) => {
       const response = await (clients.value.get(one) ?? one.client).get("/v1/node");

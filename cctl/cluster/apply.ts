@@ -5,7 +5,7 @@ import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { type CctlContext, cctlExitCodes } from "../cli/context.ts";
-import { readValidatedDocument } from "../cli/document-file.ts";
+import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
 import { refuseIfChangePending } from "../client/confirm.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
@@ -24,6 +24,7 @@ import {
   findLeaderName,
 } from "./controllers.ts";
 import { connectToNodes, nothingChangedError } from "./rollout.ts";
+import { selectChartFilesToSend } from "../cli/chart-files.ts";
 
 type PlannedController = NodeChange & ControllerWithStatus;
 
@@ -46,11 +47,11 @@ export async function rollOutDocumentToControllers(
     coordinated: true,
     ...(flags.has("own-patch") ? { acknowledge: true } : {}),
   };
-  const planned = await dryRunOnControllers(context, positionals, body, document.value.cluster);
+  const planned = await dryRunOnControllers(context, positionals, body, document.value);
   if (!planned.ok) return planned;
   const nodes = planned.value;
   const changed = orderLeaderLast(
-    nodes.filter(({ plan }) => plan.status !== "unchanged"),
+    nodes.filter((node) => node.plan.status !== "unchanged" || node.body.secrets !== undefined),
     findLeaderName(nodes),
   );
   if (!flags.has("dry-run") && changed.length === 0) {
@@ -86,7 +87,7 @@ async function dryRunOnControllers(
   context: CctlContext,
   addresses: readonly string[],
   body: ApplyBody,
-  cluster: string | undefined,
+  { cluster, chartFiles }: DocumentFile,
 ): Promise<Result<readonly PlannedController[], AppError>> {
   const clients = await connectToNodes(context, addresses);
   if (!clients.ok) return clients;
@@ -106,8 +107,11 @@ async function dryRunOnControllers(
     const planned = await client.post("/v1/config?dryRun=true", body);
     if (planned.ok) {
       const plan = planned.value.json;
-      const { controlPlane, etag = "*" } = plan;
-      nodes.push({ ...node, hostname: status.hostname, body, plan, etag, ...(controlPlane && { controlPlane }) });
+      const { controlPlane, etag = "*", missingSecrets = [] } = plan;
+      const charts = selectChartFilesToSend(chartFiles, missingSecrets);
+      if (!charts.ok) return charts;
+      const sent = Object.keys(charts.value).length === 0 ? body : { ...body, secrets: charts.value };
+      nodes.push({ ...node, hostname: status.hostname, body: sent, plan, etag, ...(controlPlane && { controlPlane }) });
     } else if (planned.error.code === "unreachable") {
       return nothingChangedError(label, "could not be queried", planned.error);
     } else refusals.push({ label, error: planned.error });

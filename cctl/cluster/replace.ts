@@ -18,7 +18,7 @@ import { type DocumentFile, readValidatedDocument } from "../cli/document-file.t
 import { describeMachineRemoval } from "../../k0s/cluster/members.ts";
 import { readUserText } from "../store/user-text.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { readSecretFlags, secretFlagSpec, type SecretsByName } from "../client/secrets.ts";
+import { readSecretFlagsAndCharts, secretFlagSpec, type SecretsByName } from "../client/secrets.ts";
 import { checkControllersOfOneCluster } from "./controllers.ts";
 import { type NewNodePlan, type ReplacePhase, executeReplacement } from "./replace-phases.ts";
 import { formatFirstBootPlan } from "../output/first-boot.ts";
@@ -104,7 +104,7 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
       hint: "join: { tokenFrom: { file: /etc/corium/secrets/join-token } }",
     });
   }
-  const secrets = await readSecretFlags(context, args, document.value);
+  const secrets = await readSecretFlagsAndCharts(context, args, document.value);
   if (!secrets.ok) return secrets;
   const members = await loadRolloutNodes(context, addresses);
   if (!members.ok) return members;

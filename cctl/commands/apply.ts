@@ -34,6 +34,7 @@ import {
 } from "../output/plan.ts";
 import { pendingChangeFromOutcome } from "../client/confirm.ts";
 import { controllerFlag, prepareTaintsStep } from "./apply-taints.ts";
+import { selectChartFilesToSend } from "../cli/chart-files.ts";
 
 const ownPatchFlag: FlagSpec = {
   name: "own-patch",
@@ -110,6 +111,8 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
     const noPendingChange = await refuseIfChangePending(client.value);
     if (!noPendingChange.ok) return noPendingChange;
   }
+  const charts = selectChartFilesToSend(localDocument?.value.chartFiles ?? [], missingSecrets);
+  if (!charts.ok) return charts;
   // Only secrets that the local document references are sent, so a node cannot request any other file.
   const missing = (localDocument?.value.secretFiles ?? [])
     .map(({ name }) => name)
@@ -119,7 +122,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
       ? ok({})
       : await collectSecretsNextToDocument(context, localDocument.value, missing);
   if (!adjacentSecrets.ok) return adjacentSecrets;
-  const secrets: SecretsByName = { ...explicit.value, ...adjacentSecrets.value };
+  const secrets: SecretsByName = { ...explicit.value, ...adjacentSecrets.value, ...charts.value };
   const names = Object.keys(secrets);
   const planned = Object.keys(adjacentSecrets.value).length === 0 ? firstPlan : await planWith(secrets);
   if (!planned.ok) return planned;

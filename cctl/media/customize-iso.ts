@@ -1,6 +1,6 @@
 /** Implements `cctl iso customize`. The ISO is built in a private directory next to the output, and renamed into place. */
 import { basename, dirname } from "node:path";
-import { SECRETS_SUBDIRECTORY_NAME } from "../../config/secret-files.ts";
+import { decodeSecretFile, SECRETS_SUBDIRECTORY_NAME } from "../../config/secret-files.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -164,7 +164,8 @@ function renderIsoFiles(
 ): ReadonlyMap<string, string | Uint8Array> {
   const files = new Map<string, string | Uint8Array>();
   if (document !== undefined) files.set(DOCUMENT_PATH, document.text);
-  for (const [name, text] of Object.entries(document?.secrets ?? {})) files.set(`${SECRETS_PATH}/${name}`, text);
+  for (const [name, text] of Object.entries(document?.secrets ?? {}))
+    files.set(`${SECRETS_PATH}/${name}`, decodeSecretFile(name, text));
   if (kernelArgs.length > 0) files.set(ARGS_PATH, renderGrubArgsFile(kernelArgs));
   if (authority !== undefined && stored !== undefined) {
     const claim = { operatorCA: authority.pem, key: stored.key, createdAtMs: clock.nowMs() };

@@ -8,7 +8,7 @@ import { type OperatorCa, parseOperatorCa } from "../../lib/pki/authority.ts";
 import { checkDocumentOffline } from "../../offline/check-document.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
-import { readSecretFlags } from "../client/secrets.ts";
+import { readSecretFlagsAndCharts } from "../client/secrets.ts";
 import { formatRecoveryKeyWarning, waitsForRecoveryKey } from "./iso-summary.ts";
 import { findDocumentSourceArg, validateMediaKernelArgs } from "./kernel-args.ts";
 import type { IsoAdditions, IsoDocument } from "./model.ts";
@@ -49,7 +49,7 @@ async function readIsoDocument(
 ): Promise<Result<IsoDocument, AppError>> {
   const read = await readValidatedDocument(context, file, "new node");
   if (!read.ok) return read;
-  const secrets = await readSecretFlags(context, args, read.value);
+  const secrets = await readSecretFlagsAndCharts(context, args, read.value);
   if (!secrets.ok) return secrets;
   const { text, secretFiles } = read.value;
   for (const { name } of secretFiles.filter((each) => !Object.hasOwn(secrets.value, each.name))) {

@@ -288,14 +288,14 @@ export const invalidValueMessages = {
     return problem(
       "value",
       isWeb ? "expected a chart name, got an HTTP URL" : `${quoteUserText(text)} is not a valid chart name`,
-      "use repository/chart or oci://registry/path",
+      "use repository/chart, oci://registry/path or ./file.tgz",
     );
   },
   chartWithUser: (): ValidationProblem =>
     problem(
       "value",
       "the chart URL must not contain a user or password",
-      "k0s cannot use these credentials: use a registry that needs no login",
+      "set user and passwordFrom in the add-on's repository",
     ),
   manifestFileName: (text: string): ValidationProblem => {
     const hint = "start with a letter or digit, use no slash, and end in .yaml (k0s ignores other files)";

@@ -3,20 +3,52 @@ import { invalidValueMessages } from "../messages/values.ts";
 import type { DocumentFieldPath } from "../path.ts";
 import { isStringInYaml11 } from "../yaml11.ts";
 import { checkFreeFormMap } from "./free.ts";
-import { definedEntriesWithIndex, checkUniqueNames, type ValidationRuleContext } from "./rule.ts";
+import { checkSecretSource, definedEntriesWithIndex, checkUniqueNames, type ValidationRuleContext } from "./rule.ts";
+import { isChartFilePath } from "../chart-files.ts";
+import { addonValidationMessages } from "../messages/addons.ts";
+import { checkLogin } from "./outbound.ts";
 
 export function validateAddonsConfig(context: ValidationRuleContext): void {
   const { addons = [], role } = context.draft;
   if (role === "worker" && addons.length > 0)
     context.report(["addons"], crossFieldValidationMessages.notOnWorker("addons"));
   checkUniqueNames(context, ["addons"], addons, "add-ons");
-  for (const [index, { name, namespace, values }] of definedEntriesWithIndex(addons)) {
+  for (const [index, { name, chart, namespace, values }] of definedEntriesWithIndex(addons)) {
     for (const [key, text] of Object.entries({ name, namespace })) {
       if (text === undefined || isStringInYaml11(text) || context.isRunning) continue;
       context.report(["addons", index, key], crossFieldValidationMessages.notReadAsText(text));
     }
     checkQuotedBooleans(context, ["addons", index, "values"], values, 0);
     checkFreeFormMap(context, ["addons", index, "values"], values);
+    if (chart !== undefined) checkChartFileFields(context, ["addons", index], chart);
+  }
+  checkRepositoryLogins(context);
+}
+
+/** A chart file needs its version too, because k0s upgrades a release at every start unless the versions are equal. */
+function checkChartFileFields(context: ValidationRuleContext, addon: DocumentFieldPath, chart: string): void {
+  const sha256 = [...addon, "sha256"];
+  const version = [...addon, "version"];
+  if (isChartFilePath(chart)) {
+    if (!context.given(sha256)) context.report(sha256, addonValidationMessages.checksumMissing());
+    if (!context.given(version)) context.report(version, addonValidationMessages.versionMissing());
+  } else if (context.given(sha256)) context.report(sha256, addonValidationMessages.checksumWithoutFile());
+}
+
+function checkRepositoryLogins(context: ValidationRuleContext): void {
+  const withLogin = new Set<string>();
+  for (const [index, { repository }] of definedEntriesWithIndex(context.draft.addons)) {
+    if (repository === undefined) continue;
+    const path = ["addons", index, "repository"];
+    checkLogin(context, path);
+    checkSecretSource(context, [...path, "passwordFrom"], repository.passwordFrom);
+    const { name, url, user } = repository;
+    if (name === undefined || url === undefined || user === undefined) continue;
+    if (/^http:/i.test(url)) context.report([...path, "url"], addonValidationMessages.plainLogin(name));
+    // k0s looks up a registry by its host, and any other repository by its name.
+    const key = url.startsWith("oci://") ? url : name;
+    if (withLogin.has(key)) context.report([...path, "user"], addonValidationMessages.loginTwice(name));
+    withLogin.add(key);
   }
 }
 
@@ -36,9 +68,16 @@ export function validateHelmRepositories(context: ValidationRuleContext): void {
     if (known === undefined) urls.set(name, url);
   }
   for (const [index, { chart }] of definedEntriesWithIndex(addons)) {
-    const repository = chart?.startsWith("oci://") === false ? chart.split("/")[0] : undefined;
-    if (repository !== undefined && !urls.has(repository) && isComplete) {
-      context.report(["addons", index, "chart"], crossFieldValidationMessages.undeclaredRepository(repository));
+    if (chart === undefined || chart.startsWith("oci://") || isChartFilePath(chart)) continue;
+    const [repository = ""] = chart.split("/");
+    const path = ["addons", index, "chart"];
+    if (urls.get(repository)?.startsWith("oci://") === true) {
+      context.report(path, addonValidationMessages.registryAsRepository(repository));
+    } else if (!urls.has(repository) && isComplete) {
+      const problem = chart.endsWith(".tgz")
+        ? addonValidationMessages.chartFilePath(chart)
+        : crossFieldValidationMessages.undeclaredRepository(repository);
+      context.report(path, problem);
     }
   }
 }

@@ -71,7 +71,7 @@ function checkDockerHubAliases(context: ValidationRuleContext): void {
 }
 
 /** Requires either a user with exactly one password field, or no credentials at all. */
-function checkLogin(context: ValidationRuleContext, block: DocumentFieldPath): void {
+export function checkLogin(context: ValidationRuleContext, block: DocumentFieldPath): void {
   const fields = ["password", "passwordFrom"] as const;
   checkMutuallyExclusiveFields(context, block, ...fields);
   const hasPassword = fields.some((field) => context.given([...block, field]));

@@ -104,7 +104,7 @@ const normalizeMirror = (written: string): string | undefined =>
 /**
  * The user must not contain a colon, because Basic authentication splits user and password at the first one (RFC 7617).
  */
-const login = (where: string) => ({
+export const loginFields = (where: string) => ({
   user: checkedStringSchema((value) =>
     /^[^:\p{Cc}]{1,255}$/u.test(value) ? undefined : proxyRegistryTrustMessages.user(),
   )
@@ -146,7 +146,7 @@ export const proxySchema = z
         rule: `a domain (including its subdomains), .domain (only its subdomains), an IP address or a range; at most ${MAX_DOCUMENT_LIST_ENTRIES}`,
         examples: [["example.net", "192.0.2.0/24"]],
       }),
-    ...login("the proxy"),
+    ...loginFields("the proxy"),
     passwordFrom: z
       .strictObject({
         file: absolutePathSchema.meta({
@@ -204,7 +204,7 @@ const registry = z.strictObject({
     rule: "one or more PEM certificates or PKCS #7 chains, without private keys",
     examples: [CA_EXAMPLE],
   }),
-  ...login("this registry"),
+  ...loginFields("this registry"),
   passwordFrom: secretSourceSchema("the registry password", "safe"),
 });
 

@@ -2,12 +2,17 @@ import * as z from "zod";
 import { invalidValueMessages } from "../messages/values.ts";
 import { isDnsLabel, isHelmReleaseName, RESERVED_K0S_STACK_NAMES } from "../names.ts";
 import {
+  secretSourceSchema,
   nonEmptyStringSchema,
   freeFormMapSchema,
   dnsLabelSchema,
   checkedStringSchema,
   httpOrHttpsUrlSchema,
 } from "./fields.ts";
+import { isChartFilePath } from "../chart-files.ts";
+import { parseDuration } from "../duration.ts";
+import { addonValidationMessages } from "../messages/addons.ts";
+import { loginFields } from "./outbound.ts";
 
 /** Matches an OCI chart reference: a registry with an optional port, a path, and an optional tag and digest. */
 const OCI_CHART =
@@ -16,12 +21,38 @@ const OCI_CHART =
 const chart = checkedStringSchema(
   (value) => {
     if (OCI_CHART.test(value) || /^[A-Za-z0-9][A-Za-z0-9._-]*\/[A-Za-z0-9][^\s/:@?#]*$/.test(value)) return undefined;
+    if (/^\.\.?\/\P{Cc}{1,255}\.tgz$/u.test(value)) return undefined;
+    if (isChartFilePath(value) || /^[^:]*\.tgz$/.test(value)) return addonValidationMessages.chartFilePath(value);
     return /^[a-z]+:\/\/.*@(?!sha256:)/i.test(value)
       ? invalidValueMessages.chartWithUser()
       : invalidValueMessages.chart(value);
   },
-  { pattern: "^(oci://[^/\\s]+/)?[A-Za-z0-9]\\S*$" },
+  { pattern: "^(oci://[^/\\s]+/)?[A-Za-z0-9]\\S*$|^[.][.]?/" },
 );
+
+const repositoryUrl = checkedStringSchema(
+  (value) => {
+    if (!value.startsWith("oci://"))
+      return httpOrHttpsUrlSchema.safeParse(value).success ? undefined : invalidValueMessages.webUrl();
+    const isHost = /^oci:\/\/[^/]+$/.test(value) && OCI_CHART.test(`${value}/chart`);
+    return isHost ? undefined : addonValidationMessages.registryUrl();
+  },
+  { pattern: "^([Hh][Tt][Tt][Pp][Ss]?|oci):\\S+$" },
+);
+
+const timeout = checkedStringSchema(
+  (value) => {
+    const timeoutMs = parseDuration(value);
+    if (timeoutMs === undefined) return invalidValueMessages.duration();
+    return timeoutMs >= 10_000 && timeoutMs <= 6 * 3_600_000 ? undefined : addonValidationMessages.timeoutRange();
+  },
+  { pattern: "^([0-9]+h)?([0-9]+m)?([0-9]+s)?$" },
+);
+
+const SHA256 = /^[0-9A-Fa-f]{64}$/;
+const sha256 = checkedStringSchema((value) => (SHA256.test(value) ? undefined : invalidValueMessages.sha256()), {
+  pattern: SHA256.source,
+});
 
 export const addonsSchema = z
   .array(
@@ -41,14 +72,23 @@ export const addonsSchema = z
       chart: chart.meta({
         // Changing the chart or namespace of an existing release would uninstall it along with its data.
         class: "immutable",
-        description: "Chart to install. To change it, uninstall the add-on first.",
-        rule: "repository/chart, with the repository declared by any add-on; or oci://…",
+        description:
+          "Chart to install. cctl sends a chart file to the node, and another file upgrades the release. To change to another chart, uninstall the add-on first.",
+        rule: "repository/chart, with the repository declared by any add-on; oci://…; or a .tgz file, as a path from the document that starts with ./ or ../",
         examples: ["jetstack/cert-manager", "oci://registry.example.net/charts/whoami"],
+      }),
+      sha256: sha256.optional().meta({
+        class: "safe",
+        normal: (value?: string) => value?.toLowerCase(),
+        description:
+          "SHA-256 checksum of the chart file. A new checksum upgrades the release, even to the same version.",
+        rule: "64 hexadecimal digits, as printed by sha256sum; required with a chart file, and only allowed with one",
+        examples: ["4c7e0a92b1d35f68e8a4c2d09b7f13e65a8d4c0f2e9b67a1d3c5f8e0b2a4d6c8"],
       }),
       version: nonEmptyStringSchema.optional().meta({
         class: "safe",
         description: "Version of the chart. Default: the latest, checked each time k0s starts.",
-        rule: "the full version as the chart specifies it: 1.10.0, not 1.10",
+        rule: "the full version as the chart specifies it: 1.10.0, not 1.10; required with a chart file",
         examples: ["v1.16.2"],
       }),
       namespace: dnsLabelSchema.default("default").meta({
@@ -56,6 +96,13 @@ export const addonsSchema = z
         description: "Namespace to install the chart in. To change it, uninstall the add-on first.",
         rule: "a lowercase DNS label",
         examples: ["cert-manager"],
+      }),
+      timeout: timeout.optional().meta({
+        class: "safe",
+        description:
+          "How long Helm waits for the add-on to become ready before it undoes the install or upgrade and tries again. Default: 10m.",
+        rule: "a duration in h, m and s, in that order; from 10s to 6h",
+        examples: ["30m"],
       }),
       repository: z
         .strictObject({
@@ -69,12 +116,14 @@ export const addonsSchema = z
             rule: "letters, digits, dots, _ and -; a name must always have the same URL",
             examples: ["jetstack"],
           }),
-          url: httpOrHttpsUrlSchema.meta({
+          url: repositoryUrl.meta({
             class: "safe",
             description: "URL of the repository.",
-            rule: "an https or http URL without a user or password",
+            rule: "an https or http URL without a user or password; or oci://HOST, to log in to the registry of oci:// charts",
             examples: ["https://charts.example.com/jetstack"],
           }),
+          ...loginFields("the repository"),
+          passwordFrom: secretSourceSchema("the repository's password", "safe"),
         })
         .optional()
         .meta({

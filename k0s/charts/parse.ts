@@ -90,12 +90,13 @@ const releaseAt = (value: unknown): HelmRelease | undefined => {
 export const isChartDeletionStuck = ({ leavingSinceMs, released, wanted }: ChartState): boolean =>
   leavingSinceMs !== undefined && released === undefined && wanted !== undefined;
 
-function secretsOf(values: string): ReadonlyMap<string, Secret> {
+function secretsOf(spec: unknown): ReadonlyMap<string, Secret> {
+  const login = findSecretLikeValues("repository", valueAt(spec, ["repository"]));
   try {
-    return findSecretLikeValues("values", parse(values, { uniqueKeys: false }));
+    return new Map([...login, ...findSecretLikeValues("values", parse(textAt(spec, "values"), { uniqueKeys: false }))]);
   } catch {
     // Helm cannot parse these values either.
-    return new Map();
+    return login;
   }
 }
 
@@ -111,7 +112,7 @@ function chartState(item: Readonly<Record<string, unknown>>): ChartState {
     revision: typeof revision === "number" ? revision : 0,
     updated: textAt(status, "updated"),
     // Helm's errors may quote the values, and anyone with read access to the node sees this message.
-    error: error === "" ? "" : redactKnownSecrets(error, secretsOf(textAt(spec, "values"))),
+    error: error === "" ? "" : redactKnownSecrets(error, secretsOf(spec)),
     ...(wanted === undefined ? {} : { wanted, values: hashChartValues(textAt(spec, "values")) }),
     ...(released === undefined ? {} : { released }),
     ...(Number.isNaN(leavingSinceMs) ? {} : { leavingSinceMs }),

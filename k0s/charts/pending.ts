@@ -59,6 +59,9 @@ function durationMs(text: string): number {
   return sum;
 }
 
+/** Returns how long Helm waits for a chart with this timeout. k0s treats zero as unset. */
+export const helmTimeoutMs = (timeout = ""): number => durationMs(timeout) || DEFAULT_HELM_TIMEOUT_MS;
+
 /**
  * Returns true if nothing can still be working on the operation: it predates the start of the cluster's only
  * controller, or it is older than Helm's timeout.

@@ -2,12 +2,17 @@
 import { parse } from "yaml";
 import { isMap, valueAt } from "../merge.ts";
 import { type ChartState, hashChartValues, type HelmRelease } from "./parse.ts";
+import { isChartFileName } from "../../config/chart-files.ts";
+import { secretNameFromPath } from "../../config/secret-files.ts";
 
 /** The release and values that k0s.yaml requests for a chart. */
 export interface ConfiguredChartSpec {
   readonly release: HelmRelease;
   /** The SHA-256 of the values, comparable with `ChartState.values`. */
   readonly values: string;
+  readonly timeout?: string;
+  /** The path of the chart file on the node, if Corium delivers it. */
+  readonly file?: string;
 }
 
 const textOf = (value: unknown): string => (typeof value === "string" ? value : "");
@@ -31,7 +36,14 @@ export function parseConfiguredCharts(config: unknown): ReadonlyMap<string, Conf
       const name = textOf(chart["name"]);
       const version = unquoteVersion(textOf(chart["version"]));
       const release = { name, namespace: textOf(chart["namespace"]), version };
-      return [name, { release, values: hashChartValues(textOf(chart["values"])) }] as const;
+      const [timeout, file] = [textOf(chart["timeout"]), textOf(chart["chartname"])];
+      const spec: ConfiguredChartSpec = {
+        release,
+        values: hashChartValues(textOf(chart["values"])),
+        ...(timeout !== "" && { timeout }),
+        ...(isChartFileName(secretNameFromPath(file) ?? "") && { file }),
+      };
+      return [name, spec] as const;
     }),
   );
 }

@@ -9,12 +9,15 @@ import { ADMIN_KUBECONFIG_PATH, K0S_CONFIG_PATH } from "../paths.ts";
 import { describeK0sFailure, k0sServiceName, waitForCondition, type K0sWaitContext } from "../service/control.ts";
 import { clearAbandonedHelmOperation, unblockChartDeletion, readPendingHelmOperations } from "./repair.ts";
 import { type ChartState, chartObjectRef, isChartDeletionStuck, parseChartStates } from "./parse.ts";
-import { isBlockedByHelmOperation, isHelmOperationOfChart } from "./pending.ts";
+import { helmTimeoutMs, isBlockedByHelmOperation, isHelmOperationOfChart } from "./pending.ts";
 import { type ConfiguredChartSpec, parseConfiguredCharts, evaluateChartProgress } from "./progress.ts";
 import { findChartRejection, type ChartRejection, formatChartRejection } from "./rejection.ts";
+import { readWaitingCauses } from "./read-waiting.ts";
 
-/** How long to wait for Helm. Its own timeout is ten minutes, and it may need a second attempt. */
-export const HELM_WAIT_TIMEOUT_MS = 12 * 60_000;
+/** How long to wait beyond Helm's own timeout, because Helm may start late and has to undo a failed attempt. */
+const HELM_MARGIN_MS = 2 * 60_000;
+/** How long to wait for Helm when no add-on has a longer timeout than the default. */
+export const HELM_WAIT_TIMEOUT_MS = helmTimeoutMs() + HELM_MARGIN_MS;
 /**
  * How long a chart may keep failing before the wait fails. A repository may be briefly unreachable, and k0s retries by
  * itself.
@@ -76,11 +79,13 @@ interface WantedCharts {
 /** Waits until Helm has released each chart. Fails with Helm's error for the first chart that keeps failing. */
 export async function waitForCharts(context: K0sWaitContext, wanted: WantedCharts): Promise<Result<void, AppError>> {
   const { host } = context;
-  const checkChart = createChartChecker(host, wanted.before, await readConfiguredCharts(host));
+  const configured = await readConfiguredCharts(host);
+  const checkChart = createChartChecker(host, wanted.before, configured);
+  const limitsMs = wanted.names.map((name) => helmTimeoutMs(configured.get(name)?.timeout) + HELM_MARGIN_MS);
   let repairedAtMs = Number.NEGATIVE_INFINITY;
   return waitForCondition(context, {
     what: `helm to deploy ${wanted.names.join(", ")}`,
-    timeoutMs: HELM_WAIT_TIMEOUT_MS,
+    timeoutMs: Math.max(HELM_WAIT_TIMEOUT_MS, ...limitsMs),
     probe: async () => {
       const nowMs = host.clock.monotonicMs();
       const shouldRepair = nowMs - repairedAtMs >= REPAIR_INTERVAL_MS;
@@ -110,6 +115,10 @@ function createChartChecker(
   configured: ReadonlyMap<string, ConfiguredChartSpec>,
 ) {
   const failingSince = new Map<string, number>();
+  const causes = new Map<string, string>();
+  // Helm deletes the objects of a failed attempt, so the causes may be gone when its error arrives.
+  const lastCauses = new Map<string, string>();
+  const startedMs = host.clock.monotonicMs();
   return async (
     name: string,
     now: ChartState | undefined,
@@ -123,12 +132,22 @@ function createChartChecker(
       if (shouldRepair) await clearAbandonedHelmOperation(host, name, now);
       return ok(`${name} is blocked by an earlier upgrade, which is cleared automatically if it was interrupted`);
     }
-    if (progress.is !== "failing") return ok(`${name} is pending`);
+    if (shouldRepair && now?.wanted !== undefined)
+      causes.set(name, (await readWaitingCauses(host, now.wanted)).join("; "));
+    const cause = causes.get(name) ?? "";
+    if (cause !== "") lastCauses.set(name, cause);
     const nowMs = host.clock.monotonicMs();
+    // The error of an earlier attempt stays in the status while the next one waits for its objects.
+    const isAttemptRunning = cause !== "" && nowMs - startedMs < helmTimeoutMs(configured.get(name)?.timeout);
+    if (progress.is !== "failing" || isAttemptRunning) {
+      failingSince.delete(name);
+      return ok(cause === "" ? `${name} is pending` : `${name} is pending: ${cause}`);
+    }
     const since = failingSince.get(name) ?? nowMs;
     failingSince.set(name, since);
     if (nowMs - since < CHART_ERROR_GRACE_MS) return ok(`${name} is failing (${progress.error})`);
-    return fail("chart-failed", `chart ${name} failed: ${progress.error}`, { hint: CHART_FAILED_HINT });
+    const reason = lastCauses.has(name) ? `${lastCauses.get(name)}; helm: ${progress.error}` : progress.error;
+    return fail("chart-failed", `chart ${name} failed: ${reason}`, { hint: CHART_FAILED_HINT });
   };
 }
 

@@ -18,6 +18,8 @@ export interface AddonReport {
   readonly version?: string;
   /** A description of the add-on's problem. Absent if there is none. */
   readonly problem?: string;
+  /** What keeps a pending or failing add-on from becoming ready, such as a Service without an address. */
+  readonly waitingFor?: readonly string[];
 }
 
 /** An uninstall normally takes seconds, or a minute if its objects are slow to delete. */

@@ -2,12 +2,18 @@
  * Stores secrets that were given to this node in the files that its document refers to. Several secrets change
  * atomically: they are first written together to one file, and the next start after a power loss completes the change.
  */
-import { MAX_SECRET_BYTES, NODE_SECRETS_DIRECTORY, secretFilePath } from "../../config/secret-files.ts";
+import {
+  decodeSecretFile,
+  maxSecretFileBytes,
+  NODE_SECRETS_DIRECTORY,
+  secretFilePath,
+} from "../../config/secret-files.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
+import { isChartFileName } from "../../config/chart-files.ts";
 
 /** New secret values by name. `null` removes the secret. */
 export type SecretChange = Readonly<Record<string, string | null>>;
@@ -38,7 +44,8 @@ export async function storeSecrets(host: Files, change: SecretChange): Promise<R
 async function writeEach({ files }: Files, change: SecretChange): Promise<Result<void, AppError>> {
   for (const [name, text] of Object.entries(change)) {
     const path = secretFilePath(name);
-    const written = text === null ? await files.remove(path) : await files.write(path, text, MODE);
+    const written =
+      text === null ? await files.remove(path) : await files.write(path, decodeSecretFile(name, text), MODE);
     if (!written.ok) return written;
   }
   return ok(undefined);
@@ -95,9 +102,9 @@ export async function snapshotSecrets(
 ): Promise<Result<SecretChange, AppError>> {
   const present: Record<string, string | null> = {};
   for (const name of names) {
-    const text = await files.readText(secretFilePath(name), { maxBytes: 2 * MAX_SECRET_BYTES });
-    if (!text.ok && text.error.code !== "ENOENT") return text;
-    present[name] = text.ok ? text.value : null;
+    const read = await files.read(secretFilePath(name), { maxBytes: 2 * maxSecretFileBytes(name) });
+    if (!read.ok && read.error.code !== "ENOENT") return read;
+    present[name] = read.ok ? Buffer.from(read.value).toString(isChartFileName(name) ? "base64" : "utf8") : null;
   }
   return ok(present);
 }

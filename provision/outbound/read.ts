@@ -22,6 +22,7 @@ import {
   renderProxyAndTrustFiles,
   TRUSTED_CERTIFICATES_FILE,
 } from "../../render/outbound/render.ts";
+import { isRepositoryPasswordField, parseRepositoryPasswords } from "../../k0s/repository-passwords.ts";
 
 type Files = Pick<Host, "files">;
 
@@ -84,6 +85,9 @@ async function proxyPassword(host: Files, document: Document): Promise<Result<Re
  */
 export async function readOutboundPassword(host: Files, field: string): Promise<Secret | undefined> {
   const path = passwordFileForField(field);
-  const password = parseOutboundPassword(path, (await readTextIfPresent(host, path)) ?? "");
+  const text = (await readTextIfPresent(host, path)) ?? "";
+  const password = isRepositoryPasswordField(field)
+    ? parseRepositoryPasswords(text).get(field)
+    : parseOutboundPassword(path, text);
   return password === undefined ? undefined : new Secret(field, password);
 }

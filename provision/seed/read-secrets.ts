@@ -5,7 +5,8 @@
 import {
   SECRETS_SUBDIRECTORY_NAME,
   isSecretName,
-  MAX_SECRET_BYTES,
+  encodeMediaSecretFile,
+  maxSecretFileBytes,
   MAX_SECRET_FILES,
   validateSecretFile,
 } from "../../config/secret-files.ts";
@@ -55,9 +56,9 @@ export async function readSeedSecrets(
     }
     const read = await run(["base64", "--wrap=0", `${secretsDirectory}/${file.name}`]);
     if (read.exitCode !== 0) return { ...NO_SECRETS, failed: read };
-    const text = Buffer.from(read.stdout, "base64").toString();
-    const problem = validateSecretFile(file.name, text);
-    if (problem === undefined) secrets.set(file.name, new Secret(file.name, text));
+    const [name, text] = encodeMediaSecretFile(file.name, Buffer.from(read.stdout, "base64"));
+    const problem = validateSecretFile(name, text);
+    if (problem === undefined) secrets.set(name, new Secret(name, text));
     else notes.push(`ignoring ${SECRETS_SUBDIRECTORY_NAME}/${file.name}: ${problem.message}`);
   }
   return { secrets, notes };
@@ -66,5 +67,6 @@ export async function readSeedSecrets(
 function findSkipReason({ type, name, sizeBytes }: SeedFileListing): string | undefined {
   if (type !== "f") return "not a regular file";
   if (!isSecretName(name)) return "the file name is not a valid secret name";
-  return sizeBytes > MAX_SECRET_BYTES ? formatTooLarge("the file", sizeBytes, MAX_SECRET_BYTES) : undefined;
+  const maxBytes = maxSecretFileBytes(name);
+  return sizeBytes > maxBytes ? formatTooLarge("the file", sizeBytes, maxBytes) : undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * Pure functions that write placeholders for proxy, registry and UPS passwords into rendered files, fill them in, and read
- * the passwords back.
+ * Pure functions that write placeholders for proxy, registry, chart repository and UPS passwords into rendered files,
+ * fill them in, and read the passwords back.
  */
 import type { Document } from "../../config/document.ts";
 import { NUT_WORD_RULE, isNutWord } from "../../config/schema/ups.ts";
@@ -9,6 +9,12 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
+import { K0S_CONFIG_PATH } from "../../k0s/paths.ts";
+import {
+  fillRepositoryPasswords,
+  isRepositoryPasswordField,
+  listRepositoryPasswordPlaceholders,
+} from "../../k0s/repository-passwords.ts";
 
 export const OUTBOUND_CONFIG_DIRECTORY = "/etc/corium/outbound";
 export const PROXY_ENV_FILE = `${OUTBOUND_CONFIG_DIRECTORY}/proxy.env`;
@@ -39,7 +45,8 @@ export const renderBasicAuthPlaceholder = (block: string, login: Login): string 
 const PLACEHOLDER_PATTERN = /<secret:([^>]+)>/g;
 const BASIC_AUTH_PATTERN = /base64\(([^:\s]*):<secret:([^>]+)>\)/g;
 
-export const isOutboundPasswordField = (field: string): boolean => /^(?:proxy\.|ups\.|registries\[)/.test(field);
+export const isOutboundPasswordField = (field: string): boolean =>
+  /^(?:proxy\.|ups\.|registries\[)/.test(field) || isRepositoryPasswordField(field);
 
 export const listOutboundPasswordFields = (document: Document): readonly SecretField[] =>
   listSecretFields(document).filter(({ path }) => isOutboundPasswordField(path));
@@ -48,10 +55,12 @@ export const listOutboundPasswordFields = (document: Document): readonly SecretF
  * Lists the document fields whose password placeholders are in this file. The same text in a user's manifest is not a
  * placeholder.
  */
-export const listPasswordPlaceholders = ({ path, content }: RenderedFile): readonly string[] =>
-  path === PROXY_ENV_FILE || path === UPS_CONFIG_FILE || path.startsWith(`${REGISTRY_CONFIG_DIRECTORY}/`)
+export function listPasswordPlaceholders({ path, content }: RenderedFile): readonly string[] {
+  if (path === K0S_CONFIG_PATH) return listRepositoryPasswordPlaceholders(content);
+  return path === PROXY_ENV_FILE || path === UPS_CONFIG_FILE || path.startsWith(`${REGISTRY_CONFIG_DIRECTORY}/`)
     ? [...content.matchAll(PLACEHOLDER_PATTERN)].map(([, field = ""]) => field)
     : [];
+}
 
 export function fillPasswordPlaceholders(
   file: RenderedFile,
@@ -62,6 +71,7 @@ export function fillPasswordPlaceholders(
   const missing = fields.find((field) => !secrets.has(field));
   if (missing !== undefined) return fail("secret-missing", `the secret for ${missing} is missing`);
   const password = (field: string): string => secrets.get(field)?.reveal().trim() ?? "";
+  if (file.path === K0S_CONFIG_PATH) return ok({ ...file, content: fillRepositoryPasswords(file.content, password) });
   if (file.path === UPS_CONFIG_FILE) {
     const invalid = fields.find((field) => !isNutWord(password(field)));
     if (invalid !== undefined) return fail("secret-form", `${invalid} must be ${NUT_WORD_RULE}`);
@@ -78,6 +88,7 @@ export function fillPasswordPlaceholders(
 
 /** Returns the file from which this field's password can be read back, which is the one where it appears first. */
 export function passwordFileForField(field: string): string {
+  if (isRepositoryPasswordField(field)) return K0S_CONFIG_PATH;
   if (field.startsWith("ups.")) return UPS_CONFIG_FILE;
   const host = /^registries\[(.+)\]/.exec(field)?.[1];
   return host === undefined ? PROXY_ENV_FILE : registryHostsFilePath(host);

@@ -24,6 +24,8 @@ import { WIREGUARD_KEY_DIRECTORY } from "../../wireguard/render.ts";
 import { withTimeoutFallback } from "../node/deadline.ts";
 import { type DocumentSecrets, findDocumentSecrets, findUrlSecrets } from "./document-secrets.ts";
 import { type SecretMasker, createSecretMask } from "./mask.ts";
+import { isChartFileName } from "../../config/chart-files.ts";
+import { parseRepositoryPasswords } from "../../k0s/repository-passwords.ts";
 
 export interface SecretMaskerDependencies {
   readonly host: Host;
@@ -131,7 +133,9 @@ async function readSecretFiles(
 ): Promise<readonly string[]> {
   const own = new Set([K0S_JOIN_TOKEN_PATH]);
   for (const directory of [NODE_SECRETS_DIRECTORY, WIREGUARD_KEY_DIRECTORY.path, LUKS_KEY_DIRECTORY]) {
-    for (const name of await listDirectoryOrEmpty(ports, directory)) own.add(`${directory}/${name}`);
+    for (const name of await listDirectoryOrEmpty(ports, directory)) {
+      if (!isChartFileName(name)) own.add(`${directory}/${name}`);
+    }
   }
   const contents = await Promise.all(
     [...own.union(referencedPaths)].map((path) =>
@@ -153,8 +157,11 @@ async function readRenderedSecrets(ports: SecretMaskerDependencies): Promise<rea
   const passwords = await Promise.all(
     logins.map(async (path) => parseOutboundPassword(path, await readTextOrEmpty(ports, path))),
   );
-  const vrrp = parseJson(/\bauthPass: (".*")/.exec(await readTextOrEmpty(ports, K0S_CONFIG_PATH))?.[1] ?? "");
-  return [...passwords, vrrp].filter((secret) => typeof secret === "string");
+  const k0sConfig = await readTextOrEmpty(ports, K0S_CONFIG_PATH);
+  const vrrp = parseJson(/\bauthPass: (".*")/.exec(k0sConfig)?.[1] ?? "");
+  return [...passwords, ...parseRepositoryPasswords(k0sConfig).values(), vrrp].filter(
+    (secret) => typeof secret === "string",
+  );
 }
 
 /** Reads the claim code, the media key and the secrets on the kernel command line. */

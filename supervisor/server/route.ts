@@ -12,6 +12,7 @@ import type { RequestContext } from "./http-server.ts";
 import type { HttpErrorStatus, ErrorResponse } from "./problem.ts";
 import type { RouteResult } from "./reply.ts";
 import type { ApiServices } from "./services.ts";
+import { MAX_CHART_FILES_BYTES } from "../../config/chart-files.ts";
 
 export interface RouteContext<B = unknown> {
   readonly services: ApiServices;
@@ -88,6 +89,8 @@ export type BackupStoreUploaderRoute = { [I in OperationId]: SenderRouteOf<I> }[
 
 export const MAX_SMALL_BODY_BYTES = 64 * 1024;
 export const MAX_DOCUMENT_BODY_BYTES = 1024 * 1024;
+/** The limit for a document together with its chart files, which are in base64. */
+export const MAX_DOCUMENT_AND_CHARTS_BODY_BYTES = MAX_DOCUMENT_BODY_BYTES + (MAX_CHART_FILES_BYTES / 3) * 4;
 
 type FieldNames<T> = string extends keyof T ? never : keyof T;
 

@@ -18,14 +18,50 @@ import { problem, type ErrorResponse, formatErrorForResponse } from "./problem.t
 import type { ApiServices } from "./services.ts";
 import { overlayKeyPathsByField } from "../../wireguard/render.ts";
 import { isPasswordFieldChanged, isOutboundPasswordField } from "../../render/outbound/passwords.ts";
+import { isChartFileName, listChartFiles } from "../../config/chart-files.ts";
+import { pruneChartFiles } from "../../apply/chart-files.ts";
+import { bodyErrorResponse } from "./body.ts";
+import { MAX_DOCUMENT_BODY_BYTES } from "./route.ts";
 
 export const requestSecretsSchema = z.record(z.string(), z.string()).meta({
-  description: `Secrets by name. Each is stored as a file under ${NODE_SECRETS_DIRECTORY} for the document to refer to, and is never returned by the API, except for the VRRP password.`,
+  description: `Secrets by name. Each is stored as a file under ${NODE_SECRETS_DIRECTORY} for the document to refer to, and is never returned by the API, except for the VRRP password. An add-on's chart file is sent in base64 as chart-HASH.tgz, where HASH is the first 32 digits of its SHA-256.`,
 });
 
 const OPERATOR_CA = "api.operatorCA";
 
 type Secrets = Readonly<Record<string, string>>;
+
+/** Only chart files may take a request beyond the limit for a document. */
+export function refuseOversizedBody({
+  secrets = {},
+  ...rest
+}: {
+  readonly secrets?: Secrets | undefined;
+}): ErrorResponse | undefined {
+  const others = Object.entries(secrets).flatMap(([name, text]) => (isChartFileName(name) ? [] : text));
+  const isTooLarge = Buffer.byteLength(JSON.stringify(rest) + others.join("")) > MAX_DOCUMENT_BODY_BYTES;
+  return isTooLarge ? bodyErrorResponse("too-large", MAX_DOCUMENT_BODY_BYTES) : undefined;
+}
+
+/** The chart files of this many recent documents are kept, for rollbacks and `cctl apply --previous`. */
+const DOCUMENTS_WITH_CHART_FILES = 3;
+
+/**
+ * Prunes chart files after an apply of `text` that changed the add-ons. Other applies must not prune, because
+ * `cluster apply` stores new chart files several steps before the document that names them.
+ */
+export async function pruneChartFilesAfterApply(
+  { host, state }: Pick<ApiServices, "host" | "state">,
+  text: string,
+  { fields }: Pick<ApplyAnswer, "fields">,
+): Promise<void> {
+  if (!fields.some(({ path }) => path.startsWith("addons["))) return;
+  const recent = state.documents
+    .list()
+    .slice(0, DOCUMENTS_WITH_CHART_FILES)
+    .map((document) => document.text);
+  await pruneChartFiles(host, [text, state.baseline.get()?.document.text ?? "", ...recent]);
+}
 
 /** Returns an error response if any secret is invalid, and undefined otherwise. */
 export function refuseInvalidSecrets(secrets: Secrets = {}): ErrorResponse | undefined {
@@ -69,7 +105,7 @@ export async function storeSecretsWithoutDocument(
 
 /** Stores the secrets before the apply reads them, and restores the previous ones if the apply is refused. */
 export async function storeSecretsAndApply(
-  { host }: Pick<ApiServices, "host">,
+  { host, state }: Pick<ApiServices, "host" | "state">,
   secrets: Secrets,
   apply: { readonly plan: () => Promise<ApplyOutcome>; readonly run: () => Promise<ApplyOutcome> },
 ): Promise<ApplyOutcome | ErrorResponse> {
@@ -80,8 +116,11 @@ export async function storeSecretsAndApply(
   if (!before.ok) return storeFailed(before.error);
   const stored = await storeSecrets(host, secrets);
   if (!stored.ok) return storeFailed(stored.error);
+  const documentId = state.baseline.get()?.document.id;
   const outcome = await apply.run();
   if (outcome.kind === "answer") return { ...outcome, answer: { ...outcome.answer, secrets: Object.keys(secrets) } };
+  // A failure after the document was recorded, such as Helm's, leaves the node running with these secrets.
+  if (state.baseline.get()?.document.id !== documentId) return outcome;
   const restored = await storeSecrets(host, before.value);
   return restored.ok ? outcome : storeFailed(restored.error);
 }
@@ -105,10 +144,9 @@ export async function findMissingSecretsForApply(
     if (isOutboundPasswordField(field)) return plan === undefined || isPasswordFieldChanged(plan.fields, field);
     return plan?.files.some(({ path }) => path === fileOf.get(field)) ?? true;
   });
-  const missing = await findMissingSecrets(
-    host,
-    needed.map(({ name }) => name),
-  );
+  const missing = await findMissingSecrets(host, [
+    ...new Set([...needed, ...listChartFiles(document)].map(({ name }) => name)),
+  ]);
   return missing.length === 0 ? {} : { missingSecrets: missing };
 }
 

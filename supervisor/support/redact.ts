@@ -41,7 +41,7 @@ export function redactK0sConfigForSupport(text: string, document: string): strin
     throw new Error("the file is not valid YAML, so its secrets cannot be redacted");
   }
   const patch = getValueAtPath(parseRawDocument(document), ["k0s", "patch"]);
-  return stringify(maskKeys(maskPatchedValues(config, patch), ["values", "authPass"]), { lineWidth: 0 });
+  return stringify(maskKeys(maskPatchedValues(config, patch), ["values", "authPass", "password"]), { lineWidth: 0 });
 }
 
 function maskPatchedValues(value: unknown, patch: unknown): unknown {

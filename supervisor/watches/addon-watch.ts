@@ -5,7 +5,9 @@
 import { pollChartStates, readConfiguredCharts, readChartRejection } from "../../k0s/charts/query.ts";
 import { clearAbandonedHelmOperation, unblockChartDeletion } from "../../k0s/charts/repair.ts";
 import { type ChartState, isChartDeletionStuck } from "../../k0s/charts/parse.ts";
-import { isBlockedByHelmOperation } from "../../k0s/charts/pending.ts";
+import { helmTimeoutMs, isBlockedByHelmOperation } from "../../k0s/charts/pending.ts";
+import type { ConfiguredChartSpec } from "../../k0s/charts/progress.ts";
+import type { Host } from "../../lib/core/ports.ts";
 import { type AddonReport, buildAddonReports } from "../../k0s/charts/report.ts";
 import {
   createWatcherStateStore,
@@ -14,6 +16,7 @@ import {
   createWatcher,
   type WatcherDependencies,
 } from "../node/watch-loop.ts";
+import { readWaitingCauses } from "../../k0s/charts/read-waiting.ts";
 
 export interface AddonWatchDependencies extends WatcherDependencies<"operations"> {
   /** Returns true if the node is in service and has a control plane to query. */
@@ -28,11 +31,25 @@ export interface AddonWatcher extends Watcher {
 const POLL_MS = 60_000;
 /** The poll interval while any add-on is not released. */
 const FAST_POLL_MS = 20_000;
-/** This is longer than any Helm timeout. */
-const PENDING_TIMEOUT_MS = 15 * 60_000;
+/** An add-on is overdue when it has been pending for this much longer than its Helm timeout. */
+const OVERDUE_MARGIN_MS = 5 * 60_000;
 
-const PENDING_TIMEOUT_MESSAGE =
-  "pending for 15 minutes with no progress from k0s: check the k0s log for the cause, or restart k0s on the leading controller so that it creates what is missing (`cctl restart CONTROLLER k0scontroller`)";
+const OVERDUE_HINT =
+  "check the k0s log for the cause, or restart k0s on the leading controller so that it creates what is missing (`cctl restart CONTROLLER k0scontroller`)";
+
+const MISSING_FILE_PROBLEM =
+  "its chart file is not on this node; send it with `cctl apply NODE --file FILE` or `cctl cluster apply`";
+
+/** Adds what the add-on is waiting for. Every controller needs the chart file, because any of them may become the leader. */
+async function addCauses(host: Host, report: AddonReport, spec: ConfiguredChartSpec | undefined): Promise<AddonReport> {
+  const file = spec?.file === undefined ? undefined : await host.files.stat(spec.file);
+  if (file?.ok === true && file.value === null) return { ...report, problem: MISSING_FILE_PROBLEM };
+  if (spec === undefined || (report.state !== "pending" && report.state !== "failing")) return report;
+  const waitingFor = await readWaitingCauses(host, spec.release);
+  if (waitingFor.length === 0) return report;
+  const { problem } = report;
+  return { ...report, waitingFor, ...(problem !== undefined && { problem: [...waitingFor, problem].join("; ") }) };
+}
 
 function withoutProblem(report: AddonReport): AddonReport {
   const { problem: _, ...known } = report;
@@ -74,7 +91,10 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
   };
 
   /** Flags add-ons that have been pending for too long, whatever the cause. */
-  const flagOverdue = (found: readonly AddonReport[]): readonly AddonReport[] => {
+  const flagOverdue = (
+    found: readonly AddonReport[],
+    configured: ReadonlyMap<string, ConfiguredChartSpec>,
+  ): readonly AddonReport[] => {
     const nowMs = host.clock.monotonicMs();
     for (const name of pendingSinceMs.keys()) {
       if (!found.some((report) => report.name === name && report.state === "pending")) pendingSinceMs.delete(name);
@@ -83,7 +103,9 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
       if (report.state !== "pending") return report;
       const sinceMs = pendingSinceMs.get(report.name) ?? nowMs;
       pendingSinceMs.set(report.name, sinceMs);
-      return nowMs - sinceMs < PENDING_TIMEOUT_MS ? report : { ...report, problem: PENDING_TIMEOUT_MESSAGE };
+      const limitMs = helmTimeoutMs(configured.get(report.name)?.timeout) + OVERDUE_MARGIN_MS;
+      const problem = `pending for ${Math.floor(limitMs / 60_000)} minutes with no progress from k0s: ${OVERDUE_HINT}`;
+      return nowMs - sinceMs < limitMs ? report : { ...report, problem };
     });
   };
 
@@ -112,9 +134,11 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
     // k0s is down or starting, which its own health check reports.
     if (!charts.ok) return;
     const refused = configured.size === 0 ? undefined : await readChartRejection(host);
-    await reportChanges(
-      flagOverdue(buildAddonReports(charts.value, configured, { refused, nowMs: host.clock.nowMs() })),
-    );
+    const found = buildAddonReports(charts.value, configured, { refused, nowMs: host.clock.nowMs() });
+    const explained: AddonReport[] = [];
+    for (const report of flagOverdue(found, configured))
+      explained.push(await addCauses(host, report, configured.get(report.name)));
+    await reportChanges(explained);
     for (const [name, chart] of charts.value) await repair(name, chart);
   };
 

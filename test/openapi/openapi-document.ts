@@ -7,7 +7,7 @@ import { supportsDryRun } from "../../supervisor/server/dry-run.ts";
 import { DEFAULT_LISTENER_LIMITS } from "../../supervisor/server/listener.ts";
 import { METRICS_CONTENT_TYPE } from "../../supervisor/server/metrics.ts";
 import {
-  MAX_DOCUMENT_BODY_BYTES,
+  MAX_DOCUMENT_AND_CHARTS_BODY_BYTES,
   type Route,
   type RouteDefinition,
   type BackupStoreUploaderRoute,
@@ -32,7 +32,7 @@ export const DOCUMENTED_ROUTES: readonly DocumentedRoute[] = [
     method: "POST",
     path: ENROLL_URL_PATH,
     summary: "Claim an unclaimed node; needs no client certificate and works only until the node is claimed",
-    body: { schema: claimRequestSchema, limitBytes: MAX_DOCUMENT_BODY_BYTES },
+    body: { schema: claimRequestSchema, limitBytes: MAX_DOCUMENT_AND_CHARTS_BODY_BYTES },
     refuses: { 401: "the claim code is missing or wrong", 429: "too many wrong claim codes" },
   },
   {

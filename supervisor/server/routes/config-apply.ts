@@ -19,6 +19,8 @@ import { refuseIfRecoveryKeyMissing } from "../require-recovery-key.ts";
 import type { RouteResult } from "../reply.ts";
 import type { RouteContext } from "../route.ts";
 import {
+  pruneChartFilesAfterApply,
+  refuseOversizedBody,
   storeSecretsAndApply,
   findMissingSecretsForApply,
   refuseInvalidSecrets,
@@ -100,7 +102,7 @@ export async function handleApplyConfig(
     return problem(400, "grow and move cannot be used together; move the node first", { reason: "not-together" });
   }
   const { secrets = {} } = body;
-  const refusedSecrets = refuseInvalidSecrets(secrets);
+  const refusedSecrets = refuseOversizedBody(body) ?? refuseInvalidSecrets(secrets);
   if (refusedSecrets !== undefined) return refusedSecrets;
   // A node that keeps its claim is reachable while its reset resumes, and the reset would erase what it is sent.
   if (services.state.baseline.get() === undefined && (await isResetInProgress(services.host, services.paths)))
@@ -170,6 +172,7 @@ export async function handleApplyConfig(
   });
   if (outcome instanceof ErrorResponse) return outcome;
   if (outcome.kind === "refused") return refusalToResponse(outcome);
+  if (!isDryRun) await pruneChartFilesAfterApply(services, text.value, outcome.answer);
   const newBaseline = services.state.baseline.get();
   const etag = newBaseline === undefined ? undefined : baselineEtag(newBaseline);
   const { document } = isDryRun ? services.config.parse(text.value, NOW_MS_FOR_APPLIED_DOCUMENT) : {};

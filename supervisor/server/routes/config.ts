@@ -13,7 +13,7 @@ import type { SuccessResponse } from "../response.ts";
 import { jsonResponse, problem } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
+import { MAX_DOCUMENT_AND_CHARTS_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 import { baselineEtag, currentEtag, redactedEtag } from "../config-etag.ts";
 import { applyRequestBodySchema, handleApplyConfig } from "./config-apply.ts";
@@ -68,7 +68,7 @@ export const CONFIG_ROUTES: readonly Route[] = [
     hasEtag: true,
     query: [{ name: "dryRun", type: "boolean", description: "if true, return the plan without changing anything" }],
     schema: applyRequestBodySchema,
-    limitBytes: MAX_DOCUMENT_BODY_BYTES,
+    limitBytes: MAX_DOCUMENT_AND_CHARTS_BODY_BYTES,
     run: handleApplyConfig,
   }),
 ];

@@ -28,9 +28,9 @@ import { describeBoundDisks, inspectSelectedDisks } from "../plan-confirmation.t
 import { jsonResponse, problem, type ErrorResponse, formatErrorForResponse } from "../problem.ts";
 import { refuseIfCallerLockedOut, refuseIfFirewallBlocksCaller } from "../address-filter.ts";
 import { refuseIfRecoveryKeyMissing } from "../require-recovery-key.ts";
-import { refuseInvalidSecrets, requestSecretsSchema } from "../secrets.ts";
+import { refuseOversizedBody, refuseInvalidSecrets, requestSecretsSchema } from "../secrets.ts";
 import type { RouteResult } from "../reply.ts";
-import { MAX_DOCUMENT_BODY_BYTES } from "../route.ts";
+import { MAX_DOCUMENT_AND_CHARTS_BODY_BYTES } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 
 export const ENROLL_URL_PATH = "/v1/enroll";
@@ -78,13 +78,15 @@ export async function handleNodeClaimRequest(
   if (enrollment === undefined)
     return problem(409, "this node is not accepting claims right now", { reason: "not-claimable" });
 
-  const rawBody = await readJsonBody(request, requestContext, MAX_DOCUMENT_BODY_BYTES);
+  const rawBody = await readJsonBody(request, requestContext, MAX_DOCUMENT_AND_CHARTS_BODY_BYTES);
   if (!rawBody.ok) return rawBody.error;
   const refused = await checkCode(services, enrollment, rawBody.value, requestContext);
   if (refused !== undefined) return refused;
   const checked = validateBody(claimRequestSchema, rawBody.value);
   if (!checked.ok) return checked.error;
   const body = checked.value as EnrollRequest;
+  const oversized = refuseOversizedBody(body);
+  if (oversized !== undefined) return oversized;
   // Check again under the lock: another claim may have won, and the loser's document must not be written.
   return runApiChangeExclusively(services, async () => {
     const lateRefusal = refuseIfClaimed(state);

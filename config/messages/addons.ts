@@ -1,0 +1,43 @@
+import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
+
+/** Messages about an add-on's timeout, chart file and repository credentials. */
+export const addonValidationMessages = {
+  timeoutRange: (): ValidationProblem =>
+    problem("value", "the timeout must be between 10s and 6h", "use a duration such as 20m"),
+  chartFilePath: (path: string): ValidationProblem =>
+    problem(
+      "value",
+      `${quoteUserText(path)} is not a valid path of a chart file`,
+      "start with ./ or ../ and end in .tgz; `helm pull` and `helm package` create such files",
+    ),
+  checksumMissing: (): ValidationProblem =>
+    problem("missing", "a chart file requires sha256", "get it with sha256sum FILE"),
+  versionMissing: (): ValidationProblem =>
+    problem("missing", "a chart file requires version", "get it with helm show chart FILE"),
+  checksumWithoutFile: (): ValidationProblem =>
+    problem(
+      "conflict",
+      "sha256 is only allowed with a chart file",
+      "remove it, or set chart to a path such as ./shop.tgz",
+    ),
+  registryUrl: (): ValidationProblem =>
+    problem("value", "the URL of an OCI registry must have only a host and a port", "use oci://registry.example.net"),
+  registryAsRepository: (name: string): ValidationProblem =>
+    problem(
+      "conflict",
+      `repository ${quoteUserText(name)} is an OCI registry`,
+      "name the chart as oci://registry/path",
+    ),
+  loginTwice: (name: string): ValidationProblem =>
+    problem(
+      "conflict",
+      `an earlier add-on already has credentials for repository ${quoteUserText(name)}`,
+      "set them once; all add-ons use them",
+    ),
+  plainLogin: (name: string): ValidationProblem =>
+    problem(
+      "conflict",
+      `the password for repository ${quoteUserText(name)} would be sent unencrypted`,
+      "use an https URL, and list a private CA in trust.certificates",
+    ),
+};

@@ -1,0 +1,105 @@
+/** Pure logic that names what Helm is waiting for. Helm itself only reports that its time ran out. */
+import { isMap, valueAt } from "../merge.ts";
+
+/** The objects in a release's namespace. */
+export interface NamespaceObjects {
+  readonly services: readonly unknown[];
+  readonly claims: readonly unknown[];
+  readonly pods: readonly unknown[];
+  /** Deployments, StatefulSets and DaemonSets. */
+  readonly workloads: readonly unknown[];
+  /** The cluster's StorageClasses, or undefined if they could not be listed. */
+  readonly storageClasses: readonly unknown[] | undefined;
+}
+
+const MAX_CAUSES = 5;
+const MAX_DETAIL_LENGTH = 160;
+const PULL_FAILURES = new Set(["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"]);
+
+function textAt(object: unknown, ...path: string[]): string {
+  const value = valueAt(object, path);
+  return typeof value === "string" ? value : "";
+}
+
+function listAt(object: unknown, ...path: string[]): readonly unknown[] {
+  const value = valueAt(object, path);
+  return Array.isArray(value) ? value : [];
+}
+
+const nameOf = (object: unknown): string => textAt(object, "metadata", "name");
+const fullNameOf = (object: unknown): string => `${textAt(object, "metadata", "namespace")}/${nameOf(object)}`;
+
+/** Lists what keeps a release from becoming ready. A pod that is merely not ready counts only if nothing else does. */
+export function findWaitingCauses(release: string, objects: NamespaceObjects): readonly string[] {
+  const isOwn = (object: unknown): boolean =>
+    textAt(object, "metadata", "annotations", "meta.helm.sh/release-name") === release ||
+    ["app.kubernetes.io/instance", "release"].some((label) => textAt(object, "metadata", "labels", label) === release);
+  const workloads = objects.workloads.filter(isOwn);
+  const pods = objects.pods.filter(
+    (pod) => isActive(pod) && (isOwn(pod) || workloads.some((one) => selects(one, pod))),
+  );
+  const volumes = pods.flatMap((pod) => listAt(pod, "spec", "volumes"));
+  const mounted = new Set(volumes.map((volume) => textAt(volume, "persistentVolumeClaim", "claimName")));
+  const claims = objects.claims.filter(
+    (claim) => textAt(claim, "status", "phase") === "Pending" && (isOwn(claim) || mounted.has(nameOf(claim))),
+  );
+  const causes = [
+    ...objects.services.filter(isOwn).flatMap(describeServiceWithoutAddress),
+    ...claims.map((claim) => describePendingClaim(claim, objects.storageClasses)),
+    ...pods.flatMap(listContainerStatuses).flatMap(describePullFailure),
+  ];
+  return [...new Set(causes.length > 0 ? causes : pods.flatMap(describeUnreadyPod))].slice(0, MAX_CAUSES);
+}
+
+const isActive = (pod: unknown): boolean =>
+  textAt(pod, "metadata", "deletionTimestamp") === "" && textAt(pod, "status", "phase") !== "Succeeded";
+
+function selects(workload: unknown, pod: unknown): boolean {
+  const labels = valueAt(workload, ["spec", "selector", "matchLabels"]);
+  return (
+    isMap(labels) && Object.entries(labels).every(([key, value]) => textAt(pod, "metadata", "labels", key) === value)
+  );
+}
+
+const listContainerStatuses = (pod: unknown): readonly unknown[] => [
+  ...listAt(pod, "status", "initContainerStatuses"),
+  ...listAt(pod, "status", "containerStatuses"),
+];
+
+function describeServiceWithoutAddress(service: unknown): readonly string[] {
+  const addresses = [
+    ...listAt(service, "status", "loadBalancer", "ingress"),
+    ...listAt(service, "spec", "externalIPs"),
+  ];
+  if (textAt(service, "spec", "type") !== "LoadBalancer" || addresses.length > 0) return [];
+  return [
+    `Service ${fullNameOf(service)} has no address (add a load balancer with an address pool, or use another Service type)`,
+  ];
+}
+
+function describePendingClaim(claim: unknown, classes: NamespaceObjects["storageClasses"]): string {
+  const subject = `volume claim ${fullNameOf(claim)}`;
+  const className = textAt(claim, "spec", "storageClassName");
+  if (className === "")
+    return `${subject} has no StorageClass (add volumes to the document, or name a class in the values)`;
+  return classes?.some((one) => nameOf(one) === className) === false
+    ? `${subject} needs StorageClass ${className}, which does not exist (see kubectl get storageclass)`
+    : `${subject} has no volume from StorageClass ${className} yet`;
+}
+
+/** The kubelet's message is left out, because it changes with each attempt and may quote a signed URL. */
+const describePullFailure = (container: unknown): readonly string[] =>
+  PULL_FAILURES.has(textAt(container, "state", "waiting", "reason"))
+    ? [`image ${textAt(container, "image")} cannot be pulled (check its name and registries, or add an image bundle)`]
+    : [];
+
+function describeUnreadyPod(pod: unknown): readonly string[] {
+  const condition = (type: string): unknown =>
+    listAt(pod, "status", "conditions").find((one) => textAt(one, "type") === type);
+  if (textAt(condition("Ready"), "status") === "True") return [];
+  const reasons = listContainerStatuses(pod).map((container) => textAt(container, "state", "waiting", "reason"));
+  const detail = [textAt(condition("PodScheduled"), "message"), ...reasons].find((text) => text !== "");
+  return [
+    `pod ${fullNameOf(pod)} is not ready${detail === undefined ? "" : ` (${detail.slice(0, MAX_DETAIL_LENGTH)})`}`,
+  ];
+}
