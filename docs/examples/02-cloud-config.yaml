@@ -5,6 +5,8 @@
 x-site: &site north
 corium:
   role: single
+  cluster:
+    kubeletDirectory: /var/lib/kubelet
   node:
     name: till-2 # This field replaces the hostname key of cloud-init.
     labels:
@@ -12,11 +14,11 @@ corium:
   addons:
     - name: cert-manager
       chart: jetstack/cert-manager # The format is repository/chart. You declare a repository once for all add-ons.
-      version: v1.16.2 # Without a version, each reinstallation may get a different one.
+      version: v1.21.1 # Without a version, each reinstallation may get a different one.
       namespace: cert-manager
       repository:
         name: jetstack
-        url: https://charts.example.com/jetstack
+        url: https://charts.jetstack.io
       values:
         crds:
           enabled: true # Do not quote booleans: a chart's `if` treats any quoted text as true, even "false".

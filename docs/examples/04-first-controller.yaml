@@ -5,6 +5,7 @@ cluster:
   name: harbour
   endpoint: 192.0.2.100 # Nodes and kubectl use this address, which stays reachable when a controller fails.
   subjectAltNames: [api.harbour.example.net] # Clients use these names. Adding one later restarts k0s.
+  kubeletDirectory: /var/lib/kubelet
 node:
   name: harbour-1
 install:

@@ -6,6 +6,7 @@ cluster:
   name: harbour
   endpoint: 192.0.2.100
   subjectAltNames: [api.harbour.example.net]
+  kubeletDirectory: /var/lib/kubelet
 node:
   name: harbour-2
 install:

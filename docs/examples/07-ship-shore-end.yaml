@@ -5,6 +5,7 @@ role: controller
 cluster:
   name: fleet
   endpoint: 10.9.0.1 # This address is inside the tunnel, so the API server is reached only through the tunnel.
+  kubeletDirectory: /var/lib/kubelet
 node:
   name: office
 install:

@@ -3,6 +3,7 @@ role: worker
 cluster:
   name: fleet
   endpoint: 10.9.0.1
+  kubeletDirectory: /var/lib/kubelet
 node:
   name: vessel-1
   taints:

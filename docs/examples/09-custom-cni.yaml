@@ -1,5 +1,9 @@
 # This document installs a custom CNI once from a manifest and then hands it over to GitOps.
+# The Namespace below is not a CNI: replace it with your CNI's manifests, as ../guides/cni-handover.md shows for Cilium.
+# Without GitOps, use 24-cilium.
 role: controller
+cluster:
+  kubeletDirectory: /var/lib/kubelet
 network:
   podCIDR: 172.20.0.0/16 # This site already uses 10.x. You cannot change the cluster ranges later.
   serviceCIDR: 172.21.0.0/16

@@ -2,12 +2,19 @@
 role: single
 cluster:
   name: vault-site
+  kubeletDirectory: /var/lib/kubelet
 node:
   name: vault-1
 addons:
   - name: whoami
-    chart: oci://registry.vault.example.net/charts/whoami # An oci:// chart needs no repository.
+    chart: oci://registry.vault.example.net/charts/whoami
     version: 1.10.0 # Give the chart's full version. With 1.10, every start of k0s would upgrade the release.
+    repository: # An oci:// chart needs this only for a password. Helm does not use the block registries.
+      name: vault
+      url: oci://registry.vault.example.net
+      user: vault-1
+      passwordFrom:
+        file: /etc/corium/secrets/registry
 manifests:
   - name: registry-access # A manifest can replace a chart and needs no download.
     files:

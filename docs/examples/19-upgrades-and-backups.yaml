@@ -1,5 +1,7 @@
 # This document schedules nightly backups and automatic Sunday upgrades for a branch office.
 role: single
+cluster:
+  kubeletDirectory: /var/lib/kubelet
 upgrades:
   automatic: apply # With the value download, the node fetches and verifies an upgrade but leaves it to you to start.
   # Schedules use systemd's OnCalendar syntax. The cron form "0 4 * * 0" is refused with this value as a hint.

@@ -1,6 +1,8 @@
 # This document describes a ZFS pool of two mirrors, which survives the failure of any one disk and has cheap snapshots.
 # Only the ZFS flavor of the image creates the pool. Any other image reports that and changes nothing.
 role: single
+cluster:
+  kubeletDirectory: /var/lib/kubelet
 # Not yet: this release has no ZFS, and its nodes refuse pools.
 zfs:
   - name: tank

@@ -5,6 +5,7 @@ cluster:
   name: harbour
   endpoint: 192.0.2.100
   subjectAltNames: [api.harbour.example.net]
+  kubeletDirectory: /var/lib/kubelet
 network:
   podCIDR: 10.200.0.0/16
   serviceCIDR: 10.201.0.0/16
@@ -61,13 +62,26 @@ ha:
 addons: # The add-ons must be identical on all three controllers.
   - name: metallb
     chart: metallb/metallb
-    version: 0.14.9
+    version: 0.16.1
     namespace: metallb-system
-    repository: { name: metallb, url: https://charts.example.com/metallb }
-  - name: metallb-extra
-    chart: metallb/frr # The repository is already declared above.
-    version: 0.14.9
-    namespace: metallb-system
+    repository: { name: metallb, url: https://metallb.github.io/metallb }
+    values:
+      frrk8s: { enabled: false } # Only BGP needs FRR.
+manifests:
+  - name: metallb-pool # The cluster refuses these objects until MetalLB runs, and Corium then retries them.
+    files:
+      - name: pool.yaml
+        content: |
+          apiVersion: metallb.io/v1beta1
+          kind: IPAddressPool
+          metadata: { name: lan, namespace: metallb-system }
+          spec:
+            addresses: [192.0.2.200-192.0.2.220] # Use free addresses in the nodes' subnet, outside the DHCP pool.
+          ---
+          apiVersion: metallb.io/v1beta1
+          kind: L2Advertisement
+          metadata: { name: lan, namespace: metallb-system }
+          spec: { ipAddressPools: [lan] }
 backup:
   enabled: true
   recipients:

@@ -1,6 +1,8 @@
 # This document sets up a network without DHCP: a bond, VLANs for the node and for storage, and local DNS and NTP
 # servers.
 role: single
+cluster:
+  kubeletDirectory: /var/lib/kubelet
 links:
   - name: bond0
     bond: { members: [eno1, eno2], mode: 802.3ad, lacpRate: fast, transmitHashPolicy: layer3+4 }

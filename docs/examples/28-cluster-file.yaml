@@ -2,7 +2,7 @@
 # It has no join tokens and no VRRP password, because that command creates them.
 
 all:
-  cluster: { name: harbour, endpoint: 192.0.2.100 }
+  cluster: { name: harbour, endpoint: 192.0.2.100, kubeletDirectory: /var/lib/kubelet }
   # The ranges belong here and not under controllers, because workers need them too.
   network: { podCIDR: 10.200.0.0/16, serviceCIDR: 10.201.0.0/16 }
   install:

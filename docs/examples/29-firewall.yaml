@@ -3,6 +3,7 @@ role: controller+worker
 cluster:
   name: harbour
   endpoint: 192.0.2.11
+  kubeletDirectory: /var/lib/kubelet
 install:
   disk: { type: nvme }
 firewall:

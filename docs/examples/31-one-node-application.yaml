@@ -1,0 +1,61 @@
+# This document runs an application that keeps its data on one node, behind Traefik on ports 80 and 443.
+# When it is ready, `curl http://NODE/` prints the page. ../reference/products.md says how this was tested.
+role: single
+cluster:
+  name: shop
+  kubeletDirectory: /var/lib/kubelet
+install:
+  disk: { type: nvme }
+volumes: {} # Volume claims get directories under /var/lib/volumes.
+addons:
+  - name: traefik
+    chart: traefik/traefik
+    version: 41.3.0
+    namespace: traefik
+    repository: { name: traefik, url: https://traefik.github.io/charts }
+    values:
+      deployment: { kind: DaemonSet }
+      service: { spec: { type: ClusterIP } } # A LoadBalancer Service would never get an address.
+      ports: { web: { hostPort: 80 }, websecure: { hostPort: 443 } }
+      updateStrategy: { rollingUpdate: { maxUnavailable: 1, maxSurge: 0 } } # Two pods cannot share a host port.
+manifests:
+  - name: hello # This web server adds a line to its page each time that it starts.
+    files:
+      - name: hello.yaml
+        content: |
+          apiVersion: v1
+          kind: PersistentVolumeClaim
+          metadata: { name: hello, namespace: default }
+          spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } }
+          ---
+          apiVersion: apps/v1
+          kind: Deployment
+          metadata: { name: hello, namespace: default }
+          spec:
+            strategy: { type: Recreate }
+            selector: { matchLabels: { app: hello } }
+            template:
+              metadata: { labels: { app: hello } }
+              spec:
+                terminationGracePeriodSeconds: 1
+                volumes: [{ name: data, persistentVolumeClaim: { claimName: hello } }]
+                containers:
+                  - name: hello
+                    image: docker.io/library/busybox:1.37.0
+                    command: [sh, -c, "echo started at $(date +%T) >>/data/index.html && exec httpd -f -h /data"]
+                    readinessProbe: { tcpSocket: { port: 80 } }
+                    volumeMounts: [{ name: data, mountPath: /data }]
+          ---
+          apiVersion: v1
+          kind: Service
+          metadata: { name: hello, namespace: default }
+          spec: { selector: { app: hello }, ports: [{ port: 80 }] }
+          ---
+          apiVersion: networking.k8s.io/v1
+          kind: Ingress
+          metadata: { name: hello, namespace: default }
+          spec:
+            ingressClassName: traefik
+            rules:
+              - http:
+                  paths: [{ path: /, pathType: Prefix, backend: { service: { name: hello, port: { number: 80 } } } }]
