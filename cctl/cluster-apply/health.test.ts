@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
-import { evaluateMachineHealth } from "./health.ts";
+import { listUnfinishedAddons, evaluateMachineHealth } from "./health.ts";
 
 const statusWith = (failed: readonly string[], more: object = {}) =>
   ({
@@ -40,4 +40,16 @@ test("an unhealthy machine, a new drift and a machine out of service fail the ru
 test("a skipped controller and a CNI that is yet to be installed do not fail the run", () => {
   expect(fails(statusWith(["etcd member C3"]), statusWith([]), { skip: ["c3"] })).toBe(false);
   expect(fails(statusWith(["node"]), statusWith([]), { cni: "custom" })).toBe(false);
+});
+
+test("an add-on is unfinished until the node reports it as released", () => {
+  const document = { k0s: { patch: {} }, addons: ["a", "b", "c"].map((name) => ({ name })) } as unknown as Document;
+  const addons = [
+    { name: "a", state: "released" },
+    { name: "b", state: "pending", waitingFor: ["its image"] },
+  ];
+  expect(listUnfinishedAddons(statusWith([], { addons }), document)).toEqual([
+    "add-on b is pending: its image",
+    "add-on c is pending",
+  ]);
 });

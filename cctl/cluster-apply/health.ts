@@ -2,6 +2,7 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { getValueAtPath } from "../../config/path.ts";
+import { parseDuration } from "../../config/duration.ts";
 
 /** Without these, the machine does not do its part in the cluster, no matter since when they have failed. */
 const MEMBERSHIP_CHECKS = /^(?:k0s|node|address|cluster|virtual address|stood down|overlay .*)$/;
@@ -50,8 +51,8 @@ export function evaluateMachineHealth(status: NodeAnswer, { before, document, sk
 }
 
 /**
- * Lists the document's add-ons that Helm has not installed yet, for a machine that this run has set up. A first boot
- * does not wait for them, and they fail no health check until Helm gives up.
+ * Lists the document's add-ons that Helm has not installed yet. A first boot does not wait for them, and they
+ * fail no health check until Helm gives up.
  */
 export function listUnfinishedAddons({ addons = [] }: NodeAnswer, document: Document): readonly string[] {
   // A patch that sets charts replaces the add-ons.
@@ -62,3 +63,7 @@ export function listUnfinishedAddons({ addons = [] }: NodeAnswer, document: Docu
     return `add-on ${name} is ${state}${waitingFor.length === 0 ? "" : `: ${waitingFor.join("; ")}`}`;
   });
 }
+
+/** Returns the longest timeout that the document sets for an add-on, or 0 if it sets none. */
+export const longestAddonTimeoutMs = (document: Document | undefined): number =>
+  Math.max(0, ...(document?.addons ?? []).map(({ timeout = "" }) => parseDuration(timeout) ?? 0));

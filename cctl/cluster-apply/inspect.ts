@@ -12,6 +12,7 @@ import { findOpenOperation, inspectNode } from "../engine/snapshot.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import type { FoundMachine, InspectedMachine } from "./model.ts";
 import { type ApplySession, interruptedFailure } from "./session.ts";
+import { longestAddonTimeoutMs } from "./health.ts";
 
 /** An apply may wait twelve minutes for Helm, after it has restarted k0s. */
 const MIN_OPERATION_WAIT_MS = 20 * 60_000;
@@ -47,7 +48,7 @@ export async function inspectWhenIdle(
     context.clock,
     {
       intervalMs: POLL_INTERVAL_MS,
-      timeoutMs: Math.max(waitMs, MIN_OPERATION_WAIT_MS),
+      timeoutMs: Math.max(waitMs, MIN_OPERATION_WAIT_MS + longestAddonTimeoutMs(first.value.current?.document)),
       signal: context.io.signal,
       onWait: (result) => void (result.ok && report(label, `waiting for ${formatOperationProgress(result.value)}`)),
     },

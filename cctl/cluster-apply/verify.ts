@@ -7,10 +7,9 @@ import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { mapConcurrently } from "../client/many-nodes.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { withNodeListReadOnce } from "../store/store.ts";
-import { listUnfinishedAddons, type HealthEvaluation, evaluateMachineHealth } from "./health.ts";
+import { longestAddonTimeoutMs, listUnfinishedAddons, type HealthEvaluation, evaluateMachineHealth } from "./health.ts";
 import type { ClusterPlan, PlannedMachine } from "./model.ts";
 import { type ApplySession, interruptedFailure } from "./session.ts";
-import { parseDuration } from "../../config/duration.ts";
 
 /** After a change, images may have to be pulled before a node is Ready or an add-on is installed. */
 const SETTLE_TIMEOUT_MS = 10 * 60_000;
@@ -27,8 +26,11 @@ export async function verifyMachines(session: ApplySession, plan: ClusterPlan): 
   const evaluate = ({ label, document }: PlannedMachine, status: NodeAnswer): HealthEvaluation => {
     const before = initialStatuses.get(label);
     const { problems, warnings } = evaluateMachineHealth(status, { before, document, skip: request.skip });
-    const addons = before?.bootstrapped === true ? [] : listUnfinishedAddons(status, document);
-    return canRunPods
+    const isNew = before?.bootstrapped !== true;
+    // An apply has already waited for the add-ons that it changed, and the node's report may be older than that.
+    const isReportCurrent = changes.isEmpty() && status.addons !== undefined;
+    const addons = isNew || isReportCurrent ? listUnfinishedAddons(status, document) : [];
+    return isNew && canRunPods
       ? { problems: [...problems, ...addons], warnings }
       : { problems, warnings: [...warnings, ...addons] };
   };
@@ -36,9 +38,7 @@ export async function verifyMachines(session: ApplySession, plan: ClusterPlan): 
   const results = new Map(changes.isEmpty() ? plan.machines.map((one) => [one, evaluate(one, one.status)]) : []);
   const listFailing = (): readonly PlannedMachine[] =>
     plan.machines.filter((one) => results.get(one)?.problems.length !== 0);
-  const addonTimeoutsMs = documents.flatMap(({ addons }) =>
-    addons.flatMap(({ timeout = "" }) => parseDuration(timeout) ?? []),
-  );
+  const addonTimeoutsMs = documents.map(longestAddonTimeoutMs);
   const timeoutMs = changes.isEmpty() ? waitMs : Math.max(waitMs, SETTLE_TIMEOUT_MS, ...addonTimeoutsMs);
   await pollUntil(context.clock, { ...POLLING, timeoutMs, signal: context.io.signal }, async () => {
     await mapConcurrently(listFailing(), async (one) => {

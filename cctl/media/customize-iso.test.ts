@@ -18,6 +18,9 @@ import { dirname, join } from "node:path";
 import { until } from "../../sandbox/until.ts";
 import { unpackCpio } from "../../test/support/boot-media.ts";
 import { cctl } from "../cctl.main.ts";
+import { packTestChart } from "../../test/support/chart-file.ts";
+import { encodeMediaSecretFile } from "../../config/secret-files.ts";
+import { encodeChartFile } from "../../config/chart-files.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "corium-iso-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -119,6 +122,16 @@ describe("a customized ISO", () => {
     expect(text).not.toContain(key);
     const report = xorriso("-indev", at("ca.iso"), "-report_el_torito", "plain", "-report_system_area", "plain");
     expect(report).toMatch(/BIOS[^]*UEFI[^]*grub2-mbr.*GPT/);
+  });
+
+  test("carries the document's chart files in the form that a node reads", async () => {
+    const { addon, bytes } = await packTestChart("shop", "");
+    const config = put("shop.yaml", JSON.stringify({ role: "single", addons: [addon] }));
+    expect((await customize(released, "chart.iso", "--config", config)).text).toContain("./shop.tgz not found");
+    put("shop.tgz", bytes);
+    expect((await customize(released, "chart.iso", "--config", config)).status).toBe(0);
+    const [name, text] = encodeChartFile(bytes);
+    expect(encodeMediaSecretFile("renamed.tgz", extract("chart.iso", `/secrets/${name}`))).toEqual([name, text]);
   });
 
   test("with a document says that it installs, and loses all of that when it is customized again", async () => {

@@ -100,3 +100,33 @@ test("does not print a password that is part of a chart URL", () => {
     expect(shown.join()).not.toContain("SECRET");
   }
 });
+
+describe("chart files, timeouts and logins", () => {
+  const one = (...fields: string[]): string => `role: single\naddons:\n${addon("name: a", ...fields)}`;
+  const sha256 = `sha256: ${"ab".repeat(32)}`;
+  const login = (url: string, more = ", password: hunter2"): string =>
+    `repository: {name: r, url: '${url}', user: me${more}}`;
+  testRuleCases([
+    ["accepts a pinned chart file", one("chart: ../a.tgz", "version: 1.0.0", sha256, "timeout: 1h30m")],
+    ["a chart file needs a checksum", one("chart: ./a.tgz", "version: 1.0.0"), "missing addons[0].sha256"],
+    ["a chart file needs a version", one("chart: ./a.tgz", sha256), "missing addons[0].version"],
+    ["a checksum needs a chart file", one("chart: oci://r/a", sha256), "conflict addons[0].sha256"],
+    ...["a.tgz", "charts/a.tgz", "/a.tgz", "./a"].map(
+      (path) => [`${path} is no chart file`, one(`chart: ${path}`), "value addons[0].chart"] as const,
+    ),
+    ...["0s", "7h", "soon"].map(
+      (text) =>
+        [`${text} is no timeout`, one("chart: oci://r/a", `timeout: ${text}`), "value addons[0].timeout"] as const,
+    ),
+    ["accepts a login to a registry", one("chart: oci://r:5000/a", login("oci://r:5000"))],
+    ["a registry has no path", one("chart: oci://r/a", login("oci://r/a")), "value addons[0].repository.url"],
+    ["a registry has no index", one("chart: r/a", login("oci://r")), "conflict addons[0].chart"],
+    ["a login needs TLS", one("chart: r/a", login("http://r")), "conflict addons[0].repository.url"],
+    ["a user needs a password", one("chart: r/a", login("https://r", "")), "missing addons[0].repository.password"],
+    [
+      "a repository has one login",
+      one("chart: r/a", login("https://r")) + addon("name: b", "chart: r/b", login("https://r")),
+      "conflict addons[1].repository.user",
+    ],
+  ]);
+});

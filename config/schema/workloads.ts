@@ -89,7 +89,7 @@ export const addonsSchema = z
         class: "safe",
         description: "Version of the chart. Default: the latest, checked each time k0s starts.",
         rule: "the full version as the chart specifies it: 1.10.0, not 1.10; required with a chart file",
-        examples: ["v1.16.2"],
+        examples: ["v1.21.1"],
       }),
       namespace: dnsLabelSchema.default("default").meta({
         class: "immutable",
@@ -120,7 +120,7 @@ export const addonsSchema = z
             class: "safe",
             description: "URL of the repository.",
             rule: "an https or http URL without a user or password; or oci://HOST, to log in to the registry of oci:// charts",
-            examples: ["https://charts.example.com/jetstack"],
+            examples: ["https://charts.jetstack.io"],
           }),
           ...loginFields("the repository"),
           passwordFrom: secretSourceSchema("the repository's password", "safe"),
@@ -128,7 +128,7 @@ export const addonsSchema = z
         .optional()
         .meta({
           description: "Declares a chart repository that all add-ons can use.",
-          examples: [{ name: "jetstack", url: "https://charts.example.com/jetstack" }],
+          examples: [{ name: "jetstack", url: "https://charts.jetstack.io" }],
         }),
       values: freeFormMapSchema.optional().meta({
         class: "safe",
@@ -151,9 +151,9 @@ export const addonsSchema = z
         {
           name: "cert-manager",
           chart: "jetstack/cert-manager",
-          version: "v1.16.2",
+          version: "v1.21.1",
           namespace: "cert-manager",
-          repository: { name: "jetstack", url: "https://charts.example.com/jetstack" },
+          repository: { name: "jetstack", url: "https://charts.jetstack.io" },
         },
       ],
     ],

@@ -6,6 +6,7 @@ import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { restartK0sAndWait } from "../service/control.ts";
 import { readChartStates, waitForCharts, waitForHelmIdle } from "./query.ts";
 import { clearAbandonedHelmOperation, unblockChartDeletion } from "./repair.ts";
+import { fakeServiceWithoutAddress } from "../../test/support/waiting-release.ts";
 
 const UNIT = "k0scontroller.service";
 const MINUTE_MS = 60_000;
@@ -14,6 +15,7 @@ interface ConfiguredChart {
   readonly name: string;
   readonly version?: string;
   readonly values?: string;
+  readonly timeout?: string;
 }
 
 /** Starts a controller with these add-ons. Its `apply` configures other add-ons, restarts k0s and waits for Helm. */
@@ -63,6 +65,18 @@ describe("waiting for Helm after an apply", () => {
     const corrected = await node.apply([{ name: "web", version: "0.2.0" }]);
     expect(corrected.done.ok).toBe(true);
     expect(corrected.tookMs).toBeLessThan(MINUTE_MS);
+  });
+
+  test("waits for the add-on's own timeout, and then names the cause although Helm has deleted the object", async () => {
+    const node = await startController();
+    node.k0s.charts.fails = () => "context deadline exceeded";
+    await node.restart([{ name: "web", version: "1.0.0", timeout: "20m" }]);
+    const untilMs = node.fake.clock.monotonicMs() + 20 * MINUTE_MS;
+    fakeServiceWithoutAddress(node.fake, () => node.fake.clock.monotonicMs() < untilMs);
+    const done = await waitForCharts(node.context, { names: ["web"], before: new Map() });
+    expect(!done.ok && done.error.message).toStartWith("chart web failed: Service apps/web has no address");
+    expect(node.messages).toContainEqual(expect.stringContaining("web is pending: Service apps/web"));
+    expect(node.fake.clock.monotonicMs()).toBeGreaterThan(untilMs);
   });
 
   test("finishes quickly after pinning the version that already runs", async () => {

@@ -6,6 +6,7 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { FAKE_KUBECONFIG } from "../../test/support/fake-nodes-api.ts";
 import { createAddonWatcher } from "./addon-watch.ts";
+import { fakeServiceWithoutAddress } from "../../test/support/waiting-release.ts";
 
 const UNIT = "k0scontroller.service";
 const MINUTE_MS = 60_000;
@@ -14,6 +15,8 @@ interface ChartConfig {
   readonly name: string;
   readonly version?: string;
   readonly values?: string;
+  readonly timeout?: string;
+  readonly chartname?: string;
 }
 
 /** Creates a single node with these add-ons. `look` advances the clock by a minute and runs one round of the watch. */
@@ -75,6 +78,26 @@ describe("the state of add-ons", () => {
     expect((await node.poll())?.[0]).toEqual({ name: "web", state: "pending" });
     for (let minute = 0; minute < 17; minute += 1) await node.poll();
     expect(node.watcher.addons()?.[0]?.problem).toContain("pending for 15 minutes with no progress from k0s");
+  });
+
+  test("says what an add-on waits for, and reports no problem before its own timeout", async () => {
+    const node = await createWatchedNode([{ name: "web", version: "1.0.0", timeout: "30m" }]);
+    node.k0s.on("kubectl get", JSON.stringify({ items: [] }));
+    fakeServiceWithoutAddress(node.fake);
+    for (let minute = 0; minute < 30; minute += 1) await node.poll();
+    const waitingFor = [expect.stringContaining("Service apps/web has no address")];
+    expect(node.watcher.addons()).toEqual([{ name: "web", state: "pending", waitingFor }]);
+    for (let minute = 0; minute < 8; minute += 1) await node.poll();
+    expect(node.said()).toEqual([expect.stringMatching(/has no address.*pending for 35 minutes/)]);
+  });
+
+  test("reports a chart file that this controller lacks", async () => {
+    const chartname = `/etc/corium/secrets/chart-${"a".repeat(32)}.tgz`;
+    const node = await createWatchedNode([{ name: "web", version: "1.0.0", chartname }]);
+    await node.poll();
+    expect((await node.poll())?.[0]?.problem).toContain("its chart file is not on this node");
+    node.fake.put(chartname, "chart");
+    expect((await node.poll())?.[0]?.problem).toBeUndefined();
   });
 
   test("clears a reported problem when woken after an apply", async () => {

@@ -82,6 +82,19 @@ function workloads(generator: GeneratorState): PlainMap {
       name: unique(generator, "addon"),
       ...chart,
       ...maybe(generator, "version", () => "1.10"),
+      ...(chance(generator)
+        ? {}
+        : pickRandom<PlainMap>(generator.draw, [
+            { chart: "./a.tgz", version: "1.0.0", sha256: "ab".repeat(32), timeout: "20m" },
+            {
+              repository: {
+                ...own,
+                url: "https://c.example.net",
+                user: "me",
+                ...secretOrSource(generator, "password", generateVrrpPassword),
+              },
+            },
+          ])),
       ...maybe(generator, "namespace", () => "kube-system"),
       ...maybe(generator, "values", () => freeFormMap(generator, 3)),
     };
