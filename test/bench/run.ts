@@ -14,6 +14,7 @@ import type { Benchmark } from "./model.ts";
 import { startupBenchmark } from "./start.ts";
 import { statusBenchmark } from "./status.ts";
 import { validateBenchmark } from "./validate.ts";
+import { volumesBenchmark } from "./volumes.ts";
 
 const BENCHES: readonly Benchmark[] = [
   idleBenchmark,
@@ -25,6 +26,7 @@ const BENCHES: readonly Benchmark[] = [
   clusterFileBenchmark,
   statusBenchmark,
   backupBenchmark,
+  volumesBenchmark,
   ...limitsBenchmarks,
 ];
 

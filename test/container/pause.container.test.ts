@@ -2,12 +2,11 @@
 // budget: 600 s
 /** Pauses real runc containers under a node's systemd and sandboxes. The test takes containerd's place, so no k0s runs. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { cpSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { BUNDLES_DIRECTORY } from "../../k0s/pods/directory-users.ts";
-import { RUNC_ARGV } from "../../k0s/pods/freezer.ts";
 import { createContainerTestLab } from "../../sandbox/container/lab.ts";
 import { RUNC, holdPause, listPausedContainers, waitUntilResumed } from "./pause/hold-pause.ts";
+import { installRunc, startContainer } from "./pause/runc.ts";
 
 setDefaultTimeout(300_000);
 
@@ -15,36 +14,13 @@ const VOLUME = "/var/shop";
 const lab = await createContainerTestLab();
 const node = lab.create("solo", 11);
 
-async function startContainer(name: string, source: string, access: "rw" | "ro"): Promise<void> {
-  const spec = {
-    ociVersion: "1.0.2",
-    root: { path: "rootfs" },
-    process: { args: ["/usr/bin/sleep", "infinity"], cwd: "/" },
-    mounts: [
-      { destination: "/proc", type: "proc", source: "proc" },
-      { destination: "/dev", type: "tmpfs", source: "tmpfs" },
-      ...["/usr", "/lib", "/lib64"].map((path) => ({ destination: path, source: path, options: ["rbind", "ro"] })),
-      { destination: "/data", source, options: ["rbind", access] },
-    ],
-    linux: { cgroupsPath: `/test-pods/${name}`, namespaces: [{ type: "mount" }, { type: "pid" }] },
-    annotations: { "io.kubernetes.cri.container-name": name },
-  };
-  writeFileSync(join(node.directory, "var/config.json"), JSON.stringify(spec));
-  const bundle = `${BUNDLES_DIRECTORY}/${name}`;
-  await node.shell.must(
-    `mkdir -p ${bundle}/rootfs && cd ${bundle} && cp /var/config.json . &&
-     ${RUNC} run --detach ${name} >log 2>&1 || { cat log; false; }`,
-  );
-}
-
 beforeAll(async () => {
   await node.start();
-  const runc = Bun.which("runc", { PATH: `/usr/sbin:${process.env["PATH"]}` }) ?? "runc";
-  cpSync(runc, join(node.directory, RUNC_ARGV[0]), { dereference: true });
+  installRunc(node);
   await node.shell.must(`mkdir -p ${VOLUME}/logs /var/subpath && mount --bind ${VOLUME}/logs /var/subpath`);
-  await startContainer("database", VOLUME, "rw");
-  await startContainer("logger", "/var/subpath", "rw");
-  await startContainer("reader", VOLUME, "ro");
+  await startContainer(node, "database", VOLUME, "rw");
+  await startContainer(node, "logger", "/var/subpath", "rw");
+  await startContainer(node, "reader", VOLUME, "ro");
 });
 afterAll(async () => {
   // With cgroup v1, a frozen process survives SIGKILL and would keep the node alive.
@@ -52,12 +28,15 @@ afterAll(async () => {
   await lab.close();
 });
 
-test.each(["corium-backup", "corium-apid"] as const)("%s can pause the writers and resume them", async (sandbox) => {
-  const pause = await holdPause(node, VOLUME, { sandbox });
-  expect(await listPausedContainers(node)).toEqual(["database", "logger"]);
-  expect(await pause.finish()).toBe("ok");
-  expect(await listPausedContainers(node)).toEqual([]);
-});
+test.each(["corium-volume-backup", "corium-apid"] as const)(
+  "%s can pause the writers and resume them",
+  async (sandbox) => {
+    const pause = await holdPause(node, VOLUME, { sandbox });
+    expect(await listPausedContainers(node)).toEqual(["database", "logger"]);
+    expect(await pause.finish()).toBe("ok");
+    expect(await listPausedContainers(node)).toEqual([]);
+  },
+);
 
 test("the containers resume when the process is killed", async () => {
   await (await holdPause(node, VOLUME)).kill();

@@ -16,7 +16,7 @@ export interface HeldPause {
 }
 
 interface HoldOptions {
-  readonly sandbox?: "corium-backup" | "corium-apid";
+  readonly sandbox?: "corium-volume-backup" | "corium-apid";
   /** With "stall", the process stops itself during the pause. */
   readonly mode?: "wait" | "stall";
 }
@@ -25,7 +25,7 @@ interface HoldOptions {
 export async function holdPause(
   node: ContainerNode,
   directory: string,
-  { sandbox = "corium-backup", mode = "wait" }: HoldOptions = {},
+  { sandbox = "corium-volume-backup", mode = "wait" }: HoldOptions = {},
 ): Promise<HeldPause> {
   const unit = `hold-${crypto.randomUUID()}`;
   const pathOf = (name: string): string => join(node.directory, "var", unit, name);
