@@ -27,6 +27,8 @@ const commands: Readonly<Record<string, () => Promise<CliCommandHandler>>> = {
   explain: async () => (await import("./offline/offline.main.ts")).explainCommand,
   rescue: async () => (await import("./supervisor/console/rescue.main.ts")).rescueCommand,
   reset: async () => (await import("./supervisor/operations/reset.main.ts")).resetCommand,
+  "restore-volume": async () =>
+    (await import("./supervisor/volume-restore/restore-volume.main.ts")).restoreVolumeCommand,
   schema: async () => (await import("./offline/offline.main.ts")).schemaCommand,
   serve: async () => (await import("./supervisor/server/serve.main.ts")).serveCommand,
   "serve-locked": async () => (await import("./supervisor/server/locked/serve-locked.main.ts")).serveLockedCommand,

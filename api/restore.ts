@@ -1,4 +1,5 @@
 /** API types for restoring a backup. */
+import type { VolumeKeysBody, VolumeRestoreScope } from "./volume-restore.ts";
 
 /** The response of `PUT /v1/restore/backup`, which uploads a backup to restore. */
 export interface UploadAnswer {
@@ -14,6 +15,8 @@ export interface RestoreBody {
    * document.
    */
   readonly document?: string;
+  /** How a first boot restores the data of volumes. Without this, it restores none. */
+  readonly volumes?: VolumeKeysBody;
 }
 
 export interface StaleController {
@@ -52,6 +55,17 @@ export interface RestoreAnswer {
    * The time allowed for workloads to come back after the data is restored. Follow the progress with `GET /v1/restore`.
    */
   readonly workloadTimeoutSeconds?: number;
+  /** Present if the document has `backup.volumes`. Pass it to `POST /v1/volume-restore/plan`. */
+  readonly volumeScope?: VolumeRestoreScope;
+  readonly operation?: string;
+}
+
+/** Lets cctl continue the restore of a new machine whose document has `backup.volumes`. */
+export interface FirstBootRestore {
+  /** The SHA-256 of the uploaded backup. */
+  readonly sha256: string;
+  readonly answer: RestoreAnswer;
+  /** The first boot, while it runs. */
   readonly operation?: string;
 }
 
@@ -79,6 +93,7 @@ export interface RestoreProgress {
   readonly missing: readonly string[];
   /** Commands that you can run to bring the missing workers back. */
   readonly hints: readonly string[];
+  readonly firstBoot?: FirstBootRestore;
 }
 
 /** The response of `GET /v1/restore/quorum`, which a controller can give without quorum. */

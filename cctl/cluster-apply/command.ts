@@ -22,6 +22,7 @@ import { hasOtherRecordedMac } from "../store/cluster-select.ts";
 import { type ApplyOptions, applyClusterFile } from "./apply-file.ts";
 import { isNamedIn } from "./model.ts";
 import { REQUEST_FLAGS, readApplyRequest } from "./flags.ts";
+import { BACKUP_KEY_FLAG, VOLUME_DATA_FLAG, readVolumeDataFlags } from "../client/volume-restore.ts";
 
 export const clusterApplyCommand: CctlCommand = {
   words: ["cluster", "apply"],
@@ -38,6 +39,8 @@ export const clusterApplyCommand: CctlCommand = {
     { name: "timeout", value: "DURATION", help: "Wait this long for machines (default 1m; 30m with --netboot)" },
     { ...secretFlagSpec, help: "Send FILE to the machines that need the secret NAME (repeatable)" },
     ...REQUEST_FLAGS,
+    { ...VOLUME_DATA_FLAG, help: "Restore a replaced machine's volumes: all (default), readable or none" },
+    { ...BACKUP_KEY_FLAG, help: "Unlock their copies with this age key file (default: your backup key)" },
   ],
   run,
 };
@@ -60,6 +63,8 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
   if (!cluster.ok) return cluster;
   const request = readApplyRequest(args, cluster.value);
   if (!request.ok) return request;
+  const volumeData = readVolumeDataFlags(flags);
+  if (!volumeData.ok) return volumeData;
   const options = await readOptions(context, args);
   if (!options.ok) return options;
   const credentials = await ensureOperatorCredentials(context);
@@ -85,6 +90,7 @@ async function run(context: CctlContext, args: ParsedArguments): Promise<Result<
     context: quiet,
     cluster: cluster.value,
     request: request.value,
+    volumeData: volumeData.value,
     record,
     changes: createChangeRecord(),
     initialStatuses: new Map(),

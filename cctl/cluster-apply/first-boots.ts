@@ -11,13 +11,14 @@ import { sendFirstDocument } from "../client/first-document.ts";
 import { MAX_CONCURRENT_NODES } from "../client/many-nodes.ts";
 import { sendRecoveryKeyIfNeeded } from "../client/recovery-key.ts";
 import { type JoinRole, createSharedJoinTokens } from "../cluster/join-tokens.ts";
-import { type DeferredToken, POLL_INTERVAL_MS, followFirstBoot } from "../cluster/join.ts";
+import { type DeferredToken, type FirstBootWatch, POLL_INTERVAL_MS, followFirstBoot } from "../cluster/join.ts";
 import { forEachNode } from "../engine/for-each-node.ts";
 import type { Run } from "../engine/run.ts";
 import { forgetMediaKey } from "../media/keys.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { followMovedMachine } from "./locate.ts";
 import { type ClusterPlan, type MachinePhase, type PlannedMachine, formatMachineNames, isController } from "./model.ts";
+import { followWithVolumeRestore, prepareVolumeRestore } from "./restore-volumes.ts";
 import { type ApplySession, interruptedFailure } from "./session.ts";
 
 /** With many machines, each is polled less often, so that the total rate of requests stays the same. */
@@ -104,7 +105,8 @@ async function sendDocuments(session: ApplySession, run: Run, plan: ClusterPlan)
     const { machine, client, text, secrets, current, answer } = one;
     const body = { document: text, secrets, ...(plan.request.acknowledgesPatch ? { acknowledge: true } : {}) };
     const keySent = await sendRecoveryKeyIfNeeded(session.context, client, text);
-    const response = keySent.ok ? await sendFirstDocument(client, body, answer) : keySent;
+    const prepared = keySent.ok ? await prepareVolumeRestore(one) : keySent;
+    const response = prepared.ok ? await sendFirstDocument(client, body, answer) : prepared;
     // A machine that has just rebooted from its disk may have started on the same document by itself.
     const hasStarted = !response.ok && response.error.code === "busy" && current?.text === text;
     if (!response.ok && hasErrorCode(response.error, "unreachable", "interrupted"))
@@ -147,7 +149,7 @@ async function bringIntoService(
   const { context, report } = session;
   const { machine, current } = planned;
   let located = planned;
-  const result = await followFirstBoot(context, planned.client, {
+  const watch: FirstBootWatch = {
     intervalMs,
     signal,
     onJoined,
@@ -160,7 +162,9 @@ async function bringIntoService(
       located = moved ?? located;
       return moved?.client;
     },
-  });
+  };
+  const follow = () => followFirstBoot(context, planned.client, watch);
+  const result = await followWithVolumeRestore(session, () => located, follow);
   if (result.ok || !signal.aborted) report(machine.name, result.ok ? "in service" : "failed");
   if (!result.ok) return result;
   if (machine.mac !== undefined) await forgetMediaKey(context, { kind: "netboot", mac: machine.mac });

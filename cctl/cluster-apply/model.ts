@@ -1,4 +1,5 @@
 /** The types that `cctl cluster apply` passes from one stage to the next. */
+import type { PrepareVolumeRestoreBody, VolumeRestorePlan } from "../../api/volume-restore.ts";
 import type { ApplyAnswer, KubernetesNodeChange, ResetAnswer, ResetBody } from "../../api/wire.ts";
 import type { ClusterFile, ClusterMachine } from "../../config/cluster/model.ts";
 import type { Document } from "../../config/document.ts";
@@ -72,6 +73,8 @@ export interface PlannedMachine extends InspectedMachine {
   readonly move?: MachineMove;
   /** True if the machine has moved, and its pods still use the old address. */
   readonly needsReboot?: boolean;
+  /** Present if the machine takes over the volumes of its predecessor. The body holds passwords. */
+  readonly volumeRestore?: { readonly plan: VolumeRestorePlan; readonly body: PrepareVolumeRestoreBody };
 }
 
 export interface MachineMove {

@@ -1,6 +1,7 @@
 /** Formats the plan and the result of `cctl cluster apply`. Control characters in text from the nodes are escaped. */
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
+import { listVolumeRestoreLines } from "../client/volume-restore.ts";
 import { TWO_CONTROLLERS_NOTE } from "../cluster/controllers.ts";
 import type { RunNode } from "../engine/model.ts";
 import { describeMediaTrust } from "../media/model.ts";
@@ -132,6 +133,10 @@ function formatMachine(one: PlannedMachine, plan: ClusterPlan, paint: Colorizer)
     `${paint(machine.name, "bold")} (${escapeControlChars(pin.address)}), ${machine.role}: ${goal}`,
     ...indent(details.map((line) => escapeControlChars(line))),
     ...indent(answer?.firstBoot === undefined ? [] : formatFirstBootPlan(answer.firstBoot, paint)),
+    ...formatPlanSection(
+      "volume data",
+      one.volumeRestore ? listVolumeRestoreLines(one.volumeRestore.plan, machine.name) : [],
+    ),
     ...indent(toLines(one.problems).map((line) => paint(line, "red"))),
   ];
 }
@@ -234,7 +239,7 @@ export function toPlanJson(plan: ClusterPlan): object {
   const unlisted = listUnlistedMembers(plan);
   return {
     cluster: plan.cluster.name,
-    machines: plan.machines.map(({ machine, pin, action, trust, answer, problems, status }) => ({
+    machines: plan.machines.map(({ machine, pin, action, trust, answer, problems, status, volumeRestore }) => ({
       name: machine.name,
       role: machine.role,
       address: pin.address,
@@ -243,6 +248,7 @@ export function toPlanJson(plan: ClusterPlan): object {
       trust: describeTrust(trust),
       action,
       ...(answer === undefined ? {} : { answer }),
+      ...(volumeRestore && { volumeData: volumeRestore.plan }),
       problems: toLines(problems),
     })),
     ...(plan.founder === undefined ? {} : { founder: plan.founder }),

@@ -171,7 +171,11 @@ function joinNewMachines({ machines, founder }: ClusterSnapshot): ApplyPhase {
   const nodes = machines.filter(needsFirstBoot);
   const joining = nodes.filter(({ machine }) => machine.name !== founder);
   const [controllers, workers] = [joining.filter(isController), joining.filter((one) => !isController(one))];
+  const restoring = nodes.filter(({ volumeRestore }) =>
+    volumeRestore?.plan.items.some(({ action }) => action === "restore"),
+  );
   const steps = [
+    ...(restoring.length === 0 ? [] : [`restore the volume data of ${formatLabels(restoring)}`]),
     ...(founder === undefined ? [] : [`create the cluster on ${founder}`]),
     ...(controllers.length === 0 ? [] : [`join the controllers, one at a time: ${formatLabels(controllers)}`]),
     ...(workers.length === 0 ? [] : [`join the workers: ${formatLabels(workers)}`]),

@@ -10,12 +10,14 @@ import type { NetbootServer } from "../netboot/model.ts";
 import type { OpenRecord } from "../store/open-cluster-record.ts";
 import type { PinnedNode } from "../store/pins.ts";
 import type { ApplyRequest } from "./model.ts";
+import type { VolumeDataOptions } from "../client/volume-restore.ts";
 
 export interface ApplySession {
   /** The output format is always text, so that a node's refusal never ends up in the command's own JSON. */
   readonly context: CctlContext;
   readonly cluster: ClusterFile;
   readonly request: ApplyRequest;
+  readonly volumeData: VolumeDataOptions;
   readonly record: OpenRecord;
   /** What the run has changed so far, over all of its plans. */
   readonly changes: ChangeRecord;

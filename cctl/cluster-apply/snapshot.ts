@@ -20,6 +20,7 @@ import {
   isDeparturePostponed,
 } from "./model.ts";
 import { hasMove } from "./plan-move.ts";
+import { planVolumeRestores } from "./restore-volumes.ts";
 import { savePins } from "./save-pins.ts";
 import { type SecretSources, openSecretReader } from "./secrets.ts";
 import {
@@ -88,11 +89,12 @@ export async function takeClusterSnapshot(
     ...leaving.value.map((one) => withSuccessorRecord(one, rendered.value)),
     ...inPlace.map((one) => toDepartureInPlace(one, members)),
   ]);
+  const withVolumes = await planVolumeRestores(session, { machines: machines.value, members });
   if (context.io.signal.aborted) return interruptedFailure();
   return ok({
     cluster,
     request,
-    machines: await dryRunTaints(context, { machines: machines.value, members, departures }),
+    machines: await dryRunTaints(context, { machines: withVolumes, members, departures }),
     founder,
     members,
     departures,

@@ -66,6 +66,10 @@ export const backupManifestSchema = z.object({
    * Kubernetes API did not respond.
    */
   notRunning: z.array(z.string()).exactOptional(),
+  /** The volumes of the default StorageClass. Absent without `backup.volumes`, or if the Kubernetes API did not respond. */
+  volumes: z.array(z.object({ path: z.string(), node: z.string() })).exactOptional(),
+  /** The names of the machines whose volumes this node has taken over. */
+  predecessors: z.array(z.string()).exactOptional(),
   /** The SHA-256 of every archive member except the manifest, keyed by member name. */
   digests: z.record(z.string(), z.string()),
 });

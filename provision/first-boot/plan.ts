@@ -41,6 +41,7 @@ import {
   lintJoinOnRestore,
   lintRestore,
   K0S_PATHS_REPLACED_BY_RESTORE,
+  RESTORE_VOLUMES_STEP,
   type RestoreStep,
 } from "./restore-plan.ts";
 import { planStorage } from "../storage/plan.ts";
@@ -83,6 +84,8 @@ export interface BootstrapInput {
   readonly ownLossSinceMs?: number;
   /** The backup that the node is restored from. Its data replaces any datastore that k0s left here. */
   readonly restored?: RestoreRecord;
+  /** True if this machine takes over the volumes of another one. */
+  readonly restoresVolumes?: boolean;
   /**
    * The manifest stack that, as an earlier attempt found, was handed over to GitOps in the cluster that k0s has started
    * to join.
@@ -146,6 +149,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
   const clusterChecks = [...joinSteps(input, rendered.hostname, addresses), ...existingClusterCheckSteps(input)];
   const needsOverlayForChecks = isClusterCheckedThroughOverlay(input);
   const k0s = planK0sSteps(document, renderK0sConfig({ document, addresses }));
+  const volumes = input.restoresVolumes === true && document.backup?.volumes ? [RESTORE_VOLUMES_STEP] : [];
   const stepsOf = (part: NodeConfigPart): readonly ProvisionStep[] => {
     const step = planConfigPartStep(part, rendered.files, rendered.hostname);
     // A part that is not listed here gets one generic step that writes its files and runs its hooks, or no step if it
@@ -162,7 +166,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
         ...(needsOverlayForChecks ? clusterChecks : []),
       ],
       manifests: step.files.length === 0 ? [] : [step, ...handoverSteps(input)],
-      "k0s-service": withBackupRestoreSteps(k0s, document, rendered.hostname, restored),
+      "k0s-service": withBackupRestoreSteps([...volumes, ...k0s], document, rendered.hostname, restored),
       timers: [step],
     };
     return stepsByPart[part.name] ?? (step.files.length === 0 ? [] : [step]);

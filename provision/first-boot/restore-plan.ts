@@ -23,7 +23,17 @@ export interface RestoreCleanupStep extends StepBase {
   readonly hostname: string;
 }
 
-export type RestoreStep = RestoreUnpackStep | RestoreCleanupStep;
+export interface RestoreVolumesStep extends StepBase {
+  readonly kind: "restore:volumes";
+}
+
+export type RestoreStep = RestoreUnpackStep | RestoreVolumesStep | RestoreCleanupStep;
+
+export const RESTORE_VOLUMES_STEP: RestoreVolumesStep = {
+  kind: "restore:volumes",
+  id: "restore:volumes",
+  title: "restore the data of the volumes",
+};
 
 /**
  * The whole `db` directory is replaced, because an old SQLite log would corrupt the restored database and k0s does not

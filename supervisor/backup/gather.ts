@@ -20,6 +20,9 @@ import { isSqliteError } from "../../state/sqlite.ts";
 import { readClusterStateForBackup } from "./cluster-facts.ts";
 import type { BackupDependencies } from "./model.ts";
 import { listControllersIfQuorumLost, takeBackupWithoutQuorum } from "./without-quorum.ts";
+import { listClusterVolumes } from "../../k0s/volumes/persistent-volumes.ts";
+import { readPredecessorNames } from "../../state/volume-restore.ts";
+import { createCurrentDocumentReader } from "../node/current-document.ts";
 
 /** The backup metadata that is known before `k0s backup` runs. */
 export type PreBackupMetadata = Pick<BackupMetadata, "at" | "role" | "cluster"> & {
@@ -29,6 +32,8 @@ export type PreBackupMetadata = Pick<BackupMetadata, "at" | "role" | "cluster"> 
 type CollectResult = Result<{ readonly facts: BackupMetadata; readonly content: BackupContent }, AppError>;
 
 const KEY_DIRECTORIES = ["api", "luks", "ssh"];
+/** This limit keeps the manifest small. Without the list, a restore brings back every volume that has a copy. */
+const MAX_LISTED_VOLUMES = 20_000;
 const MAX_FILE_BYTES = 16 * 1024 * 1024;
 
 /**
@@ -73,9 +78,21 @@ export async function collectBackupContent(
       addresses,
       controllers: controllers.value,
       ...(withoutQuorum ? { withoutQuorum: true } : await readClusterStateForBackup(host)),
+      ...(withoutQuorum ? {} : await readVolumeFacts(ports)),
     },
     content: { k0s: archive, database: database.value, document: baseline.document.text, files },
   });
+}
+
+/** A restore needs these before Kubernetes runs, to find the copies and to name the claims that have none. */
+async function readVolumeFacts({
+  host,
+  state,
+}: BackupDependencies): Promise<Pick<BackupMetadata, "volumes" | "predecessors">> {
+  if (createCurrentDocumentReader(state)()?.document.backup?.volumes === undefined) return {};
+  const volumes = await listClusterVolumes(host);
+  const isListed = volumes.ok && volumes.value.length <= MAX_LISTED_VOLUMES;
+  return { predecessors: [...readPredecessorNames(state.meta)], ...(isListed && { volumes: [...volumes.value] }) };
 }
 
 /** Hashes a file while `consume` reads it. */

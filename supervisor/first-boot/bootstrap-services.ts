@@ -6,7 +6,7 @@ import type { FoundDocument as FoundSource, DocumentSearchResult } from "../../c
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { DisksInUseInventory, DiskInventory } from "../../lib/core/disk.ts";
 import type { BootFacts, NodePaths } from "../../lib/core/paths.ts";
-import type { Host } from "../../lib/core/ports.ts";
+import type { Host, S3BucketOpener } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind } from "../../lib/core/step.ts";
 import type { NewRecoveryKey } from "../../luks/system/volumes.ts";
@@ -28,6 +28,7 @@ export interface BootstrapServices {
   readonly boot: BootFacts;
   /** The kernel command line, from `/proc/cmdline`. */
   readonly cmdline: string;
+  readonly openBucket: S3BucketOpener;
   readonly reporter: BootstrapReporter;
   readonly findDocument: () => Promise<DocumentSearchResult>;
   readonly readInventory: () => Promise<Result<DiskInventory, AppError>>;

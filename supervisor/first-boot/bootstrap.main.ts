@@ -30,6 +30,7 @@ import { createBootstrapReporter } from "./reporter.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { parseArguments } from "../../lib/core/arguments.ts";
 import { PERSISTENT_ETC_PATHS } from "../../render/parts.ts";
+import { openS3Bucket } from "../../lib/host/s3.ts";
 
 const usage = "usage: corium bootstrap [--dry-run [--config FILE]] [--state-dir DIR] [--run-dir DIR]\n";
 
@@ -74,6 +75,7 @@ export const bootstrapCommand: CliCommandHandler = async (argv, io) => {
       ...wireguardExecutors,
       ...k0sStepExecutors,
     }),
+    openBucket: openS3Bucket,
     installExecutors: (handover, recoveryKey) => ({
       ...createInstallExecutors(handover, bootloaderFilesDirectory, boot, recoveryKey),
       ...diskStepExecutors,

@@ -73,6 +73,8 @@ import { readRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
 import type { OperationHandle } from "../../state/runner.ts";
 import { listDataDisks } from "../../provision/first-boot/disk-plan.ts";
 import { checkConfirmedDisks } from "./confirmed-disks.ts";
+import { readVolumeRestoreRecord } from "../../state/volume-restore.ts";
+import { checkCopiesSurviveFirstBoot } from "../volume-restore/first-boot.ts";
 
 /**
  * Runs first boot, installation or renewal, and returns the process exit code. Any failure has already been reported on
@@ -169,6 +171,8 @@ async function provision(
   const disks = listDataDisks(document, plan);
   const confirmed = checkConfirmedDisks(state, found.sha256, disks, plan.findings);
   if (!confirmed.ok) return confirmed;
+  const hasCopies = checkCopiesSurviveFirstBoot(state, document, disks);
+  if (!hasCopies.ok) return hasCopies;
   if (hasErrors(plan.findings))
     return { ok: false, error: planFindingsToError(plan.findings, hasNetworkSettings(document)) };
   const storedAtMs = recordActiveDocument(services, found);
@@ -181,7 +185,7 @@ async function provision(
     run,
     steps: plan.steps,
     disks,
-    executors: { ...services.executors(ports), ...createRestoreExecutors(services, ports.warn) },
+    executors: { ...services.executors(ports), ...createRestoreExecutors(services, document, ports.warn) },
     secrets: resolvedSecrets,
     isSuperseded: (intent) =>
       isStepIntentSuperseded(intent, storedAtMs) || (lossSinceMs !== undefined && intent.openedAtMs < lossSinceMs),
@@ -247,6 +251,7 @@ export async function inspectAndPlanBootstrap(
     earlier: await findEarlierDocumentLeftovers(services, document, facts.value),
     secrets: listSecretsWithSource(secrets),
     hasK0sRecord: hasRecord,
+    restoresVolumes: readVolumeRestoreRecord(state.meta) !== undefined,
     handedOver: hasRecord ? state.handover.done()?.stack : undefined,
     marker: paths.marker,
     uuid: () => host.random.uuid(),

@@ -67,7 +67,7 @@ async function printFirstBootPlan(
     recordMarker: () => undefined,
     handover: { record: () => undefined, setStackAside: async () => ok(undefined), isSetAside: () => false },
   });
-  const all = { ...executors, ...createRestoreExecutors(services, () => undefined) };
+  const all = { ...executors, ...createRestoreExecutors(services, document, () => undefined) };
   return printPlan(io, plan.findings, plan.steps, (step) => getStepExecutor(all, step).argv(step), plan.rendered.files);
 }
 

@@ -48,6 +48,8 @@ import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { recordWatcherEvents } from "../node/watch-loop.ts";
 import type { PlannedRestore } from "./model.ts";
 import { deleteSetAsideFenceFile, moveFenceFileBack, setFenceFileAside } from "./fence.ts";
+import { startCleanupIfInterrupted } from "../volume-restore/operation.ts";
+import { rebindVolumes } from "../volume-restore/rebind.ts";
 
 const STEPS = {
   aside: { id: "restore:aside", title: `stop ${K0S_CONTROLLER_UNIT_NAME} and move its data aside` },
@@ -61,7 +63,7 @@ interface NodePorts extends DatastoreSwapDependencies {
   readonly state: NodeStateStore;
 }
 
-type Planned = Pick<PlannedRestore, "restored" | "hostname"> & {
+type Planned = Pick<PlannedRestore, "restored" | "hostname" | "volumeScope"> & {
   readonly backup: { readonly k0s: StagedBackupRange; readonly manifest?: Pick<BackupManifest, "withoutQuorum"> };
 };
 
@@ -78,7 +80,7 @@ export function startInServiceRestore(
 async function executeRestore(
   node: NodePorts,
   run: OperationHandle,
-  { backup, restored, hostname }: Planned,
+  { backup, restored, hostname, volumeScope }: Planned,
 ): Promise<void> {
   const { host, state } = node;
   // If this fails, the daemon's next start removes the file.
@@ -98,6 +100,11 @@ async function executeRestore(
   const archive = buildK0sRestoreArchive(k0s, config.value, keep, { host, warn });
   const tidy = async (): Promise<Result<void, AppError>> => {
     for (const message of await deleteStaleControllerObjects(host, restored, hostname)) warn(message);
+    const document = createCurrentDocumentReader(state)()?.document;
+    // What an earlier restore has recorded belongs to a datastore that is gone.
+    state.meta.remove("volume-rebind");
+    const rebound = document && (await rebindVolumes(node, { document, hostname, scope: volumeScope }));
+    if (rebound?.ok === false) return rebound;
     writeRestoreRecord(state.meta, restored);
     return commitDatastoreSwap(node);
   };
@@ -165,6 +172,7 @@ export async function checkK0sDataMounted(host: Host, document: Document): Promi
  */
 export async function recoverInterruptedRestore(node: NodePorts): Promise<Result<void, AppError>> {
   const { host, state } = node;
+  await startCleanupIfInterrupted(node);
   const interrupted = listInterruptedOperations(state).find(({ settledBy }) => settledBy === "set-aside");
   const held = await isK0sBlockedByRestore(node);
   if (!held.ok) return held;

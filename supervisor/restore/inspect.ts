@@ -37,6 +37,8 @@ import { checkK0sDataMounted } from "./in-service.ts";
 import { lintPinnedAddresses, type RestoreAddressInput } from "./lint-addresses.ts";
 import type { PlannedRestore, RestoreDependencies } from "./model.ts";
 import type { UploadedBackup } from "./upload.ts";
+import { readPredecessorNames } from "../../state/volume-restore.ts";
+import { selectRestoreScope } from "../volume-restore/select.ts";
 
 /** The first-boot findings that a node of the old cluster causes while it is running. */
 const OLD_CLUSTER_CODES: readonly string[] = ["cluster-exists", "vip-taken", "vrid-taken"];
@@ -53,12 +55,9 @@ export async function inspectAndPlanRestore(
   uploaded: UploadedBackup,
   documentText: string | undefined,
 ): Promise<Result<PlannedRestore, AppError>> {
-  const { host, state, version } = ports;
-  const k0sVersion = await readK0sVersion(host);
-  if (!k0sVersion.ok) return k0sVersion;
-  const reader = { release: version, k0sVersion: k0sVersion.value, stateSchema: MIGRATIONS.at(-1)?.number ?? 0 };
-  const opened = await uploaded.unpack(reader);
-  if (!opened.ok) return err(prefixErrorWithFileName("the backup", opened.error));
+  const { host, state } = ports;
+  const opened = await openUploadedBackup(ports, uploaded);
+  if (!opened.ok) return opened;
   const backup = opened.value;
   const baseline = state.baseline.get();
   if (baseline !== undefined && documentText !== undefined) {
@@ -75,11 +74,25 @@ export async function inspectAndPlanRestore(
   const spaceCheck = isMeasurable ? await checkFreeSpace(ports, backup) : ok(undefined);
   if (!spaceCheck.ok) return spaceCheck;
   const k0s = { key: uploaded.key, offset: backup.k0s.offset, sizeBytes: backup.k0s.sizeBytes };
+  const { document, hostname } = inspection.value;
+  const predecessors = baseline === undefined ? undefined : readPredecessorNames(state.meta);
   return ok({
     ...inspection.value,
+    ...(document.backup?.volumes && { volumeScope: selectRestoreScope(backup.manifest, hostname, predecessors) }),
     backup: { ...backup, k0s },
     responding: await findReachableStaleControllers(host, inspection.value.restored),
   });
+}
+
+export async function openUploadedBackup(
+  { host, version }: Pick<RestoreDependencies, "host" | "version">,
+  uploaded: UploadedBackup,
+): Promise<Result<ValidatedBackup, AppError>> {
+  const k0sVersion = await readK0sVersion(host);
+  if (!k0sVersion.ok) return k0sVersion;
+  const reader = { release: version, k0sVersion: k0sVersion.value, stateSchema: MIGRATIONS.at(-1)?.number ?? 0 };
+  const opened = await uploaded.unpack(reader);
+  return opened.ok ? opened : err(prefixErrorWithFileName("the backup", opened.error));
 }
 
 async function inspectInService(

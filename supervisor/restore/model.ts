@@ -12,6 +12,7 @@ import type { ResourcesLostByRestore } from "./datastore/removals.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { RestoreRecord } from "../../state/restored.ts";
 import type { RestoreUploadReceiver } from "./upload.ts";
+import type { VolumeRestoreScope } from "../../api/volume-restore.ts";
 
 export interface RestoreDependencies {
   readonly host: Host;
@@ -45,6 +46,8 @@ export interface PlannedRestore {
   readonly responding: RestoreRecord["former"];
   /** The cluster's current Nodes, or an empty list if the cluster does not respond. */
   readonly nodes: readonly string[];
+  /** Present if `document` has `backup.volumes`. */
+  readonly volumeScope?: VolumeRestoreScope;
   readonly findings: readonly Finding[];
   /** The objects that k0s will delete because `document` differs from the backup's. */
   readonly removals: ResourcesLostByRestore;

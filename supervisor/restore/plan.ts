@@ -8,13 +8,16 @@ import type { PlannedRestore } from "./model.ts";
 import { RESTORE_WORKLOAD_TIMEOUT_MS } from "./progress.ts";
 
 export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, "status" | "operation"> {
-  const { backup, restored, hostname, document, responding, findings, removals } = planned;
+  const { backup, restored, hostname, document, responding, findings, removals, volumeScope } = planned;
   const { manifest } = backup;
   const isInService = restored.firstBoot === undefined;
   const isSameDocument = planned.text === backup.document;
   const known = [...(manifest.nodes ?? planned.nodes), hostname, ...restored.former.map(({ name }) => name)];
   const newerNodes = planned.nodes.filter((node) => !known.some((name) => name.toLowerCase() === node));
   const deleted = restored.controllers.filter((name) => name.toLowerCase() !== hostname.toLowerCase());
+  const elsewhere = [...new Set(manifest.volumes?.map(({ node }) => node))].filter(
+    (node) => !volumeScope?.nodes.includes(node),
+  );
   const when = (condition: boolean, line: string): readonly string[] => (condition ? [line] : []);
   return {
     onto: isInService ? "in-service" : "first-boot",
@@ -43,7 +46,7 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
     kept: isInService
       ? [
           "the node's document, secrets, claim and disks",
-          "the files in volumes, unchanged (backups do not include them)",
+          `the files in volumes, unchanged (${volumeScope ? "`cctl volume restore` returns one to an earlier copy" : "backups do not include them"})`,
         ]
       : ["the machine's own claim, fingerprint and disk records"],
     warnings: [
@@ -53,10 +56,22 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
       ),
       ...removals.warnings,
       ...when(isInService, "every container on this node is killed; the pods in the backup are then started again"),
-      ...when(!isInService, "backups do not include the files in volumes or image bundles"),
+      ...when(!isInService, `backups do not include ${volumeScope ? "" : "the files in volumes or "}image bundles`),
+      ...when(
+        !isInService && !volumeScope && manifest.predecessors !== undefined,
+        "the backup's document has backup.volumes and this one does not, so the copies of the volumes are NOT restored",
+      ),
+      ...when(
+        !isInService && volumeScope !== undefined && manifest.volumes === undefined,
+        "the backup does not list the cluster's claims, so those that have no copy cannot be named",
+      ),
+      ...when(
+        volumeScope !== undefined && elsewhere.length > 0,
+        `the volumes of ${elsewhere.join(", ")} are not restored here; \`cctl cluster apply --replace\` restores those of a lost machine`,
+      ),
       ...when(
         !isInService && hostname !== manifest.hostname,
-        `the node will be named ${hostname}, not ${manifest.hostname}: pods tied to the old name, for example by local volumes, stay pending`,
+        `the node will be named ${hostname}, not ${manifest.hostname}: pods tied to the old name, for example by ${volumeScope ? "a nodeSelector" : "local volumes"}, stay pending`,
       ),
       ...when(
         !isInService && document.role !== "single" && document.cluster.endpoint === undefined && !document.ha.enabled,
@@ -76,6 +91,7 @@ export function toRestoreResponse(planned: PlannedRestore): Omit<RestoreAnswer, 
     isJoinable: restored.datastore === "etcd" && document.role !== "single",
     isOnDataDisk: isK0sDataOnDataDisk(document),
     secrets: listReferencedSecretFiles(document, (field) => !field.startsWith("join.")).map(({ name }) => name),
+    ...(volumeScope && { volumeScope }),
     workloadTimeoutSeconds: RESTORE_WORKLOAD_TIMEOUT_MS / 1000,
   };
 }

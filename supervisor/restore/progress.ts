@@ -6,6 +6,8 @@ import { formatClusterFileRemovalHint } from "../../config/cluster/removal-hint.
 import type { RestoreProgress } from "../../api/restore.ts";
 import type { KeyValueRepository } from "../../state/meta.ts";
 import { type PostRestoreWorkloadStatus, readClusterDataTimestamps, readRestoreRecord } from "../../state/restored.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { readVolumeRestoreRecord } from "../../state/volume-restore.ts";
 
 /** After this time a restore reports the Nodes and workloads that are still missing. */
 export const RESTORE_WORKLOAD_TIMEOUT_MS = 10 * 60_000;
@@ -23,6 +25,13 @@ export function readPostRestoreWorkloadStatus(
 export function readRestoreProgress(meta: Pick<KeyValueRepository, "get">): RestoreProgress {
   const awaited = readPostRestoreWorkloadStatus(meta);
   return { state: awaited?.state ?? "none", missing: awaited?.missing ?? [], hints: awaited?.hints ?? [] };
+}
+
+/** Returns the restore that set this machine up, unless another one has followed it. */
+export function readFirstBootRestore({ meta, operations }: NodeStateStore): Pick<RestoreProgress, "firstBoot"> {
+  const [backup, running] = [readVolumeRestoreRecord(meta)?.backup, operations.running()];
+  if (backup === undefined || readRestoreRecord(meta)?.firstBoot === undefined) return {};
+  return { firstBoot: { ...backup, ...(running?.kind === "bootstrap" && { operation: running.id }) } };
 }
 
 /** Returns suggested commands for each worker whose kubelet has not reported to the restored controller. */

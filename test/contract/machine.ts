@@ -115,6 +115,9 @@ export async function createContractMachine(controller: SimulatedController): Pr
           ...wireguardExecutors,
           ...k0sStepExecutors,
         }),
+        openBucket: () => {
+          throw new Error("this test has no bucket");
+        },
         installExecutors: () => {
           throw new Error("a node that boots from disk installs nothing");
         },

@@ -75,6 +75,9 @@ async function boot(
       return inventory;
     },
     executors: (ports) => ({ ...usual.executors(ports), ...wipe }),
+    openBucket: () => {
+      throw new Error("this test has no bucket");
+    },
     installExecutors: (carryOver) => {
       const all = createInstallExecutors(carryOver);
       const end = { ...all["install:partition"], check: async () => fail("tool", "the test ends after the wipe") };

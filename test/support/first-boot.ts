@@ -158,6 +158,9 @@ export function createFakeBootstrapServices(
       ...wireguardExecutors,
       ...k0sStepExecutors,
     }),
+    openBucket: () => {
+      throw new Error("this test has no bucket");
+    },
     installExecutors: () => {
       throw new Error("a node that boots from disk installs nothing");
     },

@@ -2,9 +2,9 @@
  * Implements `cctl restore`. It decrypts a backup locally, shows what will be lost, prompts, and follows the restore
  * until the workload runs.
  */
-import type { RestoreBody } from "../../../api/restore.ts";
+import type { RestoreAnswer, RestoreBody } from "../../../api/restore.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
-import { ok, type Result } from "../../../lib/core/result.ts";
+import { err, ok, type Result } from "../../../lib/core/result.ts";
 import { refuseIfStaleControllersReachable } from "../../../api/messages/stale-controllers.ts";
 import { printRestoredGrants } from "../../client/restored-grants.ts";
 import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
@@ -13,13 +13,21 @@ import { type NodeClient, createNodeClient } from "../../client/client.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
 import { readValidatedDocument } from "../../cli/document-file.ts";
 import { followOperation, listOperations, waitForNewBootstrap } from "../../client/follow.ts";
-import { printResponse, printResponseUnlessText } from "../../client/print-response.ts";
+import { printJsonOrYaml } from "../../client/print-response.ts";
 import { sendRecoveryKeyIfNeeded } from "../../client/recovery-key.ts";
 import { readClusterRecords } from "../../store/cluster-record.ts";
 import { isManagedMachine } from "../../store/managed-nodes.ts";
 import { CLUSTER_APPLY_NEXT_STEP, formatRejoinInstructions, formatRestorePlan } from "./output.ts";
 import { uploadBackup, verifyAndDecrypt } from "./upload.ts";
 import { parseWorkloadTimeout, waitForWorkload, WORKLOAD_TIMEOUT_FLAG } from "./wait.ts";
+import {
+  BACKUP_KEY_FLAG,
+  VOLUME_DATA_FLAG,
+  listVolumeRestoreLines,
+  readVolumeDataFlags,
+} from "../../client/volume-restore.ts";
+import { type VolumeDataSession, findRestoreToContinue, followVolumeData, planVolumeData } from "./volume-data.ts";
+import { restorePlannedVolume } from "./volume.ts";
 
 /** The time a slow machine may need from receiving its document to starting the first-boot operation. */
 const FIRST_BOOT_START_TIMEOUT_MS = 5 * 60_000;
@@ -31,7 +39,8 @@ export const restoreCommand: CctlCommand = {
   example: "cctl restore node1 node1.tar.age --dry-run",
   flags: [
     { name: "config", value: "FILE", help: "Use this document instead of the backup's (unconfigured machines only)" },
-    { name: "key", value: "FILE", help: "Decrypt with this age key file (default: your backup key)" },
+    BACKUP_KEY_FLAG,
+    VOLUME_DATA_FLAG,
     WORKLOAD_TIMEOUT_FLAG,
     { name: "dry-run", help: "Show what would be lost and which nodes must be powered off" },
   ],
@@ -45,7 +54,9 @@ async function restore(
   const [node = "", file = ""] = positionals;
   const timeoutMs = parseWorkloadTimeout(flags);
   if (!timeoutMs.ok) return timeoutMs;
-  const plaintext = await verifyAndDecrypt(context, file, flags.get("key"));
+  const volumeData = readVolumeDataFlags(flags);
+  if (!volumeData.ok) return volumeData;
+  const plaintext = await verifyAndDecrypt(context, file, volumeData.value.readKey);
   if (!plaintext.ok) return plaintext;
   const config = flags.get("config");
   const document = config === undefined ? undefined : await readValidatedDocument(context, config, "new node");
@@ -59,17 +70,43 @@ async function restore(
     sha256: sent.value,
     ...(document === undefined ? {} : { document: document.value.text }),
   };
-  const planned = await client.value.post("/v1/restore?dryRun=true", body);
-  if (!planned.ok) return fail(planned.error.code, `cannot restore ${file}`, { cause: planned.error });
-  const plan = planned.value.json;
+  const session = { context, client: client.value, node, volumeData: volumeData.value, timeoutMs: timeoutMs.value };
+  const earlier = await findRestoreToContinue(client.value, body);
+  if (earlier === undefined) return planAndRestore(session, file, body, flags.has("dry-run"));
+  context.io.err(`${client.value.label} already has this backup; the command continues that restore\n`);
+  if (context.output !== "text") printJsonOrYaml(context, earlier.answer);
+  return flags.has("dry-run") ? ok(cctlExitCodes.done) : followRestore(session, earlier.answer, earlier.operation);
+}
+
+interface RestoreSession extends VolumeDataSession {
+  /** The node as the operator named it. */
+  readonly node: string;
+  readonly timeoutMs: number | undefined;
+}
+
+/** A new machine has another fingerprint, so the backup's names are all that leads to the record. */
+async function isManagedByFile(context: CctlContext, { backup }: RestoreAnswer): Promise<boolean> {
+  const records = await readClusterRecords(context, backup.cluster);
+  return records.ok && records.value.some(({ record }) => isManagedMachine(record, backup.hostname));
+}
+
+async function planAndRestore(
+  session: RestoreSession,
+  file: string,
+  body: RestoreBody,
+  isDryRun: boolean,
+): Promise<Result<number, AppError>> {
+  const { context, client, node } = session;
+  const planned = await client.post("/v1/restore?dryRun=true", body);
+  const withData = planned.ok ? await planVolumeData(session, body, planned.value.json) : planned;
+  if (!withData.ok) return fail(withData.error.code, `cannot restore ${file}`, { cause: withData.error });
+  const { plan, volumeData, volumes } = withData.value;
   const isText = context.output === "text";
-  if (isText) context.io.out(formatRestorePlan(client.value.label, plan, context.clock.nowMs()));
-  // A new machine has another fingerprint, so the backup's names are all that leads to the record.
-  const records = await readClusterRecords(context, plan.backup.cluster);
-  const isFileManaged =
-    records.ok && records.value.some(({ record }) => isManagedMachine(record, plan.backup.hostname));
-  if (flags.has("dry-run")) {
-    printResponse(context, planned.value, () => formatRejoinInstructions(node, plan, isFileManaged));
+  const volumeLines = volumeData === undefined ? [] : listVolumeRestoreLines(volumeData, client.name);
+  if (isText) context.io.out(formatRestorePlan(client.label, plan, context.clock.nowMs(), volumeLines));
+  if (isDryRun) {
+    if (isText) context.io.out(formatRejoinInstructions(node, plan, await isManagedByFile(context, plan)));
+    else printJsonOrYaml(context, { ...plan, ...(volumeData && { volumeData }) });
     return ok(cctlExitCodes.done);
   }
   const noStaleControllers = refuseIfStaleControllersReachable(plan.former.filter(({ isAnswering }) => isAnswering));
@@ -80,25 +117,43 @@ async function restore(
   );
   if (!agreed.ok) return agreed;
 
-  const keySent = await sendRecoveryKeyIfNeeded(context, client.value, body.document);
+  const keySent = await sendRecoveryKeyIfNeeded(context, client, body.document);
   if (!keySent.ok) return keySent;
-  const before = await listOperations(client.value);
+  const before = await listOperations(client);
   if (!before.ok) return before;
-  const started = await client.value.post("/v1/restore", body);
+  // The volumes of claims that were deleted since the backup come first, so that their pods find them.
+  for (const item of plan.onto === "in-service" ? (volumeData?.items ?? []) : []) {
+    if (item.action !== "restore") continue;
+    const restored = await restorePlannedVolume(context, client, session.volumeData, item);
+    if (!restored.ok) return err({ ...restored.error, hint: "to restore only the cluster, add --volume-data none" });
+  }
+  const started = await client.post("/v1/restore", { ...body, ...(volumes && { volumes }) });
   if (!started.ok) return started;
-  printResponseUnlessText(context, started.value);
   const answer = started.value.json;
+  if (!isText) printJsonOrYaml(context, { ...answer, ...(volumeData && { volumeData }) });
   const knownIds = before.value.map(({ id }) => id);
   const id =
-    answer.operation === undefined
-      ? await waitForFirstBootOperation(context, client.value, knownIds)
-      : ok(answer.operation);
-  const followed = id.ok ? await followOperation(context, client.value, id.value) : id;
+    answer.operation === undefined ? await waitForFirstBootOperation(context, client, knownIds) : ok(answer.operation);
+  return id.ok ? followRestore(session, answer, id.value) : id;
+}
+
+/** `operation` is undefined if it has already succeeded. */
+async function followRestore(
+  session: RestoreSession,
+  answer: RestoreAnswer,
+  operation: string | undefined,
+): Promise<Result<number, AppError>> {
+  const { context, client, node } = session;
+  const follow = async () => (operation === undefined ? ok(undefined) : followOperation(context, client, operation));
+  const followed = await (answer.onto === "first-boot" && answer.volumeScope
+    ? followVolumeData(session, follow)
+    : follow());
   if (!followed.ok) return followed;
+  const [isText, isFileManaged] = [context.output === "text", await isManagedByFile(context, answer)];
   if (isText)
     context.io.out(`restored: the cluster is responding\n${formatRejoinInstructions(node, answer, isFileManaged)}`);
-  await printRestoredGrants(context, client.value);
-  const running = await waitForWorkload(context, client.value, answer, timeoutMs.value);
+  await printRestoredGrants(context, client);
+  const running = await waitForWorkload(context, client, answer, session.timeoutMs);
   // Workers that are missing may be just what the file has to bring back.
   if (isText && isFileManaged) context.io.out(CLUSTER_APPLY_NEXT_STEP);
   return running.ok ? ok(cctlExitCodes.done) : running;

@@ -7,7 +7,12 @@ import type { Survivor } from "./survey.ts";
 const formatAge = (ms: number): string =>
   ms < 0 ? "ahead of this machine's clock" : `${formatShortDuration(ms / 1000)} ago`;
 
-export function formatRestorePlan(label: string, plan: RestoreAnswer, nowMs: number): string {
+export function formatRestorePlan(
+  label: string,
+  plan: RestoreAnswer,
+  nowMs: number,
+  volumeLines: readonly string[],
+): string {
   const { backup, former } = plan;
   const origin = `${backup.hostname} created at ${backup.at}, ${formatAge(nowMs - Date.parse(backup.at))}`;
   const toShutDown = former.map(
@@ -19,6 +24,7 @@ export function formatRestorePlan(label: string, plan: RestoreAnswer, nowMs: num
     escapeControlChars(`  from the backup of cluster ${backup.cluster} that ${origin}`),
     ...formatPlanSection("lost", plan.lost),
     ...formatPlanSection("kept", plan.kept),
+    ...formatPlanSection("volume data", volumeLines),
     ...formatPlanSection("power off first", toShutDown),
     ...formatPlanSection(
       "warnings",

@@ -20,13 +20,13 @@ const CHUNK_BYTES = 1024 * 1024;
 export async function verifyAndDecrypt(
   context: CctlContext,
   file: string,
-  keyFile?: string,
+  readKey: (context: CctlContext) => ReturnType<typeof readBackupKey> = readBackupKey,
 ): Promise<Result<ByteStream, AppError>> {
   const { files } = context;
   const found = await files.stat(file);
   if (!found.ok) return found;
   if (found.value === null) return fail("ENOENT", `backup file not found: ${file}`);
-  const key = await readBackupKey(context, keyFile);
+  const key = await readKey(context);
   if (!key.ok) return key;
   if (found.value.kind !== "other") {
     const opened = await decryptAndValidateBackup({ name: file, chunks: files.readChunks(file) }, key.value);

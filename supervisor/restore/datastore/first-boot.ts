@@ -22,6 +22,10 @@ import {
   runK0sRestore,
   restoreRuntimeDirectory,
 } from "./swap.ts";
+import type { Document } from "../../../config/document.ts";
+import { readVolumeRestoreRecord } from "../../../state/volume-restore.ts";
+import { type FirstBootVolumeDependencies, createVolumeRestoreExecutor } from "../../volume-restore/first-boot.ts";
+import { rebindVolumes } from "../../volume-restore/rebind.ts";
 
 /**
  * Returns the path of the file in which the API tells bootstrap where the k0s archive is within the staged backup. The
@@ -56,7 +60,8 @@ export interface FirstBootRestoreDependencies extends DatastoreSwapDependencies 
 }
 
 export function createRestoreExecutors(
-  ports: FirstBootRestoreDependencies,
+  ports: FirstBootRestoreDependencies & FirstBootVolumeDependencies,
+  document: Document,
   warn: (message: string) => void,
 ): StepExecutorsByKind<RestoreStep> {
   const { host, paths, state } = ports;
@@ -92,11 +97,18 @@ export function createRestoreExecutors(
         return ok(undefined);
       },
     },
+    "restore:volumes": createVolumeRestoreExecutor(ports, document),
     "restore:tidy": {
       argv: () => [],
       check: async () => ok(isTidy ? "done" : "todo"),
       run: async ({ restored, hostname }) => {
         for (const warning of await deleteStaleControllerObjects(host, restored, hostname)) warn(warning);
+        const rebound = await rebindVolumes(ports, {
+          document,
+          hostname,
+          scope: readVolumeRestoreRecord(state.meta)?.scope,
+        });
+        if (!rebound.ok) return rebound;
         const handedOver = restored.firstBoot?.handedOver;
         if (handedOver !== undefined) state.handover.finish(handedOver);
         recordRestoreTime(state.meta, host.clock.nowMs());

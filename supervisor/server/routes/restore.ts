@@ -14,7 +14,7 @@ import { stageRestoreForFirstBoot } from "../../restore/before-first-boot.ts";
 import { startInServiceRestore } from "../../restore/in-service.ts";
 import { inspectAndPlanRestore } from "../../restore/inspect.ts";
 import { toRestoreResponse } from "../../restore/plan.ts";
-import { readRestoreProgress } from "../../restore/progress.ts";
+import { readFirstBootRestore, readRestoreProgress } from "../../restore/progress.ts";
 import { acceptFirstBootDocument } from "../accept-document.ts";
 import { bodyErrorResponse } from "../body.ts";
 import { requireController } from "../controller.ts";
@@ -26,6 +26,9 @@ import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
+import { VOLUMES_NOT_REQUESTED_WARNING } from "../../../api/messages/volume-restore.ts";
+import { prepareVolumeRestore } from "../../volume-restore/first-boot.ts";
+import { volumeKeysSchema } from "./volume-restore.ts";
 
 const MAX_CHUNK_BYTES = 8 * 1024 * 1024;
 
@@ -35,6 +38,9 @@ const restoreSchema = z.strictObject({
     description:
       "the document to use instead of the one in the backup, on a machine that is waiting for its first document",
   }),
+  volumes: volumeKeysSchema
+    .optional()
+    .meta({ description: "how a first boot restores the data of volumes; default: not at all" }),
 });
 type RestoreRequestBody = z.output<typeof restoreSchema>;
 
@@ -62,8 +68,11 @@ export const RESTORE_ROUTES: readonly Route[] = [
     path: "/v1/restore",
     role: "readonly",
     summary: "Get whether workloads are running again after the last restore, and what is still missing",
-    run: async ({ services }): Promise<RouteResult<"getRestore">> =>
-      jsonResponse(200, readRestoreProgress(services.state.meta)),
+    run: async ({ services, role }): Promise<RouteResult<"getRestore">> =>
+      jsonResponse(200, {
+        ...readRestoreProgress(services.state.meta),
+        ...(role === "admin" && readFirstBootRestore(services.state)),
+      }),
   },
   {
     id: "getQuorum",
@@ -140,7 +149,10 @@ async function handleRestore({
   if (!uploaded.ok) return toProblemResponse(uploaded.error);
   const planned = await inspectAndPlanRestore(ports, uploaded.value, body.document);
   if (!planned.ok) return toProblemResponse(planned.error);
-  const description = toRestoreResponse(planned.value);
+  const { volumeScope: scope } = planned.value;
+  const plan = toRestoreResponse(planned.value);
+  const isDataLeftOut = plan.onto === "first-boot" && scope !== undefined && body.volumes === undefined;
+  const description = isDataLeftOut ? { ...plan, warnings: [VOLUMES_NOT_REQUESTED_WARNING, ...plan.warnings] } : plan;
   if (description.onto === "first-boot") {
     const lockOut = refuseIfCallerLockedOut(
       planned.value.document,
@@ -160,7 +172,12 @@ async function handleRestore({
   note(`the backup of ${description.backup.hostname} from ${description.backup.at}`);
   const restoring: RestoreAnswer = { status: "restoring", ...description };
   if (description.onto === "first-boot") {
-    const staged = await stageRestoreForFirstBoot(ports, planned.value);
+    const { mode = "none", passwords = {} } = body.volumes ?? {};
+    const backup = { sha256: body.sha256, answer: restoring };
+    ports.state.meta.remove("volume-rebind");
+    if (scope === undefined) ports.state.meta.remove("volume-restore");
+    const prepared = scope && (await prepareVolumeRestore(ports, { scope, mode, backup }, passwords));
+    const staged = prepared?.ok === false ? prepared : await stageRestoreForFirstBoot(ports, planned.value);
     if (!staged.ok) return problem(503, formatError(staged.error), { reason: "not-written" });
     const { text, document } = planned.value;
     const saved = await acceptFirstBootDocument(services, { text, document, requester, origin: "apply" });

@@ -1,0 +1,25 @@
+import type { VolumeRestoreItem, VolumeSnapshot } from "../volume-restore.ts";
+
+/** A cctl that restores volumes replaces this warning with their plan. */
+export const VOLUMES_NOT_REQUESTED_WARNING =
+  "this cctl is too old to restore the data of volumes and named directories; use the cctl of the node's release";
+
+export const formatSnapshotId = ({ id }: Pick<VolumeSnapshot, "id">): string => id.slice(0, 8);
+
+/** Describes what happens to one volume. The words fit both a plan and its result. */
+export function formatVolumeRestoreItem({ name, action, snapshot }: VolumeRestoreItem): string {
+  const copy =
+    snapshot === undefined
+      ? "its newest copy, if it has one"
+      : `the copy of ${snapshot.at} (snapshot ${formatSnapshotId(snapshot)} of ${snapshot.node})`;
+  const effect = name.startsWith("/") ? "pods find no data there" : "its pods cannot start";
+  const outcomes: Readonly<Record<typeof action, string>> = {
+    restore: `restored from ${copy}`,
+    overwrite: `restored from ${copy}, REPLACING its current data`,
+    keep: "kept as it is, because its data is already on the machine",
+    "no-copy": `NO COPY was found, so ${effect}`,
+    empty: "created WITHOUT DATA",
+    skip: `not restored, so ${effect}`,
+  };
+  return `${name}: ${outcomes[action]}`;
+}

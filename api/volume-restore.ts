@@ -1,0 +1,112 @@
+/** API types for restoring the data of volumes and named directories. */
+
+/**
+ * `all` stops at a repository or a copy that cannot be read. `readable` skips it and takes the next older copy. `none`
+ * restores no data.
+ */
+export type VolumeDataMode = "all" | "readable" | "none";
+
+/** Describes the machine whose data another one takes over. */
+export interface VolumeRestoreScope {
+  /** The name under which the repositories are stored. */
+  readonly cluster: string;
+  readonly clusterId?: string | undefined;
+  /** The names of that machine and of its predecessors. */
+  readonly nodes: readonly string[];
+  /** The cluster's other Nodes, whose repositories are not opened. */
+  readonly otherNodes: readonly string[];
+  /** The directories of that machine's volumes. If absent, every volume that has a copy is restored. */
+  readonly volumes?: readonly string[] | undefined;
+}
+
+export interface LockedRepository {
+  readonly id: string;
+  /** An age file in base64, encrypted to `backup.recipients`. */
+  readonly encryptedPassword: string;
+}
+
+/** Passwords by repository ID. An empty string says that the operator's key does not decrypt that password. */
+export type RepositoryPasswords = Readonly<Record<string, string>>;
+
+export interface VolumeKeysBody {
+  readonly mode: VolumeDataMode;
+  readonly passwords: RepositoryPasswords;
+}
+
+export interface VolumeSnapshot {
+  /** restic's ID of the snapshot. */
+  readonly id: string;
+  readonly at: string;
+  /** NAMESPACE/CLAIM, or the path of a named directory. */
+  readonly name: string;
+  /** The directory that was copied. */
+  readonly path: string;
+  readonly node: string;
+  readonly repository: string;
+  readonly sizeBytes: number;
+  readonly consistency: "live" | "paused";
+  readonly clusterId?: string;
+}
+
+export interface VolumeRestoreItem {
+  /** NAMESPACE/CLAIM, or the path of a named directory. */
+  readonly name: string;
+  readonly path: string;
+  /** `keep`: the data is already on the machine. `skip`: the mode is `none`. */
+  readonly action: "restore" | "overwrite" | "keep" | "no-copy" | "skip" | "empty";
+  /** Absent for `restore` if the machine can read the destination only once it has set up its disks and network. */
+  readonly snapshot?: VolumeSnapshot;
+}
+
+export interface VolumeRestorePlan {
+  /** If this is not empty, there is no plan yet: repeat the request with the passwords of these repositories. */
+  readonly locked: readonly LockedRepository[];
+  readonly items: readonly VolumeRestoreItem[];
+  readonly warnings: readonly string[];
+}
+
+/** The request body of `POST /v1/volume-restore/prepare`. */
+export interface PrepareVolumeRestoreBody extends VolumeKeysBody {
+  readonly scope: VolumeRestoreScope;
+}
+
+/** The request body of `POST /v1/volume-restore/plan`. */
+export interface PlanVolumeRestoreBody extends PrepareVolumeRestoreBody {
+  /** The document and the secrets that a machine will get for its first boot. */
+  readonly document?: string;
+  readonly secrets?: Readonly<Record<string, string>>;
+  /** The SHA-256 of an uploaded backup, which then supplies the secrets and the default document. */
+  readonly backup?: string;
+}
+
+export interface VolumeSnapshotsBody {
+  readonly passwords: RepositoryPasswords;
+}
+
+export interface VolumeSnapshotsAnswer extends Omit<VolumeRestorePlan, "items"> {
+  /** The good copies that this node and its predecessors have made, newest first. */
+  readonly snapshots: readonly VolumeSnapshot[];
+}
+
+/** The request body of `POST /v1/volume-restore`. */
+export interface RestoreVolumeBody extends VolumeSnapshotsBody {
+  /** NAMESPACE/CLAIM, or the path of a volume or a named directory. */
+  readonly target: string;
+  readonly snapshot?: string | undefined;
+  readonly overwrite?: boolean | undefined;
+  readonly empty?: boolean | undefined;
+}
+
+export interface RestoreVolumeAnswer extends VolumeRestorePlan {
+  readonly operation?: string;
+}
+
+/** The state of the restore that is part of a first boot. `locked` lists the passwords that the node waits for. */
+export interface VolumeRestoreStatus extends VolumeRestorePlan {
+  readonly state: "none" | "pending" | "finished";
+}
+
+export interface ClusterVolumesAnswer {
+  /** The volumes of the default StorageClass that a claim is bound to. */
+  readonly volumes: readonly { readonly path: string; readonly node: string }[];
+}

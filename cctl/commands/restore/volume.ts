@@ -1,0 +1,132 @@
+/** Implements `cctl volume snapshots` and `cctl volume restore`. */
+import { formatSnapshotId, formatVolumeRestoreItem } from "../../../api/messages/volume-restore.ts";
+import type { VolumeRestoreItem } from "../../../api/volume-restore.ts";
+import { type AppError, fail } from "../../../lib/core/app-error.ts";
+import type { ParsedArguments } from "../../../lib/core/arguments.ts";
+import { type Result, ok } from "../../../lib/core/result.ts";
+import { formatSize } from "../../../lib/core/size.ts";
+import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/context.ts";
+import { type NodeClient, createNodeClient } from "../../client/client.ts";
+import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
+import { followOperation } from "../../client/follow.ts";
+import { printJsonOrYaml, printResponseUnlessText } from "../../client/print-response.ts";
+import {
+  BACKUP_KEY_FLAG,
+  type VolumeDataOptions,
+  listVolumeRestoreLines,
+  readVolumeDataFlags,
+  sendWithPasswords,
+} from "../../client/volume-restore.ts";
+import { formatPlanSection } from "../../output/plan-section.ts";
+import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
+
+export const volumeRestoreCommands: readonly CctlCommand[] = [
+  {
+    words: ["volume", "snapshots"],
+    operands: "ADDR [CLAIM]",
+    summary: "List the copies of a node's volumes and named directories",
+    example: "cctl volume snapshots node1 shop/data",
+    flags: [BACKUP_KEY_FLAG],
+    run: listSnapshots,
+  },
+  {
+    words: ["volume", "restore"],
+    operands: "ADDR CLAIM",
+    summary: "Restore one claim (NAMESPACE/NAME) or named directory from a copy",
+    example: "cctl volume restore node1 shop/data --dry-run",
+    flags: [
+      { name: "snapshot", value: "ID", help: "Restore this snapshot (default: the newest)" },
+      { name: "empty", help: "Create a missing volume without data, so that its pods can start" },
+      BACKUP_KEY_FLAG,
+      { name: "dry-run", help: "Show which copy would be restored" },
+    ],
+    run: restoreVolume,
+  },
+];
+
+function parseTarget(text: string): Result<string, AppError> {
+  if (/^(?:\/.+|[^/]+\/[^/]+)$/.test(text)) return ok(text.replace(/\/+$/, ""));
+  return fail("usage", `expected NAMESPACE/CLAIM or an absolute path, got ${JSON.stringify(text)}`);
+}
+
+async function listSnapshots(
+  context: CctlContext,
+  { positionals: [node = "", claim], flags }: ParsedArguments,
+): Promise<Result<number, AppError>> {
+  const [options, target] = [readVolumeDataFlags(flags), claim === undefined ? ok(undefined) : parseTarget(claim)];
+  if (!options.ok) return options;
+  if (!target.ok) return target;
+  const client = await createNodeClient(context, node);
+  if (!client.ok) return client;
+  const listed = await sendWithPasswords(context, options.value, (passwords) =>
+    client.value.post("/v1/volume-restore/snapshots", { passwords }),
+  );
+  if (!listed.ok) return listed;
+  const { warnings, snapshots: all } = listed.value.json;
+  const snapshots = all.filter(({ name, path }) => [undefined, name, path].includes(target.value));
+  for (const warning of warnings) context.io.err(`cctl: warning: ${escapeControlChars(warning)}\n`);
+  const rows = snapshots.map((each) => [
+    formatSnapshotId(each),
+    each.at,
+    each.name,
+    formatSize(each.sizeBytes),
+    each.consistency,
+    each.node,
+  ]);
+  if (context.output !== "text") printJsonOrYaml(context, { snapshots, warnings });
+  else if (rows.length === 0) context.io.out("no copies found\n");
+  else context.io.out(formatAlignedTable(["SNAPSHOT", "TIME", "NAME", "SIZE", "CONSISTENCY", "NODE"], rows));
+  return ok(cctlExitCodes.done);
+}
+
+async function restoreVolume(
+  context: CctlContext,
+  { positionals: [node = "", claim = ""], flags }: ParsedArguments,
+): Promise<Result<number, AppError>> {
+  const [options, target, snapshot] = [readVolumeDataFlags(flags), parseTarget(claim), flags.get("snapshot")];
+  if (!options.ok) return options;
+  if (!target.ok) return target;
+  if (snapshot !== undefined && flags.has("empty")) return fail("usage", "pass either --snapshot or --empty");
+  if (snapshot !== undefined && !/^[0-9a-f]{4,64}$/.test(snapshot))
+    return fail("usage", `--snapshot expects an ID from \`cctl volume snapshots\`, got ${JSON.stringify(snapshot)}`);
+  const client = await createNodeClient(context, node);
+  if (!client.ok) return client;
+  const body = { target: target.value, snapshot, empty: flags.has("empty") };
+  const planned = await sendWithPasswords(context, options.value, (passwords) =>
+    client.value.post("/v1/volume-restore?dryRun=true", { ...body, passwords }),
+  );
+  if (!planned.ok) return planned;
+  const [item] = planned.value.json.items;
+  if (item === undefined) return fail("protocol", `${client.value.label} sent an empty plan`);
+  const lines = formatPlanSection("volume data", listVolumeRestoreLines(planned.value.json, client.value.name));
+  if (context.output === "text") context.io.out([`plan for ${client.value.label}`, ...lines, ""].join("\n"));
+  if (!flags.has("dry-run")) {
+    const question =
+      item.action === "empty"
+        ? `Start ${item.name} without its data`
+        : `Delete the current data of ${item.name} and restore the copy`;
+    const agreed = item.action === "restore" ? ok(undefined) : await requireUserConfirmation(context, question);
+    const restored = agreed.ok ? await restorePlannedVolume(context, client.value, options.value, item) : agreed;
+    if (!restored.ok) return restored;
+  }
+  printResponseUnlessText(context, planned.value);
+  return ok(cctlExitCodes.done);
+}
+
+/** Restores exactly what the operator has seen, even if a newer copy has been made since. */
+export async function restorePlannedVolume(
+  context: CctlContext,
+  client: NodeClient,
+  options: VolumeDataOptions,
+  item: VolumeRestoreItem,
+): Promise<Result<unknown, AppError>> {
+  const { path, snapshot, action } = item;
+  const body = { target: path, snapshot: snapshot?.id, overwrite: action === "overwrite", empty: action === "empty" };
+  const started = await sendWithPasswords(context, options, (passwords) =>
+    client.post("/v1/volume-restore", { ...body, passwords }),
+  );
+  const followed = started.ok ? await followOperation(context, client, started.value.json.operation ?? "") : started;
+  if (followed.ok && context.output === "text")
+    context.io.out(`${escapeControlChars(formatVolumeRestoreItem(item))}\n`);
+  return followed;
+}

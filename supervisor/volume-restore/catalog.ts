@@ -1,0 +1,103 @@
+/** Opens the repositories that a restore may take data from, and lists their good copies. Nothing here writes to them. */
+import { dirname } from "node:path";
+import { formatSnapshotId } from "../../api/messages/volume-restore.ts";
+import type { LockedRepository, RepositoryPasswords, VolumeSnapshot } from "../../api/volume-restore.ts";
+import type { Document } from "../../config/document.ts";
+import { formatClaimName, parseVolumeDirectory } from "../../k0s/volumes/model.ts";
+import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { Secret } from "../../lib/core/secret.ts";
+import { formatSize } from "../../lib/core/size.ts";
+import { restoreSnapshot } from "../../restic/calls.ts";
+import type { GoodCopy, RepositoryDependencies } from "../volume-backup/model.ts";
+import {
+  type StoredRepository,
+  listGoodCopies,
+  listRepositories,
+  openRepository,
+} from "../volume-backup/repositories.ts";
+import type { Download } from "./put-in-place.ts";
+
+export interface CopyAccess {
+  readonly document: Document;
+  /** The cluster name under which the repositories are stored. */
+  readonly cluster: string;
+  readonly passwords: RepositoryPasswords;
+}
+
+export interface Catalog {
+  /** The repositories whose passwords are missing. Nothing is opened until this is empty. */
+  readonly locked: readonly LockedRepository[];
+  /** Newest first. */
+  readonly snapshots: readonly VolumeSnapshot[];
+  readonly unreadable: readonly { readonly node: string; readonly error: AppError }[];
+}
+
+export const EMPTY_CATALOG: Catalog = { locked: [], snapshots: [], unreadable: [] };
+
+const toSourceDocument = ({ document, cluster }: CopyAccess): Document => ({
+  ...document,
+  cluster: { ...document.cluster, name: cluster },
+});
+
+function open(ports: RepositoryDependencies, access: CopyAccess, name: string): ReturnType<typeof openRepository> {
+  const password = access.passwords[name];
+  if (password)
+    return openRepository(ports, toSourceDocument(access), name, new Secret("repository password", password));
+  const hint = "pass the private key of one of backup.recipients with --key FILE";
+  return Promise.resolve(fail("wrong-key", "your backup key does not decrypt its password", { hint }));
+}
+
+export async function readCatalog(
+  ports: RepositoryDependencies,
+  access: CopyAccess,
+  includesNode: (node: string) => boolean,
+): Promise<Result<Catalog, AppError>> {
+  const listed = await listRepositories(ports, toSourceDocument(access));
+  if (!listed.ok) return fail("volume-restore", "failed to read the backup destination", { cause: listed.error });
+  const repositories = listed.value.filter(({ node }) => includesNode(node.toLowerCase()));
+  const locked = repositories
+    .filter(({ name }) => !Object.hasOwn(access.passwords, name))
+    .map(({ name, encryptedPassword }) => ({ id: name, encryptedPassword: encryptedPassword.toBase64() }));
+  if (locked.length > 0) return ok({ ...EMPTY_CATALOG, locked });
+  const snapshots: VolumeSnapshot[] = [];
+  const unreadable: Catalog["unreadable"][number][] = [];
+  for (const stored of repositories) {
+    const repository = await open(ports, access, stored.name);
+    const copies = repository.ok ? await listGoodCopies(ports.host, repository.value) : repository;
+    if (copies.ok) snapshots.push(...copies.value.flatMap((copy) => toSnapshot(stored, copy) ?? []));
+    else {
+      const error = appError("volume-restore", `failed to read repository ${stored.name}`, { cause: copies.error });
+      unreadable.push({ node: stored.node.toLowerCase(), error });
+    }
+  }
+  return ok({ locked, snapshots: snapshots.sort((a, b) => b.at.localeCompare(a.at)), unreadable });
+}
+
+function toSnapshot(stored: StoredRepository, copy: GoodCopy): VolumeSnapshot | undefined {
+  const { id, at, path, source, sizeBytes, consistency, clusterId } = copy;
+  const volume = parseVolumeDirectory(source.name);
+  const name = source.kind === "directory" ? source.name : volume && formatClaimName(volume);
+  if (name === undefined) return undefined;
+  const origin = { node: stored.node.toLowerCase(), repository: stored.name, ...(clusterId && { clusterId }) };
+  return { id, at, name, path, sizeBytes, consistency, ...origin };
+}
+
+export function createDownload(ports: RepositoryDependencies, access: CopyAccess, snapshot: VolumeSnapshot): Download {
+  return async (directory) => {
+    // The datastore and other volumes may share the filesystem, so it is not filled just to find out.
+    const free = await ports.host.large.freeBytes(dirname(directory));
+    if (!free.ok) return free;
+    if (free.value < snapshot.sizeBytes) {
+      const [needed, left] = [snapshot.sizeBytes, free.value].map(formatSize);
+      return fail("no-room", `not enough space: the copy needs ${needed}, and ${left} is free`, {
+        hint: "free some space or use a larger disk, then run the same command again",
+      });
+    }
+    const repository = await open(ports, access, snapshot.repository);
+    return repository.ok ? restoreSnapshot(ports.host, repository.value, snapshot, directory) : repository;
+  };
+}
+
+export const restoreError = (name: string, snapshot: VolumeSnapshot, cause: AppError): AppError =>
+  appError("volume-restore", `failed to restore ${name} from snapshot ${formatSnapshotId(snapshot)}`, { cause });
