@@ -6,6 +6,8 @@ import type { Document } from "../../config/document.ts";
 import { listDocumentMountPoints } from "../../config/mount-points.ts";
 
 export const VOLUMES_STORAGE_CLASS = "corium-local";
+/** This differs from upstream's name, so that a cluster can also run its own local-path-provisioner. */
+export const VOLUMES_PROVISIONER = "corium/local-path";
 
 export interface LocalVolume {
   /** The name of the PersistentVolume. */
