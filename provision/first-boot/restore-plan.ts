@@ -6,6 +6,7 @@ import type { Document } from "../../config/document.ts";
 import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { joinsExistingCluster } from "../../k0s/argv.ts";
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
+import { listManifestStacks } from "../../k0s/volumes/render.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type { RestoreRecord } from "../../state/restored.ts";
@@ -61,7 +62,7 @@ export function withBackupRestoreSteps<S>(
   restored?: RestoreRecord,
 ): readonly (S | RestoreStep)[] {
   if (restored === undefined) return k0sSteps;
-  const stacks = document.manifests
+  const stacks = listManifestStacks(document)
     .map(({ name }) => name)
     .filter((name) => name !== restored.firstBoot?.handedOver?.stack);
   return [

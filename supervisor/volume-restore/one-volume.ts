@@ -1,10 +1,8 @@
 /** Lists the snapshots of a node in service, and plans the restore of one volume or named directory. */
 import type { RestoreVolumeBody, VolumeRestorePlan, VolumeSnapshot } from "../../api/volume-restore.ts";
 import type { Document } from "../../config/document.ts";
-import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { listLocalVolumes } from "../../k0s/volumes/list.ts";
 import { volumesDirectory } from "../../k0s/volumes/model.ts";
-import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
@@ -23,6 +21,8 @@ import {
 } from "./select.ts";
 
 type Ports = RepositoryDependencies & { readonly state: Pick<NodeStateStore, "meta" | "baseline"> };
+
+type OneVolumeRequest = RestoreVolumeBody & { readonly clusterId: string | undefined };
 
 const LIST_HINT = "list the copies with `cctl volume snapshots NODE`";
 
@@ -81,12 +81,11 @@ async function findTarget(ports: Ports, document: Document, wanted: string): Pro
   );
 }
 
-async function chooseSnapshot(
-  { files }: Host,
+function chooseSnapshot(
   { snapshots, unreadable: [unreadable] }: Catalog,
   { name }: RestoreTarget,
-  id: string | undefined,
-): Promise<Result<VolumeSnapshot, AppError>> {
+  { snapshot: id, clusterId }: OneVolumeRequest,
+): Result<VolumeSnapshot, AppError> {
   const copies = snapshots.filter((each) => each.name === name);
   const [chosen, other] = id === undefined ? [] : copies.filter((each) => each.id.startsWith(id));
   if (other !== undefined) return fail("no-backup", `several snapshots start with ${id}`, { hint: LIST_HINT });
@@ -94,17 +93,18 @@ async function chooseSnapshot(
   if (unreadable !== undefined)
     return err({ ...unreadable.error, hint: `to use another repository, ${LIST_HINT} and pass --snapshot ID` });
   if (id !== undefined) return fail("no-backup", `${name} has no snapshot ${id}`, { hint: LIST_HINT });
-  const ca = await files.readText(`${K0S_DATA_DIR}/pki/ca.crt`);
-  if (!ca.ok)
-    return fail("other-cluster", "failed to read this cluster's ID", { cause: ca.error, hint: "pass --snapshot ID" });
-  const newest = copies.find((each) => isOfCluster(each, computeClusterId(ca.value)));
+  if (clusterId === undefined)
+    return fail("other-cluster", "cannot tell which copies are of this cluster", {
+      hint: `${LIST_HINT} and pass --snapshot ID`,
+    });
+  const newest = copies.find((each) => isOfCluster(each, clusterId));
   return newest ? ok(newest) : fail("no-backup", `this cluster has no copy of ${name}`, { hint: LIST_HINT });
 }
 
 export async function planOneVolume(
   ports: Ports,
   document: Document,
-  body: RestoreVolumeBody,
+  body: OneVolumeRequest,
 ): Promise<Result<VolumeRestorePlan, AppError>> {
   const found = await findTarget(ports, document, body.target);
   if (!found.ok) return found;
@@ -122,7 +122,7 @@ export async function planOneVolume(
   if (!catalog.ok) return catalog;
   const { locked } = catalog.value;
   if (locked.length > 0) return ok({ locked, items: [], warnings: [] });
-  const snapshot = await chooseSnapshot(ports.host, catalog.value, target, body.snapshot);
+  const snapshot = chooseSnapshot(catalog.value, target, body);
   if (!snapshot.ok) return snapshot;
   return ok({
     locked,

@@ -13,6 +13,7 @@ import type { Host } from "../../../lib/core/ports.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import { readVolumeRestoreRecord } from "../../../state/volume-restore.ts";
 import { openUploadedBackup } from "../../restore/inspect.ts";
+import { readIdentityStatus } from "../../status/identity.ts";
 import { addRepositoryPasswords, prepareVolumeRestore } from "../../volume-restore/first-boot.ts";
 import { planOneVolume, readOwnCatalog } from "../../volume-restore/one-volume.ts";
 import { startVolumeRestore } from "../../volume-restore/operation.ts";
@@ -215,7 +216,10 @@ async function handleRestore({
   note,
 }: RouteContext<z.output<typeof restoreSchema>>): Promise<RouteResult<"restoreVolume">> {
   const node = requireNode(services, readRunningDocument(services));
-  const plan = node.ok ? await planOneVolume(node.value.ports, node.value.document, body) : node;
+  if (!node.ok) return refuse(node.error);
+  const { ports, document } = node.value;
+  const { clusterID: clusterId } = await readIdentityStatus(ports.host, document.role);
+  const plan = await planOneVolume(ports, document, { ...body, clusterId });
   if (!plan.ok) return refuse(plan.error);
   const [item] = plan.value.items;
   if (isDryRun || item === undefined) return jsonResponse(200, plan.value);

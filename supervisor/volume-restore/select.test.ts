@@ -1,0 +1,23 @@
+import { expect, test } from "bun:test";
+import type { BackupManifest } from "../../lib/archive/model.ts";
+import { SAMPLE_BACKUP_FACTS } from "../../test/support/sample-backup.ts";
+import { selectRestoreScope } from "./select.ts";
+
+const MANIFEST: BackupManifest = {
+  ...SAMPLE_BACKUP_FACTS,
+  format: 1,
+  digests: {},
+  hostname: "N1",
+  nodes: ["n1", "n2"],
+  predecessors: ["n0", "n2"],
+  volumes: ["n1", "n2"].map((node) => ({ node, path: `/of-${node}` })),
+};
+
+test.each([
+  ["a machine with a new name succeeds the backup's", "n3", undefined, ["n3", "n1", "n0"], ["/of-n1"]],
+  ["a machine with another member's name gets that member's volumes", "n2", undefined, ["n2"], ["/of-n2"]],
+  ["a controller that joined later takes nobody's volumes", "n3", [], ["n3"], []],
+  ["a successor in service keeps its predecessor's volumes", "n3", ["n1"], ["n3", "n1", "n0"], ["/of-n1"]],
+])("%s", (_, hostname, predecessors, nodes, volumes) => {
+  expect(selectRestoreScope(MANIFEST, hostname, predecessors)).toMatchObject({ nodes, volumes });
+});
