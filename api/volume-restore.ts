@@ -15,6 +15,8 @@ export interface VolumeRestoreScope {
   readonly nodes: readonly string[];
   /** The cluster's other Nodes, whose repositories are not opened. */
   readonly otherNodes: readonly string[];
+  /** True if no node can join the cluster, so that all of its repositories are of generations of one machine. */
+  readonly isSingle?: boolean | undefined;
   /** The directories of that machine's volumes. If absent, every volume that has a copy is restored. */
   readonly volumes?: readonly string[] | undefined;
 }

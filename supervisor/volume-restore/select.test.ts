@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { BackupManifest } from "../../lib/archive/model.ts";
 import { SAMPLE_BACKUP_FACTS } from "../../test/support/sample-backup.ts";
-import { selectRestoreScope } from "./select.ts";
+import { listGenerations, selectRestoreScope } from "./select.ts";
 
 const MANIFEST: BackupManifest = {
   ...SAMPLE_BACKUP_FACTS,
@@ -20,4 +20,14 @@ test.each([
   ["a successor in service keeps its predecessor's volumes", "n3", ["n1"], ["n3", "n1", "n0"], ["/of-n1"]],
 ])("%s", (_, hostname, predecessors, nodes, volumes) => {
   expect(selectRestoreScope(MANIFEST, hostname, predecessors)).toMatchObject({ nodes, volumes });
+});
+
+test("a machine that copied only a named directory is a predecessor only in a single-node cluster", () => {
+  const copy = { id: "1", at: "", name: "/srv/a", path: "/srv/a", repository: "", sizeBytes: 1, clusterId: "1" };
+  const list = (role: BackupManifest["role"]): readonly string[] =>
+    listGenerations(selectRestoreScope({ ...MANIFEST, role }, "n3", undefined), [
+      { ...copy, node: "n9", consistency: "live" },
+    ]);
+  expect(list("single")).toContain("n9");
+  expect(list("controller+worker")).not.toContain("n9");
 });

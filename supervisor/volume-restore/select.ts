@@ -52,7 +52,9 @@ export function selectRestoreScope(
 /** A volume's name is unique, so a node that has copied one of the machine's volumes was also that machine once. */
 export function listGenerations(scope: VolumeRestoreScope, snapshots: readonly VolumeSnapshot[]): readonly string[] {
   const names = new Set(listVolumePaths(scope, snapshots).map((path) => basename(path)));
-  const holders = snapshots.flatMap(({ node, path }) => (names.has(basename(path)) ? node : []));
+  const holders = snapshots.flatMap(({ node, path, clusterId }) =>
+    names.has(basename(path)) || (scope.isSingle === true && clusterId !== undefined) ? node : [],
+  );
   return [...new Set([...scope.nodes, ...holders])];
 }
 

@@ -80,6 +80,13 @@ async function planFromCatalog(
   }
   const unused = new Set(snapshots.flatMap(({ name }) => (items.some((item) => item.name === name) ? [] : name)));
   const warnings = unreadable.map(({ error }) => `newer copies may be missing: ${summarize(error)}`);
+  for (const item of items.filter(({ action }) => action !== "keep")) {
+    const newest = ofCluster.find((each) => isSnapshotOf(item, each));
+    if (newest !== undefined && newest !== item.snapshot)
+      warnings.push(
+        `${newest.node} copied ${item.name} at ${newest.at}, but is not known to be a predecessor of this machine`,
+      );
+  }
   if (unused.size > 0)
     warnings.push(`not restored, because the cluster or the document does not have them: ${[...unused].join(", ")}`);
   return ok({ locked, items, warnings, snapshots });

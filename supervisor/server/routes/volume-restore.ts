@@ -46,6 +46,7 @@ const prepareSchema = volumeKeysSchema.extend({
       clusterId: z.string().optional(),
       nodes: z.array(z.string()),
       otherNodes: z.array(z.string()),
+      isSingle: z.boolean().optional(),
       volumes: z.array(z.string()).optional(),
     })
     .meta({ description: "the machine whose data this one takes over" }),
