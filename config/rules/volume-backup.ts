@@ -1,4 +1,4 @@
-import { RESERVED_STATE_DIR_ENTRIES } from "../../lib/core/paths.ts";
+import { isAtOrBelow, RESERVED_STATE_DIR_ENTRIES } from "../../lib/core/paths.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { volumeBackupValidationMessages as messages } from "../messages/volume-backup.ts";
 import { DEFAULT_VOLUMES_PATH } from "../schema/volumes.ts";
@@ -19,13 +19,12 @@ const SYSTEM_DIRECTORIES: readonly string[] = [
   ...RESERVED_STATE_DIR_ENTRIES.map((name) => `${STATE_DIRECTORY}/${name}`),
 ];
 
-const isWithin = (path: string, directory: string): boolean => `${path}/`.startsWith(`${directory}/`);
-const overlaps = (a: string, b: string): boolean => isWithin(a, b) || isWithin(b, a);
+const overlaps = (a: string, b: string): boolean => isAtOrBelow(a, b) || isAtOrBelow(b, a);
 
 function findPathProblem({ draft }: ValidationRuleContext, path: string): ValidationProblem | undefined {
   // A data disk may be mounted below the state directory.
   const isOnOwnDisk = [...(draft.disks ?? []), ...(draft.raid ?? []), ...(draft.luks ?? [])].some(
-    (entry) => entry?.mountPoint?.startsWith(`${STATE_DIRECTORY}/`) === true && isWithin(path, entry.mountPoint),
+    (entry) => entry?.mountPoint?.startsWith(`${STATE_DIRECTORY}/`) === true && isAtOrBelow(path, entry.mountPoint),
   );
   const reserved = SYSTEM_DIRECTORIES.find(
     (each) => overlaps(path, each) && !(isOnOwnDisk && each === STATE_DIRECTORY),

@@ -167,3 +167,6 @@ export const isPersistentPath = (kept: readonly string[], path: string): boolean
 
 /** The file with the node's TLS key and certificate. */
 export const serverIdentityPath = ({ apiDir }: Pick<NodePaths, "apiDir">): string => `${apiDir}/server.pem`;
+
+/** Compares two normalized absolute paths. `directory` must not be the root. */
+export const isAtOrBelow = (path: string, directory: string): boolean => `${path}/`.startsWith(`${directory}/`);

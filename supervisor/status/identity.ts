@@ -1,8 +1,7 @@
 /** Reads the facts by which a client tells this machine and its cluster from others that have the same names. */
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { Role } from "../../config/document.ts";
-import { parseKubeconfigCredentials } from "../../k0s/membership/parse.ts";
-import { K0S_DATA_DIR, KUBELET_KUBECONFIG_PATH } from "../../k0s/paths.ts";
+import { readClusterCa } from "../node/cluster-ca.ts";
 import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { awaitStatusPart } from "./status-timeout.ts";
@@ -25,17 +24,6 @@ export async function readIdentityStatus(
     ...(systemUUID !== "" && { systemUUID }),
     ...(authority && { clusterID: computeClusterId(authority) }),
   };
-}
-
-/** A worker has the cluster's CA only in the kubelet's kubeconfig. */
-async function readClusterCa({ files }: Host, role: Role): Promise<string | undefined> {
-  const read = async (path: string): Promise<string | undefined> => {
-    const text = await files.readText(path, { maxBytes: 65_536 });
-    return text.ok ? text.value : undefined;
-  };
-  if (role !== "worker") return read(`${K0S_DATA_DIR}/pki/ca.crt`);
-  const source = parseKubeconfigCredentials((await read(KUBELET_KUBECONFIG_PATH)) ?? "")?.authority;
-  return source && ("text" in source ? source.text : read(source.path));
 }
 
 export async function readMacAddresses({ files }: Host): Promise<readonly string[]> {

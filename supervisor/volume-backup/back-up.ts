@@ -1,6 +1,5 @@
 /** Backs up all of a node's volumes and named directories, records their copies, and deletes the expired ones. */
-import type { BackedUpVolume } from "../../api/volume-backup.ts";
-import { K0S_DATA_DIR } from "../../k0s/paths.ts";
+import type { BackedUpVolume, VolumeCopy } from "../../api/volume-backup.ts";
 import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import { type AppError, appError, fail, formatErrorOnOneLine, hasErrorCode } from "../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
@@ -8,12 +7,13 @@ import { formatSize } from "../../lib/core/size.ts";
 import { forgetSnapshots, listSnapshots, pruneWithoutRepacking } from "../../restic/calls.ts";
 import type { ResticSnapshot } from "../../restic/model.ts";
 import { computeMarginBytes } from "../backup/check-space.ts";
+import { readClusterCa } from "../node/cluster-ca.ts";
 import { type CopyOutcome, copySource } from "./copy-source.ts";
 import { runGuarded } from "./guard.ts";
 import { repositoryDirectoryName, selectGoodCopies, sourceTag, type VolumeTask } from "./model.ts";
 import { type OwnRepository, prepareOwnRepository, removeStaleLocks } from "./own-repository.ts";
 import { readVolumeBackupRecord, updateVolumeBackupRecord } from "./records.ts";
-import { selectExpiredSnapshots, sortRunFirst } from "./retention.ts";
+import { selectEarlierEmptySnapshots, selectExpiredSnapshots, sortRunFirst } from "./retention.ts";
 import { type BackupSource, checkSourcePath, listBackupSources } from "./sources.ts";
 
 /** A container that starts during a pause spoils the copy, which is likely soon after a boot or a rollout. */
@@ -65,8 +65,8 @@ async function copyAll(
   sources: readonly BackupSource[],
 ): Promise<Result<readonly Attempt[], AppError>> {
   const { host } = task;
-  const authority = await host.files.readText(`${K0S_DATA_DIR}/pki/ca.crt`);
-  const tags = [runTagOf(task), ...(authority.ok ? [`cluster=${computeClusterId(authority.value)}`] : [])];
+  const authority = await readClusterCa(host, task.document.role);
+  const tags = [runTagOf(task), ...(authority ? [`cluster=${computeClusterId(authority)}`] : [])];
   const attempts: Attempt[] = [];
   for (const source of sources) {
     let result = await copyOne(task, own, source, tags);
@@ -93,10 +93,12 @@ async function copyOne(
   const { host, document, settings } = task;
   const unlocked = await removeStaleLocks(host, own);
   if (!unlocked.ok) return unlocked;
-  const parent = settings.consistency === "paused" ? await findPausedParent(task, own, path) : ok(undefined);
+  const good = readVolumeBackupRecord(task.state, task.location).volumes?.find((each) => each.path === path)?.good;
+  const parent = settings.consistency === "paused" ? await findPausedParent(own, good) : ok(undefined);
   if (!parent.ok) return parent;
   const request = {
     parent: parent.value,
+    recordsEmpty: good === undefined,
     source,
     path,
     tags,
@@ -114,11 +116,9 @@ async function copyOne(
 
 /** Any snapshot but a good paused one may hold a file that then changed through mmap without getting new times. */
 async function findPausedParent(
-  { state, location }: VolumeTask,
   own: OwnRepository,
-  path: string,
+  good: VolumeCopy | undefined,
 ): Promise<Result<string | null, AppError>> {
-  const good = readVolumeBackupRecord(state, location).volumes?.find((volume) => volume.path === path)?.good;
   if (good?.consistency !== "paused") return ok(null);
   const files = await own.destination.list(`${repositoryDirectoryName(own.name)}/snapshots/${good.snapshot}`);
   return files.ok ? ok(files.value.length > 0 ? good.snapshot : null) : files;
@@ -162,11 +162,11 @@ async function deleteExpired(
   const errors = attempts.flatMap(({ result }) => (result.ok ? [] : [result.error.code]));
   if (errors.includes("damaged")) return ok(undefined);
   const policy = { keep: task.settings.keep, runTag: runTagOf(task) };
-  const expired = attempts
-    .filter(({ result }) =>
-      result.ok ? !result.value.isEmpty : !hasErrorCode(result.error, "backup-folder", "not-mounted"),
-    )
-    .flatMap(({ source }) => selectExpiredSnapshots(snapshots, source, policy));
+  const expired = attempts.flatMap(({ source, result }) => {
+    if (result.ok && result.value.isEmpty) return selectEarlierEmptySnapshots(snapshots, source, policy.runTag);
+    const isGone = !result.ok && hasErrorCode(result.error, "backup-folder", "not-mounted");
+    return isGone ? [] : selectExpiredSnapshots(snapshots, source, policy);
+  });
   const unlocked = await removeStaleLocks(task.host, own);
   if (!unlocked.ok) return unlocked;
   const isFull = errors.includes("backup-room");

@@ -6,7 +6,7 @@ import type { Host } from "../../lib/core/ports.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { createSnapshot, tagSnapshot } from "../../restic/calls.ts";
 import type { ResticBackupRequest, ResticBackupSummary, ResticRepository } from "../../restic/model.ts";
-import { type CopyConsistency, type CopySource, goodCopyTags, sourceTag } from "./model.ts";
+import { type CopyConsistency, type CopySource, EMPTY_TAG, goodCopyTags, sourceTag } from "./model.ts";
 import { hasFiles } from "./sources.ts";
 
 export interface CopyRequest extends Pick<ResticBackupRequest, "path" | "hostname" | "parent"> {
@@ -14,6 +14,8 @@ export interface CopyRequest extends Pick<ResticBackupRequest, "path" | "hostnam
   readonly consistency: CopyConsistency;
   readonly maxPauseMs: number;
   readonly tags?: readonly string[];
+  /** If true, a source without files gets a snapshot with `EMPTY_TAG`. */
+  readonly recordsEmpty?: boolean;
   /** Runs before and after the copy, which counts only if both succeed. */
   readonly checkPath?: () => Promise<Result<void, AppError>>;
 }
@@ -34,23 +36,38 @@ const PAUSE_TIMEOUT_HINT =
 export async function copySource(
   host: Host,
   repository: ResticRepository,
-  { source, consistency, maxPauseMs, tags = [], checkPath = async () => ok(undefined), ...what }: CopyRequest,
+  {
+    source,
+    consistency,
+    maxPauseMs,
+    tags = [],
+    recordsEmpty = false,
+    checkPath = async () => ok(undefined),
+    ...what
+  }: CopyRequest,
 ): Promise<Result<CopyOutcome, AppError>> {
   const checked = await checkPath();
   const hasData = checked.ok ? await hasFiles(host, what.path) : checked;
   if (!hasData.ok) return hasData;
-  if (!hasData.value) return ok({ isEmpty: true, pausedMs: 0 });
+  if (!hasData.value && !recordsEmpty) return ok({ isEmpty: true, pausedMs: 0 });
   const request = { ...what, tags: [sourceTag(source), ...tags] };
-  const copied = await (consistency === "live"
-    ? copyLive(host, repository, request)
-    : copyPaused(host, repository, request, maxPauseMs));
+  // An empty source needs no pause, unless it gets its first file during the copy.
+  const live = consistency === "live" || !hasData.value ? await copyLive(host, repository, request) : undefined;
+  const needsPause = live === undefined || (consistency === "paused" && live.ok && live.value.value.files > 0);
+  const copied = needsPause ? await copyPaused(host, repository, request, maxPauseMs) : live;
   if (!copied.ok) return copied;
   const { value: snapshot, pausedMs } = copied.value;
-  if (snapshot.files === 0) return ok({ isEmpty: true, pausedMs });
+  const isEmpty = snapshot.files === 0;
+  if (isEmpty && !recordsEmpty) return ok({ isEmpty: true, pausedMs });
   const rechecked = await checkPath();
   if (!rechecked.ok) return rechecked;
-  const tagged = await tagSnapshot(host, repository, snapshot.id, goodCopyTags(consistency, snapshot.sizeBytes));
-  return tagged.ok ? ok({ isEmpty: false, pausedMs }) : tagged;
+  const tagged = await tagSnapshot(
+    host,
+    repository,
+    snapshot.id,
+    isEmpty ? [EMPTY_TAG] : goodCopyTags(consistency, snapshot.sizeBytes),
+  );
+  return tagged.ok ? ok({ isEmpty, pausedMs }) : tagged;
 }
 
 /** Running applications delete files all the time, but during a pause that means that something still writes. */

@@ -90,12 +90,27 @@ function parseSource(snapshot: ResticSnapshot): CopySource | undefined {
   return name ? { kind, name } : undefined;
 }
 
+/** This tag marks the snapshot of a source that has had no files so far. It holds the subdirectories and their owners. */
+export const EMPTY_TAG = "empty";
+
+function parseCopy(snapshot: ResticSnapshot): readonly GoodCopy[] {
+  const [source, clusterId] = [parseSource(snapshot), findTagValue(snapshot, "cluster")];
+  if (source === undefined) return [];
+  const consistency = findTagValue(snapshot, "consistency") === "paused" ? "paused" : "live";
+  const sizeBytes = Number(findTagValue(snapshot, "bytes")) || 0;
+  return [{ ...snapshot, source, consistency, sizeBytes, ...(clusterId && { clusterId }) }];
+}
+
 /** Returns the snapshots that may be restored, in the given order. */
 export const selectGoodCopies = (snapshots: readonly ResticSnapshot[]): readonly GoodCopy[] =>
-  snapshots.flatMap((snapshot): GoodCopy[] => {
-    const [source, clusterId] = [parseSource(snapshot), findTagValue(snapshot, "cluster")];
-    if (source === undefined || !snapshot.tags.includes("good")) return [];
-    const consistency = findTagValue(snapshot, "consistency") === "paused" ? "paused" : "live";
-    const sizeBytes = Number(findTagValue(snapshot, "bytes")) || 0;
-    return [{ ...snapshot, source, consistency, sizeBytes, ...(clusterId && { clusterId }) }];
-  });
+  snapshots.filter(({ tags }) => tags.includes("good")).flatMap(parseCopy);
+
+/**
+ * Returns the snapshots of empty sources, from a list that is sorted newest first. Any later snapshot cancels one, because
+ * the source may have data by then. A restore may use them only if no repository has a good copy.
+ */
+export const selectEmptyCopies = (snapshots: readonly ResticSnapshot[]): readonly GoodCopy[] =>
+  snapshots
+    .filter(({ tags }) => tags.includes(EMPTY_TAG))
+    .flatMap(parseCopy)
+    .filter(({ id, source }) => snapshots.find(({ tags }) => tags.includes(sourceTag(source)))?.id === id);

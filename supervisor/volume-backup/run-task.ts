@@ -7,7 +7,7 @@ import { type AppError, appError, fail, formatErrorOnOneLine } from "../../lib/c
 import { ok, type Result } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import type { VolumeTaskRequest } from "../backup/volume-requests.ts";
+import { takeVolumeTask, type VolumeTaskRequest } from "../backup/volume-requests.ts";
 import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { backUpVolumes } from "./back-up.ts";
 import { volumeDestinationLocation } from "./destination.ts";
@@ -21,7 +21,15 @@ import {
 import { checkOwnRepository } from "./own-repository.ts";
 import { updateVolumeBackupRecord } from "./records.ts";
 
-const CONFLICTING_KINDS: readonly OperationKind[] = ["bootstrap", "restore", "reset", "reboot", "shutdown", "upgrade"];
+const CONFLICTING_KINDS: readonly OperationKind[] = [
+  "bootstrap",
+  "restore",
+  "volume-restore",
+  "reset",
+  "reboot",
+  "shutdown",
+  "upgrade",
+];
 const CONFLICT_WAIT = { intervalMs: 5000, timeoutMs: 60 * 60_000 } as const;
 
 export function findConflictingOperation(state: NodeStateStore): Operation | undefined {
@@ -37,6 +45,19 @@ export function planVolumeTask(state: NodeStateStore): Result<VolumeTaskPlan, Ap
   if (backup?.volumes === undefined || location === undefined) return VOLUMES_NOT_SCHEDULED;
   const settings = { ...backup.volumes, keep: backup.volumes.keep ?? backup.keep };
   return ok({ baseline, document, location, settings });
+}
+
+/** Runs tasks until no request is left, and returns the last failure. */
+export async function runRequestedVolumeTasks(ports: VolumeTaskDependencies): Promise<Result<void, AppError>> {
+  let outcome: Result<void, AppError> = ok(undefined);
+  while (!ports.signal.aborted) {
+    const request = await takeVolumeTask(ports.host);
+    if (!request.ok) return request;
+    if (request.value === undefined) break;
+    const result = await runVolumeTask(ports, request.value);
+    if (!result.ok && result.error.code !== "stopped") outcome = result;
+  }
+  return outcome;
 }
 
 /** Runs a task and records its outcome. One that was stopped has no outcome, so a backup stays due. */

@@ -1,6 +1,6 @@
 /** Lists what a node backs up, and checks that a directory holds what the document means by it. */
 import type { Document } from "../../config/document.ts";
-import { listDocumentMountPoints } from "../../config/mount-points.ts";
+import { findMissingMountPoint, listDocumentMountPoints } from "../../config/mount-points.ts";
 import { readMountTable } from "../../k0s/pods/mounts.ts";
 import { listLocalVolumes } from "../../k0s/volumes/list.ts";
 import { formatClaimName } from "../../k0s/volumes/model.ts";
@@ -48,7 +48,7 @@ export async function checkSourcePath(
   const table = await readMountTable(files);
   if (!table.ok) return table;
   const [declared, mounted] = [listDocumentMountPoints(document), table.value.map(({ point }) => point)];
-  const absent = declared.find((point) => `${path}/`.startsWith(`${point}/`) && !mounted.includes(point));
+  const absent = findMissingMountPoint(document, path, table.value);
   if (absent !== undefined)
     return fail("not-mounted", `${absent} is not mounted`, { hint: "connect or unlock its disk" });
   const nested = [...declared, ...mounted].find((point) => point.startsWith(`${path}/`));

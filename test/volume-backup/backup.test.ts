@@ -3,6 +3,9 @@
 import { afterAll, expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { unwrapOrThrowStreamError as must } from "../../lib/core/byte-stream.ts";
+import { listSnapshots } from "../../restic/calls.ts";
+import { selectEmptyCopies } from "../../supervisor/volume-backup/model.ts";
 import { generateBackupKeyPair } from "../support/sample-backup.ts";
 import { createVolumeNode, operator, removeTemporaryDisks, resticCommandOf } from "./node.ts";
 
@@ -49,12 +52,24 @@ test("neither an emptied volume nor a new machine of the same name displaces a c
   expect((await successor.restoreRows("db")).toSorted()).toEqual(["new machine", "old machine"]);
 });
 
-test("a volume that is emptied during its copy gets no good copy", async () => {
+test("a volume without files gets no good copy, but is recorded as empty until it has data", async () => {
   const node = createVolumeNode();
   node.write("db", "1");
   node.hooks.restic = (request) => void (resticCommandOf(request) === "backup" && rmSync(`${node.pathOf("db")}/rows`));
   expect(await node.run()).toBe("ok");
   expect((await node.status()).volumes).toEqual([{ name: "shop/db", path: node.pathOf("db"), isEmpty: true }]);
+  const [repository] = await node.openAll();
+  const list = async () => (repository ? must(await listSnapshots(node.host, repository)) : []);
+  node.hooks.restic = undefined;
+  expect(await node.run()).toBe("ok");
+  const snapshots = await list();
+  expect([snapshots.length, selectEmptyCopies(snapshots).length]).toEqual([1, 1]);
+
+  node.write("db", "1");
+  node.hooks.restic = (request) =>
+    resticCommandOf(request) === "tag" ? Promise.reject(new Error("killed")) : undefined;
+  await expect(node.run()).rejects.toThrow("killed");
+  expect(selectEmptyCopies(await list())).toEqual([]);
 });
 
 test("copies nothing until the password is verified, and encrypts it again for new recipients", async () => {

@@ -40,6 +40,7 @@ function mountTemporaryDisk(): string {
 }
 
 export function removeTemporaryDisks(): void {
+  template = undefined;
   for (const path of mounted.splice(0)) {
     execFileSync("umount", ["--lazy", path]);
     rmdirSync(path);
