@@ -70,7 +70,7 @@ export async function copySource(
   return tagged.ok ? ok({ isEmpty, pausedMs }) : tagged;
 }
 
-/** Running applications delete files all the time, but during a pause that means that something still writes. */
+/** Running applications delete files all the time, but a file that vanishes during a pause shows that something still writes. */
 async function createCompleteSnapshot(
   host: Host,
   repository: ResticRepository,
