@@ -46,6 +46,8 @@ export interface VolumeSnapshot {
   readonly node: string;
   readonly repository: string;
   readonly sizeBytes: number;
+  /** True if the directory had never had a file. Such a copy is used only if there is no other. */
+  readonly isEmpty?: boolean;
   readonly consistency: "live" | "paused";
   readonly clusterId?: string;
 }

@@ -11,7 +11,7 @@ export function formatVolumeRestoreItem({ name, action, snapshot }: VolumeRestor
   const copy =
     snapshot === undefined
       ? "its newest copy, if it has one"
-      : `the copy of ${snapshot.at} (snapshot ${formatSnapshotId(snapshot)} of ${snapshot.node})`;
+      : `the copy of ${snapshot.at} (snapshot ${formatSnapshotId(snapshot)} of ${snapshot.node})${snapshot.isEmpty === true ? ", which has no files" : ""}`;
   const effect = name.startsWith("/") ? "pods find no data there" : "its pods cannot start";
   const outcomes: Readonly<Record<typeof action, string>> = {
     restore: `restored from ${copy}`,

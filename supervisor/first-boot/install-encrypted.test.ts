@@ -63,6 +63,9 @@ function createLiveSystem(document: string, files: Record<string, string | Uint8
     version: "0.1.0",
     cmdline: "",
     reporter: createBootstrapReporter(host.files, paths.runDir, "install", (line) => log.push(line)),
+    openBucket: () => {
+      throw new Error("this test has no bucket");
+    },
     findDocument: () => findDocument(host, { paths, boot, cmdline: "" }),
     readInventory: async () => {
       const disks = ["A", "B"].map((serial) => blankDisk(`/dev/vd${serial}`, { serial, sizeBytes: 2 ** 34 }));

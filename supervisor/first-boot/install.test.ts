@@ -81,6 +81,9 @@ function createLiveSystem(
     version: "0.1.0",
     cmdline: "console=ttyS0 corium.mode=live",
     reporter: createBootstrapReporter(host.files, paths.runDir, "install", () => undefined),
+    openBucket: () => {
+      throw new Error("this test has no bucket");
+    },
     findDocument: () => findDocument(host, { paths, boot, cmdline: "", readSeeds }),
     readInventory: async () => ok(getRecordedInventory("blank-pair")),
     executors: () => {

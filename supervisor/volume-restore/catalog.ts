@@ -8,14 +8,16 @@ import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { formatSize } from "../../lib/core/size.ts";
-import { restoreSnapshot } from "../../restic/calls.ts";
-import type { GoodCopy, RepositoryDependencies } from "../volume-backup/model.ts";
+import { listSnapshots, restoreSnapshot } from "../../restic/calls.ts";
+import type { ResticSnapshot } from "../../restic/model.ts";
 import {
-  type StoredRepository,
-  listGoodCopies,
-  listRepositories,
-  openRepository,
-} from "../volume-backup/repositories.ts";
+  EMPTY_TAG,
+  type GoodCopy,
+  type RepositoryDependencies,
+  selectEmptyCopies,
+  selectGoodCopies,
+} from "../volume-backup/model.ts";
+import { type StoredRepository, listRepositories, openRepository } from "../volume-backup/repositories.ts";
 import type { Download } from "./put-in-place.ts";
 
 export interface CopyAccess {
@@ -64,8 +66,8 @@ export async function readCatalog(
   const unreadable: Catalog["unreadable"][number][] = [];
   for (const stored of repositories) {
     const repository = await open(ports, access, stored.name);
-    const copies = repository.ok ? await listGoodCopies(ports.host, repository.value) : repository;
-    if (copies.ok) snapshots.push(...copies.value.flatMap((copy) => toSnapshot(stored, copy) ?? []));
+    const copies = repository.ok ? await listSnapshots(ports.host, repository.value) : repository;
+    if (copies.ok) snapshots.push(...selectCopies(copies.value).flatMap((copy) => toSnapshot(stored, copy) ?? []));
     else {
       const error = appError("volume-restore", `failed to read repository ${stored.name}`, { cause: copies.error });
       unreadable.push({ node: stored.node.toLowerCase(), error });
@@ -74,13 +76,24 @@ export async function readCatalog(
   return ok({ locked, snapshots: snapshots.sort((a, b) => b.at.localeCompare(a.at)), unreadable });
 }
 
+const selectCopies = (all: readonly ResticSnapshot[]) => [...selectGoodCopies(all), ...selectEmptyCopies(all)];
+
 function toSnapshot(stored: StoredRepository, copy: GoodCopy): VolumeSnapshot | undefined {
   const { id, at, path, source, sizeBytes, consistency, clusterId } = copy;
   const volume = parseVolumeDirectory(source.name);
   const name = source.kind === "directory" ? source.name : volume && formatClaimName(volume);
   if (name === undefined) return undefined;
   const origin = { node: stored.node.toLowerCase(), repository: stored.name, ...(clusterId && { clusterId }) };
-  return { id, at, name, path, sizeBytes, consistency, ...origin };
+  return {
+    id,
+    at,
+    name,
+    path,
+    sizeBytes,
+    consistency,
+    ...origin,
+    ...(copy.tags.includes(EMPTY_TAG) && { isEmpty: true }),
+  };
 }
 
 export function createDownload(ports: RepositoryDependencies, access: CopyAccess, snapshot: VolumeSnapshot): Download {

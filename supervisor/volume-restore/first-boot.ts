@@ -8,7 +8,7 @@ import type { FirstBootDisk } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { NodePaths } from "../../lib/core/paths.ts";
+import { type NodePaths, isAtOrBelow } from "../../lib/core/paths.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { StepExecutor } from "../../lib/core/step.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
@@ -20,7 +20,6 @@ import {
   writeVolumeRestoreRecord,
 } from "../../state/volume-restore.ts";
 import type { RepositoryDependencies } from "../volume-backup/model.ts";
-import { isAtOrBelow } from "./select.ts";
 import { executeMachineRestore, planMachineRestore } from "./whole-machine.ts";
 
 export interface FirstBootVolumeDependencies extends RepositoryDependencies {

@@ -97,7 +97,7 @@ function chooseSnapshot(
     return fail("other-cluster", "cannot tell which copies are of this cluster", {
       hint: `${LIST_HINT} and pass --snapshot ID`,
     });
-  const newest = copies.find((each) => isOfCluster(each, clusterId));
+  const newest = copies.find((each) => each.isEmpty !== true && isOfCluster(each, clusterId));
   return newest ? ok(newest) : fail("no-backup", `this cluster has no copy of ${name}`, { hint: LIST_HINT });
 }
 

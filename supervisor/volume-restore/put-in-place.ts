@@ -10,13 +10,14 @@
  */
 import { basename, dirname } from "node:path";
 import type { Document } from "../../config/document.ts";
-import { listDocumentMountPoints } from "../../config/mount-points.ts";
+import { findMissingMountPoint } from "../../config/mount-points.ts";
 import { listDirectoryUsers } from "../../k0s/pods/directory-users.ts";
 import { type MountTableEntry, readMountTable } from "../../k0s/pods/mounts.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { isAtOrBelow } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type RestoreTarget, isAtOrBelow, isNamedDirectory } from "./select.ts";
+import { type RestoreTarget, isNamedDirectory } from "./select.ts";
 
 export const STAGING_NAME = ".corium-restore";
 const TOOL_TIMEOUT_MS = 60 * 60_000;
@@ -73,7 +74,7 @@ export async function checkTargetWritable(
   const table = await readMountTable(host.files);
   if (!table.ok) return table;
   const points = table.value.map(({ point }) => point);
-  const missing = listDocumentMountPoints(document).find((each) => isAtOrBelow(path, each) && !points.includes(each));
+  const missing = findMissingMountPoint(document, path, table.value);
   if (missing !== undefined) {
     return fail("not-mounted", `${name} is on ${missing}, which is not mounted`, {
       hint: "connect or unlock its disk",

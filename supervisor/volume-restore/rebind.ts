@@ -17,12 +17,13 @@ import {
   runKubectl,
 } from "../../k0s/volumes/persistent-volumes.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { isAtOrBelow } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { flushFilesystem } from "./put-in-place.ts";
-import { isAtOrBelow, listNamedDirectories, toVolumeTarget } from "./select.ts";
+import { listNamedDirectories, toVolumeTarget } from "./select.ts";
 
 interface Ports {
   readonly host: Host;

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { BackupManifest } from "../../lib/archive/model.ts";
 import { SAMPLE_BACKUP_FACTS } from "../../test/support/sample-backup.ts";
-import { listGenerations, selectRestoreScope } from "./select.ts";
+import { findDoubtAboutCopy, listGenerations, selectRestoreScope } from "./select.ts";
 
 const MANIFEST: BackupManifest = {
   ...SAMPLE_BACKUP_FACTS,
@@ -30,4 +30,22 @@ test("a machine that copied only a named directory is a predecessor only in a si
     ]);
   expect(list("single")).toContain("n9");
   expect(list("controller+worker")).not.toContain("n9");
+});
+
+test("warns about a predecessor's larger copy, which a replacement that was never restored would hide", () => {
+  const target = { name: "/srv/a", path: "/srv/a" };
+  const old = {
+    ...target,
+    id: "aa",
+    at: "1",
+    node: "n1",
+    repository: "n1-1",
+    sizeBytes: 9,
+    consistency: "live",
+  } as const;
+  const findDoubt = (sizeBytes: number): string | undefined => {
+    const snapshot = { ...old, id: "bb", at: "2", repository: "n1-2", sizeBytes };
+    return findDoubtAboutCopy({ ...target, action: "restore", snapshot }, [snapshot, old]);
+  };
+  expect([findDoubt(1), findDoubt(9)]).toEqual([expect.stringContaining("larger copy (snapshot aa"), undefined]);
 });

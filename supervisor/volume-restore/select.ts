@@ -4,10 +4,9 @@ import type { VolumeRestoreItem, VolumeRestoreScope, VolumeSnapshot } from "../.
 import type { Document } from "../../config/document.ts";
 import { formatClaimName, parseVolumeDirectory, volumesDirectory } from "../../k0s/volumes/model.ts";
 import type { BackupManifest } from "../../lib/archive/model.ts";
+import { formatSnapshotId } from "../../api/messages/volume-restore.ts";
 
 export type RestoreTarget = Pick<VolumeRestoreItem, "name" | "path">;
-
-export const isAtOrBelow = (path: string, directory: string): boolean => `${path}/`.startsWith(`${directory}/`);
 
 export const isNamedDirectory = ({ name }: RestoreTarget): boolean => name.startsWith("/");
 
@@ -45,6 +44,7 @@ export function selectRestoreScope(
     clusterId: manifest.cluster.id,
     nodes,
     otherNodes,
+    isSingle: manifest.role === "single",
     ...(volumes && { volumes }),
   };
 }
@@ -80,3 +80,16 @@ export const isSnapshotOf = (target: RestoreTarget, snapshot: VolumeSnapshot): b
 /** Two clusters may share a name and a destination. */
 export const isOfCluster = ({ clusterId }: VolumeSnapshot, wanted: string | undefined): boolean =>
   clusterId === undefined || wanted === undefined || clusterId === wanted;
+
+/** Warns if another machine's copy may be the right one. `snapshots` are the cluster's good copies, newest first. */
+export function findDoubtAboutCopy(item: VolumeRestoreItem, snapshots: readonly VolumeSnapshot[]): string | undefined {
+  const { name, snapshot: chosen } = item;
+  const other = snapshots.find((each) => isSnapshotOf(item, each) && each.repository !== chosen?.repository);
+  if (other === undefined || item.action === "keep") return undefined;
+  const copy = `snapshot ${formatSnapshotId(other)} of ${other.node}, ${other.at}`;
+  if (chosen === undefined || other.at > chosen.at)
+    return `${name} has a newer copy (${copy}), but that machine is not known to be a predecessor of this one`;
+  return other.sizeBytes > chosen.sizeBytes
+    ? `${name} has an older, larger copy (${copy}); if ${chosen.node} was set up without that data, get it afterwards with \`cctl volume restore\` and --snapshot`
+    : undefined;
+}

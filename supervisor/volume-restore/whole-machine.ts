@@ -12,7 +12,14 @@ import { hasNetworkSettings } from "../../render/network.ts";
 import type { RepositoryDependencies } from "../volume-backup/model.ts";
 import { type Catalog, EMPTY_CATALOG, createDownload, readCatalog, restoreError } from "./catalog.ts";
 import { cleanUpStaging, hasExistingData, putInPlace } from "./put-in-place.ts";
-import { isNamedDirectory, isOfCluster, isSnapshotOf, listGenerations, listRestoreTargets } from "./select.ts";
+import {
+  findDoubtAboutCopy,
+  isNamedDirectory,
+  isOfCluster,
+  isSnapshotOf,
+  listGenerations,
+  listRestoreTargets,
+} from "./select.ts";
 
 export interface MachineRestoreRequest extends PrepareVolumeRestoreBody {
   readonly document: Document;
@@ -67,7 +74,11 @@ async function planFromCatalog(
   // The newest copy may be in the repository that cannot be read.
   const needed = unreadable.find(({ node }) => generations.includes(node));
   if (needed !== undefined && mode === "all") return err({ ...needed.error, hint: READABLE_HINT });
-  const snapshots = ofCluster.filter(({ node }) => generations.includes(node));
+  const good = ofCluster.filter(({ isEmpty }) => isEmpty !== true);
+  const own = ofCluster.filter(({ node }) => generations.includes(node));
+  const mayHaveHadData = (empty: VolumeSnapshot): boolean =>
+    unreadable.length > 0 || own.some((each) => each.isEmpty !== true && isSnapshotOf(empty, each));
+  const snapshots = own.filter((each) => each.isEmpty !== true || !mayHaveHadData(each));
   const items: VolumeRestoreItem[] = [];
   for (const target of listRestoreTargets(document, scope, snapshots)) {
     // In service, nothing keeps a pod off a named directory.
@@ -80,13 +91,7 @@ async function planFromCatalog(
   }
   const unused = new Set(snapshots.flatMap(({ name }) => (items.some((item) => item.name === name) ? [] : name)));
   const warnings = unreadable.map(({ error }) => `newer copies may be missing: ${summarize(error)}`);
-  for (const item of items.filter(({ action }) => action !== "keep")) {
-    const newest = ofCluster.find((each) => isSnapshotOf(item, each));
-    if (newest !== undefined && newest !== item.snapshot)
-      warnings.push(
-        `${newest.node} copied ${item.name} at ${newest.at}, but is not known to be a predecessor of this machine`,
-      );
-  }
+  warnings.push(...items.flatMap((item) => findDoubtAboutCopy(item, good) ?? []));
   if (unused.size > 0)
     warnings.push(`not restored, because the cluster or the document does not have them: ${[...unused].join(", ")}`);
   return ok({ locked, items, warnings, snapshots });

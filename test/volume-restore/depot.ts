@@ -7,6 +7,7 @@ import { computeClusterId } from "../../lib/archive/cluster-id.ts";
 import { collectStream, streamFromChunks } from "../../lib/archive/stream.ts";
 import { runProgramOrThrow } from "../../sandbox/container/process.ts";
 import {
+  EMPTY_TAG,
   goodCopyTags,
   passwordFileName,
   repositoryDirectoryName,
@@ -25,6 +26,7 @@ export const DESTINATION = `${ROOT}/copies/volumes/shop`;
 export const DATABASE = `${DISK}/volumes/pvc-1_shop_db`;
 export const PHOTOS = `${DISK}/volumes/pvc-2_shop_photos`;
 export const NEVER_COPIED = `${DISK}/volumes/pvc-3_shop_new`;
+export const UPLOADS = `${DISK}/volumes/pvc-5_shop_uploads`;
 export const NAMED = `${DISK}/named`;
 export const PASSWORD = "5e".repeat(32);
 export const CLUSTER_ID = computeClusterId(SAMPLE_CLUSTER_CA);
@@ -52,11 +54,11 @@ async function save(
   node: string,
   path: string,
   day: number,
-  { isGood = true, cluster = CLUSTER_ID } = {},
+  { marks = goodCopyTags("paused", 2 ** 20), cluster = CLUSTER_ID } = {},
 ): Promise<string> {
   const source =
     path === NAMED ? ({ kind: "directory", name: path } as const) : ({ kind: "volume", name: basename(path) } as const);
-  const tags = [sourceTag(source), `cluster=${cluster}`, ...(isGood ? goodCopyTags("paused", 2 ** 20) : [])];
+  const tags = [sourceTag(source), `cluster=${cluster}`, ...marks];
   await shell(`mkdir -p ${path}/sub; cd ${path}; echo ${basename(path)} of day ${day} >rows; ln -sf rows link
     yes | head -c 1M >sub/large; chown -hR 1000:2000 .; chmod 2770 . sub; chmod 6750 rows
     setfattr -n user.day -v day${day} . rows; setfattr -n trusted.node -v ${node} rows
@@ -78,6 +80,8 @@ export const TREES = {
   database: await save("n2", DATABASE, 2),
 };
 await save("n1", `${DISK}/volumes/pvc-4_shop_deleted`, 1);
-await save("n2", DATABASE, 3, { isGood: false });
+await save("n2", DATABASE, 3, { marks: [] });
+await save("n1", UPLOADS, 1, { marks: [EMPTY_TAG] });
+await save("n2", PHOTOS, 2, { marks: [EMPTY_TAG] });
 await save("n2", NAMED, 4, { cluster: "namesake" });
 await save("w1", NAMED, 5);

@@ -24,7 +24,7 @@ import {
 } from "../support/restoring.ts";
 import { type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { SAMPLE_BACKUP_CONTENT, SAMPLE_BACKUP_FACTS, encryptSampleBackup } from "../support/sample-backup.ts";
-import { CLUSTER_ID, DATABASE, DISK, NAMED, NEVER_COPIED, OPERATOR, PHOTOS, ROOT, shell } from "./depot.ts";
+import { CLUSTER_ID, DATABASE, DISK, NAMED, NEVER_COPIED, OPERATOR, PHOTOS, ROOT, UPLOADS, shell } from "./depot.ts";
 
 const FINGERPRINT = `SHA256:${"A".repeat(43)}`;
 export const MOUNT_TABLE = `1 0 8:1 / / rw - ext4 /dev/sda1 rw\n2 1 8:2 /var ${ROOT} rw - ext4 /dev/sda2 rw\n`;
@@ -58,7 +58,7 @@ const backup = await encryptSampleBackup(
     hostname: "n1",
     cluster: { name: "shop", id: CLUSTER_ID },
     nodes: ["n1", "w1"],
-    volumes: [DATABASE, PHOTOS, NEVER_COPIED].map((path) => ({ path, node: "n1" })),
+    volumes: [DATABASE, PHOTOS, NEVER_COPIED, UPLOADS].map((path) => ({ path, node: "n1" })),
   },
   {
     ...SAMPLE_BACKUP_CONTENT,

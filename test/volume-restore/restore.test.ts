@@ -43,7 +43,11 @@ async function expectCctl(machine: TestMachine, command: string, status = 0): Pr
 async function expectAllRestored({ seen }: TestMachine, database = TREES.database): Promise<void> {
   expect(await Promise.all([DATABASE, PHOTOS, NAMED].map(describeTree))).toEqual([database, TREES.photos, TREES.named]);
   expect(seen.volumesAtK0sInstall).toEqual([true, true, true]);
-  expect(readdirSync(`${DISK}/volumes`).toSorted()).toEqual(["pvc-1_shop_db", "pvc-2_shop_photos"]);
+  expect(readdirSync(`${DISK}/volumes`).toSorted()).toEqual([
+    "pvc-1_shop_db",
+    "pvc-2_shop_photos",
+    "pvc-5_shop_uploads",
+  ]);
   expect(readdirSync(DISK).toSorted()).toEqual(["named", "volumes"]);
 }
 
@@ -73,6 +77,7 @@ describe("a blank machine", () => {
     - shop/db: restored from the copy of 2026-01-02T00:00:00.000Z (snapshot ID of n2)
     - shop/new: NO COPY was found, so its pods cannot start
     - shop/photos: restored from the copy of 2026-01-01T00:00:00.000Z (snapshot ID of n1)
+    - shop/uploads: restored from the copy of 2026-01-01T00:00:00.000Z (snapshot ID of n1), which has no files
     - ${NAMED}: restored from the copy of 2026-01-01T00:00:00.000Z (snapshot ID of n1)
     - warning: not restored, because the cluster or the document does not have them: shop/deleted
 `);
