@@ -11,6 +11,9 @@ import { isSameFieldValue } from "../diff/fields.ts";
 import { listImageBundlesToImport, isSameImageBundle } from "../lib/images/bundle.ts";
 import { listConfigPartsForFiles, type NodeConfigPart } from "../render/parts.ts";
 import { findPeerByKey } from "../wireguard/peer-changes.ts";
+import { isChartFileUpgrade } from "../config/chart-files.ts";
+import { describeVolumesChange } from "../k0s/volumes/plan.ts";
+import { describeVolumeBackups } from "./volume-backup-consequences.ts";
 
 const findByName = <T extends { readonly name: string }>(list: readonly T[], name: string): T | undefined =>
   list.find((one) => one.name === name);
@@ -21,13 +24,16 @@ function describeAddon(addon: Addon, before: Addon | undefined): string | undefi
     const version = addon.version === undefined ? "" : ` ${addon.version}`;
     return `helm installs ${name}${version} (${addon.chart}) in namespace ${addon.namespace}`;
   }
-  if (addon.namespace !== before.namespace || addon.chart !== before.chart) {
+  const isOtherChart = addon.chart !== before.chart && !isChartFileUpgrade(before.chart, addon.chart);
+  if (addon.namespace !== before.namespace || isOtherChart) {
     return `helm reinstalls ${name} (${addon.chart}) in namespace ${addon.namespace}; the old release is already uninstalled`;
   }
   if (addon.version !== before.version) {
     return `helm changes ${name} from ${before.version ?? "the newest version"} to ${addon.version ?? "the newest version"}`;
   }
-  return isSameJson(addon, before) ? undefined : `helm upgrades ${name} with its changed settings`;
+  if (addon.sha256 !== before.sha256) return `helm upgrades ${name} from ${addon.chart}`;
+  const isSame = isSameJson([addon.values, addon.repository?.url], [before.values, before.repository?.url]);
+  return isSame ? undefined : `helm upgrades ${name} with its changed settings`;
 }
 
 function describePeers(running: Document, proposal: Document): readonly string[] {
@@ -79,7 +85,7 @@ function describeUpgrades(running: Document, proposal: Document): readonly strin
   ];
 }
 
-function describeBackups(running: Document, { backup }: Document): readonly string[] {
+function describeBackups(running: Document, { backup, role }: Document): readonly string[] {
   if (isSameFieldValue("backup", running.backup, backup)) return [];
   if (backup === undefined) return ["backups are disabled; existing backups are kept"];
   const { length } = usableAgeRecipients(backup.recipients);
@@ -89,8 +95,11 @@ function describeBackups(running: Document, { backup }: Document): readonly stri
     .filter(Boolean)
     .join(" and ");
   const keys = length === 1 ? "1 key" : `${length} keys`;
+  const volumes = describeVolumeBackups(running, backup);
+  if (role === "worker") return volumes;
   return [
     `backups are encrypted for ${keys} and sent to ${destinations} on schedule "${backup.schedule}"; only the newest ${backup.keep} are kept`,
+    ...volumes,
   ];
 }
 
@@ -183,7 +192,7 @@ export function describeApplyEffects(running: Document, proposal: Document, diff
   lines.push(...describePeers(running, proposal), ...describeUpgrades(running, proposal));
   lines.push(...describeBackups(running, proposal), ...describeBackupStore(running, proposal));
   lines.push(...describeRegistries(running, proposal, diff));
-  lines.push(...describeImages(running, proposal));
+  lines.push(...describeImages(running, proposal), ...describeVolumesChange(running, proposal));
   lines.push(...describeHost(running, proposal), ...describeFirewall(running, proposal));
   for (const override of diff.overrides) {
     lines.push(

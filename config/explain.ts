@@ -28,17 +28,26 @@ const CLUSTER_FILE_RELEASE = "0.2";
 
 /** The release that introduced each later field, together with the fields below it. */
 const ADDED_FIELDS: Readonly<Record<string, string>> = {
+  "addons[].repository.password": "0.2",
+  "addons[].repository.passwordFrom": "0.2",
+  "addons[].repository.user": "0.2",
+  "addons[].sha256": "0.2",
+  "addons[].timeout": "0.2",
   "backup.s3.addressingStyle": "0.2",
+  "cluster.kubeletDirectory": "0.2",
+  "backup.volumes": "0.2",
   firewall: "0.2",
   "install.encrypt": "0.2",
   "k0s.certificateRenewal": "0.2",
   "links[].bond.lacpRate": "0.2",
   "links[].bond.transmitHashPolicy": "0.2",
   "node.kernelArgs": "0.2",
+  "node.lvmVolumeGroups": "0.2",
   "node.modules[].name": "0.2",
   "node.modules[].options": "0.2",
   "upgrades.maxDownloadRate": "0.2",
   ups: "0.2",
+  volumes: "0.2",
 };
 
 const findIntroducingRelease = (pattern: string): string =>

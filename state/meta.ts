@@ -59,6 +59,10 @@ export type StateMetadataKey =
   | "trial"
   /** The last restore, and the controllers that existed before it (state/restored.ts). */
   | "restored"
+  /** The machine whose volumes the first boot restores (state/volume-restore.ts). */
+  | "volume-restore"
+  /** The PersistentVolumes that are being bound to this node (supervisor/volume-restore/rebind.ts). */
+  | "volume-rebind"
   /** The time from which the k0s data dates, if a restore or unfencing made that later than the first boot. */
   | "data-dates"
   /** The last release index, and the outcome of the upgrade timer's last run (supervisor/upgrade/auto/records.ts). */
@@ -66,6 +70,9 @@ export type StateMetadataKey =
   | "automatic"
   /** The last good scheduled backup, and any failure since then (supervisor/backup/records.ts). */
   | "backups"
+  /** The name and password of the node's restic repository, and its copies (supervisor/volume-backup/records.ts). */
+  | "volume-repository"
+  | "volume-backups"
   /**
    * The certificate expiry warnings that were already issued, and how far in advance
    * (supervisor/watches/certificate-watch.ts).

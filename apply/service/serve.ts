@@ -20,6 +20,7 @@ import { findSecretChanges } from "../new-secrets.ts";
 import { lintOutdatedK0sVersion } from "../k0s-version.ts";
 import { addKubernetesNodeToPlan, planK0sUnitEdit } from "../labels/apply.ts";
 import { checkLinkChanges } from "../links.ts";
+import { checkVolumesChange } from "../volumes.ts";
 import { prepareAddressMove } from "../move/check.ts";
 import { summarizeAddressMove } from "../move/describe.ts";
 import { ADDRESS_MOVE_REFUSED_CODE } from "../move/plan.ts";
@@ -40,6 +41,7 @@ import {
   type PlannedApply,
 } from "./model.ts";
 import { lintNewOverlayPeers } from "../overlay.ts";
+import { checkNewChartFilesPresent } from "../chart-files.ts";
 
 /** Handles one apply request, from the document's text to the response. A dry run or a refusal leaves no trace. */
 export async function handleApplyRequest(
@@ -125,6 +127,8 @@ export async function handleApplyRequest(
   }
   const linksRefusal = await checkLinkChanges(host, running, proposal, addresses);
   if (linksRefusal !== undefined) return linksRefusal;
+  const volumesRefusal = await checkVolumesChange(host, running, proposal);
+  if (volumesRefusal !== undefined) return volumesRefusal;
   const problems = await lintNewOverlayPeers(host, running, proposal, request.isDryRun);
   if (problems.length > 0) {
     return applyRefusal(
@@ -190,6 +194,8 @@ export async function handleApplyRequest(
     if (open?.phase === "awaiting-confirmation") return busyApplyRefusal(open);
     return { kind: "answer", answer: { ...answer, status: "unchanged" } };
   }
+  const charts = await checkNewChartFilesPresent(host, running, proposal);
+  if (!charts.ok) return applyRefusal(409, charts.error.code, `nothing was changed: ${formatError(charts.error)}`);
   const newCa = await readNewCa(dependencies, proposal, plan);
   if ("kind" in newCa) return newCa;
   const planned: PlannedApply = { ...request, baseline, proposal, plan, answer, ...newCa };

@@ -1,6 +1,7 @@
 /** Formats the plan and the result of `cctl cluster apply`. Control characters in text from the nodes are escaped. */
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
+import { listVolumeRestoreLines } from "../client/volume-restore.ts";
 import { TWO_CONTROLLERS_NOTE } from "../cluster/controllers.ts";
 import type { RunNode } from "../engine/model.ts";
 import { describeMediaTrust } from "../media/model.ts";
@@ -9,6 +10,7 @@ import { formatFirstBootPlan } from "../output/first-boot.ts";
 import { formatPlanSection } from "../output/plan-section.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 import { type Colorizer, escapeControlChars } from "../output/printable.ts";
+import { describeUnreachableVolumes } from "./departure-volumes.ts";
 import { listStayingControllers } from "./lint.ts";
 import {
   type ClusterPlan,
@@ -102,6 +104,7 @@ function formatDeparture(one: Departure, plan: ClusterPlan, paint: Colorizer): r
     ...indent(problems.length > 0 ? toLines(problems).map((line) => paint(line, "red")) : notes),
     ...formatPlanSection("erased", reset?.plan.erased ?? []),
     ...formatPlanSection("kept", reset?.plan.kept ?? []),
+    ...formatPlanSection("left behind", describeUnreachableVolumes(one)),
   ];
 }
 
@@ -132,6 +135,10 @@ function formatMachine(one: PlannedMachine, plan: ClusterPlan, paint: Colorizer)
     `${paint(machine.name, "bold")} (${escapeControlChars(pin.address)}), ${machine.role}: ${goal}`,
     ...indent(details.map((line) => escapeControlChars(line))),
     ...indent(answer?.firstBoot === undefined ? [] : formatFirstBootPlan(answer.firstBoot, paint)),
+    ...formatPlanSection(
+      "volume data",
+      one.volumeRestore ? listVolumeRestoreLines(one.volumeRestore.plan, machine.name) : [],
+    ),
     ...indent(toLines(one.problems).map((line) => paint(line, "red"))),
   ];
 }
@@ -234,7 +241,7 @@ export function toPlanJson(plan: ClusterPlan): object {
   const unlisted = listUnlistedMembers(plan);
   return {
     cluster: plan.cluster.name,
-    machines: plan.machines.map(({ machine, pin, action, trust, answer, problems, status }) => ({
+    machines: plan.machines.map(({ machine, pin, action, trust, answer, problems, status, volumeRestore }) => ({
       name: machine.name,
       role: machine.role,
       address: pin.address,
@@ -243,15 +250,17 @@ export function toPlanJson(plan: ClusterPlan): object {
       trust: describeTrust(trust),
       action,
       ...(answer === undefined ? {} : { answer }),
+      ...(volumeRestore && { volumeData: volumeRestore.plan }),
       problems: toLines(problems),
     })),
     ...(plan.founder === undefined ? {} : { founder: plan.founder }),
     ...(unlisted.ok && { unlisted: unlisted.value.map(({ name }) => name) }),
     skipped: listSkippedMachines(plan).map(({ name }) => name),
-    leaving: plan.departures.map(({ name, pin, reset, problems }) => ({
+    leaving: plan.departures.map(({ name, pin, reset, volumeClaims, problems }) => ({
       name,
       address: pin?.address,
       reset: reset?.plan,
+      volumeClaims,
       problems: toLines(problems),
     })),
     steps: isPlanRefused(plan) ? [] : listSteps(plan),

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { Document } from "../document.ts";
 import { cidrContains, isLoopback, normalizeIp, parseCidr, parseIp } from "../ip.ts";
+import { kubeletDirectoryOf } from "../kubelet-directory.ts";
 import { clusterFileMessages } from "../messages/cluster-file.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { type DocumentFieldPath, getValueAtPath } from "../path.ts";
@@ -236,6 +237,7 @@ function listSharedPatchValues(value: unknown, path = ""): readonly (readonly [s
 
 const SHARED_SETTINGS: readonly SharedSetting[] = [
   { field: "cluster.name", isForWorkersToo: true },
+  { field: "cluster.kubeletDirectory", read: kubeletDirectoryOf, isForWorkersToo: true },
   { field: "cluster.endpoint", read: ({ cluster }) => normalizeIp(cluster.endpoint?.toLowerCase() ?? "") },
   { field: "cluster.subjectAltNames", read: ({ cluster }) => new Set(cluster.subjectAltNames), isWarning: true },
   ...["podCIDR", "serviceCIDR", "cni", "handover"].map((key) => ({ field: `network.${key}` })),
@@ -249,6 +251,8 @@ const SHARED_SETTINGS: readonly SharedSetting[] = [
     field: "manifests",
     read: ({ manifests }) => sortByName(manifests).map(({ name, files }) => [name, sortByName(files)]),
   },
+  { field: "volumes", read: ({ volumes }) => volumes?.path, isForWorkersToo: true },
+  { field: "volumes.images" },
   { field: "k0s.patch", read: ({ k0s }) => new Map(listSharedPatchValues(k0s.patch)) },
   { field: "kubernetes.version", isWarning: true },
 ];

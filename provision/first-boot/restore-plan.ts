@@ -6,6 +6,7 @@ import type { Document } from "../../config/document.ts";
 import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { joinsExistingCluster } from "../../k0s/argv.ts";
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
+import { listManifestStacks } from "../../k0s/volumes/render.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type { RestoreRecord } from "../../state/restored.ts";
@@ -23,7 +24,17 @@ export interface RestoreCleanupStep extends StepBase {
   readonly hostname: string;
 }
 
-export type RestoreStep = RestoreUnpackStep | RestoreCleanupStep;
+export interface RestoreVolumesStep extends StepBase {
+  readonly kind: "restore:volumes";
+}
+
+export type RestoreStep = RestoreUnpackStep | RestoreVolumesStep | RestoreCleanupStep;
+
+export const RESTORE_VOLUMES_STEP: RestoreVolumesStep = {
+  kind: "restore:volumes",
+  id: "restore:volumes",
+  title: "restore the data of the volumes",
+};
 
 /**
  * The whole `db` directory is replaced, because an old SQLite log would corrupt the restored database and k0s does not
@@ -51,7 +62,7 @@ export function withBackupRestoreSteps<S>(
   restored?: RestoreRecord,
 ): readonly (S | RestoreStep)[] {
   if (restored === undefined) return k0sSteps;
-  const stacks = document.manifests
+  const stacks = listManifestStacks(document)
     .map(({ name }) => name)
     .filter((name) => name !== restored.firstBoot?.handedOver?.stack);
   return [

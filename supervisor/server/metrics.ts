@@ -7,6 +7,7 @@ import type { EtcdAnswer } from "../../api/etcd.ts";
 import type { UsageAnswer } from "../../api/usage.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import { listSpaceGauges } from "../space/metrics.ts";
+import { listVolumeBackupGauges } from "../volume-backup/metrics.ts";
 
 export const METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -115,6 +116,7 @@ export function formatPrometheusMetrics(node: NodeAnswer): string {
       ),
     ),
     ...(node.backup === undefined ? [] : backupFamilies(node.backup)),
+    ...listVolumeBackupGauges(node.volumeBackup).flatMap((gauge) => family(...gauge)),
     ...(node.storage.care === undefined ? [] : diskHealthFamilies(node.storage.care)),
     ...family(
       "corium_volume_open",

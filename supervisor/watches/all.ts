@@ -2,6 +2,7 @@
 import { canHaveMultipleControllers } from "../../diff/cluster-content.ts";
 import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
 import { createGrantStore } from "../../k0s/access/grant-store.ts";
+import { listManifestStacks } from "../../k0s/volumes/render.ts";
 import type { NodePaths } from "../../lib/core/paths.ts";
 import { type UnlockRecordWatchDependencies, createUnlockRecordWatcher } from "../encryption/record-watch.ts";
 import { readCertificateExpiries } from "../node/certificates.ts";
@@ -64,7 +65,7 @@ export function createDaemonWatches(daemon: DaemonDependencies) {
   const node = () => findKubeletIdentity(state, document()?.role);
   const isController = () => (inServiceDocument()?.role ?? "worker") !== "worker";
   const stacks = () =>
-    (inServiceDocument()?.manifests ?? [])
+    listManifestStacks(inServiceDocument())
       .map(({ name }) => name)
       .filter((name) => name !== state.handover.done()?.stack);
   const mayHavePeers = (): boolean => {

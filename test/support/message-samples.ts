@@ -7,13 +7,17 @@ import { clusterFileMessages } from "../../config/messages/cluster-file.ts";
 import type { ValidationProblem } from "../../config/messages/codes.ts";
 import { yamlErrorMessages } from "../../config/messages/decode.ts";
 import { firewallMessages } from "../../config/messages/firewall.ts";
+import { workloadStorageProblems } from "./workload-storage-samples.ts";
 import { hostValidationMessages } from "../../config/messages/host.ts";
 import { valueTypeHints, valueTypeNames } from "../../config/messages/kinds.ts";
 import { networkValidationMessages } from "../../config/messages/links.ts";
 import { proxyRegistryTrustMessages } from "../../config/messages/outbound.ts";
 import { s3ValidationMessages } from "../../config/messages/s3.ts";
+import { VOLUME_BACKUP_MESSAGE_SAMPLES } from "./volume-backup-message-samples.ts";
 import { ipRangeLabelsForMessages, crossFieldValidationMessages } from "../../config/messages/rules.ts";
 import { invalidValueMessages } from "../../config/messages/values.ts";
+import { volumesSampleProblems } from "./volumes-message-samples.ts";
+import { addonSampleProblems } from "./addon-message-samples.ts";
 
 type Catalogue = Readonly<Record<string, (...args: never[]) => ValidationProblem>>;
 /** A message has several samples if its wording depends on its arguments. */
@@ -417,8 +421,12 @@ export const sampleProblems: readonly ValidationProblem[] = [
   ...callAll(crossFieldValidationMessages, ruleSamples),
   ...callAll(networkValidationMessages, linkSamples),
   ...callAll(proxyRegistryTrustMessages, outboundSamples),
+  ...addonSampleProblems,
   ...callAll(s3ValidationMessages, s3Samples),
+  ...volumesSampleProblems,
+  ...VOLUME_BACKUP_MESSAGE_SAMPLES,
   ...callAll(hostValidationMessages, hostSamples),
+  ...workloadStorageProblems,
   ...callAll(firewallMessages, firewallSamples),
   ...callAll(clusterFileMessages, clusterFileSamples),
 ];
