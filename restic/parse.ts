@@ -86,7 +86,7 @@ const KNOWN_FAILURES: readonly (readonly [RegExp, AppError])[] = [
   ],
   [/repository is already locked/, appError("locked", "the repository is locked")],
   [
-    /ciphertext verification failed|invalid data returned|not found in (repository|index)|does not match|contains errors|is damaged|<(data|index|snapshot)\/.*(no such file|does not exist|too short|unexpected EOF)/,
+    /ciphertext verification failed|nonce is invalid|invalid data returned|not found in (repository|index)|does not match|contains errors|is damaged|<(data|index|snapshot)\/.*(no such file|does not exist|too short|unexpected EOF)/,
     appError("damaged", "the repository is damaged", {
       hint: DAMAGED_REPOSITORY_HINT,
     }),
