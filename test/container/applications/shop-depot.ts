@@ -13,7 +13,7 @@ const BUCKET = "shop";
 const TRAEFIK_VALUES = {
   service: { spec: { type: "ClusterIP" } },
   ports: { web: { hostPort: 80 } },
-  updateStrategy: { rollingUpdate: { maxUnavailable: 1, maxSurge: 0 } },
+  updateStrategy: { type: "Recreate" },
   global: { checkNewVersion: false },
 };
 
@@ -71,6 +71,8 @@ export async function startShopDepot(lab: ContainerLab, ingressNode?: string): P
       enabled: true,
       recipients: [(await lab.operator.must(["backup", "key"])).trim()],
       schedule: "yearly",
+      // The default path keeps half of its filesystem free, which here is the host's disk.
+      path: "/var/corium/backups",
       s3: { endpoint: `${origin}:${store.httpPort}`, bucket: BUCKET, ...login },
       volumes: {},
     },
