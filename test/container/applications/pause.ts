@@ -1,9 +1,9 @@
-/** Test cases that pause the pod of the shop (shop.ts) on a single node. */
+/** Test cases that pause the pod of the shop (shop.ts). */
 import { expect } from "bun:test";
 import type { LifeSite } from "../cluster-life/site.ts";
 import { WORKLOAD_IMAGE } from "../harness/workload.ts";
 import { holdPause, listPausedContainers, waitUntilResumed } from "../pause/hold-pause.ts";
-import { getShopNode, waitForRowAfter } from "./shop.ts";
+import { getController, getShopNode, waitForRowAfter } from "./shop.ts";
 
 /** This is long enough for a liveness probe with the default period to fail. */
 const LONG_PAUSE_MS = 12_000;
@@ -14,7 +14,7 @@ const findVolume = (site: LifeSite): Promise<string> =>
 export async function expectPauseStopsWrites(site: LifeSite): Promise<void> {
   const [node, volume] = [getShopNode(site), await findVolume(site)];
   const listContainerIds = (): Promise<string> =>
-    node.kubectl(["get", "pods", "-l", "app=shop", "-o", "jsonpath={..containerID}"]);
+    getController(site).kubectl(["get", "pods", "-l", "app=shop", "-o", "jsonpath={..containerID}"]);
   const hashFiles = (): Promise<string> => node.shell.must(`sha256sum ${volume}/shop.db*`);
   const ids = await listContainerIds();
   const pause = await holdPause(node, volume);
@@ -38,14 +38,19 @@ export async function expectShortLivedWriterFailsPause(site: LifeSite): Promise<
   const [node, path] = [getShopNode(site), await findVolume(site)];
   const volumeMounts = [{ name: "data", mountPath: "/data" }];
   const containers = [{ name: "job", image: WORKLOAD_IMAGE, command: ["true"], volumeMounts }];
-  const spec = { restartPolicy: "Never", containers, volumes: [{ name: "data", hostPath: { path } }] };
+  const spec = {
+    nodeName: node.name,
+    restartPolicy: "Never",
+    containers,
+    volumes: [{ name: "data", hostPath: { path } }],
+  };
   const pause = await holdPause(node, path);
-  await node.kubectl(
+  await getController(site).kubectl(
     ["apply", "-f", "-"],
     JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name: "job" }, spec }),
   );
-  await node.kubectl(["wait", "pod/job", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=2m"]);
+  await getController(site).kubectl(["wait", "pod/job", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=2m"]);
   expect(await pause.finish()).toContain("container default/job/job started");
   expect(await listPausedContainers(node)).toEqual([]);
-  await node.kubectl(["delete", "pod/job"]);
+  await getController(site).kubectl(["delete", "pod/job"]);
 }

@@ -20,7 +20,7 @@ interface CommittedRows {
 }
 
 /** The file's first machine is the controller and runs Traefik, and its last machine runs the shop. */
-const getController = (site: LifeSite): ContainerNode => site.node(site.file.machines[0]?.name ?? "");
+export const getController = (site: LifeSite): ContainerNode => site.node(site.file.machines[0]?.name ?? "");
 export const getShopNode = (site: LifeSite): ContainerNode => site.node(site.file.machines.at(-1)?.name ?? "");
 
 /** Requests the shop's page through Traefik's host port until it shows a row after `previous`, and returns that row. */
