@@ -7,6 +7,7 @@ import { readVolumeRestoreRecord } from "../../state/volume-restore.ts";
 import { k0sError } from "../support/fake-k0s.ts";
 import { generateBackupKeyPair } from "../support/sample-backup.ts";
 import { type ClusterSite, createClusterSite } from "./cluster-site.ts";
+import { type StoryNode, activeFakeUnit } from "./story-node.ts";
 
 setDefaultTimeout(120_000);
 
@@ -36,8 +37,14 @@ let site: ClusterSite;
 beforeEach(() => void (site = createClusterSite()));
 afterEach(() => site.close());
 
+async function boot(name: string, number: number): Promise<StoryNode> {
+  const node = await site.boot(name, number);
+  node.machine.unitTable.set("corium-backup.timer", { ...activeFakeUnit });
+  return node;
+}
+
 async function loseMachine(lost: string, isBucketUp = true): Promise<void> {
-  for (const [at, name] of NAMES.entries()) await site.boot(name, 11 + at);
+  for (const [at, name] of NAMES.entries()) await boot(name, 11 + at);
   site.operator.put("secrets/s3", "the bucket's key");
   site.write(NAMES, HEAD);
   const created = await site.apply();
@@ -45,7 +52,7 @@ async function loseMachine(lost: string, isBucketUp = true): Promise<void> {
   for (const name of NAMES) site.node(name).k0s.on("kubectl get persistentvolumes", JSON.stringify({ items: VOLUMES }));
   await site.powerOff(lost);
   const list = async () => (isBucketUp ? ok([]) : fail("refused", "connection refused"));
-  Object.assign((await site.boot(lost, 30)).services, { repositories: { openBucket: () => ({ list }) } });
+  Object.assign((await boot(lost, 30)).services, { repositories: { openBucket: () => ({ list }) } });
   site.write(NAMES, HEAD);
   site.log.length = 0;
 }

@@ -151,7 +151,7 @@ export async function createBlankMachine() {
       host,
       state,
       repositories,
-      restore: createTestRestoreService(host, state, { readInventory: createWorker().readInventory }),
+      restore: createTestRestoreService(createWorker().host, state, { readInventory: createWorker().readInventory }),
       bootstrap: { state: stage, settled: stage, startUnlessRunning: async () => ok(startFirstBoot()) },
     });
   let api = await startDaemon();
