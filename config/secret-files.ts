@@ -46,7 +46,7 @@ function validateChartFile(name: string, bytes: Uint8Array): AppError | undefine
     return appError("secret-size", formatTooLarge(name, bytes.length, MAX_CHART_FILES_BYTES));
   if (encodeChartFile(bytes)[0] === name) return undefined;
   return appError("secret-form", `the content of ${name} does not have the checksum in its name`, {
-    hint: "name the chart file in the document's addons, and cctl sends it",
+    hint: "name the chart file in the document's addons, and it is sent with the document",
   });
 }
 

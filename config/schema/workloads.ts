@@ -73,7 +73,7 @@ export const addonsSchema = z
         // Changing the chart or namespace of an existing release would uninstall it along with its data.
         class: "immutable",
         description:
-          "Chart to install. cctl sends a chart file to the node, and another file upgrades the release. To change to another chart, uninstall the add-on first.",
+          "Chart to install. A chart file is sent with the document, and another file upgrades the release. To change to another chart, uninstall the add-on first.",
         rule: "repository/chart, with the repository declared by any add-on; oci://…; or a .tgz file, as a path from the document that starts with ./ or ../",
         examples: ["jetstack/cert-manager", "oci://registry.example.net/charts/whoami"],
       }),

@@ -4,7 +4,7 @@ cluster:
   kubeletDirectory: /var/lib/kubelet
 addons:
   - name: till
-    chart: ./charts/till-1.4.0.tgz # The path starts at this document. cctl sends the file to the node.
+    chart: ./charts/till-1.4.0.tgz # The path starts at this document, and the file is sent with it.
     version: 1.4.0
     sha256: 4c7e0a92b1d35f68e8a4c2d09b7f13e65a8d4c0f2e9b67a1d3c5f8e0b2a4d6c8
   - name: stock

@@ -14,10 +14,9 @@ addons:
     namespace: traefik
     repository: { name: traefik, url: https://traefik.github.io/charts }
     values:
-      deployment: { kind: DaemonSet }
       service: { spec: { type: ClusterIP } } # A LoadBalancer Service would never get an address.
       ports: { web: { hostPort: 80 }, websecure: { hostPort: 443 } }
-      updateStrategy: { rollingUpdate: { maxUnavailable: 1, maxSurge: 0 } } # Two pods cannot share a host port.
+      updateStrategy: { type: Recreate } # Two pods cannot share a host port.
 manifests:
   - name: hello # This web server adds a line to its page each time that it starts.
     files:

@@ -100,7 +100,7 @@ async function expectChartFileRestored(site: LifeSite): Promise<void> {
 }
 
 async function expectCausesNamed(site: LifeSite): Promise<void> {
-  const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Mi" } } };
+  const spec = { storageClassName: "", accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Mi" } } };
   const objects = [
     { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: "data" }, spec },
     {
