@@ -116,7 +116,7 @@ function createChartChecker(
 ) {
   const failingSince = new Map<string, number>();
   const causes = new Map<string, string>();
-  // Helm deletes the objects of a failed attempt, so the causes may be gone when its error arrives.
+  // Helm deletes the objects of a failed attempt, so the causes are kept from before its error arrived.
   const lastCauses = new Map<string, string>();
   const startedMs = host.clock.monotonicMs();
   return async (
@@ -135,7 +135,7 @@ function createChartChecker(
     if (shouldRepair && now?.wanted !== undefined)
       causes.set(name, (await readWaitingCauses(host, now.wanted)).join("; "));
     const cause = causes.get(name) ?? "";
-    if (cause !== "") lastCauses.set(name, cause);
+    if (cause !== "" && !(failingSince.has(name) && lastCauses.has(name))) lastCauses.set(name, cause);
     const nowMs = host.clock.monotonicMs();
     // The error of an earlier attempt stays in the status while the next one waits for its objects.
     const isAttemptRunning = cause !== "" && nowMs - startedMs < helmTimeoutMs(configured.get(name)?.timeout);
