@@ -57,7 +57,9 @@ describe("--remove", () => {
     expect(site.log).toEqual(["drain w1", "reset w1", "delete w1", "change c1", "change w2"]);
     expect(output).toContain("  w1: drained; reset; removed from the cluster\n");
     expect([peersOf("c1"), [...site.kubernetesNodes.keys()]]).toEqual([["10.9.0.22/32"], ["w2"]]);
-    expect((await site.cctl("nodes --offline")).out).not.toContain("w1");
+    expect(JSON.parse((await site.cctl("nodes --offline -o json")).out)).toMatchObject({
+      nodes: [{ name: "c1" }, { name: "w2" }],
+    });
     expect(await apply("--remove w1")).toMatch(/no change[^]*w1 is no longer in the cluster/);
   });
 
