@@ -85,9 +85,10 @@ test("passes only WireGuard, admits only replies to the far site, and forgets it
   );
   const [near, far] = [await openHost(nearPort, NEAR), await openHost(farPort, FAR)];
   const gateways = { near: "52:54:00:ff:fe:01", far: "52:54:00:ff:fe:02" };
-  await Bun.sleep(50);
 
   near.send(buildUdpFrame(NEAR.address, CARRIER, [51820, 40_001], gateways.near, NEAR.mac));
+  // The router reads its two LANs in any order, so each packet must arrive before the other site sends.
+  while (router.refused.length === 0) await Bun.sleep(5);
   far.send(buildUdpFrame(FAR.address, NEAR.address, [51820, 6443], gateways.far, FAR.mac));
   far.send(buildUdpFrame(FAR.address, NEAR.address, [51820, 51820], gateways.far, FAR.mac));
   const received = await near.next();
@@ -105,6 +106,7 @@ test("passes only WireGuard, admits only replies to the far site, and forgets it
   while (router.refused.at(-1)?.source !== moved.address) await Bun.sleep(5);
   expect(far.frames).toEqual([]);
   far.send(buildUdpFrame(FAR.address, moved.address, [51820, 51820], gateways.far, FAR.mac));
+  while (router.passed.at(-1)?.target !== moved.address) await Bun.sleep(5);
   near.send(buildUdpFrame(moved.address, CARRIER, [51820, received.readUInt16BE(34)], gateways.near, NEAR.mac));
   expect(parseIpv4Frame(await far.next())).toMatchObject({ source: moved.address, target: FAR.address });
 
