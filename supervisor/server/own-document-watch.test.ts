@@ -2,6 +2,7 @@ import { beforeAll, expect, test } from "bun:test";
 
 import { realRandom } from "../../lib/host/random.ts";
 import { createOperatorCa } from "../../lib/pki/issue.ts";
+import { until } from "../../sandbox/until.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { findNodeDocument, readApiAccessSettings } from "../node/own-document.ts";
 import { isAwaitingClaimAfterReKey, unpinOperatorCa } from "../node/re-key.ts";
@@ -39,13 +40,17 @@ async function watch(text?: string, prepare?: (state: NodeStateStore) => void): 
   return { api, ended, looks: () => looks, stop: () => stopping.abort() };
 }
 
-/** Lets some fake time pass. The fake clock advances as fast as code sleeps on it. */
-const letTimePass = (): Promise<void> => Bun.sleep(30);
+/** Waits until the watch has slept for five minutes on the fake clock, which covers many checks of the document. */
+async function letTimePass({ fake: { clock } }: FakeApi): Promise<void> {
+  const endMs = clock.monotonicMs() + 5 * 60_000;
+  await until("five minutes on the fake clock", async () => clock.monotonicMs() >= endMs, { everyMs: 1 });
+}
+
 const withCa = (): string => `role: single\napi:\n  operatorCA: |\n    ${pem.trim().replaceAll("\n", "\n    ")}\n`;
 
 test("a CA in the document claims the node and removes the claim code from the consoles", async () => {
   const { api, ended, stop } = await watch(withCa());
-  await letTimePass();
+  await letTimePass(api);
   stop();
   expect(await ended).toBe(false);
   expect(api.state.claim.get()).toMatchObject({ by: "document" });
@@ -58,9 +63,9 @@ test("after re-keying, the lost CA in the document does not claim the node and t
     state.claim.record({ operatorCA: pem, fingerprint: "SHA256:lost", atMs: 1, by: "document" });
     unpinOperatorCa(state, 2);
   });
-  await letTimePass();
+  await letTimePass(api);
   api.fake.put("/etc/corium/config.yaml", `${withCa()}# touched\n`);
-  await letTimePass();
+  await letTimePass(api);
   expect(api.state.claim.get()).toBeUndefined();
   expect(readFakeClaimCode(api.fake)).not.toBe("");
   stop();
@@ -69,11 +74,11 @@ test("after re-keying, the lost CA in the document does not claim the node and t
 
 test("picks up a document written later, and reads an unchanged one only once", async () => {
   const { api, ended, looks, stop } = await watch();
-  await letTimePass();
+  await letTimePass(api);
   expect(looks()).toBe(1);
   expect(readFakeClaimCode(api.fake)).not.toBe("");
   api.fake.put("/etc/corium/config.yaml", "role: single\napi: {enabled: true, insecure: true}\n");
-  await letTimePass();
+  await letTimePass(api);
   expect(readFakeClaimCode(api.fake)).toBe("");
   expect(looks()).toBe(2);
   api.fake.put("/etc/corium/config.yaml", "role: single\napi: {enabled: false}\n");
@@ -84,7 +89,7 @@ test("picks up a document written later, and reads an unchanged one only once", 
 test("removes the claim code when another process claims the node", async () => {
   const { api, ended, stop } = await watch();
   api.state.claim.record({ operatorCA: pem, fingerprint: "SHA256:x", atMs: 1, by: "document" });
-  await letTimePass();
+  await letTimePass(api);
   expect(readFakeClaimCode(api.fake)).toBe("");
   stop();
   expect(await ended).toBe(false);
@@ -101,7 +106,7 @@ test("keeps running when a full disk prevents recording the time", async () => {
     });
   });
   api.fake.put("/run/systemd/timesync/synchronized", "");
-  while (tries < 2) await letTimePass();
+  while (tries < 2) await letTimePass(api);
   stop();
   expect(await ended).toBe(false);
 });
