@@ -1,5 +1,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
+import { realClock } from "../../lib/host/clock.ts";
+import { pollUntil } from "../../lib/wait/poll.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -20,10 +22,7 @@ test("shows the node on a real terminal, responds to keys, and exits when killed
     isOver = true;
   })();
   const waitForOutput = async (pattern: RegExp): Promise<void> => {
-    for (let tries = 0; !pattern.test(text) && !isOver; tries++) {
-      if (tries > 200) throw new Error(`never saw ${pattern} in: ${text}`);
-      await Bun.sleep(50);
-    }
+    await pollUntil(realClock, { intervalMs: 50, timeoutMs: 60_000 }, async () => pattern.test(text) || isOver);
     expect(text).toMatch(pattern);
   };
   try {
@@ -46,4 +45,4 @@ test("shows the node on a real terminal, responds to keys, and exits when killed
     await child.exited;
     await reading;
   }
-}, 20_000);
+});

@@ -122,11 +122,15 @@ function readAll(socket: Socket, enough?: RegExp): Promise<string> {
   });
 }
 
-const closesWithin = async (socket: Socket, ms: number): Promise<boolean> => {
-  const started = performance.now();
-  await readAll(socket);
-  return performance.now() - started < ms;
-};
+/** Counts the time in short sleeps, because the listener's timeouts also pause while the process is stalled. */
+async function closesWithin(socket: Socket, ms: number): Promise<boolean> {
+  const closed = readAll(socket).then(() => true);
+  for (let waitedMs = 0; waitedMs < ms; waitedMs += 50) {
+    if ((await Promise.race([closed, Bun.sleep(50)])) === true) return true;
+  }
+  return false;
+}
+
 const get = (path: string): string => `GET ${path} HTTP/1.1\r\nhost: n\r\n\r\n`;
 
 describe("callers", () => {
@@ -193,7 +197,7 @@ describe("deadlines", () => {
       closesWithin(idle, IDLE_MS + 1_500),
     ]);
     expect(closed).toEqual([true, true, true]);
-  }, 15_000);
+  }, 120_000);
 
   test("do not disconnect clients because the daemon itself was stalled", async () => {
     const [head, body] = [await client(alice), await client(alice)];
@@ -214,7 +218,7 @@ describe("deadlines", () => {
       expect.stringContaining('"path":"/c"'),
     ]);
     for (const socket of sockets) socket.destroy();
-  }, 15_000);
+  }, 120_000);
 
   test("stop applying the handshake timeout once the handshake is done", async () => {
     const socket = await client(alice);
@@ -240,7 +244,7 @@ describe("deadlines", () => {
     while (cancelled === 0 && performance.now() - started < 8_000) await Bun.sleep(50);
     expect(cancelled).toBe(1);
     socket.destroy();
-  }, 15_000);
+  }, 120_000);
 });
 
 describe("size limits", () => {
