@@ -33,7 +33,7 @@ const EXPOSURES: Readonly<Record<string, readonly [score: number, reason: string
   "locked-console@": [4, "opens encrypted partitions and uses the TPM"],
   "locked-trial": [6.1, "mounts the ESP with the daemon's code, and requests a reboot"],
   "log-upload": [1.4, "connects to any collector"],
-  lvm: [4.6, "LVM opens every disk, creates mappings and may load a module"],
+  lvm: [4.8, "LVM opens every disk, creates mappings and may load a module"],
   "overlay@": [2.9, "runs as root in the machine's network and mount namespaces, to read the addresses"],
   pods: [9.4, "not sandboxed: runs containerd, which needs the same privileges as under k0s"],
   "release-volumes": [9.4, "not sandboxed: runs containerd, like corium-pods"],

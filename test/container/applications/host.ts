@@ -29,8 +29,10 @@ export async function expectOnlyAgreeingWorkerJoins(site: LifeSite): Promise<voi
     return startCctl(operator, ["apply", "w1", "--file", "w1.yaml", "--yes"]).finished;
   };
   await apply({ name: CLUSTER.name });
-  await site.node("w1").console.expect(/cluster\.kubeletDirectory: this node would use/, FIRST_BOOT_TIMEOUT_MS);
-  await eventually("the first boot to fail", async () => (await operator.status("w1"))?.phase === "failed");
+  await eventually("the first boot to fail", async () =>
+    (await operator.status("w1"))?.health.checks.some(({ name, ok }) => name === "bootstrap" && !ok),
+  );
+  expect(await operator.must(["events", "w1"])).toContain("cluster.kubeletDirectory");
   expect(await apply(CLUSTER)).toMatchObject({ exitCode: 0 });
   await operator.waitInService("w1", FIRST_BOOT_TIMEOUT_MS);
 }
