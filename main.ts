@@ -12,6 +12,7 @@ import { formatColumns } from "./lib/core/columns.ts";
 const commands: Readonly<Record<string, () => Promise<CliCommandHandler>>> = {
   "auto-upgrade": async () => (await import("./supervisor/upgrade/auto/auto-upgrade.main.ts")).autoUpgradeCommand,
   backup: async () => (await import("./supervisor/backup/backup.main.ts")).backupCommand,
+  "backup-volumes": async () => (await import("./supervisor/volume-backup/volume-backup.main.ts")).volumeBackupCommand,
   bootstate: async () => (await import("./supervisor/node/bootstate.main.ts")).bootstateCommand,
   bootstrap: async () => (await import("./supervisor/first-boot/bootstrap.main.ts")).bootstrapCommand,
   cctl: async () => (await import("./cctl/cctl.main.ts")).cctl,
@@ -27,6 +28,8 @@ const commands: Readonly<Record<string, () => Promise<CliCommandHandler>>> = {
   explain: async () => (await import("./offline/offline.main.ts")).explainCommand,
   rescue: async () => (await import("./supervisor/console/rescue.main.ts")).rescueCommand,
   reset: async () => (await import("./supervisor/operations/reset.main.ts")).resetCommand,
+  "restore-volume": async () =>
+    (await import("./supervisor/volume-restore/restore-volume.main.ts")).restoreVolumeCommand,
   schema: async () => (await import("./offline/offline.main.ts")).schemaCommand,
   serve: async () => (await import("./supervisor/server/serve.main.ts")).serveCommand,
   "serve-locked": async () => (await import("./supervisor/server/locked/serve-locked.main.ts")).serveLockedCommand,

@@ -36,6 +36,7 @@ export type OperationKind =
   | "defrag"
   | "addon-remove"
   | "certificate-renew"
+  | "volume-restore"
   | "handover"
   | "restore"
   | "backup"

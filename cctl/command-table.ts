@@ -15,6 +15,7 @@ import { caRotateCommand } from "./commands/ca.ts";
 import { confirmAndCancelCommands } from "./client/confirm.ts";
 import { applyCommands } from "./commands/apply.ts";
 import { backupCommands } from "./commands/backup.ts";
+import { volumeBackupCommands } from "./commands/volume-backup.ts";
 import { baselineAdoptCommand } from "./commands/baseline.ts";
 import { bootloaderUpdateCommand } from "./commands/bootloader.ts";
 import { withClusterFileReminder } from "./client/cluster-file-reminder.ts";
@@ -42,6 +43,7 @@ import { renewKubeletCommand } from "./commands/renew-kubelet.ts";
 import { resetCommand } from "./commands/reset.ts";
 import { unfenceCommand } from "./commands/unfence.ts";
 import { restoreCommand } from "./commands/restore/command.ts";
+import { volumeRestoreCommands } from "./commands/restore/volume.ts";
 import { pkiRevokeCommand } from "./commands/revocation/revoke.ts";
 import { clusterRecoverCommand } from "./commands/restore/recover.ts";
 import { overlayKeyCommands } from "./cluster/keys.ts";
@@ -145,10 +147,12 @@ const commands: readonly CctlCommand[] = [
   addonRemoveCommand,
   ...clusterCredentialCommands,
   ...sshAccessCommands,
+  ...volumeBackupCommands,
   ...backupCommands,
   confirmHardwareMoveCommand,
   resetCommand,
   restoreCommand,
+  ...volumeRestoreCommands,
   unfenceCommand,
   diskAddCommand,
   ...diskSpaceCommands,

@@ -20,9 +20,9 @@ const groups: readonly (readonly [string, string])[] = [
   ["Documents", "validate explain render schema diff apply confirm cancel baseline"],
   ["Maintenance", "restart reboot shutdown cordon uncordon drain retry time"],
   ["Releases", "upgrade rollback bootloader images"],
-  ["Storage", "disk array"],
+  ["Storage", "disk array volume"],
   ["Encryption", "luks"],
-  ["Recovery", "backup restore unfence remove-unfinished-member"],
+  ["Recovery", "backup restore volume unfence remove-unfinished-member"],
   ["Access", "pki access"],
 ];
 

@@ -1,4 +1,5 @@
 /** The types that `cctl cluster apply` passes from one stage to the next. */
+import type { PrepareVolumeRestoreBody, VolumeRestorePlan } from "../../api/volume-restore.ts";
 import type { ApplyAnswer, KubernetesNodeChange, ResetAnswer, ResetBody } from "../../api/wire.ts";
 import type { ClusterFile, ClusterMachine } from "../../config/cluster/model.ts";
 import type { Document } from "../../config/document.ts";
@@ -72,6 +73,8 @@ export interface PlannedMachine extends InspectedMachine {
   readonly move?: MachineMove;
   /** True if the machine has moved, and its pods still use the old address. */
   readonly needsReboot?: boolean;
+  /** Present if the machine takes over the volumes of its predecessor. The body holds passwords. */
+  readonly volumeRestore?: { readonly plan: VolumeRestorePlan; readonly body: PrepareVolumeRestoreBody };
 }
 
 export interface MachineMove {
@@ -117,6 +120,8 @@ export interface Departure extends RunNode {
   readonly isDown: boolean;
   /** The other controllers that the cluster found to be down when it checked this one. */
   readonly alsoDown?: readonly string[] | undefined;
+  /** The claims whose volumes are on the machine, according to the cluster. Absent if the machine responds. */
+  readonly volumeClaims?: readonly string[] | undefined;
   /** The request that resets the machine, and the response to its dry run. Absent if the machine does not respond. */
   readonly reset?: { readonly body: ResetBody; readonly plan: ResetAnswer };
   /** What the cluster's record says under this name afterwards. */

@@ -171,6 +171,7 @@ export function createDaemonServices(start: DaemonStart) {
       ? { install: createInstallPreflight({ host, state, version, boot, readInventory: inventoryOf }) }
       : {}),
     ...(isNode && {
+      repositories: { openBucket: openS3Bucket },
       planFirstBoot: createFirstBootPlanner({ ...gate, boot: boot ?? { mode: "disk" }, readInventory: inventoryOf }),
     }),
     diskMove,

@@ -29,6 +29,7 @@ import type { UpgradeService } from "../upgrade/model.ts";
 import type { CaChallengeNonceIssuer } from "./ca-challenge.ts";
 import type { ConnectionRegistry } from "./connections.ts";
 import type { ClaimCodeVerifier } from "./enrollment.ts";
+import type { RepositoryDependencies } from "../volume-backup/model.ts";
 
 export interface ApiServices {
   readonly host: Host;
@@ -82,6 +83,8 @@ export interface ApiServices {
   readonly reset?: ResetService;
   /** Absent on the live system. */
   readonly restore?: RestoreService;
+  /** Reaches the copies of volumes. Present only on a node, including the live system. */
+  readonly repositories?: Pick<RepositoryDependencies, "openBucket" | "workDirectory">;
   /** Present only on a node that has its database and runs on its original machine. */
   readonly standDown?: Pick<FenceWatcher, "answer" | "overrule">;
 }

@@ -21,11 +21,13 @@ import { createPendingDocumentReader } from "./pending-document.ts";
 import { readClusterSettingsDigest } from "./cluster-digest.ts";
 import { type ObservedNodeFacts, type ConfigStatus, createConfigStatusReader } from "./config-status.ts";
 import { createBackupStatusReader } from "../backup/status.ts";
+import { createVolumeBackupStatusReader, findVolumeBackupProblems } from "../volume-backup/status.ts";
 import { readSecureBootStatus } from "./secure-boot.ts";
 import type { SystemEncryptionService } from "../encryption/service.ts";
 import { findFailingDisks } from "../disk-health/report.ts";
 import { findLostNodeAddresses } from "../../provision/machine/addresses.ts";
 import { detectClockSetBack, describeFailedChecks, evaluateNodeHealthChecks, overallHealthVerdict } from "./health.ts";
+import { findInactiveVolumeGroups } from "./volume-groups.ts";
 import type { HealthProblem } from "../node/health-problem.ts";
 import { readCniHandoverStatus } from "./handover-status.ts";
 import {
@@ -117,6 +119,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
   const readKnown = createCurrentDocumentReader(state);
   const readPendingDocument = createPendingDocumentReader(host, paths.stateDir, state);
   const readBackups = createBackupStatusReader(input);
+  const readVolumeBackups = createVolumeBackupStatusReader(input);
   const readUsage = createResourceUsageReader(host, paths);
   const readK0sVersion = createK0sVersionReader(host);
   let pendingSecureBoot: Promise<NodeAnswer["secureBoot"]> | undefined;
@@ -173,6 +176,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const pendingFirewall = awaitStatusPart(collectors.firewall(document), null);
     const pendingEncryption = input.encryption && awaitStatusPart(input.encryption.status(), null);
     const pendingBackup = awaitStatusPart(readBackups(document), null);
+    const pendingVolumeBackup = awaitStatusPart(readVolumeBackups(document), null);
     const [
       digest,
       bootstrap,
@@ -208,6 +212,8 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     if (care === null) unread.push("disk health");
     const backup = await pendingBackup;
     if (backup === null) unread.push("backup");
+    const volumeBackup = await pendingVolumeBackup;
+    if (volumeBackup === null) unread.push("volume-backup");
     if ((await pendingFirewall) === null) unread.push("firewall");
     const firewall = (await pendingFirewall) ?? undefined;
     const encryptionResult = await pendingEncryption;
@@ -247,8 +253,10 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       lost: formatMembershipLoss(input.lost?.() ?? {}),
       healthProblems: [
         ...(input.healthProblems?.() ?? []),
+        ...(await findInactiveVolumeGroups(host, document)),
         ...findFailingDisks(care?.disks ?? []),
         ...(backup?.problem === undefined ? [] : [{ name: "backup", message: backup.problem }]),
+        ...findVolumeBackupProblems(volumeBackup),
         ...detectClockSetBack(nowMs, state.meta.timeFloorMs()),
       ],
       ended: formatCertificateExpiries(
@@ -305,6 +313,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
       ...(handover === undefined ? {} : { handover }),
       ...(addons.length === 0 ? {} : { addons }),
       ...(backup && { backup }),
+      ...(volumeBackup && { volumeBackup }),
       config: {
         state: config.state,
         reasons: config.reasons.map(formatConfigReason),

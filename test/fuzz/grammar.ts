@@ -82,6 +82,19 @@ function workloads(generator: GeneratorState): PlainMap {
       name: unique(generator, "addon"),
       ...chart,
       ...maybe(generator, "version", () => "1.10"),
+      ...(chance(generator)
+        ? {}
+        : pickRandom<PlainMap>(generator.draw, [
+            { chart: "./a.tgz", version: "1.0.0", sha256: "ab".repeat(32), timeout: "20m" },
+            {
+              repository: {
+                ...own,
+                url: "https://c.example.net",
+                user: "me",
+                ...secretOrSource(generator, "password", generateVrrpPassword),
+              },
+            },
+          ])),
       ...maybe(generator, "namespace", () => "kube-system"),
       ...maybe(generator, "values", () => freeFormMap(generator, 3)),
     };
@@ -188,12 +201,14 @@ function identity(generator: GeneratorState, role: string | undefined): PlainMap
       ...maybe(generator, "name", () => "harbour"),
       endpoint: pickRandom(generator.draw, ["192.0.2.100", "api.example.net"]),
       ...maybe(generator, "subjectAltNames", () => ["a.example.net", "2001:db8::5", "192.0.2.7"]),
+      kubeletDirectory: "/var/lib/kubelet",
     },
     ...seldom(generator, "node", () => ({
       ...maybe(generator, "name", () => "n".repeat(63)),
       labels: Object.fromEntries(list(generator, 4, label)),
       sysctls: { "vm.max_map_count": 262144, "net.ipv4.tcp_rmem": "4096 131072 16777216" },
       modules: [{ name: "nbd", options: ["max_part=8"] }, "ip-vs"],
+      lvmVolumeGroups: ["openebs"],
       kernelArgs: ["intel_iommu=on", "-nomodeset"],
       kubelet: { maxPods: 200, reserved: { cpu: "500m", memory: "1Gi" }, eviction: { memory: "200Mi", disk: "5%" } },
       taints: list(generator, 2, () => ({
@@ -218,6 +233,10 @@ function identity(generator: GeneratorState, role: string | undefined): PlainMap
     ...seldom(generator, "dns", () => ({ servers: ["203.0.113.53"], search: ["site.example.net"] })),
     ...seldom(generator, "time", () => ({ servers: ["ntp.example.net"], wait: true })),
     ...seldom(generator, "logs", () => ({ maxSize: "1Gi", upload: "https://logs.example.net:19532" })),
+    ...seldom(generator, "volumes", () => ({
+      ...maybe(generator, "path", () => "/srv/volumes"),
+      ...maybe(generator, "images", () => ({ provisioner: "r.example.net:5000/lpp:v1", helper: "busybox:1.37" })),
+    })),
     ...seldom(generator, "ups", () => ({
       server: "nas.example.net",
       ...maybe(generator, "port", () => 3494),

@@ -6,6 +6,7 @@ import { ADDON_ROUTES } from "./addons.ts";
 import { KUBELET_CERTIFICATE_ROUTES } from "./kubelet-certificate.ts";
 import { ARRAY_START_ROUTES } from "./array-start.ts";
 import { BACKUP_ROUTES } from "./backup.ts";
+import { VOLUME_BACKUP_ROUTES } from "./volume-backup.ts";
 import { BACKUP_STORE_UPLOADER_ROUTES } from "./backup-store.ts";
 import { BASELINE_ROUTES } from "./baseline.ts";
 import { BOOTLOADER_ROUTES } from "./bootloader.ts";
@@ -37,6 +38,7 @@ import { MOVE_MEMBER_ROUTES } from "./move-member.ts";
 import { REMOVE_NODE_ROUTES } from "./remove-node.ts";
 import { RESET_ROUTES } from "./reset.ts";
 import { RESTORE_ROUTES } from "./restore.ts";
+import { VOLUME_RESTORE_ROUTES } from "./volume-restore.ts";
 import { CERTIFICATE_REVOCATION_ROUTES } from "./revoke.ts";
 import { SERVICE_ROUTES } from "./services.ts";
 import { SPACE_ROUTES } from "./space.ts";
@@ -83,9 +85,11 @@ export const ALL_OPERATOR_ROUTES: readonly Route[] = [
   ...KUBECONFIG_GRANT_ROUTES,
   ...HA_PASSWORD_ROUTES,
   ...OVERLAY_KEY_ROUTES,
+  ...VOLUME_BACKUP_ROUTES,
   ...BACKUP_ROUTES,
   ...RESET_ROUTES,
   ...RESTORE_ROUTES,
+  ...VOLUME_RESTORE_ROUTES,
   ...UNFENCE_CONTROLLER_ROUTES,
   ...RECORD_MACHINE_MOVE_ROUTES,
   ...INSTALL_ROUTES,
