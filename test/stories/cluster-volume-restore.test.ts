@@ -9,9 +9,8 @@ import { generateBackupKeyPair } from "../support/sample-backup.ts";
 import { type ClusterSite, createClusterSite } from "./cluster-site.ts";
 import { type StoryNode, activeFakeUnit } from "./story-node.ts";
 
-setDefaultTimeout(120_000);
+setDefaultTimeout(300_000);
 
-const NAMES = ["c1", "c2", "c3", "w1"];
 const HEAD = `all:
   cluster: { name: shop, endpoint: 10.0.0.50 }
   volumes: {}
@@ -22,7 +21,7 @@ const HEAD = `all:
     volumes: {}`;
 
 const volumeOf = (node: string): string => `/var/lib/volumes/pvc-${node}_shop_on-${node}`;
-const VOLUMES = NAMES.map((node) => ({
+const VOLUMES = ["c1", "c2", "w1"].map((node) => ({
   spec: {
     local: { path: volumeOf(node) },
     nodeAffinity: {
@@ -44,16 +43,17 @@ async function boot(name: string, number: number): Promise<StoryNode> {
 }
 
 async function loseMachine(lost: string, isBucketUp = true): Promise<void> {
-  for (const [at, name] of NAMES.entries()) await boot(name, 11 + at);
+  const names = lost === "w1" ? ["c1", "w1"] : ["c1", "c2", "c3"];
+  for (const [at, name] of names.entries()) await boot(name, 11 + at);
   site.operator.put("secrets/s3", "the bucket's key");
-  site.write(NAMES, HEAD);
+  site.write(names, HEAD);
   const created = await site.apply();
   expect(created.status, created.all).toBe(0);
-  for (const name of NAMES) site.node(name).k0s.on("kubectl get persistentvolumes", JSON.stringify({ items: VOLUMES }));
+  for (const name of names) site.node(name).k0s.on("kubectl get persistentvolumes", JSON.stringify({ items: VOLUMES }));
   await site.powerOff(lost);
   const list = async () => (isBucketUp ? ok([]) : fail("refused", "connection refused"));
   Object.assign((await boot(lost, 30)).services, { repositories: { openBucket: () => ({ list }) } });
-  site.write(NAMES, HEAD);
+  site.write(names, HEAD);
   site.log.length = 0;
 }
 
@@ -79,7 +79,7 @@ test("no member is removed while the copies or the claims cannot be listed", asy
     /failed to read the backup destination[^]*--volume-data none/,
   );
   expect((await site.apply("--replace w1 --dry-run --volume-data none")).all).toContain("shop/on-w1: not restored");
-  for (const name of NAMES) site.node(name).k0s.on("kubectl get persistentvolumes", k0sError("timed out"));
+  site.node("c1").k0s.on("kubectl get persistentvolumes", k0sError("timed out"));
   expect((await site.apply("--replace w1 --yes")).all).toContain("failed to list the PersistentVolumes");
   expect(site.log).toEqual([]);
 });

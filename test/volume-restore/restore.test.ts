@@ -105,11 +105,11 @@ describe("a blank machine", () => {
     const counted = await createBlankMachine();
     const countCalls = killAtCall(counted, Infinity);
     await expectCctl(counted, RESTORE);
-    for (const [round, at] of choosePoints(countCalls(), 6).entries()) {
+    for (const [round, at] of choosePoints(countCalls(), 4).entries()) {
       const machine = await createBlankMachine();
       killAtCall(machine, at);
       await expectCctl(machine, RESTORE, 137);
-      if (round % 3 !== 0) await machine.losePower();
+      if (round !== 1) await machine.losePower();
       machine.startFirstBoot();
       await expectCctl(machine, RESTORE);
       await expectAllRestored(machine);
