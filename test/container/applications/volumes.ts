@@ -95,10 +95,12 @@ export async function expectVolumesInAnotherPath(site: LifeSite): Promise<void> 
 export async function expectResetKeepsData(site: LifeSite): Promise<void> {
   const [name, { operator }] = [holderName(site), site.lab];
   const reset = ["reset", name, "--destroy-cluster", "--keep-claim"];
-  expect(await runCctlOrThrow(operator, [...reset, "--dry-run"])).toMatch(/kept:[^]*volume claim default\/notes/);
+  const plan = await runCctlOrThrow(operator, [...reset, "--dry-run"]);
+  const [, directory] = /kept:[^]*volume claim default\/notes, in (\S+)/.exec(plan) ?? [];
+  expect(directory).toEndWith("_default_notes");
   await runCctlOrThrow(operator, [...reset, "--confirm", name]);
   await eventually(`${name} to reboot`, async () => (await operator.status(name))?.bootstrapped === false);
-  expect(await onHolder(site, `cat ${SECOND_PATH}/pvc-*_default_notes/orders`)).toContain(CONTENT);
+  expect(await onHolder(site, `cat ${directory}/orders`)).toContain(CONTENT);
 }
 
 /** The last machine must be a worker, which this case powers off. */
