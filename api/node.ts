@@ -14,6 +14,7 @@ import type { CniHandoverCondition } from "./records.ts";
 import type { OverlayReport, WireguardPeerReport } from "../wireguard/report.ts";
 import type { AutomaticAnswer } from "./auto-upgrade.ts";
 import type { BackupStanding } from "./backup.ts";
+import type { VolumeBackupStatus } from "./volume-backup.ts";
 import type { DatastoreAnswer } from "./datastore.ts";
 import type { CareAnswer } from "./disk-health.ts";
 import type { SystemEncryptionStatus } from "./encryption.ts";
@@ -134,6 +135,8 @@ export interface NodeAnswer {
   readonly addons?: readonly AddonReport[];
   /** The status of scheduled backups. Absent if the node's document schedules none. */
   readonly backup?: BackupStanding;
+  /** The volumes and their copies. Absent if the document has neither `volumes` nor `backup.volumes`. */
+  readonly volumeBackup?: VolumeBackupStatus;
   readonly config: {
     readonly state: "unconfigured" | "in-sync" | "pending" | "drifted";
     readonly reasons: readonly string[];

@@ -8,6 +8,7 @@
  */
 import type { Operation } from "./records.ts";
 import type { BackupBegun, BackupBody, BackupsAnswer, KeptAnswer, KeptBackupsAnswer } from "./backup.ts";
+import type { VolumeBackupAnswer, VolumeBackupBody, VolumeBackupStarted } from "./volume-backup.ts";
 import type { DefragAnswer, DefragBody, EtcdMemberAnswer } from "./datastore.ts";
 import type { ImagesAnswer, OfferImagesBody, PushAnswer } from "./images.ts";
 import type * as kubeconfigs from "./kubeconfigs.ts";
@@ -23,6 +24,18 @@ import type {
   RestoreProgress,
   UploadAnswer,
 } from "./restore.ts";
+import type {
+  ClusterVolumesAnswer,
+  PlanVolumeRestoreBody,
+  PrepareVolumeRestoreBody,
+  RestoreVolumeAnswer,
+  RestoreVolumeBody,
+  VolumeKeysBody,
+  VolumeRestorePlan,
+  VolumeRestoreStatus,
+  VolumeSnapshotsAnswer,
+  VolumeSnapshotsBody,
+} from "./volume-restore.ts";
 import type { RevokeAnswer, RevokeCertificatesBody, RevokedAnswer } from "./revocation.ts";
 import type {
   BootloaderAnswer,
@@ -179,12 +192,34 @@ export interface ApiRoutes {
   uploadImages: { route: "PUT /v1/images/:name"; body: "bytes"; 200: PushAnswer };
   removeImages: { route: "POST /v1/images/:name/remove"; 200: ImagesAnswer };
 
+  getVolumeBackup: { route: "GET /v1/volume-backup"; 200: VolumeBackupAnswer };
+  startVolumeBackup: { route: "POST /v1/volume-backup"; body: VolumeBackupBody; 202: VolumeBackupStarted };
   listBackups: { route: "GET /v1/backup"; 200: BackupsAnswer };
   createBackup: { route: "POST /v1/backup"; body: BackupBody; 202: BackupBegun };
   getBackup: { route: "GET /v1/backup/:name"; bytes: string };
   uploadRestore: { route: "PUT /v1/restore/backup"; body: "bytes"; 200: UploadAnswer };
   restore: { route: "POST /v1/restore"; body: RestoreBody; 200: RestoreAnswer; 202: RestoreAnswer };
   getRestore: { route: "GET /v1/restore"; 200: RestoreProgress };
+  getVolumeRestore: { route: "GET /v1/volume-restore"; 200: VolumeRestoreStatus };
+  listClusterVolumes: { route: "GET /v1/volume-restore/claims"; 200: ClusterVolumesAnswer };
+  planVolumeRestore: { route: "POST /v1/volume-restore/plan"; body: PlanVolumeRestoreBody; 200: VolumeRestorePlan };
+  prepareVolumeRestore: {
+    route: "POST /v1/volume-restore/prepare";
+    body: PrepareVolumeRestoreBody;
+    200: VolumeRestoreStatus;
+  };
+  unlockVolumeRestore: { route: "POST /v1/volume-restore/unlock"; body: VolumeKeysBody; 200: VolumeRestoreStatus };
+  listVolumeSnapshots: {
+    route: "POST /v1/volume-restore/snapshots";
+    body: VolumeSnapshotsBody;
+    200: VolumeSnapshotsAnswer;
+  };
+  restoreVolume: {
+    route: "POST /v1/volume-restore";
+    body: RestoreVolumeBody;
+    200: RestoreVolumeAnswer;
+    202: RestoreVolumeAnswer;
+  };
   getQuorum: { route: "GET /v1/restore/quorum"; 200: QuorumAnswer };
   overruleRestore: { route: "POST /v1/restore/overrule"; 202: OverruleAnswer };
   greet: { route: "POST /v1/restore/greeting"; body: GreetingBody; 200: GreetingAnswer };

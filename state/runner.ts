@@ -59,6 +59,8 @@ const INTERRUPTION_POLICIES: Readonly<Record<OperationKind, InterruptionPolicy>>
   defrag: { fate: () => "failed" },
   // Each certificate is replaced atomically, and the next start of k0s uses it.
   "certificate-renew": { fate: () => "failed" },
+  // A volume is replaced completely or not at all (supervisor/volume-restore/put-in-place.ts).
+  "volume-restore": { fate: () => "failed" },
   drain: { fate: () => "failed" },
   enroll: { fate: () => "failed" },
 };

@@ -13,6 +13,7 @@ import {
 import { formatClusterLabel } from "./cluster-label.ts";
 import { formatAutoUpgradeRows } from "./auto-upgrade.ts";
 import { formatBackupStatus } from "./backup.ts";
+import { formatVolumeBackupStatus } from "./volume-backup.ts";
 import { formatBootloaderRows } from "./bootloader.ts";
 import { formatDiskHealthRows } from "./disk-health.ts";
 import { formatEncryptionRows, formatSecureBootRows } from "./encryption.ts";
@@ -123,17 +124,19 @@ export function buildStatusRows(
   add("config", configState, driftReasons.length < node.config.reasons.length && "see health");
   for (const reason of driftReasons) add("", escapeControlChars(reason));
   add("backup", node.backup !== undefined && formatBackupStatus(node.backup));
+  add("volumes", formatVolumeBackupStatus(node.volumeBackup));
   const { handover } = node;
   if (handover !== undefined) {
     add("handover", `${escapeControlChars(handover.reason)}: ${escapeControlChars(handover.message)}`);
     if (handover.warning !== undefined) add("", paint(escapeControlChars(handover.warning), "yellow"));
   }
-  for (const { name: addon, state, namespace, version, problem } of node.addons ?? []) {
+  for (const { name: addon, state, namespace, version, problem, waitingFor = [] } of node.addons ?? []) {
     const what = [escapeControlChars(addon), escapeControlChars(version ?? "")].join(" ").trim();
     // The add-on's problem itself is shown among the health checks.
     const stateText =
       problem === undefined && state === "released" ? state : paint(escapeControlChars(state), "yellow");
     add("add-on", what, namespace === undefined ? undefined : `in ${escapeControlChars(namespace)}`, stateText);
+    if (problem === undefined) for (const cause of waitingFor) add("", escapeControlChars(cause));
   }
   const { operation } = node;
   if (operation !== undefined) {

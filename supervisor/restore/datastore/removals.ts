@@ -3,6 +3,7 @@
  * pure.
  */
 import type { Document } from "../../../config/document.ts";
+import { kubeletDirectoryOf } from "../../../config/kubelet-directory.ts";
 import { buildClusterConfig } from "../../../k0s/cluster-config.ts";
 import { valueAt } from "../../../k0s/merge.ts";
 import { parseManifestObjects, formatObjectName } from "../../../k0s/objects/batch.ts";
@@ -125,7 +126,7 @@ export function listResourcesLostByRestore(comparison: RestoreDocumentComparison
  * Reports an error if the document's CNI differs from the backup's. k0s cannot change a cluster's CNI, and would keep
  * the old one or run both.
  */
-export function lintRestoreCniChange(before: Document | undefined, after: Document): readonly Finding[] {
+function lintRestoreCniChange(before: Document | undefined, after: Document): readonly Finding[] {
   const [old, wanted] = [before, after].map((document) => specAt(document, "network", "provider"));
   if (typeof old !== "string" || old === wanted) return [];
   return [
@@ -138,3 +139,24 @@ export function lintRestoreCniChange(before: Document | undefined, after: Docume
     },
   ];
 }
+
+/** The backup's storage drivers, and the workers that are still running, use the backup's kubelet directory. */
+function lintRestoreKubeletDirectory(before: Document | undefined, after: Document): readonly Finding[] {
+  const [old, wanted] = [kubeletDirectoryOf(before), kubeletDirectoryOf(after)];
+  if (before === undefined || old === wanted) return [];
+  return [
+    {
+      severity: "error",
+      code: "restore-unfit",
+      path: "cluster.kubeletDirectory",
+      message: `the backup's cluster uses ${old} but this document uses ${wanted}; a restore cannot change the kubelet's directory`,
+      hint: `set cluster.kubeletDirectory to ${old}`,
+    },
+  ];
+}
+
+/** Reports the settings that are fixed when a cluster is created, and differ between the backup and the document. */
+export const lintRestoreFixedSettings = (before: Document | undefined, after: Document): readonly Finding[] => [
+  ...lintRestoreCniChange(before, after),
+  ...lintRestoreKubeletDirectory(before, after),
+];
