@@ -1,4 +1,5 @@
 import * as z from "zod";
+import { isAtOrBelow } from "../../lib/core/paths.ts";
 import { isNormalizedPath } from "../device.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { volumesValidationMessages } from "../messages/volumes.ts";
@@ -35,7 +36,7 @@ function findPathProblem(path: string): ValidationProblem | undefined {
   if (path.length > MAX_PATH_LENGTH || !PATH_PATTERN.test(path) || !isNormalizedPath(path))
     return volumesValidationMessages.invalidPath(path);
   const reserved = RESERVED_DIRECTORIES.find(
-    (directory) => `${path}/`.startsWith(`${directory}/`) || directory.startsWith(`${path}/`),
+    (directory) => isAtOrBelow(path, directory) || isAtOrBelow(directory, path),
   );
   return reserved === undefined ? undefined : volumesValidationMessages.reservedPath(path, reserved);
 }

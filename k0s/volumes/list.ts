@@ -1,4 +1,5 @@
 import type { Document } from "../../config/document.ts";
+import { findMissingMountPoint } from "../../config/mount-points.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
@@ -6,15 +7,15 @@ import { readMountTable } from "../pods/mounts.ts";
 import { type LocalVolume, listVolumesMountPoints, parseVolumeDirectory, volumesDirectory } from "./model.ts";
 
 /** Fails if a declared disk that holds the volumes is not mounted, because the bare mount point would look empty. */
-export async function checkVolumesMounted(
+async function checkVolumesMounted(
   { files }: Pick<Host, "files">,
   document: Document,
+  directory: string,
 ): Promise<Result<void, AppError>> {
-  const points = listVolumesMountPoints(document);
-  if (points.length === 0) return ok(undefined);
+  if (listVolumesMountPoints(document).length === 0) return ok(undefined);
   const table = await readMountTable(files);
   if (!table.ok) return table;
-  const missing = points.find((point) => !table.value.some((mount) => mount.point === point));
+  const missing = findMissingMountPoint(document, directory, table.value);
   if (missing === undefined) return ok(undefined);
   return fail("not-mounted", `the volumes are on ${missing}, which is not mounted`, {
     hint: "connect or unlock its disk; cctl status shows the node's storage",
@@ -28,7 +29,7 @@ export async function listLocalVolumes(
 ): Promise<Result<readonly LocalVolume[], AppError>> {
   const directory = volumesDirectory(document);
   if (directory === undefined) return ok([]);
-  const mounted = await checkVolumesMounted(host, document);
+  const mounted = await checkVolumesMounted(host, document, directory);
   if (!mounted.ok) return mounted;
   const failure = `failed to list the volumes in ${directory}`;
   const names = await host.files.list(directory);

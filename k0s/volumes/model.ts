@@ -4,6 +4,7 @@
  */
 import type { Document } from "../../config/document.ts";
 import { listDocumentMountPoints } from "../../config/mount-points.ts";
+import { isAtOrBelow } from "../../lib/core/paths.ts";
 
 export const VOLUMES_STORAGE_CLASS = "corium-local";
 /** This differs from upstream's name, so that a cluster can also run its own local-path-provisioner. */
@@ -27,7 +28,7 @@ export function listVolumesMountPoints(document: Document): readonly string[] {
   const directory = volumesDirectory(document);
   if (directory === undefined) return [];
   return listDocumentMountPoints(document)
-    .filter((point) => `${directory}/`.startsWith(`${point}/`))
+    .filter((point) => isAtOrBelow(directory, point))
     .toSorted();
 }
 

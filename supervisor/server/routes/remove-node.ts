@@ -61,7 +61,7 @@ async function handleRemoveNode({
   const volumes = isDryRun && directory !== undefined ? await readClusterVolumes(host, directory) : undefined;
   if (volumes?.ok === false) return toProblemResponse(volumes.error);
   const volumeClaims = (volumes?.value ?? [])
-    .filter(({ nodes }) => nodes.includes(name))
+    .filter(({ node }) => node === name)
     .map(formatClaimName)
     .toSorted();
   if (!isDryRun && (hasNode || member !== undefined)) {
