@@ -13,15 +13,9 @@ import type { FlagSpec, ParsedArguments } from "../../lib/core/arguments.ts";
 import { streamErrorToResult } from "../../lib/core/byte-stream.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import { readBackupKey } from "../cli/backup-key.ts";
+import { BACKUP_KEY_FLAG, readBackupKey } from "../cli/backup-key.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { ApiResponse, NodeClient } from "./client.ts";
-
-export const BACKUP_KEY_FLAG: FlagSpec = {
-  name: "key",
-  value: "FILE",
-  help: "Decrypt with this age key file (default: your backup key)",
-};
 
 export const VOLUME_DATA_FLAG: FlagSpec = {
   name: "volume-data",

@@ -22,7 +22,8 @@ import { hasOtherRecordedMac } from "../store/cluster-select.ts";
 import { type ApplyOptions, applyClusterFile } from "./apply-file.ts";
 import { isNamedIn } from "./model.ts";
 import { REQUEST_FLAGS, readApplyRequest } from "./flags.ts";
-import { BACKUP_KEY_FLAG, VOLUME_DATA_FLAG, readVolumeDataFlags } from "../client/volume-restore.ts";
+import { BACKUP_KEY_FLAG } from "../cli/backup-key.ts";
+import { VOLUME_DATA_FLAG, readVolumeDataFlags } from "../client/volume-restore.ts";
 
 export const clusterApplyCommand: CctlCommand = {
   words: ["cluster", "apply"],

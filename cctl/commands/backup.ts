@@ -9,7 +9,7 @@ import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-er
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { readOrCreateBackupKey, readBackupKey } from "../cli/backup-key.ts";
+import { readOrCreateBackupKey, readBackupKey, BACKUP_KEY_FLAG } from "../cli/backup-key.ts";
 import {
   createBackup,
   downloadBackup,
@@ -34,7 +34,6 @@ const FILE_FLAG = {
   value: "FILE",
   help: "Save the backup to FILE (default: its name, in the current directory)",
 };
-const KEY_FLAG = { name: "key", value: "FILE", help: "Decrypt with this age key file (default: your backup key)" };
 const VOLUMES_FLAG = { name: "volumes", help: "Instead, have node ADDR read and verify all copies of its volumes" };
 const SENDER_FLAG = {
   name: "sender",
@@ -79,7 +78,7 @@ export const backupCommands: readonly CctlCommand[] = [
     operands: "ADDR [NAME]",
     summary: "Download and verify a stored backup (default: the newest)",
     example: "cctl backup fetch node1 -f latest.tar.age",
-    flags: [FILE_FLAG, KEY_FLAG, SENDER_FLAG],
+    flags: [FILE_FLAG, BACKUP_KEY_FLAG, SENDER_FLAG],
     run: fetchStored,
   },
   {
@@ -87,7 +86,7 @@ export const backupCommands: readonly CctlCommand[] = [
     operands: "FILE|ADDR",
     summary: "Decrypt and verify a backup file offline, and show its contents",
     example: "cctl backup check node1.tar.age",
-    flags: [KEY_FLAG, VOLUMES_FLAG],
+    flags: [BACKUP_KEY_FLAG, VOLUMES_FLAG],
     isStoreOptional: true,
     async run(context, { positionals: [target = ""], flags }) {
       const key = await readBackupKey(context, flags.get("key"));

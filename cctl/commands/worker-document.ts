@@ -8,6 +8,7 @@ import {
   secretNameFromPath,
 } from "../../config/secret-files.ts";
 import { isDualStack } from "../../k0s/addresses.ts";
+import { listVolumesMountPoints } from "../../k0s/volumes/model.ts";
 import { checkDocumentOffline } from "../../offline/check-document.ts";
 
 export interface WorkerSettings {
@@ -32,6 +33,7 @@ export function buildWorkerDocument(controller: Document, settings: WorkerSettin
     network: ranges.length === 0 ? undefined : Object.fromEntries(ranges.map((key) => [key, network[key]])),
     node: name === undefined && !hasLabels ? undefined : { name, labels: hasLabels ? labels : undefined },
     install: installDisk === undefined ? generalizeInstall(controller) : { disk: installDisk },
+    volumes: controller.volumes && { path: controller.volumes.path },
     dns,
     time,
     trust,
@@ -88,6 +90,13 @@ export function listWorkerNotices(controller: Document, worker: Document, settin
     ...localBundles.map(
       (name) => `the image bundle ${name} has no url and was left out: add it if the worker needs it`,
     ),
+    ...listVolumesMountPoints(controller).map(
+      (point) =>
+        `the worker stores volumes on its system disk, unless you add a disk, array or encrypted volume at ${point}`,
+    ),
+    ...(controller.backup?.volumes === undefined
+      ? []
+      : ["the controller backs up its volumes, but the worker will not: add backup.volumes to the worker's document"]),
     ...(controller.wireguard.some(({ nodeAddress }) => nodeAddress)
       ? [
           "the controllers are reached over WireGuard: add a wireguard block to the worker's document, and add the worker as a peer on the controllers",

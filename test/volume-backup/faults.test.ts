@@ -112,7 +112,7 @@ test("a snapshot does not count if a file was unreadable, or if the pause cannot
   const { clock } = node.host;
   node.host.clock = { ...clock, sleep: (ms, signal) => clock.sleep(Math.min(ms, 50), signal) };
   node.hooks.restic = (request) => {
-    node.host.files.list = files.list;
+    node.host.files.list = (path) => files.list(path);
     return request.argv.some((word) => word.startsWith("--parent"))
       ? execReal(request).finally(hideContainers)
       : undefined;

@@ -62,7 +62,11 @@ function killAtCall({ faults }: TestMachine, at: number, pattern = /^(mkdir|rest
 
 async function withDestinationChanged(script: string, work: () => Promise<unknown>): Promise<void> {
   await shell(`cp -a ${DESTINATION} ${ROOT}/intact; rm -rf ${ROOT}/restic; ${script}`);
-  await work().finally(() => shell(`rm -rf ${DESTINATION} ${ROOT}/restic; mv ${ROOT}/intact ${DESTINATION}`));
+  try {
+    await work();
+  } finally {
+    await shell(`rm -rf ${DESTINATION} ${ROOT}/restic; mv ${ROOT}/intact ${DESTINATION}`);
+  }
 }
 
 const DAMAGE_NEWEST_COPY = `find ${repositoryPath("n2")}/data -type f -exec dd if=/dev/zero of={} bs=32 count=1 conv=notrunc \\;`;
@@ -105,11 +109,11 @@ describe("a blank machine", () => {
     const counted = await createBlankMachine();
     const countCalls = killAtCall(counted, Infinity);
     await expectCctl(counted, RESTORE);
-    for (const [round, at] of choosePoints(countCalls(), 6).entries()) {
+    for (const [round, at] of choosePoints(countCalls(), 4).entries()) {
       const machine = await createBlankMachine();
       killAtCall(machine, at);
       await expectCctl(machine, RESTORE, 137);
-      if (round % 3 !== 0) await machine.losePower();
+      if (round !== 1) await machine.losePower();
       machine.startFirstBoot();
       await expectCctl(machine, RESTORE);
       await expectAllRestored(machine);

@@ -28,6 +28,14 @@ export async function expectThreeControllersForm(site: LifeSite): Promise<void> 
   await expectClusterForms(site);
 }
 
+export async function expectControllerAndWorkerForm(site: LifeSite): Promise<void> {
+  site.file.machines = [
+    { name: "c1", number: 11, role: "controller" },
+    { name: "w1", number: 21, role: "worker" },
+  ];
+  await expectClusterForms(site);
+}
+
 export async function expectTwoControllersForm(site: LifeSite): Promise<void> {
   site.file.machines = SITE_CONTROLLERS.slice(0, 2);
   await expectClusterForms(site);
