@@ -22,10 +22,13 @@ export async function createVolumeGroups(run: RunScript): Promise<void> {
   for (const group of GROUPS)
     await run(`vgcreate ${group} /dev/disk/by-id/virtio-${group} && lvcreate -y -n data -L 4m ${group}`);
   await run("printf orders | dd of=/dev/shop/data conv=nocreat,fsync");
+  // LVM does not flush the disk, so a power cut would lose the other group.
+  await run("sync /dev/disk/by-id/virtio-foreign");
 }
 
 export async function expectOnlyNamedGroupActive(run: RunScript): Promise<void> {
   expect(await run("head -c 6 /dev/shop/data; echo")).toBe("orders");
+  expect(await run("vgs --noheadings -o name")).toContain("foreign");
   expect(await run("ls /dev/mapper")).not.toContain("foreign");
   expect(await run("systemctl show -P After k0scontroller")).toContain("corium-lvm.service");
 }
