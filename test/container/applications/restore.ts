@@ -1,11 +1,12 @@
 /** Test cases that continue from a running shop (shop.ts), and restore its claim on the node that has it. */
 import { expect } from "bun:test";
+import { existsSync } from "node:fs";
 import type { VolumeSnapshotsAnswer } from "../../../api/volume-restore.ts";
 import { runProgramOrThrow } from "../../../sandbox/container/process.ts";
 import { runCctlOrThrow, startCctl } from "../cluster-file/run.ts";
 import type { LifeSite } from "../cluster-life/site.ts";
 import { eventually } from "../harness/eventually.ts";
-import { getShopNode, waitForRowAfter } from "./shop.ts";
+import { expectShopRestored, getShopNode, waitForRowAfter } from "./shop.ts";
 
 const CLAIM = "default/shop";
 /** CAP_NET_RAW, as `setcap` stores it. */
@@ -27,6 +28,24 @@ export async function expectAttributesKept(site: LifeSite, restore: (site: LifeS
   );
   await restore(site);
   expect(await runInVolume(site, DESCRIBE_FILES)).toBe(before);
+}
+
+/** The new machine loses the repositories' passwords with its power, and the running cctl must send them again. */
+export async function expectRestoreSurvivesPowerLoss(site: LifeSite, newName?: string): Promise<void> {
+  let isOver = false;
+  const cutDuringDownload = async (): Promise<boolean> => {
+    for (; !isOver; await Bun.sleep(20)) {
+      // There is no node between the old machine and the new one.
+      const node = await Promise.try(getShopNode, site).catch(() => undefined);
+      if (node === undefined || !existsSync(`${node.directory}/var/lib/volumes/.corium-restore`)) continue;
+      await node.cut();
+      await node.start();
+      return true;
+    }
+    return false;
+  };
+  const restored = expectShopRestored(site, newName).finally(() => (isOver = true));
+  expect((await Promise.all([cutDuringDownload(), restored]))[0]).toBe(true);
 }
 
 export async function expectClaimRestoredAlone(site: LifeSite): Promise<void> {
