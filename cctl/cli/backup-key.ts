@@ -8,6 +8,13 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import type { CctlContext } from "./context.ts";
 import { readUserText } from "../store/user-text.ts";
+import type { FlagSpec } from "../../lib/core/arguments.ts";
+
+export const BACKUP_KEY_FLAG: FlagSpec = {
+  name: "key",
+  value: "FILE",
+  help: "Decrypt with this age key file (default: your backup key)",
+};
 
 /** Reads the backup key from `file` if one is given, otherwise from the cctl store. */
 export async function readBackupKey({ store, files }: CctlContext, file?: string): Promise<Result<Secret, AppError>> {

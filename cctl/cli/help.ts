@@ -22,7 +22,7 @@ const groups: readonly (readonly [string, string])[] = [
   ["Releases", "upgrade rollback bootloader images"],
   ["Storage", "disk array volume"],
   ["Encryption", "luks"],
-  ["Recovery", "backup restore volume unfence remove-unfinished-member"],
+  ["Recovery", "backup restore unfence remove-unfinished-member"],
   ["Access", "pki access"],
 ];
 

@@ -7,8 +7,20 @@ const validate = (volumes: object) =>
   parseDocument(`role: single\nvolumes: ${JSON.stringify(volumes)}`, options).findings;
 
 test.each([
-  ...["volumes", "/data", "/srv", "/srv/a/", "/srv/../etc", "/srv/a b", "/srv/$(HOME)", "/srv/%n", "/srv/a\n"],
-  ...["/var/lib", "/var/lib/k0s", "/var/lib/kubelet/v", "/var/lib/corium/v", "/var/tmp/v"],
+  "volumes",
+  "/data",
+  "/srv",
+  "/srv/a/",
+  "/srv/../etc",
+  "/srv/a b",
+  "/srv/$(HOME)",
+  "/srv/%n",
+  "/srv/a\n",
+  "/var/lib",
+  "/var/lib/k0s",
+  "/var/lib/kubelet/v",
+  "/var/lib/corium/v",
+  "/var/tmp/v",
 ])("refuses the path %j", (path) => {
   expect(validate({ path })).toMatchObject([{ code: "value", path: "volumes.path", line: 2 }]);
 });

@@ -37,7 +37,7 @@ const EXPOSURES: Readonly<Record<string, readonly [score: number, reason: string
   lvm: [4.8, "LVM opens every disk, creates mappings and may load a module"],
   "overlay@": [2.9, "runs as root in the machine's network and mount namespaces, to read the addresses"],
   pods: [9.4, "not sandboxed: runs containerd, which needs the same privileges as under k0s"],
-  "volume-restore": [5, "restores any owner, mode and attribute from a directory or S3"],
+  "volume-restore": [4.7, "restores any owner, mode and attribute from a directory or S3"],
   "release-volumes": [9.4, "not sandboxed: runs containerd, like corium-pods"],
   "remove-staging": [3, "removes other users' files from the data disks"],
   "rescue@": [6.6, "repairs, unlocks and reinstalls a system, with the installer's code"],

@@ -62,7 +62,11 @@ function killAtCall({ faults }: TestMachine, at: number, pattern = /^(mkdir|rest
 
 async function withDestinationChanged(script: string, work: () => Promise<unknown>): Promise<void> {
   await shell(`cp -a ${DESTINATION} ${ROOT}/intact; rm -rf ${ROOT}/restic; ${script}`);
-  await work().finally(() => shell(`rm -rf ${DESTINATION} ${ROOT}/restic; mv ${ROOT}/intact ${DESTINATION}`));
+  try {
+    await work();
+  } finally {
+    await shell(`rm -rf ${DESTINATION} ${ROOT}/restic; mv ${ROOT}/intact ${DESTINATION}`);
+  }
 }
 
 const DAMAGE_NEWEST_COPY = `find ${repositoryPath("n2")}/data -type f -exec dd if=/dev/zero of={} bs=32 count=1 conv=notrunc \\;`;

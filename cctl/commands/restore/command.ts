@@ -20,12 +20,8 @@ import { isManagedMachine } from "../../store/managed-nodes.ts";
 import { CLUSTER_APPLY_NEXT_STEP, formatRejoinInstructions, formatRestorePlan } from "./output.ts";
 import { uploadBackup, verifyAndDecrypt } from "./upload.ts";
 import { parseWorkloadTimeout, waitForWorkload, WORKLOAD_TIMEOUT_FLAG } from "./wait.ts";
-import {
-  BACKUP_KEY_FLAG,
-  VOLUME_DATA_FLAG,
-  listVolumeRestoreLines,
-  readVolumeDataFlags,
-} from "../../client/volume-restore.ts";
+import { BACKUP_KEY_FLAG } from "../../cli/backup-key.ts";
+import { VOLUME_DATA_FLAG, listVolumeRestoreLines, readVolumeDataFlags } from "../../client/volume-restore.ts";
 import { type VolumeDataSession, findRestoreToContinue, followVolumeData, planVolumeData } from "./volume-data.ts";
 import { restorePlannedVolume } from "./volume.ts";
 

@@ -10,8 +10,8 @@ import { type NodeClient, createNodeClient } from "../../client/client.ts";
 import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
 import { followOperation } from "../../client/follow.ts";
 import { printJsonOrYaml, printResponseUnlessText } from "../../client/print-response.ts";
+import { BACKUP_KEY_FLAG } from "../../cli/backup-key.ts";
 import {
-  BACKUP_KEY_FLAG,
   type VolumeDataOptions,
   listVolumeRestoreLines,
   readVolumeDataFlags,

@@ -1,0 +1,62 @@
+// budget: 5400 s
+// needs: S3 server, sqlite3, setfattr
+/**
+ * Runs applications with volumes and add-ons on a real k0s, and brings their data back after the loss of a machine. Each
+ * group has a cluster of its own; select one with `bun test -t TITLE`.
+ */
+import { ADDON_SOURCE_STEPS, expectOneNodeExampleAnswers } from "./applications/addons.ts";
+import * as copy from "./applications/copy.ts";
+import * as host from "./applications/host.ts";
+import * as pause from "./applications/pause.ts";
+import { expectClaimRestoredAlone } from "./applications/restore.ts";
+import * as shop from "./applications/shop.ts";
+import * as volumes from "./applications/volumes.ts";
+import { describeRealLife } from "./cluster-life/describe-life.ts";
+import { expectControllerAndWorkerForm, expectSingleNodeForms } from "./outages/clusters.ts";
+
+describeRealLife("a shop on a single node", (step) => {
+  step("responds after one command", shop.expectShopOpensOnSingleNode);
+  for (const [title, run] of shop.SHOP_ROUNDS) step(title, run);
+  step("gets one claim back from a chosen snapshot", expectClaimRestoredAlone);
+});
+
+describeRealLife("a shop on a worker", (step) => {
+  step("responds after one command", shop.expectShopOpensOnWorker);
+  step("writes nothing during a pause", pause.expectPauseStopsWrites);
+  step("resumes when the backup is killed", pause.expectPodsResumeAfterKill);
+  step("fails a pause during which another container writes", pause.expectShortLivedWriterFailsPause);
+  step("comes back when the worker is replaced", shop.expectShopWorkerReplaced);
+  step("is copied by the scheduled backup", copy.expectScheduledCopyVerified);
+  step("gets no good copy from an interrupted backup", copy.expectInterruptedCopiesDiscarded);
+});
+
+describeRealLife("a cluster with the standard kubelet directory", (step) => {
+  step("forms", host.expectStandardDirectoryClusterForms);
+  step("admits only a worker that uses it too", host.expectOnlyAgreeingWorkerJoins);
+  step("keeps the kubelet's data there", host.expectStandardDirectoryUsed);
+  step("empties it in a reset", host.expectResetEmptiesStandardDirectory);
+});
+
+describeRealLife("a single node that gets volumes in service", (step) => {
+  step("forms", expectSingleNodeForms);
+  step("binds a claim that was pending", volumes.expectPendingClaimBindsInService);
+  step("keeps the path while it has data", volumes.expectPathKeptWhileDataExists);
+  step("starts no pod without its data", volumes.expectPodWaitsForMissingDisk);
+  step("drops the class after the last claim", volumes.expectBlockRemovedAfterLastClaim);
+  step("stores volumes in another path", volumes.expectVolumesInAnotherPath);
+  step("keeps the data in a reset", volumes.expectResetKeepsData);
+});
+
+describeRealLife("a worker that gets volumes in service", (step) => {
+  step("joins a controller", expectControllerAndWorkerForm);
+  step("binds a claim that was pending", volumes.expectPendingClaimBindsInService);
+  step("names the claim in the plan to remove its machine", volumes.expectRemovalPlansNameClaim);
+});
+
+describeRealLife("add-ons", (step) => {
+  for (const [title, run] of ADDON_SOURCE_STEPS) step(title, run);
+});
+
+describeRealLife("the example with one node", (step) => {
+  step("serves a page that survives a restart of its pod", expectOneNodeExampleAnswers);
+});
