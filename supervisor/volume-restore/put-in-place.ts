@@ -116,8 +116,10 @@ async function checkUnused(host: Host, { name, path }: RestoreTarget, currentPat
 /** Rolls back a replacement that has not taken effect, and deletes the staging directory. */
 export async function cleanUpStaging(host: Host, path: string): Done {
   const staging = stagingBeside(path);
+  const parent = await listIfPresent(host, dirname(staging));
+  if (!parent.ok || parent.value === undefined) return parent.ok ? ok(undefined) : parent;
   const names = await listIfPresent(host, staging);
-  if (!names.ok || names.value === undefined) return names.ok ? ok(undefined) : names;
+  if (!names.ok) return names;
   if (isHalfSwapped(names.value)) {
     const moved = await host.files.rename(`${staging}/old`, path);
     if (!moved.ok)
