@@ -49,6 +49,12 @@ export async function expectPendingClaimBindsInService(site: LifeSite): Promise<
   await createPodWithClaim(site);
   setVolumes(site, {});
   expect(await site.apply()).toContain("corium-local becomes the default StorageClass");
+  await eventually("the claim to get the class", async () =>
+    (await kubectl(site, ["get", "pvc/notes"])).includes("corium-local"),
+  );
+  // The scheduler can miss that update, and then leaves the pod pending for minutes.
+  await kubectl(site, ["delete", "pod/notes"]);
+  await createPodWithClaim(site);
   await expectPodWritesTo(site, "/var/lib/volumes");
 }
 
