@@ -76,7 +76,8 @@ function buildHelperConfig(image: string): object {
       priorityClassName: "system-node-critical",
       tolerations: [{ operator: "Exists" }],
       automountServiceAccountToken: false,
-      containers: [{ name: "helper", image, imagePullPolicy: "IfNotPresent" }],
+      // The provisioner copies the log of the container with this name into its own.
+      containers: [{ name: "helper-pod", image, imagePullPolicy: "IfNotPresent" }],
     },
   };
   return {
