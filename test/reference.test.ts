@@ -25,7 +25,8 @@ const fields = listSchemaFields(documentSchema);
 const EVERY_BLOCK = `
 ups: { server: nas, user: monuser, password: secret }
 role: controller
-backup: {enabled: true}
+backup: {enabled: true, volumes: {path: /srv/copies}}
+volumes: {}
 backupStore: {senders: []}
 api: {awaitConfig: false}
 addons: [{name: a, chart: oci://r.example/a}]

@@ -1,5 +1,4 @@
 /** Decrypts the passwords of volume repositories for a node. The backup key never leaves this machine. */
-import { formatVolumeRestoreItem } from "../../api/messages/volume-restore.ts";
 import type {
   LockedRepository,
   RepositoryPasswords,
@@ -101,13 +100,4 @@ export async function unlockVolumesDuring<T>(
   };
   const [result] = await Promise.all([follow().finally(() => stop.abort()), unlock()]);
   return result;
-}
-
-export function listVolumeRestoreLines({ items, warnings }: VolumeRestorePlan, node: string): readonly string[] {
-  const isMissing = items.some(({ name, action }) => !name.startsWith("/") && ["no-copy", "skip"].includes(action));
-  return [
-    ...items.map(formatVolumeRestoreItem),
-    ...warnings.map((warning) => `warning: ${warning}`),
-    ...(isMissing ? [`to start a claim without its data: cctl volume restore ${node} NAMESPACE/CLAIM --empty`] : []),
-  ];
 }

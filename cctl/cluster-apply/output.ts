@@ -1,7 +1,7 @@
 /** Formats the plan and the result of `cctl cluster apply`. Control characters in text from the nodes are escaped. */
 import type { ApplyAnswer } from "../../api/wire.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
-import { listVolumeRestoreLines } from "../client/volume-restore.ts";
+import { listVolumeRestoreLines } from "../output/volume-restore.ts";
 import { TWO_CONTROLLERS_NOTE } from "../cluster/controllers.ts";
 import type { RunNode } from "../engine/model.ts";
 import { describeMediaTrust } from "../media/model.ts";

@@ -7,8 +7,8 @@ export const volumesValidationMessages = {
   invalidPath: (path: string): ValidationProblem =>
     problem(
       "value",
-      `expected a directory under /var, /srv, /mnt or /opt, in up to 200 letters, digits and ._-/ without a trailing slash, got ${quoteUserText(path)}`,
-      PATH_HINT,
+      `expected a directory under /var, /srv, /mnt or /opt, got ${quoteUserText(path)}`,
+      "use up to 200 letters, digits and ._-/ without a trailing slash, as in /srv/data/volumes",
     ),
   reservedPath: (path: string, reserved: string): ValidationProblem =>
     problem("value", `${quoteUserText(path)} overlaps ${reserved}, which the system manages and may erase`, PATH_HINT),

@@ -5,7 +5,7 @@ export const workloadStorageMessages = {
   kubeletUnencrypted: (volume: string): ValidationProblem =>
     problem(
       "unencrypted",
-      `/var/lib/kubelet is outside the encrypted volume ${volume}, so the kubelet's keys and emptyDir volumes are not encrypted`,
+      `the kubelet's keys and emptyDir volumes would be outside the encrypted volume ${volume}`,
       "set install.encrypt, mount another encrypted volume at /var/lib/kubelet, or remove this field",
     ),
   volumeGroupName: (text: string): ValidationProblem =>

@@ -122,13 +122,14 @@ async function unlockAndRestore(
     const { locked } = plan.value;
     if (locked.length === 0) return executeMachineRestore(ports, request, plan.value, report);
     writeVolumeRestoreRecord(ports.state.meta, { ...record, locked });
-    report(`waiting for cctl to unlock the copies of the volumes; if it is not running, ${RUN_AGAIN}`);
+    report(`waiting for the passwords of the volume backups; if your command has ended, ${RUN_AGAIN}`);
     const hasNewKeys = await pollUntil(
       ports.host.clock,
       KEY_WAIT,
       async () => !Bun.deepEquals(await readKeys(ports), keys),
     );
     writeVolumeRestoreRecord(ports.state.meta, { ...record, locked: [] });
-    if (!hasNewKeys) return fail("timeout", "timed out waiting for cctl to unlock the copies", { hint: RUN_AGAIN });
+    if (!hasNewKeys)
+      return fail("timeout", "timed out waiting for the passwords of the volume backups", { hint: RUN_AGAIN });
   }
 }

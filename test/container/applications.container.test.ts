@@ -8,7 +8,7 @@ import { ADDON_SOURCE_STEPS, expectOneNodeExampleAnswers } from "./applications/
 import * as copy from "./applications/copy.ts";
 import * as host from "./applications/host.ts";
 import * as pause from "./applications/pause.ts";
-import { expectClaimRestoredAlone } from "./applications/restore.ts";
+import * as restore from "./applications/restore.ts";
 import * as shop from "./applications/shop.ts";
 import * as volumes from "./applications/volumes.ts";
 import { describeRealLife } from "./cluster-life/describe-life.ts";
@@ -16,8 +16,16 @@ import { expectControllerAndWorkerForm, expectSingleNodeForms } from "./outages/
 
 describeRealLife("a shop on a single node", (step) => {
   step("responds after one command", shop.expectShopOpensOnSingleNode);
-  for (const [title, run] of shop.SHOP_ROUNDS) step(title, run);
-  step("gets one claim back from a chosen snapshot", expectClaimRestoredAlone);
+  step("comes back on a machine with another name, and keeps its files' attributes", (site) =>
+    restore.expectAttributesKept(site, () => shop.expectShopRestored(site, "s2")),
+  );
+  step("comes back a second time", shop.expectShopRestored);
+  step("comes back under its first name, despite a power loss", (site) =>
+    restore.expectRestoreSurvivesPowerLoss(site, "s1"),
+  );
+  step("comes back a fourth time", shop.expectShopRestored);
+  step("comes back a fifth time", shop.expectShopRestored);
+  step("gets one claim back from a chosen snapshot", restore.expectClaimRestoredAlone);
 });
 
 describeRealLife("a shop on a worker", (step) => {

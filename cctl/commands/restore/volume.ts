@@ -11,12 +11,8 @@ import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
 import { followOperation } from "../../client/follow.ts";
 import { printJsonOrYaml, printResponseUnlessText } from "../../client/print-response.ts";
 import { BACKUP_KEY_FLAG } from "../../cli/backup-key.ts";
-import {
-  type VolumeDataOptions,
-  listVolumeRestoreLines,
-  readVolumeDataFlags,
-  sendWithPasswords,
-} from "../../client/volume-restore.ts";
+import { type VolumeDataOptions, readVolumeDataFlags, sendWithPasswords } from "../../client/volume-restore.ts";
+import { listVolumeRestoreLines } from "../../output/volume-restore.ts";
 import { formatPlanSection } from "../../output/plan-section.ts";
 import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
 

@@ -111,15 +111,6 @@ export async function expectShopRestored(site: LifeSite, newName?: string): Prom
   await expectRowsKept(site, rows);
 }
 
-/** Five rounds in a row. Each backs up the machine that the previous round restored. */
-export const SHOP_ROUNDS: readonly (readonly [title: string, run: (site: LifeSite) => Promise<void>])[] = [
-  ["comes back on a blank machine", (site) => expectShopRestored(site)],
-  ["comes back on a machine with another name", (site) => expectShopRestored(site, "s2")],
-  ["comes back a third time", (site) => expectShopRestored(site)],
-  ["comes back under its first name, which has older copies", (site) => expectShopRestored(site, "s1")],
-  ["comes back a fifth time", (site) => expectShopRestored(site)],
-];
-
 export async function expectShopWorkerReplaced(site: LifeSite): Promise<void> {
   const rows = await backUpUnderLoad(site);
   await swapMachine(site, "w1");
