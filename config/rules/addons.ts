@@ -3,10 +3,15 @@ import { invalidValueMessages } from "../messages/values.ts";
 import type { DocumentFieldPath } from "../path.ts";
 import { isStringInYaml11 } from "../yaml11.ts";
 import { checkFreeFormMap } from "./free.ts";
-import { checkSecretSource, definedEntriesWithIndex, checkUniqueNames, type ValidationRuleContext } from "./rule.ts";
+import {
+  checkLogin,
+  checkSecretSource,
+  definedEntriesWithIndex,
+  checkUniqueNames,
+  type ValidationRuleContext,
+} from "./rule.ts";
 import { isChartFilePath } from "../chart-files.ts";
 import { addonValidationMessages } from "../messages/addons.ts";
-import { checkLogin } from "./outbound.ts";
 
 export function validateAddonsConfig(context: ValidationRuleContext): void {
   const { addons = [], role } = context.draft;

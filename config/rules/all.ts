@@ -28,6 +28,7 @@ import { checkDatastoreType } from "./storage.ts";
 import { checkTrustedCertificates } from "./trust.ts";
 import { validateWireguardAllowedIps } from "./tunnel.ts";
 import { validateUpgradesConfig } from "./upgrades.ts";
+import { validateVolumeBackupConfig } from "./volume-backup.ts";
 import { validateWireguardConfig } from "./wireguard.ts";
 import { validateZfsConfig } from "./zfs.ts";
 
@@ -40,6 +41,7 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   validateHaConfig,
   checkDatastoreType,
   validateBackupConfig,
+  validateVolumeBackupConfig,
   validateBackupStoreConfig,
   validateUpgradesConfig,
   checkUnimplementedFields,

@@ -12,7 +12,6 @@ import {
   type ValidationRuleContext,
   checkUniqueNames,
 } from "./rule.ts";
-import { validateVolumeBackupConfig } from "./volume-backup.ts";
 
 const FIELDS = ["recipients", "schedule", "path", "s3", "receiver", "volumes", "keep"];
 const S3 = ["backup", "s3"];
@@ -29,7 +28,6 @@ export function validateBackupConfig(context: ValidationRuleContext): void {
   }
   if (role === "worker" && !context.given(["backup", "volumes"]))
     return context.report(["backup"], volumeBackupValidationMessages.workerWithoutVolumes());
-  validateVolumeBackupConfig(context);
   const count = backup.recipients?.length ?? 0;
   // This is only a warning, because documents written before backups were implemented have no recipients and must stay
   // valid.

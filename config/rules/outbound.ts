@@ -1,12 +1,5 @@
 import { proxyRegistryTrustMessages } from "../messages/outbound.ts";
-import { crossFieldValidationMessages } from "../messages/rules.ts";
-import type { DocumentFieldPath } from "../path.ts";
-import {
-  checkMutuallyExclusiveFields,
-  checkSecretSource,
-  definedEntriesWithIndex,
-  type ValidationRuleContext,
-} from "./rule.ts";
+import { checkLogin, checkSecretSource, definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
 export function validateProxyConfig(context: ValidationRuleContext): void {
   const { proxy } = context.draft;
@@ -68,15 +61,4 @@ function checkDockerHubAliases(context: ValidationRuleContext): void {
     if (!isRepeated || host === "index.docker.io")
       context.report(["registries", index, "host"], proxyRegistryTrustMessages.dockerHubAlias(host));
   }
-}
-
-/** Requires either a user with exactly one password field, or no credentials at all. */
-export function checkLogin(context: ValidationRuleContext, block: DocumentFieldPath): void {
-  const fields = ["password", "passwordFrom"] as const;
-  checkMutuallyExclusiveFields(context, block, ...fields);
-  const hasPassword = fields.some((field) => context.given([...block, field]));
-  const hasUser = context.given([...block, "user"]);
-  if (hasUser && !hasPassword)
-    context.report([...block, "password"], crossFieldValidationMessages.secretMissing(...fields));
-  if (hasPassword && !hasUser) context.report([...block, "user"], proxyRegistryTrustMessages.userMissing());
 }

@@ -1,5 +1,6 @@
 import type { ValidationProblem } from "../messages/codes.ts";
 import { yamlErrorMessages } from "../messages/decode.ts";
+import { proxyRegistryTrustMessages } from "../messages/outbound.ts";
 import { crossFieldValidationMessages } from "../messages/rules.ts";
 import type { DocumentFieldPath } from "../path.ts";
 import type { PartiallyValidDocument } from "../schema/root.ts";
@@ -115,4 +116,15 @@ export function checkSecretNotBlank(
   for (const field of fields.filter((name) => context.isBlank([...block, name]))) {
     context.report([...block, field], yamlErrorMessages.valueless(field, "refused"));
   }
+}
+
+/** Requires either a user with exactly one password field, or no credentials at all. */
+export function checkLogin(context: ValidationRuleContext, block: DocumentFieldPath): void {
+  const fields = ["password", "passwordFrom"] as const;
+  checkMutuallyExclusiveFields(context, block, ...fields);
+  const hasPassword = fields.some((field) => context.given([...block, field]));
+  const hasUser = context.given([...block, "user"]);
+  if (hasUser && !hasPassword)
+    context.report([...block, "password"], crossFieldValidationMessages.secretMissing(...fields));
+  if (hasPassword && !hasUser) context.report([...block, "user"], proxyRegistryTrustMessages.userMissing());
 }

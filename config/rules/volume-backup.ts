@@ -35,7 +35,7 @@ function findPathProblem({ draft }: ValidationRuleContext, path: string): Valida
 
 export function validateVolumeBackupConfig(context: ValidationRuleContext): void {
   const { backup, role, volumes } = context.draft;
-  if (backup?.volumes === undefined) return;
+  if (backup?.enabled !== true || backup.volumes === undefined) return;
   for (const field of role === "worker" ? ["path", "receiver"] : []) {
     if (context.given(["backup", field])) context.report(["backup", field], messages.unusedOnWorker(field));
   }
