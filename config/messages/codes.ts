@@ -59,6 +59,7 @@ export const DOCUMENT_FINDING_CODES = {
     meaning: "backups are enabled, but there is no public key to encrypt them to",
   },
   "unfilled-secret": { severity: "warning", meaning: "a secret is an unfilled variable or still encrypted" },
+  "same-disk": { severity: "warning", meaning: "backups are stored on the disk that holds their data" },
   unencrypted: { severity: "warning", meaning: "a setting moves data off an encrypted volume" },
   encoding: { severity: "warning", meaning: "the file is UTF-16, which a node cannot read" },
   "no-value": { severity: "warning", meaning: "a key has no value and is ignored" },

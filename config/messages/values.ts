@@ -210,7 +210,7 @@ export const invalidValueMessages = {
       "e.g. https://files.example.net/path",
     ),
   absolutePath: (): ValidationProblem =>
-    problem("value", "expected an absolute path", "start with /, and remove any //, .. or trailing slash"),
+    problem("value", "expected a normalized absolute path", "start with /, and remove any //, .. or trailing slash"),
   mountPath: (text: string): ValidationProblem =>
     problem(
       "value",

@@ -30,6 +30,14 @@ export const volumeBackupValidationMessages = {
       `the copies would go to ${quoteUserText(destination)}, which overlaps the data in ${quoteUserText(source)}`,
       "use a directory on another disk",
     ),
+  erasedDestination: (directory: string): ValidationProblem =>
+    problem("value", `the system may erase files in ${directory}, so it cannot hold backups`, PATH_HINT),
+  sameDisk: (source: string): ValidationProblem =>
+    problem(
+      "same-disk",
+      `the copies share a disk with the data in ${quoteUserText(source)}, and would be lost with it`,
+      "use a path below the mountPoint of another disk, or remove this field and add backup.s3",
+    ),
   workerWithoutVolumes: (): ValidationProblem =>
     problem(
       "role",

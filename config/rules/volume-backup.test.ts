@@ -4,7 +4,7 @@ import { testRuleCases } from "../../test/support/rule-cases.ts";
 const KEY = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
 const WORKER = "role: worker\njoin: {tokenFrom: {file: /t}}\nvolumes: {}";
 const withBackup = (fields: string, head = "role: single\nvolumes: {}"): string =>
-  `${head}\nbackup: {enabled: true, recipients: [${KEY}], ${fields}}\n`;
+  `${head}\ndisks: [{name: b, device: /dev/disk/by-id/b, mountPoint: /mnt/b}]\nbackup: {enabled: true, recipients: [${KEY}], ${fields}}\n`;
 const copying = (directories: string, head?: string): string =>
   withBackup(`volumes: {path: /mnt/b, directories: [${directories}]}`, head);
 const toBucket = (endpoint: string): string =>
@@ -21,7 +21,7 @@ describe("backup.volumes", () =>
     ["warns if there is nothing to copy", copying("", "role: single"), "no-effect backup.volumes"],
     [
       "warns about a worker's backup.path",
-      withBackup("path: /srv/b, volumes: {path: /srv/b}", WORKER),
+      withBackup("path: /srv/b, volumes: {path: /mnt/b}", WORKER),
       "no-effect backup.path",
     ],
     ...[
@@ -34,6 +34,12 @@ describe("backup.volumes", () =>
       "/etc",
       "/srv/../etc",
     ].map((path) => [`keeps the keys in ${path} out`, copying(path), "value backup.volumes.directories[0]"] as const),
+    ...["/var/lock/b", "/var/tmp/b", "/var/log"].map(
+      (path) =>
+        [`refuses to copy to ${path}`, withBackup(`volumes: {path: ${path}}`), "value backup.volumes.path"] as const,
+    ),
+    ["warns about copies on the system disk", withBackup("volumes: {path: /mnt/usb}"), "same-disk backup.volumes.path"],
+    ["warns about copies on the data's own disk", copying("/mnt/b/data"), "same-disk backup.volumes.path"],
     ["refuses nested directories", copying("/srv/a, /srv/a/b"), "conflict backup.volumes.directories[1]"],
     ["refuses the volumes' directory", copying("/var/lib/volumes"), "conflict backup.volumes.directories[0]"],
     ["refuses to copy the destination", copying("/mnt/b"), "conflict backup.volumes.path"],

@@ -1,7 +1,7 @@
 import { isAtOrBelow, RESERVED_STATE_DIR_ENTRIES } from "../../lib/core/paths.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { volumeBackupValidationMessages as messages } from "../messages/volume-backup.ts";
-import { DEFAULT_VOLUMES_PATH } from "../schema/volumes.ts";
+import { DEFAULT_VOLUMES_PATH, RESERVED_DIRECTORIES } from "../schema/volumes.ts";
 import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
 const BLOCK = ["backup", "volumes"];
@@ -21,10 +21,13 @@ const SYSTEM_DIRECTORIES: readonly string[] = [
 
 const overlaps = (a: string, b: string): boolean => isAtOrBelow(a, b) || isAtOrBelow(b, a);
 
-function findPathProblem({ draft }: ValidationRuleContext, path: string): ValidationProblem | undefined {
+const listMountPoints = ({ draft: { disks = [], raid = [], luks = [] } }: ValidationRuleContext): readonly string[] =>
+  [...disks, ...raid, ...luks].flatMap((entry) => entry?.mountPoint ?? []).toSorted();
+
+function findPathProblem(context: ValidationRuleContext, path: string): ValidationProblem | undefined {
   // A data disk may be mounted below the state directory.
-  const isOnOwnDisk = [...(draft.disks ?? []), ...(draft.raid ?? []), ...(draft.luks ?? [])].some(
-    (entry) => entry?.mountPoint?.startsWith(`${STATE_DIRECTORY}/`) === true && isAtOrBelow(path, entry.mountPoint),
+  const isOnOwnDisk = listMountPoints(context).some(
+    (point) => point.startsWith(`${STATE_DIRECTORY}/`) && isAtOrBelow(path, point),
   );
   const reserved = SYSTEM_DIRECTORIES.find(
     (each) => overlaps(path, each) && !(isOnOwnDisk && each === STATE_DIRECTORY),
@@ -52,13 +55,28 @@ export function validateVolumeBackupConfig(context: ValidationRuleContext): void
   checkDestination(context, sources);
 }
 
+function findRiskToCopies(
+  context: ValidationRuleContext,
+  path: string,
+  sources: readonly string[],
+): ValidationProblem | undefined {
+  const destination = `${path}/volumes`;
+  const source = sources.find((each) => overlaps(each, destination));
+  if (source !== undefined) return messages.copiesItself(destination, source);
+  const erased = RESERVED_DIRECTORIES.find((each) => each !== STATE_DIRECTORY && isAtOrBelow(path, each));
+  if (erased !== undefined) return messages.erasedDestination(erased);
+  const points = listMountPoints(context);
+  const findMount = (directory: string): string | undefined =>
+    points.findLast((point) => isAtOrBelow(directory, point));
+  const neighbor = sources.find((each) => findMount(each) === findMount(destination));
+  return neighbor === undefined ? undefined : messages.sameDisk(neighbor);
+}
+
 function checkDestination(context: ValidationRuleContext, sources: readonly string[]): void {
   const { volumes, s3 } = context.draft.backup ?? {};
   const field = [...BLOCK, "path"];
   if (volumes?.path !== undefined) {
-    const destination = `${volumes.path}/volumes`;
-    const source = sources.find((each) => overlaps(each, destination));
-    const found = findPathProblem(context, volumes.path) ?? (source && messages.copiesItself(destination, source));
+    const found = findPathProblem(context, volumes.path) ?? findRiskToCopies(context, volumes.path, sources);
     if (found) context.report(field, found);
   }
   if (context.given(field)) return;

@@ -14,7 +14,7 @@ export const DEFAULT_VOLUME_IMAGES = {
 } as const;
 
 /** A reset, a restore or systemd deletes files in these directories, and some of them hold the node's keys. */
-const RESERVED_DIRECTORIES: readonly string[] = [
+export const RESERVED_DIRECTORIES: readonly string[] = [
   "/var/lib/k0s",
   "/var/lib/kubelet",
   "/var/lib/cni",
