@@ -90,6 +90,7 @@ function chooseSnapshot(
   const [chosen, other] = id === undefined ? [] : copies.filter((each) => each.id.startsWith(id));
   if (other !== undefined) return fail("no-backup", `several snapshots start with ${id}`, { hint: LIST_HINT });
   if (chosen !== undefined) return ok(chosen);
+  if (unreadable !== undefined && copies.length === 0) return err(unreadable.error);
   if (unreadable !== undefined)
     return err({ ...unreadable.error, hint: `to use another repository, ${LIST_HINT} and pass --snapshot ID` });
   if (id !== undefined) return fail("no-backup", `${name} has no snapshot ${id}`, { hint: LIST_HINT });
@@ -98,7 +99,10 @@ function chooseSnapshot(
       hint: `${LIST_HINT} and pass --snapshot ID`,
     });
   const newest = copies.find((each) => each.isEmpty !== true && isOfCluster(each, clusterId));
-  return newest ? ok(newest) : fail("no-backup", `this cluster has no copy of ${name}`, { hint: LIST_HINT });
+  if (newest !== undefined) return ok(newest);
+  return fail("no-backup", `this cluster has no copy of ${name} that has files`, {
+    hint: `to restore an empty copy or another cluster's, ${LIST_HINT} and pass --snapshot ID`,
+  });
 }
 
 export async function planOneVolume(

@@ -41,7 +41,7 @@ export const volumeRestoreCommands: readonly CctlCommand[] = [
 ];
 
 function parseTarget(text: string): Result<string, AppError> {
-  if (/^(?:\/.+|[^/]+\/[^/]+)$/.test(text)) return ok(text.replace(/\/+$/, ""));
+  if (/^(?:\/[^/].*|[^/]+\/[^/]+)$/.test(text)) return ok(text.replace(/\/+$/, ""));
   return fail("usage", `expected NAMESPACE/CLAIM or an absolute path, got ${JSON.stringify(text)}`);
 }
 
