@@ -43,6 +43,8 @@ export interface VolumeBackupStatus {
   readonly recipients?: readonly string[];
   readonly volumes: readonly BackedUpVolume[];
   readonly lastBackup?: VolumeBackupOutcome;
+  /** When a backup started that is still running or was interrupted. */
+  readonly unfinishedSince?: string;
   readonly lastCheck?: VolumeBackupOutcome;
   /** Present if the last backup failed, one is overdue, a check found damage, or the volumes cannot be listed. */
   readonly problem?: string;

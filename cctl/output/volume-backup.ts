@@ -21,12 +21,15 @@ export function formatVolumeTable({ volumes }: VolumeBackupStatus, nowMs: number
 }
 
 export function formatVolumeList(status: VolumeBackupAnswer, nowMs: number): string {
-  const { volumes, schedule, repository, lastCheck, problem, isRunning } = status;
+  const { volumes, schedule, repository, lastCheck, problem, isRunning, unfinishedSince } = status;
   const failures = volumes.flatMap((each) => (each.problem === undefined ? [] : [`${each.name}: ${each.problem}`]));
   const notes = [
     repository && `repository: ${repository}`,
     lastCheck && `last check: ${formatTimestamp(Date.parse(lastCheck.at))}, ${lastCheck.problem ? "failed" : "passed"}`,
     isRunning && "a backup or check is running",
+    !isRunning &&
+      unfinishedSince &&
+      `the backup that started at ${formatTimestamp(Date.parse(unfinishedSince))} was interrupted; \`cctl volume backup\` runs it again`,
     schedule === undefined &&
       volumes.length > 0 &&
       "these volumes are not backed up; add backup.volumes to the document",

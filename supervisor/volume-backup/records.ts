@@ -24,6 +24,8 @@ export interface VolumeBackupRecord {
   readonly passwordFile?: { readonly sha256: string; readonly recipients: readonly string[] };
   readonly volumes?: readonly BackedUpVolume[];
   readonly lastBackup?: VolumeBackupOutcome;
+  /** When a backup started that has no outcome yet. */
+  readonly unfinishedSince?: string | undefined;
   readonly lastCheck?: VolumeBackupOutcome;
   /** What a check found. It stays until a check passes or the repository is replaced. */
   readonly damage?: string | undefined;

@@ -75,6 +75,7 @@ export async function runVolumeTask(
   const plan = planVolumeTask(state);
   if (!plan.ok) return plan;
   const at = new Date(host.clock.nowMs()).toISOString();
+  if (task === "backup") updateVolumeBackupRecord(state, plan.value.location, { unfinishedSince: at });
   await removeCheckCaches(ports);
   const run = task === "backup" ? backUpVolumes : checkOwnRepository;
   const result = await runGuarded(host.clock, findObstacle, (stop) =>
@@ -90,7 +91,7 @@ export async function runVolumeTask(
   updateVolumeBackupRecord(
     state,
     plan.value.location,
-    task === "backup" ? { lastBackup: outcome } : { lastCheck: outcome },
+    task === "backup" ? { lastBackup: outcome, unfinishedSince: undefined } : { lastCheck: outcome },
   );
   state.events.add(
     result.ok

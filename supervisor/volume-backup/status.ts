@@ -51,7 +51,7 @@ export function createVolumeBackupStatusReader(
     if (baseline === undefined) return undefined;
     const backup = document.backup?.volumes && document.backup;
     const record = readVolumeBackupRecord(state, volumeDestinationLocation(document));
-    const { repository, passwordFile, lastBackup, lastCheck, volumes = [] } = record;
+    const { repository, passwordFile, lastBackup, unfinishedSince, lastCheck, volumes = [] } = record;
     const { sources, error } = await listBackupSources(host, document);
     const problem = error ? formatErrorOnOneLine(error) : backup && (await findProblem(backup, record, baseline.atMs));
     const recorded = new Map(volumes.map((volume) => [volume.path, volume]));
@@ -61,6 +61,7 @@ export function createVolumeBackupStatusReader(
       ...(passwordFile && { recipients: passwordFile.recipients }),
       volumes: error ? volumes : sources.map(({ name, path }) => recorded.get(path) ?? { name, path }),
       ...(lastBackup && { lastBackup }),
+      ...(unfinishedSince && { unfinishedSince }),
       ...(lastCheck && { lastCheck }),
       ...(problem && { problem }),
     };

@@ -100,6 +100,8 @@ test("reports a run that was killed, one that is in progress, and one that is ov
   await cctl("volume", "backup", "n1");
   unit.isKilled = true;
   expect((await cctl("volume", "backup", "n1")).err).toContain("was interrupted on the node");
+  updateVolumeBackupRecord(node.state, "/srv/data/volumes/corium", { unfinishedSince: "2026-01-02T03:04:05Z" });
+  expect((await cctl("volume", "list", "n1")).out).toMatch(/started at 2026-01-02.* was interrupted/);
   node.machine.setNow(node.machine.clock.nowMs() + 3 * DAY_MS);
   expect(await cctl("volume", "list", "n1")).toMatchObject({ status: 1, out: expect.stringContaining("did not run") });
   unit.isActive = true;

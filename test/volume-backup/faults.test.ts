@@ -61,7 +61,9 @@ test("a backup that is killed at seeded points keeps a good copy, and finishes w
     node.hooks.restic = undefined;
     const allowed = { backup: [before], tag: [before, after], forget: [after] }[command];
     expect((await node.restoreRows("db"))[0]).toBeOneOf(allowed);
+    expect((await node.status()).unfinishedSince).toBeString();
     expect(await node.run()).toBe("ok");
+    expect((await node.status()).unfinishedSince).toBeUndefined();
     expect(await node.restoreRows("db")).toEqual([after]);
   }
   expect(await node.run("check")).toBe("ok");
