@@ -123,6 +123,13 @@ function workloads(generator: GeneratorState): PlainMap {
         ...maybe(generator, "folder", () => "sites/harbour"),
         ...secretOrSource(generator, "secretAccessKey", generateVrrpPassword),
       })),
+      ...maybe(generator, "volumes", () => ({
+        path: "/mnt/copies a%b",
+        ...maybe(generator, "directories", () => ["/srv/up loads", "/opt/ü"]),
+        ...maybe(generator, "consistency", () => pickRandom(generator.draw, ["live", "paused"])),
+        ...maybe(generator, "maxPauseSeconds", () => pickRandom(generator.draw, [1, 600])),
+        ...maybe(generator, "keep", () => pickRandom(generator.draw, [1, 10_000])),
+      })),
       ...maybe(generator, "receiver", () => ({
         address: pickRandom(generator.draw, ["vault.lan", "[2001:db8::2]:7443"]),
         fingerprint: FINGERPRINT_EXAMPLE,
