@@ -38,6 +38,7 @@ export async function expectControllerAndWorkerForm(site: LifeSite): Promise<voi
 
 export async function expectTwoControllersForm(site: LifeSite): Promise<void> {
   site.file.machines = SITE_CONTROLLERS.slice(0, 2);
+  site.file.blocks = { all: { firewall: FIREWALL } };
   await expectClusterForms(site);
 }
 
