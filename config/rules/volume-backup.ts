@@ -1,6 +1,7 @@
-import { isAtOrBelow, RESERVED_STATE_DIR_ENTRIES } from "../../lib/core/paths.ts";
+import { findInnermost, isAtOrBelow, RESERVED_STATE_DIR_ENTRIES } from "../../lib/core/paths.ts";
 import type { ValidationProblem } from "../messages/codes.ts";
 import { volumeBackupValidationMessages as messages } from "../messages/volume-backup.ts";
+import { listDocumentMountPoints } from "../mount-points.ts";
 import { DEFAULT_VOLUMES_PATH, RESERVED_DIRECTORIES } from "../schema/volumes.ts";
 import { definedEntriesWithIndex, type ValidationRuleContext } from "./rule.ts";
 
@@ -21,12 +22,9 @@ const SYSTEM_DIRECTORIES: readonly string[] = [
 
 const overlaps = (a: string, b: string): boolean => isAtOrBelow(a, b) || isAtOrBelow(b, a);
 
-const listMountPoints = ({ draft: { disks = [], raid = [], luks = [] } }: ValidationRuleContext): readonly string[] =>
-  [...disks, ...raid, ...luks].flatMap((entry) => entry?.mountPoint ?? []).toSorted();
-
 function findPathProblem(context: ValidationRuleContext, path: string): ValidationProblem | undefined {
   // A data disk may be mounted below the state directory.
-  const isOnOwnDisk = listMountPoints(context).some(
+  const isOnOwnDisk = listDocumentMountPoints(context.draft).some(
     (point) => point.startsWith(`${STATE_DIRECTORY}/`) && isAtOrBelow(path, point),
   );
   const reserved = SYSTEM_DIRECTORIES.find(
@@ -65,10 +63,8 @@ function findRiskToCopies(
   if (source !== undefined) return messages.copiesItself(destination, source);
   const erased = RESERVED_DIRECTORIES.find((each) => each !== STATE_DIRECTORY && isAtOrBelow(path, each));
   if (erased !== undefined) return messages.erasedDestination(erased);
-  const points = listMountPoints(context);
-  const findMount = (directory: string): string | undefined =>
-    points.findLast((point) => isAtOrBelow(directory, point));
-  const neighbor = sources.find((each) => findMount(each) === findMount(destination));
+  const points = listDocumentMountPoints(context.draft);
+  const neighbor = sources.find((each) => findInnermost(each, points) === findInnermost(destination, points));
   return neighbor === undefined ? undefined : messages.sameDisk(neighbor);
 }
 

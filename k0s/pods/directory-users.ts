@@ -4,10 +4,11 @@
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
+import { isAtOrBelow } from "../../lib/core/paths.ts";
 import type { Files, Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { K0S_RUN_DIRECTORY } from "../paths.ts";
-import { type MountTableEntry, readMountTable } from "./mounts.ts";
+import { type MountTableEntry, containsLocation, locatePath, readMountTable } from "./mounts.ts";
 
 /** A container has a directory here from just before it starts until just after it exits. */
 export const BUNDLES_DIRECTORY = `${K0S_RUN_DIRECTORY}/containerd/io.containerd.runtime.v2.task/k8s.io`;
@@ -28,30 +29,14 @@ interface OciSpec {
   readonly annotations?: Readonly<Record<string, string>>;
 }
 
-/** A directory within its filesystem, which is the same through every bind mount. */
-type Location = Pick<MountTableEntry, "device" | "root">;
-
-const withSlash = (path: string): string => path.replace(/\/*$/, "/");
-const containsPath = (outer: string, inner: string): boolean => withSlash(inner).startsWith(withSlash(outer));
-const containsLocation = (outer: Location, inner: Location): boolean =>
-  outer.device === inner.device && containsPath(outer.root, inner.root);
-
-function locatePath(table: readonly MountTableEntry[], path: string): Location {
-  const mount = table
-    .filter(({ point }) => containsPath(point, path))
-    .toSorted((one, other) => one.point.length - other.point.length)
-    .at(-1) ?? { device: "", root: "/", point: "/" };
-  return { device: mount.device, root: withSlash(mount.root) + path.slice(withSlash(mount.point).length) };
-}
-
 function describeUser(id: string, spec: OciSpec, table: readonly MountTableEntry[], path: string): DirectoryUser[] {
-  const locations = [locatePath(table, path), ...table.filter(({ point }) => containsPath(path, point))];
+  const locations = [locatePath(table, path), ...table.filter(({ point }) => isAtOrBelow(point, path))];
   const mounts = (spec.mounts ?? []).flatMap(({ source = "", options = [] }) => {
     // Node agents and storage drivers mount the host's root. Pausing a driver would stall other pods' volumes.
     if (!source.startsWith("/") || source === "/") return [];
     const mounted = locatePath(table, source);
     const isInside = locations.some((location) => containsLocation(location, mounted));
-    const isAbove = containsPath(source, path) || locations.some((location) => containsLocation(mounted, location));
+    const isAbove = isAtOrBelow(path, source) || locations.some((location) => containsLocation(mounted, location));
     return isInside || isAbove ? [{ isInside, canWrite: !options.includes("ro") && !options.includes("rro") }] : [];
   });
   if (mounts.length === 0) return [];

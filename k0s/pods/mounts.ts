@@ -1,8 +1,10 @@
 /** Finds the pods' volumes in the kernel's mount table, which needs neither a kubelet nor an API server. */
+import { resolve } from "node:path";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Files } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { decodeMountPoint } from "../../lib/core/mount-point.ts";
+import { findInnermost, isAtOrBelow } from "../../lib/core/paths.ts";
 
 export interface MountTableEntry {
   /** The filesystem's device number. Bind mounts share it. */
@@ -42,6 +44,19 @@ export async function readMountTable(files: Files): Promise<Result<readonly Moun
       }),
     ),
   );
+}
+
+/** A directory within its filesystem, which is the same through every bind mount. */
+type Location = Pick<MountTableEntry, "device" | "root">;
+
+export const containsLocation = (outer: Location, inner: Location): boolean =>
+  outer.device === inner.device && isAtOrBelow(inner.root, outer.root);
+
+export function locatePath(table: readonly MountTableEntry[], path: string): Location {
+  const points = table.map(({ point }) => point);
+  const innermost = findInnermost(path, points) ?? "/";
+  const { device = "", root = "/" } = table[points.lastIndexOf(innermost)] ?? {};
+  return { device, root: resolve("/", `${root}/${path.slice(innermost.length)}`) };
 }
 
 /** Lists the mounts of volumes that a storage driver provides. A driver's tmpfs holds only secrets or sockets. */

@@ -168,5 +168,10 @@ export const isPersistentPath = (kept: readonly string[], path: string): boolean
 /** The file with the node's TLS key and certificate. */
 export const serverIdentityPath = ({ apiDir }: Pick<NodePaths, "apiDir">): string => `${apiDir}/server.pem`;
 
-/** Compares two normalized absolute paths. `directory` must not be the root. */
-export const isAtOrBelow = (path: string, directory: string): boolean => `${path}/`.startsWith(`${directory}/`);
+/** Compares two normalized absolute paths. */
+export const isAtOrBelow = (path: string, directory: string): boolean =>
+  `${path}/`.startsWith(directory.endsWith("/") ? directory : `${directory}/`);
+
+/** Returns the innermost of the directories that holds the path. */
+export const findInnermost = (path: string, directories: Iterable<string>): string | undefined =>
+  [...directories].filter((each) => isAtOrBelow(path, each)).toSorted((a, b) => b.length - a.length)[0];

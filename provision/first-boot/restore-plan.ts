@@ -8,6 +8,7 @@ import { joinsExistingCluster } from "../../k0s/argv.ts";
 import { K0S_DATA_DIR } from "../../k0s/paths.ts";
 import { listManifestStacks } from "../../k0s/volumes/render.ts";
 import type { Finding } from "../../lib/core/finding.ts";
+import { isAtOrBelow } from "../../lib/core/paths.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type { RestoreRecord } from "../../state/restored.ts";
 
@@ -77,7 +78,7 @@ export function withBackupRestoreSteps<S>(
  * disks.
  */
 export const isK0sDataOnDataDisk = (document: Document): boolean =>
-  listDocumentMountPoints(document).some((mountPoint) => `${K0S_DATA_DIR}/`.startsWith(`${mountPoint}/`));
+  listDocumentMountPoints(document).some((mountPoint) => isAtOrBelow(K0S_DATA_DIR, mountPoint));
 
 const restoreUnfitError = (path: string, message: string, hint: string): Finding => ({
   severity: "error",
@@ -99,7 +100,7 @@ export function lintRestore(document: Document, { datastore }: Pick<RestoreRecor
   }
   const { type } = document.storage;
   const mountPoints = listDocumentMountPoints(document).filter((mountPoint) =>
-    K0S_PATHS_REPLACED_BY_RESTORE.some((path) => `${mountPoint}/`.startsWith(`${path}/`)),
+    K0S_PATHS_REPLACED_BY_RESTORE.some((path) => isAtOrBelow(mountPoint, path)),
   );
   return [
     ...(type === datastore

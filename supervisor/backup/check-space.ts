@@ -4,6 +4,7 @@ import type { MountedFilesystem } from "../../disks/mounts.ts";
 import { K0S_DATA_DIR, K0S_STAGING_DIRECTORIES } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import {
+  isAtOrBelow,
   RESTORE_UPLOAD_DIRECTORY,
   RESERVED_STATE_DIRECTORIES,
   UPGRADE_BUNDLE_DIRECTORY,
@@ -23,14 +24,11 @@ const GIB = 1024 ** 3;
 const CHOOSE_OTHER_PATH_HINT =
   "set backup.path (backupStore.path on a receiver) to a directory on a data disk, or to /var/corium/backups";
 
-const isWithin = (path: string, directory: string): boolean =>
-  directory === "/" || `${path}/`.startsWith(`${directory}/`);
-
 const findContainingMount = (
   directory: string,
   mounts: BackupDirectoryFacts["mounts"],
 ): MountedFilesystem | undefined =>
-  mounts.filter(({ point }) => isWithin(directory, point)).toSorted((a, b) => b.point.length - a.point.length)[0];
+  mounts.filter(({ point }) => isAtOrBelow(directory, point)).toSorted((a, b) => b.point.length - a.point.length)[0];
 
 /**
  * Checks that the directory is on a mounted disk and has no other use, and returns its filesystem. A directory under
@@ -39,7 +37,7 @@ const findContainingMount = (
 export function checkBackupDirectory(facts: BackupDirectoryFacts): Result<MountedFilesystem, AppError> {
   const { directory, stateDir, declared, mounts } = facts;
   if (mounts.length === 0) return fail("backup-folder", "failed to list the mounted filesystems");
-  const absent = declared.find((point) => isWithin(directory, point) && !mounts.some((mount) => mount.point === point));
+  const absent = declared.find((point) => isAtOrBelow(directory, point) && !mounts.some((mount) => mount.point === point));
   if (absent !== undefined) return fail("backup-folder", `the backup directory's disk is not mounted at ${absent}`);
   // These directories are emptied by a boot, a restore or a reset, or are included in every backup.
   const reservedDirectory = [
@@ -48,7 +46,7 @@ export function checkBackupDirectory(facts: BackupDirectoryFacts): Result<Mounte
     RESTORE_UPLOAD_DIRECTORY,
     ...K0S_STAGING_DIRECTORIES,
     ...["etcd", "db", "pki", "manifests", "helmhome", "images"].map((name) => `${K0S_DATA_DIR}/${name}`),
-  ].find((own) => isWithin(directory, own));
+  ].find((own) => isAtOrBelow(directory, own));
   if (reservedDirectory !== undefined)
     return fail("backup-folder", `${reservedDirectory} is reserved and cannot hold backups`, {
       hint: CHOOSE_OTHER_PATH_HINT,

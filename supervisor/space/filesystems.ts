@@ -4,6 +4,7 @@ import type { Document } from "../../config/document.ts";
 import { listDocumentMountPoints } from "../../config/mount-points.ts";
 import { kubeletDirectoryOf } from "../../config/kubelet-directory.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { findInnermost } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import {
@@ -11,7 +12,6 @@ import {
   DATASTORE_DIRECTORIES,
   MEMORY_MOUNT_POINTS,
   RESERVE_PATH,
-  findInnermost,
 } from "./model.ts";
 import { type SpaceMount, parseSpaceMounts } from "./parse.ts";
 import { evaluateFilesystem, planReserveBytes } from "./plan.ts";

@@ -2,6 +2,7 @@
 import { KUBELET_DIRECTORIES } from "../../config/kubelet-directory.ts";
 import type { SpaceConsumer, SpaceUsageAnswer } from "../../api/space.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { findInnermost } from "../../lib/core/paths.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { duArgv } from "./argv.ts";
@@ -11,7 +12,6 @@ import {
   MEMORY_MOUNT_POINTS,
   POD_LOG_DIRECTORY,
   classifyPath,
-  findInnermost,
   isBelow,
   isMixedDirectory,
 } from "./model.ts";

@@ -12,7 +12,7 @@ import { basename, dirname } from "node:path";
 import type { Document } from "../../config/document.ts";
 import { findMissingMountPoint } from "../../config/mount-points.ts";
 import { listDirectoryUsers } from "../../k0s/pods/directory-users.ts";
-import { type MountTableEntry, readMountTable } from "../../k0s/pods/mounts.ts";
+import { type MountTableEntry, containsLocation, locatePath, readMountTable } from "../../k0s/pods/mounts.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { isAtOrBelow } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -92,12 +92,8 @@ export async function checkTargetWritable(
 
 /** Returns the UIDs of the pods that have the directory mounted, which they also do between two containers. */
 function listMountingPods(table: readonly MountTableEntry[], path: string): readonly string[] {
-  const parents = table.filter(({ point }) => point === "/" || isAtOrBelow(path, point));
-  const parent = parents.toSorted((a, b) => a.point.length - b.point.length).at(-1);
-  if (parent === undefined) return [];
-  const root = `${parent.root}/${path.slice(parent.point.length)}`.replaceAll(/\/+/g, "/").replace(/\/$/, "");
-  return table
-    .filter((mount) => mount.device === parent.device && isAtOrBelow(mount.root, root))
+  const location = locatePath(table, path);
+  return table.filter((mount) => containsLocation(location, mount))
     .flatMap(({ point }) => /\/kubelet\/pods\/([^/]+)\//.exec(point)?.[1] ?? []);
 }
 
