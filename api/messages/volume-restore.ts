@@ -6,19 +6,22 @@ export const VOLUMES_NOT_REQUESTED_WARNING =
 
 export const formatSnapshotId = ({ id }: Pick<VolumeSnapshot, "id">): string => id.slice(0, 8);
 
-/** Describes what happens to one volume. The words fit both a plan and its result. */
-export function formatVolumeRestoreItem({ name, action, snapshot }: VolumeRestoreItem): string {
+export type RestoreStage = "planned" | "done";
+
+/** Describes what will happen, or has happened, to one volume. */
+export function formatVolumeRestoreItem({ name, action, snapshot }: VolumeRestoreItem, stage: RestoreStage = "done"): string {
+  const future = stage === "planned" ? "will be " : "";
   const copy =
     snapshot === undefined
       ? "its newest copy, if it has one"
       : `the copy of ${snapshot.at} (snapshot ${formatSnapshotId(snapshot)} of ${snapshot.node})${snapshot.isEmpty === true ? ", which has no files" : ""}`;
   const effect = name.startsWith("/") ? "pods find no data there" : "its pods cannot start";
   const outcomes: Readonly<Record<typeof action, string>> = {
-    restore: `restored from ${copy}`,
-    overwrite: `restored from ${copy}, REPLACING its current data`,
+    restore: `${future}restored from ${copy}`,
+    overwrite: `${future}restored from ${copy}, REPLACING its current data`,
     keep: "kept as it is, because its data is already on the machine",
     "no-copy": `NO COPY was found, so ${effect}`,
-    empty: "created WITHOUT DATA",
+    empty: `${future}created WITHOUT DATA`,
     skip: `not restored, so ${effect}`,
   };
   return `${name}: ${outcomes[action]}`;

@@ -76,7 +76,7 @@ export async function followWithVolumeRestore(
   const status = await followed.value.get("/v1/volume-restore");
   const { name } = followed.value;
   const lines = status.ok
-    ? listVolumeRestoreLines(status.value.json, name)
+    ? listVolumeRestoreLines(status.value.json, name, "done")
     : [`failed to read which volumes were restored; see cctl events ${name}`];
   for (const line of lines) report(locate().machine.name, line);
   return followed;

@@ -78,11 +78,11 @@ describe("a blank machine", () => {
     const before = await listDestination();
     const plan = await expectCctl(machine, `${RESTORE} --dry-run`);
     expect(plan.replaceAll(/snapshot \w+/g, "snapshot ID")).toContain(`  volume data:
-    - shop/db: restored from the copy of 2026-01-02T00:00:00.000Z (snapshot ID of n2)
+    - shop/db: will be restored from the copy of 2026-01-02T00:00:00.000Z (snapshot ID of n2)
     - shop/new: NO COPY was found, so its pods cannot start
-    - shop/photos: restored from the copy of 2026-01-01T00:00:00.000Z (snapshot ID of n1)
-    - shop/uploads: restored from the copy of 2026-01-01T00:00:00.000Z (snapshot ID of n1), which has no files
-    - ${NAMED}: restored from the copy of 2026-01-01T00:00:00.000Z (snapshot ID of n1)
+    - shop/photos: will be restored from the copy of 2026-01-01T00:00:00.000Z (snapshot ID of n1)
+    - shop/uploads: will be restored from the copy of 2026-01-01T00:00:00.000Z (snapshot ID of n1), which has no files
+    - ${NAMED}: will be restored from the copy of 2026-01-01T00:00:00.000Z (snapshot ID of n1)
     - warning: not restored, because the cluster or the document does not have them: shop/deleted
 `);
     expect(plan).not.toMatch(/too old|files in volumes/);
