@@ -9,3 +9,9 @@ test("masks the query string of a signed URL in a plan", () => {
   // Hashing keeps the query string, because the recorded hashes were computed with it.
   expect(maskSecretsForHashing(images, "images", "node")).toEqual(images);
 });
+
+test("shows a boolean whose name looks like that of a secret, but not a string", () => {
+  expect(maskSecretsInText("automountServiceAccountToken: false\ntoken: falsehood", "node")).toBe(
+    `automountServiceAccountToken: false\ntoken: ${fingerprintSecret("node", "falsehood")}`,
+  );
+});

@@ -68,7 +68,7 @@ const SECRET_LINE = /^([ \t#]*(?:- )*"?([\w.-]+)"?: )(\S.*)$/gm;
 /** Replaces secrets in rendered text with fingerprints, so that the text can be shown in a diff. */
 export function maskSecretsInText(text: string, key: string): string {
   return withoutQueries(text, key).replace(SECRET_LINE, (line, head: string, name: string, value: string) =>
-    SECRET_KEY_NAME_PATTERN.test(name) && !value.startsWith('"<secret:')
+    SECRET_KEY_NAME_PATTERN.test(name) && !/^(?:"<secret:|(?:true|false)$)/.test(value)
       ? `${head}${fingerprintSecret(key, value)}`
       : line,
   );
