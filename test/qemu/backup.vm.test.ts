@@ -1,25 +1,49 @@
-// budget: 1500 s
+// budget: 2400 s
 /**
  * Tests backups of a single SQLite node on the simulator. The node is backed up by cctl and by the scheduled service,
- * changed, and restored over its old data, once with a power loss midway. It is then restored onto another machine.
- * Each test continues from the previous one.
+ * changed, and restored over its old data, once with a power loss midway. It is then restored onto another machine,
+ * which gets the disk with the copies of its volumes. Each test continues from the previous one.
  */
 import { afterAll, expect, test } from "bun:test";
-import { readFileSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { createQcow2Image } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
 import { enableSimulatorFault } from "./harness/inside.ts";
 import { openSingleVmNode } from "./harness/one-node.ts";
 
 const image = await getTestImage();
-const first = await openSingleVmNode(image, { name: "backup" });
-const second = await openSingleVmNode(image, { name: "restored", disks: [{ serial: "data", sizeMiB: 512 }] });
+const directory = mkdtempSync(join(tmpdir(), "corium-backup-"));
+const copies = { serial: "copies", path: join(directory, "copies.qcow2"), format: "qcow2" } as const;
+await createQcow2Image(copies.path, { sizeMiB: 4096 });
+const blankDisk = (serial: string) => ({ serial, sizeMiB: 512 });
+const first = await openSingleVmNode(image, { name: "backup", disks: [copies, blankDisk("volumes")] });
+const second = await openSingleVmNode(image, { name: "restored", disks: [blankDisk("k0s"), blankDisk("volumes"), copies] });
 const { operator, until } = first;
 /** The node that is currently powered on. */
 let node = first;
-afterAll(() => Promise.all([first.close(), second.close()]));
+afterAll(async () => {
+  await Promise.all([first.close(), second.close()]);
+  rmSync(directory, { recursive: true });
+});
 
-const DOCUMENT = "role: single\ncluster: { name: demo }\nnode: { name: node1 }\napi: { enabled: true }\n";
+const declareDisk = (name: string, mountPoint: string): string =>
+  `  - { name: ${name}, device: { serial: ${name} }, filesystem: ext4, mountPoint: ${mountPoint} }\n`;
+const DOCUMENT = `role: single
+cluster: { name: demo }
+node: { name: node1 }
+api: { enabled: true }
+volumes: { path: /srv/volumes }
+backup:
+  enabled: true
+  recipients: [${(await operator.must(["backup", "key"])).trim()}]
+  path: /var/corium/backups
+  volumes: { path: /srv/copies }
+disks:
+${declareDisk("volumes", "/srv/volumes")}${declareDisk("copies", "/srv/copies")}`;
+/** The simulator has no provisioner, so the test creates the directory of this claim. */
+const VOLUME = "/srv/volumes/pvc-1_shop_db";
 const SLOW_MS = 400_000;
 const [MANUAL_BACKUP, SCHEDULED_BACKUP] = [
   join(operator.directory, "asked.age"),
@@ -48,8 +72,8 @@ async function withJournalOnFailure(work: () => Promise<unknown>): Promise<void>
 }
 
 test("cctl and the scheduled service each create a backup", async () => {
-  const key = (await operator.must(["backup", "key"])).trim();
-  await node.switchOn(`${DOCUMENT}backup: { enabled: true, recipients: [${key}], path: /var/corium/backups }\n`);
+  await node.switchOn(DOCUMENT);
+  await node.shell.must(`mkdir ${VOLUME} && echo 42 >${VOLUME}/orders && chown 999 ${VOLUME}/orders`);
   await withJournalOnFailure(async () => {
     await writeConfigMap("first");
     await operator.must(["backup", "node1", "--file", MANUAL_BACKUP], SLOW_MS);
@@ -57,6 +81,7 @@ test("cctl and the scheduled service each create a backup", async () => {
     await node.shell.must("systemctl start corium-backup.service", SLOW_MS);
     await operator.must(["backup", "fetch", "node1", "--file", SCHEDULED_BACKUP], SLOW_MS);
     await writeConfigMap("third");
+    await until("the volume is copied", async () => /shop\/db .*copied/.test((await operator.cctl(["volume", "list", "node1"])).stdout));
   });
 }, 1_400_000);
 
@@ -109,15 +134,22 @@ test("restores onto another machine with a different operator CA and a separate 
   await first.cut();
   node = second;
   await node.claim();
-  const disks = "disks: [{ name: k0s, device: { serial: data }, filesystem: ext4, mountPoint: /var/lib/k0s }]\n";
   const flags = [
     "--key",
     join(operator.directory, "store/backups.key"),
     "--config",
-    node.file("other.yaml", `${DOCUMENT}${disks}`),
+    node.file("other.yaml", `${DOCUMENT}${declareDisk("k0s", "/var/lib/k0s")}`),
   ];
   await withJournalOnFailure(() => node.operator.must(["restore", "node1", MANUAL_BACKUP, "--yes", ...flags], SLOW_MS));
   expect(await readConfigMap()).toBe("first");
   expect(await node.shell.must("findmnt -no TARGET -T /var/lib/k0s/db/state.db")).toBe("/var/lib/k0s");
   await node.operator.must(["diff", "node1"]);
+}, 1_400_000);
+
+test("that machine has the volume's data on its own blank disk, also after a power loss", async () => {
+  await node.cut();
+  await node.switchOn();
+  const file = `${VOLUME}/orders`;
+  const found = await node.shell.must(`cat ${file}; stat -c %u ${file}; findmnt -no TARGET -T ${file}`);
+  expect(found.split(/\s+/)).toEqual(["42", "999", "/srv/volumes"]);
 }, 1_400_000);
