@@ -9,7 +9,10 @@ export const formatSnapshotId = ({ id }: Pick<VolumeSnapshot, "id">): string => 
 export type RestoreStage = "planned" | "done";
 
 /** Describes what will happen, or has happened, to one volume. */
-export function formatVolumeRestoreItem({ name, action, snapshot }: VolumeRestoreItem, stage: RestoreStage = "done"): string {
+export function formatVolumeRestoreItem(
+  { name, action, snapshot }: VolumeRestoreItem,
+  stage: RestoreStage = "done",
+): string {
   const future = stage === "planned" ? "will be " : "";
   const copy =
     snapshot === undefined

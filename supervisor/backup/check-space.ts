@@ -37,7 +37,9 @@ const findContainingMount = (
 export function checkBackupDirectory(facts: BackupDirectoryFacts): Result<MountedFilesystem, AppError> {
   const { directory, stateDir, declared, mounts } = facts;
   if (mounts.length === 0) return fail("backup-folder", "failed to list the mounted filesystems");
-  const absent = declared.find((point) => isAtOrBelow(directory, point) && !mounts.some((mount) => mount.point === point));
+  const absent = declared.find(
+    (point) => isAtOrBelow(directory, point) && !mounts.some((mount) => mount.point === point),
+  );
   if (absent !== undefined) return fail("backup-folder", `the backup directory's disk is not mounted at ${absent}`);
   // These directories are emptied by a boot, a restore or a reset, or are included in every backup.
   const reservedDirectory = [

@@ -7,12 +7,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { findInnermost } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import {
-  CONTAINERD_DIRECTORY,
-  DATASTORE_DIRECTORIES,
-  MEMORY_MOUNT_POINTS,
-  RESERVE_PATH,
-} from "./model.ts";
+import { CONTAINERD_DIRECTORY, DATASTORE_DIRECTORIES, MEMORY_MOUNT_POINTS, RESERVE_PATH } from "./model.ts";
 import { type SpaceMount, parseSpaceMounts } from "./parse.ts";
 import { evaluateFilesystem, planReserveBytes } from "./plan.ts";
 

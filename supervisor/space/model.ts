@@ -1,7 +1,13 @@
 /** Says whose data is where on a node, and therefore what an operator may delete. */
 import type { SpaceConsumer } from "../../api/space.ts";
 import { INCOMING_IMAGES_DIRECTORY, K0S_DATA_DIR, K0S_IMAGES_DIR } from "../../k0s/paths.ts";
-import { findInnermost, isAtOrBelow, PENDING_IMAGES_DIRECTORY, RESTORE_UPLOAD_DIRECTORY, UPGRADE_BUNDLE_DIRECTORY } from "../../lib/core/paths.ts";
+import {
+  findInnermost,
+  isAtOrBelow,
+  PENDING_IMAGES_DIRECTORY,
+  RESTORE_UPLOAD_DIRECTORY,
+  UPGRADE_BUNDLE_DIRECTORY,
+} from "../../lib/core/paths.ts";
 
 /** The reserve is in k0s's directory so that it follows the datastore to a data disk, and so that a reset removes it. */
 export const RESERVE_PATH = `${K0S_DATA_DIR}/corium-reserve`;
@@ -33,8 +39,7 @@ const KIND_BY_DIRECTORY: ReadonlyMap<string, Kind> = new Map([
 
 const EMPTY_DIR_VOLUME = /^\/var\/lib\/(?:k0s\/)?kubelet\/pods\/[^/]+\/volumes\/kubernetes\.io~empty-dir\/[^/]/;
 
-export const isBelow = (path: string, directory: string): boolean =>
-  path !== directory && isAtOrBelow(path, directory);
+export const isBelow = (path: string, directory: string): boolean => path !== directory && isAtOrBelow(path, directory);
 
 /** Checks whether a directory holds data of several kinds, as /var/lib does. */
 export const isMixedDirectory = (path: string): boolean =>

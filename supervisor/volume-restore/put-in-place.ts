@@ -93,7 +93,8 @@ export async function checkTargetWritable(
 /** Returns the UIDs of the pods that have the directory mounted, which they also do between two containers. */
 function listMountingPods(table: readonly MountTableEntry[], path: string): readonly string[] {
   const location = locatePath(table, path);
-  return table.filter((mount) => containsLocation(location, mount))
+  return table
+    .filter((mount) => containsLocation(location, mount))
     .flatMap(({ point }) => /\/kubelet\/pods\/([^/]+)\//.exec(point)?.[1] ?? []);
 }
 

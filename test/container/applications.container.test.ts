@@ -38,6 +38,11 @@ describeRealLife("a shop on a worker", (step) => {
   step("gets no good copy from an interrupted backup", copy.expectInterruptedCopiesDiscarded);
 });
 
+describeRealLife("a shop on one of two controllers", (step) => {
+  step("responds after one command", shop.expectShopOpensOnController);
+  step("comes back when that controller is replaced", shop.expectShopControllerReplaced);
+});
+
 describeRealLife("a cluster with the standard kubelet directory", (step) => {
   step("forms", host.expectStandardDirectoryClusterForms);
   step("admits only a worker that uses it too", host.expectOnlyAgreeingWorkerJoins);

@@ -19,7 +19,10 @@ const copies = { serial: "copies", path: join(directory, "copies.qcow2"), format
 await createQcow2Image(copies.path, { sizeMiB: 4096 });
 const blankDisk = (serial: string) => ({ serial, sizeMiB: 512 });
 const first = await openSingleVmNode(image, { name: "backup", disks: [copies, blankDisk("volumes")] });
-const second = await openSingleVmNode(image, { name: "restored", disks: [blankDisk("k0s"), blankDisk("volumes"), copies] });
+const second = await openSingleVmNode(image, {
+  name: "restored",
+  disks: [blankDisk("k0s"), blankDisk("volumes"), copies],
+});
 const { operator, until } = first;
 /** The node that is currently powered on. */
 let node = first;
@@ -42,23 +45,34 @@ backup:
   volumes: { path: /srv/copies }
 disks:
 ${declareDisk("volumes", "/srv/volumes")}${declareDisk("copies", "/srv/copies")}`;
-/** The simulator has no provisioner, so the test creates the directory of this claim. */
+/** The simulator has no provisioner, so the test creates this volume and its directory. */
 const VOLUME = "/srv/volumes/pvc-1_shop_db";
+const ON_NODE1 = { matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: ["node1"] }] };
+const PERSISTENT_VOLUME = {
+  apiVersion: "v1",
+  kind: "PersistentVolume",
+  metadata: { name: "pvc-1" },
+  spec: {
+    local: { path: VOLUME },
+    claimRef: { namespace: "shop", name: "db" },
+    nodeAffinity: { required: { nodeSelectorTerms: [ON_NODE1] } },
+  },
+};
 const SLOW_MS = 400_000;
 const [MANUAL_BACKUP, SCHEDULED_BACKUP] = [
   join(operator.directory, "asked.age"),
   join(operator.directory, "scheduled.age"),
 ];
 
-const writeConfigMap = (text: string): Promise<string> => {
-  const object = {
+const applyObject = (object: object): Promise<string> =>
+  node.shell.must(`printf %s '${JSON.stringify(object)}' | k0s kubectl apply -f -`);
+const writeConfigMap = (text: string): Promise<string> =>
+  applyObject({
     apiVersion: "v1",
     kind: "ConfigMap",
     metadata: { name: "stock", namespace: "default" },
     data: { text },
-  };
-  return node.shell.must(`printf %s '${JSON.stringify(object)}' | k0s kubectl apply -f -`);
-};
+  });
 const readConfigMap = (): Promise<string> =>
   node.shell.must("k0s kubectl get configmap stock -n default -o 'jsonpath={.data.text}'");
 const lastRestore = async () => (await node.operations()).find(({ kind }) => kind === "restore");
@@ -75,13 +89,16 @@ test("cctl and the scheduled service each create a backup", async () => {
   await node.switchOn(DOCUMENT);
   await node.shell.must(`mkdir ${VOLUME} && echo 42 >${VOLUME}/orders && chown 999 ${VOLUME}/orders`);
   await withJournalOnFailure(async () => {
+    await applyObject(PERSISTENT_VOLUME);
     await writeConfigMap("first");
     await operator.must(["backup", "node1", "--file", MANUAL_BACKUP], SLOW_MS);
     await writeConfigMap("second");
     await node.shell.must("systemctl start corium-backup.service", SLOW_MS);
     await operator.must(["backup", "fetch", "node1", "--file", SCHEDULED_BACKUP], SLOW_MS);
     await writeConfigMap("third");
-    await until("the volume is copied", async () => /shop\/db .*copied/.test((await operator.cctl(["volume", "list", "node1"])).stdout));
+    await until("the volume is copied", async () =>
+      /shop\/db .*copied/.test((await operator.cctl(["volume", "list", "node1"])).stdout),
+    );
   });
 }, 1_400_000);
 

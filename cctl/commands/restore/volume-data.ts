@@ -62,6 +62,7 @@ export async function followVolumeData(
   const status = followed.ok ? await client.get("/v1/volume-restore") : followed;
   if (!status.ok) return status;
   const print = context.output === "text" ? context.io.out : context.io.err;
-  for (const line of listVolumeRestoreLines(status.value.json, client.name, "done")) print(`${escapeControlChars(line)}\n`);
+  for (const line of listVolumeRestoreLines(status.value.json, client.name, "done"))
+    print(`${escapeControlChars(line)}\n`);
   return status;
 }

@@ -10,10 +10,12 @@ import { TEST_S3_CREDENTIALS } from "../../support/s3-server.ts";
 import { packSqliteImage } from "./shop-application.ts";
 
 const BUCKET = "shop";
+/** The values of docs/getting-started.md, without its HTTPS port and the check for updates. */
 const TRAEFIK_VALUES = {
+  deployment: { kind: "DaemonSet" },
   service: { spec: { type: "ClusterIP" } },
   ports: { web: { hostPort: 80 } },
-  updateStrategy: { type: "Recreate" },
+  updateStrategy: { rollingUpdate: { maxUnavailable: 1, maxSurge: 0 } },
   global: { checkNewVersion: false },
 };
 

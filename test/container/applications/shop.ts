@@ -5,7 +5,8 @@ import { join } from "node:path";
 import { parseDocument } from "yaml";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 import { runProgramOrThrow } from "../../../sandbox/container/process.ts";
-import { runCctlOrThrow } from "../cluster-file/run.ts";
+import { runCctlOrThrow, startCctl } from "../cluster-file/run.ts";
+import { SITE_CONTROLLERS } from "../cluster-file/site.ts";
 import type { LifeSite } from "../cluster-life/site.ts";
 import { eventually } from "../harness/eventually.ts";
 import { SHOP_DATABASE, renderShopManifest } from "./shop-application.ts";
@@ -49,9 +50,10 @@ async function openShop(site: LifeSite, placement: { ingress?: string; shop?: st
   depots.set(site, depot);
   const { images, addons, backup } = depot;
   const manifests = [{ name: "shop", files: [{ name: "shop.yaml", content: renderShopManifest(placement.shop) }] }];
+  const hasSeveralControllers = site.file.machines.filter(({ role }) => role !== "worker").length > 1;
   site.file.blocks = {
     all: { cluster: { name: "demo", kubeletDirectory: "/var/lib/kubelet" }, volumes: {}, images, backup },
-    controllers: { ha: undefined, addons, manifests },
+    controllers: { ...(!hasSeveralControllers && { ha: undefined }), addons, manifests },
   };
   expect(await site.apply()).toContain("in service, healthy, and match");
   await waitForRowAfter(site, 0);
@@ -68,6 +70,11 @@ export async function expectShopOpensOnWorker(site: LifeSite): Promise<void> {
     { name: "w1", number: 21, role: "worker" },
   ];
   await openShop(site, { ingress: "c1", shop: "w1" });
+}
+
+export async function expectShopOpensOnController(site: LifeSite): Promise<void> {
+  site.file.machines = SITE_CONTROLLERS.slice(0, 2);
+  await openShop(site, { shop: "c2" });
 }
 
 /** Backs up the shop's machine while the shop writes, and returns the rows that were committed before that began. */
@@ -115,5 +122,18 @@ export async function expectShopWorkerReplaced(site: LifeSite): Promise<void> {
   const rows = await backUpUnderLoad(site);
   await swapMachine(site, "w1");
   expect(await site.apply("--replace", "w1")).toContain("default/shop: restored from the copy of");
+  await expectRowsKept(site, rows);
+}
+
+/** With one of two controllers, the cluster loses its quorum as well as the shop's volume. */
+export async function expectShopControllerReplaced(site: LifeSite): Promise<void> {
+  const rows = await backUpUnderLoad(site);
+  await swapMachine(site, "c2");
+  const recover = ["cluster", "recover", "c1", "--powered-off", "c2", "--timeout", "2m", "--yes"];
+  expect(await startCctl(site.lab.operator, recover).finished).toMatchObject({
+    exitCode: 1,
+    output: expect.stringContaining("Deployment default/shop: 0 of 1 pods ready"),
+  });
+  expect(await site.apply("--replace", "c2")).toContain("default/shop: restored from the copy of");
   await expectRowsKept(site, rows);
 }
