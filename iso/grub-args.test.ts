@@ -32,7 +32,9 @@ test("the longest arguments of a slot fit on the kernel command line and are rea
 
 test("the installer keeps none of the arguments that the ISO or iPXE adds, except the consoles, and warns about none", () => {
   const iso = /^ *linux \S+ (.*)/m.exec(renderMediaGrubConfig(image))?.[1] ?? "";
-  const ipxe = /^kernel (.*) \|\|/m.exec(renderIpxeScript({ ...image, sha256: "0", isBaked: true, args: "" }))?.[1];
+  const script = renderIpxeScript({ ...image, sha256: "0", isBaked: true, args: "" });
+  const ipxeConsoles = /^isset \$\{consoles\} \|\| set consoles (.*)/m.exec(script)?.[1] ?? "";
+  const ipxe = /^kernel (.*) \|\|/m.exec(script)?.[1]?.replace("${consoles}", ipxeConsoles);
   expect(selectPersistentKernelArguments(iso.replace("$consoles", CONSOLES))).toBe(CONSOLES);
   expect(selectPersistentKernelArguments(ipxe ?? "")).toBe(CONSOLES);
   // The boot loader replaces its variables and the kernel's path.

@@ -4,7 +4,8 @@
  * signed GRUB has neither `read` nor `eval`.
  */
 import { defaultConsolesOf } from "../boot/slot-args.ts";
-import { type Architecture, ARCHITECTURES } from "../lib/core/architecture.ts";
+import type { Architecture } from "../lib/core/architecture.ts";
+import { formatTerminalSetup } from "./grub-terminals.ts";
 
 /** The kernel arguments for every boot. User arguments come after them and take precedence. */
 const FIXED_ARGS = [
@@ -30,17 +31,10 @@ const RESCUE_ARGS = "corium.rescue=1 systemd.unit=corium-rescue.target";
 
 export const formatFixedKernelArgs = (): string => FIXED_ARGS.join(" ");
 
-/** A BIOS has no serial console of its own. On arm64, the firmware's console already includes the serial port. */
-const OPEN_SERIAL_PORT = `if serial --unit=0 --speed=115200; then
-  terminal_input console serial
-  terminal_output console serial
-fi
-`;
-
 /** Setting a superuser without a password lets the entries boot but locks GRUB's editor and command line. */
 const formatPrologue = (architecture: Architecture): string => `set superusers="corium"
 export superusers
-${ARCHITECTURES[architecture].hasBios ? OPEN_SERIAL_PORT : ""}set pager=0
+set pager=0
 set consoles="${defaultConsolesOf(architecture)}"
 `;
 
@@ -149,14 +143,18 @@ for file in (hd*,gpt2)/corium/env; do
     fi
   fi
 done
-if [ -z "$disk" ]; then
-  echo "corium: no usable boot environment, booting slot A of the boot disk"
-  set disk="$own"
-fi
+set no_env=""
+if [ -z "$disk" ]; then set no_env=1 ; set disk="$own"; fi
+
+# The arguments of the slot that is about to boot decide whether the serial port is a console.
+set slot="$chosen" ; set args=""
+if [ -n "$trial" ]; then set slot="$trial"; fi
+if [ "$slot" = "B" ]; then load_env -f ($disk,gpt4)/slot.env args; else load_env -f ($disk,gpt3)/slot.env args; fi
+${formatTerminalSetup(architecture)}if [ -n "$no_env" ]; then echo "corium: no usable boot environment, booting slot A of the boot disk"; fi
 
 # Clear the trial boot flag on every disk before the trial starts. If a write fails, skip the trial.
 if [ -n "$trial" ]; then
-  set try="-" ; set tried="$trial" ; set slot="$trial"
+  set try="-" ; set tried="$trial"
   for file in (hd*,gpt2)/corium/env; do
     set id=""
     if load_env --skip-sig -f "$file" id; then
@@ -168,8 +166,6 @@ if [ -n "$trial" ]; then
       fi
     fi
   done
-else
-  set slot="$chosen"
 fi
 
 set rescue=""
@@ -308,6 +304,11 @@ if [ -f ($medium)/corium/config.yaml ]; then
   fi
 fi
 if regexp '(^| )console=' "$args"; then set consoles=""; fi
+${formatTerminalSetup(image.architecture)}# The firmware may pass the port's bytes on as keys. Any key stops a visible menu, but a hidden one ignores text.
+if [ -n "$leave_port" ]; then
+  set timeout_style=hidden
+  echo "Press Escape for the boot menu."
+fi
 
 ${FIND_INSTALLED_DISK}# A disk that needs renewal may look intact to GRUB, so the live system decides whether the renewal is done.
 if regexp 'corium\\.renew' "$args"; then set default=live; fi

@@ -12,13 +12,15 @@ export function renderIpxeScript(
 # Before chaining you can set \`args\`, more kernel arguments (set args corium.config=https://… hostname=n1),
 # \`base\`, the URL of the directory that contains root.squashfs, with a trailing slash, and \`overlay\`, the URL of an extra initrd.
 # \`args\` replaces the arguments that the image was built with, and \`extra-args\` adds to them.
+# \`consoles\` replaces the default consoles (set consoles console=tty0).
 isset \${netX/ip} || dhcp
 isset \${overlay} && set overlay-arg initrd=overlay.img ||
 isset \${base} || set base \${cwduri}
+isset \${consoles} || set consoles ${defaultConsolesOf(image.architecture)}
 ${image.args === "" ? "" : `isset \${args} || set args ${image.args}\n`}:again
 imgfree
 echo Corium ${image.version}: loading from \${cwduri}
-kernel vmlinuz ${initrds} ${formatFixedKernelArgs()} ${defaultConsolesOf(image.architecture)} corium.mode=live corium.roothash=${image.rootHash} corium.hashoffset=${image.hashOffsetBytes} corium.root=\${base}root.squashfs corium.sha256=${image.sha256} BOOTIF=01-\${netX/mac:hexhyp} \${overlay-arg} \${args} \${extra-args} || goto failed
+kernel vmlinuz ${initrds} ${formatFixedKernelArgs()} \${consoles} corium.mode=live corium.roothash=${image.rootHash} corium.hashoffset=${image.hashOffsetBytes} corium.root=\${base}root.squashfs corium.sha256=${image.sha256} BOOTIF=01-\${netX/mac:hexhyp} \${overlay-arg} \${args} \${extra-args} || goto failed
 initrd initrd-net || goto failed
 ${image.isBaked ? "initrd baked.img || goto failed\n" : ""}isset \${overlay} || goto start
 initrd --name overlay.img \${overlay} || goto failed

@@ -102,8 +102,16 @@ describe("consoles", () => {
     expect(generateConsoles("console=../../x console=null console= console=ttyS0;reboot")).toEqual(["tty1", "ttyS0"]);
   });
 
+  test.each(["multi-user", "corium-rescue", "emergency", "corium-locked"])(
+    "%s.target leaves the serial port alone if only the screen is named",
+    (target) => {
+      const types = { ttyS0: 4, ttyAMA0: 32 };
+      expect(generateConsoles("console=tty0", target, types, target === "corium-locked")).toEqual(["tty1"]);
+    },
+  );
+
   test("on arm64, the console also runs on the firmware's port, and on ttyAMA0 if no port is named", () => {
-    expect(generateConsoles("console=tty0", "multi-user", { ttyS0: 0, ttyAMA0: 32 })).toEqual(["tty1", "ttyAMA0"]);
+    expect(generateConsoles("quiet", "multi-user", { ttyS0: 0, ttyAMA0: 32 })).toEqual(["tty1", "ttyAMA0"]);
     expect(generateConsoles("console=ttyAMA0", "multi-user", {}, false, "tty0 ttyS2")).toContain("ttyS2");
   });
 

@@ -85,9 +85,11 @@ export function prepareDirectLiveBoot(
   image: TestImage,
   options: { readonly document?: string; readonly append?: string; readonly directory?: string } = {},
 ): Pick<VmOptions, "kernel" | "media"> {
-  const line = /^kernel vmlinuz initrd=initrd-net (.*) corium\.root=/m.exec(
-    readFileSync(join(image.pxe, "boot.ipxe"), "utf8"),
-  )?.[1];
+  const script = readFileSync(join(image.pxe, "boot.ipxe"), "utf8");
+  const consoles = /\|\| set consoles (.*)/.exec(script)?.[1] ?? "";
+  const line = /^kernel vmlinuz initrd=initrd-net (.*) corium\.root=/m
+    .exec(script)?.[1]
+    ?.replace("${consoles}", consoles);
   if (line === undefined) throw new Error("boot.ipxe has no kernel line as expected");
   let initrd = join(image.pxe, "initrd");
   if (options.document !== undefined) {
