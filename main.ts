@@ -20,6 +20,7 @@ const commands: Readonly<Record<string, () => Promise<CliCommandHandler>>> = {
   diff: async () => (await import("./offline/diff.main.ts")).diffCommand,
   "disk-care": async () => (await import("./supervisor/disk-health/disk-care.main.ts")).diskHealthCommand,
   greet: async () => (await import("./supervisor/restore/greet.main.ts")).checkPeersForRestoreCommand,
+  hardware: async () => (await import("./supervisor/hardware/hardware.main.ts")).hardwareCommand,
   install: async () => (await import("./supervisor/first-boot/install.main.ts")).installCommand,
   link: async () => (await import("./supervisor/node/link.main.ts")).linkProbeCommand,
   "locked-console": async () => (await import("./supervisor/console/locked.main.ts")).lockedConsoleCommand,

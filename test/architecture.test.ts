@@ -338,6 +338,13 @@ describe("architecture", () => {
     expect(findStrayEffects(sources)).toEqual([]);
   });
 
+  test("only `corium hardware` loads systeminformation", () => {
+    const findImporters = (pattern: RegExp): readonly string[] =>
+      [...sources].filter(([file, text]) => !isTest(file) && pattern.test(text)).map(([file]) => file);
+    expect(findImporters(/"systeminformation\b/)).toEqual(["lib/host/system-information.ts"]);
+    expect(findImporters(/\/system-information\.ts"/)).toEqual(["supervisor/hardware/hardware.main.ts"]);
+  });
+
   test("only one SQLite engine opens the database", () => {
     const engines = (files: Sources): readonly string[] =>
       [...files]

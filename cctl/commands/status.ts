@@ -17,6 +17,7 @@ import {
   formatNodeStatus,
 } from "../output/status.ts";
 import { warnIfRecoveryKeyNotStored } from "./encryption/check-stored-key.ts";
+import { showHardwareReport } from "./hardware.ts";
 
 const watchIntervalMs = 2_000;
 
@@ -29,8 +30,10 @@ export const statusCommand: CctlCommand = {
     clusterFileFlag,
     { name: "check", help: "Exit 5 unless all nodes are in service, healthy, in-sync and consistent" },
     { name: "watch", short: "w", help: "Refresh every 2 seconds" },
+    { name: "hardware", help: "Show one node's hardware, and missing drivers and firmware" },
   ],
   async run(given, args) {
+    if (args.flags.has("hardware")) return showHardwareReport(given, args);
     const selected = await selectNodes(given, args, { followsFileAddresses: true });
     if (!selected.ok) return selected;
     const context = { ...given, store: withUnsavedPins(given.store, selected.value.pins ?? []) };

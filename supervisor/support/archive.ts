@@ -36,7 +36,8 @@ export async function buildSupportArchive(
   const queue = parts.values();
   const work = async (): Promise<void> => {
     for (const part of queue) {
-      contents.set(part, await readPart(part, Math.min(limits.partMs, untilMs - clock.monotonicMs())));
+      const timeMs = Math.min(part.timeoutMs ?? limits.partMs, untilMs - clock.monotonicMs());
+      contents.set(part, await readPart(part, timeMs));
     }
   };
   await Promise.all(Array.from({ length: CONCURRENT_PARTS }, work));

@@ -19,6 +19,8 @@ export type SupportPartContent =
 /** One file of a support archive. If `read` throws, the archive's index lists the file as missing, with the reason. */
 export interface SupportArchivePart {
   readonly name: string;
+  /** Replaces the usual time limit of a part. */
+  readonly timeoutMs?: number;
   readonly read: () => SupportPartContent | Promise<SupportPartContent>;
 }
 

@@ -5,6 +5,7 @@ import { FIRST_BOOT_TIMEOUT_MS, renderTestNodeDocument } from "../../sandbox/con
 import { createContainerTestLab } from "../../sandbox/container/lab.ts";
 import { registerEtcdBackupCases, registerSqliteBackupCase } from "./single-node/backup.ts";
 import { registerGateCases } from "./single-node/gate.ts";
+import { registerHardwareCases } from "./single-node/hardware.ts";
 import { listHostLinks, registerIsolationCases } from "./single-node/isolation.ts";
 import { registerKeepClaimCase } from "./single-node/reset.ts";
 
@@ -23,6 +24,7 @@ beforeAll(async () => {
 afterAll(() => lab.close());
 
 registerIsolationCases(lab, node, linksBefore);
+registerHardwareCases(lab, node);
 // A restore waits for the workload, so it comes before the gate's cases, which leave broken pods behind.
 registerSqliteBackupCase(lab, node);
 registerGateCases(lab, node);

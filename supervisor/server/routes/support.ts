@@ -1,5 +1,6 @@
 import { k0sUnitFilePath } from "../../../k0s/paths.ts";
 import { isSqliteError } from "../../../state/sqlite.ts";
+import { HARDWARE_REPORT_TIMEOUT_MS, requestHardwareReport } from "../../hardware/request.ts";
 import { buildSupportArchive } from "../../support/archive.ts";
 import type { SupportArchivePart } from "../../support/model.ts";
 import { listMachineSupportParts, listDatabaseSupportParts, listConfigFileSupportParts } from "../../support/parts.ts";
@@ -65,6 +66,11 @@ async function listSupportParts(services: ApiServices): Promise<readonly Support
     if (!found.ok) throw new Error(formatErrorForResponse(found.error));
     return { json: found.value };
   };
+  const hardware: SupportArchivePart["read"] = async () => {
+    const report = await requestHardwareReport(host);
+    if (!report.ok) throw new Error(formatErrorForResponse(report.error));
+    return { json: report.value, note: report.value.problems.join("; ") || undefined };
+  };
   // The substitute for an unopenable database is empty, so report the error instead of empty records.
   const records = listDatabaseSupportParts(services).map((part) =>
     stateProblem !== undefined && part.name.endsWith(".json")
@@ -81,5 +87,6 @@ async function listSupportParts(services: ApiServices): Promise<readonly Support
     ...listMachineSupportParts(services, unit.ok && unit.value !== null),
     { name: "config-status.json", read: async () => ({ json: await status.config() }) },
     { name: "disks.json", read: disks },
+    { name: "hardware.json", read: hardware, timeoutMs: HARDWARE_REPORT_TIMEOUT_MS },
   ];
 }
