@@ -29,7 +29,7 @@ const EXPOSURES: Readonly<Record<string, readonly [score: number, reason: string
   firewall: [2.7, "changes the machine's nftables rules"],
   grow: [3.5, "changes the partition table and the mounted data filesystem"],
   "guest-agent": [2.9, "opens the hypervisor's port, and requests a shutdown as root"],
-  hardware: [3, "reads serial numbers and the journal as root, and must see the machine's network interfaces"],
+  hardware: [2.9, "reads serial numbers and the journal as root, and must see the machine's network interfaces"],
   "k0s-backup": [4.3, "reads the keys and the datastore of k0s, and connects to etcd"],
   "locked-api": [4.8, "opens encrypted partitions, uses the TPM and serves the network"],
   "locked-console@": [4, "opens encrypted partitions and uses the TPM"],
