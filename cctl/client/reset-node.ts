@@ -5,6 +5,7 @@ import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { ApiResponse, NodeClient } from "./client.ts";
 import { followOperationUntilGone } from "./follow.ts";
+import { isUnknownBodyField } from "./too-old.ts";
 
 interface ResetListeners {
   readonly onAccepted?: (response: ApiResponse) => void;
@@ -33,9 +34,7 @@ export async function resetNode(
 
 /** Replaces an older node's "unrecognized key" error for `keepClaim` with `too-old`. Other errors stay as they are. */
 export function explainResetRefusal(error: AppError, client: NodeClient): AppError {
-  const isTooOld =
-    error.code === "invalid-body" && (error.details ?? []).some((line) => line.includes('key: "keepClaim"'));
-  if (!isTooOld) return error;
+  if (!isUnknownBodyField(error, "keepClaim")) return error;
   return appError("too-old", `${client.label} runs an older release that cannot keep its claim through a reset`, {
     hint: `upgrade it first: cctl upgrade ${client.name} BUNDLE`,
   });

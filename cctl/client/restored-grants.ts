@@ -4,13 +4,14 @@ import type { CctlContext } from "../cli/context.ts";
 import { formatGrantTable } from "../output/kubeconfig-grants.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import type { NodeClient } from "./client.ts";
+import { isUnknownRoute } from "./too-old.ts";
 
 /** Prints to standard error in every output format. A failure is only a warning, because the restore has succeeded. */
 export async function printRestoredGrants({ io }: CctlContext, client: NodeClient): Promise<void> {
   const node = escapeControlChars(client.name);
   const listed = await client.get("/v1/kubeconfigs", { isQuiet: true });
   if (!listed.ok) {
-    if (listed.error.code === "http-404") return;
+    if (isUnknownRoute(listed.error)) return;
     const reason = escapeControlChars(formatErrorOnOneLine(listed.error));
     io.err(
       `cctl: warning: failed to list the kubeconfigs that the restore brought back: ${reason}\n  hint: cctl access kubeconfig list ${node}\n`,

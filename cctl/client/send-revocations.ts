@@ -4,7 +4,7 @@
  */
 import type { ErrorCode } from "../../lib/core/error-code.ts";
 import { REVOKE_CERTIFICATES_ROUTE, type RevokeAnswer, type RevokeCertificatesBody } from "../../api/revocation.ts";
-import { type AppError, fail, formatErrorOnOneLine, hasErrorCode } from "../../lib/core/app-error.ts";
+import { type AppError, formatErrorOnOneLine, hasErrorCode } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
@@ -17,6 +17,7 @@ import {
   formatCertificateHolders,
   withRevocationsDelivered,
 } from "../store/revocation-model.ts";
+import { explainTooOld } from "./too-old.ts";
 
 interface PostClient {
   readonly post: (
@@ -42,10 +43,7 @@ export async function sendRevocations(
   const body: RevokeCertificatesBody = { certificates: entries.map(({ issuer, serial }) => ({ issuer, serial })) };
   const response = await client.value.post(REVOKE_CERTIFICATES_ROUTE, body);
   if (response.ok) return ok(response.value.json);
-  if (response.error.code !== "http-404") return response;
-  return fail("too-old", "the node's release does not support certificate revocation", {
-    hint: "upgrade the node, or switch it to a new CA with cctl pki rotate-ca",
-  });
+  return explainTooOld(response.error, "the node's release does not support certificate revocation", "upgrade the node, or switch it to a new CA with cctl pki rotate-ca");
 }
 
 /** The request that follows will hit these errors too and report them itself. */

@@ -1,20 +1,19 @@
 /** Starts a backup or a check of a node's volumes, and waits for it. */
 import type { VolumeBackupAnswer, VolumeBackupBody } from "../../api/volume-backup.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { err, ok, type Result } from "../../lib/core/result.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
 import { choosePauseMs } from "../../lib/wait/poll.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { NodeClient } from "./client.ts";
 import { createProgressLine, MAX_NODE_POLL_INTERVAL_MS } from "./follow.ts";
 import { reconnectIntervalMs, reconnectTimeoutMs } from "./read-stream.ts";
+import { explainTooOld, isUnknownRoute } from "./too-old.ts";
 
 type Task = VolumeBackupBody["task"];
 type TaskResult = Promise<Result<VolumeBackupAnswer, AppError>>;
 
 export const explainMissingRoute = (client: NodeClient, error: AppError): Result<never, AppError> =>
-  error.code === "http-404"
-    ? fail("too-old", `the release on ${client.label} has no volumes`, { hint: "upgrade the node with `cctl upgrade`" })
-    : err(error);
+  explainTooOld(error, `the release on ${client.label} has no volumes`, "upgrade the node with `cctl upgrade`");
 
 /** Returns the status after the task, or an error if the task failed or was interrupted. */
 export async function runVolumeTaskOnNode(context: CctlContext, client: NodeClient, task: Task): TaskResult {
@@ -31,7 +30,7 @@ export async function backUpVolumesIfScheduled(
   client: NodeClient,
 ): Promise<Awaited<TaskResult> | undefined> {
   const status = await client.get("/v1/volume-backup");
-  if (!status.ok) return status.error.code === "http-404" ? undefined : status;
+  if (!status.ok) return isUnknownRoute(status.error) ? undefined : status;
   return status.value.json.schedule === undefined ? undefined : runVolumeTaskOnNode(context, client, "backup");
 }
 

@@ -15,6 +15,7 @@ import type { Secret } from "../../lib/core/secret.ts";
 import { BACKUP_KEY_FLAG, readBackupKey } from "../cli/backup-key.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { ApiResponse, NodeClient } from "./client.ts";
+import { explainTooOld } from "./too-old.ts";
 
 export const VOLUME_DATA_FLAG: FlagSpec = {
   name: "volume-data",
@@ -63,9 +64,7 @@ export async function sendWithPasswords<Json extends Pick<VolumeRestorePlan, "lo
   let passwords: RepositoryPasswords = {};
   for (let round = 0; round < MAX_UNLOCK_ROUNDS; round += 1) {
     const response = await send(passwords);
-    if (!response.ok && response.error.code === "http-404")
-      return fail("too-old", "the node's release cannot restore volumes", { hint: "upgrade it with `cctl upgrade`" });
-    if (!response.ok) return response;
+    if (!response.ok) return explainTooOld(response.error, "the node's release cannot restore volumes", "upgrade it with `cctl upgrade`");
     const { locked } = response.value.json;
     if (locked.length === 0) return ok({ ...response.value, passwords });
     const key = await readKey(context);

@@ -2,9 +2,10 @@
 import type { ApplyAnswer, KubernetesNodeChange, KubernetesNodePlan, SetTaintsBody } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
 import { formatTaint } from "../../k0s/labels/model.ts";
-import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { NodeClient } from "./client.ts";
+import { explainTooOld } from "./too-old.ts";
 
 export const listControllerChanges = (plan: Pick<ApplyAnswer, "kubernetesNode">): readonly KubernetesNodeChange[] =>
   plan.kubernetesNode?.changes.filter(({ needsController }) => needsController) ?? [];
@@ -28,8 +29,5 @@ export async function sendTaintsRequest(
 ): Promise<Result<KubernetesNodePlan, AppError>> {
   const sent = await controller.post(isDryRun ? "/v1/lifecycle/taints?dryRun=true" : "/v1/lifecycle/taints", body);
   if (sent.ok) return ok(sent.value.json);
-  if (sent.error.code !== "http-404") return sent;
-  return fail("too-old", `${controller.label} runs a release that cannot change a worker's taints`, {
-    hint: `upgrade it first: cctl upgrade ${controller.name} BUNDLE`,
-  });
+  return explainTooOld(sent.error, `${controller.label} runs a release that cannot change a worker's taints`, `upgrade it first: cctl upgrade ${controller.name} BUNDLE`);
 }

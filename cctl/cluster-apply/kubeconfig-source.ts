@@ -5,6 +5,7 @@ import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { createNodeClient, type NodeClient } from "../client/client.ts";
+import { isUnknownRoute } from "../client/too-old.ts";
 import { type KubeconfigLogin, findKubeconfigLogin } from "./kubeconfig-credentials.ts";
 import { type ClusterPlan, isController } from "./model.ts";
 
@@ -53,7 +54,7 @@ export async function findKubeconfigSource(
   for (const [index, controller] of controllers.entries()) {
     const listed = await controller.client.get("/v1/kubeconfigs");
     if (listed.ok) return ok({ controllers: controllers.slice(index), listed: listed.value.json });
-    if (listed.error.code === "http-404") older.push(controller);
+    if (isUnknownRoute(listed.error)) older.push(controller);
     else errors.push(listed.error);
   }
   const outage = errors.find((error) => error.code !== "unreachable");
@@ -72,7 +73,7 @@ export async function issueKubeconfig(
         ? await client.get("/v1/kubeconfig")
         : await client.post("/v1/kubeconfigs", { role: "admin", lifetimeSeconds: MAX_KUBECONFIG_LIFETIME_SECONDS });
     if (!response.ok) {
-      if (response.error.code !== "http-404") cause = response.error;
+      if (!isUnknownRoute(response.error)) cause = response.error;
       continue;
     }
     const answer = response.value.json;

@@ -7,6 +7,7 @@ import type { Document } from "../../config/document.ts";
 import { canGrowTo, isSameHost } from "../../diff/growth.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
+import { isUnknownBodyField } from "../client/too-old.ts";
 import { formatLabels, runsControlPlane } from "../engine/model.ts";
 import type { NodeChange, RollingChangePhase } from "../engine/rolling-change.ts";
 import {
@@ -52,7 +53,7 @@ export function explainGrowRefusal(
   error: AppError,
   request: ApplyRequest,
 ): Finding | undefined {
-  if (error.code === "invalid-body" && error.details?.some((line) => line.includes('key: "grow"')) === true) {
+  if (isUnknownBodyField(error, "grow")) {
     const message = `it runs Corium ${one.status.os.booted.version}, which cannot switch to a new endpoint`;
     return planProblem("too-old", message, `upgrade it first: cctl upgrade ${one.client.name} BUNDLE`);
   }

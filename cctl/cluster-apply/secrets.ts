@@ -5,6 +5,7 @@ import { type AppError, fail, hasErrorCode } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { type SecretsByName, readSecretFileToSend } from "../client/secrets.ts";
+import { isUnknownRoute } from "../client/too-old.ts";
 import type { RenderedMachine } from "./documents.ts";
 import { isGrowingController } from "./plan-grow.ts";
 import { type InspectedMachine, isController, isNamedIn } from "./model.ts";
@@ -73,7 +74,7 @@ export async function readVrrpPasswordInUse(
   for (const { client, machine } of inServiceFirst) {
     const response = await client.get("/v1/ha/password");
     if (response.ok) return ok(response.value.json.password);
-    if (hasErrorCode(response.error, "secret-missing", "no-ha", "http-404")) continue;
+    if (hasErrorCode(response.error, "secret-missing", "no-ha") || isUnknownRoute(response.error)) continue;
     result = fail(response.error.code, `failed to read the VRRP password of ${machine.name}`, {
       cause: response.error,
       hint: `cctl status ${client.name}`,

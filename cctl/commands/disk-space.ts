@@ -2,11 +2,12 @@
 import type { FreedSpaceAnswer } from "../../api/space.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { ParsedArguments } from "../../lib/core/arguments.ts";
-import { type Result, err, ok } from "../../lib/core/result.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
 import { type CctlCommand, type CctlContext, cctlExitCodes } from "../cli/context.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
 import { requireUserConfirmation } from "../client/confirmation-prompt.ts";
 import { printResponse } from "../client/print-response.ts";
+import { explainTooOld } from "../client/too-old.ts";
 import { formatFreedSpace, formatRemovals, formatSpaceUsage } from "../output/space.ts";
 
 const DRY_RUN_FLAG = { name: "dry-run", help: "Only show what would be removed" };
@@ -60,14 +61,7 @@ export const diskSpaceCommands: readonly CctlCommand[] = [
 
 /** An older release does not have these routes. */
 const explainFailure = (error: AppError, { name }: NodeClient): Result<never, AppError> =>
-  err(
-    error.code === "http-404"
-      ? {
-          code: "too-old",
-          message: `${name}: this node's release cannot show or free disk space`,
-          hint: `upgrade it with \`cctl upgrade ${name} BUNDLE\`; if its disk is too full for that, get a shell with \`cctl access ssh add\``,
-        }
-      : error,
+  explainTooOld(error, `${name}: this node's release cannot show or free disk space`, `upgrade it with \`cctl upgrade ${name} BUNDLE\`; if its disk is too full for that, get a shell with \`cctl access ssh add\``
   );
 
 async function showUsage(context: CctlContext, { positionals }: ParsedArguments): Promise<Result<number, AppError>> {

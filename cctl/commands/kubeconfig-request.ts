@@ -13,6 +13,7 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import type { ApiResponse, NodeClient } from "../client/client.ts";
+import { isUnknownRoute } from "../client/too-old.ts";
 import { EMERGENCY_KEY, formatFallbackWarning } from "../output/kubeconfig-grants.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readCertificateLedger } from "../store/revocation-ledger.ts";
@@ -57,7 +58,7 @@ export async function requestKubeconfig(
   // An older node's refusal of the POST would end up in JSON output, so a quiet request finds out first.
   const listed = await client.get("/v1/kubeconfigs", { isQuiet: true });
   if (listed.ok) return issueGrant(context, client, grant, server);
-  if (listed.error.code !== "http-404") return listed;
+  if (!isUnknownRoute(listed.error)) return listed;
   if (grant.role === "admin" && grant.lifetimeSeconds === MAX_KUBECONFIG_LIFETIME_SECONDS)
     return fetchEmergencyKey(formatFallbackWarning(client.label));
   return fail("too-old", `${client.label} runs an older release that cannot limit a kubeconfig's role or lifetime`, {

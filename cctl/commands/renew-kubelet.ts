@@ -9,6 +9,7 @@ import { listRespondingNodes, notEnrolledError, selectNodes } from "../client/cl
 import { followOperation } from "../client/follow.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import { IDENTITY_TIMEOUT_MS, type NodeStatusResult, queryNodeStatuses } from "../client/query-nodes.ts";
+import { isUnknownRoute } from "../client/too-old.ts";
 import { createJoinToken } from "../cluster/join-tokens.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { reissueExpiredCertificate } from "./pki.ts";
@@ -84,7 +85,7 @@ async function renewNode(
     if (!followed.ok) return followed;
   }
   const plan = await client.value.post(`${PATH}?dryRun=true`, {});
-  if (!plan.ok && plan.error.code === "http-404") {
+  if (!plan.ok && isUnknownRoute(plan.error)) {
     const hasExpired = node.certificates?.some((each) => each.name === "kubelet client" && each.daysLeft < 0);
     if (hasExpired === false) return ok("unchanged");
     return fail("too-old", `${name} runs a release that cannot renew its kubelet certificate`, {

@@ -7,6 +7,7 @@ import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
+import { explainTooOld } from "../client/too-old.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { type CheckedUpgradeNode, type UpgradeNode, TRIAL_BOOT_ROUTES, type UpgradeCommandOptions } from "./model.ts";
 import { type BundleSelector, architectureOf } from "./select-bundle.ts";
@@ -54,10 +55,7 @@ async function inspectNode(client: NodeClient): Promise<Result<UpgradeNode, AppE
 export async function fetchUpgradeStatus(client: NodeClient): Promise<Result<UpgradeAnswer, AppError>> {
   const response = await client.get("/v1/upgrade");
   if (response.ok) return ok(response.value.json);
-  if (response.error.code !== "http-404") return response;
-  return fail("too-old", `${client.label} runs a release that does not support upgrades`, {
-    hint: "renew the node once from the new release's ISO, which keeps its claim, state and data; see docs/guides/renew.md",
-  });
+  return explainTooOld(response.error, `${client.label} runs a release that does not support upgrades`, "renew the node once from the new release's ISO, which keeps its claim, state and data; see docs/guides/renew.md");
 }
 
 export async function fetchUpgradePlan(
@@ -66,10 +64,8 @@ export async function fetchUpgradePlan(
   body: BodyOf<UpgradeStep>,
 ): Promise<Result<UpgradePlan, AppError>> {
   const response = await client.post(`${route}?dryRun=true`, body);
-  if (!response.ok && response.error.code === "http-404" && route === TRIAL_BOOT_ROUTES.kernelArgs) {
-    return fail("too-old", `${client.label} runs a release that cannot change its kernel arguments`, {
-      hint: "upgrade the node first",
-    });
+  if (!response.ok && route === TRIAL_BOOT_ROUTES.kernelArgs) {
+    return explainTooOld(response.error, `${client.label} runs a release that cannot change its kernel arguments`, "upgrade the node first");
   }
   if (!response.ok) return response;
   const { plan } = response.value.json;

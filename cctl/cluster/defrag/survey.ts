@@ -7,6 +7,7 @@ import type { NodeClient } from "../../client/client.ts";
 import { selectNodes } from "../../client/cluster-nodes.ts";
 import { checkSameClusterId } from "../../client/identity.ts";
 import { mapConcurrently } from "../../client/many-nodes.ts";
+import { explainTooOld } from "../../client/too-old.ts";
 import { type Known, runsControlPlane } from "../../engine/model.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import { stripNodeNameFromError } from "../../store/pins.ts";
@@ -50,9 +51,6 @@ async function inspect(client: NodeClient, isFromFile: boolean): Promise<Known<r
   const node = { label: client.label, client, status: status.value.json };
   if (isFromFile && !runsControlPlane(node)) return ok([]);
   const member = await client.get("/v1/etcd");
-  if (!member.ok && member.error.code === "http-404")
-    return fail("too-old", "its release does not support this command", {
-      hint: `upgrade it first: cctl upgrade ${client.name} BUNDLE`,
-    });
-  return member.ok ? ok([{ ...node, member: member.value.json }]) : member;
+  if (!member.ok) return explainTooOld(member.error, "its release does not support this command", `upgrade it first: cctl upgrade ${client.name} BUNDLE`);
+  return ok([{ ...node, member: member.value.json }]);
 }

@@ -5,6 +5,7 @@ import { type Result, ok } from "../../../lib/core/result.ts";
 import { pollUntil } from "../../../lib/wait/poll.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import { POWER_OFF_TIMEOUT_MS, getWithDeadline } from "../../client/power-off.ts";
+import { isUnknownRoute } from "../../client/too-old.ts";
 import type { RunningMachine, ShutdownRun } from "./model.ts";
 import { isShuttingDown } from "./plan.ts";
 import { mapConcurrently } from "../../client/many-nodes.ts";
@@ -50,7 +51,7 @@ async function selectMachinesToRelease(
   const read = await runOnEach(members, async (machine) => {
     const volumes = await readVolumes(context, machine);
     if (volumes.ok) return ok(found.set(machine, volumes.value));
-    if (volumes.error.code !== "http-404") return volumes;
+    if (!isUnknownRoute(volumes.error)) return volumes;
     if (machine.status.role !== "controller")
       warn(`${machine.name} runs an older release, which cannot unmount its volumes before storage stops; upgrade it`);
     return ok(undefined);

@@ -13,6 +13,7 @@ import { printRestoredGrants } from "../../client/restored-grants.ts";
 import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
 import { followOperation } from "../../client/follow.ts";
 import { printJsonOrYaml } from "../../client/print-response.ts";
+import { explainTooOld } from "../../client/too-old.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import { findManagedNodes } from "../../store/managed-nodes.ts";
 import { formatRecoveryNextSteps, formatRecoveryPlan } from "./output.ts";
@@ -97,12 +98,7 @@ async function inspectSurvivor(context: CctlContext, node: string): Promise<Resu
   printText(context, `checking ${client.name} and the other controllers for quorum; this can take a minute\n`);
   const [status, quorum] = await Promise.all([client.get("/v1/node"), client.get("/v1/restore/quorum")]);
   if (!status.ok) return status;
-  if (!quorum.ok && quorum.error.code === "http-404") {
-    return fail("too-old", `${client.label} runs an older release that cannot save its data without quorum`, {
-      hint: `start the other controllers, or restore an earlier backup: cctl restore ${client.name} FILE`,
-    });
-  }
-  if (!quorum.ok) return quorum;
+  if (!quorum.ok) return explainTooOld(quorum.error, `${client.label} runs an older release that cannot save its data without quorum`, `start the other controllers, or restore an earlier backup: cctl restore ${client.name} FILE`);
   const { hasQuorum, members } = quorum.value.json;
   if (hasQuorum) return hasQuorumFailure(client);
   const others = members.filter(({ isSelf }) => !isSelf);

@@ -7,6 +7,7 @@ import { type CctlCommand, type CctlContext, cctlExitCodes } from "../../cli/con
 import { type ApiResponse, createNodeClient, type NodeClient } from "../../client/client.ts";
 import { requireUserConfirmation } from "../../client/confirmation-prompt.ts";
 import { printResponse } from "../../client/print-response.ts";
+import { explainTooOld } from "../../client/too-old.ts";
 import { formatGrantTable, REVOCATION_LIMIT_NOTE } from "../../output/kubeconfig-grants.ts";
 
 export const kubeconfigGrantCommands: readonly CctlCommand[] = [
@@ -30,10 +31,8 @@ export const kubeconfigGrantCommands: readonly CctlCommand[] = [
 
 async function fetchGrants(client: NodeClient): Promise<Result<ApiResponse<KubeconfigGrantsAnswer>, AppError>> {
   const listed = await client.get("/v1/kubeconfigs");
-  if (listed.ok || listed.error.code !== "http-404") return listed;
-  return fail("too-old", `${client.label} runs an older release without revocable kubeconfigs`, {
-    hint: "upgrade the node, or use a controller that is already upgraded",
-  });
+  if (listed.ok) return listed;
+  return explainTooOld(listed.error, `${client.label} runs an older release without revocable kubeconfigs`, "upgrade the node, or use a controller that is already upgraded");
 }
 
 async function list(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
